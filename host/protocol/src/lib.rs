@@ -9,6 +9,7 @@
 
 pub mod codec;
 pub mod description;
+mod encoded;
 pub mod enroll;
 pub mod entry;
 pub mod error;
@@ -32,6 +33,7 @@ pub mod watch;
 pub use description::{
     Access, Argument, ArgumentKind, ArgumentType, CommandDescription, PluginDescription,
 };
+pub use encoded::EncodedCommands;
 pub use enroll::{EnrollRequest, Enrolled, TokenChange, TokenInfo, TokenRequest};
 pub use entry::{Batch, Command, EngineIdentity, Entry, ONCE_KEY_BYTES_MAX, Once, SeenKey};
 pub use error::{CallError, Failure, FailureCode};

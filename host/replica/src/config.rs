@@ -168,7 +168,7 @@ impl Default for Timing {
 /// When the leader proposes a checkpoint.
 #[derive(Clone, Copy, Debug)]
 pub struct CheckpointPolicy {
-    /// After so many bytes of log.
+    /// After so many bytes of changed rows, or twice as many of log.
     pub bytes: u64,
     /// After so long, if anything was applied since the last one.
     pub interval: Duration,

@@ -32,6 +32,7 @@ use crate::{
         checkpoints,
         lease::Lease,
         log_store::{Fact, LogDatabase, LogStore, LogWriter, OpenLogError},
+        pacing::Followers,
         promise::Promise,
         state_machine::StateMachine,
     },
@@ -134,6 +135,8 @@ impl Replica {
             .map_err(|error| OpenError::Raft(error.to_string()))?;
         let lease = Lease::new(config.id, config.timing.lease(), Arc::clone(&uptime.now));
         let lease = Arc::new(lease);
+        let reader = log.reader();
+        let followers = Arc::new(Followers::new(move || reader.committed_index()));
         // Applies all committed entries after the last checkpoint before it returns.
         let raft = Raft::build(
             config.id,
@@ -141,6 +144,7 @@ impl Replica {
             Factory {
                 transport: Arc::clone(&transport),
                 lease: Arc::clone(&lease),
+                followers: Arc::clone(&followers),
             },
             log.clone(),
             StateMachine::new(Arc::clone(&apply), log.clone()),
@@ -201,6 +205,7 @@ impl Replica {
             asks: Box::new(Arc::clone(&transport)),
             leader_heard: Heard::default(),
             lease: Arc::clone(&lease),
+            followers,
             promise,
             stepped_down: AtomicU64::new(0),
             refused_boot: AtomicU64::new(boot),

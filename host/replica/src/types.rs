@@ -2,7 +2,7 @@
 //!
 //! Everything in this crate builds on them. This module must not know anything of it.
 
-use std::{collections::BTreeMap, fmt, sync::Arc};
+use std::{collections::BTreeMap, fmt};
 
 use bytes::Bytes;
 use hostd_machine::Position;
@@ -12,7 +12,6 @@ use openraft::{
     impls::{BoxedErrorSource, InlineBatch, leader_id_std},
     raft::responder::Responder,
 };
-use parking_lot::Mutex;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 /// The only Raft group so far.
@@ -127,32 +126,23 @@ impl fmt::Display for Node {
     }
 }
 
-/// A [`hostd_protocol::Entry`] in its encoded form, which log and network pass on unchanged. The decoded form is kept
-/// until it is used.
-///
-/// The node that proposes an entry encodes it and never decodes it; every other node decodes it
-/// once, when it applies it.
+/// A [`hostd_protocol::Entry`] in its encoded form, which log and network pass on unchanged.
 #[derive(Clone)]
 pub struct Payload {
     bytes: Bytes,
-    decoded: Arc<Mutex<Option<Entry>>>,
 }
 
 impl Payload {
-    /// Encodes an entry and keeps it for the local apply.
+    /// Encodes an entry.
     pub fn new(entry: Entry) -> Self {
         Self {
             bytes: codec::encode(&entry).into(),
-            decoded: Arc::new(Mutex::new(Some(entry))),
         }
     }
 
-    /// An entry that arrived encoded.
+    /// An entry that is encoded already.
     pub fn from_bytes(bytes: Bytes) -> Self {
-        Self {
-            bytes,
-            decoded: Arc::default(),
-        }
+        Self { bytes }
     }
 
     /// The encoded form.
@@ -160,13 +150,9 @@ impl Payload {
         &self.bytes
     }
 
-    /// The decoded form. It is given away, so the next call decodes the entry again.
+    /// Decodes the entry.
     pub fn take_entry(&self) -> Result<Entry, codec::DecodeError> {
-        let kept = self.decoded.lock().take();
-        match kept {
-            Some(entry) => Ok(entry),
-            None => codec::decode(&self.bytes),
-        }
+        codec::decode(&self.bytes)
     }
 }
 

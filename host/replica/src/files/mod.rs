@@ -32,8 +32,8 @@ pub const MARK_FILE: &str = "log.mark";
 /// How much `log.redb` grows at once.
 const GROWTH_BYTES: u64 = 1 << 20;
 
-/// Size of the journal. Between two checkpoints, 32 MiB are logged, and half as much is kept for nodes that lag a
-/// little. The journal is more than twice as large, so almost every entry is purged before its space is needed.
+/// Size of the journal. Between two checkpoints, up to 64 MiB are logged, and 16 MiB are kept for nodes that lag a
+/// little. So almost every entry is purged before its space is needed.
 const JOURNAL_BYTES: u64 = 128 << 20;
 
 /// Where the log is kept.

@@ -26,7 +26,7 @@ pub use crate::{
     types::SnapshotMeta,
 };
 use crate::{
-    raft::{lease::Lease, leased::Leased, state_machine::SnapshotData},
+    raft::{lease::Lease, leased::Leased, pacing::Followers, state_machine::SnapshotData},
     replica::Asks,
     types::{Node, Nodes, TypeConfig},
 };
@@ -117,6 +117,7 @@ impl<T: Transport> Asks for Arc<T> {
 pub(crate) struct Factory<T> {
     pub(crate) transport: Arc<T>,
     pub(crate) lease: Arc<Lease>,
+    pub(crate) followers: Arc<Followers>,
 }
 
 impl<T: Transport> Factory<T> {
@@ -125,6 +126,7 @@ impl<T: Transport> Factory<T> {
             client: self.transport.network(target, node, lane),
             target,
             lease: Arc::clone(&self.lease),
+            followers: Arc::clone(&self.followers),
         }
     }
 }

@@ -64,15 +64,16 @@ impl Replica {
                 )))
             }
             Ask::Write { command, within } => {
-                let outcomes = self.write_here(vec![*command], until(within)).await?;
-                let outcome = outcomes.into_iter().next().ok_or_else(stopped)?;
+                let outcomes = self.run_here(&[*command], until(within)).await?;
+                let outcome = outcomes.into_iter().next().ok_or_else(stopped)??;
                 Ok(Tell::Outcome(outcome))
             }
             Ask::Writes { commands, within } => {
-                let outcomes = self.run_here(commands, until(within)).await?;
+                let outcomes = self.run_here(&commands, until(within)).await?;
                 Ok(Tell::Outcomes(fitting(outcomes, OUTCOMES_BYTES_MAX)))
             }
             Ask::ReadIndex => {
+                self.inner().followers.reads_at(from);
                 let deadline = Instant::now() + self.inner().config.timing.election_max * 2;
                 self.read_index_once(deadline).await.map(Tell::ReadIndex)
             }

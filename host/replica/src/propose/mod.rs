@@ -19,7 +19,7 @@ use std::sync::{
 use futures_util::FutureExt;
 use hostd_machine::View;
 use hostd_planted::{self as planted, Bug};
-use hostd_protocol::{Batch, Command, Entry, Failure, FailureCode, TimeNs};
+use hostd_protocol::{Command, EncodedCommands, Entry, Failure, FailureCode, TimeNs};
 use openraft::raft::ClientWriteResult;
 use parking_lot::Mutex;
 use tokio::{
@@ -102,19 +102,20 @@ impl Proposer {
         }))
     }
 
-    /// Queues calls, at least one, and proposes them at once if possible. They are logged together, in this order and
-    /// with nothing between them.
-    pub(crate) fn propose(&self, commands: Vec<Command>) -> Result<Proposed, Refusal> {
-        self.propose_observed(commands, Vec::new())
+    /// Queues a command, and proposes it at once if possible.
+    pub(crate) fn propose(&self, command: &Command) -> Result<Proposed, Refusal> {
+        self.propose_all(&[command], Vec::new())
     }
 
-    /// The same. The answer also has the views `after` so many of the commands, in rising order.
-    pub(crate) fn propose_observed(
+    /// The same for commands, at least one, that are logged in this order and with nothing between them. The answer
+    /// also has the views `after` so many of them, in rising order.
+    pub(crate) fn propose_all(
         &self,
-        commands: Vec<Command>,
+        commands: &[&Command],
         after: Vec<u32>,
     ) -> Result<Proposed, Refusal> {
         let count = commands.len();
+        let commands = EncodedCommands::new(commands);
         let pushed = {
             let mut queue = self.0.queue.lock();
             let pushed = queue.push(commands, after, &self.0.limits);
@@ -201,9 +202,9 @@ impl Proposed {
         let Some(removed) = place.and_then(|place| queue.waiting.remove(place)) else {
             return false;
         };
-        queue.bytes -= removed.bytes;
-        queue.calls -= removed.commands.len();
-        queue.pending -= removed.commands.len();
+        queue.bytes -= removed.commands.size_bytes();
+        queue.calls -= removed.commands.count();
+        queue.pending -= removed.commands.count();
         true
     }
 }
@@ -252,29 +253,27 @@ impl Shared {
         let begun = Instant::now();
         let mut seed = [0; 16];
         (self.stamp.entropy)(&mut seed);
-        let calls = batch.iter().map(|waiting| waiting.commands.len()).sum();
-        let mut commands = Vec::with_capacity(calls);
+        let mut calls = 0;
+        let mut parts = Vec::with_capacity(batch.len());
         let mut waiters = Vec::with_capacity(batch.len());
         let mut observed = Vec::new();
-        for mut waiting in batch {
-            let before = commands.len() as u32;
+        for waiting in batch {
+            let before = calls as u32;
             observed.extend(waiting.after.iter().map(|after| before + after));
             waiters.push(Waiter {
-                outcomes: waiting.commands.len(),
+                outcomes: waiting.commands.count(),
                 views: waiting.after.len(),
                 answer: waiting.answer,
             });
-            commands.append(&mut waiting.commands);
+            calls += waiting.commands.count();
+            parts.push(waiting.commands);
         }
         let observes = !observed.is_empty();
         if observes {
             self.midway.want(seed, observed);
         }
-        let payload = Payload::new(Entry::Batch(Batch {
-            time: self.stamp.time(),
-            seed,
-            commands,
-        }));
+        let entry = EncodedCommands::entry(self.stamp.time(), &seed, &parts);
+        let payload = Payload::from_bytes(entry.into());
         let shared = Arc::clone(self);
         let callback = Callback::new(move |result: Option<ClientWriteResult<TypeConfig>>| {
             if !matches!(result, Some(Ok(_))) {

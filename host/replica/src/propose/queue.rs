@@ -3,7 +3,7 @@
 use std::{collections::VecDeque, sync::Arc};
 
 use hostd_machine::View;
-use hostd_protocol::{Command, Outcome, PluginChange, PolicyChange};
+use hostd_protocol::{EncodedCommands, Outcome};
 use tokio::sync::oneshot;
 
 use super::returning::Returning;
@@ -49,10 +49,9 @@ pub(super) struct Queue {
 /// Calls that are logged together in one entry.
 pub(super) struct Waiting {
     pub(super) number: u64,
-    pub(super) commands: Vec<Command>,
+    pub(super) commands: EncodedCommands,
     /// After how many of them a view is needed, in rising order.
     pub(super) after: Vec<u32>,
-    pub(super) bytes: usize,
     pub(super) answer: oneshot::Sender<Answer>,
 }
 
@@ -60,11 +59,11 @@ impl Queue {
     /// Adds calls at the end; `None` if too many wait already.
     pub(super) fn push(
         &mut self,
-        commands: Vec<Command>,
+        commands: EncodedCommands,
         after: Vec<u32>,
         limits: &ProposeLimits,
     ) -> Option<(u64, oneshot::Receiver<Answer>)> {
-        let bytes = commands.iter().map(command_bytes).sum();
+        let bytes = commands.size_bytes();
         if self.calls >= limits.waiting_max
             || (self.bytes > 0 && self.bytes + bytes > limits.waiting_bytes_max)
         {
@@ -72,14 +71,13 @@ impl Queue {
         }
         let (answer, receiver) = oneshot::channel();
         self.proposals += 1;
-        self.calls += commands.len();
-        self.pending += commands.len();
+        self.calls += commands.count();
+        self.pending += commands.count();
         self.bytes += bytes;
         self.waiting.push_back(Waiting {
             number: self.proposals,
             commands,
             after,
-            bytes,
             answer,
         });
         Some((self.proposals, receiver))
@@ -108,96 +106,27 @@ impl Queue {
         let mut batch = Vec::new();
         let (mut calls, mut bytes) = (0, 0);
         while let Some(next) = self.waiting.front() {
-            let full = calls + next.commands.len() > limits.entry_commands_max
-                || bytes + next.bytes > limits.entry_bytes_max;
+            let full = calls + next.commands.count() > limits.entry_commands_max
+                || bytes + next.commands.size_bytes() > limits.entry_bytes_max;
             if full && !batch.is_empty() {
                 break;
             }
             let next = self.waiting.pop_front().expect("there is a first one");
-            self.bytes -= next.bytes;
-            self.calls -= next.commands.len();
+            self.bytes -= next.commands.size_bytes();
+            self.calls -= next.commands.count();
             // Its caller has given up, and must not be surprised by a late effect.
             if next.answer.is_closed() {
-                self.pending -= next.commands.len();
+                self.pending -= next.commands.count();
                 continue;
             }
-            calls += next.commands.len();
-            bytes += next.bytes;
+            calls += next.commands.count();
+            bytes += next.commands.size_bytes();
             batch.push(next);
         }
         if !batch.is_empty() {
             self.in_flight += 1;
             self.outgoing.push_back(batch);
         }
-    }
-}
-
-/// Approximate bytes that a command adds to an entry.
-fn command_bytes(command: &Command) -> usize {
-    const OVERHEAD_BYTES: usize = 32;
-    OVERHEAD_BYTES
-        + match command {
-            Command::Call {
-                principal,
-                plugin,
-                command,
-                arguments,
-                once,
-            } => {
-                let once = match once {
-                    Some(hostd_protocol::Once::Key(key)) => key.len(),
-                    _ => 0,
-                };
-                principal.len()
-                    + plugin.as_ref().map_or(0, String::len)
-                    + command.len()
-                    + once
-                    + arguments
-                        .iter()
-                        .map(|argument| argument.len() + 4)
-                        .sum::<usize>()
-            }
-            Command::Install {
-                principal,
-                component,
-            } => principal.len() + component.len(),
-            Command::Plugin { principal, change } => {
-                let bytes = match change {
-                    PluginChange::Upload { bytes, .. } => bytes.len(),
-                    _ => 256,
-                };
-                principal.len() + bytes
-            }
-            Command::Found { .. }
-            | Command::Engine { .. }
-            | Command::Wake
-            | Command::Work
-            | Command::Dates { .. } => 256,
-            Command::Policy { principal, change } => principal.len() + policy_bytes(change),
-            Command::Token { principal, .. } => principal.len() + 256,
-            Command::Transaction {
-                principal, seen, ..
-            } => {
-                let keys = seen.iter();
-                principal.len() + keys.map(|seen| seen.key.len() + 64).sum::<usize>()
-            }
-            Command::OpenSession { principal } | Command::CloseSession { principal, .. } => {
-                principal.len()
-            }
-        }
-}
-
-/// Approximate bytes of a change of the policy.
-fn policy_bytes(change: &PolicyChange) -> usize {
-    match change {
-        PolicyChange::Allow(rules) | PolicyChange::Revoke(rules) => rules
-            .iter()
-            .map(|rule| rule.to_string().len() + 16)
-            .sum::<usize>(),
-        PolicyChange::PutUser { name, .. }
-        | PolicyChange::RemoveUser { name }
-        | PolicyChange::RevokeCertificates { name }
-        | PolicyChange::AcceptCertificates { name } => name.len() + 64,
     }
 }
 
@@ -213,7 +142,11 @@ mod tests {
     ) -> usize {
         let limits = ProposeLimits::default();
         for _ in 0..count {
-            let pushed = queue.push(vec![Command::Wake], Vec::new(), &limits);
+            let pushed = queue.push(
+                EncodedCommands::new(&[&hostd_protocol::Command::Wake]),
+                Vec::new(),
+                &limits,
+            );
             callers.push(pushed.expect("there is room").1);
         }
         let before = queue.calls;

@@ -1,4 +1,5 @@
-//! Reports each message between this node and its followers to the leader's lease, for every transport.
+//! Reports each message between this node and its followers to the leader's lease, and paces the messages, for every
+//! transport.
 
 use std::{collections::VecDeque, future::Future, sync::Arc};
 
@@ -18,6 +19,7 @@ use parking_lot::Mutex;
 
 use super::{
     lease::{Lease, Sent},
+    pacing::Followers,
     state_machine::SnapshotData,
 };
 use crate::types::{CommittedLeaderId, Node, TypeConfig, Vote};
@@ -30,6 +32,7 @@ pub(crate) struct Leased<N> {
     pub(crate) client: N,
     pub(crate) target: NodeId,
     pub(crate) lease: Arc<Lease>,
+    pub(crate) followers: Arc<Followers>,
 }
 
 impl<N> RaftNetworkV2<TypeConfig> for Leased<N>
@@ -57,6 +60,7 @@ where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
         let (target, lease) = (self.target, Arc::clone(&self.lease));
+        let (requests, mut confirmed) = Arc::clone(&self.followers).pace(target, requests);
         // A transport answers in the order of the requests.
         let unanswered = Arc::new(Mutex::new(VecDeque::<Sent>::new()));
         let requests = requests.inspect({
@@ -71,8 +75,9 @@ where
             let answers = self.client.stream_append(requests, option).await?;
             let answers = answers.inspect(move |answer| {
                 let sent = unanswered.lock().pop_front();
-                if let (Ok(Ok(_)), Some(sent)) = (answer, sent) {
+                if let (Ok(Ok(last)), Some(sent)) = (answer, sent) {
                     lease.answered(target, sent);
+                    confirmed(last.map_or(0, |last| last.index()));
                 }
             });
             let answers: Answers<'s> = Box::pin(answers);

@@ -23,12 +23,12 @@ impl Replica {
     /// Logs commands as [`Replica::write_observed`] does, if they take no more room than they free.
     pub(super) async fn write_frugally(
         &self,
-        mut commands: Vec<Command>,
+        commands: &[&Command],
         after: Vec<u32>,
         deadline: Instant,
     ) -> Result<Ended, Refusal> {
         let shortage = &self.inner.shortage;
-        let names: Vec<_> = commands.iter().map(name).collect();
+        let names: Vec<_> = commands.iter().copied().map(name).collect();
         let admitted = {
             let (view, growing) = (self.views().latest(), shortage.growing.lock());
             let mut named = commands.iter().zip(&names);
@@ -42,9 +42,9 @@ impl Replica {
         }
         // It changes nothing that would not change anyway. The state after it is the one with which the others are
         // compared.
-        commands.insert(0, Command::Wake);
+        let commands = [&[&Command::Wake], commands].concat();
         let every = (1..=commands.len() as u32).collect();
-        let mut ended = self.log_observed(commands, every, deadline).await?;
+        let mut ended = self.log_observed(&commands, every, deadline).await?;
         drop(ended.outcomes.remove(0));
         let grows = |states: &[Arc<View>]| match states {
             [before, .., after] => size(after) > size(before),

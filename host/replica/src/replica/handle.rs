@@ -29,6 +29,7 @@ use crate::{
         apply::{ApplyHandle, Progress},
         lease::Lease,
         log_store::{LogStore, LogWriter},
+        pacing::Followers,
         promise::Promise,
     },
     types::{Node, Nodes},
@@ -88,6 +89,7 @@ pub(crate) struct ReplicaInner {
     pub(crate) asks: Box<dyn Asks>,
     pub(crate) leader_heard: Heard,
     pub(crate) lease: Arc<Lease>,
+    pub(crate) followers: Arc<Followers>,
     pub(crate) promise: Promise,
     /// The term in which this node votes since it stepped down because no majority answered; 0 for none.
     pub(crate) stepped_down: AtomicU64,

@@ -28,8 +28,8 @@ pub(crate) type Outcomes = Vec<Result<Outcome, Refusal>>;
 
 /// Commands, separated into writes and reads.
 #[derive(Default)]
-struct Sorted {
-    writes: Vec<Command>,
+struct Sorted<'a> {
+    writes: Vec<&'a Command>,
     /// Each with the number of the view that it needs.
     reads: Vec<(usize, Command)>,
     /// For each view, how many writes are before it.
@@ -42,25 +42,22 @@ impl Replica {
     /// Runs commands as the leader, in their order and with nothing between them.
     pub(crate) async fn run_here(
         &self,
-        commands: Vec<Command>,
+        commands: &[Command],
         deadline: Instant,
     ) -> Result<Outcomes, Refusal> {
-        let Some(reader) = self.inner.hooks.reader.get() else {
-            let outcomes = self.write_here(commands, deadline).await?;
-            return Ok(outcomes.into_iter().map(Ok).collect());
-        };
+        let reader = self.inner.hooks.reader.get();
         let Sorted {
             writes,
             reads,
             after,
             is_read,
-        } = sort(&self.inner.views.latest(), commands);
+        } = sort(&self.inner.views.latest(), commands, reader.is_some());
         let views_max = after.len();
-        let Ended { outcomes, views } = self.write_observed(writes, after, deadline).await?;
+        let Ended { outcomes, views } = self.write_observed(&writes, after, deadline).await?;
         let mut written = outcomes.into_iter().map(Ok);
-        if reads.is_empty() {
+        let Some(reader) = reader.filter(|_| !reads.is_empty()) else {
             return Ok(written.collect());
-        }
+        };
         let read = if self.quarantined() {
             vec![Err(quarantined()); reads.len()]
         } else {
@@ -92,12 +89,16 @@ impl Replica {
 
 /// Separates the reads after a write from the other commands. A transaction stays together, because it counts its
 /// calls.
-fn sort(view: &View, commands: Vec<Command>) -> Sorted {
-    let mut sorted = Sorted::default();
+fn sort<'a>(view: &View, commands: &'a [Command], has_reader: bool) -> Sorted<'a> {
+    let mut sorted = Sorted {
+        writes: Vec::with_capacity(commands.len()),
+        is_read: Vec::with_capacity(commands.len()),
+        ..Sorted::default()
+    };
     let is_transaction = matches!(commands.first(), Some(Command::Transaction { .. }));
     for command in commands {
         let before = sorted.writes.len() as u32;
-        let is_read = before > 0 && !is_transaction && view.only_reads(&command);
+        let is_read = before > 0 && has_reader && !is_transaction && view.only_reads(command);
         sorted.is_read.push(is_read);
         if !is_read {
             sorted.writes.push(command);
@@ -106,7 +107,7 @@ fn sort(view: &View, commands: Vec<Command>) -> Sorted {
         if sorted.after.last() != Some(&before) {
             sorted.after.push(before);
         }
-        sorted.reads.push((sorted.after.len() - 1, command));
+        sorted.reads.push((sorted.after.len() - 1, command.clone()));
     }
     sorted
 }

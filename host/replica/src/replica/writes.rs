@@ -9,7 +9,8 @@ use tokio::time::{Instant, timeout_at};
 
 use super::{
     handle::Replica,
-    leader::{misunderstood, remaining},
+    leader::{Leader, misunderstood, remaining},
+    reads::Outcomes,
 };
 use crate::{
     messages::{Ask, Refusal, Tell},
@@ -33,34 +34,10 @@ impl Replica {
         command: Command,
         deadline: Instant,
     ) -> BoxFuture<'_, Result<Outcome, Failure>> {
-        Box::pin(async move { self.write_one(&command, deadline).await })
-    }
-
-    async fn write_one(&self, command: &Command, deadline: Instant) -> Result<Outcome, Failure> {
-        let repeatable = matches!(
-            command,
-            Command::Call { once: Some(_), .. } | Command::Plugin { .. } | Command::Wake
-        );
-        let attempt = || async {
-            match self.other_leader()? {
-                None => {
-                    let outcomes = self.write_here(vec![command.clone()], deadline).await?;
-                    outcomes.into_iter().next().ok_or_else(stopped)
-                }
-                Some(leader) => {
-                    let ask = Ask::Write {
-                        command: Box::new(command.clone()),
-                        within: remaining(deadline),
-                    };
-                    // Boxed because it is large, and most calls do not need it.
-                    match Box::pin(self.ask_leader(leader, ask, deadline)).await? {
-                        Tell::Outcome(outcome) => Ok(outcome),
-                        _ => Err(misunderstood()),
-                    }
-                }
-            }
-        };
-        self.attempts(deadline, repeatable, attempt).await
+        Box::pin(async move {
+            let ended = self.write_in_order(&[command], deadline).await.pop();
+            ended.unwrap_or_else(|| Err(stopped().failure))
+        })
     }
 
     /// Runs commands through the log, in this order and with nothing between them, and returns the result of each. A
@@ -74,31 +51,28 @@ impl Replica {
         deadline: Instant,
     ) -> BoxFuture<'a, Vec<Result<Outcome, Failure>>> {
         Box::pin(async move {
-            // A single command needs no order, and also nodes with an older hostd can pass it on.
-            if let [command] = commands {
-                return vec![self.write_one(command, deadline).await];
-            }
-            let attempt = || async {
-                let mut commands = commands.to_vec();
-                if planted::active(Bug::ShuffleRun) {
-                    commands.rotate_left(1);
+            let shuffled;
+            let commands = match commands {
+                [first, rest @ ..] if planted::active(Bug::ShuffleRun) => {
+                    shuffled = [rest, std::slice::from_ref(first)].concat();
+                    &shuffled
                 }
-                let count = commands.len();
+                _ => commands,
+            };
+            let attempt = || async {
                 match self.other_leader()? {
                     None => self.run_here(commands, deadline).await,
-                    Some(leader) => {
-                        let ask = Ask::Writes {
-                            commands,
-                            within: remaining(deadline),
-                        };
-                        match Box::pin(self.ask_leader(leader, ask, deadline)).await? {
-                            Tell::Outcomes(outcomes) if outcomes.len() == count => Ok(outcomes),
-                            _ => Err(misunderstood()),
-                        }
-                    }
+                    // Boxed because it is large, and most calls do not need it.
+                    Some(leader) => Box::pin(self.pass_on(leader, commands, deadline)).await,
                 }
             };
-            let repeatable = planted::active(Bug::RepeatRun);
+            let repeatable = match commands {
+                [Command::Call { once: Some(_), .. } | Command::Plugin { .. } | Command::Wake] => {
+                    true
+                }
+                [_] => false,
+                _ => planted::active(Bug::RepeatRun),
+            };
             match self.attempts(deadline, repeatable, attempt).await {
                 Ok(outcomes) => {
                     let failed = |refusal: Refusal| self.with_leader(refusal.failure);
@@ -110,20 +84,36 @@ impl Replica {
         })
     }
 
-    /// Logs commands together as the leader, and returns their outcomes.
-    pub(crate) async fn write_here(
+    /// Has the leader run commands.
+    async fn pass_on(
         &self,
-        commands: Vec<Command>,
+        leader: Leader,
+        commands: &[Command],
         deadline: Instant,
-    ) -> Result<Vec<Outcome>, Refusal> {
-        let ended = self.write_observed(commands, Vec::new(), deadline);
-        Ok(ended.await?.outcomes)
+    ) -> Result<Outcomes, Refusal> {
+        let within = remaining(deadline);
+        let ask = match commands {
+            [command] => Ask::Write {
+                command: Box::new(command.clone()),
+                within,
+            },
+            _ => Ask::Writes {
+                commands: commands.to_vec(),
+                within,
+            },
+        };
+        match self.ask_leader(leader, ask, deadline).await? {
+            Tell::Outcome(outcome) if commands.len() == 1 => Ok(vec![Ok(outcome)]),
+            Tell::Outcomes(outcomes) if outcomes.len() == commands.len() => Ok(outcomes),
+            _ => Err(misunderstood()),
+        }
     }
 
-    /// The same. It also returns the views `after` so many of the commands, in rising order.
+    /// Logs commands together as the leader. Returns their outcomes, and the views `after` so many of them, in rising
+    /// order.
     pub(super) async fn write_observed(
         &self,
-        commands: Vec<Command>,
+        commands: &[&Command],
         after: Vec<u32>,
         deadline: Instant,
     ) -> Result<Ended, Refusal> {
@@ -139,11 +129,11 @@ impl Replica {
     /// The same, even if the disk has little room.
     pub(super) async fn log_observed(
         &self,
-        commands: Vec<Command>,
+        commands: &[&Command],
         after: Vec<u32>,
         deadline: Instant,
     ) -> Result<Ended, Refusal> {
-        let proposed = self.inner.proposer.propose_observed(commands, after)?;
+        let proposed = self.inner.proposer.propose_all(commands, after)?;
         self.settle(proposed, deadline).await
     }
 

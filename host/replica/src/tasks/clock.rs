@@ -219,7 +219,7 @@ async fn correct_dates(replica: &Replica, correction: i64, off: i64) {
         show_apart(off.saturating_neg())
     );
     let command = Command::Dates { correction };
-    let Ok(mut proposed) = replica.inner().proposer.propose(vec![command]) else {
+    let Ok(mut proposed) = replica.inner().proposer.propose(&command) else {
         return;
     };
     // If this fails, the next comparison finds the dates wrong again.

@@ -73,7 +73,7 @@ async fn raise(replica: &Replica, known: (u64, Option<u64>)) -> Result<(), Refus
     let mut proposed = replica
         .inner()
         .proposer
-        .propose(vec![Command::Engine { engine }])?;
+        .propose(&Command::Engine { engine })?;
     // Changes of the membership wait for this one, but not if a majority cannot be reached.
     match timeout(ANSWER_TIMEOUT, proposed.answer()).await {
         Ok(answer) => drop(answer?),

@@ -123,7 +123,7 @@ async fn found(replica: &Replica) -> Result<(), Refusal> {
         engine,
         limits: founding.limits,
     };
-    let mut proposed = inner.proposer.propose(vec![command])?;
+    let mut proposed = inner.proposer.propose(&command)?;
     drop(proposed.answer().await?);
     Ok(())
 }
@@ -131,9 +131,10 @@ async fn found(replica: &Replica) -> Result<(), Refusal> {
 async fn checkpoint(replica: &Replica, last: &mut LastCheckpoint) -> Result<Duration, Refusal> {
     let inner = replica.inner();
     let policy = inner.config.checkpoint;
-    // A small command can make a large change, so both the log and the changes are limited.
+    // A small command can make a large change, so both the log and the changes are limited. The log may be
+    // larger: rows that are written again and again then go to disk less often.
     let overlay = inner.views.latest().overlay_bytes();
-    let bytes = last.update(inner).max(overlay);
+    let bytes = (last.update(inner) / 2).max(overlay);
     let (age, dirty) = (
         last.at.elapsed(),
         inner.progress.dirty.load(Ordering::Relaxed),
@@ -161,7 +162,7 @@ async fn wake(replica: &Replica) -> Result<Duration, Refusal> {
     if due > now {
         return Ok(Duration::from_nanos(due - now));
     }
-    let mut proposed = inner.proposer.propose(vec![Command::Wake])?;
+    let mut proposed = inner.proposer.propose(&Command::Wake)?;
     drop(proposed.answer().await?);
     // More timers may be due than one `Wake` fires.
     Ok(REST)
@@ -173,7 +174,7 @@ async fn work(replica: &Replica) -> Result<Duration, Refusal> {
     if !inner.views.latest().has_work() {
         return Ok(LOOK);
     }
-    let mut proposed = inner.proposer.propose(vec![Command::Work])?;
+    let mut proposed = inner.proposer.propose(&Command::Work)?;
     drop(proposed.answer().await?);
     Ok(REST)
 }

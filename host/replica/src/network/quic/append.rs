@@ -33,10 +33,7 @@ use crate::{
 const IN_FLIGHT_MAX: usize = 256;
 /// Bytes that may wait for a peer that does not read them.
 const OUTBOX_BYTES_MAX: usize = 4 << 20;
-/// A message that only reports a new commit index waits this long for an entry, to be sent together with it. This saves
-/// work on both sides. The next write of a single client comes within that time. A read on a follower that must see the
-/// commit waits too.
-const COMMIT_DELAY: Duration = Duration::from_millis(2);
+
 /// An answer needs the peer's disk, which may take longer than a heartbeat may. Other messages show whether the peer is
 /// alive.
 const IDLE_MIN: Duration = Duration::from_secs(1);
@@ -89,8 +86,6 @@ pub(super) struct Session<'s, S> {
     in_flight: VecDeque<InFlight>,
     idle: Duration,
     timer: Pin<Box<Sleep>>,
-    /// Set while only a new commit index waits to be sent: how long it may wait.
-    unhurried: Option<Pin<Box<Sleep>>>,
     ended: bool,
 }
 
@@ -112,7 +107,6 @@ where
             in_flight: VecDeque::new(),
             idle,
             timer: Box::pin(sleep_until(Instant::now() + idle)),
-            unhurried: None,
             ended: false,
         };
         session.ask(first);
@@ -123,11 +117,6 @@ where
         let Some(stream) = self.stream.as_mut() else {
             return;
         };
-        if !request.entries.is_empty() {
-            self.unhurried = None;
-        } else if stream.frames.writer.pending_bytes() == 0 {
-            self.unhurried = Some(Box::pin(sleep_until(Instant::now() + COMMIT_DELAY)));
-        }
         let prev = request.prev_log_id;
         let last = match request.entries.last() {
             Some(last) => Some(last.log_id),
@@ -192,12 +181,6 @@ where
         };
         if stream.frames.writer.pending_bytes() == 0 {
             return Ok(());
-        }
-        if let Some(timer) = &mut self.unhurried {
-            if !timer.as_mut().poll_timer(context) {
-                return Ok(());
-            }
-            self.unhurried = None;
         }
         match stream.frames.poll_write(context) {
             Poll::Ready(written) => written,
@@ -269,7 +252,7 @@ where
             Poll::Ready(Err(reason)) => return session.fail(network(&reason)),
             Poll::Pending => {}
         }
-        if !session.in_flight.is_empty() && session.timer.as_mut().poll_timer(context) {
+        if !session.in_flight.is_empty() && session.timer.as_mut().poll(context).is_ready() {
             let lost = Lost::Broken(format!("no answer within {:?}", session.patience()));
             return session.fail(rpc_error(lost));
         }
@@ -284,16 +267,5 @@ pub(super) fn hearsay_of(
     match response {
         AppendEntriesResponse::HigherVote(vote) => AppendEntriesResponse::HigherVote(hearsay(vote)),
         other => other,
-    }
-}
-
-/// Polls whether a timer has ended.
-trait PollTimer {
-    fn poll_timer(self, context: &mut Context<'_>) -> bool;
-}
-
-impl PollTimer for Pin<&mut Sleep> {
-    fn poll_timer(self, context: &mut Context<'_>) -> bool {
-        std::future::Future::poll(self, context).is_ready()
     }
 }
