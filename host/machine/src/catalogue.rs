@@ -81,6 +81,9 @@ const ARGUMENT_BYTES: usize = 32;
 /// Names up to this length are put into lower case without memory of their own.
 const SHORT_NAME_BYTES: usize = 32;
 
+/// A longer argument is probably not a key.
+const LIKELY_KEY_BYTES: usize = 128;
+
 /// A command of a plugin.
 #[derive(Clone)]
 pub(crate) struct Target {
@@ -303,6 +306,32 @@ impl Catalogue {
             let parts = installed.plugin.watched().iter();
             parts.filter_map(move |part| Some([&space[..], &part.state_key(key)?].concat()))
         })
+    }
+
+    /// The rows that calls probably read: those that their plugin shows under their first argument. A call is given by its
+    /// plugin, its command and this argument. The first one decides which plugin is meant.
+    pub(crate) fn likely_rows<'a>(
+        &self,
+        calls: impl Iterator<Item = (Option<&'a str>, &'a str, &'a [u8])>,
+    ) -> Vec<Key> {
+        let mut calls = calls.peekable();
+        let prefix = calls.peek().and_then(|(plugin, command, _)| {
+            let installed = &self.resolve(*plugin, command).ok()?.installed;
+            let mut parts = installed.plugin.watched().iter();
+            let part = parts.find(|part| part.shown.is_empty() && !part.escaped)?;
+            Some([&space_prefix(installed.record.space)[..], &part.prefix].concat())
+        });
+        let Some(mut row) = prefix else {
+            return Vec::new();
+        };
+        let prefix_bytes = row.len();
+        let mut rows = Vec::with_capacity(calls.size_hint().1.unwrap_or(0));
+        for (_, _, key) in calls.filter(|(_, _, key)| key.len() <= LIKELY_KEY_BYTES) {
+            row.truncate(prefix_bytes);
+            row.extend_from_slice(key);
+            rows.push(Key::from(&row[..]));
+        }
+        rows
     }
 
     /// What each plugin's code has used on this node, sorted by name.

@@ -163,7 +163,17 @@ impl Decoder {
         loop {
             let found = match self.coming.take() {
                 None => self.begin(bounds)?,
-                Some(coming) => self.go_on(coming, bounds)?,
+                Some(mut coming) => {
+                    let found = loop {
+                        if let Some(found) = self.go_on(&mut coming, bounds)? {
+                            break found;
+                        }
+                    };
+                    if found == Next::Partial {
+                        self.coming = Some(coming);
+                    }
+                    Some(found)
+                }
             };
             if let Some(found) = found {
                 if found == Next::Partial && self.passed == self.input.len() {
@@ -214,21 +224,20 @@ impl Decoder {
     }
 
     /// Decodes the next part of a command.
-    fn go_on(&mut self, mut coming: Coming, bounds: &Bounds) -> Result<Option<Next>, Malformed> {
+    fn go_on(&mut self, coming: &mut Coming, bounds: &Bounds) -> Result<Option<Next>, Malformed> {
         let Some(word) = &mut coming.word else {
             if coming.left == 0 {
                 return Ok(Some(if coming.too_large {
                     self.dropped = coming.words.pop().unwrap_or_default();
                     Next::TooLarge(coming.bytes)
                 } else {
-                    Next::Command(coming.words)
+                    Next::Command(std::mem::take(&mut coming.words))
                 }));
             }
             let length = self.bulk_length(bounds)?;
             if let Some(length) = length {
                 coming.expect(length, bounds)?;
             }
-            self.coming = Some(coming);
             return Ok(length.is_none().then_some(Next::Partial));
         };
         let come = &self.input[self.passed..];
@@ -253,7 +262,6 @@ impl Decoder {
                 coming.words.push(bytes);
             }
         }
-        self.coming = Some(coming);
         Ok((!ended).then_some(Next::Partial))
     }
 
@@ -340,13 +348,15 @@ impl Coming {
 }
 
 /// A decimal number, as lengths are written.
-fn number(digits: &[u8]) -> Option<i64> {
-    let text = std::str::from_utf8(digits).ok()?;
-    let plain = text.strip_prefix('-').unwrap_or(text);
-    plain
-        .bytes()
-        .all(|byte| byte.is_ascii_digit())
-        .then(|| text.parse().ok())?
+fn number(text: &[u8]) -> Option<i64> {
+    let (sign, digits) = text
+        .strip_prefix(b"-")
+        .map_or((1, text), |digits| (-1, digits));
+    digits.first()?;
+    digits.iter().try_fold(0_i64, |number, digit| {
+        let digit = digit.is_ascii_digit().then(|| i64::from(digit - b'0'))?;
+        number.checked_mul(10)?.checked_add(sign * digit)
+    })
 }
 
 /// Splits an inline command into words. Quotes work as in Redis: `"\x00\n"` has escapes, `'…'` has only `\'`.

@@ -26,9 +26,11 @@ impl hostd_gateway::Service for Service {
         let subject = audit::subject(&request);
         let called = Called::of_request(&request);
         let other = audit::other(&request);
-        let answer = match self.permitted(caller, &request).await {
-            Ok(()) => self.answer(caller, request).await,
-            Err(refused) => Err(refused.into()),
+        let answer = match (self.permitted(caller, &request).await, request) {
+            (Ok(()), Request::Call(call)) => self.call(caller, call).await.map(Response::Reply),
+            // Boxed because it is large, and thousands of calls are under way at once.
+            (Ok(()), request) => Box::pin(self.answer(caller, request)).await,
+            (Err(refused), _) => Err(refused.into()),
         };
         match (&subject, &answer) {
             (Some(what), _) => self.audit.note(caller, what, answer.as_ref().map(drop)),

@@ -19,6 +19,9 @@ use crate::metrics::{CommandCalls, Counters};
 /// How long reads run before other tasks get the thread.
 pub(super) const SLICE: Duration = Duration::from_micros(500);
 
+/// Reads whose rows are fetched ahead. Large replies end a run early, and the work for the others is lost.
+const PREFETCHED_MAX: usize = 64;
+
 /// Calls that go through the log together: a write, and the reads and writes after it.
 #[derive(Default)]
 struct Run {
@@ -37,7 +40,10 @@ impl Service {
         mut has_written: bool,
     ) -> Vec<Result<Reply, CallError>> {
         let mut answers = Vec::with_capacity(calls.len());
-        let mut run = Run::default();
+        let mut run = Run {
+            calls: Vec::with_capacity(calls.len()),
+            is_read: Vec::with_capacity(calls.len()),
+        };
         for call in calls {
             let access = self.plain_access(&caller.identity, &call);
             let joins = match access {
@@ -59,13 +65,18 @@ impl Service {
                 let read = self.read_all(caller, &alone, usize::MAX, has_written);
                 answers.extend(read.await);
             } else {
-                let answered = self.handle(caller, Request::Call(call)).await;
-                answers.push(answered.and_then(reply));
+                answers.push(self.call_alone(caller, call).await);
                 has_written = true;
             }
         }
         answers.extend(self.run_all(caller, run, has_written).await);
         answers
+    }
+
+    /// Answers a call that needs a closer look.
+    async fn call_alone(&self, caller: &Caller, call: Call) -> Result<Reply, CallError> {
+        // Boxed because it is large, and most calls do not need it.
+        reply(Box::pin(self.handle(caller, Request::Call(call))).await?)
     }
 
     /// Whether the call writes or reads; `None` if it must be looked at more closely.
@@ -96,14 +107,20 @@ impl Service {
         };
         let mut answers = Vec::with_capacity(calls.len());
         let mut counters = Counters::new(&self.calls, &self.views);
-        let (mut bytes, mut resumed) = (0, Instant::now());
+        let mut now = Instant::now();
+        let (mut bytes, mut resumed) = (0, now);
+        if calls.len() > 1 {
+            self.views
+                .latest()
+                .prefetch(&calls[..calls.len().min(PREFETCHED_MAX)]);
+        }
         // All have the same time, so at most one entry is logged for it.
         let time = self.read_time(Consistency::Linearizable);
         for call in calls {
             if bytes >= bytes_max {
                 break;
             }
-            if resumed.elapsed() > SLICE {
+            if now - resumed > SLICE {
                 tokio::task::yield_now().await;
                 resumed = Instant::now();
             }
@@ -112,12 +129,12 @@ impl Service {
                 Err(error) => Err(error.clone()),
             };
             let answer = found.and_then(|found| Ok(found.outcome?));
+            now = Instant::now();
             let answer = if is_open_to_doubt(&answer) {
-                let answered = self.handle(caller, Request::Call(call.clone())).await;
-                answered.and_then(reply)
+                self.call_alone(caller, call.clone()).await
             } else {
                 let counted = counters.of(call);
-                counted.ended(begun.elapsed(), answer.as_ref());
+                counted.ended(now - begun, answer.as_ref());
                 answer
             };
             bytes += answer.as_ref().map_or(0, Reply::size_bytes);

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hostd_protocol::{Batch, Limits, Reply, Revision};
+use hostd_protocol::{Batch, Command, Limits, Reply, Revision};
 
 use super::{Applied, Machine, transaction};
 use crate::moment::Moment;
@@ -17,6 +17,9 @@ const SMALL_REPLY_BYTES: usize = 4 << 10;
 /// Limit for replaced values that views keep. Over it, no view is made in the middle of a batch: each append to a
 /// large value writes the whole value again.
 const KEPT_BYTES_MAX: usize = 64 << 20;
+
+/// Commands whose rows are fetched from memory together.
+const FETCHED_TOGETHER: usize = 32;
 
 impl Machine {
     /// Runs the commands of a batch, and makes a view of the state after as many of them as `observed` says.
@@ -37,6 +40,9 @@ impl Machine {
         let (mut held_back, mut together) = (0, 0);
         let mut offset = 0;
         while let Some(command) = commands.next() {
+            if (offset as usize).is_multiple_of(FETCHED_TOGETHER) {
+                self.fetch_rows(commands.as_slice());
+            }
             let moment = Moment {
                 revision: Revision {
                     index: position.index,
@@ -71,7 +77,7 @@ impl Machine {
                     self.state.system.removals.note_all(position.index);
                 }
             }
-            applied.changed.extend(self.collector.end(moment.revision));
+            self.collector.end_command(moment.revision);
             self.batch_reply_bytes += outcome.as_ref().map_or(0, Reply::size_bytes);
             applied.outcomes.push(outcome);
             applied
@@ -88,7 +94,25 @@ impl Machine {
                 observed = if has_room { rest } else { &[] };
             }
         }
+        applied.changed = self.collector.end_entry();
         Ok(())
+    }
+
+    /// Brings the rows that the next commands probably need into the processor's cache.
+    fn fetch_rows(&self, next: &[Command]) {
+        let next = next.iter().take(FETCHED_TOGETHER);
+        let keys = next.filter_map(|command| match command {
+            Command::Call {
+                plugin,
+                command,
+                arguments,
+                ..
+            } => Some((plugin.as_deref(), command.as_str(), &arguments.first()?[..])),
+            _ => None,
+        });
+        self.state
+            .layers
+            .prefetch(&self.state.catalogue.likely_rows(keys));
     }
 
     /// The size that the next reply may have. All replies of a batch are in memory at the same

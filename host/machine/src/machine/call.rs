@@ -95,14 +95,13 @@ impl Machine {
             Ok(target) => target,
             Err(rejection) => return Ok(Err(rejection)),
         };
-        let arguments = call.arguments.into_iter().map(ByteBuf::into_vec).collect();
         self.run(
             moment,
             0,
             &target.installed,
             target.description().access,
             events,
-            |instance, task| instance.call(task, &target.command, arguments),
+            |instance, task| instance.call(task, &target.command, &call.arguments),
         )
     }
 }

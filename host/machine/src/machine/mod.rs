@@ -30,7 +30,7 @@ mod run;
 mod transaction;
 mod wake;
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hostd_planted::{self as planted, Bug};
@@ -72,7 +72,7 @@ pub struct Applied {
     /// Events of the commands that took effect, in order.
     pub events: Vec<Event>,
     /// Changes that clients may watch, and published events, in order.
-    pub changed: Vec<Arc<LazyChanged>>,
+    pub changed: Vec<LazyChanged>,
     /// The write to disk that a checkpoint needs.
     pub flush: Option<FlushJob>,
     /// This node's state at the previous checkpoint differs from the leader's.
@@ -99,7 +99,7 @@ pub struct Machine {
     pub(crate) store: Store,
     pub(crate) state: State,
     /// Instances for log commands, by key space. Dropped at every checkpoint.
-    instances: HashMap<u32, Instance>,
+    instances: BTreeMap<u32, Instance>,
     /// Size of the replies of the batch that is being applied.
     batch_reply_bytes: usize,
     /// Fuel that the remaining calls of the running transaction can use together.
@@ -172,7 +172,7 @@ impl Machine {
             engine,
             store,
             state,
-            instances: HashMap::new(),
+            instances: BTreeMap::new(),
             batch_reply_bytes: 0,
             fuel_together: None,
             frozen_membership: None,

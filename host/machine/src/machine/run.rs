@@ -1,6 +1,6 @@
 //! Runs a plugin's code for a command. What it writes is not part of the state yet.
 
-use std::collections::hash_map;
+use std::collections::btree_map;
 use std::sync::Arc;
 
 use hostd_protocol::{Access, Outcome, Rejection};
@@ -75,8 +75,8 @@ impl Machine {
         let rules = self.rules();
         let reply_room = self.reply_room(limits);
         let instance = match self.instances.entry(code.space) {
-            hash_map::Entry::Occupied(place) => place.into_mut(),
-            hash_map::Entry::Vacant(place) => {
+            btree_map::Entry::Occupied(place) => place.into_mut(),
+            btree_map::Entry::Vacant(place) => {
                 let instance = Instance::new(
                     &self.engine,
                     code.plugin,

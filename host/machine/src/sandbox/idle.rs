@@ -12,7 +12,8 @@ const IDLE_MAX: usize = 4;
 
 /// An instance for queries, and its place among all of them.
 pub(crate) struct QueryInstance {
-    pub(crate) instance: Instance,
+    /// Boxed, because each query moves it twice.
+    pub(crate) instance: Box<Instance>,
     /// The last checkpoint before this instance was made. Instances are dropped at checkpoints. A plugin may cache
     /// what it reads in its memory, so an older instance could answer from an older state.
     checkpoint: Option<u64>,
@@ -36,7 +37,7 @@ impl QueryInstance {
         let slot = slot.ok_or_else(|| Fault::Instances("too many queries run at once".into()))?;
         let instance = Instance::new(engine, plugin, memory_bytes, fuel)?;
         Ok(instance.map(|instance| Self {
-            instance,
+            instance: Box::new(instance),
             checkpoint,
             _slot: slot,
         }))

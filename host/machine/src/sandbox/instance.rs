@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use hostd_planted::{self as planted, Bug};
 use hostd_protocol::{Access, Outcome, PluginDescription, Rejection, Reply};
+use serde_bytes::ByteBuf;
 use wasmtime::Store;
 use wasmtime::component::{self, ComponentNamedList, InstancePre, Lift, Lower, TypedFunc};
 
@@ -39,7 +40,7 @@ pub(crate) struct Finished {
     pub(crate) messages: Vec<Message>,
 }
 
-type CallParameters<'a> = (&'a str, Vec<Vec<u8>>);
+type CallParameters<'a> = (&'a str, &'a [&'a [u8]]);
 type CallResults = (Result<Vec<Token>, Refused>,);
 
 type StepResults = (Result<Option<Vec<u8>>, Refused>,);
@@ -85,15 +86,16 @@ impl Instance {
     }
 
     /// Runs a command: `apply` or `query`, as the task's access says.
-    pub(crate) fn call(&mut self, task: Task, command: &str, arguments: Vec<Vec<u8>>) -> Finished {
+    pub(crate) fn call(&mut self, task: Task, command: &str, arguments: &[ByteBuf]) -> Finished {
         let function = match task.access {
             Access::Write => self.apply,
             Access::Read => self.query,
         };
         let reply_room = task.reply_room;
-        let handed = arguments.iter().map(Vec::len).sum();
+        let handed = arguments.iter().map(|argument| argument.len()).sum();
+        let arguments: Vec<&[u8]> = arguments.iter().map(|argument| &argument[..]).collect();
         self.run(task, handed, |store| {
-            match function.call(store, (command, arguments))? {
+            match function.call(store, (command, &arguments))? {
                 (Ok(tokens),) => Ok(reply::assemble(tokens, reply_room)),
                 (Err(refused),) => Ok(Err(refused.into())),
             }

@@ -95,17 +95,12 @@ impl Parts {
 
 impl Part {
     /// The key as watchers see it; `None` if it does not have the declared form.
-    pub(crate) fn show_key(&self, key: &[u8]) -> Option<Arc<[u8]>> {
+    pub(crate) fn show_key<'a>(&self, key: &'a [u8]) -> Option<Cow<'a, [u8]>> {
         let rest = self.rest(key)?;
         if self.shown.is_empty() {
-            return Some(rest.into());
+            return Some(rest);
         }
         Some([self.shown.as_slice(), &rest].concat().into())
-    }
-
-    /// Size of the key as watchers see it.
-    pub(crate) fn shown_key_bytes(&self, key: &[u8]) -> Option<usize> {
-        Some(self.shown.len() + self.rest(key)?.len())
     }
 
     /// The shown part of a key after the common prefix.

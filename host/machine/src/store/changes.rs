@@ -52,8 +52,8 @@ pub(super) fn change_bytes(key: &[u8], value_bytes: usize) -> u64 {
     CHANGE_BYTES + (key.len() + value_bytes) as u64
 }
 
-/// An older value of at least this size is dropped as soon as nobody reads it; a smaller one stays until its row
-/// changes again.
+/// An older value is dropped as soon as nobody reads it, while it is still in the processor's cache. Of a row with several,
+/// those below this size stay until it changes again: looking for each would take quadratic time.
 const LARGE_BYTES: usize = 1 << 10;
 
 /// A scan copies this many rows while it holds the lock: first a few, then twice as many each time, up to the
@@ -114,6 +114,24 @@ impl Changes {
     pub(super) fn get<T>(&self, key: Sought<'_>, look: impl FnOnce(&Change) -> T) -> Option<T> {
         let table = self.table.read();
         table.find(key)?.at(self.number()).map(look)
+    }
+
+    /// Brings the changes of these keys into the processor's cache, and leaves the keys that have none.
+    pub(super) fn prefetch(&self, keys: &mut Vec<Sought<'_>>) {
+        let table = self.table.read();
+        let mut found = Vec::with_capacity(keys.len());
+        keys.retain(|key| {
+            // Comparing keys would wait for memory, and a wrong row does no harm.
+            let row = table.rows.find(key.hash, |_| true);
+            found.extend(row);
+            row.is_none()
+        });
+        for changed in found {
+            changed.key.touch();
+            if let Some(Some(row)) = &changed.versions.change {
+                row.touch();
+            }
+        }
     }
 
     /// Sets the change of `key`. `added` means that the key may be missing in the layers below.
@@ -234,7 +252,9 @@ impl Table {
         if versions.is_empty() {
             place.remove();
             self.added.remove(&key);
-        } else if versions.before.is_some() && (is_gone || old_bytes >= Some(LARGE_BYTES)) {
+        } else if let Some(before) = &versions.before
+            && (before.before.is_none() || is_gone || old_bytes >= Some(LARGE_BYTES))
+        {
             self.untidy.push_back((self.number, key));
         }
         old_bytes

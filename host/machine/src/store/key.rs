@@ -21,6 +21,11 @@ pub(crate) enum Key {
 const SHORT_BYTES: usize = 38;
 
 impl Key {
+    /// Brings the key into the processor's cache.
+    pub(super) fn touch(&self) {
+        std::hint::black_box(self.last().copied());
+    }
+
     /// Memory that the key has on the heap.
     pub(super) fn heap_bytes(&self) -> usize {
         match self {

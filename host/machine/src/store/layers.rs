@@ -244,6 +244,14 @@ impl Layers {
             .or_else(|| self.frozen(key, &look))
     }
 
+    /// Brings those of these rows that are in memory into the processor's cache. Finding a row takes three cache misses in a
+    /// row; in a short loop, those of many rows overlap.
+    pub(crate) fn prefetch(&self, keys: &[Key]) {
+        let mut keys: Vec<_> = keys.iter().map(|key| Sought::new(key)).collect();
+        self.active.prefetch(&mut keys);
+        self.base.recent.prefetch(&keys);
+    }
+
     /// The row at `key`.
     pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Row>, Fault> {
         let key = Sought::new(key);

@@ -89,6 +89,16 @@ impl Recent {
         Some(seen)
     }
 
+    /// Brings the rows of these keys into the processor's cache.
+    pub(super) fn prefetch(&self, keys: &[Sought<'_>]) {
+        for key in keys {
+            if let Some(kept) = self.part(*key).young.rows.find(key.hash, |_| true) {
+                kept.key.touch();
+                kept.row.iter().for_each(Row::touch);
+            }
+        }
+    }
+
     /// Caches what the checkpoint `number` has for a key.
     pub(super) fn add(&self, key: Sought<'_>, number: u32, row: Change) {
         let mut part = self.part(key);

@@ -32,6 +32,11 @@ impl Row {
         (bytes, digest_share(key, hash))
     }
 
+    /// Brings both ends of the value into the processor's cache.
+    pub(super) fn touch(&self) {
+        std::hint::black_box((Arc::strong_count(&self.value), self.value.last().copied()));
+    }
+
     /// The same row with another revision. For tests: no client sees the difference, only the digest does.
     pub(crate) fn altered(&self) -> Self {
         let position = self.revision.position ^ (1 << 31);

@@ -83,7 +83,7 @@ impl View {
                     bytes += key.len() + value.len();
                     keys.push(PresentKey {
                         plugin: Arc::clone(&installed.name),
-                        key,
+                        key: key.into(),
                         value,
                         revision: row.revision,
                     });

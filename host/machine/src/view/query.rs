@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use hostd_planted::{self as planted, Bug};
-use hostd_protocol::{Access, Outcome, Rejection, RejectionCode, TimeNs};
+use hostd_protocol::{Access, Call, Outcome, Rejection, RejectionCode, TimeNs};
 use serde_bytes::ByteBuf;
 
 use super::View;
@@ -63,6 +63,18 @@ impl Ran {
 }
 
 impl View {
+    /// Prepares for several reads: brings the rows that they probably need into the processor's cache.
+    pub fn prefetch(&self, calls: &[Call]) {
+        let keys = calls.iter().filter_map(|call| {
+            Some((
+                call.plugin.as_deref(),
+                call.command.as_str(),
+                &call.arguments.first()?[..],
+            ))
+        });
+        self.layers.prefetch(&self.catalogue.likely_rows(keys));
+    }
+
     /// Runs a read command at the view's time. Takes as long as the command does, in the caller's thread.
     ///
     /// Random numbers drawn in a query are the same for the same state.
@@ -169,7 +181,6 @@ impl View {
             },
             messages: Messages::Kept(Vec::new()),
         };
-        let arguments = arguments.iter().map(|argument| argument.to_vec()).collect();
         let finished = held.instance.call(task, &target.command, arguments);
         target.installed.spent.add(&finished.outcome, finished.fuel);
         if !held.instance.poisoned && !self.recycle {

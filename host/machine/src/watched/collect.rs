@@ -3,36 +3,64 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use hostd_protocol::{ChangeEvent, Revision};
+use hostd_protocol::{ChangeEvent, Changed, Revision, codec};
+use serde_bytes::Bytes;
 
-use super::lazy::{LazyChanged, What, Written};
+use super::lazy::{BLOCK_BYTES, Block, LazyChanged, Written};
 use crate::catalogue::{Catalogue, Installed};
 use crate::sandbox::Event;
-use crate::store::{Key, Writes, space_prefix};
+use crate::store::{Writes, space_prefix};
 
 /// If a command changes more than this, watchers are not sent each change, but are told that the plugin's whole state
 /// is new. With its envelope, this much fits into a frame.
 const COMMAND_BYTES_MAX: usize = 40 << 20;
 
-/// Changes are usually kept as they were written, with the whole value. If more than this of a value is hidden from
-/// watchers, only the shown part is kept: memory is counted by shown sizes.
-const HIDDEN_BYTES_MAX: usize = 64;
-
 /// Collects the changes of commands for watchers.
 #[derive(Default)]
 pub(crate) struct Collector {
-    /// Changes of the running command.
-    running: Vec<Written>,
-    running_bytes: usize,
+    running: Running,
+    /// Changes of the commands before it in its entry: the last ones, and the others.
+    block: Block,
+    ended: Vec<LazyChanged>,
     /// Changes that are not on disk yet; `None` if they are not to be saved.
     unsaved: Option<Unsaved>,
+}
+
+/// The changes of the running command.
+#[derive(Default)]
+struct Running {
+    encoded: Vec<u8>,
+    count: usize,
+    /// Approximate memory that they take when they are decoded.
+    bytes: usize,
+    plugins: Vec<Arc<str>>,
+}
+
+impl Running {
+    fn push(&mut self, plugin: &Arc<str>, written: Written<'_>) {
+        if !self.plugins.contains(plugin) {
+            self.plugins.push(Arc::clone(plugin));
+        }
+        self.count += 1;
+        self.bytes += ChangeEvent::size_bytes_of(written.content_bytes());
+        if self.bytes <= COMMAND_BYTES_MAX {
+            self.encoded = codec::append(&(&**plugin, written), std::mem::take(&mut self.encoded));
+        }
+    }
+
+    fn clear(&mut self) {
+        (self.count, self.bytes) = (0, 0);
+        self.plugins.clear();
+        self.encoded.clear();
+        self.encoded.shrink_to(BLOCK_BYTES);
+    }
 }
 
 /// The newest changes, up to a size.
 pub(super) struct Unsaved {
     pub(super) bytes_max: usize,
     pub(super) bytes: usize,
-    pub(super) changed: VecDeque<Arc<LazyChanged>>,
+    pub(super) changed: VecDeque<LazyChanged>,
     /// All changes since this revision are there.
     pub(super) from: Revision,
 }
@@ -65,41 +93,25 @@ impl Collector {
                 };
                 let shown = parts
                     .of(key)
-                    .and_then(|part| Some((part, part.shown_key_bytes(key)?)));
-                let Some((part, key_bytes)) = shown else {
+                    .and_then(|part| Some((part, part.show_key(key)?)));
+                let Some((part, key)) = shown else {
                     continue;
                 };
-                let value_bytes = write
-                    .as_ref()
-                    .map_or(0, |value| part.shown_value_bytes(value));
-                let hidden_bytes = write.as_ref().map_or(0, |value| value.len() - value_bytes);
-                if hidden_bytes > HIDDEN_BYTES_MAX
-                    && let (Some(key), Some(value)) = (part.show_key(key), write)
-                {
-                    let value = part.show_value(value);
-                    let event = ChangeEvent::Put { key, value };
-                    self.push(Written::event(&installed.name, event));
-                    continue;
-                }
-                self.push(Written {
-                    plugin: Arc::clone(&installed.name),
-                    what: What::Row {
-                        parts: Arc::clone(parts),
-                        key: Key::clone(row_key),
-                        prefix_bytes: space.len(),
-                        value: write.clone(),
-                        expired,
+                let key = Bytes::new(&key);
+                let written = match write {
+                    Some(value) => Written::Put {
+                        key,
+                        value: Bytes::new(&value[..part.shown_value_bytes(value)]),
                     },
-                    bytes: ChangeEvent::size_bytes_of(key_bytes + value_bytes),
-                });
+                    None => Written::Delete { key, expired },
+                };
+                self.running.push(&installed.name, written);
             }
         }
-        for event in events {
-            let event = ChangeEvent::Published {
-                topic: Arc::clone(&event.topic),
-                payload: Arc::clone(&event.payload),
-            };
-            self.push(Written::event(&installed.name, event));
+        for Event { topic, payload, .. } in events {
+            let payload = Bytes::new(payload);
+            self.running
+                .push(&installed.name, Written::Published { topic, payload });
         }
     }
 
@@ -119,7 +131,7 @@ impl Collector {
             let shown = installed.shows() || now.is_some_and(|now| now.shows());
             if shown && now.map(|now| shows(now)) != Some(shows(installed)) {
                 renewed = true;
-                self.push(Written::event(&installed.name, ChangeEvent::Renewed));
+                self.running.push(&installed.name, Written::Renewed);
             }
         }
         for installed in after.installed().filter(|installed| installed.shows()) {
@@ -128,52 +140,41 @@ impl Collector {
                 before.get(&installed.name).is_none() && before.record(&installed.name).is_some();
             if comes_back {
                 renewed = true;
-                self.push(Written::event(&installed.name, ChangeEvent::Renewed));
+                self.running.push(&installed.name, Written::Renewed);
             }
         }
         renewed
     }
 
-    fn push(&mut self, written: Written) {
-        let renewed = |before: &Written| {
-            before.plugin == written.plugin
-                && matches!(before.what, What::Event(ChangeEvent::Renewed))
-        };
-        if self.running_bytes > COMMAND_BYTES_MAX && self.running.iter().any(renewed) {
+    /// Ends the running command.
+    pub(crate) fn end_command(&mut self, revision: Revision) {
+        let running = &mut self.running;
+        if running.count == 0 {
             return;
         }
-        self.running_bytes += written.bytes;
-        self.running.push(written);
-        if self.running_bytes > COMMAND_BYTES_MAX {
-            self.forget_running();
-        }
-    }
-
-    /// Replaces the changes of the running command by one for each plugin: its whole state is new.
-    fn forget_running(&mut self) {
-        let mut plugins: Vec<Arc<str>> = Vec::new();
-        for written in self.running.drain(..) {
-            if !plugins.contains(&written.plugin) {
-                plugins.push(written.plugin);
+        if running.bytes > COMMAND_BYTES_MAX {
+            for plugin in std::mem::take(running).plugins {
+                running.push(&plugin, Written::Renewed);
             }
         }
-        self.running = plugins
-            .iter()
-            .map(|plugin| Written::event(plugin, ChangeEvent::Renewed))
-            .collect();
+        let bytes = Changed::size_bytes_of(std::iter::once(running.bytes));
+        self.block
+            .push(revision, running.count, &running.encoded, bytes);
+        running.clear();
+        if self.block.is_full() {
+            self.block.close(&mut self.ended);
+        }
     }
 
-    /// Ends the running command and returns its changes, if there are any.
-    pub(crate) fn end(&mut self, revision: Revision) -> Option<Arc<LazyChanged>> {
-        self.running_bytes = 0;
-        if self.running.is_empty() {
-            return None;
-        }
-        let changed = Arc::new(LazyChanged::new(revision, &mut self.running));
+    /// Ends an entry, and returns what its commands have changed.
+    pub(crate) fn end_entry(&mut self) -> Vec<LazyChanged> {
+        self.block.close(&mut self.ended);
         if let Some(unsaved) = &mut self.unsaved {
-            unsaved.push(Arc::clone(&changed));
+            for changed in &self.ended {
+                unsaved.push(changed.clone());
+            }
         }
-        Some(changed)
+        std::mem::take(&mut self.ended)
     }
 
     /// Call this when the state was replaced by that of the checkpoint at `index`.
@@ -194,7 +195,7 @@ impl Collector {
 }
 
 impl Unsaved {
-    fn push(&mut self, changed: Arc<LazyChanged>) {
+    fn push(&mut self, changed: LazyChanged) {
         self.bytes += changed.size_bytes();
         self.changed.push_back(changed);
         while self.bytes > self.bytes_max {
@@ -211,30 +212,53 @@ impl Unsaved {
 mod tests {
     use super::*;
 
-    fn put(plugin: &Arc<str>, bytes: usize) -> Written {
-        let event = ChangeEvent::Put {
-            key: b"k"[..].into(),
-            value: vec![0; bytes].into(),
-        };
-        Written::event(plugin, event)
+    fn put(collector: &mut Collector, plugin: &Arc<str>, bytes: usize) {
+        let value = vec![0; bytes];
+        let (key, value) = (Bytes::new(b"k"), Bytes::new(&value));
+        collector.running.push(plugin, Written::Put { key, value });
+    }
+
+    fn end(collector: &mut Collector, index: u64) -> Arc<Changed> {
+        collector.end_command(Revision::start_of(index));
+        collector.end_entry()[0].read()
+    }
+
+    #[test]
+    fn each_command_of_several_blocks_is_read_and_saved_as_it_was_written() {
+        let mut collector = Collector::default();
+        for position in 0..1_000 {
+            put(&mut collector, &"one".into(), position as usize);
+            collector.end_command(Revision { index: 1, position });
+        }
+        let all = collector.end_entry();
+        let saved: Vec<_> = all.iter().map(|one| one.encode(Vec::new())).collect();
+        assert_eq!(all.len(), 1_000);
+        for (position, (lazy, saved)) in all.iter().zip(saved).enumerate() {
+            let read = lazy.read();
+            let (key, value) = (b"k"[..].into(), vec![0; position].into());
+            assert_eq!(read.changes[0].event, ChangeEvent::Put { key, value });
+            assert_eq!(read.revision.position as usize, position);
+            assert_eq!(saved, codec::encode(&*read));
+            assert_eq!(saved, lazy.encode(Vec::new()));
+        }
     }
 
     #[test]
     fn too_many_changes_are_reported_as_a_new_state() {
         let mut collector = Collector::default();
         let (one, other): (Arc<str>, Arc<str>) = ("one".into(), "other".into());
-        collector.push(put(&one, 10));
-        collector.push(put(&other, COMMAND_BYTES_MAX));
-        collector.push(put(&one, 10));
-        let changed = collector.end(Revision::start_of(1)).unwrap().read();
+        put(&mut collector, &one, 10);
+        put(&mut collector, &other, COMMAND_BYTES_MAX);
+        put(&mut collector, &one, 10);
+        let changed = end(&mut collector, 1);
         let told: Vec<_> = changed
             .changes
             .iter()
             .map(|change| (&*change.plugin, change.event == ChangeEvent::Renewed))
             .collect();
         assert_eq!(told, [("one", true), ("other", true)]);
-        collector.push(put(&one, 10));
-        let next = collector.end(Revision::start_of(2)).unwrap().read();
+        put(&mut collector, &one, 10);
+        let next = end(&mut collector, 2);
         assert!(matches!(next.changes[0].event, ChangeEvent::Put { .. }));
     }
 
@@ -244,8 +268,8 @@ mod tests {
         collector.keep(Revision::start_of(5), 1_000);
         let plugin: Arc<str> = "one".into();
         for index in 5..10 {
-            collector.push(put(&plugin, 200));
-            collector.end(Revision::start_of(index));
+            put(&mut collector, &plugin, 200);
+            end(&mut collector, index);
         }
         let unsaved = collector.take_unsaved(9).unwrap();
         assert_eq!(unsaved.changed.len(), 3);

@@ -1,156 +1,164 @@
-//! The changes of one command, as it wrote them. They are converted for watchers only when the first watcher reads
-//! them.
+//! The changes of commands, encoded one after another in blocks. Most changes have no watcher: they need no memory of
+//! their own, and a checkpoint saves them as they are. A block is decoded when the first watcher reads from it.
 
-use std::slice;
+use std::ops::Range;
 use std::sync::Arc;
 
-use hostd_protocol::{Change, ChangeEvent, Changed, Revision};
+use hostd_protocol::{Changed, Revision, codec};
 use parking_lot::Mutex;
+use serde::Serialize;
+use serde_bytes::Bytes;
 
-use crate::sandbox::Parts;
-use crate::store::Key;
+/// A [`hostd_protocol::ChangeEvent`] that borrows its content. Both have the same encoding.
+#[derive(Serialize)]
+pub(super) enum Written<'a> {
+    Put { key: &'a Bytes, value: &'a Bytes },
+    Delete { key: &'a Bytes, expired: bool },
+    Published { topic: &'a str, payload: &'a Bytes },
+    Renewed,
+}
 
-/// The changes of one command. They are converted to what watchers see when the first watcher reads them, because most
-/// changes have no watcher.
-#[derive(Debug)]
+impl Written<'_> {
+    /// Size of its keys and values.
+    pub(super) fn content_bytes(&self) -> usize {
+        match self {
+            Self::Put { key, value } => key.len() + value.len(),
+            Self::Delete { key, .. } => key.len(),
+            Self::Published { topic, payload } => topic.len() + payload.len(),
+            Self::Renewed => 0,
+        }
+    }
+}
+
+/// The changes of one command. Cloning is cheap.
+#[derive(Clone, Debug)]
 pub struct LazyChanged {
-    revision: Revision,
-    bytes: usize,
-    form: Mutex<Form>,
+    block: Arc<Mutex<Form>>,
+    place: Place,
 }
 
 #[derive(Debug)]
 enum Form {
-    /// A single change, as of most commands. It needs no memory of its own.
-    One(Written),
-    Several(Box<[Written]>),
-    Shown(Arc<Changed>),
+    /// The encoding of a list of [`Changed`].
+    Encoded(Box<[u8]>),
+    Decoded(Box<[Arc<Changed>]>),
 }
 
-/// A change as it was written.
+/// A command in a block. Blocks are far smaller than 4 GiB.
 #[derive(Clone, Debug)]
-pub(super) struct Written {
-    pub(super) plugin: Arc<str>,
-    pub(super) what: What,
-    /// Size of the change as watchers see it.
-    pub(super) bytes: usize,
+struct Place {
+    revision: Revision,
+    /// Approximate memory of the decoded changes.
+    size_bytes: u32,
+    number: u32,
+    encoded: Range<u32>,
 }
 
-#[derive(Clone, Debug)]
-pub(super) enum What {
-    /// A row of the watched state.
-    Row {
-        /// All parts that the plugin shows.
-        parts: Arc<Parts>,
-        /// The row's key. The plugin's own key begins after `prefix_bytes`.
-        key: Key,
-        prefix_bytes: usize,
-        value: Option<Arc<[u8]>>,
-        expired: bool,
-    },
-    /// A change that is not a row.
-    Event(ChangeEvent),
+/// A block that is being written.
+#[derive(Default)]
+pub(super) struct Block {
+    encoded: Vec<u8>,
+    places: Vec<Place>,
 }
 
-impl Written {
-    pub(super) fn event(plugin: &Arc<str>, event: ChangeEvent) -> Self {
-        Self {
-            plugin: Arc::clone(plugin),
-            bytes: event.size_bytes(),
-            what: What::Event(event),
-        }
+/// Size from which no command is added to a block. It stays in memory until its last command is dropped.
+pub(super) const BLOCK_BYTES: usize = 32 << 10;
+
+impl Block {
+    /// Adds a command with `count` encoded changes.
+    pub(super) fn push(
+        &mut self,
+        revision: Revision,
+        count: usize,
+        changes: &[u8],
+        size_bytes: usize,
+    ) {
+        let start = self.encoded.len() as u32;
+        self.encoded = codec::append(&(revision, count), std::mem::take(&mut self.encoded));
+        self.encoded.extend_from_slice(changes);
+        self.places.push(Place {
+            revision,
+            size_bytes: size_bytes as u32,
+            number: self.places.len() as u32,
+            encoded: start..self.encoded.len() as u32,
+        });
     }
 
-    /// The change as watchers see it.
-    fn show(&self) -> Change {
-        let event = match &self.what {
-            What::Event(event) => event.clone(),
-            What::Row {
-                parts,
-                key,
-                prefix_bytes,
-                value,
-                expired,
-            } => {
-                let key = &key[*prefix_bytes..];
-                let part = parts.of(key).expect("only what is shown is kept");
-                let key = part.show_key(key).expect("only what is shown is kept");
-                match value {
-                    Some(value) => ChangeEvent::Put {
-                        key,
-                        value: part.show_value(value),
-                    },
-                    None => ChangeEvent::Delete {
-                        key,
-                        expired: *expired,
-                    },
-                }
-            }
-        };
-        Change {
-            plugin: Arc::clone(&self.plugin),
-            event,
+    pub(super) fn is_full(&self) -> bool {
+        self.encoded.len() >= BLOCK_BYTES
+    }
+
+    /// Moves its commands to `changed`, and begins the next block.
+    pub(super) fn close(&mut self, changed: &mut Vec<LazyChanged>) {
+        if self.places.is_empty() {
+            return;
         }
+        let head = codec::encode(&self.places.len());
+        let encoded = [&head[..], &self.encoded].concat().into();
+        let block = Arc::new(Mutex::new(Form::Encoded(encoded)));
+        let head = head.len() as u32;
+        changed.extend(self.places.drain(..).map(|place| LazyChanged {
+            block: Arc::clone(&block),
+            place: Place {
+                encoded: head + place.encoded.start..head + place.encoded.end,
+                ..place
+            },
+        }));
+        self.encoded.clear();
+        self.encoded.shrink_to(2 * BLOCK_BYTES);
     }
 }
 
 impl LazyChanged {
-    /// Takes the changes of a command out of `written`.
-    pub(super) fn new(revision: Revision, written: &mut Vec<Written>) -> Self {
-        let bytes = Changed::size_bytes_of(written.iter().map(|written| written.bytes));
-        let form = match written.pop() {
-            Some(only) if written.is_empty() => Form::One(only),
-            last => Form::Several(written.drain(..).chain(last).collect()),
-        };
-        Self {
-            revision,
-            bytes,
-            form: Mutex::new(form),
-        }
-    }
-
     /// The revision of the command.
     pub fn revision(&self) -> Revision {
-        self.revision
+        self.place.revision
     }
 
     /// Approximate memory of the changes as watchers see them.
     pub fn size_bytes(&self) -> usize {
-        self.bytes
+        self.place.size_bytes as usize
     }
 
-    /// The changes for a watcher. They stay converted, for the next one.
+    /// The changes for a watcher. They stay decoded, for the next one.
     pub fn read(&self) -> Arc<Changed> {
-        let mut form = self.form.lock();
-        let shown = self.show(&form);
-        *form = Form::Shown(Arc::clone(&shown));
-        shown
+        let mut form = self.block.lock();
+        loop {
+            match &*form {
+                Form::Decoded(all) => return Arc::clone(&all[self.place.number as usize]),
+                Form::Encoded(bytes) => {
+                    let all: Vec<Changed> = codec::decode(bytes).expect("`Block` has encoded it");
+                    *form = Form::Decoded(all.into_iter().map(Arc::new).collect());
+                }
+            }
+        }
     }
 
-    /// The changes for a single use: they are not kept converted.
-    pub(super) fn look(&self) -> Arc<Changed> {
-        self.show(&self.form.lock())
-    }
-
-    fn show(&self, form: &Form) -> Arc<Changed> {
-        let written = match form {
-            Form::Shown(changed) => return Arc::clone(changed),
-            Form::One(written) => slice::from_ref(written),
-            Form::Several(written) => &written[..],
-        };
-        Arc::new(Changed {
-            revision: self.revision,
-            changes: written.iter().map(Written::show).collect(),
-        })
+    /// Adds the encoding of the changes to a buffer.
+    pub(super) fn encode(&self, mut buffer: Vec<u8>) -> Vec<u8> {
+        let Place {
+            number, encoded, ..
+        } = &self.place;
+        match &*self.block.lock() {
+            Form::Decoded(all) => codec::append(&*all[*number as usize], buffer),
+            Form::Encoded(bytes) => {
+                buffer.extend_from_slice(&bytes[encoded.start as usize..encoded.end as usize]);
+                buffer
+            }
+        }
     }
 }
 
 impl From<Arc<Changed>> for LazyChanged {
     fn from(changed: Arc<Changed>) -> Self {
         Self {
-            revision: changed.revision,
-            bytes: changed.size_bytes(),
-            form: Mutex::new(Form::Shown(changed)),
+            place: Place {
+                revision: changed.revision,
+                size_bytes: changed.size_bytes() as u32,
+                number: 0,
+                encoded: 0..0,
+            },
+            block: Arc::new(Mutex::new(Form::Decoded([changed].into()))),
         }
     }
 }

@@ -11,6 +11,7 @@ use hostd_protocol::{Changed, Revision, codec};
 use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition, WriteTransaction};
 use serde::{Deserialize, Serialize};
 
+use super::LazyChanged;
 use super::collect::{Collector, Unsaved};
 use crate::Fault;
 use crate::store::Beside;
@@ -88,7 +89,7 @@ fn save(transaction: &WriteTransaction, index: u64, new: &NewPast) -> Result<(),
         }
     };
     let mut table = transaction.open_table(PAST)?;
-    let mut chunk: Vec<Arc<Changed>> = Vec::new();
+    let mut chunk = Vec::new();
     let mut bytes = 0;
     for changed in &unsaved.changed {
         if !chunk.is_empty() && bytes + changed.size_bytes() > CHUNK_BYTES {
@@ -96,7 +97,7 @@ fn save(transaction: &WriteTransaction, index: u64, new: &NewPast) -> Result<(),
             chunk.clear();
             bytes = 0;
         }
-        chunk.push(changed.look());
+        chunk.push(changed);
         bytes += changed.size_bytes();
     }
     if !chunk.is_empty() {
@@ -111,7 +112,7 @@ fn save(transaction: &WriteTransaction, index: u64, new: &NewPast) -> Result<(),
 fn append(
     table: &mut redb::Table<'_, u64, &'static [u8]>,
     head: &mut Head,
-    changed: &[Arc<Changed>],
+    changed: &[&LazyChanged],
 ) -> Result<(), Fault> {
     let chunk = sealed(changed);
     table.insert(head.next, chunk.as_slice())?;
@@ -195,9 +196,11 @@ fn head(bytes: Option<&[u8]>) -> Option<Head> {
     codec::decode(bytes?).ok()
 }
 
-fn sealed(changed: &[Arc<Changed>]) -> Vec<u8> {
-    let changed: Vec<&Changed> = changed.iter().map(|changed| &**changed).collect();
-    let bytes = codec::encode(&changed);
+fn sealed(changed: &[&LazyChanged]) -> Vec<u8> {
+    let mut bytes = codec::append(&changed.len(), Vec::with_capacity(CHUNK_BYTES));
+    for changed in changed {
+        bytes = changed.encode(bytes);
+    }
     let mut chunk = blake3::hash(&bytes).as_bytes()[..CHECK_BYTES].to_vec();
     chunk.extend_from_slice(&bytes);
     chunk
@@ -243,10 +246,7 @@ mod tests {
             let unsaved = Unsaved {
                 bytes_max: 1 << 20,
                 bytes: 0,
-                changed: changed
-                    .into_iter()
-                    .map(|changed| Arc::new(changed.into()))
-                    .collect(),
+                changed: changed.into_iter().map(LazyChanged::from).collect(),
                 from: Revision::start_of(from),
             };
             save(&transaction, index, &NewPast { follows, unsaved }).unwrap();

@@ -48,7 +48,7 @@ struct State {
 /// The changes of one command.
 #[derive(Debug)]
 struct Kept {
-    changed: Arc<LazyChanged>,
+    changed: LazyChanged,
     /// Size of all changes so far, up to this one.
     bytes: u64,
 }
@@ -84,7 +84,7 @@ impl Hub {
         let mut bytes = 0;
         let kept = past.changed.into_iter().map(|changed| {
             bytes += changed.size_bytes() as u64;
-            let changed = Arc::new(changed.into());
+            let changed = changed.into();
             Kept { changed, bytes }
         });
         let kept: VecDeque<_> = kept.collect();
@@ -107,7 +107,7 @@ impl Hub {
     }
 
     /// Adds the changes of everything before `next`, and wakes the watchers that they are for.
-    pub(crate) fn publish(&self, changed: impl Iterator<Item = Arc<LazyChanged>>, next: Revision) {
+    pub(crate) fn publish(&self, changed: impl Iterator<Item = LazyChanged>, next: Revision) {
         let mut wakers = Vec::new();
         {
             let mut state = self.state.lock();
@@ -281,7 +281,7 @@ impl Cursor {
         &mut self,
         context: &Context<'_>,
         ahead: usize,
-    ) -> Result<Option<Vec<Arc<LazyChanged>>>, Failure> {
+    ) -> Result<Option<Vec<LazyChanged>>, Failure> {
         let hub = Arc::clone(&self.hub);
         let mut state = hub.state.lock();
         if state.cuts > self.cuts {
@@ -298,7 +298,7 @@ impl Cursor {
             let skipped = (at - state.dropped) as usize;
             if skipped < state.past.len() {
                 let next = state.past.iter().skip(skipped).take(ahead);
-                return Ok(Some(next.map(|kept| Arc::clone(&kept.changed)).collect()));
+                return Ok(Some(next.map(|kept| kept.changed.clone()).collect()));
             }
             self.at = None;
             self.was_current = true;
@@ -406,7 +406,7 @@ mod tests {
         };
         let next = Revision::start_of(index + 1);
         let changed = LazyChanged::from(Arc::new(changed));
-        hub.publish([Arc::new(changed)].into_iter(), next);
+        hub.publish([changed].into_iter(), next);
     }
 
     fn put(hub: &Hub, index: u64, key: &str, bytes: usize) {

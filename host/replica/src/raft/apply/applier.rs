@@ -49,7 +49,7 @@ pub(crate) struct Applier {
     pub(super) fault: watch::Sender<Option<String>>,
     pub(super) hub: Arc<Hub>,
     /// What was changed and is not published yet.
-    pub(super) changed: Vec<Arc<LazyChanged>>,
+    pub(super) changed: Vec<LazyChanged>,
     /// As watchers know it.
     pub(super) policy: Arc<Policy>,
     pub(super) midway: Midway,
