@@ -44,7 +44,7 @@ fn read(applied: &Applied) -> Vec<String> {
     let changed: Vec<_> = applied
         .changed
         .iter()
-        .map(|changed| changed.read())
+        .map(hostd_machine::LazyChanged::read)
         .collect();
     for (lazy, changed) in applied.changed.iter().zip(&changed) {
         assert_eq!(lazy.size_bytes(), changed.size_bytes());
