@@ -1,7 +1,8 @@
 //! Credentials that can be replaced while a node runs.
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
+use parking_lot::RwLock;
 use rustls::RootCertStore;
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::pki_types::{CertificateDer, UnixTime};
@@ -23,16 +24,12 @@ struct Current {
 impl CurrentCredentials {
     /// The present ones.
     pub fn get(&self) -> Credentials {
-        self.0
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .credentials
-            .clone()
+        self.0.read().credentials.clone()
     }
 
     /// Uses others from now on. [`Credentials::fit_successor`] must have accepted them.
     pub fn replace(&self, credentials: Credentials) {
-        let mut current = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.0.write();
         *current = Current {
             credentials,
             not_renewed: None,
@@ -41,13 +38,13 @@ impl CurrentCredentials {
 
     /// Why the certificate could not be renewed; `None` if it did not have to be, or was.
     pub fn not_renewed(&self) -> Option<String> {
-        let current = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let current = self.0.read();
         current.not_renewed.clone()
     }
 
     /// Notes how an attempt to renew the certificate ended.
     pub fn note_renewal(&self, failed: Option<String>) {
-        let mut current = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.0.write();
         current.not_renewed = failed;
     }
 }
