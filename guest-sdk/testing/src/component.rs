@@ -2,7 +2,9 @@
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 /// The component that the crate at `manifest_dir` makes.
 ///
@@ -16,7 +18,7 @@ pub fn component(manifest_dir: impl AsRef<Path>) -> Arc<[u8]> {
     static BUILT: Mutex<Option<HashMap<PathBuf, Arc<[u8]>>>> = Mutex::new(None);
     let manifest_dir = manifest_dir.as_ref();
     // A build that failed left nothing half done: the next test may report it again.
-    let mut built = BUILT.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut built = BUILT.lock();
     let built = built.get_or_insert_default();
     if let Some(component) = built.get(manifest_dir) {
         return Arc::clone(component);

@@ -1,8 +1,9 @@
 //! A cluster of one node in the test's process. The test controls its clock.
 
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use hostd_machine::{
     Applied, Budget, CORRECTION_NS, Engine, Input, Machine, Plugin, Position, QueryTime,
 };
@@ -269,7 +270,7 @@ pub fn engine() -> Arc<Engine> {
 /// Keeps a plugin for the next test, because the engine drops compiled code without references.
 fn keep(plugin: Arc<Plugin>) {
     static KEPT: Mutex<Vec<Arc<Plugin>>> = Mutex::new(Vec::new());
-    let mut kept = KEPT.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut kept = KEPT.lock();
     if !kept.iter().any(|other| Arc::ptr_eq(other, &plugin)) {
         kept.push(plugin);
     }

@@ -6,12 +6,11 @@ use std::{
     io,
     ops::Range,
     panic::AssertUnwindSafe,
-    sync::{PoisonError, RwLock},
 };
 
 use hostd_planted::{self as planted, Bug};
 use hostd_protocol::NodeId;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 
 use super::{
     error::{OpenLogError, Problem, lost},
@@ -249,7 +248,7 @@ impl LogDatabase {
         group: u64,
         indexes: Range<u64>,
     ) -> io::Result<impl Iterator<Item = io::Result<LogEntry>>> {
-        let reading = self.reading.read().unwrap_or_else(PoisonError::into_inner);
+        let reading = self.reading.read();
         let (rows, places) = {
             let durable = self.durable.lock();
             let shelf = durable.shelves.0.get(&group);
