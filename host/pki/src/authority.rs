@@ -16,8 +16,9 @@ use x509_parser::certificate::X509Certificate;
 use x509_parser::prelude::FromDer;
 
 use crate::credentials::certificates;
+use crate::error::rfc3339;
+use crate::files::node_stem;
 use crate::identity::{ca_common_name, cluster_of_authority};
-use crate::info::rfc3339;
 use crate::{
     ADMIN, CA_FILE, CA_KEY_FILE, CA_VALIDITY_DAYS, Credentials, Identity, LEAF_VALIDITY_DAYS,
     PkiError, ServerNames, certificate_file, files, issued, key_file,
@@ -375,11 +376,6 @@ pub(crate) fn self_signed(cluster: &str, key: &KeyPair) -> Result<Certificate, P
     parameters.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     parameters.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     Ok(parameters.self_signed(key)?)
-}
-
-/// The name of a node's files, without their ending.
-pub fn node_stem(id: NodeId) -> String {
-    format!("node-{id}")
 }
 
 /// Loads a node's credentials from a pki directory. Before that it makes what is missing there, as far as it can: the

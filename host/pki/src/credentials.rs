@@ -15,12 +15,12 @@ use time::{Duration, OffsetDateTime};
 use x509_parser::certificate::X509Certificate;
 use x509_parser::prelude::FromDer;
 
-use crate::authority::node_stem;
+use crate::error::rfc3339;
+use crate::files::node_stem;
 use crate::identity::cluster_of_authority;
-use crate::info::rfc3339;
 use crate::{
     CA_FILE, Identity, PkiError, RENEW_BEFORE_DAYS, ServerNames, certificate_file, files, key_file,
-    tls,
+    verifier,
 };
 
 /// What one side of a connection needs: its certificate chain, its private key, and the authorities that it trusts.
@@ -126,7 +126,7 @@ impl Credentials {
             });
         }
 
-        let provider = tls::provider();
+        let provider = verifier::provider();
         let certified = certify(chain, private, &provider, cert, key)?;
         Ok(Self {
             provider,
@@ -299,7 +299,7 @@ fn private_key(path: &Path) -> Result<Option<PrivateKeyDer<'static>>, PkiError> 
 pub(crate) fn is_for_key_in(certificate: CertificateDer<'static>, key: &Path) -> bool {
     match private_key(key) {
         Ok(Some(private)) => {
-            CertifiedKey::from_der(vec![certificate], private, &tls::provider()).is_ok()
+            CertifiedKey::from_der(vec![certificate], private, &verifier::provider()).is_ok()
         }
         Ok(None) => true,
         Err(_) => false,

@@ -8,7 +8,7 @@ use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::ParsedCertificate;
 
-use crate::{Credentials, PkiError, tls};
+use crate::{Credentials, PkiError, verifier};
 
 /// The present credentials. Each new connection uses those of that moment; open connections stay as they are.
 #[derive(Clone, Debug)]
@@ -95,7 +95,7 @@ pub(crate) fn verify_node(
             authorities,
             intermediates,
             UnixTime::now(),
-            tls::provider().signature_verification_algorithms.all,
+            verifier::provider().signature_verification_algorithms.all,
         )
     });
     verified.map_err(|error| {

@@ -20,12 +20,13 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::TLS13;
 use rustls::{ClientConfig, ServerConfig};
 
-use crate::authority::{CERTIFICATE_MODE, KEY_MODE, node_stem, random};
+use crate::authority::{CERTIFICATE_MODE, KEY_MODE, random};
 use crate::credentials::is_for_key_in;
+use crate::files::node_stem;
 use crate::verifier::{NodeVerifier, Trusted};
 use crate::{
     Authority, CA_FILE, Credentials, PkiError, ServerNames, certificate_file, files, key_file,
-    sha256, tls,
+    sha256, verifier,
 };
 
 /// Lengths of the random parts.
@@ -185,7 +186,7 @@ impl Enrollment {
 
     /// For dialling a member. The handshake fails if the server has no certificate of the token's authority.
     pub fn client_config(&self) -> Result<ClientConfig, PkiError> {
-        let provider = tls::provider();
+        let provider = verifier::provider();
         let trusted = Trusted::Pinned(self.token.authority);
         let verifier = NodeVerifier::new(trusted, &provider, None, None);
         let mut config = ClientConfig::builder_with_provider(provider)

@@ -4,6 +4,8 @@ use std::io;
 use std::path::PathBuf;
 
 use thiserror::Error;
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc3339;
 
 /// Why certificates could not be made, read or used.
 #[derive(Debug, Error)]
@@ -195,4 +197,11 @@ impl PkiError {
             reason: reason.to_string(),
         }
     }
+}
+
+/// A moment as messages show it.
+pub(crate) fn rfc3339(moment: OffsetDateTime) -> String {
+    moment
+        .format(&Rfc3339)
+        .unwrap_or_else(|_| moment.to_string())
 }

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use hostd_files::TEXT_BYTES_MAX;
 pub use hostd_files::{rename_durably, replace_file};
+use hostd_protocol::NodeId;
 use hostd_protocol::text::decode;
 use rustix::fs::OFlags;
 
@@ -19,6 +20,11 @@ pub const CA_FILE: &str = "ca.pem";
 pub const CA_KEY_FILE: &str = "ca-key.pem";
 
 const LOCK_FILE: &str = ".lock";
+
+/// The name of a node's files, without their ending.
+pub fn node_stem(id: NodeId) -> String {
+    format!("node-{id}")
+}
 
 /// The file of a certificate: `stem` is `node-N` or a client's name.
 pub fn certificate_file(directory: &Path, stem: &str) -> PathBuf {

@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 use hostd_protocol::hex;
 use serde::Serialize;
 use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::prelude::FromDer;
 
 use crate::credentials::certificates;
+use crate::error::rfc3339;
 use crate::identity::cluster_of_authority;
 use crate::issued::issued;
 use crate::{Identity, PkiError, sha256};
@@ -104,10 +104,4 @@ pub(crate) fn certificate_files(directory: &Path) -> Result<Vec<PathBuf>, PkiErr
     }
     paths.sort_by_key(|path| (!path.ends_with(crate::CA_FILE), path.clone()));
     Ok(paths)
-}
-
-pub(crate) fn rfc3339(moment: OffsetDateTime) -> String {
-    moment
-        .format(&Rfc3339)
-        .unwrap_or_else(|_| moment.to_string())
 }

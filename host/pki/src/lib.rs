@@ -55,12 +55,14 @@ mod rotation;
 mod tls;
 mod verifier;
 
-pub use authority::{Authority, Existing, Subject, check_clock, node_stem, provision};
+pub use authority::{Authority, Existing, Subject, check_clock, provision};
 pub use credentials::{CertificateKind, Credentials};
 pub use current::CurrentCredentials;
 pub use enroll::{Enrollment, JoinToken, proof_digest};
 pub use error::PkiError;
-pub use files::{CA_FILE, CA_KEY_FILE, certificate_file, key_file, rename_durably, replace_file};
+pub use files::{
+    CA_FILE, CA_KEY_FILE, certificate_file, key_file, node_stem, rename_durably, replace_file,
+};
 pub use identity::Identity;
 pub use info::{CertificateInfo, show};
 pub use issued::issued_at;

@@ -14,9 +14,10 @@ use rustls::pki_types::pem::PemObject;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::prelude::FromDer;
 
-use crate::authority::{CERTIFICATE_MODE, node_stem};
+use crate::authority::CERTIFICATE_MODE;
 use crate::credentials::{certificates, is_for_key_in};
 use crate::current::verify_node;
+use crate::files::node_stem;
 use crate::{
     Authority, CA_FILE, Credentials, Identity, PkiError, ServerNames, certificate_file, files,
     key_file,

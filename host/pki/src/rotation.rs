@@ -14,7 +14,7 @@ use rustls::{CertificateError, Error, RootCertStore};
 use crate::authority::{CERTIFICATE_MODE, KEY_MODE, self_signed};
 use crate::credentials::{certificates, issue_arguments_of_file};
 use crate::info::certificate_files;
-use crate::{Authority, CA_FILE, CA_KEY_FILE, PkiError, files, tls};
+use crate::{Authority, CA_FILE, CA_KEY_FILE, PkiError, files, verifier};
 
 impl Authority {
     /// Makes a new authority for the same cluster, which issues all certificates from now on. `ca.pem` holds both.
@@ -97,7 +97,7 @@ fn verifier(authority: &CertificateDer<'static>) -> Result<Arc<dyn ClientCertVer
     roots
         .add(authority.clone())
         .map_err(|error| failed(&error))?;
-    WebPkiClientVerifier::builder_with_provider(Arc::new(roots), tls::provider())
+    WebPkiClientVerifier::builder_with_provider(Arc::new(roots), verifier::provider())
         .build()
         .map_err(|error| failed(&error))
 }

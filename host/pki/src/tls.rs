@@ -7,11 +7,10 @@ use std::sync::Arc;
 
 use hostd_protocol::{ALPN_CLIENT, ALPN_PEER, NodeId};
 use rustls::client::Resumption;
-use rustls::crypto::{CryptoProvider, ring};
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::SingleCertAndKey;
 use rustls::version::{TLS12, TLS13};
-use rustls::{CipherSuite, ClientConfig, ServerConfig};
+use rustls::{ClientConfig, ServerConfig};
 
 use crate::verifier::{NodeVerifier, Trusted};
 use crate::{Credentials, PkiError};
@@ -93,13 +92,4 @@ impl Credentials {
         config.enable_sni = false;
         Ok(config)
     }
-}
-
-/// ring's algorithms, with AES-128 first: it is secure enough, and takes less processor time than AES-256.
-pub(crate) fn provider() -> Arc<CryptoProvider> {
-    let mut provider = ring::default_provider();
-    provider
-        .cipher_suites
-        .sort_by_key(|suite| suite.suite() != CipherSuite::TLS13_AES_128_GCM_SHA256);
-    Arc::new(provider)
 }

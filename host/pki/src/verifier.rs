@@ -1,4 +1,4 @@
-//! Checks the certificate of a node that this process dials.
+//! Checks the certificate of a node that this process dials, and chooses the algorithms of TLS.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use rustls::crypto::{
 };
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use rustls::{CipherSuite, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
 use crate::{Identity, sha256};
 
@@ -133,4 +133,13 @@ impl ServerCertVerifier for NodeVerifier {
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.algorithms.supported_schemes()
     }
+}
+
+/// ring's algorithms, with AES-128 first: it is secure enough, and takes less processor time than AES-256.
+pub(crate) fn provider() -> Arc<CryptoProvider> {
+    let mut provider = rustls::crypto::ring::default_provider();
+    provider
+        .cipher_suites
+        .sort_by_key(|suite| suite.suite() != CipherSuite::TLS13_AES_128_GCM_SHA256);
+    Arc::new(provider)
 }
