@@ -2,7 +2,6 @@
 //!
 //! It must not know: how a plugin is installed, and who calls it.
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
@@ -71,15 +70,12 @@ pub struct Catalogue {
     plugins: BTreeMap<Arc<str>, Arc<Installed>>,
     /// Plugins that were removed and whose state is kept.
     removed: BTreeMap<String, Record>,
-    /// Looked up several times for each call, hence the faster hash.
+    /// By name in lower case and in upper case. Looked up several times for each call, hence the faster hash.
     commands: HashMap<Arc<str>, Vec<Target>, DefaultHashBuilder>,
 }
 
 /// The size of an argument in addition to its bytes.
 const ARGUMENT_BYTES: usize = 32;
-
-/// Names up to this length are put into lower case without memory of their own.
-const SHORT_NAME_BYTES: usize = 32;
 
 /// A longer argument is probably not a key.
 const LIKELY_KEY_BYTES: usize = 128;
@@ -209,6 +205,8 @@ impl Catalogue {
                 command: Arc::clone(&command),
                 position,
             };
+            let upper = self.commands.entry(command.to_ascii_uppercase().into());
+            upper.or_default().push(target.clone());
             self.commands.entry(command).or_default().push(target);
         }
         self.plugins.insert(name, installed);
@@ -376,9 +374,14 @@ impl Catalogue {
         plugin: Option<&str>,
         command: &str,
     ) -> Result<&Target, Rejection> {
-        let (mut room, mut plugin_room) = ([0; SHORT_NAME_BYTES], [0; SHORT_NAME_BYTES]);
-        let plugin = plugin.map(|plugin| lowercase(plugin, &mut plugin_room));
-        self.resolve_lowercase(plugin.as_deref(), &lowercase(command, &mut room))
+        // Most calls name their command in one case, and exactly one plugin has it.
+        if let Some([target]) = self.commands.get(command).map(Vec::as_slice)
+            && plugin.is_none_or(|plugin| *target.installed.name == *plugin)
+        {
+            return Ok(target);
+        }
+        let plugin = plugin.map(str::to_ascii_lowercase);
+        self.resolve_lowercase(plugin.as_deref(), &command.to_ascii_lowercase())
     }
 
     fn resolve_lowercase(&self, plugin: Option<&str>, command: &str) -> Result<&Target, Rejection> {
@@ -413,18 +416,4 @@ impl Catalogue {
             }
         }
     }
-}
-
-/// The name in lower case, in `room` if it fits.
-fn lowercase<'a>(name: &'a str, room: &'a mut [u8; SHORT_NAME_BYTES]) -> Cow<'a, str> {
-    if !name.bytes().any(|byte| byte.is_ascii_uppercase()) {
-        return name.into();
-    }
-    let Some(room) = room.get_mut(..name.len()) else {
-        return name.to_ascii_lowercase().into();
-    };
-    room.copy_from_slice(name.as_bytes());
-    room.make_ascii_lowercase();
-    // The other case of an ASCII letter is one byte too, so this is text as before.
-    str::from_utf8(room).map_or_else(|_| name.to_ascii_lowercase().into(), Cow::from)
 }

@@ -221,12 +221,8 @@ impl CommandDescription {
             }
         }
         let fits = count >= least && most.is_none_or(|most| count <= most);
-        let only_positional = self.arguments.iter().all(|argument| {
-            matches!(
-                argument.kind,
-                ArgumentKind::Required | ArgumentKind::Repeated
-            )
-        });
+        // Each argument that is required or repeated counts once in `least`.
+        let only_positional = least == self.arguments.len();
         let whole_groups = group < 2
             || !only_positional
             || count.saturating_sub(least - group).is_multiple_of(group);

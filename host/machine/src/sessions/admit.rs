@@ -60,9 +60,7 @@ impl Sessions {
         self.dirty.insert(number);
         if acknowledged > session.acknowledged {
             session.acknowledged = acknowledged;
-            let behind = session.ran.split_off(&(acknowledged + 1));
-            let forgotten = std::mem::replace(&mut session.ran, behind);
-            self.forget(number, forgotten);
+            self.forget_acknowledged(number);
         }
         let session = &self.open[&number];
         if let Some(ran) = session.ran.get(&sequence) {

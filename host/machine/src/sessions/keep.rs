@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use hostd_protocol::{Limits, Once, Outcome, RejectionCode, TimeNs};
 
-use super::{Fingerprint, Holder, OnceKey, Ran, Session, Sessions};
+use super::{Fingerprint, Holder, OnceKey, Place, Ran, Session, Sessions};
 
 impl Sessions {
     /// Keeps the outcome of an admitted command.
@@ -28,11 +28,9 @@ impl Sessions {
             Once::Session {
                 session, sequence, ..
             } => {
-                let place = (*session, *sequence);
-                self.keep(Holder::Session(place), &ran);
+                self.keep(Holder::Session((*session, *sequence)), &ran);
                 if let Some(session) = self.open.get_mut(session) {
                     session.ran.insert(*sequence, ran);
-                    self.dirty_ran.insert(place);
                 }
             }
             Once::Key(key) => {
@@ -157,17 +155,28 @@ impl Sessions {
 
     pub(super) fn remove_session(&mut self, number: u64) {
         if let Some(session) = self.open.remove(&number) {
-            self.forget(number, session.ran);
+            for (sequence, ran) in session.ran {
+                self.forget((number, sequence), &ran);
+            }
             self.dirty.insert(number);
         }
     }
 
-    /// Forgets commands that their session no longer lists.
-    pub(super) fn forget(&mut self, number: u64, commands: BTreeMap<u64, Ran>) {
-        for (sequence, ran) in commands {
-            self.release(&ran);
-            mark_removed(&mut self.dirty_ran, (number, sequence), &ran);
+    /// Forgets the commands of a session whose replies its client has received.
+    pub(super) fn forget_acknowledged(&mut self, number: u64) {
+        while let Some(session) = self.open.get_mut(&number)
+            && let Some(first) = session.ran.first_entry()
+            && *first.key() <= session.acknowledged
+        {
+            let (sequence, ran) = first.remove_entry();
+            self.forget((number, sequence), &ran);
         }
+    }
+
+    /// Forgets a command that its session no longer lists.
+    fn forget(&mut self, place: Place, ran: &Ran) {
+        self.release(ran);
+        mark_removed(&mut self.dirty_ran, place, ran);
     }
 }
 

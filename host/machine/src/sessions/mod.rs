@@ -98,7 +98,8 @@ pub(crate) struct Sessions {
     /// Kept outcomes, oldest first, with their sizes.
     kept: BTreeMap<TimeNs, (Holder, usize)>,
     kept_bytes: usize,
-    /// What has changed since the last checkpoint.
+    /// What has changed since the last checkpoint. New commands are not in `dirty_ran`: most are acknowledged before the
+    /// next checkpoint, which finds the others in their sessions.
     dirty: BTreeSet<u64>,
     dirty_ran: BTreeSet<Place>,
     dirty_keys: BTreeSet<Arc<OnceKey>>,

@@ -55,7 +55,12 @@ impl Sessions {
     pub(crate) fn save(&mut self, layers: &mut Layers, revision: Revision) -> Result<(), Fault> {
         let mut rows = Writes::new();
         for number in std::mem::take(&mut self.dirty) {
-            let row = self.open.get(&number).map(|session| encode(session).into());
+            let session = self.open.get(&number);
+            let ran = session.iter().flat_map(|session| &session.ran);
+            let new = ran.filter(|(_, ran)| !ran.saved);
+            self.dirty_ran
+                .extend(new.map(|(sequence, _)| (number, *sequence)));
+            let row = session.map(|session| encode(session).into());
             rows.insert(Table::Session.key(&[&number.to_be_bytes()]), row);
         }
         for (number, sequence) in std::mem::take(&mut self.dirty_ran) {

@@ -224,7 +224,7 @@ fn commands_acknowledged_before_a_checkpoint_have_no_row() {
     for sequence in 1..=100 {
         run(&mut sessions, &once(sequence, sequence - 1), 10 + sequence).unwrap();
     }
-    assert_eq!(sessions.dirty_ran.len(), 1);
+    assert!(sessions.dirty_ran.is_empty());
     sessions.save(&mut layers, Revision::default()).unwrap();
     assert_eq!(layers.active.all().len(), 2);
     layers.freeze();

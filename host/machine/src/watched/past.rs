@@ -126,14 +126,20 @@ fn drop_oldest(
     head: &mut Head,
     bytes_max: usize,
 ) -> Result<(), Fault> {
-    while head.bytes > bytes_max as u64 && head.first < head.next {
+    let has_too_many = |head: &Head| head.bytes > bytes_max as u64 && head.first < head.next;
+    while has_too_many(head) {
         let chunk = table.remove(head.first)?;
-        let last = chunk.as_ref().and_then(|chunk| {
-            head.bytes = head.bytes.saturating_sub(chunk.value().len() as u64);
-            opened(chunk.value())?.last().map(|last| last.revision)
-        });
-        drop(chunk);
+        let bytes = chunk.as_ref().map(redb::AccessGuard::value);
+        head.bytes = head
+            .bytes
+            .saturating_sub(bytes.map_or(0, <[u8]>::len) as u64);
         head.first += 1;
+        // Only the last chunk that is dropped says where the others begin.
+        if bytes.is_some() && has_too_many(head) {
+            continue;
+        }
+        let last = bytes.and_then(|bytes| Some(opened(bytes)?.last()?.revision));
+        drop(chunk);
         let Some(last) = last else {
             // The chunk is damaged, so it is unknown with which revision the next one begins.
             table.retain(|_, _| false)?;
