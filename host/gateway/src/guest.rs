@@ -1,4 +1,6 @@
 //! The client of a TCP connection, before it is known which protocol it speaks.
+//!
+//! It must not know the protocols.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -2,6 +2,8 @@
 //!
 //! A part of such a name must not look like the node's own text in an error or a list.
 //! [`hostd_protocol::text`] replaces dangerous characters.
+//!
+//! This module must not know which protocol carries the text.
 
 use std::borrow::Cow;
 

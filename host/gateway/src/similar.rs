@@ -1,4 +1,6 @@
 //! Finds the name that a client has probably meant when it mistyped one.
+//!
+//! It must not know what the names mean.
 
 use hostd_protocol::{PluginDescription, Request, Response};
 

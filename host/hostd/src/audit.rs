@@ -3,6 +3,8 @@
 //! Each event is a line of JSON in the node's directory, and a log line with the target `audit`. Refused requests have a file
 //! of their own, so that nobody can push the administrators' lines out of the other one with them. Threads write the files, so
 //! that requests do not wait. If events come too fast, the next line says how many are missing.
+//!
+//! It must not know why a request is allowed or refused.
 
 use std::borrow::Cow;
 use std::fs::{File, OpenOptions};

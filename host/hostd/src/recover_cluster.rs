@@ -1,4 +1,6 @@
 //! `hostd recover-cluster`: makes a new cluster from the data of one remaining node, if most members are permanently lost.
+//!
+//! It must not know a running node, or how the files are laid out.
 
 use std::io::{self, IsTerminal as _, Write as _};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};

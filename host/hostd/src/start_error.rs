@@ -1,5 +1,5 @@
-//! The reasons why a node does not start. Every part that has a role in a start uses them, so this module must know none of
-//! these parts.
+//! The reasons why a node does not start. Every part that has a role in a start uses them, so this module must not know any
+//! of these parts.
 
 use std::path::PathBuf;
 

@@ -1,6 +1,8 @@
 //! The clock that measures durations: Linux's `CLOCK_BOOTTIME`. Nobody can set it, and it goes on while the machine is
 //! suspended. It starts at 0 when the machine boots. So the value that is saved for the next process has the id of the boot
 //! with it, and does not count after another one.
+//!
+//! It must not know the cluster's time.
 
 use std::fs;
 use std::io::Write as _;

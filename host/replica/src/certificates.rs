@@ -1,4 +1,4 @@
-//! Asks members which of their certificates need an operator. This crate does not look into certificates.
+//! Asks members which of their certificates need an operator. It must not know what is in a certificate.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Passes a new node's request for a certificate on to a node that can answer it. This crate does not look into it.
+//! Passes a new node's request for a certificate on to a node that can answer it. It must not know what is in the request.
 
 use futures_util::future::BoxFuture;
 use hostd_protocol::{EnrollRequest, Enrolled, Failure, FailureCode};

@@ -1,6 +1,6 @@
 //! Opens a replica from its files: connects all parts, and starts the tasks.
 //!
-//! This module knows all others, and none knows it.
+//! It knows all other modules, and they must not know it.
 
 use std::{
     convert::Infallible,

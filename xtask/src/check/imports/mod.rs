@@ -12,18 +12,22 @@ use anyhow::{Result, bail, ensure};
 use cluster_tests::workspace_root;
 use source::Module;
 
-const CRATES: [&str; 5] = [
-    "host/machine",
+/// Crates whose modules are layers. The first lines of each module say what it must not know.
+const LAYERED: [&str; 4] = ["host/gateway", "host/hostd", "host/machine", "host/replica"];
+
+/// Crates whose first lines say it for all of their modules.
+const FLAT: [&str; 5] = [
+    "client",
+    "host/pki",
     "host/protocol",
     "host/quic",
-    "host/replica",
     "tests/history",
 ];
 
 /// Checks all crates, and says which files close a circle.
 pub(super) fn check() -> Result<()> {
     let mut broken = 0;
-    for name in CRATES {
+    for name in LAYERED.into_iter().chain(FLAT) {
         let directory = workspace_root().join(name).join("src");
         let graph = Graph::of(&source::read(&directory)?);
         ensure!(!graph.uses.is_empty(), "{name} has no modules");
@@ -35,9 +39,15 @@ pub(super) fn check() -> Result<()> {
             println!("A CIRCLE in {name}: {}", graph.in_words(circle, &directory));
         }
         broken += circles.len();
+        if LAYERED.contains(&name) {
+            for module in graph.without_border() {
+                println!("the first lines of `{module}` in {name} must say what it must not know");
+                broken += 1;
+            }
+        }
     }
     if broken > 0 {
-        bail!("{broken} circles between modules");
+        bail!("{broken} faults in the order of modules");
     }
     Ok(())
 }
@@ -129,6 +139,13 @@ impl Graph {
             .collect()
     }
 
+    /// The modules whose first lines do not say what they must not know.
+    fn without_border(&self) -> Vec<&str> {
+        let about = self.about.iter();
+        let silent = about.filter(|(_, about)| !about.contains("must not know"));
+        silent.map(|(module, _)| module.as_str()).collect()
+    }
+
     fn in_words(&self, circle: &[&str], directory: &Path) -> String {
         let next = circle.iter().cycle().skip(1);
         let uses = circle.iter().zip(next).map(|(module, used)| {
@@ -174,6 +191,7 @@ mod tests {
         }
         let graph = Graph::of(&source::read(directory.path()).unwrap());
         assert_eq!(graph.circles(), [["disk", "door"]]);
+        assert_eq!(graph.without_border(), ["door", "names"]);
         let words = graph.in_words(&["disk", "door"], directory.path());
         for expected in [
             "disk → door",

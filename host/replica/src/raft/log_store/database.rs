@@ -1,12 +1,7 @@
 //! The log on disk. Every commit is written to the journal. Entries for which the journal has no room are in
 //! `log.redb`.
 
-use std::{
-    collections::BTreeMap,
-    io,
-    ops::Range,
-    panic::AssertUnwindSafe,
-};
+use std::{collections::BTreeMap, io, ops::Range, panic::AssertUnwindSafe};
 
 use hostd_planted::{self as planted, Bug};
 use hostd_protocol::NodeId;
