@@ -14,6 +14,7 @@ use crate::progress::say;
 use crate::report::Report;
 use crate::report::format::count;
 use crate::sample::Series;
+use crate::scenario::commands::{self, Rates};
 use crate::scenario::growth::{self, Growth};
 use crate::scenario::{self, failover, idle, log, memory, mixed};
 use crate::system::hostd::{Binaries, Hostd, NODES};
@@ -57,6 +58,7 @@ pub(crate) async fn run(options: &Options) -> Result<Report> {
     let mut notes = notes::method();
     let (idle, memory) = quiet(options, binaries, dir.path()).await?;
     let loads = loads(options, binaries, dir.path(), &mut notes).await?;
+    let commands = commands(options, binaries, dir.path(), &mut notes).await?;
     let log = log(options, binaries, dir.path()).await?;
     let failover = failover(options, binaries, dir.path()).await?;
     let growth = growth(options, binaries, dir.path(), &mut notes).await?;
@@ -75,6 +77,7 @@ pub(crate) async fn run(options: &Options) -> Result<Report> {
         fsync_after: fsync::measure(dir.path(), FSYNC_WRITES).await?,
         checks,
         loads,
+        commands,
         growth,
         mixed,
         log,
@@ -162,6 +165,36 @@ async fn loads(
         notes.push(format!("Redis: {}, one node.", redis.version));
     }
     rounds::run(&systems, &cases, options, dir.path()).await
+}
+
+/// redis-benchmark's default list, on servers of its own: its lists and sets would be in the way of other loads.
+async fn commands(
+    options: &Options,
+    binaries: Option<&Binaries>,
+    base: &Path,
+    notes: &mut Vec<String>,
+) -> Result<Vec<Rates>> {
+    if !options.wants(Scenario::Commands) {
+        return Ok(Vec::new());
+    }
+    let dir = own(base)?;
+    let mut systems = Systems::new(Rows::USUAL);
+    systems.benchmark = kept(Benchmark::find(), "redis-benchmark's default list", notes);
+    if systems.benchmark.is_none() {
+        return Ok(Vec::new());
+    }
+    if let Some(binaries) = binaries {
+        systems.hostd = Some(filled(binaries, &sub(&dir, "hostd")?, NODES).await?);
+        systems.alone = Some(filled(binaries, &sub(&dir, "alone")?, 1).await?);
+    }
+    if options.includes(System::Redis) {
+        let started = Redis::start(&sub(&dir, "redis")?).await;
+        systems.redis = kept(started, "Redis's commands", notes);
+    }
+    if let Some(redis) = &systems.redis {
+        resp::fill(redis.address, systems.rows).await?;
+    }
+    Ok(commands::run(&systems, options, notes).await)
 }
 
 /// Starts a cluster of so many nodes and writes every row.

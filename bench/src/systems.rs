@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 
 use crate::case::{Case, Contender};
 use crate::cpu::{self, Meter};
@@ -141,6 +141,23 @@ impl Systems {
             fsync_us: before.zip(after).map(|(a, b)| f64::midpoint(a, b)),
             first_error: measured.first_error,
         })
+    }
+
+    /// Runs one of redis-benchmark's tests on Redis or hostd, and returns the requests a second.
+    pub(crate) async fn rate(
+        &self,
+        contender: Contender,
+        test: &str,
+        shape: Shape,
+        requests: u64,
+    ) -> Result<f64> {
+        cpu::settle(&self.pids()).await?;
+        let ready = self.ready(Case::new(Work::Set, shape, contender), shape.clients);
+        let Load::Benchmark(benchmark, address, rows) = ready.await?.load else {
+            bail!("{} does not speak the Redis protocol", contender.name());
+        };
+        let measured = benchmark.run_many(test, shape, address, rows, requests);
+        Ok(measured.await?.per_second())
     }
 
     /// Prepares a load without measuring: finds the leader, connects hostd's clients.

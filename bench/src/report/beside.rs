@@ -80,7 +80,8 @@ fn own(other: Contender) -> Option<Contender> {
     }
 }
 
-fn head(contender: Contender) -> &'static str {
+/// The heading of a system's column.
+pub(super) fn head(contender: Contender) -> &'static str {
     match contender {
         Contender::Redis => "Redis, one node",
         Contender::Etcd => "etcd, three nodes",

@@ -1,6 +1,7 @@
 //! Prints the results: tables for a terminal, Markdown, or JSON for programs.
 
 mod beside;
+mod commands;
 pub(crate) mod format;
 mod stories;
 mod table;
@@ -13,6 +14,7 @@ use crate::case::{Case, Contender};
 use crate::fsync::{Fsync, Latency};
 use crate::machine::Machine;
 use crate::sample::{Series, find};
+use crate::scenario::commands::Rates;
 use crate::scenario::failover::Failover;
 use crate::scenario::growth::Growth;
 use crate::scenario::idle::Idle;
@@ -42,6 +44,9 @@ pub(crate) struct Report {
     pub(crate) checks: Vec<Check>,
     /// Loads.
     pub(crate) loads: Vec<Series>,
+    /// redis-benchmark's default list.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) commands: Vec<Rates>,
     /// More and larger rows.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) growth: Vec<Growth>,
@@ -79,6 +84,7 @@ impl Report {
             }
         };
         section("Beside others", beside::table(&self.loads));
+        section("Redis's commands", commands::table(&self.commands));
         section("Growth", stories::growth(&self.growth));
         if let Some(mixed) = &self.mixed {
             section("Everything together", stories::mixed(mixed));

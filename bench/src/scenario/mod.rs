@@ -1,5 +1,6 @@
 //! The scenarios, each in its own file. Some are loads, which are repeated in rounds, others run once.
 
+pub(crate) mod commands;
 pub(crate) mod failover;
 pub(crate) mod follower;
 pub(crate) mod get;

@@ -12,6 +12,7 @@ use super::Rows;
 use crate::case::Case;
 use crate::load::Measured;
 use crate::options::Timing;
+use crate::shape::Shape;
 use crate::tool;
 
 /// The load generator.
@@ -49,7 +50,7 @@ impl Benchmark {
             // One client alone may need a millisecond for each.
             None => 500.0 * case.shape.clients.min(8) as f64,
         };
-        let run = |count| self.run_many(case, address, rows, count);
+        let run = |count| self.run_many(case.work.name(), case.shape, address, rows, count);
         let pilot = run(at_least_one(pilot)).await?;
         let rate = known.unwrap_or_else(|| pilot.per_second());
         let mut measured = run(at_least_one(rate * timing.duration.as_secs_f64())).await?;
@@ -64,10 +65,11 @@ impl Benchmark {
             .expect("nothing panics while it holds the lock")
     }
 
-    /// Sends so many requests.
-    async fn run_many(
+    /// Sends so many requests of one of redis-benchmark's tests.
+    pub(crate) async fn run_many(
         &self,
-        case: Case,
+        test: &str,
+        shape: Shape,
         address: SocketAddr,
         rows: Rows,
         count: u64,
@@ -76,9 +78,9 @@ impl Benchmark {
             Command::new(&self.program)
                 .args(["-h", &address.ip().to_string()])
                 .args(["-p", &address.port().to_string()])
-                .args(["-c", &case.shape.clients.to_string()])
-                .args(["-P", &case.shape.in_flight.to_string()])
-                .args(["-t", case.work.name()])
+                .args(["-c", &shape.clients.to_string()])
+                .args(["-P", &shape.in_flight.to_string()])
+                .args(["-t", test])
                 .args(["-d", &rows.value_bytes.to_string()])
                 .args(["-r", &rows.count.to_string()])
                 .args(["-n", &count.to_string(), "--csv"]),
@@ -92,7 +94,8 @@ fn at_least_one(count: f64) -> u64 {
     (count as u64).max(1)
 }
 
-/// Reads the one result of a run with `--csv`: a line of names, then a line of values, quoted.
+/// Reads the result of a run with `--csv`: a line of names, then lines of values, quoted. The last one counts, because an
+/// LRANGE test first reports the LPUSH that fills its list.
 fn parse(printed: &str, count: u64) -> Option<Measured> {
     let mut lines = printed.lines().map(|line| {
         line.split(',')
@@ -100,7 +103,7 @@ fn parse(printed: &str, count: u64) -> Option<Measured> {
             .collect::<Vec<_>>()
     });
     let names = lines.find(|fields| fields.first() == Some(&"test"))?;
-    let values = lines.next()?;
+    let values = lines.rfind(|fields| fields.len() == names.len())?;
     let value = |name: &str| {
         let column = names.iter().position(|column| *column == name)?;
         values.get(column)?.parse::<f64>().ok()
@@ -123,7 +126,8 @@ mod tests {
     fn the_csv_of_redis_benchmark_7_is_understood() {
         let printed = "\"test\",\"rps\",\"avg_latency_ms\",\"min_latency_ms\",\"p50_latency_ms\",\
             \"p95_latency_ms\",\"p99_latency_ms\",\"max_latency_ms\"\n\
-            \"SET\",\"12500.00\",\"3.9\",\"0.1\",\"3.5\",\"5.0\",\"8.25\",\"9.9\"\n";
+            \"LPUSH (needed to benchmark LRANGE)\",\"1.00\",\"1\",\"1\",\"1\",\"1\",\"1\",\"1\"\n\
+            \"LRANGE_100 (first 100 elements)\",\"12500.00\",\"3.9\",\"0.1\",\"3.5\",\"5.0\",\"8.25\",\"9.9\"\n";
         let measured = parse(printed, 25_000).unwrap();
         assert!((measured.per_second() - 12_500.0).abs() < 0.1);
         assert!((measured.p50_us - 3_500.0).abs() < 0.1);
