@@ -48,6 +48,7 @@ mod partitions;
 mod recipes;
 mod recover;
 mod resp_commands;
+mod resp_failover;
 mod resp_front;
 mod resp_state;
 mod resp_subscribe;

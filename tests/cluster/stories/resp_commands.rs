@@ -43,6 +43,8 @@ fn pipelining_read_your_writes() {
     story(3, |cluster| {
         for id in cluster.ids() {
             let mut client = Resp::to(cluster, id)?;
+            // A follower opens a session for its first write.
+            ensure!(client.ask(&["SET", "k", "0"])? == "+OK");
             let before = last_log(cluster)?;
             for _ in 0..ROUNDS {
                 client.send("SET k 1\r\nGET k\r\nSET k 2\r\nGET k\r\n")?;

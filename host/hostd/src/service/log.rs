@@ -30,7 +30,7 @@ impl Service {
         // Why the remaining commands have waited.
         let mut reason: Option<Rejection> = None;
         loop {
-            let mut ended = self.replica.write_in_order(commands, deadline).await;
+            let mut ended = self.log_once(commands, deadline).await;
             if let Some(reason) = &reason {
                 for (command, ended) in commands.iter().zip(&mut ended) {
                     // No session remembers a call that waited, so an earlier copy of it may still run, even if the last
@@ -60,7 +60,7 @@ impl Service {
     }
 }
 
-/// Whether a command cannot run now: it waits for a migration, or for memory for its reply.
+/// Whether a command cannot run now: it waits for a migration, for memory for its reply, or for the next leader.
 pub(crate) fn waits(ended: &Ended) -> bool {
     matches!(ended, Ok(Err(rejection)) if rejection.code.is_for_now())
 }

@@ -7,7 +7,9 @@ mod calls;
 mod changes;
 mod door;
 mod log;
+mod numbered;
 mod order;
+mod sessions;
 mod transaction;
 
 use std::sync::Arc;
@@ -59,6 +61,7 @@ pub(crate) struct Service {
     serving: Arc<AtomicU8>,
     long_queries: Turns,
     calls: Calls,
+    sessions: Arc<sessions::Sessions>,
     /// Is told of each read, for `hostd dev`.
     reads: Option<ReadSink>,
 }
@@ -113,6 +116,7 @@ impl Service {
             redis_plugin: config.redis_plugin.as_deref().map(Arc::from),
             long_queries,
             calls: Calls::default(),
+            sessions: Arc::default(),
             reads: None,
         }
     }

@@ -125,7 +125,8 @@ impl Replica {
         self.known(|known| known.membership_config.log_id().is_some())
     }
 
-    pub(crate) fn is_leader(&self) -> bool {
+    /// Whether this node leads, as far as it knows.
+    pub fn is_leader(&self) -> bool {
         self.known(|known| known.state == ServerState::Leader)
     }
 

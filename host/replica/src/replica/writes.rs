@@ -44,10 +44,26 @@ impl Replica {
     /// pipeline needs this. Otherwise it is like [`Replica::write`]. A command may fail, and a later one still
     /// succeeds. Commands that only read may follow the first one. They see the writes before them and none after them,
     /// and are not logged.
-    #[inline(never)]
     pub fn write_in_order<'a>(
         &'a self,
         commands: &'a [Command],
+        deadline: Instant,
+    ) -> BoxFuture<'a, Vec<Result<Outcome, Failure>>> {
+        let repeatable = match commands {
+            [Command::Call { once: Some(_), .. } | Command::Plugin { .. } | Command::Wake] => true,
+            [_] => false,
+            _ => planted::active(Bug::RepeatRun),
+        };
+        self.write_run(commands, repeatable, deadline)
+    }
+
+    /// The same, but the caller decides whether the commands are `repeatable`: proposed again after an attempt whose
+    /// outcome is unknown.
+    #[inline(never)]
+    pub fn write_run<'a>(
+        &'a self,
+        commands: &'a [Command],
+        repeatable: bool,
         deadline: Instant,
     ) -> BoxFuture<'a, Vec<Result<Outcome, Failure>>> {
         Box::pin(async move {
@@ -65,13 +81,6 @@ impl Replica {
                     // Boxed because it is large, and most calls do not need it.
                     Some(leader) => Box::pin(self.pass_on(leader, commands, deadline)).await,
                 }
-            };
-            let repeatable = match commands {
-                [Command::Call { once: Some(_), .. } | Command::Plugin { .. } | Command::Wake] => {
-                    true
-                }
-                [_] => false,
-                _ => planted::active(Bug::RepeatRun),
             };
             match self.attempts(deadline, repeatable, attempt).await {
                 Ok(outcomes) => {

@@ -1,0 +1,273 @@
+//! Finds out what became of writes that this node has passed on to a leader that was lost.
+//!
+//! Redis clients, and HTTP clients without a key, cannot repeat a write safely. So a node that does not lead numbers
+//! their writes in one of its own [sessions](super::sessions). If no answer comes, it logs a *probe* for each write: a
+//! call with the same number that no plugin has.
+//!
+//! - If the write has run, the cluster takes the probe for a retry, and returns the write's outcome.
+//! - If not, the probe uses the number up. So the write never runs, also if the old leader logs it later.
+//!
+//! Writes that have not run are then tried again like those that wait for a migration. Repeating the writes themselves
+//! would not do: a read between them would see later ones, a transaction would find its watched keys changed by itself,
+//! and a write that was refused as `busy` would run after those behind it.
+
+use hostd_protocol::{Command, Failure, FailureCode, Once, Rejection, RejectionCode, Reply};
+use tokio::time::Instant;
+
+use super::Service;
+use super::log::{Ended, waits};
+use super::sessions::Session;
+
+/// The plugin and the command of a probe. No plugin can have this name.
+const PROBE: &str = "(probe)";
+
+/// What a command is within its run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Part {
+    /// The first command of a transaction.
+    Begin,
+    /// A call that is logged: a write, or any call of a transaction.
+    Logged,
+    /// A read before a later write. Only the leader that applies the run has the state that it must see.
+    ReadBetween,
+    /// A read after the last write.
+    ReadAfter,
+}
+
+impl Service {
+    /// Runs commands through the log once, in this order and with nothing between them. Calls that a lost leader has
+    /// not run are refused as `busy`.
+    pub(super) async fn log_once(&self, commands: &[Command], deadline: Instant) -> Vec<Ended> {
+        if !self.replica.is_leader()
+            && let Some((principal, parts)) = self.parts(commands)
+            // Boxed because it is large, and the leader does not need it.
+            && let Some(ended) = Box::pin(self.log_numbered(principal, commands, &parts, deadline)).await
+        {
+            return ended;
+        }
+        self.replica.write_in_order(commands, deadline).await
+    }
+
+    /// The client of a run, and what each command is. `None` if the run cannot be numbered, or is already.
+    fn parts<'a>(&self, commands: &'a [Command]) -> Option<(&'a str, Vec<Part>)> {
+        let view = self.views.latest();
+        let (principal, is_transaction) = match commands.first()? {
+            Command::Transaction { principal, .. } => (principal, true),
+            Command::Call { principal, .. } => (principal, false),
+            _ => return None,
+        };
+        let parts = commands.iter().enumerate().map(|(place, command)| {
+            let may_read = place > 0 && !is_transaction;
+            match command {
+                Command::Transaction { .. } => Some(Part::Begin),
+                _ if may_read && view.only_reads(command) => Some(Part::ReadBetween),
+                Command::Call { once: None, .. } => Some(Part::Logged),
+                _ => None,
+            }
+        });
+        let mut parts: Vec<_> = parts.collect::<Option<_>>()?;
+        let last = parts.iter().rposition(|part| *part == Part::Logged)?;
+        parts[last + 1..].fill(Part::ReadAfter);
+        // The window never changes once the cluster is founded, so no run is cut off by it.
+        let logged = parts.iter().filter(|part| **part == Part::Logged).count();
+        let fits = view.cluster().is_some() && logged as u64 <= view.limits().session_window;
+        fits.then_some((principal, parts))
+    }
+
+    /// `None` if there is no session for the run. Then nothing has run.
+    async fn log_numbered(
+        &self,
+        principal: &str,
+        commands: &[Command],
+        parts: &[Part],
+        deadline: Instant,
+    ) -> Option<Vec<Ended>> {
+        let mut session = match self.session(principal, deadline).await {
+            Ok(session) => session?,
+            Err(failure) => return Some(vec![Err(failure); commands.len()]),
+        };
+        let numbered = number(commands, parts, session.begin_run());
+        let mut ended = self.replica.write_run(&numbered, false, deadline).await;
+        if let Some(Err(lost)) = ended.first()
+            && lost.code == FailureCode::Timeout
+        {
+            let probes = probes(numbered, parts);
+            let found = self.replica.write_run(&probes, true, deadline).await;
+            ended = conclude(parts, found, lost);
+            let has_run = matches!(ended.first(), Some(first @ Ok(_)) if !waits(first));
+            tracing::debug!(has_run, "writes without an answer were probed");
+        } else if ended.iter().any(has_no_session) {
+            return None;
+        }
+        self.sessions.put_back(principal, session);
+        Some(ended)
+    }
+
+    /// A session that no other run uses; `None` if the client cannot have one more.
+    async fn session(
+        &self,
+        principal: &str,
+        deadline: Instant,
+    ) -> Result<Option<Session>, Failure> {
+        if let Some(session) = self.sessions.take(principal) {
+            return Ok(Some(session));
+        }
+        let Some(room) = self.sessions.room() else {
+            return Ok(None);
+        };
+        let open = [Command::OpenSession {
+            principal: principal.to_owned(),
+        }];
+        // A second session does no harm.
+        match self.replica.write_run(&open, true, deadline).await.pop() {
+            Some(Ok(Ok(Reply::Integer(number)))) => Ok(Some(Session::new(number as u64, room))),
+            Some(Err(failure)) if failure.code == FailureCode::Timeout => Err(Failure::new(
+                FailureCode::NoLeader,
+                "no leader has answered in time; nothing was started",
+            )),
+            Some(Err(failure)) => Err(failure),
+            _ => Ok(None),
+        }
+    }
+}
+
+/// Whether the cluster has forgotten the session of a call. That holds for all calls of a run or for none.
+fn has_no_session(ended: &Ended) -> bool {
+    matches!(ended, Ok(Err(rejection)) if rejection.code == RejectionCode::SessionExpired)
+}
+
+/// The commands with a number for each call that is logged.
+fn number(commands: &[Command], parts: &[Part], mut next: impl FnMut() -> Once) -> Vec<Command> {
+    let mut commands = commands.to_vec();
+    for (command, part) in commands.iter_mut().zip(parts) {
+        if let (Command::Call { once, .. }, Part::Logged) = (command, part) {
+            *once = Some(next());
+        }
+    }
+    commands
+}
+
+/// A probe for each numbered call, and then the reads after the last one.
+fn probes(numbered: Vec<Command>, parts: &[Part]) -> Vec<Command> {
+    let commands = numbered.into_iter().zip(parts);
+    let probes = commands.filter_map(|(command, part)| match (command, part) {
+        (
+            Command::Call {
+                principal, once, ..
+            },
+            Part::Logged,
+        ) => Some(Command::Call {
+            principal,
+            plugin: Some(PROBE.into()),
+            command: PROBE.into(),
+            arguments: Vec::new(),
+            once,
+        }),
+        (read, Part::ReadAfter) => Some(read),
+        _ => None,
+    });
+    probes.collect()
+}
+
+/// The results of a run whose answer was `lost`, from what its [`probes`] have `found`.
+fn conclude(parts: &[Part], found: Vec<Ended>, lost: &Failure) -> Vec<Ended> {
+    let mut found = found.into_iter();
+    let mut next = || found.next().unwrap_or_else(|| Err(lost.clone()));
+    let ended = parts.iter().map(|part| match part {
+        Part::Begin => Ok(Ok(Reply::Ok)),
+        Part::Logged => of_probe(next(), lost),
+        Part::ReadBetween => Err(Failure::new(
+            FailureCode::Overloaded,
+            "the leader changed while this pipeline was under way; send the read again",
+        )),
+        Part::ReadAfter => next(),
+    });
+    let mut ended: Vec<_> = ended.collect();
+    // A transaction has begun if any of its calls has run.
+    if let ([Part::Begin, ..], [begin, calls @ ..]) = (parts, &mut ended[..]) {
+        let not_run = Ok(Err(not_run()));
+        if calls.iter().all(|call| *call == not_run) {
+            *begin = not_run;
+        } else if calls.iter().all(|call| *call == not_run || call.is_err()) {
+            *begin = Err(lost.clone());
+        }
+    }
+    ended
+}
+
+/// The result of a call, from that of its probe.
+fn of_probe(probe: Ended, lost: &Failure) -> Ended {
+    use RejectionCode::{ReplyForgotten, SessionExpired, SessionFull, UnknownCommand};
+    match probe {
+        // If this is the call's own outcome, it has had no effect either.
+        Ok(Err(rejection)) if rejection.code == UnknownCommand => Ok(Err(not_run())),
+        Ok(Err(Rejection {
+            code: ReplyForgotten | SessionExpired | SessionFull,
+            ..
+        }))
+        | Err(_) => Err(lost.clone()),
+        outcome => outcome,
+    }
+}
+
+fn not_run() -> Rejection {
+    Rejection::new(
+        RejectionCode::Busy,
+        "the leader changed before the command ran; send it again",
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Part::{Begin, Logged, ReadAfter, ReadBetween};
+    use super::*;
+
+    /// Takes and returns a letter for each result: `r` a reply, `e` an error of the plugin, `u` unknown command, `f`
+    /// reply forgotten, `x` session expired, `l` no leader, `b` busy, `o` overloaded, `t` timeout.
+    fn concluded(parts: &[Part], found: &str) -> String {
+        let rejected = |code| Ok(Err(Rejection::new(code, "")));
+        let failed = |code| Err(Failure::new(code, ""));
+        let found = found.chars().map(|letter| match letter {
+            'r' => Ok(Ok(Reply::Integer(1))),
+            'e' => rejected(RejectionCode::Trapped),
+            'u' => rejected(RejectionCode::UnknownCommand),
+            'f' => rejected(RejectionCode::ReplyForgotten),
+            'x' => rejected(RejectionCode::SessionExpired),
+            _ => failed(FailureCode::NoLeader),
+        });
+        let lost = Failure::new(FailureCode::Timeout, "");
+        let ended = conclude(parts, found.collect(), &lost).into_iter();
+        let letters = ended.map(|ended| match ended {
+            Ok(Ok(_)) => 'r',
+            Ok(Err(rejection)) if rejection.code == RejectionCode::Busy => 'b',
+            Ok(Err(_)) => 'e',
+            Err(failure) if failure.code == FailureCode::Timeout => 't',
+            Err(failure) if failure.code == FailureCode::Overloaded => 'o',
+            Err(_) => 'l',
+        });
+        letters.collect()
+    }
+
+    #[test]
+    fn a_write_has_run_has_not_run_or_stays_unknown() {
+        assert_eq!(concluded(&[Logged; 6], "reufxl"), "rebttt");
+        assert_eq!(concluded(&[Logged], ""), "t");
+    }
+
+    #[test]
+    fn only_reads_after_the_last_write_are_answered() {
+        let parts = [Logged, ReadBetween, Logged, ReadAfter];
+        assert_eq!(concluded(&parts, "rrr"), "rorr");
+        assert_eq!(concluded(&parts, "lll"), "totl");
+    }
+
+    #[test]
+    fn a_transaction_is_tried_again_only_if_none_of_its_calls_has_run() {
+        let parts = [Begin, Logged, Logged];
+        assert_eq!(concluded(&parts, "uu"), "bbb");
+        assert_eq!(concluded(&parts, "re"), "rre");
+        assert_eq!(concluded(&parts, "fr"), "rtr");
+        assert_eq!(concluded(&parts, "xx"), "ttt");
+        assert_eq!(concluded(&parts, "fu"), "ttb");
+    }
+}

@@ -1,0 +1,147 @@
+//! The sessions in which this node numbers the writes of clients that have none.
+//!
+//! A session has one run of writes at a time, so each run acknowledges all before it. Nothing keeps a session alive.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use hostd_protocol::Once;
+use parking_lot::Mutex;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Duration, Instant};
+
+/// How many sessions a node has at most, for all clients together.
+const SESSIONS_MAX: usize = 4096;
+
+/// A session that was unused for so long is given up, long before the cluster forgets it by default.
+const IDLE_MAX: Duration = Duration::from_mins(5);
+
+/// The sessions of a node.
+pub(super) struct Sessions {
+    /// By principal. The last one was used last.
+    unused: Mutex<BTreeMap<String, Vec<Session>>>,
+    room: Arc<Semaphore>,
+}
+
+/// Room for one more session.
+pub(super) struct Room {
+    _permit: OwnedSemaphorePermit,
+}
+
+/// An open session.
+pub(super) struct Session {
+    number: u64,
+    /// The number of its last write.
+    sequence: u64,
+    used: Instant,
+    _room: Room,
+}
+
+impl Default for Sessions {
+    fn default() -> Self {
+        Self {
+            unused: Mutex::default(),
+            room: Arc::new(Semaphore::new(SESSIONS_MAX)),
+        }
+    }
+}
+
+impl Sessions {
+    /// Takes a session that nobody uses.
+    pub(super) fn take(&self, principal: &str) -> Option<Session> {
+        let mut unused = self.unused.lock();
+        let own = unused.get_mut(principal)?;
+        let session = own.pop().filter(Session::is_fresh);
+        if session.is_none() {
+            unused.remove(principal);
+        }
+        session
+    }
+
+    /// Returns a session for the next run.
+    pub(super) fn put_back(&self, principal: &str, mut session: Session) {
+        session.used = Instant::now();
+        let mut unused = self.unused.lock();
+        match unused.get_mut(principal) {
+            Some(own) => own.push(session),
+            None => drop(unused.insert(principal.to_owned(), vec![session])),
+        }
+    }
+
+    /// `None` if this node has as many sessions as it may.
+    pub(super) fn room(&self) -> Option<Room> {
+        if self.room.available_permits() == 0 {
+            self.unused.lock().retain(|_, own| {
+                own.retain(Session::is_fresh);
+                !own.is_empty()
+            });
+        }
+        let permit = Arc::clone(&self.room).try_acquire_owned().ok()?;
+        Some(Room { _permit: permit })
+    }
+}
+
+impl Session {
+    /// The session that the cluster has just opened with this number.
+    pub(super) fn new(number: u64, room: Room) -> Self {
+        Self {
+            number,
+            sequence: 0,
+            used: Instant::now(),
+            _room: room,
+        }
+    }
+
+    /// Begins a run. The result returns the number of each of its writes.
+    pub(super) fn begin_run(&mut self) -> impl FnMut() -> Once {
+        let acknowledged = self.sequence;
+        move || {
+            self.sequence += 1;
+            Once::Session {
+                session: self.number,
+                sequence: self.sequence,
+                acknowledged,
+            }
+        }
+    }
+
+    fn is_fresh(&self) -> bool {
+        self.used.elapsed() < IDLE_MAX
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_session_serves_its_own_principal_and_one_run_at_a_time() {
+        let sessions = Sessions::default();
+        let mut session = Session::new(7, sessions.room().unwrap());
+        let mut next = session.begin_run();
+        drop([next(), next()]);
+        drop(next);
+        sessions.put_back("ada", session);
+        assert!(sessions.take("bob").is_none());
+        let mut session = sessions.take("ada").unwrap();
+        assert!(sessions.take("ada").is_none());
+        let third = Once::Session {
+            session: 7,
+            sequence: 3,
+            acknowledged: 2,
+        };
+        assert_eq!(session.begin_run()(), third);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn sessions_are_limited_and_idle_ones_make_room() {
+        let sessions = Sessions::default();
+        for number in 0..SESSIONS_MAX as u64 {
+            sessions.put_back("ada", Session::new(number, sessions.room().unwrap()));
+        }
+        assert!(sessions.room().is_none());
+        tokio::time::advance(IDLE_MAX).await;
+        assert!(sessions.room().is_some());
+        assert!(sessions.take("ada").is_none());
+    }
+}
