@@ -18,7 +18,7 @@ pub(super) enum Range {
     /// From one rank to another; negative ones count from the end.
     Ranks(i64, i64),
     Scores(Span),
-    /// Names have an order only if all members have the same score.
+    /// Names have an order only if all members have the same score, or if the scores rise with the names.
     Names(Name, Name),
 }
 
@@ -101,12 +101,16 @@ impl Range {
             Self::Ranks(..) => Span::all(),
             Self::Scores(span) => span.clone(),
             Self::Names(start, end) => {
-                let first = set.entries(view, &Span::all(), false, 0, 1);
-                let score = first.first().map_or(0.0, |entry| entry.score);
+                let score = |from_end| {
+                    let entry = set.entries(view, &Span::all(), from_end, 0, 1).pop();
+                    entry.map_or(0.0, |entry| entry.score)
+                };
+                let (lowest, highest) = (score(false), score(true));
                 let place = |name: &Name| match name {
                     Name::First => Span::all().start,
                     Name::Last => Span::all().end,
-                    Name::Before(member) => place(score, member),
+                    Name::Before(member) if lowest < highest => search(view, set, member),
+                    Name::Before(member) => place(lowest, member),
                 };
                 Span {
                     start: place(start),
@@ -115,6 +119,23 @@ impl Range {
             }
         }
     }
+}
+
+/// The place of the first member whose name is not before this one, by binary search.
+fn search(view: &View, set: &Elements, name: &[u8]) -> Vec<u8> {
+    let (mut low, mut high) = (0, set.head.count);
+    let mut found = Span::all().end;
+    while low < high {
+        let middle = low.midpoint(high);
+        match set.entries_from_rank(view, middle, 1).pop() {
+            Some(entry) if entry.member.as_slice() >= name => {
+                found = place(entry.score, &entry.member);
+                high = middle;
+            }
+            _ => low = middle + 1,
+        }
+    }
+    found
 }
 
 /// The first rank of a range, and its length.
