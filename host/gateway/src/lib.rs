@@ -28,6 +28,7 @@ mod watch;
 
 pub use gateway::{BindError, Doors, Gateway};
 pub use limits::Limits;
+pub use resp::KEY_EVENTS;
 pub use service::{Answers, Caller, Check, Elsewhere, PeerHandler, Proof, Service};
 pub use share::Load;
 pub use tcp::{Connector, Require, TcpDoor};

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use hostd_gateway::{Caller, Proof, Require};
+use hostd_gateway::{Caller, KEY_EVENTS, Proof, Require};
 use hostd_machine::policy::{Action, decide, user_of};
 use hostd_protocol::text::one_line;
 use hostd_protocol::{Failure, FailureCode, Policy, Request, Subject, Watch};
@@ -164,7 +164,8 @@ pub(crate) fn permit_watch(policy: &Policy, identity: &str, watch: &Watch) -> Re
             .unwrap_or(hostd_machine::policy::EVERY_PLUGIN),
         prefix: match &watch.subject {
             Subject::Keys(prefix) => prefix,
-            Subject::Topics(prefix) => prefix.as_bytes(),
+            // The events of a key are for those who may watch the key.
+            Subject::Topics(prefix) => prefix.strip_prefix(KEY_EVENTS).unwrap_or(prefix).as_bytes(),
         },
     };
     decide(policy, identity, action)

@@ -4,6 +4,7 @@ use hostd_sdk::{Argument as _, prelude::*};
 
 use crate::bits::{check_offset, parse_offset};
 use crate::errors;
+use crate::events::Event;
 use crate::store::{self, Changes, Record};
 
 pub(crate) struct BitFields;
@@ -29,15 +30,26 @@ impl BitFields {
         let mut changes = Changes::new(ctx);
         let (slot, old) = changes.open_string(key)?;
         let mut record = old.unwrap_or_else(|| Record::new(Vec::new(), None));
+        let old_length = record.value.len();
         let written = operations.iter().filter(|operation| operation.writes());
         if let Some(length) = written.map(|operation| operation.field.end_byte()).max() {
             let length = length.max(record.value.len());
             record.value.resize(length, 0);
         }
-        let run = |operation: &Operation| operation.run(&mut record.value);
+        let mut has_changed = record.value.len() > old_length;
+        let run = |operation: &Operation| {
+            let reply = operation.run(&mut record.value);
+            has_changed |= match operation.action {
+                Action::Get => false,
+                // SET replies with the old number.
+                Action::Set(new) => reply.is_some_and(|old| old != new),
+                Action::Add(_) => reply.is_some(),
+            };
+            reply
+        };
         let replies = operations.iter().map(run).collect();
-        if operations.iter().any(Operation::writes) {
-            changes.set(slot, record);
+        if has_changed {
+            changes.set(slot, record, &[Event::string("setbit")]);
             changes.write();
         }
         Ok(replies)

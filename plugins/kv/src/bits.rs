@@ -5,6 +5,7 @@ use core::ops::Range;
 use hostd_sdk::{Argument as _, prelude::*};
 
 use crate::errors;
+use crate::events::Event;
 use crate::parts::{STRING_BYTES_MAX, range_of};
 use crate::store::{self, Changes, Record};
 
@@ -38,7 +39,7 @@ impl Bits {
         }
         let mask = 1 << (7 - offset % 8);
         record.value[byte] = record.value[byte] & !mask | if new { mask } else { 0 };
-        changes.set(slot, record);
+        changes.set(slot, record, &[Event::string("setbit")]);
         changes.write();
         Ok(old)
     }
@@ -155,9 +156,9 @@ impl Bits {
         let (slot, _) = changes.open(destkey);
         let length = result.len();
         if length == 0 {
-            changes.remove(slot);
+            changes.remove(slot, &[]);
         } else {
-            changes.set(slot, Record::new(result, None));
+            changes.set(slot, Record::new(result, None), &[Event::SET]);
         }
         changes.write();
         Ok(length)

@@ -2,7 +2,7 @@
 
 use hostd_sdk::prelude::*;
 
-use crate::errors;
+use crate::{errors, events};
 
 pub(crate) struct Channels;
 
@@ -19,7 +19,10 @@ impl Channels {
         let Ok(topic) = std::str::from_utf8(&channel) else {
             return Err(errors::channel_is_no_text());
         };
-        ctx.publish(topic, message);
+        // Subscribers would take it for a change of a key.
+        if !topic.starts_with(events::TOPIC) {
+            ctx.publish(topic, message);
+        }
         Ok(())
     }
 }

@@ -3,6 +3,7 @@
 use hostd_sdk::prelude::*;
 
 use crate::errors;
+use crate::events::Event;
 use crate::expiry::{Deadline, Given};
 use crate::store::{self, Changes, Record};
 
@@ -108,7 +109,7 @@ impl Deadlines {
             deadline: None,
             ..old
         };
-        changes.set(slot, kept);
+        changes.set(slot, kept, &[Event::PERSIST]);
         changes.write();
         true
     }
@@ -211,7 +212,7 @@ fn set_deadline(
         deadline: Some(deadline),
         ..old
     };
-    changes.set(slot, moved);
+    changes.set(slot, moved, &[Event::EXPIRE]);
     changes.write();
     Ok(true)
 }

@@ -159,6 +159,17 @@ pub(crate) fn no_such_database() -> Rejection {
     error("DB index is out of range")
 }
 
+pub(crate) fn invalid_database(which: &str) -> Rejection {
+    error(format!("invalid {which} DB index"))
+}
+
+pub(crate) fn only_memory_usage(given: &[u8]) -> Rejection {
+    let given = String::from_utf8_lossy(&given[..given.len().min(128)]);
+    error(format!(
+        "unknown subcommand '{given}'. Only MEMORY USAGE exists."
+    ))
+}
+
 pub(crate) fn unknown_subcommand(command: &str, given: &[u8]) -> Rejection {
     let (command, given) = (command.to_uppercase(), String::from_utf8_lossy(given));
     error(format!("unknown subcommand '{given}'. Try {command} HELP."))
@@ -389,4 +400,8 @@ pub(crate) fn too_deep_reply() -> Rejection {
 pub(crate) fn unsupported_option(option: &[u8]) -> Rejection {
     let option = String::from_utf8_lossy(option);
     error(format!("Unsupported option {option}"))
+}
+
+pub(crate) fn unknown_event_class() -> Rejection {
+    error("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
 }

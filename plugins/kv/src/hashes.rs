@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use hostd_sdk::{Argument as _, ReplyMap as Map, prelude::*};
 
 use crate::errors;
+use crate::events::Event;
 use crate::floats::Float;
 use crate::steps;
 use crate::store::{Collection, Elements, Kind, Member, unique};
@@ -35,7 +36,7 @@ impl Hashes {
         let (fields, values): (Vec<_>, Vec<_>) = fields.into_iter().unzip();
         let added = fields.len() as u64 - hash.members().count(ctx, &fields);
         put(&mut hash, &fields, &values, added);
-        hash.save();
+        hash.save(&[Event::hash("hset")]);
         Ok(added)
     }
 
@@ -63,7 +64,7 @@ impl Hashes {
             return Ok(false);
         }
         put(&mut hash, &[field], &[value], 1);
-        hash.save();
+        hash.save(&[Event::hash("hset")]);
         Ok(true)
     }
 
@@ -158,7 +159,7 @@ impl Hashes {
         if removed > 0 {
             hash.members().remove_many(ctx, &fields);
             hash.head.count -= removed;
-            hash.save();
+            hash.save(&[Event::hash("hdel")]);
         }
         Ok(removed)
     }
@@ -179,7 +180,7 @@ impl Hashes {
         };
         let sum = number.checked_add(increment).ok_or_else(errors::overflow)?;
         put(&mut hash, &[field], &[sum.to_string().into()], added);
-        hash.save();
+        hash.save(&[Event::hash("hincrby")]);
         Ok(sum)
     }
 
@@ -204,7 +205,7 @@ impl Hashes {
         }
         let sum = number.plus(increment).to_string().into_bytes();
         put(&mut hash, &[field], std::slice::from_ref(&sum), added);
-        hash.save();
+        hash.save(&[Event::hash("hincrbyfloat")]);
         Ok(sum)
     }
 

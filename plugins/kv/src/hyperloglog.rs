@@ -10,9 +10,12 @@
 use hostd_sdk::prelude::*;
 
 use crate::errors;
+use crate::events::Event;
 use crate::store::{self, Changes, Record};
 
 pub(crate) struct HyperLogLogs;
+
+const ADDED: Event = Event::string("pfadd");
 
 #[commands]
 impl HyperLogLogs {
@@ -37,7 +40,7 @@ impl HyperLogLogs {
         }
         if has_changed {
             let value = registers.to_value();
-            changes.set(slot, Record { value, ..record });
+            changes.set(slot, Record { value, ..record }, &[ADDED]);
             changes.write();
         }
         Ok(has_changed)
@@ -68,7 +71,7 @@ impl HyperLogLogs {
             value: registers.to_value(),
             ..old.unwrap_or_else(|| Record::new(Vec::new(), None))
         };
-        changes.set(slot, record);
+        changes.set(slot, record, &[ADDED]);
         changes.write();
         Ok(())
     }

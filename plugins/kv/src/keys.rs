@@ -4,6 +4,7 @@ use hostd_glob::{Pattern, literal_prefix};
 use hostd_sdk::prelude::*;
 
 use crate::errors;
+use crate::events::Event;
 use crate::store::{self, Changes};
 
 pub(crate) struct Keys;
@@ -22,7 +23,7 @@ impl Keys {
         let mut removed = 0;
         for slot in changes.open_many(keys.into_iter().map(Vec::from).collect()) {
             removed += i64::from(slot.exists(ctx));
-            changes.remove(slot);
+            changes.remove(slot, &[]);
         }
         changes.write();
         removed
@@ -193,8 +194,8 @@ fn rename(ctx: &Context, key: Key, newkey: Key, only_new: bool) -> Result<bool> 
     if only_new && replaced.is_some() {
         return Ok(false);
     }
-    changes.take(from);
-    changes.set(to, record);
+    changes.take(from, &[Event::generic("rename_from")]);
+    changes.set(to, record, &[Event::generic("rename_to")]);
     changes.write();
     Ok(true)
 }

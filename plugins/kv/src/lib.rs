@@ -2,7 +2,8 @@
 //! and error texts are Redis's own, so that its clients work unchanged.
 //!
 //! Read the files in this order: `store` defines how keys are stored, and changes them. `expiry`
-//! defines deadlines, and removes expired keys. Then there is a file for each group of commands.
+//! defines deadlines, and removes expired keys. `events` tells subscribers about changes. Then there is a file for each
+//! group of commands.
 
 #![forbid(unsafe_code)]
 #![allow(
@@ -15,6 +16,7 @@ mod bits;
 mod channels;
 mod deadlines;
 mod errors;
+mod events;
 mod expiry;
 mod floats;
 mod hashes;
@@ -75,7 +77,8 @@ struct Kv;
         bit_fields::BitFields,
         hyperloglog::HyperLogLogs,
         objects::Objects,
-        sorting::Sorting
+        sorting::Sorting,
+        events::Settings
     ],
     watched = [store::WATCHED]
 )]

@@ -6,6 +6,7 @@ use hostd_sdk::prelude::*;
 use hostd_sdk::{Argument, ArgumentType};
 
 use crate::errors;
+use crate::events::Event;
 use crate::store::{Collection, Elements, End, Kind};
 
 pub(crate) struct Lists;
@@ -117,7 +118,7 @@ impl Lists {
         let index = existing_index(&list, index.get()?);
         let index = index.ok_or_else(errors::index_out_of_range)?;
         list.set_element(ctx, index, &element);
-        list.save();
+        list.save(&[Event::list("lset")]);
         Ok(())
     }
 
@@ -149,7 +150,7 @@ impl Lists {
         if let Some(mut list) = Collection::open_existing(ctx, key, Kind::List)? {
             let indexes = existing_indexes(&list, start, stop);
             list.keep(ctx, indexes);
-            list.save();
+            list.save(&[Event::list("ltrim")]);
         }
         Ok(())
     }
@@ -174,7 +175,7 @@ impl Lists {
         if !found.is_empty() {
             found.sort_unstable();
             list.remove_elements(ctx, &found);
-            list.save();
+            list.save(&[Event::list("lrem")]);
         }
         Ok(found.len())
     }
@@ -207,7 +208,7 @@ impl Lists {
         };
         list.insert(ctx, pivot + after, &element);
         let length = list.head.count as i64;
-        list.save();
+        list.save(&[Event::list("linsert")]);
         Ok(length)
     }
 
@@ -283,11 +284,27 @@ impl Integer {
     }
 }
 
+/// The event of a push.
+pub(crate) fn pushed(end: End) -> Event {
+    match end {
+        End::Left => Event::list("lpush"),
+        End::Right => Event::list("rpush"),
+    }
+}
+
+/// The event of a pop.
+pub(crate) fn popped(end: End) -> Event {
+    match end {
+        End::Left => Event::list("lpop"),
+        End::Right => Event::list("rpop"),
+    }
+}
+
 fn push(mut list: Collection<'_>, end: End, elements: &[Vec<u8>]) -> u64 {
     let ctx = list.ctx();
     list.push(ctx, end, elements);
     let length = list.head.count;
-    list.save();
+    list.save(&[pushed(end)]);
     length
 }
 
@@ -301,7 +318,7 @@ fn pop(ctx: &Context, key: Key, end: End, count: Option<Integer>) -> Result<Repl
         return Ok(Reply::Array(Vec::new()));
     }
     let elements = list.pop(ctx, end, count.unwrap_or(1));
-    list.save();
+    list.save(&[popped(end)]);
     let mut elements = elements.into_iter().map(Reply::Bytes);
     Ok(match count {
         Some(_) => Reply::Array(elements.collect()),

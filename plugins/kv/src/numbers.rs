@@ -3,6 +3,7 @@
 use hostd_sdk::{Argument as _, prelude::*};
 
 use crate::errors;
+use crate::events::Event;
 use crate::floats::Float;
 use crate::store::{Changes, Record};
 
@@ -72,7 +73,8 @@ impl Numbers {
         }
         let value = sum.to_string().into_bytes();
         let reply = value.clone();
-        changes.set(slot, Record { value, ..old });
+        let event = Event::string("incrbyfloat");
+        changes.set(slot, Record { value, ..old }, &[event]);
         changes.write();
         Ok(reply)
     }
@@ -88,7 +90,7 @@ fn add(ctx: &Context, key: Key, increment: i64) -> Result<i64> {
     let number = number.map_err(|_| errors::not_an_integer())?;
     let sum = number.checked_add(increment).ok_or_else(errors::overflow)?;
     let value = sum.to_string().into_bytes();
-    changes.set(slot, Record { value, ..old });
+    changes.set(slot, Record { value, ..old }, &[Event::string("incrby")]);
     changes.write();
     Ok(sum)
 }

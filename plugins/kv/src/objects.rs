@@ -3,6 +3,7 @@
 use hostd_sdk::{Argument as _, prelude::*};
 
 use crate::errors;
+use crate::events::Event;
 use crate::store::{self, Changes, Record};
 
 pub(crate) struct Objects;
@@ -38,9 +39,55 @@ impl Objects {
             return Ok(false);
         }
         record.head = record.head.map(|head| changes.copy_elements(&head));
-        changes.set(slot, record);
+        changes.set(slot, record, &[Event::generic("copy_to")]);
         changes.write();
         Ok(true)
+    }
+
+    /// Refuses to move a key to another database, as a Redis with a single one does.
+    #[write(example = "move greeting 0")]
+    fn r#move(_ctx: &Context, key: Key, database: i64) -> Result<bool> {
+        drop(key);
+        Err(match database {
+            0 => errors::same_object(),
+            _ => errors::no_such_database(),
+        })
+    }
+
+    /// Swaps database 0 with itself, which changes nothing. There are no other databases.
+    #[write(example = "swapdb 0 0")]
+    fn swapdb(_ctx: &Context, one: Vec<u8>, other: Vec<u8>) -> Result<()> {
+        let one = i64::parse(one).map_err(|_| errors::invalid_database("first"))?;
+        let other = i64::parse(other).map_err(|_| errors::invalid_database("second"))?;
+        if one != 0 || other != 0 {
+            return Err(errors::no_such_database());
+        }
+        Ok(())
+    }
+
+    /// `USAGE key`: about how many bytes a key takes in the state, or nil if it does not exist.
+    ///
+    /// The size of a large collection is estimated from its first elements: 100, or as many as SAMPLES says if that is
+    /// more. SAMPLES 0 reads all of them.
+    ///
+    /// Cost grows with the length of the value, or of the elements that are read.
+    #[read(example = "memory USAGE greeting")]
+    fn memory(
+        view: &View,
+        subcommand: Vec<u8>,
+        key: Option<Key>,
+        #[keyword("SAMPLES")] samples: Option<i64>,
+    ) -> Result<Option<u64>> {
+        if !subcommand.eq_ignore_ascii_case(b"USAGE") {
+            return Err(errors::only_memory_usage(&subcommand));
+        }
+        let key = key.ok_or_else(|| errors::wrong_arity("memory|usage"))?;
+        let samples = match samples.unwrap_or(SAMPLES_MIN) {
+            ..0 => return Err(errors::syntax()),
+            0 => u64::MAX,
+            samples => samples.max(SAMPLES_MIN).unsigned_abs(),
+        };
+        Ok(store::size_bytes(view, &key, samples))
     }
 
     /// A key drawn at random, or nil if there are no keys.
@@ -80,6 +127,9 @@ impl Objects {
         store::find(view, &key).map_or(Ok(Reply::Nil), |record| answer(&record))
     }
 }
+
+/// How many rows `MEMORY USAGE` reads at least.
+const SAMPLES_MIN: i64 = 100;
 
 const OBJECT_HELP: &str = "\
 OBJECT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:

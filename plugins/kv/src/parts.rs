@@ -5,6 +5,7 @@ use core::ops::Range;
 use hostd_sdk::prelude::*;
 
 use crate::errors;
+use crate::events::Event;
 use crate::store::{self, Changes, Record};
 
 pub(crate) struct Parts;
@@ -60,7 +61,7 @@ impl Parts {
         let length = record.value.len().max(end);
         record.value.resize(length, 0);
         record.value[start..end].copy_from_slice(&value);
-        changes.set(slot, record);
+        changes.set(slot, record, &[Event::string("setrange")]);
         changes.write();
         Ok(length)
     }

@@ -7,7 +7,7 @@ use hostd_sdk::Argument as _;
 use hostd_sdk::prelude::*;
 
 use crate::errors;
-use crate::lists::Integer;
+use crate::lists::{Integer, popped, pushed};
 use crate::store::{Collection, End, Kind};
 
 pub(crate) struct Queues;
@@ -146,7 +146,7 @@ fn move_element(
     if is_same {
         let moved = source.pop(ctx, from, 1);
         source.push(ctx, to, &moved);
-        source.save();
+        source.save(&[pushed(to), popped(from)]);
         return Ok(moved.into_iter().next());
     }
     let mut destination = Collection::open(ctx, destination, Kind::List)?;
@@ -154,8 +154,8 @@ fn move_element(
     destination.push(ctx, to, &moved);
     // A new destination has counted itself when it was opened, and an empty source does so when it is saved. In this order
     // the source sees the new count.
-    destination.save();
-    source.save();
+    destination.save(&[pushed(to)]);
+    source.save(&[popped(from)]);
     Ok(moved.into_iter().next())
 }
 
@@ -176,7 +176,7 @@ fn pop_first(ctx: &Context, keys: Vec<Vec<u8>>, end: End, count: u64) -> Result<
         let list = Collection::open_existing(ctx, Key(key.clone()), Kind::List)?;
         if let Some(mut list) = list {
             let elements = list.pop(ctx, end, count);
-            list.save();
+            list.save(&[popped(end)]);
             return Ok(Some((key, elements)));
         }
     }

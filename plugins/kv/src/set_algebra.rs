@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use hostd_sdk::{Argument as _, prelude::*};
 
 use crate::errors;
+use crate::events::Event;
 use crate::sets::add_new;
 use crate::store::{Changes, Collection, Elements, Kind};
 
@@ -31,7 +32,7 @@ impl SetAlgebra {
     #[write(example = "sinterstore both tags:1 tags:2")]
     fn sinterstore(ctx: &Context, destination: Key, keys: Vec<Key>) -> Result<usize> {
         let members = Self::sinter(ctx, keys)?;
-        Ok(store(ctx, destination, &members))
+        Ok(store(ctx, destination, &members, "sinterstore"))
     }
 
     /// The number of members that all of the sets have.
@@ -76,7 +77,7 @@ impl SetAlgebra {
     #[write(example = "sunionstore either tags:1 tags:2")]
     fn sunionstore(ctx: &Context, destination: Key, keys: Vec<Key>) -> Result<usize> {
         let members = Self::sunion(ctx, keys)?;
-        Ok(store(ctx, destination, &members))
+        Ok(store(ctx, destination, &members, "sunionstore"))
     }
 
     /// The members of the first set that none of the others has.
@@ -104,7 +105,7 @@ impl SetAlgebra {
     #[write(example = "sdiffstore rest tags:1 tags:2")]
     fn sdiffstore(ctx: &Context, destination: Key, keys: Vec<Key>) -> Result<usize> {
         let members = Self::sdiff(ctx, keys)?;
-        Ok(store(ctx, destination, &members))
+        Ok(store(ctx, destination, &members, "sdiffstore"))
     }
 }
 
@@ -153,17 +154,17 @@ fn select(view: &View, mut members: Vec<Vec<u8>>, other: &Elements, has: bool) -
 }
 
 /// Makes the members a set that takes the place of whatever the key has. Returns their number.
-fn store(ctx: &Context, destination: Key, members: &[Vec<u8>]) -> usize {
+fn store(ctx: &Context, destination: Key, members: &[Vec<u8>], event: &'static str) -> usize {
     if members.is_empty() {
         let mut changes = Changes::new(ctx);
         let (slot, _) = changes.open(destination);
-        changes.remove(slot);
+        changes.remove(slot, &[]);
         changes.write();
         return 0;
     }
     let mut set = Collection::replace(ctx, destination, Kind::Set);
     add_new(&mut set, members);
-    set.save();
+    set.save(&[Event::set(event)]);
     members.len()
 }
 

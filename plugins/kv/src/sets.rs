@@ -3,6 +3,7 @@
 use hostd_sdk::{Argument as _, prelude::*};
 
 use crate::errors;
+use crate::events::Event;
 use crate::steps;
 use crate::store::{Collection, Elements, Kind, unique};
 
@@ -24,7 +25,7 @@ impl Sets {
         let mut set = Collection::open(ctx, key, Kind::Set)?;
         let added = add(&mut set, members);
         if added > 0 {
-            set.save();
+            set.save(&[Event::set("sadd")]);
         }
         Ok(added)
     }
@@ -43,7 +44,7 @@ impl Sets {
         let found = set.members().get_many(ctx, &members);
         let removed = found.iter().flatten().count() as u64;
         if removed > 0 {
-            remove(set, &members, removed);
+            remove(set, &members, removed, "srem");
         }
         Ok(removed)
     }
@@ -109,7 +110,7 @@ impl Sets {
         if let Some(set) = set.filter(|_| wanted > 0) {
             let members = set.members();
             drawn = members.draw_different(ctx, set.head.count, wanted);
-            remove(set, &drawn, drawn.len() as u64);
+            remove(set, &drawn, drawn.len() as u64, "spop");
         }
         if is_one {
             return Ok(drawn.pop().map_or(Reply::Nil, Reply::Bytes));
@@ -165,7 +166,7 @@ impl Sets {
         let has_member = set.members().contains(ctx, &member);
         if has_member && !is_same {
             let member = [member];
-            remove(set, &member, 1);
+            remove(set, &member, 1, "srem");
             // Opened only now, because both may change the number of keys.
             Self::sadd(ctx, destination, member.into())?;
         }
@@ -216,13 +217,13 @@ pub(crate) fn add_new(set: &mut Collection<'_>, members: &[Vec<u8>]) {
 }
 
 /// Removes members, of which the set has `removed`.
-fn remove(mut set: Collection<'_>, members: &[Vec<u8>], removed: u64) {
+fn remove(mut set: Collection<'_>, members: &[Vec<u8>], removed: u64, event: &'static str) {
     set.head.count -= removed;
     // A set without members is removed as a whole.
     if set.head.count > 0 {
         set.members().remove_many(set.ctx(), members);
     }
-    set.save();
+    set.save(&[Event::set(event)]);
 }
 
 fn array(members: Vec<Vec<u8>>) -> Reply {

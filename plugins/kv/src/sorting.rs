@@ -8,6 +8,7 @@ use hostd_sdk::Argument as _;
 use hostd_sdk::prelude::*;
 
 use crate::errors;
+use crate::events::Event;
 use crate::store::{self, Collection, Elements, End, Kind};
 
 pub(crate) struct Sorting;
@@ -39,7 +40,7 @@ impl Sorting {
         let elements: Vec<_> = sorted.into_iter().map(Option::unwrap_or_default).collect();
         let mut list = Collection::replace(ctx, Key(destination), Kind::List);
         list.push(ctx, End::Right, &elements);
-        list.save();
+        list.save_as_result(Event::list("sortstore"));
         Ok(Reply::Integer(elements.len() as i64))
     }
 

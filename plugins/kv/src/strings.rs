@@ -3,6 +3,7 @@
 use hostd_sdk::prelude::*;
 
 use crate::errors;
+use crate::events::Event;
 use crate::expiry::{Deadline, Given};
 use crate::store::{self, Changes, Record, Slot};
 
@@ -54,7 +55,11 @@ impl Strings {
         if sets {
             let kept = old.as_ref().filter(|_| keep_deadline);
             let kept = kept.and_then(|old| old.deadline);
-            changes.set(slot, Record::new(value, deadline.or(kept)));
+            let events: &[Event] = match deadline {
+                Some(_) => &[Event::SET, Event::EXPIRE],
+                None => &[Event::SET],
+            };
+            changes.set(slot, Record::new(value, deadline.or(kept)), events);
         }
         changes.write();
         Ok(match old {
@@ -124,7 +129,7 @@ impl Strings {
         if old.is_some() {
             return false;
         }
-        changes.set(slot, Record::new(value, None));
+        changes.set(slot, Record::new(value, None), &[Event::SET]);
         changes.write();
         true
     }
@@ -156,7 +161,7 @@ impl Strings {
     fn getset(ctx: &Context, key: Key, value: Vec<u8>) -> Result<Option<Vec<u8>>> {
         let mut changes = Changes::new(ctx);
         let (slot, old) = changes.open_string(key)?;
-        changes.set(slot, Record::new(value, None));
+        changes.set(slot, Record::new(value, None), &[Event::SET]);
         changes.write();
         Ok(old.map(|old| old.value))
     }
@@ -169,7 +174,7 @@ impl Strings {
         let mut changes = Changes::new(ctx);
         let (slot, old) = changes.open_string(key)?;
         let Some(old) = old else { return Ok(None) };
-        changes.remove(slot);
+        changes.remove(slot, &[]);
         changes.write();
         Ok(Some(old.value))
     }
@@ -202,7 +207,12 @@ impl Strings {
         let Some(old) = old else { return Ok(None) };
         if deadline.is_some() || (persist && old.deadline.is_some()) {
             let value = old.value.clone();
-            changes.set(slot, Record { deadline, ..old });
+            let event = if persist {
+                Event::PERSIST
+            } else {
+                Event::EXPIRE
+            };
+            changes.set(slot, Record { deadline, ..old }, &[event]);
             changes.write();
             return Ok(Some(value));
         }
@@ -221,7 +231,7 @@ impl Strings {
         let mut record = old.unwrap_or_else(|| Record::new(Vec::new(), None));
         record.value.extend_from_slice(&value);
         let length = record.value.len();
-        changes.set(slot, record);
+        changes.set(slot, record, &[Event::string("append")]);
         changes.write();
         Ok(length)
     }
@@ -244,7 +254,7 @@ impl Strings {
             media,
             ..Record::new(value, None)
         };
-        changes.set(slot, record);
+        changes.set(slot, record, &[Event::SET]);
         changes.write();
         Ok(())
     }
@@ -279,7 +289,7 @@ impl Strings {
         let Some(old) = old.filter(|old| old.value == expected) else {
             return Ok(false);
         };
-        changes.set(slot, Record::new(new, old.deadline));
+        changes.set(slot, Record::new(new, old.deadline), &[Event::SET]);
         changes.write();
         Ok(true)
     }
@@ -288,7 +298,8 @@ impl Strings {
 fn set_until(ctx: &Context, key: Key, value: Vec<u8>, deadline: Deadline) {
     let mut changes = Changes::new(ctx);
     let (slot, _) = changes.open(key);
-    changes.set(slot, Record::new(value, Some(deadline)));
+    let record = Record::new(value, Some(deadline));
+    changes.set(slot, record, &[Event::SET, Event::EXPIRE]);
     changes.write();
 }
 
@@ -309,7 +320,7 @@ fn unique(mut pairs: Vec<(Key, Vec<u8>)>) -> (Vec<Vec<u8>>, Vec<Vec<u8>>) {
 
 fn set_all(mut changes: Changes<'_>, slots: Vec<Slot>, values: Vec<Vec<u8>>) {
     for (slot, value) in slots.into_iter().zip(values) {
-        changes.set(slot, Record::new(value, None));
+        changes.set(slot, Record::new(value, None), &[Event::SET]);
     }
     changes.write();
 }

@@ -105,6 +105,43 @@ fn subscribers_get_every_write_once_and_in_order() {
 }
 
 #[test]
+fn key_events_that_are_selected_at_one_node_are_sent_at_all() {
+    story(3, |cluster| {
+        let (leader, [one, other]) = roles(cluster)?;
+        let channel = "__keyspace@0__:jobs";
+        let mut subscriber = subscribed(cluster, one, "subscribe", channel)?;
+        let mut writer = Resp::to(cluster, leader)?;
+        let mut operator = Resp::to(cluster, other)?;
+        let setting = "notify-keyspace-events";
+        let rounds: [(&str, &[&str]); 5] = [
+            ("", &["set", "del"]),
+            ("AK", &["rpush", "lpop", "del"]),
+            ("AE", &[]),
+            ("gK", &["del"]),
+            ("", &["set", "del"]),
+        ];
+        for (letters, events) in rounds {
+            ensure!(operator.ask(&["CONFIG", "SET", setting, letters])? == "+OK");
+            let shown = writer.ask(&["CONFIG", "GET", setting])?;
+            let letters = if letters.is_empty() { "g$xKE" } else { letters };
+            ensure!(shown == format!("[\"{setting}\" \"{letters}\"]"), "{shown}");
+            ensure!(writer.ask(&["RPUSH", "jobs", "one"])? == ":1");
+            ensure!(writer.ask(&["LPOP", "jobs"])? == "\"one\"");
+            for event in events {
+                let told = format!("[\"message\" \"{channel}\" \"{event}\"]");
+                next_is(&mut subscriber, &told)?;
+            }
+        }
+        let refused = operator.ask(&["CONFIG", "SET", setting, "KEw"])?;
+        ensure!(
+            refused.contains("- Invalid event class character"),
+            "{refused}"
+        );
+        is_quiet(&mut subscriber)
+    });
+}
+
+#[test]
 fn a_message_published_at_one_node_arrives_at_all() {
     story(3, |cluster| {
         let (leader, [one, other]) = roles(cluster)?;
@@ -374,11 +411,20 @@ fn a_subscription_needs_a_rule() {
         ensure!(client.ask(&["PSUBSCRIBE", "/app/*"])?.ends_with(":2]"));
         hostctl.call(&["set", "/app/k", "v"])?;
         next_is(&mut client, &format!("[\"message\" \"{channel}\" \"set\"]"))?;
+        // The rule for a key is enough for its named events.
+        hostctl.call(&["setkeyevents", "KA"])?;
+        hostctl.call(&["append", "/app/k", "v"])?;
+        next_is(
+            &mut client,
+            &format!("[\"message\" \"{channel}\" \"append\"]"),
+        )?;
         hostctl.call(&["publish", "/app/news", "x"])?;
         next_is(&mut client, "[\"pmessage\" \"/app/*\" \"/app/news\" \"x\"]")?;
         // This user may subscribe, but not publish.
         let mut speaker = Resp::to(cluster, one)?;
         ensure!(speaker.ask(&["AUTH", "alice", secret.trim()])? == "+OK");
+        let refused = speaker.ask(&["CONFIG", "SET", "notify-keyspace-events", "E"])?;
+        ensure!(refused.starts_with("-NOPERM"), "{refused}");
         ensure!(
             speaker
                 .ask(&["PUBLISH", "/app/news", "x"])?

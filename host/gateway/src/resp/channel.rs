@@ -3,7 +3,7 @@
 //! A channel is a topic that plugins publish on. Changes of keys have the same channels as in Redis
 //! (<https://redis.io/docs/latest/develop/use/keyspace-notifications/>): a message on `__keyspace@0__:KEY` is the
 //! event, a message on `__keyevent@0__:EVENT` is the key. These names are reserved: messages that a plugin publishes on
-//! such a topic are not delivered.
+//! such a topic are not delivered. The event is `set`, `del` or `expired`, unless the plugin names it in a `notice`.
 //!
 //! A Redis subscription loses messages while its client is disconnected. For one that does not, a client subscribes to
 //! the path that HTTP has for a watch, such as `/v1/watch/kv?prefix=user:&after=12-0`. Its messages are the same
@@ -15,6 +15,7 @@ use hostd_glob::{Pattern, literal_prefix};
 use hostd_protocol::{Change, ChangeEvent, Start, Watch, WatchItem};
 
 use super::encode::{Version, encode_message};
+use super::notice::{KEY_EVENTS, Notice, Noticed};
 use crate::watch::{ADDRESS, Event, asked, size_bytes};
 
 const KEYSPACE: &[u8] = b"__keyspace@0__:";
@@ -83,24 +84,23 @@ impl Subscription {
             Self::Pattern(pattern) => literal_prefix(pattern),
             Self::Watch(address) => return watch_of(address).map(|watch| vec![watch]),
         };
+        let of_all_keys =
+            begins.starts_with(KEYEVENT) || (self.is_pattern() && may_be_of_keys(begins));
+        let keys = begins.strip_prefix(KEYSPACE);
+        let keys = keys.or(of_all_keys.then_some(b"".as_slice()));
+        let topics = (!is_of_keys(begins)).then(|| text_of(begins));
+        // In a pattern, a class or a star may match the rest of a character.
+        if topics.is_some_and(|topics| topics.len() < begins.len()) && !self.is_pattern() {
+            return Err("the name of a topic must be UTF-8".into());
+        }
         let mut watches = Vec::new();
-        if let Some(key) = begins.strip_prefix(KEYSPACE) {
-            watches.push(Watch::keys(key));
-        } else if begins.starts_with(KEYEVENT) || (self.is_pattern() && may_be_of_keys(begins)) {
-            watches.push(Watch::keys(""));
+        if let Some(keys) = keys {
+            watches.push(Watch::keys(keys));
+            if topics.is_none_or(|topics| !KEY_EVENTS.starts_with(topics)) {
+                watches.push(Watch::topics([KEY_EVENTS, text_of(keys)].concat()));
+            }
         }
-        if !is_of_keys(begins) {
-            let topic = match (std::str::from_utf8(begins), self) {
-                (Ok(topic), _) => topic,
-                // A class or a star may match the rest of a character.
-                (Err(error), Self::Pattern(_)) => {
-                    let (valid, _) = begins.split_at(error.valid_up_to());
-                    std::str::from_utf8(valid).unwrap_or_default()
-                }
-                (Err(_), _) => return Err("the name of a topic must be UTF-8".into()),
-            };
-            watches.push(Watch::topics(topic));
-        }
+        watches.extend(topics.map(Watch::topics));
         for watch in &mut watches {
             // RESP has no messages for progress.
             watch.progress_ms = 0;
@@ -134,8 +134,8 @@ impl Subscription {
     pub(crate) fn tell(
         &self,
         covering: &Covering,
-        item: &WatchItem,
-        part: usize,
+        (item, part): (&WatchItem, usize),
+        noticed: &Noticed,
         version: Version,
         output: &mut Vec<u8>,
     ) {
@@ -147,6 +147,7 @@ impl Subscription {
             encode_message(&[b"message", address, event.as_bytes()], version, output);
         } else if let WatchItem::Changed(changed) = item
             && let Some(change) = changed.changes.get(part)
+            && !noticed.replaces(change)
         {
             self.tell_change(covering, change, version, output);
         }
@@ -175,6 +176,13 @@ impl Subscription {
             ChangeEvent::Published { topic, payload } => {
                 if !is_of_keys(topic.as_bytes()) {
                     tell_one(topic.as_bytes(), payload);
+                } else if let Some(notice) = Notice::of(topic, payload) {
+                    if notice.on_keyspace {
+                        tell_one(&[KEYSPACE, &notice.key].concat(), notice.event);
+                    }
+                    if notice.on_keyevent {
+                        tell_one(&[KEYEVENT, notice.event].concat(), &notice.key);
+                    }
                 }
                 return;
             }
@@ -238,6 +246,11 @@ fn watch_of(address: &[u8]) -> Result<Watch, String> {
     asked(plugin, query).map_err(|malformed| malformed.0)
 }
 
+/// The beginning of some bytes, as far as it is UTF-8.
+fn text_of(bytes: &[u8]) -> &str {
+    bytes.utf8_chunks().next().map_or("", |chunk| chunk.valid())
+}
+
 /// Whether a channel is about keys, and not a topic.
 pub(crate) fn is_of_keys(channel: &[u8]) -> bool {
     channel.starts_with(KEYSPACE) || channel.starts_with(KEYEVENT)
@@ -275,12 +288,19 @@ mod tests {
     #[test]
     fn channels_are_topics_and_those_of_redis_are_keys() {
         assert_eq!(watched(&channel("news")), ["topics news"]);
-        assert_eq!(watched(&channel("__keyspace@0__:a*")), ["keys a*"]);
-        assert_eq!(watched(&channel("__keyevent@0__:set")), ["keys "]);
+        let keys = |prefix| {
+            [
+                format!("keys {prefix}"),
+                format!("topics {KEY_EVENTS}{prefix}"),
+            ]
+        };
+        assert_eq!(watched(&channel("__keyspace@0__:a*")), keys("a*"));
+        assert_eq!(watched(&channel("__keyevent@0__:set")), keys(""));
         assert_eq!(watched(&channel("__key")), ["topics __key"]);
         assert_eq!(watched(&pattern("news.*")), ["topics news."]);
-        assert_eq!(watched(&pattern("__keyspace@0__:user:*")), ["keys user:"]);
-        assert_eq!(watched(&pattern("__keyevent@0__:*")), ["keys "]);
+        assert_eq!(watched(&pattern("__keyspace@0__:user:*")), keys("user:"));
+        assert_eq!(watched(&pattern("__keyevent@0__:*")), keys(""));
+        assert_eq!(watched(&pattern("__keys*"))[..2], keys(""));
         let both = ["keys ", "topics __key"];
         assert_eq!(watched(&pattern("__key*__:*")), both);
         assert_eq!(watched(&pattern("*")), ["keys ", "topics "]);
@@ -320,7 +340,13 @@ mod tests {
         });
         let mut output = Vec::new();
         assert_eq!(watch.parts(&item), 1, "all that a command changed");
-        watch.tell(&covering, &item, 0, Version::Three, &mut output);
+        watch.tell(
+            &covering,
+            (&item, 0),
+            &Noticed::default(),
+            Version::Three,
+            &mut output,
+        );
         let text = String::from_utf8(output).unwrap();
         assert_eq!(text.matches("message").count(), 1);
         assert!(text.contains(r#""event":"changed","id":"13-0""#), "{text}");

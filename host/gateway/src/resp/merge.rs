@@ -13,7 +13,7 @@ use std::task::{Context, Poll, Wake, Waker};
 
 use futures_util::Stream;
 use futures_util::task::AtomicWaker;
-use hostd_protocol::{CallError, Failure, FailureCode, Revision, WatchItem};
+use hostd_protocol::{CallError, Changed, Failure, FailureCode, Revision, WatchItem};
 
 /// The stream of a watch.
 pub(crate) type Told = Pin<Box<dyn Stream<Item = Result<WatchItem, CallError>> + Send>>;
@@ -131,6 +131,15 @@ impl Merge {
         }
     }
 
+    /// What the other watches have of the command whose first item was just returned.
+    pub(crate) fn ahead_at(&self, revision: Revision) -> impl Iterator<Item = &Changed> {
+        let items = self.ahead.range((revision, 0)..=(revision, u64::MAX));
+        items.filter_map(|(_, item)| match item {
+            WatchItem::Changed(changed) => Some(changed),
+            _ => None,
+        })
+    }
+
     /// Asks the watches that have no item in `ahead`. Returns whether each of them has answered, see
     /// [`ask`](Self::ask).
     fn ask_all(&mut self, of: impl Fn(&Source) -> bool) -> Result<bool, CallError> {
@@ -195,7 +204,6 @@ mod tests {
     use std::sync::atomic::AtomicUsize;
 
     use futures_util::stream;
-    use hostd_protocol::Changed;
 
     use super::*;
 

@@ -24,6 +24,7 @@ mod failure;
 mod mailbox;
 mod merge;
 mod monitor;
+mod notice;
 mod pace;
 mod pipe;
 mod run;
@@ -33,6 +34,8 @@ mod subscriptions;
 mod transaction;
 mod unknown;
 mod waiting;
+
+pub use notice::KEY_EVENTS;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,6 +1,6 @@
 //! The subscriptions of a connection, and their number on this node.
 //!
-//! A subscription needs one or two watches of the service. Subscriptions of a connection that need the same watch share
+//! A subscription needs up to three watches of the service. Subscriptions of a connection that need the same watch share
 //! it, so a change costs only one comparison for each pattern. The connection's task asks for the next change after its
 //! client has read the last one, so there is no queue. If the client reads too slowly, its watch falls behind and ends.
 //! The connection then ends too, so that the client knows that it missed something.
@@ -18,6 +18,7 @@ use super::channel::{Covering, Subscription, is_of_keys};
 use super::encode::Version;
 use super::exchange::SLICE;
 use super::merge::{Merge, Told};
+use super::notice::Noticed;
 use crate::Caller;
 use crate::share::Watching;
 
@@ -39,6 +40,8 @@ struct Held {
     merge: Merge,
     /// The item whose messages are being sent.
     telling: Option<Telling>,
+    /// The keys whose events the present command has named.
+    noticed: Noticed,
     /// Why there will be no more messages.
     ended: Option<CallError>,
 }
@@ -130,7 +133,10 @@ impl Subscriptions {
         let held = &mut *held;
         held.last_number += 1;
         let mut watches = Vec::with_capacity(begun.sources.len());
+        // All watches begin with the same command, so that no change of a key comes without its notices.
+        let from = begun.sources.iter().map(|source| source.from).max();
         for mut source in begun.sources {
+            source.from = from.unwrap_or(source.from);
             let shared_as = source.shared_as;
             let known = shared_as.as_ref().and_then(|of| held.shared.get(of));
             let watch = known.copied().unwrap_or_else(|| {
@@ -212,12 +218,7 @@ impl Subscriptions {
             Some(telling) => telling,
             None => match held.merge.poll_next(context) {
                 Poll::Pending => return Poll::Pending,
-                Poll::Ready(Ok((watch, item))) => Telling {
-                    watch,
-                    item,
-                    part: 0,
-                    told: 0,
-                },
+                Poll::Ready(Ok((watch, item))) => held.begin_telling(watch, item),
                 Poll::Ready(Err(error)) => {
                     held.ended = Some(error);
                     return Poll::Ready(Next::Told);
@@ -238,7 +239,7 @@ impl Subscriptions {
             held.telling = Some(telling);
             return Poll::Ready(Next::TooLarge);
         }
-        subscription.tell(covering, item, *part, version, output);
+        subscription.tell(covering, (item, *part), &held.noticed, version, output);
         telling.told = number;
         held.telling = Some(telling);
         Poll::Ready(Next::Told)
@@ -247,6 +248,23 @@ impl Subscriptions {
     /// Why a subscription has ended. Its connection must end too.
     pub(crate) fn ended(&self) -> Option<CallError> {
         self.0.lock().ended.clone()
+    }
+}
+
+impl Held {
+    fn begin_telling(&mut self, watch: u64, item: WatchItem) -> Telling {
+        if let WatchItem::Changed(changed) = &item
+            && changed.revision != self.noticed.revision
+        {
+            let all = self.merge.ahead_at(changed.revision).chain([changed]);
+            self.noticed = Noticed::among(changed.revision, all);
+        }
+        Telling {
+            watch,
+            item,
+            part: 0,
+            told: 0,
+        }
     }
 }
 
@@ -443,17 +461,30 @@ mod tests {
 
     /// Subscribes to a pattern whose watch has these `items`.
     fn subscribe(subscriptions: &Subscriptions, name: &str, from: u64, items: Vec<WatchItem>) {
+        subscribe_to_all(subscriptions, name, from, vec![items]);
+    }
+
+    /// Subscribes to a pattern with several watches.
+    fn subscribe_to_all(
+        subscriptions: &Subscriptions,
+        name: &str,
+        from: u64,
+        watches: Vec<Vec<WatchItem>>,
+    ) {
         let subscription = Subscription::new(name.as_bytes(), true);
         let covering = subscription.covering();
         let seat = Arc::new(Load::new(&Limits::default())).seat([192, 0, 2, 1].into(), Door::Tcp);
         let caller = Caller::new("tester".into(), ([192, 0, 2, 1], 1).into());
-        let told = stream::iter(items.into_iter().map(Ok)).chain(stream::pending());
-        subscriptions.add(Begun {
-            sources: vec![Source {
-                shared_as: Some(Arc::new((Arc::new(caller), Subject::Topics(String::new())))),
+        let source = |(place, items): (usize, Vec<WatchItem>)| {
+            let subject = Subject::Topics(place.to_string());
+            Source {
+                shared_as: Some(Arc::new((Arc::new(caller.clone()), subject))),
                 from: Revision::start_of(from),
-                told: Box::pin(told),
-            }],
+                told: Box::pin(stream::iter(items.into_iter().map(Ok)).chain(stream::pending())),
+            }
+        };
+        subscriptions.add(Begun {
+            sources: watches.into_iter().enumerate().map(source).collect(),
             counted: seat.watch(0).unwrap(),
             listed: Subscribers::default().list(subscription.clone(), &covering),
             subscription,
@@ -495,6 +526,45 @@ mod tests {
         }
         let held = subscriptions.0.lock();
         assert!(held.watched.is_empty() && held.shared.is_empty());
+    }
+
+    #[test]
+    fn notices_replace_the_changes_of_their_keys() {
+        let change = |plugin: &str, event| Change {
+            plugin: plugin.into(),
+            event,
+        };
+        let put = |plugin, key: &[u8]| {
+            let (key, value) = (key.into(), b""[..].into());
+            change(plugin, ChangeEvent::Put { key, value })
+        };
+        let notice = |key, payload: &[u8]| {
+            let topic = format!("{}{key}", crate::KEY_EVENTS).into();
+            let payload = payload.into();
+            change("kv", ChangeEvent::Published { topic, payload })
+        };
+        let item = |index, changes| {
+            let revision = Revision::start_of(index);
+            WatchItem::Changed(Changed { revision, changes })
+        };
+        let keys = vec![
+            item(1, vec![put("kv", b"a"), put("kv", b"b"), put("kv", b"c")]),
+            item(2, vec![put("kv", b"a"), put("other", b"a")]),
+            item(3, vec![put("kv", b"a")]),
+        ];
+        let notices = vec![
+            item(1, vec![notice("a", b"K lpush "), notice("b", b"  ")]),
+            item(2, vec![notice("a", b"KE lpop ")]),
+        ];
+        let subscriptions = Subscriptions::default();
+        subscribe_to_all(&subscriptions, "__keyspace@0__:*", 1, vec![keys, notices]);
+        let text = told(&subscriptions);
+        let messages = text.split("pmessage").skip(1).map(|message| {
+            let lines: Vec<_> = message.split("\r\n").collect();
+            format!("{} {}", &lines[4]["__keyspace@0__:".len()..], lines[6])
+        });
+        let expected = ["c set", "a lpush", "a set", "a lpop", "a set"];
+        assert_eq!(messages.collect::<Vec<_>>(), expected);
     }
 
     #[test]

@@ -218,14 +218,14 @@ fn combined(
 
 fn store_combined(
     ctx: &Context,
-    command: &str,
+    command: &'static str,
     operation: Operation,
     destination: Vec<u8>,
     numkeys: i64,
     arguments: Vec<Vec<u8>>,
 ) -> Result<usize> {
     let (entries, _) = combine(ctx, command, operation, numkeys, arguments, false)?;
-    Ok(replace(ctx, Key(destination), &entries))
+    Ok(replace(ctx, Key(destination), &entries, command))
 }
 
 /// The members in their order, and whether the reply shows scores.

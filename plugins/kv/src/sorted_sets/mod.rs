@@ -22,6 +22,7 @@ pub(crate) use scores::Scores;
 use hostd_sdk::{Argument as _, prelude::*};
 
 use crate::errors;
+use crate::events::Event;
 use crate::store::{Collection, Elements, Entry, Kind};
 
 fn find(view: &View, key: &[u8]) -> Result<Option<Elements>> {
@@ -33,10 +34,10 @@ fn open(ctx: &Context, key: Key) -> Result<Option<Collection<'_>>> {
 }
 
 /// Puts a new sorted set into a key, whatever it had before. Returns the number of members.
-fn replace(ctx: &Context, key: Key, entries: &[Entry]) -> usize {
+fn replace(ctx: &Context, key: Key, entries: &[Entry], event: &'static str) -> usize {
     let mut set = Collection::replace(ctx, key, Kind::SortedSet);
     set.fill(ctx, entries);
-    set.save();
+    set.save_as_result(Event::sorted_set(event));
     entries.len()
 }
 

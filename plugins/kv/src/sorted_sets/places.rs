@@ -103,10 +103,7 @@ impl Places {
         if search.stores_distances {
             return Err(errors::syntax());
         }
-        let found = search.run(view, &key)?.into_iter();
-        Ok(Reply::Array(
-            found.map(|found| search.reply(found)).collect(),
-        ))
+        search.reply_all(view, &key)
     }
 
     /// Stores the places that GEOSEARCH finds in another key, and replies with how many there are.
@@ -122,20 +119,52 @@ impl Places {
         arguments: Vec<Vec<u8>>,
     ) -> Result<usize> {
         let search = Search::parse("GEOSEARCHSTORE", arguments)?;
-        if search.with_distance || search.with_hash || search.with_point {
+        if search.has_details() {
             return Err(errors::no_details_when_stored("GEOSEARCHSTORE"));
         }
-        let mut members = Vec::new();
-        for found in search.run(ctx, &source)? {
-            let score = if search.stores_distances {
-                found.distance / search.unit
-            } else {
-                found.entry.score
-            };
-            members.push((found.entry.member, score));
+        search.store(ctx, &source, destination, "geosearchstore")
+    }
+
+    /// The places in a circle: GEOSEARCH with FROMLONLAT and BYRADIUS.
+    ///
+    /// After the key follow longitude, latitude, radius and unit, then options as in GEOSEARCH. `STORE key` and
+    /// `STOREDIST key` store the places as GEOSEARCHSTORE does. So this command needs the right to write all keys.
+    ///
+    /// Same cost as GEOSEARCH.
+    #[write(example = "georadius towns 15 37 200 km ASC WITHDIST")]
+    fn georadius(ctx: &Context, key: Vec<u8>, arguments: Vec<Vec<u8>>) -> Result<Reply> {
+        let (search, destination) = Search::parse_circle("georadius", 2, arguments)?;
+        search.reply_or_store(ctx, &key, destination)
+    }
+
+    /// The places in a circle around a place: GEOSEARCH with FROMMEMBER and BYRADIUS.
+    ///
+    /// After the key follow the place, radius and unit. Otherwise as GEORADIUS.
+    #[write(example = "georadiusbymember towns Catania 200 km")]
+    fn georadiusbymember(ctx: &Context, key: Vec<u8>, arguments: Vec<Vec<u8>>) -> Result<Reply> {
+        let (search, destination) = Search::parse_circle("georadiusbymember", 1, arguments)?;
+        search.reply_or_store(ctx, &key, destination)
+    }
+
+    /// As GEORADIUS without STORE and STOREDIST, so that it only reads.
+    #[read(name = "georadius_ro", example = "georadius_ro towns 15 37 200 km")]
+    fn georadius_ro(view: &View, key: Key, arguments: Vec<Vec<u8>>) -> Result<Reply> {
+        match Search::parse_circle("georadius_ro", 2, arguments)? {
+            (search, None) => search.reply_all(view, &key),
+            (_, Some(_)) => Err(errors::syntax()),
         }
-        members.sort_by(|one, other| one.0.cmp(&other.0));
-        Ok(replace(ctx, destination, &in_order(members)))
+    }
+
+    /// As GEORADIUSBYMEMBER without STORE and STOREDIST, so that it only reads.
+    #[read(
+        name = "georadiusbymember_ro",
+        example = "georadiusbymember_ro towns Catania 200 km"
+    )]
+    fn georadiusbymember_ro(view: &View, key: Key, arguments: Vec<Vec<u8>>) -> Result<Reply> {
+        match Search::parse_circle("georadiusbymember_ro", 1, arguments)? {
+            (search, None) => search.reply_all(view, &key),
+            (_, Some(_)) => Err(errors::syntax()),
+        }
     }
 }
 
@@ -286,6 +315,81 @@ impl Search {
             with_point,
             stores_distances,
         })
+    }
+
+    /// Reads the arguments of `GEORADIUS` and its relatives, whose center has one word or two. Also returns the key in
+    /// which to store the places.
+    fn parse_circle(
+        command: &str,
+        center_words: usize,
+        mut arguments: Vec<Vec<u8>>,
+    ) -> Result<(Self, Option<Key>)> {
+        if arguments.len() < center_words + 2 {
+            return Err(errors::wrong_arity(command));
+        }
+        let mut options = arguments.split_off(center_words + 2).into_iter();
+        let center = if center_words == 1 {
+            b"FROMMEMBER"
+        } else {
+            b"FROMLONLAT"
+        };
+        arguments.insert(center_words, b"BYRADIUS".to_vec());
+        arguments.insert(0, center.to_vec());
+        let (mut destination, mut stores_distances) = (None, false);
+        while let Some(option) = options.next() {
+            let is_distances = option.eq_ignore_ascii_case(b"STOREDIST");
+            if is_distances || option.eq_ignore_ascii_case(b"STORE") {
+                destination = Some(Key(options.next().ok_or_else(errors::syntax)?));
+                stores_distances = is_distances;
+            } else {
+                arguments.push(option);
+            }
+        }
+        let search = Self {
+            stores_distances,
+            ..Self::parse(command, arguments)?
+        };
+        Ok((search, destination))
+    }
+
+    fn has_details(&self) -> bool {
+        self.with_distance || self.with_hash || self.with_point
+    }
+
+    fn reply_or_store(&self, ctx: &Context, key: &[u8], destination: Option<Key>) -> Result<Reply> {
+        let Some(destination) = destination else {
+            return self.reply_all(ctx, key);
+        };
+        if self.has_details() {
+            return Err(errors::no_details_when_stored("STORE option in GEORADIUS"));
+        }
+        let count = self.store(ctx, key, destination, "georadiusstore")?;
+        Ok(Reply::Integer(count as i64))
+    }
+
+    fn reply_all(&self, view: &View, key: &[u8]) -> Result<Reply> {
+        let found = self.run(view, key)?.into_iter();
+        Ok(Reply::Array(found.map(|found| self.reply(found)).collect()))
+    }
+
+    fn store(
+        &self,
+        ctx: &Context,
+        source: &[u8],
+        destination: Key,
+        event: &'static str,
+    ) -> Result<usize> {
+        let mut members = Vec::new();
+        for found in self.run(ctx, source)? {
+            let score = if self.stores_distances {
+                found.distance / self.unit
+            } else {
+                found.entry.score
+            };
+            members.push((found.entry.member, score));
+        }
+        members.sort_by(|one, other| one.0.cmp(&other.0));
+        Ok(replace(ctx, destination, &in_order(members), event))
     }
 
     fn run(&self, view: &View, key: &[u8]) -> Result<Vec<Found>> {

@@ -4,6 +4,7 @@ use hostd_sdk::{Argument as _, prelude::*};
 
 use super::{open, reply, reply_pairs, score, split_keys};
 use crate::errors;
+use crate::events::Event;
 use crate::store::{Entry, Span};
 
 pub(crate) struct Popping;
@@ -89,7 +90,10 @@ fn pop(ctx: &Context, key: Key, end: End, count: u64) -> Result<Vec<Entry>> {
     let entries = set.entries(ctx, &Span::all(), end == End::Max, 0, count);
     if !entries.is_empty() {
         set.remove_neighbours(ctx, &entries);
-        set.save();
+        set.save(&[Event::sorted_set(match end {
+            End::Min => "zpopmin",
+            End::Max => "zpopmax",
+        })]);
     }
     Ok(entries)
 }

@@ -5,6 +5,7 @@ use hostd_sdk::prelude::*;
 use super::range::{By, Limit, Range};
 use super::{find, integer, open, replace, reply};
 use crate::errors;
+use crate::events::Event;
 use crate::store::{Entry, place};
 
 pub(crate) struct Ranges;
@@ -46,7 +47,7 @@ impl Ranges {
         if is_reversed {
             entries.reverse();
         }
-        Ok(replace(ctx, destination, &entries))
+        Ok(replace(ctx, destination, &entries, "zrangestore"))
     }
 
     /// The members from one rank to another, from the end of the order: ZRANGE with REV.
@@ -247,7 +248,11 @@ fn remove(ctx: &Context, key: Key, by: By, min: Vec<u8>, max: Vec<u8>) -> Result
         set.remove_neighbours(ctx, &entries);
     }
     if removed > 0 {
-        set.save();
+        set.save(&[Event::sorted_set(match by {
+            By::Rank => "zremrangebyrank",
+            By::Score => "zremrangebyscore",
+            By::Name => "zremrangebylex",
+        })]);
     }
     Ok(removed)
 }

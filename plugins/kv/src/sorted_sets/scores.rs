@@ -7,6 +7,7 @@ use hostd_sdk::prelude::*;
 
 use super::{find, in_order, open, reply, score};
 use crate::errors;
+use crate::events::Event;
 use crate::store::{Collection, Elements, Entry, Kind, stored_score};
 
 pub(crate) struct Scores;
@@ -76,7 +77,7 @@ impl Scores {
         }
         let removed = count - set.head.count;
         if removed > 0 {
-            set.save();
+            set.save(&[Event::sorted_set("zrem")]);
         }
         Ok(removed)
     }
@@ -334,7 +335,8 @@ pub(super) fn add(
     }
     if added.new + added.changed > 0 {
         apply(ctx, &mut set, changes);
-        set.save();
+        let event = if options.increments { "zincr" } else { "zadd" };
+        set.save(&[Event::sorted_set(event)]);
     }
     Ok(added)
 }

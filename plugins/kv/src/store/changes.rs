@@ -10,6 +10,7 @@ use super::rows::{
     DEADLINE, DISCARDED, RECORD, TOTALS, deadline_key, discarded_key, element_key, key_in,
     number_from, number_key, record_key,
 };
+use crate::events::{self, Event, Setting};
 use crate::expiry::{self, Deadline};
 
 /// How many elements are removed together with their key. A timer removes the others, because they may need more fuel
@@ -81,6 +82,27 @@ impl Slot {
     pub(crate) fn exists(&self, view: &View) -> bool {
         self.marks.is_some_and(|marks| !marks.is_due(view))
     }
+
+    #[cold]
+    fn tell_written(&self, ctx: &Context, setting: Setting, events: &[Event]) {
+        let before: &[Event] = match self.marks {
+            None => &[Event::NEW],
+            Some(marks) if marks.is_due(ctx) => &[Event::EXPIRED, Event::NEW],
+            Some(_) => &[],
+        };
+        let events = [before, events].concat();
+        events::publish(ctx, setting, key_in(&self.row_key), &events);
+    }
+
+    #[cold]
+    fn tell_removed(&self, ctx: &Context, setting: Setting, events: &[Event]) {
+        let events = if self.exists(ctx) {
+            [events, &[Event::DEL]].concat()
+        } else {
+            vec![Event::EXPIRED]
+        };
+        events::publish(ctx, setting, key_in(&self.row_key), &events);
+    }
 }
 
 /// Collects the changes of a command, and writes them in one call to the host.
@@ -139,11 +161,14 @@ impl<'ctx> Changes<'ctx> {
             .collect()
     }
 
-    /// Sets the key's record. A deadline in the past removes the key.
-    pub(crate) fn set(&mut self, slot: Slot, record: Record) {
+    /// Sets the key's record. A deadline in the past removes the key. `events` say what the command did.
+    pub(crate) fn set(&mut self, slot: Slot, record: Record, events: &[Event]) {
         let deadline = record.deadline;
         if deadline.is_some_and(|deadline| deadline.is_past(self.ctx)) {
-            return self.remove(slot);
+            return self.remove(slot, &[]);
+        }
+        if let Some(setting) = Setting::present(self.ctx) {
+            slot.tell_written(self.ctx, setting, events);
         }
         let Slot {
             row_key,
@@ -168,16 +193,26 @@ impl<'ctx> Changes<'ctx> {
         self.rows.push((row_key, Some(to_row(record, number))));
     }
 
-    /// Removes the key and all its rows, if there are any.
-    pub(crate) fn remove(&mut self, slot: Slot) {
+    /// Removes the key and all its rows, if there are any. `events` come before its `del`.
+    pub(crate) fn remove(&mut self, slot: Slot, events: &[Event]) {
         if let Some(collection) = slot.marks.and_then(|marks| marks.collection) {
             self.discard(collection);
         }
-        self.take(slot);
+        if slot.marks.is_some()
+            && let Some(setting) = Setting::present(self.ctx)
+        {
+            slot.tell_removed(self.ctx, setting, events);
+        }
+        self.remove_record(slot);
     }
 
     /// Removes the key, but not its elements: another key gets its record.
-    pub(crate) fn take(&mut self, slot: Slot) {
+    pub(crate) fn take(&mut self, slot: Slot, events: &[Event]) {
+        events::tell(self.ctx, key_in(&slot.row_key), events);
+        self.remove_record(slot);
+    }
+
+    fn remove_record(&mut self, slot: Slot) {
         if let Some(marks) = slot.marks {
             self.move_deadline(key_in(&slot.row_key), Some(marks), None);
             self.remove_rows(slot.row_key, marks.number);
@@ -196,6 +231,7 @@ impl<'ctx> Changes<'ctx> {
                 elements += self.discard(u64::from_le_bytes(*collection));
             }
             self.rows.push((row.to_vec(), None));
+            events::tell(self.ctx, &row[9..], &[Event::EXPIRED]);
             self.remove_rows(record_key(&row[9..]), u64::from_le_bytes(*number));
         }
     }

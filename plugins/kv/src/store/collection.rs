@@ -10,6 +10,7 @@ use super::read::find;
 use super::record::Record;
 use super::rows::element_row_key;
 use crate::errors;
+use crate::events::Event;
 use crate::expiry::Deadline;
 
 /// A collection, to read it.
@@ -102,8 +103,8 @@ impl<'ctx> Collection<'ctx> {
     }
 
     /// Writes the record, also if only elements have changed, so that `WATCH` and subscribers notice. A collection
-    /// without elements goes, unless it is a stream.
-    pub(crate) fn save(self) {
+    /// without elements goes, unless it is a stream. `events` say what the command did.
+    pub(crate) fn save(self, events: &[Event]) {
         let Self {
             elements: Elements { head },
             slot,
@@ -111,15 +112,21 @@ impl<'ctx> Collection<'ctx> {
             mut changes,
         } = self;
         if head.count == 0 && head.kind != Kind::Stream {
-            changes.remove(slot);
+            changes.remove(slot, events);
         } else {
             let record = Record {
                 head: Some(head),
                 ..Record::new(Vec::new(), deadline)
             };
-            changes.set(slot, record);
+            changes.set(slot, record, events);
         }
         changes.write();
+    }
+
+    /// Saves a collection of [`Collection::replace`]. An empty one only removes what the key had.
+    pub(crate) fn save_as_result(self, event: Event) {
+        let events = (self.head.count > 0).then_some(event);
+        self.save(events.as_slice());
     }
 }
 

@@ -8,7 +8,7 @@
 //! | `x` deadline, key | the number, and the ID of a collection: the keys that expire, soonest first |
 //! | `d` ID | a collection that was removed, but not all of its elements yet |
 //! | `t` | how many records there are, the last number given, and the last number when all keys were removed |
-//! | `t` | how many records there are, and the last number given |
+//! | `k` | the selected key events, as `events` keeps them |
 //! | `s` … | scripts and functions, as `scripts` keeps them |
 //!
 //! Numbers and deadlines in keys are big-endian, so that rows sort by them.
@@ -44,8 +44,8 @@ pub(crate) use members::{Member, unique};
 pub(crate) use order::{Entry, Span, place, place_after, stored_score};
 pub(crate) use places::End;
 pub(crate) use read::{
-    count, count_existing, draw, find, get, get_many, kinds, soonest_deadline, visit_below,
-    visit_prefix,
+    count, count_existing, draw, find, get, get_many, kinds, size_bytes, soonest_deadline,
+    visit_below, visit_prefix,
 };
 pub(crate) use record::{MEDIA_BYTES_MAX, Record, WATCHED};
 pub(crate) use rows::SCRIPT;

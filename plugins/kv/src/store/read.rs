@@ -8,7 +8,9 @@ use hostd_sdk::state::KeyRange;
 use super::changes::{Totals, totals};
 use super::head::Kind;
 use super::record::{Marks, Record, from_row};
-use super::rows::{DEADLINE, deadline_key, key_in, number_from, number_key, record_key};
+use super::rows::{
+    DEADLINE, deadline_key, element_key, key_in, number_from, number_key, record_key,
+};
 
 /// The record of a key, if the key exists.
 pub(crate) fn find(view: &View, key: &[u8]) -> Option<Record> {
@@ -59,20 +61,52 @@ pub(super) fn rows_at(view: &View, row_keys: &[Vec<u8>]) -> Vec<Option<Vec<u8>>>
     view.state().get_many(&row_keys)
 }
 
+/// The size of a key's record and of its elements' rows, if the key exists. Of these it reads `rows_max`, and estimates the
+/// others.
+pub(crate) fn size_bytes(view: &View, key: &[u8], rows_max: u64) -> Option<u64> {
+    let row = view.state().get(record_key(key))?;
+    let own = (key.len() + row.len()) as u64;
+    let Some(head) = read_row(view, row).1?.head else {
+        return Some(own);
+    };
+    let limit = u32::try_from(rows_max).unwrap_or(u32::MAX);
+    let mut scan = view
+        .state()
+        .scan(KeyRange::prefix(element_key(head.id)).limit(limit));
+    let (mut rows, mut bytes) = (0, 0);
+    while let Some((row, value)) = scan.next_pair() {
+        rows += 1;
+        bytes += (row.len() + value.len()) as u64;
+    }
+    if rows == rows_max {
+        // A member of a sorted set has a second row for its place in the order.
+        let all = head.count * if head.kind == Kind::SortedSet { 2 } else { 1 };
+        bytes = bytes.max(bytes / rows * all);
+    }
+    Some(own + bytes)
+}
+
 /// How many keys exist.
 pub(crate) fn count(view: &View) -> u64 {
     // Expired keys are included in the total until the timer removes them.
-    totals(view).keys - due_keys(view).len() as u64
+    let mut count = totals(view).keys;
+    if has_due_keys(view) {
+        let mut scan = view.state().scan(due_range(view).keys_only());
+        while scan.next_pair().is_some() {
+            count -= 1;
+        }
+    }
+    count
 }
 
 /// Visits the keys that begin with `prefix`, in their order.
 pub(crate) fn visit_prefix(view: &View, prefix: &[u8], mut visit: impl FnMut(&[u8])) {
-    let due = due_keys(view);
+    let due = Due::at(view);
     let range = KeyRange::prefix(record_key(prefix)).keys_only();
     let mut scan = view.state().scan(range);
     while let Some((row, _)) = scan.next_pair() {
         let key = key_in(row);
-        if !due.contains(key) {
+        if !due.has(view, key) {
             visit(key);
         }
     }
@@ -86,7 +120,7 @@ pub(crate) fn visit_below(
     limit: u32,
     mut visit: impl FnMut(&[u8]),
 ) -> Option<u64> {
-    let due = due_keys(view);
+    let due = Due::at(view);
     let first = totals(view).cleared + 1;
     let range = KeyRange::within(number_key(first)..number_key(cursor.max(first)));
     let mut scan = view.state().scan(range.reverse().limit(limit));
@@ -95,7 +129,7 @@ pub(crate) fn visit_below(
     while let Some((row, key)) = scan.next_pair() {
         visited += 1;
         last = number_from(row);
-        if !due.contains(key) {
+        if !due.has(view, key) {
             visit(key);
         }
     }
@@ -108,12 +142,13 @@ const DRAWN_FROM: usize = 64;
 /// A key drawn at random; `None` if there are no keys. Among few keys, each has the same chance. Among many, those that
 /// were created after many removed ones have a slightly larger one.
 pub(crate) fn draw(view: &View) -> Option<Vec<u8>> {
-    let due = due_keys(view);
+    let due = Due::at(view);
     let neighbours = |range: KeyRange| {
-        let keys = view
-            .state()
-            .scan(range.limit((DRAWN_FROM + due.len()) as u32));
-        let keys = keys.map(|(_, key)| key).filter(|key| !due.contains(key));
+        let keys = view.state().scan(match &due {
+            Due::Few(due) => range.limit((DRAWN_FROM + due.len()) as u32),
+            Due::Many => range,
+        });
+        let keys = keys.map(|(_, key)| key).filter(|key| !due.has(view, key));
         keys.take(DRAWN_FROM).collect::<Vec<_>>()
     };
     let Totals {
@@ -140,17 +175,43 @@ pub(crate) fn draw(view: &View) -> Option<Vec<u8>> {
 }
 
 /// Expired keys whose rows were not removed yet. Usually there are none.
-fn due_keys(view: &View) -> BTreeSet<Vec<u8>> {
-    let mut due = BTreeSet::new();
+enum Due {
+    Few(BTreeSet<Vec<u8>>),
+    /// Too many to read them all, so each key's record is asked.
+    Many,
+}
+
+/// How many expired keys are read together. A wake removes more.
+const DUE_MAX: usize = 256;
+
+impl Due {
+    fn at(view: &View) -> Self {
+        let mut due = BTreeSet::new();
+        if has_due_keys(view) {
+            let range = due_range(view).keys_only().limit(DUE_MAX as u32);
+            let mut scan = view.state().scan(range);
+            while let Some((row, _)) = scan.next_pair() {
+                due.insert(row[9..].to_vec());
+            }
+        }
+        if due.len() < DUE_MAX {
+            Self::Few(due)
+        } else {
+            Self::Many
+        }
+    }
+
+    fn has(&self, view: &View, key: &[u8]) -> bool {
+        match self {
+            Self::Few(due) => due.contains(key),
+            Self::Many => find(view, key).is_none(),
+        }
+    }
+}
+
+fn has_due_keys(view: &View) -> bool {
     // In most reads there are none, so the exact time is not needed.
-    if soonest_deadline(view).is_none_or(|soonest| !view.is_past(soonest)) {
-        return due;
-    }
-    let mut scan = view.state().scan(due_range(view).keys_only());
-    while let Some((row, _)) = scan.next_pair() {
-        due.insert(row[9..].to_vec());
-    }
-    due
+    soonest_deadline(view).is_some_and(|soonest| view.is_past(soonest))
 }
 
 pub(super) fn due_range(view: &View) -> KeyRange {

@@ -8,9 +8,13 @@ use super::options::{AddOptions, NewId, read_trim};
 use super::reading::{Reading, Start};
 use super::{errors, limit};
 use crate::errors::no_such_key;
+use crate::events::Event;
 use crate::store::{Collection, Elements, Kind};
 
 pub(crate) struct Streams;
+
+const ADDED: Event = Event::stream("xadd");
+const TRIMMED: Event = Event::stream("xtrim");
 
 #[commands]
 impl Streams {
@@ -51,11 +55,13 @@ impl Streams {
         let mut entries = Entries::of(&stream);
         let id = options.id.after(entries.summary.last, ctx)?;
         entries.append(ctx, id, fields);
-        if let Some(trim) = options.trim {
-            trim.apply(ctx, &mut entries);
-        }
+        let removed = options.trim.map_or(0, |trim| trim.apply(ctx, &mut entries));
         entries.summary.write(&mut stream.head);
-        stream.save();
+        stream.save(if removed > 0 {
+            &[ADDED, TRIMMED]
+        } else {
+            &[ADDED]
+        });
         Ok(Some(id.to_text()))
     }
 
@@ -119,7 +125,7 @@ impl Streams {
         let deleted = entries.delete(ctx, &ids);
         if deleted > 0 {
             entries.summary.write(&mut stream.head);
-            stream.save();
+            stream.save(&[Event::stream("xdel")]);
         }
         Ok(deleted)
     }
@@ -145,7 +151,7 @@ impl Streams {
         let removed = trim.apply(ctx, &mut entries);
         if removed > 0 {
             entries.summary.write(&mut stream.head);
-            stream.save();
+            stream.save(&[TRIMMED]);
         }
         Ok(removed)
     }
@@ -192,7 +198,7 @@ impl Streams {
             summary.largest_deleted = deleted;
         }
         summary.write(&mut stream.head);
-        stream.save();
+        stream.save(&[Event::stream("xsetid")]);
         Ok(())
     }
 

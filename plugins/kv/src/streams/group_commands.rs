@@ -12,12 +12,15 @@ use super::reading::{Reading, Start};
 use super::summary::Summary;
 use super::{errors, info, integer, limit};
 use crate::errors::syntax;
+use crate::events::{self, Event};
 use crate::store::{Collection, Elements, Kind};
 
 /// The largest `COUNT` of `XAUTOCLAIM`, as in Redis.
 const AUTOCLAIM_COUNT_MAX: i64 = i64::MAX / 16;
 
 pub(crate) struct Groups;
+
+const CREATED: Event = Event::stream("xgroup-create");
 
 #[commands]
 impl Groups {
@@ -69,6 +72,7 @@ impl Groups {
                     id => *parse_range(id, b"+")?.start(),
                 };
                 Group { last, read, ..old }.write(ctx, &stream, &group);
+                events::tell(ctx, &key, &[Event::stream("xgroup-setid")]);
                 Ok(Reply::Ok)
             }
             (b"destroy", Some(key), Some(group), None) if !has_options => {
@@ -80,14 +84,14 @@ impl Groups {
                 }
                 destroy(ctx, &stream, &group);
                 // Consumers that wait for entries of this group notice that it is gone.
-                stream.save();
+                stream.save(&[Event::stream("xgroup-destroy")]);
                 Ok(Reply::Integer(1))
             }
             (b"createconsumer" | b"delconsumer", Some(key), Some(group), Some(consumer))
                 if !has_options =>
             {
                 let stream = existing_stream(ctx, &key)?;
-                let Some(mut changes) = GroupChanges::open(ctx, &stream, &group) else {
+                let Some(mut changes) = GroupChanges::open(ctx, &key, &stream, &group) else {
                     return Err(errors::no_group_of_key(&key, &group));
                 };
                 let exists = Consumer::find(ctx, &stream, &group, &consumer).is_some();
@@ -157,7 +161,7 @@ impl Groups {
                 break;
             }
             // The group is read again, because a key can come twice.
-            let Some(changes) = GroupChanges::open(ctx, &stream, group) else {
+            let Some(changes) = GroupChanges::open(ctx, &key, &stream, group) else {
                 continue;
             };
             let entries = Entries::of(&stream);
@@ -184,7 +188,7 @@ impl Groups {
         let Some(stream) = Elements::find(ctx, &key, Kind::Stream)? else {
             return Ok(0);
         };
-        let Some(mut changes) = GroupChanges::open(ctx, &stream, &group) else {
+        let Some(mut changes) = GroupChanges::open(ctx, &key, &stream, &group) else {
             return Ok(0);
         };
         let pending = changes.pending.get_many(ctx, &Id::parse_all(&ids)?);
@@ -248,7 +252,7 @@ impl Groups {
         let stream = Elements::find(ctx, &key, Kind::Stream)?;
         let changes = stream
             .as_ref()
-            .and_then(|stream| Some((stream, GroupChanges::open(ctx, stream, &group)?)));
+            .and_then(|stream| Some((stream, GroupChanges::open(ctx, &key, stream, &group)?)));
         let Some((stream, mut changes)) = changes else {
             return Err(errors::no_key_or_group(&key, &group));
         };
@@ -297,7 +301,7 @@ impl Groups {
         let stream = Elements::find(ctx, &key, Kind::Stream)?;
         let changes = stream
             .as_ref()
-            .and_then(|stream| Some((stream, GroupChanges::open(ctx, stream, &group)?)));
+            .and_then(|stream| Some((stream, GroupChanges::open(ctx, &key, stream, &group)?)));
         let Some((stream, changes)) = changes else {
             return Err(errors::no_key_or_group(&key, &group));
         };
@@ -389,10 +393,11 @@ fn create_group(
             return Err(errors::group_exists());
         }
         new.write(ctx, &stream, group);
+        events::tell(ctx, &key, &[CREATED]);
     } else {
         let stream = Collection::open(ctx, key, Kind::Stream)?;
         new.write(ctx, &stream, group);
-        stream.save();
+        stream.save(&[CREATED]);
     }
     Ok(Reply::Ok)
 }

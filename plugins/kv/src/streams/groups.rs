@@ -11,6 +11,7 @@ use super::ids::Id;
 use super::packing::pack;
 use super::pending::{Pending, PendingRows};
 use super::summary::Summary;
+use crate::events::{self, Event};
 use crate::store::Elements;
 
 /// The parts of a stream's rows that have groups and consumers.
@@ -161,6 +162,8 @@ pub(super) fn destroy(ctx: &Context, stream: &Elements, group: &[u8]) {
 #[must_use = "nothing changes until `write`"]
 pub(super) struct GroupChanges<'a> {
     ctx: &'a Context,
+    /// The key of the stream.
+    key: &'a [u8],
     stream: &'a Elements,
     name: &'a [u8],
     pub(super) group: Group,
@@ -172,9 +175,15 @@ pub(super) struct GroupChanges<'a> {
 
 impl<'a> GroupChanges<'a> {
     /// The group, if it exists.
-    pub(super) fn open(ctx: &'a Context, stream: &'a Elements, name: &'a [u8]) -> Option<Self> {
+    pub(super) fn open(
+        ctx: &'a Context,
+        key: &'a [u8],
+        stream: &'a Elements,
+        name: &'a [u8],
+    ) -> Option<Self> {
         Some(Self {
             ctx,
+            key,
             stream,
             name,
             group: Group::find(ctx, stream, name)?,
@@ -223,6 +232,7 @@ impl<'a> GroupChanges<'a> {
         self.group.pending -= old.pending;
         let row = Consumer::row_key(self.stream, self.name, consumer);
         self.rows.push((row, None));
+        events::tell(self.ctx, self.key, &[Event::stream("xgroup-delconsumer")]);
         Some(old.pending)
     }
 
@@ -230,6 +240,10 @@ impl<'a> GroupChanges<'a> {
     fn consumer(&mut self, name: &[u8]) -> &mut Consumer {
         if !self.consumers.contains_key(name) {
             let found = Consumer::find(self.ctx, self.stream, self.name, name);
+            if found.is_none() {
+                let created = Event::stream("xgroup-createconsumer");
+                events::tell(self.ctx, self.key, &[created]);
+            }
             let consumer = found.unwrap_or_else(|| Consumer {
                 seen: self.ctx.now(),
                 pending: 0,

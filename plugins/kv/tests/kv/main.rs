@@ -177,3 +177,43 @@ fn a_read_sees_time_pass_without_a_write() {
     assert_eq!(integer(&mut host, "ttl", &["key"]), 60);
     assert_eq!(integer(&mut host, "pttl", &["key"]), 60_000);
 }
+
+#[test]
+fn key_events_do_not_make_a_large_command_fail() {
+    let mut host = host!();
+    host.call("setkeyevents", &["KEAn"]).unwrap();
+    // Each new key has two events, and a command may publish 10 000.
+    let keys: Vec<String> = (0..6_000).map(|index| format!("k{index}")).collect();
+    let pairs: Vec<&str> = keys.iter().flat_map(|key| [key.as_str(), "v"]).collect();
+    assert_eq!(host.call("mset", &pairs), Ok(Reply::Ok));
+    assert_eq!(host.events().len(), 5_000);
+    // The names of the keys that one wake removes are longer than what it may publish.
+    for index in 0..400 {
+        let key = format!("{index:4000}");
+        host.call("set", &[&key, "v", "EXAT", "1735689660"])
+            .unwrap();
+    }
+    host.advance(Duration::from_mins(1));
+    assert_eq!(host.next_timer(), None);
+    assert_eq!(integer(&mut host, "dbsize", &[]), 6_000);
+}
+
+#[test]
+fn many_expired_keys_are_not_listed_before_the_timer_removes_them() {
+    let mut host = host!();
+    for index in 0..300 {
+        host.call("set", &[&format!("k{index}"), "v", "EXAT", "1735689660"])
+            .unwrap();
+    }
+    // A write takes the time to the deadline, and no timer runs.
+    let deadline = host.next_timer().unwrap();
+    host.advance(Duration::from_nanos(deadline - host.now() - 1));
+    host.call("set", &["stays", "v"]).unwrap();
+    host.call("set", &["stays", "v"]).unwrap();
+    assert_eq!(host.next_timer(), Some(deadline));
+    let stays = || Reply::Bytes(b"stays".to_vec());
+    assert_eq!(integer(&mut host, "dbsize", &[]), 1);
+    assert_eq!(host.call("keys", &["*"]), Ok(Reply::Array(vec![stays()])));
+    assert_eq!(host.call("randomkey", &[]), Ok(stays()));
+    assert_eq!(scan(&mut host, "0", "1000").1, ["stays"]);
+}

@@ -2,11 +2,17 @@
 //!
 //! hostd has options and limits of its own. Many libraries ask for settings of Redis when they start, and some set a few.
 //! Setting the present value succeeds. Another value is refused with the way to get it. Settings that only tune how Redis
-//! works accept every value and change nothing.
+//! works accept every value and change nothing. Only `notify-keyspace-events` can be changed: a plugin keeps it.
+
+use std::sync::atomic::Ordering;
+
+use hostd_protocol::{Access, Call, CallError, Reply};
 
 use super::raft::patterns;
-use super::{Asking, help, subcommand, unknown_subcommand};
+use super::{Asking, Node, Step, help, sent, subcommand, unknown_subcommand};
+use crate::resp::call::call;
 use crate::resp::encode::Value;
+use crate::resp::failure::line;
 use crate::shown::word;
 use crate::{Limits, Service};
 
@@ -14,12 +20,17 @@ const HELP: &[&str] = &[
     "CONFIG GET pattern ...: the settings of Redis that match, with the values that hold for hostd",
     "CONFIG HELP: this text",
     "CONFIG RESETSTAT: sets the counters of INFO to 0",
-    "CONFIG REWRITE: does nothing, because CONFIG SET changes nothing",
-    "CONFIG SET name value ...: succeeds if that is the present value, or if it makes no difference here",
+    "CONFIG REWRITE: does nothing, because every change is kept",
+    "CONFIG SET name value ...: changes notify-keyspace-events; other settings accept their present value, or any if it makes no difference here",
 ];
 
-/// Settings that tune how Redis works, with Redis's defaults. `notify-keyspace-events` is among them because all events
-/// are sent always.
+/// The setting that selects key events, and the commands of kv that read and write it.
+const EVENTS: &str = "notify-keyspace-events";
+const GET_EVENTS: &str = "getkeyevents";
+const SET_EVENTS: &str = "setkeyevents";
+
+/// Settings that tune how Redis works, with Redis's defaults. [`EVENTS`] is one of them if no plugin keeps it: subscribers
+/// then get `set`, `del` and `expired`.
 const WITHOUT_EFFECT: &[(&str, &str)] = &[
     ("busy-reply-threshold", "5000"),
     ("hash-max-listpack-entries", "512"),
@@ -31,7 +42,7 @@ const WITHOUT_EFFECT: &[(&str, &str)] = &[
     ("list-max-listpack-size", "-2"),
     ("list-max-ziplist-size", "-2"),
     ("lua-time-limit", "5000"),
-    ("notify-keyspace-events", "AKE"),
+    (EVENTS, "g$xKE"),
     ("sanitize-dump-payload", "no"),
     ("set-max-intset-entries", "512"),
     ("stream-node-max-bytes", "4096"),
@@ -55,12 +66,20 @@ struct Setting {
     advice: Option<&'static str>,
 }
 
-pub(super) fn config<S: Service>(asking: &Asking<'_, '_, S>, arguments: &[Vec<u8>]) -> Value {
+pub(super) fn config<'a, S: Service>(
+    asking: &Asking<'_, 'a, S>,
+    arguments: &[Vec<u8>],
+) -> Step<'a> {
     let settings = || settings(&asking.shared.limits);
     let (wanted, arguments) = subcommand(arguments);
-    match (wanted.as_str(), arguments) {
-        ("get", [_, ..]) => get(settings(), arguments),
-        ("set", [_, ..]) if arguments.len().is_multiple_of(2) => set(&settings(), arguments),
+    Step::Now(match (wanted.as_str(), arguments) {
+        ("get", [_, ..]) => return with_events(asking, get(settings(), arguments)),
+        ("set", [_, ..]) if arguments.len().is_multiple_of(2) => {
+            match set(&settings(), arguments) {
+                refusal @ Value::Error(_) => refusal,
+                _ => return set_events(asking, arguments),
+            }
+        }
         ("resetstat", []) => {
             asking.door.statistics.reset();
             Value::OK
@@ -68,7 +87,88 @@ pub(super) fn config<S: Service>(asking: &Asking<'_, '_, S>, arguments: &[Vec<u8
         ("rewrite", []) => Value::OK,
         ("help", []) => help(HELP),
         (wanted, _) => unknown_subcommand("config", wanted),
+    })
+}
+
+/// Puts the plugin's value of [`EVENTS`] into the answer of CONFIG GET. The setting is left out if it cannot be read, as
+/// in a transaction or without an access rule.
+fn with_events<'a, S: Service>(asking: &Asking<'_, 'a, S>, answer: Value) -> Step<'a> {
+    let Value::Map(mut pairs) = answer else {
+        return Step::Now(answer);
+    };
+    let place = pairs.iter().position(|(name, _)| *name == EVENTS.into());
+    let (Some(place), Some((node, call))) = (place, plugin_call(asking, &[GET_EVENTS.as_bytes()]))
+    else {
+        return Step::Now(Value::Map(pairs));
+    };
+    let (name, _) = pairs.remove(place);
+    if asking.session.transaction.is_some() {
+        return Step::Now(Value::Map(pairs));
     }
+    let has_written = asking.session.written.load(Ordering::Relaxed);
+    Step::Later(Box::pin(async move {
+        if let Some(Ok(Reply::Bytes(value))) = ask(&node, call, has_written).await {
+            pairs.insert(place, (name, Value::Bulk(value)));
+        }
+        Value::Map(pairs)
+    }))
+}
+
+/// Gives the plugin the value of [`EVENTS`], if that is among the pairs of CONFIG SET.
+fn set_events<'a, S: Service>(asking: &Asking<'_, 'a, S>, pairs: &[Vec<u8>]) -> Step<'a> {
+    let mut pairs = pairs.chunks_exact(2);
+    let pair = pairs.rfind(|pair| pair[0].eq_ignore_ascii_case(EVENTS.as_bytes()));
+    let asked = pair.and_then(|pair| plugin_call(asking, &[SET_EVENTS.as_bytes(), &pair[1]]));
+    let Some((node, call)) = asked else {
+        return Step::Now(Value::OK);
+    };
+    if asking.session.transaction.is_some() {
+        let advice = "set it before MULTI or after EXEC";
+        return Step::Now(failed(EVENTS, advice));
+    }
+    if let Some(elsewhere) = asking.shared.service.elsewhere(Access::Write) {
+        return Step::Now(sent(&elsewhere));
+    }
+    asking.session.written.store(true, Ordering::Relaxed);
+    Step::Later(Box::pin(async move {
+        let Some(Err(error)) = ask(&node, call, true).await else {
+            return Value::OK;
+        };
+        let line = line(&error, true);
+        match (error, line.strip_prefix("ERR ")) {
+            (CallError::Rejected(_), Some(reason)) => failed(EVENTS, reason),
+            _ => Value::Error(line),
+        }
+    }))
+}
+
+/// The call of a command, if a plugin has it.
+fn plugin_call<'a, S: Service>(
+    asking: &Asking<'_, 'a, S>,
+    words: &[&[u8]],
+) -> Option<(Node<'a, S>, Call)> {
+    let service = &asking.shared.service;
+    let call = call(service, words.iter().map(|word| word.to_vec()).collect())?;
+    let is_known = service.describe(&call.command, |found| found.is_some());
+    is_known.then_some((asking.node()?, call))
+}
+
+async fn ask<S: Service>(
+    node: &Node<'_, S>,
+    call: Call,
+    has_written: bool,
+) -> Option<Result<Reply, CallError>> {
+    let service = &node.shared.service;
+    let mut answers = service
+        .call_in_order(&node.caller, vec![call], has_written)
+        .await;
+    answers.pop()
+}
+
+fn failed(name: &str, reason: &str) -> Value {
+    Value::error(format!(
+        "CONFIG SET failed (possibly related to argument '{name}') - {reason}"
+    ))
 }
 
 fn settings(limits: &Limits) -> Vec<Setting> {
@@ -146,10 +246,7 @@ fn set(settings: &[Setting], pairs: &[Vec<u8>]) -> Value {
         if let Some(advice) = setting.advice
             && !value.eq_ignore_ascii_case(setting.value.as_bytes())
         {
-            return Value::error(format!(
-                "CONFIG SET failed (possibly related to argument '{}') - {advice}",
-                setting.name
-            ));
+            return failed(setting.name, advice);
         }
     }
     Value::OK

@@ -363,7 +363,7 @@ pub(super) fn answer<'a, S: Service>(
         Builtin::Client => Step::Now(client::client(asking, arguments)),
         Builtin::Cluster => cluster::cluster(asking, arguments),
         Builtin::Command => command::command(asking, arguments),
-        Builtin::Config => Step::Now(config::config(asking, arguments)),
+        Builtin::Config => config::config(asking, arguments),
         Builtin::Discard => Step::Now(transaction::discard(asking)),
         Builtin::Echo => Step::Now(Value::Bulk(arguments[0].clone())),
         Builtin::Exec => transaction::exec(asking),
