@@ -1,12 +1,53 @@
 //! All strings of a script, each stored once, so that comparing two of them compares numbers.
 
+use std::ops::Deref;
+use std::rc::Rc;
+
 use crate::value::StringId;
 
 /// The end of a chain.
 const NONE: u32 = u32::MAX;
 
+/// Bytes of the longest string that costs less to copy than to share.
+const SHORT_MAX: usize = 64;
+
+/// The bytes of a string. A clone costs little however long it is, so a function can keep one while it makes other strings.
+#[derive(Clone)]
+pub(crate) enum Bytes {
+    Short(Box<[u8]>),
+    /// With a vector, because `Rc<[u8]>` would copy it.
+    Long(Rc<Vec<u8>>),
+}
+
+impl Default for Bytes {
+    fn default() -> Self {
+        Self::Short(Box::default())
+    }
+}
+
+impl From<Vec<u8>> for Bytes {
+    fn from(mut bytes: Vec<u8>) -> Self {
+        if bytes.len() <= SHORT_MAX {
+            return Self::Short(bytes.into());
+        }
+        bytes.shrink_to_fit();
+        Self::Long(Rc::new(bytes))
+    }
+}
+
+impl Deref for Bytes {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        match self {
+            Self::Short(bytes) => bytes,
+            Self::Long(bytes) => bytes,
+        }
+    }
+}
+
 struct Text {
-    bytes: Box<[u8]>,
+    bytes: Bytes,
     hash: u32,
     /// The next string of the same bucket.
     next: u32,
@@ -34,10 +75,15 @@ impl Strings {
         &self.texts[id.0 as usize].bytes
     }
 
+    /// As [`Strings::get`], without borrowing.
+    pub(crate) fn share(&self, id: StringId) -> Bytes {
+        self.texts[id.0 as usize].bytes.clone()
+    }
+
     pub(crate) fn intern(&mut self, bytes: &[u8]) -> StringId {
         let hash = hash(bytes);
         self.find(bytes, hash)
-            .unwrap_or_else(|| self.add(bytes.into(), hash))
+            .unwrap_or_else(|| self.add(bytes.to_vec().into(), hash))
     }
 
     /// As [`Strings::intern`], without a copy if the string is new.
@@ -65,7 +111,7 @@ impl Strings {
         None
     }
 
-    fn add(&mut self, bytes: Box<[u8]>, hash: u32) -> StringId {
+    fn add(&mut self, bytes: Bytes, hash: u32) -> StringId {
         if self.texts.len() - self.free.len() >= self.buckets.len() {
             self.buckets = vec![NONE; self.buckets.len() * 2];
             self.link();
@@ -101,7 +147,7 @@ impl Strings {
             if marked[id] || text.pinned {
                 bytes += text.bytes.len();
             } else {
-                text.bytes = Box::default();
+                text.bytes = Bytes::default();
                 self.free.push(id as u32);
             }
         }

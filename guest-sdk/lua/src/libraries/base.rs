@@ -52,7 +52,7 @@ fn assert(heap: &mut Heap, arguments: &[Value], results: &mut Vec<Value>) -> Res
         return fail("assertion failed!");
     }
     let text = text(heap, arguments, 1)?;
-    let text = heap.string_owned(text);
+    let text = heap.string(&*text);
     Err(Error::Raised(text, 1))
 }
 
@@ -65,9 +65,9 @@ fn kilobytes(heap: &Heap) -> f64 {
 fn collect_garbage(heap: &mut Heap, arguments: &[Value]) -> Result<Value> {
     let what = match optional(arguments, 0) {
         Some(_) => text(heap, arguments, 0)?,
-        None => b"collect".to_vec(),
+        None => b"collect".to_vec().into(),
     };
-    match what.as_slice() {
+    match &*what {
         b"count" => Ok(Value::Number(kilobytes(heap))),
         b"step" => Ok(Value::Boolean(true)),
         b"collect" | b"stop" | b"restart" | b"setpause" | b"setstepmul" => Ok(Value::Number(0.0)),
@@ -151,7 +151,7 @@ fn load(lua: &mut Lua<'_>, arguments: Arguments, results: &mut Vec<Value>) -> Re
     };
     let name = match optional(given, 1) {
         Some(_) => text(&lua.heap, given, 1)?,
-        None => b"=(load)".to_vec(),
+        None => b"=(load)".to_vec().into(),
     };
     let mut code = Vec::new();
     loop {

@@ -21,7 +21,7 @@ struct Layout {
 pub(super) fn format(heap: &mut Heap, arguments: &[Value]) -> Result<Value> {
     let template = text(heap, arguments, 0)?;
     let mut new = Vec::with_capacity(template.len() + 16);
-    let mut rest = template.as_slice();
+    let mut rest = &*template;
     let mut place = 0;
     while let [byte, behind @ ..] = rest {
         rest = behind;
@@ -153,7 +153,7 @@ fn convert(
             return Ok(());
         }
         b's' => {
-            body = text(heap, arguments, place)?;
+            body = text(heap, arguments, place)?.to_vec();
             if let Some(precision) = layout.precision {
                 body.truncate(precision);
             }

@@ -25,6 +25,7 @@ pub use table::TABLE;
 
 use crate::heap::Heap;
 use crate::library::{Result, wrong};
+use crate::strings::Bytes;
 use crate::value::{TableId, Value};
 
 /// The error for an argument of another type.
@@ -78,10 +79,11 @@ fn table(arguments: &[Value], place: usize) -> Result<TableId> {
 }
 
 /// The text of a string or a number.
-fn text(heap: &Heap, arguments: &[Value], place: usize) -> Result<Vec<u8>> {
+fn text(heap: &Heap, arguments: &[Value], place: usize) -> Result<Bytes> {
     let mut text = Vec::new();
     match arguments.get(place) {
-        Some(value) if heap.write(*value, &mut text) => Ok(text),
+        Some(Value::String(id)) => Ok(heap.strings.share(*id)),
+        Some(value) if heap.write(*value, &mut text) => Ok(text.into()),
         _ => expected("string", arguments, place),
     }
 }

@@ -5,7 +5,7 @@ use super::{expected, integer_or};
 use crate::heap::Heap;
 use crate::interpreter::{Arguments, Lua};
 use crate::library::{Result, fail};
-use crate::value::{StringId, Value};
+use crate::value::Value;
 
 const CAPTURES_MAX: usize = 32;
 
@@ -424,7 +424,10 @@ pub(super) fn all_matches(heap: &mut Heap, arguments: &[Value]) -> Result<Value>
     let mut values = Vec::with_capacity(3);
     for place in 0..2 {
         let text = super::text(heap, arguments, place)?;
-        values.push(heap.string_owned(text));
+        values.push(match arguments[place] {
+            given @ Value::String(_) => given,
+            _ => heap.string(&*text),
+        });
     }
     values.push(Value::Number(0.0));
     Ok(heap.bind(NEXT_MATCH, values))
@@ -445,8 +448,7 @@ pub(super) fn next_match(
     else {
         unreachable!("the function has a text, a pattern and a place");
     };
-    let bytes = |id: StringId| heap.bytes(id).to_vec();
-    let (text, pattern) = (bytes(text), bytes(pattern));
+    let (text, pattern) = (heap.strings.share(text), heap.strings.share(pattern));
     let mut matcher = Matcher::new(&text, &pattern);
     for start in from as usize..=text.len() {
         if let Some(found) = matcher.find_at(start, 0)? {

@@ -44,7 +44,7 @@ pub static STRING: Library = Library {
         (
             "reverse",
             Item::Function(Native::One(|heap, arguments| {
-                let mut text = text(heap, arguments, 0)?;
+                let mut text = text(heap, arguments, 0)?.to_vec();
                 text.reverse();
                 Ok(heap.string_owned(text))
             })),

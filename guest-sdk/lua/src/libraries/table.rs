@@ -4,6 +4,7 @@ use super::{expected, integer, integer_or, optional, table, text};
 use crate::heap::Heap;
 use crate::interpreter::{Arguments, Lua};
 use crate::library::{Item, Library, Native, Result, fail};
+use crate::strings::Bytes;
 use crate::value::{TableId, Value};
 
 /// The functions of `table`.
@@ -37,7 +38,7 @@ pub static TABLE: Library = Library {
 fn concat(heap: &mut Heap, arguments: &[Value]) -> Result<Value> {
     let separator = match optional(arguments, 1) {
         Some(_) => text(heap, arguments, 1)?,
-        None => Vec::new(),
+        None => Bytes::default(),
     };
     let table = table(arguments, 0)?;
     let first = integer_or(heap, arguments, 2, 1)?;

@@ -61,7 +61,7 @@ pub(super) fn decode(heap: &mut Heap, arguments: &[Value]) -> Result<Value> {
     if json.len() >= 2 && (json[0] == 0 || json[1] == 0) {
         return fail("JSON parser does not support UTF-16 or UTF-32");
     }
-    let json = json.as_slice();
+    let json = &*json;
     Reader {
         heap,
         json,

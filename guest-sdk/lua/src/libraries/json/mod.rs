@@ -147,7 +147,7 @@ fn invalid(heap: &Heap, arguments: &[Value]) -> Result<Option<Invalid>> {
         None => return Ok(None),
         Some(Value::Boolean(false)) => Invalid::Refused,
         Some(Value::Boolean(true)) => Invalid::Allowed,
-        Some(_) => match text(heap, arguments, 0)?.as_slice() {
+        Some(_) => match &*text(heap, arguments, 0)? {
             b"off" => Invalid::Refused,
             b"on" => Invalid::Allowed,
             b"null" => Invalid::Null,
