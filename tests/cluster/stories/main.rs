@@ -47,6 +47,7 @@ mod orset;
 mod partitions;
 mod recipes;
 mod recover;
+mod resp_clients;
 mod resp_commands;
 mod resp_failover;
 mod resp_front;

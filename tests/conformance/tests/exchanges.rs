@@ -153,6 +153,11 @@ fn replies() {
 }
 
 #[test]
+fn types() {
+    exchange("types");
+}
+
+#[test]
 fn errors() {
     exchange("errors");
 }

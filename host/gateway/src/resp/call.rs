@@ -1,4 +1,4 @@
-//! Calls of plugin commands whose replies Redis defines: PUBLISH and TYPE.
+//! Makes calls of plugin commands, and gives PUBLISH the reply that Redis defines.
 
 use hostd_protocol::{Call, CallError, Consistency, FailureCode, Reply};
 use serde_bytes::ByteBuf;
@@ -50,20 +50,6 @@ pub(crate) fn may_have_written(answer: &Result<Reply, CallError>) -> bool {
             matches!(failure.code, FailureCode::Timeout | FailureCode::Fault)
         }
     }
-}
-
-/// Whether Redis answers a command with a simple string. `redis-cli --bigkeys` accepts nothing else from TYPE.
-pub(crate) fn is_answered_simply(command: &str) -> bool {
-    const NAMES: [&str; 7] = [
-        "type",
-        "eval",
-        "evalsha",
-        "fcall",
-        "eval_ro",
-        "evalsha_ro",
-        "fcall_ro",
-    ];
-    NAMES.iter().any(|name| command.eq_ignore_ascii_case(name))
 }
 
 /// The call of a plugin's command; `None` if the name is not UTF-8.

@@ -22,6 +22,8 @@ pub(crate) enum Version {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Value {
     Simple(&'static str),
+    /// A simple string from a plugin.
+    Status(String),
     /// The code and the message. Whatever they contain, it is sent as one line without control characters.
     Error(String),
     Integer(i64),
@@ -32,8 +34,14 @@ pub(crate) enum Value {
     Array(Vec<Value>),
     /// The reply of a plugin's command.
     Reply(Reply),
-    /// The same, with a text as a simple string.
-    SimpleReply(Reply),
+    /// The text of a double. This type and the next three become strings or integers in RESP2.
+    Double(String),
+    BigNumber(String),
+    /// Three letters for the format, a colon, and the text.
+    Verbatim(Vec<u8>),
+    Boolean(bool),
+    /// Says something about the next answer. It is left out in RESP2.
+    Attribute(Vec<(Value, Value)>),
     Map(Vec<(Value, Value)>),
     Set(Vec<Value>),
     /// A push message, such as the confirmation of a subscription.
@@ -56,6 +64,15 @@ impl Value {
             Self::Push(_) => true,
             Self::Several(answers) => answers.iter().all(Self::is_push),
             _ => false,
+        }
+    }
+
+    /// Shows each error in it to `look`.
+    pub(crate) fn errors(&self, look: &mut impl FnMut(&str)) {
+        match self {
+            Self::Error(line) => look(line),
+            Self::Array(items) => items.iter().for_each(|item| item.errors(look)),
+            _ => {}
         }
     }
 
@@ -107,8 +124,20 @@ pub(crate) fn encode(value: &Value, version: Version, output: &mut Vec<u8>) {
         Value::Bulk(bytes) => bulk(output, bytes),
         Value::NoArray if version == Version::Two => output.extend_from_slice(b"*-1\r\n"),
         Value::Nil | Value::NoArray => nil(output, version),
-        Value::SimpleReply(Reply::Text(text)) => simple(text, output),
-        Value::Reply(reply) | Value::SimpleReply(reply) => encode_reply(reply, version, output),
+        Value::Status(text) => simple(output, b'+', text),
+        Value::Reply(reply) => encode_reply(reply, version, output),
+        Value::Double(text) | Value::BigNumber(text) if version == Version::Two => {
+            bulk(output, text.as_bytes());
+        }
+        Value::Double(text) => simple(output, b',', text),
+        Value::BigNumber(text) => simple(output, b'(', text),
+        Value::Verbatim(text) if version == Version::Two => {
+            bulk(output, text.get(4..).unwrap_or_default());
+        }
+        Value::Verbatim(text) => sized(output, b'=', text),
+        Value::Boolean(truth) if version == Version::Two => integer(output, b':', (*truth).into()),
+        Value::Boolean(truth) => line(output, b'#', if *truth { "t" } else { "f" }),
+        Value::Attribute(_) if version == Version::Two => {}
         Value::Array(items) => {
             count(output, b'*', items.len());
             for item in items {
@@ -137,8 +166,11 @@ pub(crate) fn encode(value: &Value, version: Version, output: &mut Vec<u8>) {
                 encode(answer, version, output);
             }
         }
-        Value::Map(pairs) => {
-            map(output, version, pairs.len());
+        Value::Map(pairs) | Value::Attribute(pairs) => {
+            match value {
+                Value::Attribute(_) => count(output, b'|', pairs.len()),
+                _ => map(output, version, pairs.len()),
+            }
             for (key, value) in pairs {
                 encode(key, version, output);
                 encode(value, version, output);
@@ -181,8 +213,8 @@ pub(crate) fn encode_reply(reply: &Reply, version: Version, output: &mut Vec<u8>
 }
 
 /// A simple string ends with its line, so line breaks in the text are left out.
-fn simple(text: &str, output: &mut Vec<u8>) {
-    output.push(b'+');
+fn simple(output: &mut Vec<u8>, kind: u8, text: &str) {
+    output.push(kind);
     output.extend(text.bytes().filter(|byte| !matches!(byte, b'\r' | b'\n')));
     output.extend_from_slice(b"\r\n");
 }
@@ -231,7 +263,11 @@ fn push(output: &mut Vec<u8>, version: Version, items: usize) {
 }
 
 fn bulk(output: &mut Vec<u8>, bytes: &[u8]) {
-    count(output, b'$', bytes.len());
+    sized(output, b'$', bytes);
+}
+
+fn sized(output: &mut Vec<u8>, kind: u8, bytes: &[u8]) {
+    count(output, kind, bytes.len());
     output.extend_from_slice(bytes);
     output.extend_from_slice(b"\r\n");
 }

@@ -56,9 +56,13 @@ fn failed(failure: &Failure, writes: bool) -> String {
     }
 }
 
-/// The command was sent with a wrong number of arguments.
+/// The command was sent with a wrong number of arguments. In Redis's words, because clients and their tests compare them.
 pub(crate) fn wrong_arity(reason: &str) -> String {
-    beginning("wrong number of arguments", reason)
+    let usage = reason.strip_prefix("wrong number of arguments; usage: ");
+    match usage.and_then(|usage| usage.split(' ').next()) {
+        Some(name) => format!("ERR wrong number of arguments for '{name}' command"),
+        None => beginning("wrong number of arguments", reason),
+    }
 }
 
 /// Answer to a client that must log in first.

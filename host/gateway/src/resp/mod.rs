@@ -2,7 +2,7 @@
 //!
 //! Each connection is one task (`exchange`). `pipe` reads and writes its bytes, `decode` finds the commands in them.
 //! `run` executes plugin commands, several at a time where possible. `builtin` has the commands of Redis and of the
-//! node itself. `encode` and `failure` encode replies and errors.
+//! node itself. `shape` gives replies Redis's types, and `encode` and `failure` encode replies and errors.
 //!
 //! `waiting` keeps the clients of commands that wait, such as BLPOP.
 //!
@@ -12,15 +12,20 @@
 //! channels into watches, `merge` orders the items of several watches, and `subscriptions` has the subscriptions of a
 //! connection and of the node.
 //!
+//! `clients` lists all connections. `tracking` tells those with a cache which keys have become `invalid`.
+//!
 //! This module must not know what a plugin's command does. It knows the leader only from the [`Service`].
 
 mod builtin;
 mod call;
 mod channel;
+mod clients;
 mod decode;
 mod encode;
 mod exchange;
 mod failure;
+mod invalid;
+mod keys;
 mod mailbox;
 mod merge;
 mod monitor;
@@ -29,8 +34,10 @@ mod pace;
 mod pipe;
 mod run;
 mod session;
+mod shape;
 mod statistics;
 mod subscriptions;
+mod tracking;
 mod transaction;
 mod unknown;
 mod waiting;
@@ -43,6 +50,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::BytesMut;
 use tracing::{debug, info};
 
+use self::clients::Clients;
 use self::encode::{Value, Version, encode};
 use self::exchange::{Ended, Exchange};
 use self::monitor::Monitors;
@@ -64,9 +72,11 @@ pub(crate) fn error(message: &str) -> Vec<u8> {
 #[derive(Debug, Default)]
 pub(crate) struct Door {
     connections: AtomicU64,
+    clients: Clients,
     statistics: Statistics,
     monitors: Monitors,
     subscribers: Subscribers,
+    tracked: tracking::Table,
     waiting: waiting::Waiters,
 }
 
@@ -82,8 +92,10 @@ pub(crate) async fn serve<S: Service>(
     door.statistics.count_connection();
     let from = guest.from;
     debug!(%from, id, "RESP client connected");
-    let session = Session::new(id, guest, shared.service.unproved());
-    let exchange = Exchange::new(shared, door, session, stream, &begun);
+    let listed = door.clients.add(id, from);
+    let session = Session::new(Arc::clone(&listed.client), guest, shared.service.unproved());
+    session.publish();
+    let exchange = Exchange::new(shared, door, (session, listed), stream, &begun);
     match exchange.run().await {
         Ended::Answered | Ended::Gone => debug!(%from, id, "RESP client disconnected"),
         Ended::Cut(reason) => info!(%from, id, reason, "RESP client disconnected by this node"),

@@ -11,9 +11,10 @@ use std::task::{Context, Poll, ready};
 
 use hostd_protocol::{Call, CallError, Reply};
 
+use super::builtin::Rest;
 use super::encode::{Value, Version, encode};
-use super::failure::line;
 use super::pace::Pace;
+use super::shape::Shapes;
 use crate::share::{FREE_BYTES, Underway};
 use crate::{Caller, Service};
 
@@ -40,13 +41,17 @@ pub(crate) enum Run<'a> {
     /// Commands of plugins, in their order.
     Calls {
         answers: Later<'a, Answers<'a>>,
-        /// Texts are answered as simple strings.
-        simply: bool,
+        shapes: Shapes,
         underway: Underway,
     },
     /// A built-in command, or an unknown one.
     Other {
         answer: Later<'a, Value>,
+        underway: Underway,
+    },
+    /// The first part of a built-in command. The rest needs the session, so the connection polls it.
+    First {
+        rest: Later<'a, Result<Rest, Value>>,
         underway: Underway,
     },
     /// A command that waits as long as its client is there.
@@ -113,19 +118,20 @@ impl Run<'_> {
     }
 
     /// Adds the next answers to `output`, unless the client wants none (`silent`). After the last one this is
-    /// [`Run::Nothing`].
+    /// [`Run::Nothing`]. `failed` sees each error.
     pub(crate) fn poll_next(
         &mut self,
         context: &mut Context<'_>,
         (version, silent): (Version, bool),
         output: &mut Vec<u8>,
         pace: &mut Pace,
+        failed: &mut impl FnMut(&str),
     ) -> Poll<()> {
         match self {
-            Self::Nothing => return Poll::Pending,
+            Self::Nothing | Self::First { .. } => return Poll::Pending,
             Self::Calls {
                 answers,
-                simply,
+                shapes,
                 underway,
             } => {
                 let Answers { come, rest } = ready!(answers.as_mut().poll(context));
@@ -142,16 +148,21 @@ impl Run<'_> {
                     if !writes {
                         pace.read(ended.as_ref().map_or(0, Reply::size_bytes));
                     }
+                    let shape = shapes.take();
+                    let ended = ended.map_err(|error| shape.error(&error, writes));
                     if silent {
+                        if let Err(error) = &ended {
+                            failed(error);
+                        }
                         continue;
                     }
                     let no_room = if writes { NO_ROOM } else { BUSY };
                     let answer = match ended {
                         Ok(reply) if !fits(&reply) => Value::Error(no_room.into()),
-                        Ok(reply) if *simply => Value::SimpleReply(reply),
-                        Ok(reply) => Value::Reply(reply),
-                        Err(error) => Value::Error(line(&error, writes)),
+                        Ok(reply) => shape.answer(reply, version),
+                        Err(error) => Value::Error(error),
                     };
+                    answer.errors(failed);
                     encode(&answer, version, output);
                 }
                 if let Some(rest) = rest {
@@ -161,6 +172,7 @@ impl Run<'_> {
             }
             Self::Other { answer, underway } | Self::Waiting { answer, underway } => {
                 let answer = ready!(answer.as_mut().poll(context));
+                answer.errors(failed);
                 let before = output.len();
                 if !silent || answer.is_push() {
                     encode(&answer, version, output);

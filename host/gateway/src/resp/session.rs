@@ -4,9 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use super::builtin::Builtin;
+use super::clients::{Client, Facts};
 use super::encode::Version;
 use super::mailbox::Mailbox;
 use super::subscriptions::Subscriptions;
+use super::tracking::Tracking;
 use super::transaction::{Transaction, Watched};
 use crate::Caller;
 use crate::guest::Guest;
@@ -31,6 +33,8 @@ pub(crate) enum Replies {
 pub(crate) struct Session {
     /// Its number, for CLIENT ID and INFO.
     pub(crate) id: u64,
+    /// What other connections see of it.
+    pub(crate) client: Arc<Client>,
     pub(crate) guest: Guest,
     pub(crate) version: Version,
     /// The client; `None` until it has logged in.
@@ -58,15 +62,18 @@ pub(crate) struct Session {
     pub(crate) mailbox: Option<Mailbox>,
     /// Its subscriptions, if it ever had any.
     pub(crate) subscriptions: Option<Subscriptions>,
+    /// CLIENT TRACKING.
+    pub(crate) tracking: Option<Tracking>,
 }
 
 impl Session {
     /// `unproved` is the identity of clients that have not logged in, if they are served.
-    pub(crate) fn new(id: u64, guest: Guest, unproved: Option<Arc<str>>) -> Self {
+    pub(crate) fn new(client: Arc<Client>, guest: Guest, unproved: Option<Arc<str>>) -> Self {
         let unproved = unproved.map(|identity| Caller::new(identity, guest.from));
         let caller = guest.certificate.clone().or(unproved);
         Self {
-            id,
+            id: client.id,
+            client,
             guest,
             version: Version::default(),
             caller: caller.map(Arc::new),
@@ -82,7 +89,33 @@ impl Session {
             watched: Watched::default(),
             mailbox: None,
             subscriptions: None,
+            tracking: None,
         }
+    }
+
+    /// Shows other connections the present state.
+    pub(crate) fn publish(&self) {
+        let subscriptions = self.subscriptions.as_ref();
+        let patterns = subscriptions.map_or(0, |held| held.of_kind(true).len());
+        let transaction = self.transaction.as_ref();
+        let facts = Facts {
+            user: self.user(),
+            name: self.name.clone(),
+            library: self.library.clone(),
+            version: self.version,
+            channels: subscriptions.map_or(0, Subscriptions::count) - patterns,
+            patterns,
+            is_monitor: self.mailbox.is_some(),
+            transaction: transaction.map(|queued| (queued.count(), queued.bytes())),
+            redirect: self.tracking.as_ref().map(Tracking::redirect),
+        };
+        *self.client.facts.lock() = facts;
+    }
+
+    /// The client's identity; `None` until it has logged in.
+    pub(crate) fn user(&self) -> Option<Arc<str>> {
+        let caller = self.caller.as_ref();
+        caller.map(|caller| Arc::clone(&caller.identity))
     }
 
     /// Whether it has any subscription.
@@ -171,7 +204,7 @@ impl Session {
         *self = Self {
             is_noted: self.is_noted,
             tries: self.tries,
-            ..Self::new(self.id, self.guest.clone(), unproved)
+            ..Self::new(Arc::clone(&self.client), self.guest.clone(), unproved)
         };
     }
 }

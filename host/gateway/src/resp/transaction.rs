@@ -5,6 +5,7 @@ use std::sync::Arc;
 use hostd_protocol::{Call, SeenKey};
 use parking_lot::Mutex;
 
+use super::builtin::Builtin;
 use super::encode::Value;
 use crate::limits::ENVELOPE_BYTES;
 
@@ -15,6 +16,9 @@ const KEY_BYTES: usize = 64;
 /// Commands in one transaction. On every node all their replies are in memory at the same time.
 const COMMANDS_MAX: usize = 16_384;
 
+/// Built-in commands of one transaction that run after its calls. Some have large answers.
+const LATER_MAX: usize = 64;
+
 /// Bytes of the arguments of all these commands, and of everything that is sent with them.
 const ARGUMENTS_BYTES_MAX: usize = 16 << 20;
 const BYTES_MAX: usize = ARGUMENTS_BYTES_MAX + ENVELOPE_BYTES;
@@ -22,13 +26,24 @@ const BYTES_MAX: usize = ARGUMENTS_BYTES_MAX + ENVELOPE_BYTES;
 /// Bytes of watched keys of one transaction.
 const WATCHED_BYTES_MAX: usize = 1 << 20;
 
+/// A built-in command in a transaction.
+#[derive(Debug)]
+pub(crate) enum Own {
+    /// It has no effect, and its answer does not change.
+    Answered(Value),
+    /// It runs after the calls, if these have run.
+    Later(Builtin, Vec<Vec<u8>>),
+}
+
 /// A transaction that waits for EXEC.
 #[derive(Debug, Default)]
 pub(crate) struct Transaction {
     watched: Watched,
     calls: Vec<Call>,
-    /// Answers of built-in commands, which need no call, each with the number of calls before it.
-    answered: Vec<(usize, Value)>,
+    /// Built-in commands, each with the number of calls before it.
+    own: Vec<(usize, Own)>,
+    /// How many of them run later.
+    later: usize,
     bytes: usize,
     /// A command was refused, so none will run.
     has_failed: bool,
@@ -38,8 +53,8 @@ pub(crate) struct Transaction {
 pub(crate) struct Whole {
     pub(crate) seen: Vec<SeenKey>,
     pub(crate) calls: Vec<Call>,
-    /// Answers of built-in commands, each with the number of calls before it.
-    pub(crate) answered: Vec<(usize, Value)>,
+    /// Built-in commands, each with the number of calls before it.
+    pub(crate) own: Vec<(usize, Own)>,
 }
 
 impl Transaction {
@@ -55,6 +70,11 @@ impl Transaction {
         self.bytes + self.watched.bytes()
     }
 
+    /// The number of its commands.
+    pub(crate) fn count(&self) -> usize {
+        self.calls.len() + self.own.len()
+    }
+
     /// Adds a call. Returns the answer: `QUEUED`, or an error.
     pub(crate) fn add(&mut self, call: Call, bytes: usize) -> Value {
         let refusal = self.take_room(bytes + CALL_BYTES);
@@ -64,11 +84,18 @@ impl Transaction {
         refusal.unwrap_or(QUEUED)
     }
 
-    /// Adds a built-in command with its answer. Returns `QUEUED`, or an error.
-    pub(crate) fn add_answer(&mut self, answer: Value, bytes: usize) -> Value {
+    /// Adds a built-in command. Returns `QUEUED`, or an error.
+    pub(crate) fn add_own(&mut self, own: Own, bytes: usize) -> Value {
+        self.later += usize::from(matches!(own, Own::Later(..)));
+        if self.later > LATER_MAX {
+            self.fail();
+            return Value::error(format!(
+                "too_large the limit of a transaction is {LATER_MAX} commands such as TIME and INFO; send them after EXEC"
+            ));
+        }
         let refusal = self.take_room(bytes + CALL_BYTES);
         if refusal.is_none() && !self.has_failed {
-            self.answered.push((self.calls.len(), answer));
+            self.own.push((self.calls.len(), own));
         }
         refusal.unwrap_or(QUEUED)
     }
@@ -80,7 +107,7 @@ impl Transaction {
             format!(
                 "too_large the limit of a transaction is {BYTES_MAX} bytes, and this one has {together}"
             )
-        } else if self.calls.len() + self.answered.len() >= COMMANDS_MAX {
+        } else if self.count() >= COMMANDS_MAX {
             format!("too_large the limit of a transaction is {COMMANDS_MAX} commands")
         } else {
             self.bytes += if self.has_failed { 0 } else { bytes };
@@ -111,7 +138,7 @@ impl Transaction {
         Ok(Whole {
             seen,
             calls: self.calls,
-            answered: self.answered,
+            own: self.own,
         })
     }
 }

@@ -7,7 +7,7 @@ use hostd_lua::{Library, Lua};
 use hostd_sdk::Argument;
 use hostd_sdk::prelude::*;
 
-use super::redis::{REDIS_IN_LIBRARIES, Redis};
+use super::redis::{Choices, REDIS_IN_LIBRARIES, Redis};
 use super::registry::{Function, NAMES, Registry, is_name};
 use super::run::{Caller, Input, finish, libraries, refuse_undeclared};
 use super::{kept, replies};
@@ -162,8 +162,8 @@ fn register(lua: &mut Lua<'_>, registry: &Registry, code: &[u8]) -> Result<Vec<F
 
 /// The functions of a library's code.
 fn functions(view: &View, code: &[u8]) -> Result<Vec<Function>> {
-    let registry = Registry::default();
-    let mut host = Redis::with_registry(Caller::Reader(view), &registry);
+    let (registry, choices) = (Registry::default(), Choices::default());
+    let mut host = Redis::new(Caller::Reader(view), &choices).with_registry(&registry);
     register(&mut Lua::new(&LIBRARIES, &mut host), &registry, code)
 }
 
@@ -202,8 +202,8 @@ fn call(caller: Caller<'_>, view: &View, name: &str, arguments: Vec<Vec<u8>>) ->
     }
     let input = Input::new(arguments)?;
     let (_, code) = split(&library)?;
-    let registry = Registry::default();
-    let mut host = Redis::with_registry(caller, &registry);
+    let (registry, choices) = (Registry::default(), Choices::default());
+    let mut host = Redis::new(caller, &choices).with_registry(&registry);
     let mut lua = Lua::new(&LIBRARIES, &mut host);
     let functions = register(&mut lua, &registry, code)?;
     let function = functions.iter().find(|function| function.name == name);
@@ -214,7 +214,13 @@ fn call(caller: Caller<'_>, view: &View, name: &str, arguments: Vec<Vec<u8>>) ->
     }
     registry.begin(function);
     let input = input.into_lua(&mut lua.heap);
-    finish(&mut lua, function.callback, &input, (name, "user_function"))
+    finish(
+        &mut lua,
+        &choices,
+        function.callback,
+        &input,
+        (name, "user_function"),
+    )
 }
 
 fn list(ctx: &Context, options: &[Vec<u8>]) -> Result<Reply> {

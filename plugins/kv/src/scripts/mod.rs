@@ -1,15 +1,16 @@
 //! Scripts in Lua, as Redis runs them.
 //!
 //! `run` runs a script with its keys and arguments. `redis` has the functions of the table `redis`, by which scripts call
-//! the commands of this plugin, and `replies` converts replies in both directions. `kept` stores scripts for EVALSHA, and
-//! `shebang` reads the flags in a script's first line. `functions` has the commands for libraries of functions, and
-//! `registry` collects these.
+//! the commands of this plugin, and `replies` converts replies in both directions, with `resp3` after
+//! `redis.setresp(3)`. `kept` stores scripts for EVALSHA, and `shebang` reads the flags in a script's first line.
+//! `functions` has the commands for libraries of functions, and `registry` collects these.
 
 mod functions;
 mod kept;
 mod redis;
 mod registry;
 mod replies;
+mod resp3;
 mod run;
 mod sha1;
 mod shebang;

@@ -8,6 +8,7 @@ use hostd_sdk::prelude::*;
 
 use super::registry::Registry;
 use super::replies::{self, error, status};
+use super::resp3;
 use super::run::Caller;
 use super::sha1;
 use crate::errors;
@@ -125,46 +126,51 @@ const REFUSED: [&str; 53] = [
     "watch",
 ];
 
+/// What a script decides after its interpreter was made.
+pub(super) struct Choices {
+    /// Whether its first line says that it must not write.
+    pub(super) only_reads: Cell<bool>,
+    /// 2, or 3 after `redis.setresp(3)`.
+    pub(super) protocol: Cell<u8>,
+}
+
+impl Default for Choices {
+    fn default() -> Self {
+        Self {
+            only_reads: Cell::new(false),
+            protocol: Cell::new(2),
+        }
+    }
+}
+
 /// What a script's calls need to know.
 pub(super) struct Redis<'ctx> {
     caller: Caller<'ctx>,
-    /// Whether the script's first line says that it must not write.
-    only_reads: Option<&'ctx Cell<bool>>,
-    /// Whether `redis.setresp(3)` was called.
-    has_protocol_3: bool,
+    choices: &'ctx Choices,
     /// The functions of the library that runs.
     registry: Option<&'ctx Registry>,
 }
 
 impl<'ctx> Redis<'ctx> {
-    pub(super) fn new(caller: Caller<'ctx>) -> Self {
+    pub(super) fn new(caller: Caller<'ctx>, choices: &'ctx Choices) -> Self {
         Self {
             caller,
-            only_reads: None,
-            has_protocol_3: false,
+            choices,
             registry: None,
         }
     }
 
-    /// For a script, of which it is known later whether it must not write.
-    pub(super) fn for_script(caller: Caller<'ctx>, only_reads: &'ctx Cell<bool>) -> Self {
-        Self {
-            only_reads: Some(only_reads),
-            ..Self::new(caller)
-        }
-    }
-
     /// For a library of functions, which adds them to `registry` first.
-    pub(super) fn with_registry(caller: Caller<'ctx>, registry: &'ctx Registry) -> Self {
+    pub(super) fn with_registry(self, registry: &'ctx Registry) -> Self {
         Self {
             registry: Some(registry),
-            ..Self::new(caller)
+            ..self
         }
     }
 
     fn may_write(&self) -> bool {
-        let only_reads = self.only_reads.is_some_and(Cell::get)
-            || self.registry.is_some_and(Registry::only_reads);
+        let only_reads =
+            self.choices.only_reads.get() || self.registry.is_some_and(Registry::only_reads);
         matches!(self.caller, Caller::Writer(_)) && !only_reads
     }
 
@@ -182,11 +188,11 @@ impl<'ctx> Redis<'ctx> {
             return Err("ERR Lua redis lib command arguments must be strings or integers".into());
         };
         let name = String::from_utf8_lossy(&words.remove(0)).to_ascii_lowercase();
-        if REFUSED.binary_search(&name.as_str()).is_ok() {
-            return Err("ERR This Redis command is not allowed from script".into());
-        }
         if let Some(value) = self.door_command(heap, &name, &words) {
             return value;
+        }
+        if REFUSED.binary_search(&name.as_str()).is_ok() {
+            return Err("ERR This Redis command is not allowed from script".into());
         }
         let Some(command) = OwnCommand::<crate::Kv>::find(&name) else {
             return Err("ERR Unknown Redis command called from script".into());
@@ -202,7 +208,8 @@ impl<'ctx> Redis<'ctx> {
                 "ERR {name} command is not allowed with BLOCK option from scripts"
             ));
         }
-        let has_pairs = name.starts_with("mset") && words.len() > 1;
+        let count = words.len();
+        let has_pairs = name.starts_with("mset") && count > 1;
         let reply = match self.caller {
             Caller::Writer(ctx) => command.write(ctx, words),
             Caller::Reader(view) => command.read(view, words),
@@ -211,10 +218,8 @@ impl<'ctx> Redis<'ctx> {
             Ok(Reply::Text(text)) if name == "type" => Ok(status(heap, &text)),
             // A script cannot know how many subscribers there are.
             Ok(Reply::Ok) if name == "publish" => Ok(Value::Number(0.0)),
-            Ok(reply) => {
-                let protocol = if self.has_protocol_3 { 3 } else { 2 };
-                Ok(replies::to_lua(heap, reply, protocol))
-            }
+            Ok(reply) if self.choices.protocol.get() == 2 => Ok(replies::to_lua(heap, reply, 2)),
+            Ok(reply) => Ok(resp3::to_lua_3(heap, (&name, count), reply)),
             // MSET itself finds out that a value is missing.
             Err(Rejection::WrongArity(_)) if !has_pairs => Err(WRONG_ARITY.into()),
             Err(rejection) => Err(errors::to_line(&rejection)),
@@ -243,6 +248,10 @@ impl<'ctx> Redis<'ctx> {
                 Ok(Ok(_)) => return Some(Err("ERR DB index is out of range".into())),
                 _ => return Some(Err("ERR value is not an integer or out of range".into())),
             },
+            ("debug", [part, kind]) if part.eq_ignore_ascii_case(b"protocol") => {
+                let example = resp3::example(heap, kind, self.choices.protocol.get());
+                return Some(example.ok_or_else(|| "ERR Wrong protocol type name".into()));
+            }
             ("ping" | "echo" | "time" | "select", _) => return Some(Err(WRONG_ARITY.into())),
             _ => return None,
         }))
@@ -358,7 +367,7 @@ impl Host for Redis<'_> {
 
 impl Redis<'_> {
     fn function(
-        &mut self,
+        &self,
         function: Function,
         heap: &mut Heap,
         arguments: &[Value],
@@ -405,11 +414,11 @@ impl Redis<'_> {
                 let [version] = arguments else {
                     return raise("ERR redis.setresp() requires one argument.");
                 };
-                self.has_protocol_3 = match heap.number(*version) {
-                    Some(2.0) => false,
-                    Some(3.0) => true,
+                self.choices.protocol.set(match heap.number(*version) {
+                    Some(2.0) => 2,
+                    Some(3.0) => 3,
                     _ => return raise("ERR RESP version must be 2 or 3."),
-                };
+                });
                 return Ok(None);
             }
             Function::SetReplication => {

@@ -1,4 +1,7 @@
 //! Converts replies of commands to values in Lua, and results of scripts to replies.
+//!
+//! Replies have no sets, booleans, big numbers, verbatim strings, or errors within arrays. Such a result becomes a map whose
+//! only key is a text that names the type, and the Redis door sends it as that type.
 
 use hostd_lua::{Heap, TableId, Value, write_short};
 use hostd_sdk::prelude::*;
@@ -7,6 +10,9 @@ use crate::errors;
 
 /// How deep the tables of a result can be nested: hostd takes replies with 32 levels.
 const DEPTH_MAX: usize = 31;
+
+/// How much hostd keeps of an error's first word.
+const CODE_BYTES_MAX: usize = 64;
 
 /// The value of a reply. The protocol is 2 or 3, as `redis.setresp` has chosen it.
 pub(super) fn to_lua(heap: &mut Heap, reply: Reply, protocol: u8) -> Value {
@@ -56,7 +62,7 @@ pub(super) fn error(heap: &mut Heap, text: &str) -> Value {
     wrapped(heap, "err", text)
 }
 
-fn wrapped(heap: &mut Heap, name: &str, value: Value) -> Value {
+pub(super) fn wrapped(heap: &mut Heap, name: &str, value: Value) -> Value {
     let table = heap.table();
     heap.set_field(table, name, value);
     Value::Table(table)
@@ -75,29 +81,43 @@ pub(super) fn error_text(heap: &mut Heap, error: Value) -> String {
     String::from_utf8_lossy(&text).into_owned()
 }
 
-/// The reply for a script's result.
-pub(super) fn from_lua(heap: &mut Heap, value: Value) -> Result<Reply> {
+/// The reply for a script's result. The protocol is the one that the script has chosen last.
+pub(super) fn from_lua(heap: &mut Heap, value: Value, protocol: u8) -> Result<Reply> {
     if let Value::Table(table) = value
         && let Some(text) = text(heap, table, "err")
     {
-        return Err(errors::from_line(&String::from_utf8_lossy(&text)));
+        let line = String::from_utf8_lossy(&text);
+        if (1..=CODE_BYTES_MAX).contains(&line.len()) && !line.contains(' ') {
+            return Err(Rejection::new(line, ""));
+        }
+        return Err(errors::from_line(&line));
     }
-    convert(heap, value, 0)
+    convert(heap, value, protocol, 0)
 }
 
-fn convert(heap: &mut Heap, value: Value, depth: usize) -> Result<Reply> {
+/// `depth` is the number of arrays and maps around the value.
+fn convert(heap: &mut Heap, value: Value, protocol: u8, depth: usize) -> Result<Reply> {
     Ok(match value {
         Value::String(id) => Reply::Bytes(heap.bytes(id).to_vec()),
         Value::Number(number) => Reply::Integer(whole(number)),
-        Value::Boolean(true) => Reply::Integer(1),
-        Value::Table(table) => {
-            if depth >= DEPTH_MAX {
-                return Err(errors::too_deep_reply());
-            }
-            return convert_table(heap, table, depth + 1);
+        Value::Boolean(true) if protocol == 2 => Reply::Integer(1),
+        Value::Boolean(false) if protocol == 2 => Reply::Nil,
+        Value::Boolean(_) | Value::Table(_) if depth >= DEPTH_MAX => {
+            return Err(errors::too_deep_reply());
         }
+        Value::Boolean(truth) => tagged("boolean", Reply::Integer(truth.into())),
+        Value::Table(table) => return convert_table(heap, table, protocol, depth + 1),
         _ => Reply::Nil,
     })
+}
+
+fn tagged(tag: &str, value: Reply) -> Reply {
+    Reply::Map(vec![(Reply::Text(tag.into()), value)])
+}
+
+/// A text that is sent as one line.
+fn line(text: &[u8]) -> Reply {
+    Reply::Text(String::from_utf8_lossy(text).replace(['\r', '\n'], " "))
 }
 
 /// As C converts a double: numbers out of range become the smallest integer.
@@ -110,15 +130,14 @@ fn whole(number: f64) -> i64 {
     }
 }
 
-fn convert_table(heap: &mut Heap, table: TableId, depth: usize) -> Result<Reply> {
-    // An error inside of an array is shown as its text.
+fn convert_table(heap: &mut Heap, table: TableId, protocol: u8, depth: usize) -> Result<Reply> {
     if let Some(text) = text(heap, table, "err") {
-        return Ok(Reply::Bytes(text));
+        return Ok(tagged("err", line(&text)));
     }
     if let Some(text) = text(heap, table, "ok") {
         return Ok(match text.as_slice() {
             b"OK" => Reply::Ok,
-            _ => Reply::Text(String::from_utf8_lossy(&text).replace(['\r', '\n'], " ")),
+            _ => line(&text),
         });
     }
     if let Value::Number(number) = heap.field(table, "double") {
@@ -126,23 +145,31 @@ fn convert_table(heap: &mut Heap, table: TableId, depth: usize) -> Result<Reply>
     }
     if let Value::Table(map) = heap.field(table, "map") {
         let pairs: Vec<_> = heap.pairs(map).collect();
-        let pairs = pairs
-            .into_iter()
-            .map(|(key, value)| Ok((convert(heap, key, depth)?, convert(heap, value, depth)?)));
+        let pairs = pairs.into_iter().map(|(key, value)| {
+            Ok((
+                convert(heap, key, protocol, depth)?,
+                convert(heap, value, protocol, depth)?,
+            ))
+        });
         return pairs.collect::<Result<_>>().map(Reply::Map);
     }
     if let Value::Table(set) = heap.field(table, "set") {
         let keys: Vec<_> = heap.pairs(set).map(|(key, _)| key).collect();
-        let keys = keys.into_iter().map(|key| convert(heap, key, depth));
-        return keys.collect::<Result<_>>().map(Reply::Array);
+        let keys = keys
+            .into_iter()
+            .map(|key| convert(heap, key, protocol, depth + 1));
+        return Ok(tagged("set", Reply::Array(keys.collect::<Result<_>>()?)));
     }
     if let Some(text) = text(heap, table, "big_number") {
-        return Ok(Reply::Bytes(text));
+        return Ok(tagged("big_number", line(&text)));
     }
     if let Value::Table(verbatim) = heap.field(table, "verbatim_string")
+        && let Some(mut format) = text(heap, verbatim, "format")
         && let Some(text) = text(heap, verbatim, "string")
     {
-        return Ok(Reply::Bytes(text));
+        format.resize(3, b' ');
+        let all = [&format[..], b":", &text].concat();
+        return Ok(tagged("verbatim_string", Reply::Bytes(all)));
     }
     // An array ends before its first nil.
     let mut items = Vec::new();
@@ -151,7 +178,7 @@ fn convert_table(heap: &mut Heap, table: TableId, depth: usize) -> Result<Reply>
         if let Value::Nil = value {
             return Ok(Reply::Array(items));
         }
-        items.push(convert(heap, value, depth)?);
+        items.push(convert(heap, value, protocol, depth)?);
     }
 }
 

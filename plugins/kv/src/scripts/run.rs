@@ -1,12 +1,10 @@
 //! Runs a script.
 
-use std::cell::Cell;
-
 use hostd_lua::{Heap, Library, Lua, NativeId, Value, libraries as lua};
 use hostd_sdk::Argument;
 use hostd_sdk::prelude::*;
 
-use super::redis::{REDIS, Redis, UNDECLARED};
+use super::redis::{Choices, REDIS, Redis, UNDECLARED};
 use super::{kept, replies, shebang};
 use crate::errors;
 
@@ -125,7 +123,8 @@ impl<'ctx> Caller<'ctx> {
 /// Keeps a script without running it.
 pub(super) fn keep(ctx: &Context, sha1: &str, text: &[u8]) -> Result<()> {
     let caller = Caller::Writer(ctx);
-    let mut host = Redis::new(caller);
+    let choices = Choices::default();
+    let mut host = Redis::new(caller, &choices);
     let mut lua = Lua::new(&LIBRARIES, &mut host);
     let text = Some(text);
     Script { sha1, text }.load(&mut lua, caller).map(drop)
@@ -133,18 +132,24 @@ pub(super) fn keep(ctx: &Context, sha1: &str, text: &[u8]) -> Result<()> {
 
 /// Runs a script, whose SHA-1 is in its error messages.
 pub(super) fn run(caller: Caller<'_>, script: &Script<'_>, input: Input) -> Result<Reply> {
-    let only_reads = Cell::new(false);
-    let mut host = Redis::for_script(caller, &only_reads);
+    let choices = Choices::default();
+    let mut host = Redis::new(caller, &choices);
     let mut lua = Lua::new(&LIBRARIES, &mut host);
     let (function, reads) = script.load(&mut lua, caller)?;
-    only_reads.set(reads);
+    choices.only_reads.set(reads);
 
     let [keys, arguments] = input.into_lua(&mut lua.heap);
     let globals = lua.heap.globals();
     lua.heap.set_field(globals, "KEYS", keys);
     lua.heap.set_field(globals, "ARGV", arguments);
     refuse_undeclared(&mut lua.heap);
-    finish(&mut lua, function, &[], (script.sha1, "user_script"))
+    finish(
+        &mut lua,
+        &choices,
+        function,
+        &[],
+        (script.sha1, "user_script"),
+    )
 }
 
 /// Makes global names that nobody has declared an error, and not `nil`.
@@ -159,12 +164,13 @@ pub(super) fn refuse_undeclared(heap: &mut Heap) {
 /// Calls the script's function. Its name, and that of its text, are in error messages.
 pub(super) fn finish(
     lua: &mut Lua<'_>,
+    choices: &Choices,
     function: Value,
     arguments: &[Value],
     (name, chunk): (&str, &str),
 ) -> Result<Reply> {
     match lua.run(function, arguments) {
-        Ok(value) => replies::from_lua(&mut lua.heap, value),
+        Ok(value) => replies::from_lua(&mut lua.heap, value, choices.protocol.get()),
         Err(failure) => {
             let text = replies::error_text(&mut lua.heap, failure.error);
             let line = failure.line;

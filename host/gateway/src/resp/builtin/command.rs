@@ -11,6 +11,7 @@ use hostd_protocol::{
 use super::{ALL, Asking, Step, help, subcommand, unknown_subcommand};
 use crate::Service;
 use crate::resp::encode::Value;
+use crate::resp::keys::movable;
 
 /// Names in one COMMAND INFO or DOCS. Libraries send one name, or none to get all commands.
 const NAMES_MAX: usize = 1_024;
@@ -256,7 +257,10 @@ fn keys_of<S: Service>(asking: &Asking<'_, '_, S>, name: &[u8], arguments: &[Vec
         let Some((_, command)) = found else {
             return Value::error("Invalid command specified");
         };
-        let keys = Keys::of(command).among(arguments);
+        let keys = match movable(&command.name, arguments) {
+            Some(keys) => keys.into_iter().map(<[u8]>::to_vec).collect(),
+            None => Keys::of(command).among(arguments),
+        };
         if keys.is_empty() {
             return Value::error("The command has no key arguments");
         }

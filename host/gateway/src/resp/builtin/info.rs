@@ -11,6 +11,7 @@ use crate::Service;
 use crate::context::Shared;
 use crate::resp::Door;
 use crate::resp::call::call;
+use crate::resp::clients::Facts;
 use crate::resp::encode::Value;
 
 /// The version of Redis whose commands and replies hostd follows. Some libraries check it.
@@ -56,6 +57,8 @@ pub(super) fn info<'a, S: Service>(asking: &Asking<'_, 'a, S>, arguments: &[Vec<
             ("persistence", PERSISTENCE.to_owned()),
             ("stats", stats(door)),
             ("replication", replication(&cluster, raft.as_deref())),
+            ("cpu", processor()),
+            ("errorstats", errors(door)),
             ("cluster", "cluster_enabled:1\r\n".to_owned()),
             ("plugins", plugins.concat()),
             ("keyspace", keyspace(&node).await),
@@ -89,11 +92,19 @@ fn server(port: Option<u16>, uptime: Duration) -> String {
 }
 
 fn clients<S>(shared: &Shared<S>, door: &Door) -> String {
+    let all = door.clients.all();
+    let count = |has: fn(&Facts) -> bool| {
+        all.iter()
+            .filter(|client| has(&client.facts.lock()))
+            .count()
+    };
     format!(
-        "connected_clients:{}\r\nmaxclients:{}\r\nblocked_clients:{}\r\n",
+        "connected_clients:{}\r\nmaxclients:{}\r\nblocked_clients:{}\r\ntracking_clients:{}\r\npubsub_clients:{}\r\n",
         shared.load.connections(),
         shared.limits.connections_max,
         door.waiting.count(),
+        count(|facts| facts.redirect.is_some()),
+        count(Facts::is_subscribed),
     )
 }
 
@@ -139,12 +150,39 @@ fn stats(door: &Door) -> String {
     let (statistics, subscribers) = (&door.statistics, &door.subscribers);
     format!(
         "total_connections_received:{}\r\ntotal_commands_processed:{}\r\nevicted_keys:0\r\npubsub_channels:{}\r\n\
-         pubsub_patterns:{}\r\n",
+         pubsub_patterns:{}\r\ntracking_total_keys:{}\r\ntotal_error_replies:{}\r\n",
         statistics.connections(),
         statistics.commands(),
         subscribers.channels(),
         subscribers.patterns(),
+        door.tracked.count(),
+        statistics.errors().all,
     )
+}
+
+fn errors(door: &Door) -> String {
+    let mut lines = String::new();
+    for (code, count) in door.statistics.errors().by_code {
+        // Writing to memory does not fail.
+        let _ = write!(lines, "errorstat_{code}:count={count}\r\n");
+    }
+    lines
+}
+
+/// The processor time of the whole process, where the system tells it.
+fn processor() -> String {
+    let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
+    seconds(&stat).map_or_else(String::new, |[user, system]| {
+        format!("used_cpu_sys:{system:.6}\r\nused_cpu_user:{user:.6}\r\n")
+    })
+}
+
+/// The times in user and in kernel mode: the fields 14 and 15 of `/proc/self/stat`, in hundredths of a second.
+fn seconds(stat: &str) -> Option<[f64; 2]> {
+    // The second field is the program's name in parentheses, which may have spaces.
+    let mut fields = stat.rsplit_once(')')?.1.split_ascii_whitespace().skip(11);
+    let mut next = || Some(fields.next()?.parse::<f64>().ok()? / 100.0);
+    Some([next()?, next()?])
 }
 
 /// The number of keys, if a plugin has Redis's DBSIZE. How many of them have a deadline is not known. Libraries expect at
@@ -198,6 +236,9 @@ fn replication(cluster: &str, raft: Option<&RaftInfo>) -> String {
 }
 
 fn capitalised(name: &str) -> String {
+    if name == "cpu" {
+        return "CPU".into();
+    }
     let mut letters = name.chars();
     letters.next().map_or_else(String::new, |first| {
         first.to_ascii_uppercase().to_string() + letters.as_str()
@@ -207,6 +248,13 @@ fn capitalised(name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn processor_time_is_found_behind_any_name() {
+        let stat = "7 (my (own) hostd) S 1 7 7 0 -1 4194304 90 0 0 0 250 25 0 0 20";
+        assert_eq!(seconds(stat), Some([2.5, 0.25]));
+        assert_eq!(seconds(""), None);
+    }
 
     #[test]
     fn memory_is_shown_in_bytes_and_for_people() {

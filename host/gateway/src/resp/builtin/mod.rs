@@ -6,13 +6,16 @@ mod cluster;
 mod command;
 mod config;
 mod connection;
+mod debug;
 mod info;
 mod machine;
 mod measured;
+mod others;
 mod pubsub;
 mod raft;
 mod snapshot;
 mod subscribe;
+mod tracking;
 mod transaction;
 
 use std::sync::Arc;
@@ -26,6 +29,8 @@ use super::encode::Value;
 use super::failure::line;
 use super::run::Later;
 use super::session::Session;
+use super::tracking::{Options, Prefixes};
+use super::transaction::Own;
 use crate::answer::WRONG_KIND;
 use crate::context::Shared;
 use crate::shown::word;
@@ -41,6 +46,16 @@ const NAME_BYTES_MAX: usize = 12;
 pub(super) enum Step<'a> {
     Now(Value),
     Later(Later<'a, Value>),
+    /// It has a second part, see [`go_on`]. An error is the answer.
+    First(Later<'a, Result<Rest, Value>>),
+}
+
+/// The part of a command that needs the session after a wait.
+pub(super) enum Rest {
+    /// The commands of a transaction whose calls have run.
+    Transaction(Vec<Own>),
+    /// CLIENT TRACKING, with prefixes whose watches have begun.
+    Tracking(Options, Prefixes),
 }
 
 /// The context of a built-in command.
@@ -59,6 +74,7 @@ pub(super) enum Builtin {
     Cluster,
     Command,
     Config,
+    Debug,
     Discard,
     Echo,
     Exec,
@@ -117,7 +133,7 @@ const ALL: &[About] = &[
         Builtin::Client,
         "client",
         -2,
-        "Shows or changes the connection's name and options.",
+        "Shows or closes connections, and sets the options of this one.",
     ),
     about(
         Builtin::Cluster,
@@ -132,6 +148,7 @@ const ALL: &[About] = &[
         -2,
         "Shows in Redis's settings what the node does.",
     ),
+    about(Builtin::Debug, "debug", -2, "Helps to test clients."),
     about(
         Builtin::Discard,
         "discard",
@@ -286,7 +303,7 @@ impl Builtin {
     pub(super) fn gives_way(self) -> bool {
         matches!(
             self,
-            Self::Config | Self::Latency | Self::PubSub | Self::SlowLog | Self::Wait
+            Self::Config | Self::Debug | Self::Latency | Self::PubSub | Self::SlowLog | Self::Wait
         )
     }
 
@@ -326,6 +343,37 @@ impl Builtin {
         )
     }
 
+    /// Whether it can be part of a transaction otherwise. It touches no data, so it runs after the calls.
+    pub(super) fn may_run_after_calls(self, words: &[Vec<u8>]) -> bool {
+        let (wanted, _) = subcommand(&words[1..]);
+        match self {
+            // These change what is sent to the client, or may have several answers.
+            Self::Client => !matches!(wanted.as_str(), "caching" | "reply" | "tracking"),
+            Self::Debug => wanted != "protocol",
+            Self::Cluster
+            | Self::Info
+            | Self::Latency
+            | Self::Machine
+            | Self::PubSub
+            | Self::SlowLog
+            | Self::Time
+            | Self::Wait => true,
+            _ => false,
+        }
+    }
+
+    /// Refuses a wrong number of arguments, with a message.
+    pub(super) fn check_arity(self, words: &[Vec<u8>]) -> Result<(), String> {
+        let about = ALL.iter().find(|about| about.builtin == self);
+        let arity = about.map_or(-1, |about| about.arity);
+        let least = usize::try_from(arity.unsigned_abs()).unwrap_or(usize::MAX);
+        if words.len() < least || (arity > 0 && words.len() > least) {
+            let name = word(&words[0]).to_ascii_lowercase();
+            return Err(format!("wrong number of arguments for '{name}' command"));
+        }
+        Ok(())
+    }
+
     /// Whether MONITOR does not show it, because it can have a password.
     pub(super) fn is_hidden(self) -> bool {
         matches!(self, Self::Auth | Self::Config)
@@ -348,22 +396,18 @@ pub(super) fn answer<'a, S: Service>(
     asking: &mut Asking<'_, 'a, S>,
     words: Vec<Vec<u8>>,
 ) -> Step<'a> {
-    let about = ALL.iter().find(|about| about.builtin == builtin);
-    let arity = about.map_or(-1, |about| about.arity);
-    let least = usize::try_from(arity.unsigned_abs()).unwrap_or(usize::MAX);
-    if words.len() < least || (arity > 0 && words.len() > least) {
-        let name = word(&words[0]).to_ascii_lowercase();
-        let message = format!("wrong number of arguments for '{name}' command");
+    if let Err(message) = builtin.check_arity(&words) {
         return Step::Now(transaction::refuse(asking.session, &words, message));
     }
     let arguments = &words[1..];
     match builtin {
         Builtin::Auth => auth::auth(asking, arguments),
         Builtin::Barrier => machine::barrier(asking),
-        Builtin::Client => Step::Now(client::client(asking, arguments)),
+        Builtin::Client => client::client(asking, arguments),
         Builtin::Cluster => cluster::cluster(asking, arguments),
         Builtin::Command => command::command(asking, arguments),
         Builtin::Config => config::config(asking, arguments),
+        Builtin::Debug => debug::debug(asking, arguments),
         Builtin::Discard => Step::Now(transaction::discard(asking)),
         Builtin::Echo => Step::Now(Value::Bulk(arguments[0].clone())),
         Builtin::Exec => transaction::exec(asking),
@@ -393,6 +437,14 @@ pub(super) fn answer<'a, S: Service>(
         Builtin::Version => Step::Now(Value::from(env!("CARGO_PKG_VERSION"))),
         Builtin::Wait => machine::wait(asking, arguments),
         Builtin::Watch => transaction::watch(asking, arguments),
+    }
+}
+
+/// Runs the second part of a command.
+pub(super) fn go_on<'a, S: Service>(asking: &mut Asking<'_, 'a, S>, rest: Rest) -> Step<'a> {
+    match rest {
+        Rest::Transaction(all) => transaction::finish(asking, all),
+        Rest::Tracking(options, prefixes) => Step::Now(tracking::begin(asking, options, prefixes)),
     }
 }
 
@@ -450,6 +502,12 @@ fn subcommand(arguments: &[Vec<u8>]) -> (String, &[Vec<u8>]) {
             (first.as_slice(), rest)
         });
     (String::from_utf8_lossy(first).to_ascii_lowercase(), rest)
+}
+
+/// Reads a number. An error is the answer for the client.
+fn integer(text: &[u8]) -> Result<i64, Value> {
+    let number = str::from_utf8(text).ok().and_then(|text| text.parse().ok());
+    number.ok_or_else(|| Value::error("value is not an integer or out of range"))
 }
 
 /// Answer to a subcommand that is unknown or has a wrong number of arguments.

@@ -4,13 +4,14 @@ use std::sync::atomic::Ordering;
 
 use hostd_protocol::Access;
 
-use super::{Asking, Builtin, Step, sent};
+use super::{Asking, Builtin, Rest, Step, sent, unexpected};
 use crate::Service;
-use crate::resp::call::{Published, is_answered_simply, may_have_written};
+use crate::resp::call::{Published, may_have_written};
 use crate::resp::encode::Value;
 use crate::resp::failure::{line, no_authentication};
 use crate::resp::session::Session;
-use crate::resp::transaction::Whole;
+use crate::resp::shape::Shapes;
+use crate::resp::transaction::{Own, Whole};
 
 /// Answers a command that has a wrong number of arguments. The transaction that it belongs to will not run.
 pub(super) fn refuse(session: &mut Session, words: &[Vec<u8>], message: String) -> Value {
@@ -81,11 +82,7 @@ pub(super) fn exec<'a, S: Service>(asking: &mut Asking<'_, 'a, S>) -> Step<'a> {
     let Some(transaction) = asking.session.transaction.take() else {
         return Step::Now(Value::error("EXEC without MULTI"));
     };
-    let Whole {
-        seen,
-        calls,
-        answered,
-    } = match transaction.end() {
+    let Whole { seen, calls, own } = match transaction.end() {
         Ok(whole) => whole,
         Err(reason) => return Step::Now(Value::Error(reason.into())),
     };
@@ -98,39 +95,57 @@ pub(super) fn exec<'a, S: Service>(asking: &mut Asking<'_, 'a, S>) -> Step<'a> {
     }
     let written = asking.session.written.clone();
     let published = Published::among(&calls);
-    let simply: Vec<bool> = calls
-        .iter()
-        .map(|call| is_answered_simply(&call.command))
-        .collect();
-    Step::Later(Box::pin(async move {
+    let (mut shapes, version) = (Shapes::of(&calls), asking.session.version);
+    if let Some(tracking) = &mut asking.session.tracking {
+        tracking.begin(&shared.service, &calls, calls.len());
+    }
+    Step::First(Box::pin(async move {
         let mut answers = match shared.service.transact(&caller, seen, calls).await {
             Ok(Some(answers)) => answers,
-            Ok(None) => return Value::NoArray,
+            Ok(None) => return Err(Value::NoArray),
             Err(error) => {
                 let told = Value::Error(line(&error, true));
                 if may_have_written(&Err(error)) {
                     written.store(true, Ordering::Relaxed);
                 }
-                return told;
+                return Err(told);
             }
         };
         written.store(true, Ordering::Relaxed);
         published.answer(&mut answers, subscribers).await;
-        let answers = answers.into_iter().zip(simply);
-        let answers = answers.map(|(answer, simply)| match answer {
-            Ok(reply) if simply => Value::SimpleReply(reply),
-            Ok(reply) => Value::Reply(reply),
-            Err(error) => Value::Error(line(&error, true)),
-        });
-        let mut answered = answered.into_iter().peekable();
-        let mut all = Vec::with_capacity(answers.len() + answered.len());
-        for (calls_before, answer) in answers.enumerate() {
-            while let Some((_, earlier)) = answered.next_if(|(place, _)| *place <= calls_before) {
+        let mut own = own.into_iter().peekable();
+        let mut all = Vec::with_capacity(answers.len() + own.len());
+        for (calls_before, answer) in answers.into_iter().enumerate() {
+            while let Some((_, earlier)) = own.next_if(|(place, _)| *place <= calls_before) {
                 all.push(earlier);
             }
-            all.push(answer);
+            let shape = shapes.take();
+            all.push(Own::Answered(match answer {
+                Ok(reply) => shape.answer(reply, version),
+                Err(error) => Value::Error(shape.error(&error, true)),
+            }));
         }
-        all.extend(answered.map(|(_, last)| last));
-        Value::Array(all)
+        all.extend(own.map(|(_, last)| last));
+        Ok(Rest::Transaction(all))
+    }))
+}
+
+/// Runs the built-in commands of a transaction whose calls have run, and answers EXEC.
+pub(super) fn finish<'a, S: Service>(asking: &mut Asking<'_, 'a, S>, all: Vec<Own>) -> Step<'a> {
+    let steps = all.into_iter().map(|own| match own {
+        Own::Answered(answer) => Step::Now(answer),
+        Own::Later(builtin, words) => super::answer(builtin, asking, words),
+    });
+    let steps: Vec<Step<'a>> = steps.collect();
+    Step::Later(Box::pin(async move {
+        let mut answers = Vec::with_capacity(steps.len());
+        for step in steps {
+            answers.push(match step {
+                Step::Now(answer) => answer,
+                Step::Later(answer) => answer.await,
+                Step::First(_) => unexpected(),
+            });
+        }
+        Value::Array(answers)
     }))
 }

@@ -8,8 +8,9 @@ use tokio::time::Instant;
 
 use super::{Exchange, Kind, Queued, busy};
 use crate::guest::Io;
-use crate::resp::call::{Published, call, is_answered_simply, may_have_written};
+use crate::resp::call::{Published, call, may_have_written};
 use crate::resp::run::{Answer, Answers, COMMANDS_MAX, Run, read};
+use crate::resp::shape::Shapes;
 use crate::resp::unknown::call_unknown;
 use crate::resp::waiting::{Wait, Waiting};
 use crate::share::Underway;
@@ -29,6 +30,8 @@ impl<S: Service, T: Io> Exchange<'_, S, T> {
         let written = self.session.written.clone();
         let (service, subscribers) = (&self.shared.service, &self.door.subscribers);
         let published = Published::among(&calls);
+        let shapes = Shapes::of(&calls);
+        self.track(&calls);
         let answers = Box::pin(async move {
             let has_written = written.load(Ordering::Relaxed);
             let mut answers = service.call_in_order(&caller, calls, has_written).await;
@@ -47,19 +50,16 @@ impl<S: Service, T: Io> Exchange<'_, S, T> {
         });
         self.run = Run::Calls {
             answers,
-            simply: false,
+            shapes,
             underway,
         };
     }
 
     /// Starts a read and the reads that follow it.
     pub(super) fn begin_reads(&mut self, caller: Arc<Caller>, first: Call, mut underway: Underway) {
-        let simply = is_answered_simply(&first.command);
-        let calls = if simply {
-            vec![first]
-        } else {
-            self.reads_from(first, &mut underway)
-        };
+        let calls = self.reads_from(first, &mut underway);
+        let shapes = Shapes::of(&calls);
+        self.track(&calls);
         self.run = Run::Calls {
             answers: read(
                 &self.shared.service,
@@ -67,7 +67,7 @@ impl<S: Service, T: Io> Exchange<'_, S, T> {
                 calls,
                 self.session.written.clone(),
             ),
-            simply,
+            shapes,
             underway,
         };
     }
@@ -93,6 +93,7 @@ impl<S: Service, T: Io> Exchange<'_, S, T> {
             waiters: &self.door.waiting,
             seat: Arc::clone(&self.session.guest.seat),
             client: self.session.id,
+            version: self.session.version,
             caller,
             written: self.session.written.clone(),
             access,
@@ -109,6 +110,13 @@ impl<S: Service, T: Io> Exchange<'_, S, T> {
         let written = self.session.written.clone();
         let answer = Box::pin(async move { call_unknown(shared, &caller, call, &written).await });
         self.run = Run::Other { answer, underway };
+    }
+
+    /// Tracks the keys that calls are about to read, if the client has a cache.
+    fn track(&mut self, calls: &[Call]) {
+        if let Some(tracking) = &mut self.session.tracking {
+            tracking.begin(&self.shared.service, calls, 1);
+        }
     }
 
     /// A write with the writes that follow it and the reads between them, as many as may share a log entry. Says of
@@ -182,13 +190,7 @@ impl<S: Service, T: Io> Exchange<'_, S, T> {
         let Kind::Plugin(access) = self.kind(words) else {
             return None;
         };
-        let name = str::from_utf8(&words[0]).unwrap_or_default();
-        if !may(access)
-            || self.session.skips()
-            || is_answered_simply(name)
-            || !underway.add(bytes)
-            || !underway.add_call()
-        {
+        if !may(access) || self.session.skips() || !underway.add(bytes) || !underway.add_call() {
             return None;
         }
         self.show(words);

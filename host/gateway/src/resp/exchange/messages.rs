@@ -1,4 +1,4 @@
-//! Push messages: those of subscriptions and of MONITOR.
+//! Push messages: those of subscriptions, of MONITOR, and invalidations of keys.
 
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -10,8 +10,10 @@ use tracing::info;
 use super::{Ended, Exchange, SMALL_BYTES};
 use crate::Service;
 use crate::guest::Io;
-use crate::resp::encode::Value;
+use crate::resp::encode::{Value, Version};
 use crate::resp::failure::line;
+use crate::resp::invalid::Invalid;
+use crate::resp::run::Run;
 use crate::resp::subscriptions;
 
 /// Between two attempts to get memory for a large message.
@@ -49,6 +51,55 @@ impl<S: Service, T: Io> Exchange<'_, S, T> {
             }
         }
         moved
+    }
+
+    /// Passes on what has become invalid in the client's cache. No read may be under way.
+    pub(super) fn take_invalid(&mut self, context: &mut Context<'_>, in_time: &impl Fn() -> bool) {
+        while let Some(tracking) = &mut self.session.tracking
+            && self.pipe.has_room_for_messages()
+            && in_time()
+        {
+            match tracking.poll_next(context, &self.session.client) {
+                Poll::Pending => return,
+                Poll::Ready(Ok(invalid)) => self.tell_invalid(invalid),
+                Poll::Ready(Err(error)) => {
+                    self.tell_invalid(Invalid::All);
+                    self.session.tracking = None;
+                    self.run = Run::Nothing;
+                    self.end_for(&error);
+                }
+            }
+        }
+    }
+
+    fn tell_invalid(&mut self, invalid: Invalid) {
+        let tracking = self.session.tracking.as_ref();
+        let redirect = tracking.and_then(|tracking| tracking.options.redirect.as_ref());
+        let message = match redirect.map(|(id, target)| (*id, target.upgrade())) {
+            None => invalid.message(Version::Three),
+            Some((_, Some(target))) => {
+                target.redirected.add(invalid);
+                return target.wake();
+            }
+            Some((id, None)) => Value::Push(vec![
+                "tracking-redir-broken".into(),
+                Value::Integer(id as i64),
+            ]),
+        };
+        if self.session.version == Version::Three {
+            self.answer(&message);
+        }
+    }
+
+    /// Queues the invalidations that other connections have redirected to this one.
+    pub(super) fn take_redirected(&mut self) {
+        let version = self.session.version;
+        if self.pipe.has_room_for_messages()
+            && let Some(invalid) = self.session.client.redirected.take()
+            && (version == Version::Three || self.session.is_subscribed())
+        {
+            self.answer(&invalid.message(version));
+        }
     }
 
     /// Ends the connection because a subscription has ended. The reason is sent between answers, so that the client

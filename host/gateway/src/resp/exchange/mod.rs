@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use hostd_protocol::Access;
@@ -20,6 +20,7 @@ use tokio::time::{Instant, Sleep};
 use super::Door;
 use super::builtin::{self, Asking, Builtin, Step, out_of_context, sent};
 use super::call::call;
+use super::clients::Listed;
 use super::decode::{Bounds, Next};
 use super::encode::Value;
 use super::failure;
@@ -67,6 +68,9 @@ pub(crate) struct Exchange<'a, S, T> {
     shared: &'a Arc<Shared<S>>,
     door: &'a Door,
     session: Session,
+    listed: Listed<'a>,
+    /// Other connections may not see the present state of the session yet.
+    is_changed: bool,
     pipe: Pipe<'a, T>,
     /// Memory for commands that have not begun, transactions, and answers that are not read.
     held: Taken,
@@ -105,7 +109,7 @@ impl<'a, S: Service, T: Io> Exchange<'a, S, T> {
     pub(crate) fn new(
         shared: &'a Arc<Shared<S>>,
         door: &'a Door,
-        session: Session,
+        (session, listed): (Session, Listed<'a>),
         stream: T,
         begun: &[u8],
     ) -> Self {
@@ -114,6 +118,8 @@ impl<'a, S: Service, T: Io> Exchange<'a, S, T> {
             shared,
             door,
             session,
+            listed,
+            is_changed: false,
             pipe: Pipe::new(stream, begun, &shared.limits, &seat),
             held: Taken::new(&seat),
             retry: None,
@@ -141,6 +147,8 @@ impl<'a, S: Service, T: Io> Exchange<'a, S, T> {
             Ok(()) => {
                 // Before the client sees the end, so that it is no longer counted by then.
                 self.session.subscriptions = None;
+                self.session.tracking = None;
+                drop(self.listed);
                 self.pipe.finish().await;
                 Ended::Answered
             }
@@ -152,6 +160,9 @@ impl<'a, S: Service, T: Io> Exchange<'a, S, T> {
         if !self.session.guest.seat.wakes() {
             // A new connection has taken its place. `tcp::serve` ends it now.
             return Poll::Pending;
+        }
+        if self.session.client.poll_killed(context) {
+            return Poll::Ready(Err(Ended::Cut("another client sent CLIENT KILL")));
         }
         let begun = Instant::now();
         let in_time = || begun.elapsed() < SLICE;
@@ -169,17 +180,17 @@ impl<'a, S: Service, T: Io> Exchange<'a, S, T> {
             }
             // A client that waits is in a line with others, so it must notice when it is called.
             while (self.pipe.has_room() || self.run.is_waiting()) && in_time() {
-                if self.run.is_nothing() && !self.begin() {
+                if self.run.is_nothing() || self.run.is_waiting() {
+                    self.take_invalid(context, &in_time);
+                }
+                if self.run.is_nothing() && !self.begin(begun) {
                     break;
                 }
                 if self.run.is_nothing() {
                     moved = true;
                     continue;
                 }
-                let form = (self.session.version, self.session.is_silent());
-                let output = self.pipe.output();
-                let polled = self.run.poll_next(context, form, output, &mut self.pace);
-                if polled.is_pending() {
+                if self.poll_run(context).is_pending() {
                     break;
                 }
                 if self.run.is_nothing() {
@@ -195,6 +206,8 @@ impl<'a, S: Service, T: Io> Exchange<'a, S, T> {
             }
             moved |= self.take_messages(context)?;
             moved |= self.take_told(context, &in_time);
+            self.take_redirected();
+            self.publish();
             let room = self.pipe.room();
             self.pipe.poll_flush(context).map_err(ended)?;
             self.hold();
@@ -223,7 +236,9 @@ impl<'a, S: Service, T: Io> Exchange<'a, S, T> {
             }
             if !moved {
                 let quiet = self.pipe.poll_idle(context);
-                let waits = self.session.mailbox.is_some() || self.session.is_subscribed();
+                let waits = self.session.mailbox.is_some()
+                    || self.session.tracking.is_some()
+                    || self.session.is_subscribed();
                 if quiet && self.run.is_nothing() && !waits {
                     return Poll::Ready(Err(Ended::Cut("it sent no command for too long")));
                 }
@@ -236,6 +251,32 @@ impl<'a, S: Service, T: Io> Exchange<'a, S, T> {
                 }
                 return Poll::Pending;
             }
+        }
+    }
+
+    /// Queues the next answers of the commands that run.
+    fn poll_run(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        if let Run::First { rest, .. } = &mut self.run {
+            let rest = ready!(rest.as_mut().poll(context));
+            if let Run::First { underway, .. } = std::mem::take(&mut self.run) {
+                let step =
+                    rest.map_or_else(Step::Now, |rest| builtin::go_on(&mut self.asking(), rest));
+                self.take_step(step, underway);
+            }
+            return Poll::Ready(());
+        }
+        let form = (self.session.version, self.session.is_silent());
+        let mut failed = |line: &str| note_error(self.door, &mut self.session, line);
+        let output = self.pipe.output();
+        self.run
+            .poll_next(context, form, output, &mut self.pace, &mut failed)
+    }
+
+    /// Shows other connections what commands have changed, before the client gets their answers.
+    fn publish(&mut self) {
+        if self.is_changed {
+            self.session.publish();
+            self.is_changed = matches!(self.run, Run::Other { .. } | Run::First { .. });
         }
     }
 
@@ -356,7 +397,7 @@ impl<'a, S: Service, T: Io> Exchange<'a, S, T> {
     }
 
     /// Starts the next command in the queue, or answers it at once. Returns `false` if there is none.
-    fn begin(&mut self) -> bool {
+    fn begin(&mut self, now: Instant) -> bool {
         if self.session.ends {
             self.queue.clear();
             return false;
@@ -399,6 +440,7 @@ impl<'a, S: Service, T: Io> Exchange<'a, S, T> {
             Kind::Builtin(builtin) => Some(builtin),
             Kind::Plugin(_) | Kind::Waiting(_) | Kind::Unknown => None,
         };
+        self.note_command(kind, &words[0], now);
         if self.session.is_confined() && !builtin.is_some_and(Builtin::is_for_subscribers) {
             self.session.refuse(&words);
             self.answer(&out_of_context(&words[0]));
@@ -461,6 +503,42 @@ impl<'a, S: Service, T: Io> Exchange<'a, S, T> {
         true
     }
 
+    /// Notes what CLIENT LIST shows of a command, and whether it uses up a CLIENT CACHING.
+    fn note_command(&mut self, kind: Kind, name: &[u8], now: Instant) {
+        // The name of an unknown command may be a password that was typed too early.
+        let name = if kind == Kind::Unknown { &[] } else { name };
+        self.session.client.begins(name, now);
+        let is_queued = self.session.transaction.is_some();
+        self.is_changed |= is_queued
+            || matches!(kind, Kind::Builtin(builtin) if !matches!(builtin, Builtin::Ping | Builtin::Echo));
+        let keeps_it = matches!(
+            kind,
+            Kind::Plugin(_) | Kind::Builtin(Builtin::Client | Builtin::Multi | Builtin::Exec)
+        );
+        if let Some(tracking) = &mut self.session.tracking
+            && !keeps_it
+            && (!is_queued || kind == Kind::Builtin(Builtin::Discard))
+        {
+            tracking.is_exception = false;
+        }
+    }
+
+    fn asking(&mut self) -> Asking<'_, 'a, S> {
+        Asking {
+            shared: self.shared,
+            door: self.door,
+            session: &mut self.session,
+        }
+    }
+
+    fn take_step(&mut self, step: Step<'a>, underway: Underway) {
+        match step {
+            Step::Now(value) => self.answer(&value),
+            Step::Later(answer) => self.run = Run::Other { answer, underway },
+            Step::First(rest) => self.run = Run::First { rest, underway },
+        }
+    }
+
     fn begin_builtin(&mut self, builtin: Builtin, words: Vec<Vec<u8>>, mut underway: Underway) {
         if self.session.caller.is_none() && !builtin.is_for_everybody() {
             self.refuse_stranger(&words);
@@ -477,17 +555,8 @@ impl<'a, S: Service, T: Io> Exchange<'a, S, T> {
                 builtin.hides(&words, position)
             });
         }
-        let mut asking = Asking {
-            shared: self.shared,
-            door: self.door,
-            session: &mut self.session,
-        };
-        match builtin::answer(builtin, &mut asking, words) {
-            Step::Now(value) => self.answer(&value),
-            Step::Later(answer) => {
-                self.run = Run::Other { answer, underway };
-            }
-        }
+        let step = builtin::answer(builtin, &mut self.asking(), words);
+        self.take_step(step, underway);
         if self.session.tries >= TRIES_MAX {
             self.session.ends = true;
         }
@@ -548,9 +617,18 @@ impl<'a, S: Service, T: Io> Exchange<'a, S, T> {
     }
 
     fn answer(&mut self, value: &Value) {
+        value.errors(&mut |line| note_error(self.door, &mut self.session, line));
         if !self.session.is_silent() || value.is_push() {
             self.pipe.push(value, self.session.version);
         }
+    }
+}
+
+/// Notes that a command is answered with an error.
+fn note_error(door: &Door, session: &mut Session, line: &str) {
+    door.statistics.count_error(line);
+    if let Some(tracking) = &mut session.tracking {
+        tracking.fail();
     }
 }
 

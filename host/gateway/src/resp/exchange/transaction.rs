@@ -5,11 +5,12 @@ use hostd_protocol::Access;
 use super::{Exchange, Kind, busy};
 use crate::Service;
 use crate::guest::Io;
-use crate::resp::builtin::{self, Asking, Builtin, Step, sent};
+use crate::resp::builtin::{self, Builtin, Step, sent};
 use crate::resp::call::call;
 use crate::resp::encode::Value;
 use crate::resp::failure;
 use crate::resp::run::Run;
+use crate::resp::transaction::Own;
 use crate::resp::unknown::refuse_unknown;
 use crate::share::Underway;
 use crate::shown::word;
@@ -42,6 +43,16 @@ impl<S: Service, T: Io> Exchange<'_, S, T> {
             Kind::Builtin(builtin) if builtin.is_only_answered() => {
                 self.queue_answer(builtin, words, bytes);
             }
+            Kind::Builtin(builtin) if builtin.may_run_after_calls(&words) => {
+                if let Err(message) = builtin.check_arity(&words) {
+                    return self.refuse_within_transaction(&Value::error(message));
+                }
+                self.queue_own(Own::Later(builtin, words), bytes);
+            }
+            Kind::Unknown if is_for_no_transaction(&words[0]) => {
+                let refusal = Value::error("Command not allowed inside a transaction");
+                self.refuse_within_transaction(&refusal);
+            }
             Kind::Builtin(_) => {
                 let name = word(&words[0]).to_ascii_lowercase();
                 self.refuse_within_transaction(&Value::error(format!(
@@ -64,20 +75,19 @@ impl<S: Service, T: Io> Exchange<'_, S, T> {
 
     /// Answers a built-in command that has no effect, and queues the answer.
     fn queue_answer(&mut self, builtin: Builtin, words: Vec<Vec<u8>>, bytes: usize) {
-        let mut asking = Asking {
-            shared: self.shared,
-            door: self.door,
-            session: &mut self.session,
-        };
-        let Step::Now(answer) = builtin::answer(builtin, &mut asking, words) else {
+        let Step::Now(answer) = builtin::answer(builtin, &mut self.asking(), words) else {
             return;
         };
         // As in Redis, the other commands run if a value cannot be set.
         if matches!(&answer, Value::Error(error) if !error.starts_with("ERR CONFIG SET failed")) {
             return self.refuse_within_transaction(&answer);
         }
+        self.queue_own(Own::Answered(answer), bytes);
+    }
+
+    fn queue_own(&mut self, own: Own, bytes: usize) {
         let transaction = self.session.transaction.get_or_insert_default();
-        let answer = transaction.add_answer(answer, bytes);
+        let answer = transaction.add_own(own, bytes);
         self.answer(&answer);
     }
 
@@ -117,4 +127,9 @@ impl<S: Service, T: Io> Exchange<'_, S, T> {
             && !session.is_confined()
             && session.may_run(Some(Builtin::Multi))
     }
+}
+
+/// Whether Redis too refuses a command in a transaction, although it has that command.
+fn is_for_no_transaction(name: &[u8]) -> bool {
+    name.eq_ignore_ascii_case(b"save") || name.eq_ignore_ascii_case(b"shutdown")
 }

@@ -87,6 +87,11 @@ impl Lines {
         self.held.lock().clients.len()
     }
 
+    /// Whether the client of a connection waits.
+    pub(crate) fn has(&self, number: u64) -> bool {
+        self.held.lock().clients.contains_key(&number)
+    }
+
     /// Numbers a client that comes. Earlier ones are called first, also if they found out later that they have to wait.
     pub(crate) fn arrive(&self) -> u64 {
         self.arrivals.fetch_add(1, Ordering::Relaxed)

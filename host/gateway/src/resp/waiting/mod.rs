@@ -25,9 +25,10 @@ use self::lines::{Lines, Standing};
 use self::once::Sessions;
 pub(crate) use self::unblocking::unblock;
 use super::call::{call, may_have_written};
-use super::encode::Value;
+use super::encode::{Value, Version};
 use super::failure::line;
 use super::run::read;
+use super::shape::Shape;
 use crate::answer::unexpected;
 use crate::context::Shared;
 use crate::share::Seat;
@@ -49,6 +50,11 @@ impl Waiters {
     pub(crate) fn count(&self) -> usize {
         self.lines.count()
     }
+
+    /// Whether the client of a connection waits.
+    pub(crate) fn has(&self, client: u64) -> bool {
+        self.lines.has(client)
+    }
 }
 
 /// A call of a client that waits.
@@ -58,6 +64,7 @@ pub(crate) struct Waiting<'a, S> {
     pub(crate) seat: Arc<Seat>,
     /// The number of the connection.
     pub(crate) client: u64,
+    pub(crate) version: Version,
     pub(crate) caller: Arc<Caller>,
     /// The connection has written since its last read.
     pub(crate) written: Arc<AtomicBool>,
@@ -88,7 +95,7 @@ impl<S: Service> Waiting<'_, S> {
                     if let Some(standing) = standing {
                         standing.found(self.wait.source(&reply));
                     }
-                    return Value::Reply(reply);
+                    return Shape::of(&self.call).answer(reply, self.version);
                 }
                 Err(error) => {
                     let error = line(&error, self.access == Access::Write);
