@@ -10,8 +10,8 @@ use hostd_install::InstallFiles;
 use hostd_protocol::{Consistency, DEFAULT_ADDRESS, NodeId};
 
 use crate::{
-    bench, call, commands, follow, log, member, pki, plugin, policy, pull, snapshot, status, store,
-    token, user, watch,
+    bench, call, commands, follow, import, log, member, pki, plugin, policy, pull, snapshot,
+    status, store, token, user, watch,
 };
 
 /// The command line of hostd: calls commands of plugins and manages the cluster.
@@ -210,6 +210,8 @@ Examples:
     Store(store::Arguments),
     /// Mirror objects of the plugin secrets to files, and keep these up to date
     Pull(pull::Arguments),
+    /// Copy the keys of a running Redis into the plugin kv
+    Import(import::Arguments),
 }
 
 /// The default of `--pki`: the certificates of a node that was started in this directory, else

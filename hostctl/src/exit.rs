@@ -26,6 +26,8 @@ pub(crate) enum Exit {
     Build(String),
     /// Two things that were compared differ: versions of a plugin, or the states of nodes.
     Differs(String),
+    /// The command ran to its end, but left something out.
+    Incomplete(String),
     /// The command began and could not be finished.
     Failed(String),
     /// Reading or writing failed.
@@ -81,6 +83,7 @@ impl Exit {
             Self::Usage(message) => ("usage", message.clone(), 2),
             Self::Build(message) => ("build", message.clone(), 1),
             Self::Differs(message) => ("differs", message.clone(), 4),
+            Self::Incomplete(message) => ("incomplete", message.clone(), 4),
             Self::Failed(message) => ("failed", message.clone(), 1),
             // The reader, such as `head`, has closed the pipe.
             Self::Io(error) if error.kind() == io::ErrorKind::BrokenPipe => {

@@ -17,6 +17,7 @@ mod completion;
 mod connect;
 mod exit;
 mod follow;
+mod import;
 mod input;
 mod log;
 mod member;
@@ -71,6 +72,7 @@ fn main() -> ExitCode {
         Command::Snapshot(command) => run_here(snapshot::run(&global, command)),
         Command::Store(store) => run_here(store::run(&global, store)),
         Command::Pull(pull) => pull::run(&global, pull),
+        Command::Import(import) => run_here(import::run(&global, import)),
     };
     let code = match done {
         Ok(()) => ExitCode::SUCCESS,

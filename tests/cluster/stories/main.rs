@@ -31,6 +31,7 @@ mod hostd_upgrades;
 mod hostile_uploads;
 mod http;
 mod idle;
+mod import;
 mod kills;
 mod large_migrations;
 mod links;
