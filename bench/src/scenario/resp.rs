@@ -13,6 +13,9 @@ const SHAPES: [Shape; 3] = [
     Shape::SINGLE,
 ];
 
+/// One client with a pipeline. Its writes alone show what the reads between them cost.
+const ONE_PIPELINE: Shape = Shape::new(1, 16);
+
 /// The loads.
 pub(crate) fn cases(peers: &[Peer]) -> Vec<Case> {
     let contenders: Vec<Contender> = [Contender::Redis]
@@ -27,7 +30,7 @@ pub(crate) fn cases(peers: &[Peer]) -> Vec<Case> {
     let loads = SHAPES
         .into_iter()
         .flat_map(|shape| [(Work::Set, shape), (Work::Get, shape)])
-        .chain([(Work::Pairs, Shape::new(1, 16))]);
+        .chain([(Work::Set, ONE_PIPELINE), (Work::Pairs, ONE_PIPELINE)]);
     loads
         .flat_map(|(work, shape)| {
             contenders
