@@ -3,13 +3,13 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use hostd_machine::{
     Applied, Budget, CORRECTION_NS, Engine, Input, Machine, Plugin, Position, QueryTime,
 };
 use hostd_protocol::{
     Access, Batch, Command, Entry, Limits, Outcome, Rejection, RejectionCode, TimeNs,
 };
+use parking_lot::Mutex;
 use serde_bytes::ByteBuf;
 
 use crate::disk::Disk;
