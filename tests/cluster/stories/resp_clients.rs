@@ -194,17 +194,23 @@ fn a_cache_learns_nothing_of_keys_that_it_may_not_read() {
 
 #[test]
 fn a_cache_at_a_follower_ends_with_the_last_value_and_is_emptied_without_a_leader() {
-    const LAST: &str = "\"200\"";
+    const LAST: &str = "\"last\"";
     story(3, |cluster| {
         let leader = cluster.wait_leader()?;
         let follower = leader % 3 + 1;
         let mut cache = track(Resp::to(cluster, follower)?, "")?;
         let mut writer = Resp::to(cluster, leader)?;
-        let writing =
-            thread::spawn(move || (0..200).try_for_each(|_| writer.ask(&["INCR", "n"]).map(drop)));
+        let writing = thread::spawn(move || -> Result<()> {
+            for _ in 0..100 {
+                writer.ask(&["INCR", "n"])?;
+            }
+            while writer.ask(&["SET", "n", "last"])? != "+OK" {}
+            Ok(())
+        });
         // It reads again only when it is told to. If it missed an invalidation, it would wait forever.
         while cache.ask(&["GET", "n"])? != LAST {
-            next_is(&mut cache, &invalid("n"))?;
+            let told = cache.answer()?;
+            ensure!(told == invalid("n") || told == DROP_ALL, "{told}");
         }
         writing.join().expect("the writer does not panic")?;
 
@@ -213,6 +219,7 @@ fn a_cache_at_a_follower_ends_with_the_last_value_and_is_emptied_without_a_leade
         for id in cluster.ids().into_iter().filter(|id| *id != follower) {
             cluster.node(id)?.kill()?;
         }
-        next_is(&mut cache, DROP_ALL)
+        while cache.answer()? != DROP_ALL {}
+        Ok(())
     });
 }

@@ -13,7 +13,7 @@ mod table;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 
-use hostd_protocol::{Access, Call, CallError, ChangeEvent, WatchItem};
+use hostd_protocol::{Access, Call, CallError, ChangeEvent, Revision, WatchItem};
 
 pub(crate) use self::prefixes::Prefixes;
 pub(crate) use self::table::{Reads, Table};
@@ -86,7 +86,7 @@ impl Tracking {
                 add_read_keys(service, call, &mut self.unanswered);
             }
         }
-        reads.add(&self.unanswered);
+        reads.add(&self.unanswered, service.next_revision());
     }
 
     /// One of these calls has failed. The client may lack the right to its keys, and must not learn when they change.
@@ -136,14 +136,16 @@ fn add_read_keys<S: Service>(service: &S, call: &Call, keys: &mut Vec<Key>) {
     });
 }
 
-/// The keys that a command has written or removed.
-fn changed_keys(item: &WatchItem) -> impl Iterator<Item = &Key> {
-    let changes = match item {
-        WatchItem::Changed(changed) => changed.changes.as_slice(),
-        _ => &[],
+/// The keys that a command has written or removed, each with its revision.
+fn changed_keys(item: &WatchItem) -> impl Iterator<Item = (Revision, &Key)> {
+    let (revision, changes) = match item {
+        WatchItem::Changed(changed) => (changed.revision, changed.changes.as_slice()),
+        _ => (Revision::default(), &[][..]),
     };
-    changes.iter().filter_map(|change| match &change.event {
-        ChangeEvent::Put { key, .. } | ChangeEvent::Delete { key, .. } => Some(key),
-        _ => None,
-    })
+    changes
+        .iter()
+        .filter_map(move |change| match &change.event {
+            ChangeEvent::Put { key, .. } | ChangeEvent::Delete { key, .. } => Some((revision, key)),
+            _ => None,
+        })
 }

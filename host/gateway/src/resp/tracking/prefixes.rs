@@ -97,7 +97,10 @@ impl<S: Service> Prefix<S> {
         loop {
             match self.items.next().await {
                 Some(Ok(item)) if changed_keys(&item).next().is_none() => {}
-                Some(Ok(item)) => return Ok(Invalid::Keys(changed_keys(&item).cloned().collect())),
+                Some(Ok(item)) => {
+                    let keys = changed_keys(&item).map(|(_, key)| Arc::clone(key));
+                    return Ok(Invalid::Keys(keys.collect()));
+                }
                 Some(Err(error)) if !has_missed_some(&error) => return Err(error),
                 _ => {
                     self.items = self.service.watch(&self.caller, self.watch.clone()).await?;

@@ -1,7 +1,7 @@
 //! Which connections of this node have read which keys. One watch of all keys serves them all, so a write costs one look-up,
 //! however many connections there are.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 use futures_util::StreamExt;
@@ -20,7 +20,7 @@ use crate::share::{Seat, Taken};
 const KEYS_MAX: usize = 100_000;
 
 /// Memory of a tracked key, besides its bytes.
-const KEY_BYTES: usize = 192;
+const KEY_BYTES: usize = 512;
 
 /// Pause before a watch that has ended begins again.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -28,14 +28,16 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// Commands whose changes are looked at before other tasks get their turn.
 const TOGETHER_MAX: usize = 256;
 
+/// The numbers of the connections that have read each key, with the first revision that each may not have seen.
+type Keys = HashMap<Key, BTreeMap<u64, Revision>>;
+
 /// The tracked keys of a node. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Table(Arc<Mutex<Held>>);
 
 #[derive(Debug, Default)]
 struct Held {
-    /// The numbers of the connections that have read each key.
-    keys: HashMap<Key, BTreeSet<u64>>,
+    keys: Keys,
     readers: HashMap<u64, Reader>,
     /// The task that watches all keys. It lives as long as there is a reader.
     watch: Option<AbortHandle>,
@@ -109,12 +111,18 @@ impl Table {
     /// Tells the readers of changed keys, and forgets that they have read them.
     fn note(&self, items: &[WatchItem]) {
         let Held { keys, readers, .. } = &mut *self.0.lock();
-        for key in items.iter().flat_map(changed_keys) {
-            for id in keys.remove(key).unwrap_or_default() {
+        for (revision, key) in items.iter().flat_map(changed_keys) {
+            let Some(of_key) = keys.get_mut(key) else {
+                continue;
+            };
+            for (id, _) in of_key.extract_if(.., |_, unseen| *unseen <= revision) {
                 if let Some(reader) = readers.get_mut(&id) {
                     reader.forget(key);
                     reader.tell(Invalid::Keys([Arc::clone(key)].into()));
                 }
+            }
+            if of_key.is_empty() {
+                keys.remove(key);
             }
         }
     }
@@ -132,7 +140,8 @@ impl Table {
 
 impl Reads {
     /// Tracks keys that the connection is about to read. If they are too many, it is told to drop all keys instead.
-    pub(crate) fn add(&self, read: &[Key]) {
+    /// It will see all changes before `unseen`, so these make nothing invalid, however late the watch gets to them.
+    pub(crate) fn add(&self, read: &[Key], unseen: Revision) {
         let Held { keys, readers, .. } = &mut *self.table.0.lock();
         let Some(reader) = readers.get_mut(&self.id) else {
             return;
@@ -141,7 +150,9 @@ impl Reads {
             if !reader.keys.insert(Arc::clone(key)) {
                 continue;
             }
-            keys.entry(Arc::clone(key)).or_default().insert(self.id);
+            keys.entry(Arc::clone(key))
+                .or_default()
+                .insert(self.id, unseen);
             reader.bytes += KEY_BYTES + key.len();
             if reader.keys.len() > KEYS_MAX || !reader.taken.set(reader.bytes) {
                 self.leave(keys, &reader.forget_all());
@@ -163,14 +174,10 @@ impl Reads {
         reader.tell(Invalid::Keys(read.into_iter().collect()));
     }
 
-    fn leave<'a>(
-        &self,
-        keys: &mut HashMap<Key, BTreeSet<u64>>,
-        read: impl IntoIterator<Item = &'a Key>,
-    ) {
+    fn leave<'a>(&self, keys: &mut Keys, read: impl IntoIterator<Item = &'a Key>) {
         for key in read {
             if let Some(readers) = keys.get_mut(key)
-                && readers.remove(&self.id)
+                && readers.remove(&self.id).is_some()
                 && readers.is_empty()
             {
                 keys.remove(key);
