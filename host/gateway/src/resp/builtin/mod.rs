@@ -39,7 +39,8 @@ use crate::{Caller, Service};
 /// Time limit of what a built-in command asks of the node.
 const TIMEOUT_MS: u32 = 10_000;
 
-/// Bytes of the longest name.
+/// Bytes of the shortest and of the longest name.
+const NAME_BYTES_MIN: usize = 4;
 const NAME_BYTES_MAX: usize = 12;
 
 /// The result of a built-in command.
@@ -286,11 +287,12 @@ pub(super) fn names<'a>() -> impl Iterator<Item = &'a str> {
 impl Builtin {
     /// The built-in command with this name, in any case.
     pub(super) fn named(name: &[u8]) -> Option<Self> {
-        if name.len() > NAME_BYTES_MAX {
+        if !(NAME_BYTES_MIN..=NAME_BYTES_MAX).contains(&name.len()) {
             return None;
         }
-        let found = |about: &&About| name.eq_ignore_ascii_case(about.name.as_bytes());
-        ALL.iter().find(found).map(|about| about.builtin)
+        let lowercase = || name.iter().map(u8::to_ascii_lowercase);
+        let place = ALL.binary_search_by(|about| about.name.bytes().cmp(lowercase()));
+        place.ok().map(|place| ALL[place].builtin)
     }
 
     /// Whether a client may use it before it has logged in.
@@ -534,6 +536,9 @@ mod tests {
         assert_eq!(Builtin::named(b"get"), None);
         let longest = ALL.iter().map(|about| about.name.len()).max();
         assert_eq!(longest, Some(NAME_BYTES_MAX));
+        for about in ALL {
+            assert_eq!(Builtin::named(about.name.as_bytes()), Some(about.builtin));
+        }
         assert!(ALL.is_sorted_by_key(|about| about.name));
     }
 }

@@ -152,10 +152,10 @@ impl<S: Service, T: Io> Exchange<'_, S, T> {
     /// 0.
     fn up_to_write(&self, behind_reads: bool) -> usize {
         for (index, queued) in self.queue.iter().enumerate() {
-            let Queued::Command { words, .. } = queued else {
+            let Queued::Command { words, kind, .. } = queued else {
                 return 0;
             };
-            match self.kind(words) {
+            match kind.get_or_init(|| self.kind(words)) {
                 Kind::Plugin(Access::Write) => return index + 1,
                 Kind::Plugin(Access::Read) if behind_reads => {}
                 _ => return 0,
@@ -183,11 +183,11 @@ impl<S: Service, T: Io> Exchange<'_, S, T> {
         may: impl Fn(Access) -> bool,
         underway: &mut Underway,
     ) -> Option<(Access, Call)> {
-        let Queued::Command { words, bytes } = self.queue.front()? else {
+        let Queued::Command { words, bytes, kind } = self.queue.front()? else {
             return None;
         };
         let bytes = *bytes;
-        let Kind::Plugin(access) = self.kind(words) else {
+        let Kind::Plugin(access) = *kind.get_or_init(|| self.kind(words)) else {
             return None;
         };
         if !may(access) || self.session.skips() || !underway.add(bytes) || !underway.add_call() {

@@ -7,6 +7,7 @@ mod calls;
 mod messages;
 mod transaction;
 
+use std::cell::OnceCell;
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -88,6 +89,8 @@ enum Queued {
     Command {
         words: Vec<Vec<u8>>,
         bytes: usize,
+        /// It is looked up when it is first needed.
+        kind: OnceCell<Kind>,
     },
     /// A command that was dropped, with its name and the error that answers it.
     Refused(Vec<u8>, Value),
@@ -393,7 +396,8 @@ impl<'a, S: Service, T: Io> Exchange<'a, S, T> {
         let bytes: usize = words.iter().map(|word| word.len() + WORD_BYTES).sum();
         self.queued_bytes += bytes;
         self.door.statistics.count_command();
-        self.queue.push_back(Queued::Command { words, bytes });
+        let kind = OnceCell::new();
+        self.queue.push_back(Queued::Command { words, bytes, kind });
     }
 
     /// Starts the next command in the queue, or answers it at once. Returns `false` if there is none.
@@ -414,7 +418,7 @@ impl<'a, S: Service, T: Io> Exchange<'a, S, T> {
         if !self.queue.is_empty() {
             self.session.next_command();
         }
-        let (words, bytes) = match self.queue.pop_front() {
+        let (words, bytes, kind) = match self.queue.pop_front() {
             None => return false,
             Some(Queued::Refused(name, error)) => {
                 self.session.refuse(&[name]);
@@ -426,16 +430,16 @@ impl<'a, S: Service, T: Io> Exchange<'a, S, T> {
                 self.session.ends = true;
                 return true;
             }
-            Some(Queued::Command { words, bytes }) => {
+            Some(Queued::Command { words, bytes, kind }) => {
                 self.queued_bytes -= bytes;
-                (words, bytes)
+                (words, bytes, kind)
             }
         };
         let Some(underway) = self.session.guest.seat.begin(bytes) else {
             self.refuse_for_now(&words);
             return true;
         };
-        let kind = self.kind(&words);
+        let kind = *kind.get_or_init(|| self.kind(&words));
         let builtin = match kind {
             Kind::Builtin(builtin) => Some(builtin),
             Kind::Plugin(_) | Kind::Waiting(_) | Kind::Unknown => None,
