@@ -11,6 +11,7 @@
 //! would not do: a read between them would see later ones, a transaction would find its watched keys changed by itself,
 //! and a write that was refused as `busy` would run after those behind it.
 
+use hostd_planted::{self as planted, Bug};
 use hostd_protocol::{Command, Failure, FailureCode, Once, Rejection, RejectionCode, Reply};
 use tokio::time::Instant;
 
@@ -91,6 +92,9 @@ impl Service {
         if let Some(Err(lost)) = ended.first()
             && lost.code == FailureCode::Timeout
         {
+            if planted::active(Bug::RepeatRun) {
+                return None;
+            }
             let probes = probes(numbered, parts);
             let found = self.replica.write_run(&probes, true, deadline).await;
             ended = conclude(parts, found, lost);

@@ -49,11 +49,10 @@ impl Replica {
         commands: &'a [Command],
         deadline: Instant,
     ) -> BoxFuture<'a, Vec<Result<Outcome, Failure>>> {
-        let repeatable = match commands {
-            [Command::Call { once: Some(_), .. } | Command::Plugin { .. } | Command::Wake] => true,
-            [_] => false,
-            _ => planted::active(Bug::RepeatRun),
-        };
+        let repeatable = matches!(
+            commands,
+            [Command::Call { once: Some(_), .. } | Command::Plugin { .. } | Command::Wake]
+        );
         self.write_run(commands, repeatable, deadline)
     }
 
