@@ -4,6 +4,7 @@
 //!   has for each. If one cannot be installed, its test fails.
 //! - `tests/exchanges.rs` runs the scripts of `scripts/` against a node and compares every byte of its answers.
 //! - `tests/languages.rs` makes plugins in other languages, as the manual says.
+//! - `tests/libraries.rs` runs libraries for locks, rate limits, job queues and sessions while the leader is killed.
 //! - `tests/pages.rs` types the commands of the manual and compares what they print with the page.
 
 #![forbid(unsafe_code)]

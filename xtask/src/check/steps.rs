@@ -220,6 +220,8 @@ fn conformance() -> Result<Outcome> {
         "--test",
         "languages",
         "--test",
+        "libraries",
+        "--test",
         "pages",
     ];
     let mut command = build::tested("test", &targets);

@@ -118,9 +118,10 @@ mod tests {
     fn a_session_serves_its_own_principal_and_one_run_at_a_time() {
         let sessions = Sessions::default();
         let mut session = Session::new(7, sessions.room().unwrap());
-        let mut next = session.begin_run();
-        drop([next(), next()]);
-        drop(next);
+        assert_eq!(
+            std::iter::repeat_with(session.begin_run()).take(2).count(),
+            2
+        );
         sessions.put_back("ada", session);
         assert!(sessions.take("bob").is_none());
         let mut session = sessions.take("ada").unwrap();

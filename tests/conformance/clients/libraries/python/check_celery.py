@@ -1,0 +1,37 @@
+"""Celery with Redis as its broker and for its results. The worker imports this file for its tasks."""
+
+import redis
+from celery import Celery, chord
+
+from attempts import PATIENCE, URL, expect, say, serve, wait_for, workers
+
+app = Celery("check_celery", broker=URL, backend=URL)
+
+
+@app.task
+def record(number):
+    say("ran", number)
+
+
+@app.task
+def total(numbers):
+    return sum(numbers)
+
+
+def check_tasks():
+    expect(total.apply_async([[1, 2]], countdown=0.2).get(PATIENCE), 3, "the result of a delayed task")
+    expect(chord([total.s([1, 2]), total.s([3, 4])])(total.s()).get(PATIENCE), 10, "the result of a chord")
+    expect(type(total.delay(None).get(PATIENCE, propagate=False)), TypeError, "the error of a task")
+    wait_for("the worker answers a broadcast", lambda: app.control.ping(timeout=10, limit=1))
+
+
+def main():
+    with workers(["-m", "celery", "--app", "check_celery", "worker", "--concurrency", "2"]):
+        check_tasks()
+        # Celery's connection for results is not for several threads.
+        serve(record.delay, threads=1)
+    expect(redis.Redis.from_url(URL).exists("celery", "unacked"), 0, "keys with waiting and unconfirmed tasks")
+
+
+if __name__ == "__main__":
+    main()
