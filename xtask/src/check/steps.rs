@@ -101,7 +101,7 @@ const CLUSTER: Step = Step {
 };
 const CONFORMANCE: Step = Step {
     name: "conformance",
-    what: "other people's clients and golden exchanges against real nodes, and plugins in other languages",
+    what: "other people's clients, Redis's own tests and golden exchanges against real nodes, and plugins in other languages",
     run: conformance,
 };
 const PACKAGE: Step = Step {
@@ -223,6 +223,8 @@ fn conformance() -> Result<Outcome> {
         "libraries",
         "--test",
         "pages",
+        "--test",
+        "redis_suite",
     ];
     let mut command = build::tested("test", &targets);
     passed(run(command.args(["--", "--test-threads=1"])))
