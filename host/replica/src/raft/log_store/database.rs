@@ -257,7 +257,7 @@ impl LogDatabase {
         };
         let in_journal = places.into_iter().map(move |(index, place)| {
             // The closure has to own the lock.
-            let _ = &reading;
+            let () = *reading;
             read_entry((group, index), &self.journal.read(place)?)
         });
         Ok(rows.chain(in_journal))
