@@ -35,6 +35,7 @@ pub struct Host {
     seed: u64,
     events: Vec<Event>,
     fuel: u64,
+    has_checkpoints: bool,
 }
 
 impl std::fmt::Debug for Host {
@@ -76,6 +77,7 @@ impl Host {
             seed: 0,
             events: Vec::new(),
             fuel: 0,
+            has_checkpoints: true,
         };
         let founding = Command::Found {
             cluster: "test".into(),
@@ -189,6 +191,12 @@ impl Host {
         self.fuel
     }
 
+    /// Turns the checkpoint after each write off or on. A real node has many writes between two checkpoints, and a scan
+    /// pays for the rows that they have removed. [`Host::digest`] and [`Host::restart`] see only the last checkpoint.
+    pub fn set_checkpoints(&mut self, are_on: bool) {
+        self.has_checkpoints = are_on;
+    }
+
     /// A digest of the whole state: two hosts with the same state have the same.
     pub fn digest(&self) -> [u8; 32] {
         self.machine().durable().digest
@@ -212,14 +220,18 @@ impl Host {
         let applied = self.entry(Entry::Batch(batch));
         self.fuel = applied.fuel.iter().sum();
         self.events.extend(applied.events);
-        let checkpoint = self.entry(Entry::Checkpoint {
-            time,
-            previous: None,
+        let flushed = self.has_checkpoints.then(|| {
+            let checkpoint = self.entry(Entry::Checkpoint {
+                time,
+                previous: None,
+            });
+            let job = checkpoint.flush.expect("a checkpoint is written");
+            job.run().expect("writing to memory has no faults")
         });
-        let job = checkpoint.flush.expect("a checkpoint is written");
-        let flushed = job.run().expect("writing to memory has no faults");
         let machine = self.machine.as_mut().expect("the node is running");
-        machine.flushed(flushed);
+        if let Some(flushed) = flushed {
+            machine.flushed(flushed);
+        }
         machine.publish();
         let mut outcomes = applied.outcomes;
         outcomes.pop().unwrap_or_else(|| {

@@ -50,8 +50,8 @@ struct Kv;
 // come first.
 #[plugin(
     errors = "redis",
-    state_version = 3, // 1 knew no media types, 2 only strings.
-    reads = [1, 2],
+    state_version = 4, // 1 knew no media types, 2 only strings, 3 no ends, piles and order of fields.
+    reads = [1, 2, 3],
     groups = [
         strings::Strings,
         numbers::Numbers,

@@ -11,6 +11,9 @@ use crate::store::{Collection, Elements, End, Kind};
 
 pub(crate) struct Lists;
 
+/// For how many elements of a reply memory is reserved before they are read.
+const RESERVED_MAX: u64 = 10_000;
+
 #[commands]
 impl Lists {
     /// Adds elements at the left end of a list, and replies with its length.
@@ -132,6 +135,7 @@ impl Lists {
         let mut elements = Vec::new();
         if let Some(list) = Elements::find(view, &key, Kind::List)? {
             let indexes = existing_indexes(&list, start, stop);
+            elements.reserve((indexes.end - indexes.start).min(RESERVED_MAX) as usize);
             list.visit_elements(view, indexes, End::Left, |_, element| {
                 elements.push(element.to_vec());
                 ControlFlow::Continue(())

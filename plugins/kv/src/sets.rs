@@ -37,16 +37,17 @@ impl Sets {
     /// Cost grows with the number of the given members.
     #[write(example = "srem tags red")]
     fn srem(ctx: &Context, key: Key, members: Vec<Vec<u8>>) -> Result<u64> {
-        let Some(set) = Collection::open_existing(ctx, key, Kind::Set)? else {
+        let Some(mut set) = Collection::open_existing(ctx, key, Kind::Set)? else {
             return Ok(0);
         };
-        let members = unique(members);
-        let found = set.members().get_many(ctx, &members);
-        let removed = found.iter().flatten().count() as u64;
-        if removed > 0 {
-            remove(set, &members, removed, "srem");
+        let mut members = unique(members);
+        let mut found = set.members().get_many(ctx, &members).into_iter();
+        members.retain(|_| found.next().flatten().is_some());
+        if !members.is_empty() {
+            set.remove_members(ctx, &members);
+            set.save(&[Event::set("srem")]);
         }
-        Ok(removed)
+        Ok(members.len() as u64)
     }
 
     /// All members of a set, in no particular order. A few whole numbers are sorted.
@@ -107,10 +108,9 @@ impl Sets {
         let wanted = wanted.map_err(|_| errors::not_positive())?;
         let set = Collection::open_existing(ctx, key, Kind::Set)?;
         let mut drawn = Vec::new();
-        if let Some(set) = set.filter(|_| wanted > 0) {
-            let members = set.members();
-            drawn = members.draw_different(ctx, set.head.count, wanted);
-            remove(set, &drawn, drawn.len() as u64, "spop");
+        if let Some(mut set) = set.filter(|_| wanted > 0) {
+            drawn = set.pop_members(ctx, wanted);
+            set.save(&[Event::set("spop")]);
         }
         if is_one {
             return Ok(drawn.pop().map_or(Reply::Nil, Reply::Bytes));
@@ -159,14 +159,15 @@ impl Sets {
     #[write(example = "smove todo done task:1")]
     fn smove(ctx: &Context, source: Key, destination: Key, member: Vec<u8>) -> Result<bool> {
         let is_same = source == destination;
-        let Some(set) = Collection::open_existing(ctx, source, Kind::Set)? else {
+        let Some(mut set) = Collection::open_existing(ctx, source, Kind::Set)? else {
             return Ok(false);
         };
         Elements::find(ctx, &destination, Kind::Set)?;
         let has_member = set.members().contains(ctx, &member);
         if has_member && !is_same {
             let member = [member];
-            remove(set, &member, 1, "srem");
+            set.remove_members(ctx, &member);
+            set.save(&[Event::set("srem")]);
             // Opened only now, because both may change the number of keys.
             Self::sadd(ctx, destination, member.into())?;
         }
@@ -208,22 +209,11 @@ fn add(set: &mut Collection<'_>, members: Vec<Vec<u8>>) -> u64 {
 
 /// Adds members that the set does not have.
 pub(crate) fn add_new(set: &mut Collection<'_>, members: &[Vec<u8>]) {
-    let rows = members.iter().map(|member| (&member[..], &[][..]));
-    set.members().put_many(set.ctx(), rows);
-    set.head.count += members.len() as u64;
+    let ctx = set.ctx();
+    set.add_members(ctx, members);
     let is_number = |member: &Vec<u8>| i64::parse(member.clone()).is_ok();
     set.head.is_large =
         set.head.is_large || set.head.count > SMALL_MEMBERS_MAX || !members.iter().all(is_number);
-}
-
-/// Removes members, of which the set has `removed`.
-fn remove(mut set: Collection<'_>, members: &[Vec<u8>], removed: u64, event: &'static str) {
-    set.head.count -= removed;
-    // A set without members is removed as a whole.
-    if set.head.count > 0 {
-        set.members().remove_many(set.ctx(), members);
-    }
-    set.save(&[Event::set(event)]);
 }
 
 fn array(members: Vec<Vec<u8>>) -> Reply {

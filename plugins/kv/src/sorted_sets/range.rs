@@ -6,6 +6,9 @@ use super::{integer, score};
 use crate::errors;
 use crate::store::{Elements, Entry, Span, place, place_after};
 
+/// Reading fewer members than this costs less than counting them by their ranks.
+const FEW: u64 = 64;
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum By {
     Rank,
@@ -93,6 +96,26 @@ impl Range {
             Self::Ranks(start, stop) => ranks(*start, *stop, set.head.count).1,
             _ => set.count_in(view, &self.span(view, set)),
         }
+    }
+
+    /// Removes the members of the range, and returns how many there were.
+    pub(super) fn remove(self, ctx: &Context, set: &mut Elements) -> u64 {
+        if !matches!(self, Self::Ranks(..)) {
+            let few = set.entries(ctx, &self.span(ctx, set), false, 0, FEW);
+            if (few.len() as u64) < FEW {
+                set.remove_neighbours(ctx, &few);
+                return few.len() as u64;
+            }
+        }
+        let removed = self.count(ctx, set);
+        if removed == set.head.count {
+            // The rows go with the key, so there is no need to read them.
+            set.head.count = 0;
+        } else {
+            let entries = self.entries(ctx, set, false, Limit::NONE);
+            set.remove_neighbours(ctx, &entries);
+        }
+        removed
     }
 
     /// The places of a range by score or name.

@@ -239,14 +239,7 @@ fn remove(ctx: &Context, key: Key, by: By, min: Vec<u8>, max: Vec<u8>) -> Result
     let Some(mut set) = open(ctx, key)? else {
         return Ok(0);
     };
-    let removed = range.count(ctx, &set);
-    if removed == set.head.count {
-        // The rows go with the key, so there is no need to read them.
-        set.head.count = 0;
-    } else {
-        let entries = range.entries(ctx, &set, false, Limit::NONE);
-        set.remove_neighbours(ctx, &entries);
-    }
+    let removed = range.remove(ctx, &mut set);
     if removed > 0 {
         set.save(&[Event::sorted_set(match by {
             By::Rank => "zremrangebyrank",

@@ -295,10 +295,31 @@ pub(super) struct Added {
     score: Option<f64>,
 }
 
+impl Added {
+    /// Decides what a given score changes, and counts it.
+    fn note(&mut self, options: AddOptions, change: &mut Change, given: f64) -> Result<()> {
+        self.score = options.new_score(change.new, given)?;
+        if self.score.is_some() && self.score != change.new {
+            match change.new {
+                Some(_) => self.changed += 1,
+                None => self.new += 1,
+            }
+            change.new = self.score;
+        }
+        Ok(())
+    }
+}
+
 /// The score of a member before and after a command.
 struct Change {
     old: Option<f64>,
     new: Option<f64>,
+}
+
+impl Change {
+    fn of(old: Option<f64>) -> Self {
+        Self { old, new: old }
+    }
 }
 
 pub(super) fn add(
@@ -316,25 +337,27 @@ pub(super) fn add(
     let Some(mut set) = set else {
         return Ok(added);
     };
-    let members: Vec<_> = entries.iter().map(|entry| entry.member.clone()).collect();
-    let values = set.members().get_many(ctx, &members);
-    let mut changes = BTreeMap::new();
-    for (Entry { score, member }, value) in entries.into_iter().zip(values) {
-        let old = value.map(|value| stored_score(&value));
-        // A member that is given again already has its new score.
-        let change = changes.entry(member).or_insert(Change { old, new: old });
-        added.score = options.new_score(change.new, score)?;
-        if added.score.is_none() || added.score == change.new {
-            continue;
+    if let [Entry { score, member }] = &entries[..] {
+        // Most calls have one member, which needs no map of changes.
+        let mut change = Change::of(set.score(ctx, member));
+        added.note(options, &mut change, *score)?;
+        if let Some(score) = change.new.filter(|_| change.new != change.old) {
+            let member = member.clone();
+            set.set_score(ctx, change.old, &Entry { score, member });
         }
-        match change.new {
-            Some(_) => added.changed += 1,
-            None => added.new += 1,
+    } else {
+        let members: Vec<_> = entries.iter().map(|entry| entry.member.clone()).collect();
+        let values = set.members().get_many(ctx, &members);
+        let mut changes = BTreeMap::new();
+        for (Entry { score, member }, value) in entries.into_iter().zip(values) {
+            let old = value.map(|value| stored_score(&value));
+            // A member that is given again already has its new score.
+            let change = changes.entry(member).or_insert(Change::of(old));
+            added.note(options, change, score)?;
         }
-        change.new = added.score;
+        apply(ctx, &mut set, changes);
     }
     if added.new + added.changed > 0 {
-        apply(ctx, &mut set, changes);
         let event = if options.increments { "zincr" } else { "zadd" };
         set.save(&[Event::sorted_set(event)]);
     }

@@ -85,14 +85,20 @@ impl Members {
     }
 
     fn draw_one(&self, view: &View, count: u64) -> Vec<u8> {
+        self.draw_from(view, 0, count)
+    }
+
+    /// One of the `count` members whose hashes are not below `first`.
+    pub(super) fn draw_from(&self, view: &View, first: u64, count: u64) -> Vec<u8> {
         let random = view.random();
         if count <= 2 * RANGE_PLACES {
             let place = random.below(count) as u32;
-            let member = self.member_at(view, self.hashed(0, HASHES), place);
+            let member = self.member_at(view, self.hashed(first, HASHES), place);
             return member.expect("there are as many as were counted");
         }
         let ranges = count / RANGE_MEMBERS;
-        let start = |range| (u128::from(range) * u128::from(HASHES) / u128::from(ranges)) as u64;
+        let width = u128::from(HASHES - first);
+        let start = |range| first + (u128::from(range) * width / u128::from(ranges)) as u64;
         for _ in 0..TRIES_MAX {
             // All places have the same chance. If there is no member, another place is drawn.
             let place = random.below(ranges * RANGE_PLACES);
@@ -103,14 +109,14 @@ impl Members {
             }
         }
         // Somebody has chosen members with similar hashes.
-        let from = self.hashed(random.below(HASHES), HASHES);
+        let from = self.hashed(random.range(first..HASHES), HASHES);
         let member = self.member_at(view, from, 0);
-        let first = || self.member_at(view, self.hashed(0, HASHES), 0);
-        member.or_else(first).expect("there is a member")
+        let lowest = || self.member_at(view, self.hashed(first, HASHES), 0);
+        member.or_else(lowest).expect("there is a member")
     }
 
     /// The member that has a place in a range, if the range has so many.
-    fn member_at(&self, view: &View, range: KeyRange, place: u32) -> Option<Vec<u8>> {
+    pub(super) fn member_at(&self, view: &View, range: KeyRange, place: u32) -> Option<Vec<u8>> {
         let mut scan = view.state().scan(range.keys_only().limit(place + 1));
         for _ in 0..place {
             scan.next_pair()?;

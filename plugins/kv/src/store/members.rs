@@ -26,7 +26,7 @@ const SHORT_BYTES_MAX: usize = 1024;
 const DIGEST_BYTES: usize = 32;
 
 /// Bytes of a member's hash. A client in JavaScript can read a number of this size as a cursor.
-const HASH_BYTES: usize = 6;
+pub(super) const HASH_BYTES: usize = 6;
 
 /// One more than the largest hash.
 pub(super) const HASHES: u64 = 1 << (8 * HASH_BYTES);
@@ -99,9 +99,11 @@ impl Members {
                 rows.push((self.long_key(&digest(member)), value.map(|_| member)));
             }
         }
-        if let [(row, Some(value))] = &rows[..] {
-            // Faster than a batch of one.
-            return ctx.state().put(row, value);
+        // A single call is faster than a batch of one.
+        match &rows[..] {
+            [(row, Some(value))] => return ctx.state().put(row, value),
+            [(row, None)] => return ctx.state().delete(row),
+            _ => {}
         }
         let rows: Vec<_> = rows.iter().map(|(row, value)| (&row[..], *value)).collect();
         ctx.state().write_batch(&rows);
@@ -137,22 +139,46 @@ impl Members {
         if cursor >= HASHES {
             return (0, Vec::new());
         }
+        let (next, rows) = self.step(view, cursor, count, |range| range);
+        (next % HASHES, self.members_of(view, rows))
+    }
+
+    /// The hashes of about `count` members from a hash on, after the hash at which the others begin.
+    pub(super) fn hashes(&self, view: &View, first: u64, count: u32) -> (u64, Vec<u64>) {
+        let (next, rows) = self.step(view, first, count, KeyRange::keys_only);
+        (
+            next,
+            rows.iter().map(|(row, _)| self.hash_in(row)).collect(),
+        )
+    }
+
+    /// About `count` rows from a hash on, after the hash at which the others begin. `read` says how they are read.
+    fn step(
+        &self,
+        view: &View,
+        first: u64,
+        count: u32,
+        read: impl Fn(KeyRange) -> KeyRange,
+    ) -> (u64, Vec<Member>) {
         let count = count.max(1);
-        let range = self.hashed(cursor, HASHES);
+        let range = read(self.hashed(first, HASHES));
         let rows = view.state().scan(range.limit(count.saturating_add(1)));
         let mut rows: Vec<_> = rows.collect();
         let Some((next, _)) = rows.get(count as usize) else {
-            return (0, self.members_of(view, rows));
+            return (HASHES, rows);
         };
         // Members with the same hash belong to the same step.
         let mut next = self.hash_in(next);
         if self.hash_in(&rows[0].0) == next {
-            rows = view.state().scan(self.hashed(next, next + 1)).collect();
+            rows = view
+                .state()
+                .scan(read(self.hashed(next, next + 1)))
+                .collect();
             next += 1;
         } else {
             rows.retain(|(row, _)| self.hash_in(row) < next);
         }
-        (next % HASHES, self.members_of(view, rows))
+        (next, rows)
     }
 
     /// The rows of members whose hashes are in a range.
@@ -182,10 +208,7 @@ impl Members {
     }
 
     fn hash_in(&self, row: &[u8]) -> u64 {
-        let bytes = &row[self.prefix.len()..][..HASH_BYTES];
-        bytes
-            .iter()
-            .fold(0, |hash, byte| hash << 8 | u64::from(*byte))
+        hash_from(&row[self.prefix.len()..])
     }
 
     /// The member that has a row.
@@ -238,7 +261,14 @@ fn digest(member: &[u8]) -> [u8; DIGEST_BYTES] {
     *blake3::hash(member).as_bytes()
 }
 
-fn hash_bytes(hash: u64) -> [u8; HASH_BYTES] {
+/// The hash with which these bytes begin.
+pub(super) fn hash_from(bytes: &[u8]) -> u64 {
+    let mut number = [0; 8];
+    number[8 - HASH_BYTES..].copy_from_slice(&bytes[..HASH_BYTES]);
+    u64::from_be_bytes(number)
+}
+
+pub(super) fn hash_bytes(hash: u64) -> [u8; HASH_BYTES] {
     let [_, _, bytes @ ..] = hash.to_be_bytes();
     bytes
 }

@@ -23,14 +23,16 @@
 //!
 //! `rows` has the keys of these rows, `record` and `head` their values. `read` answers questions. `changes` changes keys.
 //! `collection` is a key with elements: `members` keeps those of hashes and sets, `places` those of lists. `order` and
-//! `ranks` sort the members of sorted sets.
+//! `ranks` sort the members of sorted sets. `ends` and `pile` keep the cost even while a sorted set or a set is emptied.
 
 mod changes;
 mod collection;
 mod draws;
+mod ends;
 mod head;
 mod members;
 mod order;
+mod pile;
 mod places;
 mod ranks;
 mod read;

@@ -7,12 +7,16 @@ use hostd_sdk::prelude::*;
 use hostd_sdk::state::KeyRange;
 
 use super::collection::Elements;
+use super::ends::Part;
 use super::members::Members;
 use super::ranks::{self, NEAR};
 use super::rows::element_row_key;
 
 /// The part of a collection's rows that has the places.
 const ORDER: u8 = b'o';
+
+/// Where the place begins in the key of a row, after the collection and the part.
+const PLACE_AT: usize = 10;
 
 /// How many rows are written in one call to the host.
 const WRITTEN_AT_ONCE: usize = 1_000;
@@ -93,22 +97,27 @@ impl Elements {
         skipped: u64,
         limit: u64,
     ) -> Vec<Entry> {
-        if span.is_empty() || limit == 0 {
-            return Vec::new();
+        let mut entries = Vec::new();
+        if limit == 0 {
+            return entries;
         }
         let rows_max = u32::try_from(skipped.saturating_add(limit)).unwrap_or(u32::MAX);
-        let mut range = self.order_range(&span.start, &span.end).limit(rows_max);
-        if from_end {
-            range = range.reverse();
-        }
-        let prefix = self.row_key(ORDER, &[]).len();
-        let mut entries = Vec::new();
-        let mut scan = view.state().scan(range);
+        // The scan ends with the last member, and does not step over removed rows after it.
+        let rows_max = rows_max.min(u32::try_from(self.head.count).unwrap_or(u32::MAX));
         let mut passed = 0;
-        while let Some((row, _)) = scan.next_pair() {
-            passed += 1;
-            if passed > skipped {
-                entries.push(Entry::from_place(&row[prefix..]));
+        for part in self.parts((&span.start, &span.end), from_end) {
+            if passed == rows_max {
+                break;
+            }
+            let range = self.order_range(part).limit(rows_max - passed);
+            let mut scan = view
+                .state()
+                .scan(if from_end { range.reverse() } else { range });
+            while let Some((row, _)) = scan.next_pair() {
+                passed += 1;
+                if u64::from(passed) > skipped {
+                    entries.push(Entry::from_place(&row[PLACE_AT..]));
+                }
             }
         }
         entries
@@ -144,25 +153,39 @@ impl Elements {
 
     /// Gives a member a score. `old` is the one that it has.
     pub(crate) fn set_score(&mut self, ctx: &Context, old: Option<f64>, entry: &Entry) {
-        if let Some(old) = old {
-            self.remove_from_order(ctx, place(old, &entry.member), &entry.member);
+        let old = old.map(|old| place(old, &entry.member));
+        let new = entry.place();
+        let level = ranks::level(&entry.member);
+        let mut rows = Rows::with_capacity(8);
+        match &old {
+            Some(old) if level == 0 => {
+                rows.push((self.row_key(ORDER, old), None));
+                self.count_moved(ctx, old, &new, &mut rows);
+            }
+            Some(old) => {
+                self.remove_marker(ctx, old, level);
+                self.count_added(ctx, &new, level, &mut rows);
+                self.head.count += 1;
+            }
+            None => {
+                self.count_added(ctx, &new, level, &mut rows);
+                self.head.count += 1;
+            }
         }
-        let place = entry.place();
-        let mut rows = Rows::with_capacity(4);
         self.push_entry(&self.members(), entry, &mut rows);
-        self.count_added(ctx, &place, &entry.member, &mut rows);
-        self.head.count += 1;
         self.head.is_large |=
             self.head.count > SMALL_COUNT_MAX || entry.member.len() > SMALL_MEMBER_MAX;
         write(ctx, &rows);
+        self.widen_ends(&new);
+        if let Some(old) = &old {
+            self.narrow_ends(ctx, old, old, 1);
+        }
     }
 
-    /// Removes a member from the order, but not its score.
-    fn remove_from_order(&mut self, ctx: &Context, place: Vec<u8>, member: &[u8]) {
-        let mut rows = vec![(self.row_key(ORDER, &place), None)];
-        let end = [&place[..], &[0]].concat();
-        let span = Span { start: place, end };
-        self.count_removed(ctx, &span, 1, ranks::level(member), &mut rows);
+    /// Removes a member that is a marker from the order, but not its score.
+    fn remove_marker(&mut self, ctx: &Context, place: &[u8], level: u8) {
+        let mut rows = vec![(self.row_key(ORDER, place), None)];
+        self.count_removed(ctx, place, place, 1, level, &mut rows);
         self.head.count -= 1;
         write(ctx, &rows);
     }
@@ -175,25 +198,24 @@ impl Elements {
             return;
         };
         let removed = entries.len() as u64;
-        if removed < self.head.count {
-            let mut rows = Vec::with_capacity(2 * entries.len());
-            let mut level = 0;
-            let members = self.members();
-            for entry in entries {
-                rows.push((members.row_key(&entry.member), None));
-                rows.extend(members.second_key(&entry.member).map(|key| (key, None)));
-                rows.push((self.order_key(entry), None));
-                level = level.max(ranks::level(&entry.member));
-            }
-            let (first, last) = (first.place(), last.place());
-            let span = Span {
-                end: [first.as_slice().max(&last), &[0]].concat(),
-                start: first.min(last),
-            };
-            self.count_removed(ctx, &span, removed, level, &mut rows);
-            write(ctx, &rows);
-        }
         self.head.count -= removed;
+        if self.head.count == 0 {
+            return;
+        }
+        let mut rows = Vec::with_capacity(2 * entries.len() + 4);
+        let mut level = 0;
+        let members = self.members();
+        for entry in entries {
+            rows.push((members.row_key(&entry.member), None));
+            rows.extend(members.second_key(&entry.member).map(|key| (key, None)));
+            rows.push((self.order_key(entry), None));
+            level = level.max(ranks::level(&entry.member));
+        }
+        let (one, other) = (first.place(), last.place());
+        let (first, last) = ((&one).min(&other), (&one).max(&other));
+        self.count_removed(ctx, first, last, removed, level, &mut rows);
+        write(ctx, &rows);
+        self.narrow_ends(ctx, first, last, removed);
     }
 
     /// Gives a new collection its members, which are different and in their order.
@@ -214,15 +236,17 @@ impl Elements {
 
     /// How many members there are from one place up to another, counted one by one.
     pub(super) fn count_rows(&self, view: &View, start: &[u8], end: &[u8]) -> u64 {
-        let mut scan = view.state().scan(self.order_range(start, end));
         let mut count = 0;
-        while scan.next_pair().is_some() {
-            count += 1;
+        for part in self.parts((start, end), false) {
+            let mut scan = view.state().scan(self.order_range(part));
+            while scan.next_pair().is_some() {
+                count += 1;
+            }
         }
         count
     }
 
-    fn order_range(&self, start: &[u8], end: &[u8]) -> KeyRange {
+    fn order_range(&self, (start, end): Part<'_>) -> KeyRange {
         KeyRange::within(self.row_key(ORDER, start)..self.row_key(ORDER, end)).keys_only()
     }
 

@@ -45,7 +45,9 @@ impl Elements {
     ) {
         let first = self.places().start;
         let rows = self.rows(first + indexes.start..first + indexes.end, from);
-        let mut scan = view.state().scan(rows);
+        // With the limit, the scan needs no further call to find its end.
+        let length = u32::try_from(indexes.end - indexes.start).unwrap_or(u32::MAX);
+        let mut scan = view.state().scan(rows.limit(length));
         while let Some((_, element)) = scan.next_pair() {
             let index = match from {
                 End::Left => indexes.next(),

@@ -8,10 +8,13 @@
 //! A level has rows only once it has had a marker, so small sets need no counts. The collection's head says how many
 //! levels there are.
 
+use core::ops::ControlFlow;
+
 use hostd_sdk::prelude::*;
 use hostd_sdk::state::KeyRange;
 
 use super::collection::Elements;
+use super::ends::Part;
 use super::members::hash;
 use super::order::{Entry, Rows, Span};
 use super::rows::element_row_key;
@@ -47,15 +50,14 @@ impl Elements {
         let mut rank = 0;
         let mut start = Vec::new();
         for level in (1..=self.levels()).rev() {
-            let mut scan = view.state().scan(self.markers(level, &start, place));
             // The last marker's count also has members after the place. The next level is more exact.
             let mut last = 0;
-            while let Some((row, count)) = scan.next_pair() {
+            self.visit_markers(view, level, (&start.clone(), place), |marker, count| {
                 rank += last;
-                last = count_from(count);
-                start.clear();
-                start.extend_from_slice(&row[PLACE_AT..]);
-            }
+                last = count;
+                marker.clone_into(&mut start);
+                ControlFlow::Continue(())
+            });
         }
         rank + self.count_rows(view, &start, place)
     }
@@ -68,31 +70,26 @@ impl Elements {
             return (start, left);
         }
         for level in (1..=self.levels()).rev() {
-            let mut scan = view.state().scan(self.markers(level, &start, &end));
-            while let Some((row, count)) = scan.next_pair() {
-                start = row[PLACE_AT..].to_vec();
-                let count = count_from(count);
-                if left < count {
-                    break;
+            let mut is_found = false;
+            let (from, to) = (start.clone(), end.clone());
+            self.visit_markers(view, level, (&from, &to), |marker, count| {
+                if is_found {
+                    marker.clone_into(&mut end);
+                    return ControlFlow::Break(());
                 }
-                left -= count;
-            }
-            if let Some((next, _)) = scan.next_pair() {
-                end = next[PLACE_AT..].to_vec();
-            }
+                marker.clone_into(&mut start);
+                is_found = left < count;
+                if !is_found {
+                    left -= count;
+                }
+                ControlFlow::Continue(())
+            });
         }
         (start, left)
     }
 
-    /// Counts a member that is about to be added.
-    pub(super) fn count_added(
-        &mut self,
-        ctx: &Context,
-        place: &[u8],
-        member: &[u8],
-        rows: &mut Rows,
-    ) {
-        let own = level(member);
+    /// Counts a member of the level `own` that is about to be added.
+    pub(super) fn count_added(&mut self, ctx: &Context, place: &[u8], own: u8, rows: &mut Rows) {
         for level in 1..=own {
             // The new marker takes the members after it from the one before it.
             let (before, count) = if level > self.levels() {
@@ -111,28 +108,53 @@ impl Elements {
             rows.push((before, Some(count_row(count + 1))));
         }
         if own > self.levels() {
-            self.head.rest = vec![own];
+            self.set_levels(own);
         }
     }
 
-    /// Subtracts the members of a span that are about to be removed. `highest` is the highest of their levels.
+    /// Counts a member that is no marker at its new place, and not at its old one.
+    pub(super) fn count_moved(&self, view: &View, old: &[u8], new: &[u8], rows: &mut Rows) {
+        for level in 1..=self.levels() {
+            let (later, count) = self.marker_before(view, level, old.max(new));
+            if &later[PLACE_AT..] < old.min(new) {
+                // One marker counts both places. So it is on the higher levels.
+                return;
+            }
+            let (later, earlier) = (
+                (later, count),
+                self.marker_before(view, level, old.min(new)),
+            );
+            let (from, to) = if old < new {
+                (earlier, later)
+            } else {
+                (later, earlier)
+            };
+            rows.push((from.0, Some(count_row(from.1 - 1))));
+            rows.push((to.0, Some(count_row(to.1 + 1))));
+        }
+    }
+
+    /// Subtracts the members from the place `first` to the place `last`, which are about to be removed. `highest` is the
+    /// highest of their levels.
     pub(super) fn count_removed(
         &self,
-        ctx: &Context,
-        span: &Span,
+        view: &View,
+        first: &[u8],
+        last: &[u8],
         removed: u64,
         highest: u8,
         rows: &mut Rows,
     ) {
         for level in 1..=self.levels() {
-            // The marker before the span gets what the removed markers have counted.
-            let (before, mut count) = self.marker_before(ctx, level, &span.start);
+            // The marker before them gets what the removed markers have counted.
+            let (before, mut count) = self.marker_before(view, level, first);
             if level <= highest {
-                let markers = self.markers(level, &span.start, &span.end);
-                for (row, inside) in ctx.state().scan(markers) {
-                    count += count_from(&inside);
-                    rows.push((row, None));
-                }
+                let end = [last, &[0]].concat();
+                self.visit_markers(view, level, (first, &end), |marker, inside| {
+                    count += inside;
+                    rows.push((self.marker_key(level, marker), None));
+                    ControlFlow::Continue(())
+                });
             }
             rows.push((before, Some(count_row(count - removed))));
         }
@@ -160,7 +182,7 @@ impl Elements {
             ));
         }
         if highest > 0 {
-            self.head.rest = vec![highest];
+            self.set_levels(highest);
         }
     }
 
@@ -170,23 +192,69 @@ impl Elements {
         if level == 1 {
             return self.count_rows(view, marker, place);
         }
-        let markers = view.state().scan(self.markers(level - 1, marker, place));
-        markers.map(|(_, count)| count_from(&count)).sum()
+        let mut sum = 0;
+        self.visit_markers(view, level - 1, (marker, place), |_, count| {
+            sum += count;
+            ControlFlow::Continue(())
+        });
+        sum
+    }
+
+    /// Visits the places and counts of a level's markers in a range, in their order, until `visit` breaks.
+    fn visit_markers(
+        &self,
+        view: &View,
+        level: u8,
+        range: Part<'_>,
+        mut visit: impl FnMut(&[u8], u64) -> ControlFlow<()>,
+    ) {
+        // The row without a place is outside of the ends.
+        let has_first = self.has_ends() && range.0.is_empty() && !range.1.is_empty();
+        if has_first && visit(&[], self.first_marker(view, level).1).is_break() {
+            return;
+        }
+        for part in self.parts(range, false) {
+            let mut scan = view.state().scan(self.markers(level, part));
+            while let Some((row, count)) = scan.next_pair() {
+                if visit(&row[PLACE_AT..], count_from(count)).is_break() {
+                    return;
+                }
+            }
+        }
     }
 
     /// The row of the last marker before a place, and its count.
     fn marker_before(&self, view: &View, level: u8, place: &[u8]) -> (Vec<u8>, u64) {
-        let markers = self.markers(level, &[], place).reverse().limit(1);
-        let mut scan = view.state().scan(markers);
-        let (row, count) = scan.next_pair().expect("each level has a first row");
-        (row.to_vec(), count_from(count))
+        for part in self.parts((&[], place), true) {
+            let mut scan = view
+                .state()
+                .scan(self.markers(level, part).reverse().limit(1));
+            if let Some((row, count)) = scan.next_pair() {
+                return (row.to_vec(), count_from(count));
+            }
+        }
+        self.first_marker(view, level)
+    }
+
+    /// The row without a place, and its count.
+    fn first_marker(&self, view: &View, level: u8) -> (Vec<u8>, u64) {
+        let row = self.marker_key(level, &[]);
+        let count = view.state().get(&row).expect("each level has a first row");
+        (row, count_from(&count))
     }
 
     fn levels(&self) -> u8 {
         self.head.rest.first().copied().unwrap_or(0)
     }
 
-    fn markers(&self, level: u8, start: &[u8], end: &[u8]) -> KeyRange {
+    fn set_levels(&mut self, levels: u8) {
+        match self.head.rest.first_mut() {
+            Some(first) => *first = levels,
+            None => self.head.rest.push(levels),
+        }
+    }
+
+    fn markers(&self, level: u8, (start, end): Part<'_>) -> KeyRange {
         KeyRange::within(self.marker_key(level, start)..self.marker_key(level, end))
     }
 

@@ -77,7 +77,8 @@ impl Entries {
     pub(super) fn read_after(&self, view: &View, id: Id, room: &mut Room) -> Vec<(Id, Fields)> {
         let mut entries = Vec::new();
         let start = id.next().map(|next| next.max(self.summary.first));
-        let Some(start) = start.filter(|start| *start <= self.summary.last) else {
+        let has_newer = |start: &Id| self.summary.length > 0 && *start <= self.summary.last;
+        let Some(start) = start.filter(has_newer) else {
             return entries;
         };
         let rows = KeyRange::within(self.row_key(start)..=self.row_key(Id::MAX));

@@ -225,7 +225,7 @@ impl Groups {
         let Some((found, stream)) = found else {
             return Err(errors::no_key_or_group(&key, group));
         };
-        let rows = PendingRows::of(&stream, group);
+        let rows = PendingRows::of(&stream, group, found.first_pending);
         Ok(match wanted {
             Some(range) => range.read(view, &rows),
             None => info::summarize_pending(view, &stream, group, found, &rows),

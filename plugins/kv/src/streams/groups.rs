@@ -27,6 +27,9 @@ pub(super) struct Group {
     pub(super) read: Option<i64>,
     /// How many entries consumers have not acknowledged yet.
     pub(super) pending: u64,
+    /// The smallest ID of these; the largest possible one if there are none, and zero if it is not known. Reading from
+    /// here on does not pass the rows of acknowledged entries.
+    pub(super) first_pending: Id,
 }
 
 /// The value for an unknown number of entries.
@@ -39,6 +42,7 @@ impl Group {
             last,
             read,
             pending: 0,
+            first_pending: Id::MAX,
         }
     }
 
@@ -82,19 +86,26 @@ impl Group {
 
     fn to_row(self) -> Vec<u8> {
         let read = self.read.unwrap_or(UNKNOWN);
-        let mut row = Vec::with_capacity(32);
+        let mut row = Vec::with_capacity(48);
         row.extend_from_slice(&read.to_le_bytes());
         row.extend_from_slice(&self.pending.to_le_bytes());
+        row.extend_from_slice(&self.first_pending.to_bytes());
         row.extend_from_slice(&self.last.to_bytes());
         row
     }
 
     fn from_row(row: &[u8]) -> Self {
         let (read, rest) = row.split_first_chunk().expect("a group has read some");
-        let pending = rest.first_chunk().expect("a group has pending entries");
+        let (pending, ids) = rest
+            .split_first_chunk()
+            .expect("a group has pending entries");
+        // Rows of version 3 have only the last ID.
+        let first_pending = ids.split_last_chunk::<16>().map(|(first, _)| first);
+        let first_pending = first_pending.filter(|first| !first.is_empty());
         let read = i64::from_le_bytes(*read);
         Self {
             last: Id::at_end(row),
+            first_pending: first_pending.map_or(Id::ZERO, Id::at_end),
             read: (read != UNKNOWN).then_some(read),
             pending: u64::from_le_bytes(*pending),
         }
@@ -154,7 +165,7 @@ impl Consumer {
 pub(super) fn destroy(ctx: &Context, stream: &Elements, group: &[u8]) {
     let consumers = Consumer::row_key(stream, group, &[]);
     ctx.state().delete_range(KeyRange::prefix(consumers));
-    PendingRows::of(stream, group).clear(ctx);
+    PendingRows::of(stream, group, Id::ZERO).clear(ctx);
     ctx.state().delete(stream.row_key(GROUP, group));
 }
 
@@ -171,6 +182,8 @@ pub(super) struct GroupChanges<'a> {
     /// The consumers that change.
     consumers: BTreeMap<Vec<u8>, Consumer>,
     rows: Vec<(Vec<u8>, Option<Vec<u8>>)>,
+    /// Whether the first pending entry may be gone.
+    lost_first: bool,
 }
 
 impl<'a> GroupChanges<'a> {
@@ -181,13 +194,15 @@ impl<'a> GroupChanges<'a> {
         stream: &'a Elements,
         name: &'a [u8],
     ) -> Option<Self> {
+        let group = Group::find(ctx, stream, name)?;
         Some(Self {
             ctx,
             key,
             stream,
             name,
-            group: Group::find(ctx, stream, name)?,
-            pending: PendingRows::of(stream, name),
+            group,
+            pending: PendingRows::of(stream, name, group.first_pending),
+            lost_first: false,
             consumers: BTreeMap::new(),
             rows: Vec::new(),
         })
@@ -206,6 +221,7 @@ impl<'a> GroupChanges<'a> {
                 self.take(id, old);
             }
             self.group.pending += 1;
+            self.group.first_pending = self.group.first_pending.min(id);
             self.consumer(&new.consumer).pending += 1;
             let owned = self.pending.owned_key(&new.consumer, id);
             self.rows.push((owned, Some(Vec::new())));
@@ -217,6 +233,7 @@ impl<'a> GroupChanges<'a> {
     /// Removes an entry from those that wait for an acknowledgement.
     pub(super) fn take(&mut self, id: Id, old: &Pending) {
         self.group.pending -= 1;
+        self.lost_first |= [id, Id::ZERO].contains(&self.group.first_pending);
         self.consumer(&old.consumer).pending -= 1;
         let owned = self.pending.owned_key(&old.consumer, id);
         self.rows.push((owned, None));
@@ -230,6 +247,7 @@ impl<'a> GroupChanges<'a> {
             self.rows.push((self.pending.row_key(id), None));
         }
         self.group.pending -= old.pending;
+        self.lost_first |= old.pending > 0;
         let row = Consumer::row_key(self.stream, self.name, consumer);
         self.rows.push((row, None));
         events::tell(self.ctx, self.key, &[Event::stream("xgroup-delconsumer")]);
@@ -258,6 +276,9 @@ impl<'a> GroupChanges<'a> {
             let row = Consumer::row_key(self.stream, self.name, name);
             self.rows.push((row, Some(consumer.to_row())));
         }
+        if self.group.pending == 0 {
+            self.group.first_pending = Id::MAX;
+        }
         let group = self.stream.row_key(GROUP, self.name);
         self.rows.push((group, Some(self.group.to_row())));
         let rows = self.rows.iter();
@@ -265,5 +286,35 @@ impl<'a> GroupChanges<'a> {
             .map(|(key, row)| (key.as_slice(), row.as_deref()))
             .collect();
         self.ctx.state().write_batch(&rows);
+        if self.lost_first && self.group.pending > 0 {
+            let rows = PendingRows::of(self.stream, self.name, self.group.first_pending);
+            self.group.first_pending = rows.outermost(self.ctx, false).unwrap_or(Id::MAX);
+            self.group.write(self.ctx, self.stream, self.name);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_group_of_version_3_may_have_pending_entries_anywhere() {
+        let last = Id::new(9, 1);
+        let row = [
+            &5u64.to_le_bytes()[..],
+            &2u64.to_le_bytes(),
+            &last.to_bytes(),
+        ]
+        .concat();
+        let mut group = Group {
+            last,
+            read: Some(5),
+            pending: 2,
+            first_pending: Id::ZERO,
+        };
+        assert_eq!(Group::from_row(&row), group);
+        group.first_pending = Id::new(8, 0);
+        assert_eq!(Group::from_row(&group.to_row()), group);
     }
 }

@@ -101,7 +101,7 @@ fn full_group(
     group: Group,
     limit: Option<u32>,
 ) -> Reply {
-    let rows = PendingRows::of(stream, &name);
+    let rows = PendingRows::of(stream, &name, group.first_pending);
     let delivered = |pending: &Pending| {
         let date = view.date(pending.delivered).as_millis();
         [

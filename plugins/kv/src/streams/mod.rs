@@ -3,7 +3,7 @@
 //! | row of a stream | holds |
 //! |---|---|
 //! | `s` ID | an entry: its fields and values |
-//! | `g` group | how far it has read, and how many entries are pending |
+//! | `g` group | how far it has read, how many entries are pending, and the first of them |
 //! | `c` group, consumer | when it was seen, and how many entries it has |
 //! | `p` group, ID | a pending entry: who has it, since when, how often it was delivered |
 //! | `o` group, consumer, ID | nothing: lists the pending entries of a consumer |

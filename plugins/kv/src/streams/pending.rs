@@ -57,15 +57,19 @@ pub(super) struct PendingRows {
     /// What their keys begin with, by their IDs and by their consumers.
     by_id: Vec<u8>,
     by_consumer: Vec<u8>,
+    /// No pending entry has a smaller ID.
+    first: Id,
 }
 
 impl PendingRows {
-    pub(super) fn of(stream: &Elements, group: &[u8]) -> Self {
+    /// The rows of a group that has no pending entries before `first`.
+    pub(super) fn of(stream: &Elements, group: &[u8], first: Id) -> Self {
         let mut name = Vec::with_capacity(group.len() + 1);
         pack(group, &mut name);
         Self {
             by_id: stream.row_key(PENDING, &name),
             by_consumer: stream.row_key(OWNED, &name),
+            first,
         }
     }
 
@@ -76,17 +80,27 @@ impl PendingRows {
         ids: RangeInclusive<Id>,
         limit: Option<u32>,
     ) -> impl Iterator<Item = (Id, Pending)> + use<> {
-        let rows = within(&self.by_id, ids, limit).map(|rows| view.state().scan(rows));
+        let rows = self
+            .within(&self.by_id, ids, limit)
+            .map(|rows| view.state().scan(rows));
         let rows = rows.into_iter().flatten();
         rows.map(|(key, row)| (Id::at_end(&key), Pending::from_row(&row)))
     }
 
     /// The smallest and the largest ID, if there are any.
     pub(super) fn ends(&self, view: &View) -> Option<(Id, Id)> {
-        let rows = KeyRange::prefix(self.by_id.clone()).keys_only().limit(1);
-        let (first, _) = view.state().scan(rows.clone()).next()?;
-        let (last, _) = view.state().scan(rows.reverse()).next()?;
-        Some((Id::at_end(&first), Id::at_end(&last)))
+        Some((self.outermost(view, false)?, self.outermost(view, true)?))
+    }
+
+    /// The smallest ID, or the largest one.
+    pub(super) fn outermost(&self, view: &View, is_largest: bool) -> Option<Id> {
+        let rows = self
+            .within(&self.by_id, Id::ZERO..=Id::MAX, Some(1))?
+            .keys_only();
+        let mut scan = view
+            .state()
+            .scan(if is_largest { rows.reverse() } else { rows });
+        scan.next_pair().map(|(key, _)| Id::at_end(key))
     }
 
     /// What is known of these entries, as far as they are pending.
@@ -108,7 +122,7 @@ impl PendingRows {
         ids: RangeInclusive<Id>,
         limit: Option<u32>,
     ) -> Vec<Id> {
-        let rows = within(&self.owner_prefix(consumer), ids, limit);
+        let rows = self.within(&self.owner_prefix(consumer), ids, limit);
         let rows = rows.map(|rows| view.state().scan(rows.keys_only()));
         let rows = rows.into_iter().flatten();
         rows.map(|(key, _)| Id::at_end(&key)).collect()
@@ -146,18 +160,24 @@ impl PendingRows {
         pack(consumer, &mut prefix);
         prefix
     }
-}
 
-/// The rows whose keys are a prefix and an ID of a range; `None` if the range is empty.
-fn within(prefix: &[u8], ids: RangeInclusive<Id>, limit: Option<u32>) -> Option<KeyRange> {
-    let (start, end) = ids.into_inner();
-    if start > end {
-        return None;
+    /// The rows whose keys are a prefix and an ID of a range; `None` if the range is empty.
+    fn within(
+        &self,
+        prefix: &[u8],
+        ids: RangeInclusive<Id>,
+        limit: Option<u32>,
+    ) -> Option<KeyRange> {
+        let (start, end) = ids.into_inner();
+        let start = start.max(self.first);
+        if start > end {
+            return None;
+        }
+        let key = |id: Id| [prefix, &id.to_bytes()].concat();
+        let rows = KeyRange::within(key(start)..=key(end));
+        Some(match limit {
+            Some(limit) => rows.limit(limit),
+            None => rows,
+        })
     }
-    let key = |id: Id| [prefix, &id.to_bytes()].concat();
-    let rows = KeyRange::within(key(start)..=key(end));
-    Some(match limit {
-        Some(limit) => rows.limit(limit),
-        None => rows,
-    })
 }

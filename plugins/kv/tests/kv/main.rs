@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use hostd_testing::{Host, Reply, host};
 
+mod consuming;
 mod members;
 mod model;
+mod queues;
 
 #[test]
 fn scripts() {

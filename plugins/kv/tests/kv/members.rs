@@ -13,7 +13,7 @@ fn text(reply: Reply) -> String {
     }
 }
 
-fn texts(reply: Reply) -> Vec<String> {
+pub(super) fn texts(reply: Reply) -> Vec<String> {
     match reply {
         Reply::Array(items) => items.into_iter().map(text).collect(),
         other => panic!("{other:?}"),

@@ -1,0 +1,168 @@
+//! A list of the members of a set, from which `SPOP` draws.
+//!
+//! A draw among the rows of members steps over those that were removed since the last checkpoint. So it costs more and
+//! more while a set is emptied. The *pile* has the hashes of the members without any holes: a member is drawn by its
+//! index, and the last hash takes its place.
+//!
+//! Only `SPOP` makes a pile, a few members with each draw, in the order of their hashes. Other sets pay nothing for it.
+//! The hashes are in rows `p` number, except for the last few, which are in the head.
+
+use hostd_sdk::prelude::*;
+
+use super::collection::Elements;
+use super::members::{HASH_BYTES, HASHES, Members, hash, hash_bytes, hash_from};
+
+/// The part of a set's rows that has the pile.
+const PILE: u8 = b'p';
+
+/// How many hashes a row has. As many fit into a head.
+const ROW_HASHES: u64 = 32;
+const ROW_BYTES: usize = ROW_HASHES as usize * HASH_BYTES;
+
+/// How many members a draw adds to the pile until it has all.
+const LISTED_AT_ONCE: u32 = 32;
+
+/// More members than this are drawn together, without the pile.
+const POPPED_MAX: u64 = 1_000;
+
+#[derive(Default)]
+struct Pile {
+    /// The pile has the members with hashes below this one.
+    end: u64,
+    /// How many rows it has.
+    rows: u64,
+    /// The hashes after those in rows.
+    top: Vec<u8>,
+}
+
+impl Pile {
+    fn of(set: &Elements) -> Option<Self> {
+        let (end, rest) = set.head.rest.split_first_chunk()?;
+        let (rows, top) = rest.split_first_chunk()?;
+        Some(Self {
+            end: u64::from_le_bytes(*end),
+            rows: u64::from_le_bytes(*rows),
+            top: top.to_vec(),
+        })
+    }
+
+    fn to_rest(&self) -> Vec<u8> {
+        let (end, rows) = (self.end.to_le_bytes(), self.rows.to_le_bytes());
+        [&end[..], &rows, &self.top].concat()
+    }
+
+    fn length(&self) -> u64 {
+        self.rows * ROW_HASHES + (self.top.len() / HASH_BYTES) as u64
+    }
+
+    fn push(&mut self, ctx: &Context, set: &Elements, hash: u64) {
+        if self.top.len() == ROW_BYTES {
+            ctx.state().put(row_key(set, self.rows), &self.top);
+            self.rows += 1;
+            self.top.clear();
+        }
+        self.top.extend_from_slice(&hash_bytes(hash));
+    }
+
+    /// Removes the hash at an index below the length.
+    fn take(&mut self, ctx: &Context, set: &Elements, index: u64) -> u64 {
+        let read = |key: &[u8]| ctx.state().get(key).expect("the pile has this row");
+        if self.top.is_empty() {
+            self.rows -= 1;
+            let key = row_key(set, self.rows);
+            self.top = read(&key);
+            ctx.state().delete(key);
+        }
+        let last = self.top.len() - HASH_BYTES;
+        let at = (index % ROW_HASHES) as usize * HASH_BYTES;
+        let taken;
+        if index / ROW_HASHES == self.rows {
+            taken = hash_from(&self.top[at..]);
+            self.top.copy_within(last.., at);
+        } else {
+            let key = row_key(set, index / ROW_HASHES);
+            let mut row = read(&key);
+            taken = hash_from(&row[at..]);
+            row[at..at + HASH_BYTES].copy_from_slice(&self.top[last..]);
+            ctx.state().put(key, row);
+        }
+        self.top.truncate(last);
+        taken
+    }
+
+    /// Adds the next members that the pile does not have.
+    fn grow(&mut self, ctx: &Context, set: &Elements, members: &Members) {
+        let (end, hashes) = members.hashes(ctx, self.end, LISTED_AT_ONCE);
+        for hash in hashes {
+            self.push(ctx, set, hash);
+        }
+        self.end = end;
+    }
+
+    /// Draws a member and removes it from the pile. Each has the same chance, whether the pile has it or not.
+    fn draw(&mut self, ctx: &Context, set: &Elements, members: &Members) -> Vec<u8> {
+        if self.end < HASHES {
+            self.grow(ctx, set, members);
+        }
+        let index = ctx.random().below(set.head.count);
+        if index >= self.length() {
+            return members.draw_from(ctx, self.end, set.head.count - self.length());
+        }
+        let hash = self.take(ctx, set, index);
+        let member = members.member_at(ctx, members.hashed(hash, hash + 1), 0);
+        member.expect("the pile has only members")
+    }
+}
+
+fn row_key(set: &Elements, number: u64) -> Vec<u8> {
+    set.row_key(PILE, &number.to_be_bytes())
+}
+
+/// Changes of the members of a set.
+impl Elements {
+    /// Adds members that the set does not have.
+    pub(crate) fn add_members(&mut self, ctx: &Context, members: &[Vec<u8>]) {
+        let rows = members.iter().map(|member| (&member[..], &[][..]));
+        self.members().put_many(ctx, rows);
+        self.head.count += members.len() as u64;
+        if let Some(mut pile) = Pile::of(self) {
+            for hash in members.iter().map(|member| hash(member)) {
+                if hash < pile.end {
+                    pile.push(ctx, self, hash);
+                }
+            }
+            self.head.rest = pile.to_rest();
+        }
+    }
+
+    /// Removes members that the set has. If no others are left, their rows stay until the set is saved.
+    pub(crate) fn remove_members(&mut self, ctx: &Context, members: &[Vec<u8>]) {
+        self.head.count -= members.len() as u64;
+        if self.head.count > 0 {
+            self.members().remove_many(ctx, members);
+        }
+        // Their places in the pile are not known, so the next draw begins a new one, which writes over its rows.
+        if Pile::of(self).is_some_and(|pile| members.iter().any(|member| hash(member) < pile.end)) {
+            self.head.rest.clear();
+        }
+    }
+
+    /// Removes so many members, or all if there are fewer. Each has the same chance.
+    pub(crate) fn pop_members(&mut self, ctx: &Context, wanted: u64) -> Vec<Vec<u8>> {
+        let (members, count) = (self.members(), self.head.count);
+        let pile = Pile::of(self).or_else(|| (count > ROW_HASHES).then(Pile::default));
+        let Some(mut pile) = pile.filter(|_| wanted < count && wanted <= POPPED_MAX) else {
+            let drawn = members.draw_different(ctx, count, wanted);
+            self.remove_members(ctx, &drawn);
+            return drawn;
+        };
+        let mut drawn = Vec::with_capacity(wanted as usize);
+        for index in 0..wanted as usize {
+            drawn.push(pile.draw(ctx, self, &members));
+            members.remove_many(ctx, &drawn[index..]);
+            self.head.count -= 1;
+        }
+        self.head.rest = pile.to_rest();
+        drawn
+    }
+}
