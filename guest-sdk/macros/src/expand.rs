@@ -5,6 +5,7 @@ use proc_macro2::TokenStream;
 use quote::{format_ident, quote, quote_spanned};
 use syn::{Error, Ident, ItemImpl, LitStr, Result};
 
+use crate::conversion;
 use crate::help;
 use crate::methods::{Command, Handler, Methods};
 use crate::parameter::Parameter;
@@ -29,9 +30,12 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
     let state_version = state_version.map_or_else(|| quote!(1), |version| quote!(#version));
     let reads = &arguments.reads;
     let migrates = &arguments.migrates;
+    conversion::check(&methods, migrates)?;
+    let migrate_key = conversion::migrate_key(&methods);
+    let by_key = migrate_key.is_some();
     if let Some(version) = migrates.first()
         && methods.migrate.is_none()
-        && methods.migrate_key.is_none()
+        && !by_key
     {
         return Err(Error::new_spanned(
             version,
@@ -46,11 +50,6 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
         .migrate
         .as_ref()
         .map(|handler| migrate(owner, handler));
-    let migrate_key = methods
-        .migrate_key
-        .as_ref()
-        .map(|method| migrate_key(owner, method));
-    let by_key = methods.migrate_key.is_some();
 
     Ok(quote! {
         #block
@@ -141,9 +140,13 @@ pub(crate) fn commands(arguments: TokenStream, item: TokenStream) -> Result<Toke
     }
     let mut block = parse_block(item)?;
     let methods = Methods::parse(&mut block)?;
-    if let Some(handler) = methods.wake.as_ref().or(methods.migrate.as_ref()) {
+    let handlers = methods.wake.iter().chain(&methods.migrate);
+    let mut misplaced = handlers
+        .map(|one| &one.method)
+        .chain(methods.conversions.iter().map(|one| &one.method));
+    if let Some(method) = misplaced.next() {
         return Err(Error::new(
-            handler.method.span(),
+            method.span(),
             "this method belongs in the `impl` block with #[plugin]",
         ));
     }
@@ -346,19 +349,6 @@ fn migrate(owner: &Ident, handler: &Handler) -> TokenStream {
         ) -> ::hostd_sdk::Result<::core::option::Option<::std::vec::Vec<u8>>> {
             #(#bind)*
             Migrated::into_outcome(#owner::#method(ctx, #(#pass),*))
-        }
-    }
-}
-
-/// The override of `Plugin::migrate_key`.
-fn migrate_key(owner: &Ident, method: &Ident) -> TokenStream {
-    quote! {
-        fn migrate_key(
-            from_version: u32,
-            key: ::std::vec::Vec<u8>,
-            value: ::std::vec::Vec<u8>,
-        ) -> ::hostd_sdk::Result<::std::vec::Vec<(::std::vec::Vec<u8>, ::std::vec::Vec<u8>)>> {
-            MigratedKey::into_outcome(#owner::#method(from_version, key, value))
         }
     }
 }

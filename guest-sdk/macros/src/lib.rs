@@ -6,6 +6,7 @@
 
 #![forbid(unsafe_code)]
 
+mod conversion;
 mod expand;
 mod help;
 mod methods;
@@ -59,8 +60,8 @@ use syn::Error;
 ///   one;
 /// - `errors = "redis"`: use Redis's wording for errors about arguments.
 ///
-/// Methods with [`macro@write`] and [`macro@read`] are commands; at most one each has [`macro@wake`],
-/// [`macro@migrate_key`] and [`macro@migrate`]. Other methods stay as they are.
+/// Methods with [`macro@write`] and [`macro@read`] are commands; at most one each has [`macro@wake`]
+/// and [`macro@migrate`]. Several can have [`macro@migrate_key`]. Other methods stay as they are.
 #[proc_macro_attribute]
 pub fn plugin(arguments: TokenStream, item: TokenStream) -> TokenStream {
     finish(expand::plugin(arguments.into(), item.into()))
@@ -115,13 +116,52 @@ pub fn wake(_: TokenStream, item: TokenStream) -> TokenStream {
     misplaced("wake", item)
 }
 
-/// Marks the function that converts one key and value of an older layout to this version's layout:
-/// `fn migrate_key(from_version: u32, key: Vec<u8>, value: Vec<u8>) -> Vec<(Vec<u8>, Vec<u8>)>`.
-/// It may also return a pair, an `Option` of a pair, or a `Result` of any of these.
+/// Marks a function that converts the values of one collection from an older layout to this version's layout.
 ///
-/// It must depend on nothing else, and must not give two keys the same name. Commands of the older version go on
-/// while the state is migrated, so nobody waits. A plugin that has both this and [`macro@migrate`] uses this one. A
-/// migration cannot be undone.
+/// ```
+/// use hostd_sdk::prelude::*;
+/// use hostd_sdk::state::Change;
+///
+/// #[derive(StateValue)]
+/// struct Votes {
+///     up: i64,
+///     down: i64,
+/// }
+///
+/// struct Poll;
+///
+/// #[plugin(state_version = 2, migrates = [1])]
+/// impl Poll {
+///     #[migrate_key(map = "votes")]
+///     fn votes(up: i64) -> Votes {
+///         Votes { up, down: 0 }
+///     }
+///
+///     #[migrate_key(map = "voters")]
+///     fn voters(id: u32, name: String) -> Change<String, u64> {
+///         if name.is_empty() { Change::Remove } else { Change::Move(id.into(), name) }
+///     }
+/// }
+/// # fn main() {}
+/// ```
+///
+/// - `map`, `cell`, `counter` or `list` names the collection, by a literal or a constant. The rows of all other
+///   collections stay as they are.
+/// - The function takes the old value. For a map it can take the old key before it. It is not called for an empty cell
+///   or a counter at 0. A row that is not of these types fails the migration.
+/// - It returns the new value, or a `hostd_sdk::state::Change` to remove the value or change its key, or a `Result` of
+///   these.
+/// - If `migrates` has several versions, `from = 1` or `from = [1, 2]` says which the function converts. Each function
+///   converts directly to this version's layout.
+///
+/// One function can have the attribute without arguments. It gets all rows that no other function converts, as bytes:
+/// `fn migrate_key(from_version: u32, key: Vec<u8>, value: Vec<u8>) -> Vec<(Vec<u8>, Vec<u8>)>`. It may also return a
+/// pair, an `Option` of a pair, or a `Result` of any of these. If a plugin has only this form and [`macro@migrate`], it
+/// uses this one.
+///
+/// The functions must depend only on their parameters, and must not give two rows the same key. Commands of the older
+/// version go on while the state is migrated, so nobody waits. An error or a panic ends the migration, and the older
+/// version continues. A migration that has succeeded cannot be undone.
 #[proc_macro_attribute]
 pub fn migrate_key(_: TokenStream, item: TokenStream) -> TokenStream {
     misplaced("migrate_key", item)

@@ -6,6 +6,7 @@ use syn::{
     TypePath, parse_quote,
 };
 
+use crate::conversion::Conversion;
 use crate::help::{self, Help};
 use crate::parameter::{self, Parameter};
 
@@ -16,8 +17,10 @@ pub(crate) struct Methods {
     pub(crate) commands: Vec<Command>,
     pub(crate) wake: Option<Handler>,
     pub(crate) migrate: Option<Handler>,
-    /// The method with `#[migrate_key]`.
+    /// The method with `#[migrate_key]` that takes bytes.
     pub(crate) migrate_key: Option<Ident>,
+    /// The methods with `#[migrate_key(…)]` for one collection.
+    pub(crate) conversions: Vec<Conversion>,
 }
 
 /// A method with `#[write]` or `#[read]`.
@@ -58,6 +61,7 @@ impl Methods {
             wake: None,
             migrate: None,
             migrate_key: None,
+            conversions: Vec::new(),
         };
         let mut errors: Option<Error> = None;
         for item in &mut block.items {
@@ -94,8 +98,11 @@ impl Methods {
                 }
                 self.commands.push(command);
             }
+            Role::MigrateKey if !matches!(attribute.meta, syn::Meta::Path(_)) => {
+                self.conversions
+                    .push(Conversion::parse(method, &attribute)?);
+            }
             Role::MigrateKey => {
-                attribute.meta.require_path_only()?;
                 if self.migrate_key.is_some() {
                     return Err(Error::new_spanned(
                         &attribute,
@@ -105,7 +112,8 @@ impl Methods {
                 if method.sig.inputs.len() != 3 || method.sig.receiver().is_some() {
                     return Err(Error::new_spanned(
                         &method.sig,
-                        "expected `(from_version: u32, key: Vec<u8>, value: Vec<u8>)`",
+                        "name what this method converts, such as #[migrate_key(map = \"users\")], or take \
+                         `(from_version: u32, key: Vec<u8>, value: Vec<u8>)`",
                     ));
                 }
                 self.migrate_key = Some(method.sig.ident.clone());
@@ -318,6 +326,29 @@ fn parameters(method: &mut ImplItemFn, skip: usize) -> Result<Vec<Parameter>> {
         .enumerate()
         .map(|(index, argument)| Parameter::parse(index, argument))
         .collect()
+}
+
+/// The types of the parameters after the first `skip`, for a method that gets them from the state.
+pub(crate) fn stored_parameters(method: &mut ImplItemFn, skip: usize) -> Result<Vec<Type>> {
+    if skip == 0 && takes_context(method, Role::Write)? {
+        return Err(Error::new_spanned(
+            &method.sig.inputs[0],
+            "this method has no context: its result must depend only on what it converts",
+        ));
+    }
+    method.attrs.push(parse_quote!(#[allow(
+        clippy::needless_pass_by_value,
+        reason = "the parameters are decoded for this call"
+    )]));
+    let stored = |argument: &FnArg| match argument {
+        FnArg::Receiver(_) => Err(Error::new_spanned(argument, "this method has no `self`")),
+        FnArg::Typed(typed) if matches!(*typed.ty, Type::Reference(_)) => Err(Error::new_spanned(
+            &typed.ty,
+            "take it by value, as the type that is stored: `String` for `&str`",
+        )),
+        FnArg::Typed(typed) => Ok(Type::clone(&typed.ty)),
+    };
+    method.sig.inputs.iter().skip(skip).map(stored).collect()
 }
 
 fn command_name(literal: &LitStr) -> Result<String> {

@@ -7,6 +7,7 @@
 //! begin with that byte or a higher one. Then they never collide with collections.
 
 mod cell;
+mod convert;
 mod counter;
 mod key;
 mod list;
@@ -16,6 +17,9 @@ mod scan;
 mod value;
 
 pub use cell::Cell;
+#[doc(hidden)]
+pub use convert::Collection;
+pub use convert::{Change, SameKey};
 pub use counter::Counter;
 pub use key::{EncodeKey, StateKey};
 pub use list::{List, ListIter};

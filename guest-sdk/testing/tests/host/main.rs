@@ -1,14 +1,22 @@
-//! Tests a plugin that misbehaves, in the way that authors test their own plugins.
+//! Tests a plugin that misbehaves, in the way that authors test their own plugins. The modules test parts of
+//! the SDK that need a machine.
 
+mod migration;
+
+use std::sync::Arc;
 use std::time::Duration;
 
 use hostd_testing::{Host, RejectionCode, Reply, component};
 
 const SECOND: Duration = Duration::from_secs(1);
 
+fn fixture(name: &str) -> Arc<[u8]> {
+    let fixtures = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fixtures");
+    component(format!("{fixtures}/{name}"))
+}
+
 fn hostile() -> Host {
-    let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fixtures/hostile");
-    Host::new(&component(directory))
+    Host::new(&fixture("hostile"))
 }
 
 fn integers(numbers: &[i64]) -> Reply {

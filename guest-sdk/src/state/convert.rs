@@ -1,0 +1,202 @@
+//! Converts the rows of one collection with a typed function, for `#[migrate_key(map = "…")]` and its relatives.
+
+use core::any::type_name;
+use core::fmt;
+
+use super::{EncodeKey, EncodeValue, StateKey, StateValue, Tag, collection_key};
+use crate::plugin::Pair;
+use crate::{Rejection, Result};
+
+/// What becomes of an old value, as the result of a function with [`#[migrate_key]`](macro@crate::migrate_key).
+///
+/// A function that keeps every value in its place can return the new value itself.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Change<V, K = SameKey> {
+    /// This value replaces the old one.
+    Keep(V),
+    /// The entry of a map gets this key and this value. Two entries must not get the same key.
+    Move(K, V),
+    /// The value is removed. The items of a list cannot be removed: that fails the migration.
+    Remove,
+}
+
+/// The key type of a [`Change`] that never moves an entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SameKey {}
+
+impl EncodeKey for SameKey {
+    fn encode_key(&self, _: &mut Vec<u8>) {
+        match *self {}
+    }
+}
+
+/// The return types of a typed function with `#[migrate_key]`.
+#[diagnostic::on_unimplemented(
+    message = "a function with #[migrate_key] cannot return `{Self}`",
+    note = "return a value that can be stored, such as a type with #[derive(StateValue)], or a `Change` of it"
+)]
+pub trait Converted {
+    /// The type of the new key.
+    type Key: EncodeKey;
+    /// The type of the new value.
+    type Value: EncodeValue;
+
+    /// Its outcome.
+    fn into_change(self) -> Result<Change<Self::Value, Self::Key>>;
+}
+
+#[diagnostic::do_not_recommend]
+impl<V: StateValue> Converted for V {
+    type Key = SameKey;
+    type Value = V;
+
+    fn into_change(self) -> Result<Change<V>> {
+        Ok(Change::Keep(self))
+    }
+}
+
+impl<V: StateValue, K: EncodeKey> Converted for Change<V, K> {
+    type Key = K;
+    type Value = V;
+
+    fn into_change(self) -> Result<Self> {
+        Ok(self)
+    }
+}
+
+impl<T: Converted, E: Into<Rejection>> Converted for Result<T, E> {
+    type Key = T::Key;
+    type Value = T::Value;
+
+    fn into_change(self) -> Result<Change<T::Value, T::Key>> {
+        self.map_err(Into::into)?.into_change()
+    }
+}
+
+/// A collection of an older layout. Each `convert_…` method takes a row that the collection [has](Self::has).
+#[derive(Debug)]
+pub struct Collection<'name> {
+    kind: &'static str,
+    name: &'name [u8],
+    prefix: Vec<u8>,
+}
+
+impl fmt::Display for Collection<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the {} '{}'", self.kind, self.name.escape_ascii())
+    }
+}
+
+impl<'name> Collection<'name> {
+    fn new(tag: Tag, kind: &'static str, name: &'name [u8]) -> Self {
+        let prefix = collection_key(tag, name);
+        Self { kind, name, prefix }
+    }
+
+    /// The map with this name.
+    pub fn map(name: &'name [u8]) -> Self {
+        Self::new(Tag::Map, "map", name)
+    }
+
+    /// The cell with this name.
+    pub fn cell(name: &'name [u8]) -> Self {
+        Self::new(Tag::Cell, "cell", name)
+    }
+
+    /// The counter with this name.
+    pub fn counter(name: &'name [u8]) -> Self {
+        Self::new(Tag::Counter, "counter", name)
+    }
+
+    /// The list with this name.
+    pub fn list(name: &'name [u8]) -> Self {
+        Self::new(Tag::List, "list", name)
+    }
+
+    /// Whether the row with this key belongs to the collection.
+    pub fn has(&self, key: &[u8]) -> bool {
+        key.starts_with(&self.prefix)
+    }
+
+    /// Converts an entry of a map by its key and its value.
+    pub fn convert_entry<K: StateKey, V: StateValue, R: Converted>(
+        &self,
+        (key, value): Pair,
+        convert: impl FnOnce(K, V) -> R,
+    ) -> Result<Vec<Pair>> {
+        let mut input = &key[self.prefix.len()..];
+        let old_key = K::decode_key(&mut input).filter(|_| input.is_empty());
+        let old_key = old_key.ok_or_else(|| self.unreadable::<K>("key"))?;
+        self.convert_map((key, value), |old| convert(old_key, old))
+    }
+
+    /// Converts an entry of a map by its value alone.
+    pub fn convert_map<V: StateValue, R: Converted>(
+        &self,
+        (key, value): Pair,
+        convert: impl FnOnce(V) -> R,
+    ) -> Result<Vec<Pair>> {
+        Ok(match convert(self.decode(value)?).into_change()? {
+            Change::Keep(new) => vec![(key, new.to_stored().into_owned())],
+            Change::Move(new_key, new) => {
+                let mut key = self.prefix.clone();
+                new_key.encode_key(&mut key);
+                vec![(key, new.to_stored().into_owned())]
+            }
+            Change::Remove => Vec::new(),
+        })
+    }
+
+    /// Converts the value of a cell.
+    pub fn convert_cell<V: StateValue, R: Converted<Key = SameKey>>(
+        &self,
+        row: Pair,
+        convert: impl FnOnce(V) -> R,
+    ) -> Result<Vec<Pair>> {
+        self.convert_map(row, convert)
+    }
+
+    /// Converts a counter.
+    pub fn convert_counter<R: Converted<Key = SameKey, Value = i64>>(
+        &self,
+        row: Pair,
+        convert: impl FnOnce(i64) -> R,
+    ) -> Result<Vec<Pair>> {
+        let mut rows = self.convert_map(row, convert)?;
+        // A counter at 0 takes no space.
+        rows.retain(|(_, value)| *value != 0i64.to_le_bytes());
+        Ok(rows)
+    }
+
+    /// Converts an item of a list.
+    pub fn convert_list<V: StateValue, R: Converted<Key = SameKey>>(
+        &self,
+        row: Pair,
+        convert: impl FnOnce(V) -> R,
+    ) -> Result<Vec<Pair>> {
+        // This row has the ends of the list. They count on an item at every place between them.
+        if row.0 == self.prefix {
+            return Ok(vec![row]);
+        }
+        let rows = self.convert_map(row, convert)?;
+        if rows.is_empty() {
+            let message = format!("#[migrate_key] cannot remove an item of {self}; use #[migrate]");
+            return Err(Rejection::new("cannot_remove", message));
+        }
+        Ok(rows)
+    }
+
+    fn decode<V: StateValue>(&self, value: Vec<u8>) -> Result<V> {
+        V::from_stored(value).ok_or_else(|| self.unreadable::<V>("value"))
+    }
+
+    #[cold]
+    fn unreadable<T>(&self, part: &str) -> Rejection {
+        let message = format!(
+            "{self} has a {part} that is not of the type {}; the function with #[migrate_key] must take the type \
+             that the old version wrote",
+            type_name::<T>()
+        );
+        Rejection::new("unreadable", message)
+    }
+}
