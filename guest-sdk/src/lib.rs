@@ -65,6 +65,11 @@
 //! timer, which calls the method with `#[wake]` when it is due. [`Context::publish`] sends an event to subscribers,
 //! and `#[plugin(watched = [Watched::map("users")])]` lets clients watch a part of the state. The macros [`error!`],
 //! [`warn!`], [`info!`], [`debug!`] and [`trace!`] write to the node's log.
+//!
+//! # Work in steps
+//!
+//! For work that is too much for one command, a command starts a [job](Context::job) and replies at once. A method
+//! with [`#[step]`](macro@step) then does the work piece by piece.
 
 #![deny(unsafe_code)]
 
@@ -94,7 +99,7 @@ pub use arguments::{Argument, ArgumentType, Key};
 pub use clock::Time;
 pub use context::{Context, View};
 pub use hostd_sdk_macros::{
-    IntoReply, StateValue, commands, migrate, migrate_key, plugin, read, wake, write,
+    IntoReply, StateValue, commands, migrate, migrate_key, plugin, read, step, wake, write,
 };
 pub use memory::CommandMemory;
 pub use own::OwnCommand;
@@ -111,7 +116,8 @@ pub type Result<T, E = Rejection> = core::result::Result<T, E>;
 pub mod prelude {
     pub use crate::{
         Context, IntoReply, Key, Rejection, Reply, Result, StateValue, Tail, Time, View, Watched,
-        commands, debug, error, info, migrate, migrate_key, plugin, read, trace, wake, warn, write,
+        commands, debug, error, info, migrate, migrate_key, plugin, read, step, trace, wake, warn,
+        write,
     };
     pub use core::time::Duration;
 }

@@ -47,6 +47,12 @@ pub trait Plugin {
         Ok(())
     }
 
+    /// Runs a step of the job that a due timer belongs to; `None` for the plugin's own timers.
+    fn step(ctx: &mut Context, id: &[u8]) -> Option<Result<()>> {
+        let _ = (ctx, id);
+        None
+    }
+
     /// Changes state of another layout into this version's, one step at a time.
     fn migrate(ctx: &mut Context, from_version: u32, cursor: Vec<u8>) -> Result<Option<Vec<u8>>> {
         let _ = (ctx, cursor);
@@ -100,7 +106,8 @@ impl<P: Plugin> Guest for P {
 
     fn wake(id: Vec<u8>) -> Result<()> {
         start();
-        P::wake(&mut Context::new(), id)
+        let ctx = &mut Context::new();
+        P::step(ctx, &id).unwrap_or_else(|| P::wake(ctx, id))
     }
 
     fn migrate(from_version: u32, cursor: Vec<u8>) -> Result<Option<Vec<u8>>> {

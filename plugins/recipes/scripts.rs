@@ -16,6 +16,11 @@ fn election() {
 }
 
 #[test]
+fn fanout() {
+    tell("fanout");
+}
+
+#[test]
 fn flags() {
     tell("flags");
 }

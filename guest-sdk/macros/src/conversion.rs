@@ -11,7 +11,7 @@ use syn::{
 use crate::methods::{Methods, stored_parameters};
 
 /// The kinds of collections, as the attribute and the SDK's `Collection` name them.
-const KINDS: [&str; 4] = ["map", "cell", "counter", "list"];
+const KINDS: [&str; 5] = ["map", "cell", "counter", "list", "job"];
 
 /// A method that converts the values of one collection.
 pub(crate) struct Conversion {
@@ -27,7 +27,7 @@ pub(crate) struct Conversion {
 
 impl Conversion {
     pub(crate) fn parse(method: &mut ImplItemFn, attribute: &Attribute) -> Result<Self> {
-        let expected = "expected one of `map`, `cell`, `counter` and `list` with a name, such as \
+        let expected = "expected one of `map`, `cell`, `counter`, `list` and `job` with a name, such as \
                         `map = \"users\"`, and optionally `from = 1`";
         let mut collection: Option<(Ident, Expr)> = None;
         let mut from = Vec::new();

@@ -10,6 +10,7 @@ use crate::help;
 use crate::methods::{Command, Handler, Methods};
 use crate::parameter::Parameter;
 use crate::plugin::Arguments;
+use crate::step;
 
 /// Expands `#[plugin]`.
 pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenStream> {
@@ -46,6 +47,7 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
     let watched = &arguments.watched;
     let groups = &arguments.groups;
     let wake = methods.wake.as_ref().map(|handler| wake(owner, handler));
+    let (job_kinds, step) = (step::constants(&methods), step::step(&methods));
     let migrate = methods
         .migrate
         .as_ref()
@@ -53,6 +55,7 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
 
     Ok(quote! {
         #block
+        #job_kinds
 
         const _: () = {
             use ::hostd_sdk::__private::*;
@@ -107,6 +110,7 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
                 }
 
                 #wake
+                #step
                 #migrate
 
                 #migrate_key
@@ -143,6 +147,7 @@ pub(crate) fn commands(arguments: TokenStream, item: TokenStream) -> Result<Toke
     let handlers = methods.wake.iter().chain(&methods.migrate);
     let mut misplaced = handlers
         .map(|one| &one.method)
+        .chain(methods.steps.iter().map(|one| &one.method))
         .chain(methods.conversions.iter().map(|one| &one.method));
     if let Some(method) = misplaced.next() {
         return Err(Error::new(

@@ -13,6 +13,7 @@ mod methods;
 mod parameter;
 mod plugin;
 mod reply;
+mod step;
 mod value;
 
 use proc_macro::TokenStream;
@@ -61,7 +62,7 @@ use syn::Error;
 /// - `errors = "redis"`: use Redis's wording for errors about arguments.
 ///
 /// Methods with [`macro@write`] and [`macro@read`] are commands; at most one each has [`macro@wake`]
-/// and [`macro@migrate`]. Several can have [`macro@migrate_key`]. Other methods stay as they are.
+/// and [`macro@migrate`]. Several can have [`macro@step`] or [`macro@migrate_key`]. Other methods stay as they are.
 #[proc_macro_attribute]
 pub fn plugin(arguments: TokenStream, item: TokenStream) -> TokenStream {
     finish(expand::plugin(arguments.into(), item.into()))
@@ -116,6 +117,49 @@ pub fn wake(_: TokenStream, item: TokenStream) -> TokenStream {
     misplaced("wake", item)
 }
 
+/// Marks a method that does one step of a *job*: work that is too much for one command.
+///
+/// ```
+/// use hostd_sdk::prelude::*;
+///
+/// struct Folders;
+///
+/// #[plugin]
+/// impl Folders {
+///     /// Begins to empty a folder, and replies at once.
+///     #[write]
+///     fn empty(ctx: &Context, #[key] folder: String) {
+///         ctx.job(Self::REMOVE_FILES, &folder).start(&0);
+///     }
+///
+///     #[step]
+///     fn remove_files(ctx: &Context, folder: String, removed: u64) -> Option<u64> {
+///         let files = ctx.map::<(String, u64), Vec<u8>>("files");
+///         let count = files.remove_range((folder.clone(), 0)..=(folder, u64::MAX), 1_000);
+///         (count == 1_000).then_some(removed + count)
+///     }
+/// }
+/// # fn main() {}
+/// ```
+///
+/// The method takes `(ctx, key, state)`, with one job for each key, or `(ctx, state)` for a single job. It returns the
+/// state for the next step, or `None` when the job is done, or a `Result` of that. Its result also decides if the step
+/// has started or cancelled its own job.
+///
+/// The macro adds a constant with the method's name in capitals, for `Context::job` and `View::job`. Jobs are stored
+/// under the method's name; after renaming it, keep the old one with `#[step(name = "…")]`.
+///
+/// Each step is atomic and has the fuel of a command. Other commands run between the steps. Jobs are state, so they
+/// continue after restarts and upgrades, and under a new leader. Their timers never reach the method with
+/// [`macro@wake`], unless the plugin is replaced by a version without any `#[step]`.
+///
+/// If a step returns an error, panics or runs out of fuel, it has no effect and is not repeated. The job's status is
+/// then `JobStatus::Failed`, with the state that this step got, until a command starts or cancels the job.
+#[proc_macro_attribute]
+pub fn step(_: TokenStream, item: TokenStream) -> TokenStream {
+    misplaced("step", item)
+}
+
 /// Marks a function that converts the values of one collection from an older layout to this version's layout.
 ///
 /// ```
@@ -145,8 +189,8 @@ pub fn wake(_: TokenStream, item: TokenStream) -> TokenStream {
 /// # fn main() {}
 /// ```
 ///
-/// - `map`, `cell`, `counter` or `list` names the collection, by a literal or a constant. The rows of all other
-///   collections stay as they are.
+/// - `map`, `cell`, `counter` or `list` names the collection, by a literal or a constant. `job` names a
+///   [`macro@step`], to convert the states of its jobs. All other rows stay as they are.
 /// - The function takes the old value. For a map it can take the old key before it. It is not called for an empty cell
 ///   or a counter at 0. A row that is not of these types fails the migration.
 /// - It returns the new value, or a `hostd_sdk::state::Change` to remove the value or change its key, or a `Result` of

@@ -9,6 +9,7 @@ use syn::{
 use crate::conversion::Conversion;
 use crate::help::{self, Help};
 use crate::parameter::{self, Parameter};
+use crate::step::Step;
 
 /// The content of an `impl` block.
 pub(crate) struct Methods {
@@ -21,6 +22,7 @@ pub(crate) struct Methods {
     pub(crate) migrate_key: Option<Ident>,
     /// The methods with `#[migrate_key(…)]` for one collection.
     pub(crate) conversions: Vec<Conversion>,
+    pub(crate) steps: Vec<Step>,
 }
 
 /// A method with `#[write]` or `#[read]`.
@@ -48,6 +50,7 @@ enum Role {
     Write,
     Read,
     Wake,
+    Step,
     Migrate,
     MigrateKey,
 }
@@ -62,6 +65,7 @@ impl Methods {
             migrate: None,
             migrate_key: None,
             conversions: Vec::new(),
+            steps: Vec::new(),
         };
         let mut errors: Option<Error> = None;
         for item in &mut block.items {
@@ -98,6 +102,9 @@ impl Methods {
                 }
                 self.commands.push(command);
             }
+            Role::Step => self
+                .steps
+                .push(Step::parse(method, &attribute, &self.steps)?),
             Role::MigrateKey if !matches!(attribute.meta, syn::Meta::Path(_)) => {
                 self.conversions
                     .push(Conversion::parse(method, &attribute)?);
@@ -242,7 +249,7 @@ fn take_role(attributes: &mut Vec<Attribute>) -> Result<Option<(Role, Attribute)
             Some(_) if found.is_some() => {
                 return Err(Error::new_spanned(
                     attribute,
-                    "a method is one of write, read, wake, migrate and migrate_key",
+                    "a method is one of write, read, wake, step, migrate and migrate_key",
                 ));
             }
             Some(role) => found = Some((role, attribute)),
@@ -259,6 +266,7 @@ fn role(path: &Path) -> Option<Role> {
         "write" => Some(Role::Write),
         "read" => Some(Role::Read),
         "wake" => Some(Role::Wake),
+        "step" => Some(Role::Step),
         "migrate" => Some(Role::Migrate),
         "migrate_key" => Some(Role::MigrateKey),
         _ => None,
@@ -328,9 +336,14 @@ fn parameters(method: &mut ImplItemFn, skip: usize) -> Result<Vec<Parameter>> {
         .collect()
 }
 
+/// Whether the first parameter is the context, for a method that may write.
+pub(crate) fn takes_write_context(method: &ImplItemFn) -> Result<bool> {
+    takes_context(method, Role::Write)
+}
+
 /// The types of the parameters after the first `skip`, for a method that gets them from the state.
 pub(crate) fn stored_parameters(method: &mut ImplItemFn, skip: usize) -> Result<Vec<Type>> {
-    if skip == 0 && takes_context(method, Role::Write)? {
+    if skip == 0 && takes_write_context(method)? {
         return Err(Error::new_spanned(
             &method.sig.inputs[0],
             "this method has no context: its result must depend only on what it converts",

@@ -3,6 +3,7 @@
 use core::any::type_name;
 use core::fmt;
 
+use super::job::TOKEN_BYTES;
 use super::{EncodeKey, EncodeValue, StateKey, StateValue, Tag, collection_key};
 use crate::plugin::Pair;
 use crate::{Rejection, Result};
@@ -16,7 +17,7 @@ pub enum Change<V, K = SameKey> {
     Keep(V),
     /// The entry of a map gets this key and this value. Two entries must not get the same key.
     Move(K, V),
-    /// The value is removed. The items of a list cannot be removed: that fails the migration.
+    /// The value is removed. Items of a list and jobs cannot be removed: that fails the migration.
     Remove,
 }
 
@@ -113,6 +114,11 @@ impl<'name> Collection<'name> {
         Self::new(Tag::List, "list", name)
     }
 
+    /// The jobs of the step with this name.
+    pub fn job(name: &'name [u8]) -> Self {
+        Self::new(Tag::Job, "job", name)
+    }
+
     /// Whether the row with this key belongs to the collection.
     pub fn has(&self, key: &[u8]) -> bool {
         key.starts_with(&self.prefix)
@@ -184,6 +190,23 @@ impl<'name> Collection<'name> {
             return Err(Rejection::new("cannot_remove", message));
         }
         Ok(rows)
+    }
+
+    /// Converts the state of a job.
+    pub fn convert_job<V: StateValue, R: Converted<Key = SameKey>>(
+        &self,
+        (key, value): Pair,
+        convert: impl FnOnce(V) -> R,
+    ) -> Result<Vec<Pair>> {
+        let parts = value.split_at_checked(TOKEN_BYTES);
+        let (token, state) = parts.ok_or_else(|| self.unreadable::<V>("value"))?;
+        // A migration cannot change timers, so the job's timer would stay without its row.
+        let Some((key, state)) = self.convert_map((key, state.to_vec()), convert)?.pop() else {
+            let message =
+                format!("#[migrate_key] cannot remove {self}; cancel it before the upgrade");
+            return Err(Rejection::new("cannot_remove", message));
+        };
+        Ok(vec![(key, [token, &state].concat())])
     }
 
     fn decode<V: StateValue>(&self, value: Vec<u8>) -> Result<V> {

@@ -1,6 +1,6 @@
 //! The plugin's state: typed collections over one ordered map from bytes to bytes.
 //!
-//! [`State`] is that map. [`Counter`], [`Cell`], [`Map`] and [`List`] use keys of the form *tag,
+//! [`State`] is that map. [`Counter`], [`Cell`], [`Map`], [`List`] and [`Job`] use keys of the form *tag,
 //! name, rest*: a byte for the kind of collection, its name, and the rest for its content. Names
 //! are encoded so that none is a prefix of another (see [`EncodeKey`]), so two collections never
 //! share keys. Tags are below [`PLAIN_KEYS_FROM`]. If a plugin also uses plain keys, they should
@@ -9,6 +9,7 @@
 mod cell;
 mod convert;
 mod counter;
+mod job;
 mod key;
 mod list;
 mod map;
@@ -21,6 +22,9 @@ pub use cell::Cell;
 pub use convert::Collection;
 pub use convert::{Change, SameKey};
 pub use counter::Counter;
+#[doc(hidden)]
+pub use job::DueJob;
+pub use job::{Job, JobKind, JobStatus};
 pub use key::{EncodeKey, StateKey};
 pub use list::{List, ListIter};
 pub use map::{Map, MapIter};
@@ -42,6 +46,7 @@ enum Tag {
     Cell = 2,
     Map = 3,
     List = 4,
+    Job = 5,
 }
 
 /// The key under which a collection of this name begins.

@@ -133,8 +133,10 @@ impl Host {
 
     /// Lets time pass. Timers that become due fire in order. Returns their number.
     ///
+    /// A duration of one nanosecond runs one step of each job.
+    ///
     /// # Panics
-    /// If timers keep setting themselves for the time at which they fire.
+    /// If timers keep setting themselves for the time at which they fire, or a job runs 200 steps in one call.
     pub fn advance(&mut self, duration: Duration) -> u64 {
         let nanos = TimeNs::try_from(duration.as_nanos()).unwrap_or(TimeNs::MAX);
         let end = self.now().saturating_add(nanos);
@@ -145,7 +147,8 @@ impl Host {
             wakes = if due > self.now() + 1 { 0 } else { wakes + 1 };
             assert!(
                 wakes < WAKES_MAX,
-                "timers keep setting themselves for now: each must be set to a later time"
+                "timers keep setting themselves for now: each must be set to a later time. Run a job of \
+                 {WAKES_MAX} steps or more with one `advance` of 1ns for each step"
             );
             self.clock = self.clock.max(due);
             if let Ok(hostd_protocol::Reply::Integer(count)) = self.apply(Command::Wake) {
