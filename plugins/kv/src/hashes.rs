@@ -12,10 +12,6 @@ use crate::store::{Collection, Elements, Kind, Member, unique};
 
 pub(crate) struct Hashes;
 
-/// Redis encodes a hash differently if it has more fields than this, or a longer field or value.
-const SMALL_FIELDS_MAX: u64 = 512;
-const SMALL_BYTES_MAX: usize = 64;
-
 /// How many fields can be drawn at once. More would need more fuel than a command has.
 const DRAWN_MAX: i64 = 1_000_000;
 
@@ -31,11 +27,9 @@ impl Hashes {
         #[names("field", "value")] fields: Vec<(Vec<u8>, Vec<u8>)>,
     ) -> Result<u64> {
         let mut hash = Collection::open(ctx, key, Kind::Hash)?;
-        // A field that is given twice has its last value.
-        let fields: BTreeMap<_, _> = fields.into_iter().collect();
-        let (fields, values): (Vec<_>, Vec<_>) = fields.into_iter().unzip();
-        let added = fields.len() as u64 - hash.members().count(ctx, &fields);
-        put(&mut hash, &fields, &values, added);
+        let fields = without_repetitions(fields);
+        let positions = hash.positions(ctx, &fields);
+        let added = hash.put_fields(ctx, fields, &positions);
         hash.save(&[Event::hash("hset")]);
         Ok(added)
     }
@@ -60,10 +54,10 @@ impl Hashes {
     #[write(example = "hsetnx user:1 name ada")]
     fn hsetnx(ctx: &Context, key: Key, field: Vec<u8>, value: Vec<u8>) -> Result<bool> {
         let mut hash = Collection::open(ctx, key, Kind::Hash)?;
-        if hash.members().contains(ctx, &field) {
+        if hash.field(ctx, &field).is_some() {
             return Ok(false);
         }
-        put(&mut hash, &[field], &[value], 1);
+        hash.put_fields(ctx, vec![(field, value)], &[None]);
         hash.save(&[Event::hash("hset")]);
         Ok(true)
     }
@@ -88,25 +82,33 @@ impl Hashes {
         })
     }
 
-    /// All fields of a hash with their values, in no particular order.
+    /// All fields of a hash with their values.
+    ///
+    /// They come in the order in which they were added, unless the hash has had more than 512 fields, or a field or value
+    /// of more than 64 bytes.
     ///
     /// Cost grows with the number of fields, and the length of their values.
     #[read(example = "hgetall user:1")]
     fn hgetall(view: &View, key: Key) -> Result<Map<Vec<u8>, Vec<u8>>> {
-        let mut fields = Vec::new();
-        visit(view, &key, |field, value| {
-            fields.push((field.to_vec(), value.to_vec()));
-        })?;
-        Ok(Map(fields))
+        let hash = Elements::find(view, &key, Kind::Hash)?;
+        Ok(Map(hash.map_or_else(Vec::new, |hash| hash.fields(view))))
     }
 
-    /// All fields of a hash, in no particular order.
+    /// All fields of a hash, in the order of HGETALL.
     ///
     /// Cost grows with the number of fields.
     #[read(example = "hkeys user:1")]
     fn hkeys(view: &View, key: Key) -> Result<Vec<Vec<u8>>> {
-        let hash = Elements::find(view, &key, Kind::Hash)?;
-        Ok(hash.map_or_else(Vec::new, |hash| hash.members().all(view)))
+        Ok(match Elements::find(view, &key, Kind::Hash)? {
+            None => Vec::new(),
+            // Its values may be large, too.
+            Some(hash) if hash.head.is_large => hash.members().all(view),
+            Some(hash) => hash
+                .fields(view)
+                .into_iter()
+                .map(|(field, _)| field)
+                .collect(),
+        })
     }
 
     /// The values of all fields of a hash, in the order of HKEYS.
@@ -115,7 +117,13 @@ impl Hashes {
     #[read(example = "hvals user:1")]
     fn hvals(view: &View, key: Key) -> Result<Vec<Vec<u8>>> {
         let mut values = Vec::new();
-        visit(view, &key, |_, value| values.push(value.to_vec()))?;
+        match Elements::find(view, &key, Kind::Hash)? {
+            None => {}
+            Some(hash) if hash.head.is_large => hash
+                .members()
+                .visit(view, |_, value| values.push(value.to_vec())),
+            Some(hash) => values.extend(hash.fields(view).into_iter().map(|(_, value)| value)),
+        }
         Ok(values)
     }
 
@@ -172,14 +180,13 @@ impl Hashes {
     #[write(example = "hincrby page:1 visits 10")]
     fn hincrby(ctx: &Context, key: Key, field: Vec<u8>, increment: i64) -> Result<i64> {
         let mut hash = Collection::open(ctx, key, Kind::Hash)?;
-        let old = hash.members().get(ctx, &field);
-        let added = u64::from(old.is_none());
+        let (old, position) = hash.field(ctx, &field).unzip();
         let number = match old {
             Some(old) => i64::parse(old).map_err(|_| errors::hash_value_not_an_integer())?,
             None => 0,
         };
         let sum = number.checked_add(increment).ok_or_else(errors::overflow)?;
-        put(&mut hash, &[field], &[sum.to_string().into()], added);
+        hash.put_fields(ctx, vec![(field, sum.to_string().into())], &[position]);
         hash.save(&[Event::hash("hincrby")]);
         Ok(sum)
     }
@@ -196,15 +203,14 @@ impl Hashes {
             return Err(errors::infinite_increment());
         }
         let mut hash = Collection::open(ctx, key, Kind::Hash)?;
-        let old = hash.members().get(ctx, &field);
-        let added = u64::from(old.is_none());
+        let (old, position) = hash.field(ctx, &field).unzip();
         let number = Float::parse(old.as_deref().unwrap_or(b"0"));
         let number = number.ok_or_else(errors::hash_value_not_a_float)?;
         if number.is_infinite() || number.plus(increment).is_infinite() {
             return Err(errors::infinite_sum());
         }
         let sum = number.plus(increment).to_string().into_bytes();
-        put(&mut hash, &[field], std::slice::from_ref(&sum), added);
+        hash.put_fields(ctx, vec![(field, sum.clone())], &[position]);
         hash.save(&[Event::hash("hincrbyfloat")]);
         Ok(sum)
     }
@@ -289,23 +295,24 @@ impl Hashes {
     }
 }
 
-/// Sets fields, of which `added` are new.
-fn put(hash: &mut Collection<'_>, fields: &[Vec<u8>], values: &[Vec<u8>], added: u64) {
-    let pairs = fields.iter().zip(values);
-    let pairs = pairs.map(|(field, value)| (&field[..], &value[..]));
-    hash.members().put_many(hash.ctx(), pairs);
-    hash.head.count += added;
-    let mut texts = fields.iter().chain(values);
-    hash.head.is_large |=
-        hash.head.count > SMALL_FIELDS_MAX || texts.any(|text| text.len() > SMALL_BYTES_MAX);
-}
-
-/// Visits all fields of a hash with their values.
-fn visit(view: &View, key: &Key, visit: impl FnMut(&[u8], &[u8])) -> Result<()> {
-    if let Some(hash) = Elements::find(view, key, Kind::Hash)? {
-        hash.members().visit(view, visit);
+/// A field that is given twice has its first place and its last value.
+fn without_repetitions(mut fields: Vec<Member>) -> Vec<Member> {
+    if fields.len() == 1 {
+        return fields;
     }
-    Ok(())
+    let mut places = BTreeMap::new();
+    let firsts = fields.iter().enumerate();
+    let firsts = firsts.map(|(place, (field, _))| *places.entry(field).or_insert(place));
+    let firsts: Vec<usize> = firsts.collect();
+    for (place, first) in firsts.iter().enumerate() {
+        fields.swap(*first, place);
+    }
+    let mut is_first = firsts
+        .iter()
+        .enumerate()
+        .map(|(place, first)| place == *first);
+    fields.retain(|_| is_first.next() == Some(true));
+    fields
 }
 
 fn with_bytes(fields: Vec<Member>) -> Reply {

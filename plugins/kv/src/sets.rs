@@ -55,14 +55,8 @@ impl Sets {
     /// Cost grows with the number of members.
     #[read(example = "smembers tags")]
     fn smembers(view: &View, key: Key) -> Result<Vec<Vec<u8>>> {
-        let Some(set) = Elements::find(view, &key, Kind::Set)? else {
-            return Ok(Vec::new());
-        };
-        let mut members = set.members().all(view);
-        if !set.head.is_large {
-            members.sort_by_cached_key(|member| i64::parse(member.clone()).ok());
-        }
-        Ok(members)
+        let set = Elements::find(view, &key, Kind::Set)?;
+        Ok(set.map_or_else(Vec::new, |set| set.set_members(view)))
     }
 
     /// Whether a set has a member: 1 or 0.

@@ -1,4 +1,4 @@
-//! Steps of an iteration over the members of a hash, a set or a sorted set.
+//! Steps of an iteration over the members of a hash or a set.
 
 use hostd_glob::Pattern;
 use hostd_sdk::prelude::*;
@@ -28,13 +28,18 @@ pub(crate) fn step(
     if count < 1 {
         return Err(errors::syntax());
     }
-    // As in Redis, a small collection comes in one step.
-    let count = if elements.head.is_large {
-        u32::try_from(count).unwrap_or(u32::MAX)
-    } else {
-        u32::MAX
+    // As in Redis, a small collection comes in one step, and in its order.
+    let (next, mut members) = match (kind, elements.head.is_large) {
+        (_, true) => {
+            let count = u32::try_from(count).unwrap_or(u32::MAX);
+            elements.members().scan(view, cursor, count)
+        }
+        (Kind::Hash, false) => (0, elements.fields(view)),
+        (_, false) => {
+            let members = elements.set_members(view).into_iter();
+            (0, members.map(|member| (member, Vec::new())).collect())
+        }
     };
-    let (next, mut members) = elements.members().scan(view, cursor, count);
     if let Some(pattern) = pattern.map(Pattern::new) {
         members.retain(|(member, _)| pattern.matches(member));
     }

@@ -8,7 +8,7 @@ use hostd_sdk::prelude::*;
 use super::{find, in_order, open, reply, score};
 use crate::errors;
 use crate::events::Event;
-use crate::store::{Collection, Elements, Entry, Kind, stored_score};
+use crate::store::{Collection, Elements, Entry, Kind, Member, Span, stored_score};
 
 pub(crate) struct Scores;
 
@@ -162,8 +162,9 @@ impl Scores {
     /// Iterates over the members in steps.
     ///
     /// Replies with the cursor for the next step, and some members with their scores. Start with cursor 0. A reply with
-    /// cursor 0 is the last one. COUNT is the number of members that a step looks at, 10 by default. MATCH selects
-    /// members by a pattern, as KEYS does. A member that is there during the whole iteration is returned exactly once.
+    /// cursor 0 is the last one. COUNT is the number of members that a step looks at, 10 by default; a small
+    /// sorted set comes in one step. MATCH selects members by a pattern, as KEYS does. A member that is there
+    /// during the whole iteration is returned exactly once.
     ///
     /// Cost grows with COUNT, not with the number of members.
     #[read(
@@ -186,19 +187,21 @@ impl Scores {
         }
         let count = u32::try_from(count).unwrap_or(u32::MAX - 1);
         let pattern = pattern.map(Pattern::new);
-        let (next, found) = match find(view, &key)? {
-            Some(set) => set.members().scan(view, cursor, count),
+        let (next, mut entries) = match find(view, &key)? {
+            Some(set) if set.head.is_large => {
+                let (next, found) = set.members().scan(view, cursor, count);
+                let entry = |(member, value): Member| Entry {
+                    score: stored_score(&value),
+                    member,
+                };
+                (next, found.into_iter().map(entry).collect())
+            }
+            // As in Redis, a small sorted set comes in one step, and in its order.
+            Some(set) => (0, set.entries(view, &Span::all(), false, 0, u64::MAX)),
             None => (0, Vec::new()),
         };
-        let mut entries = Vec::with_capacity(found.len());
-        for (member, value) in found {
-            if pattern
-                .as_ref()
-                .is_none_or(|pattern| pattern.matches(&member))
-            {
-                let score = stored_score(&value);
-                entries.push(Entry { score, member });
-            }
+        if let Some(pattern) = pattern {
+            entries.retain(|entry| pattern.matches(&entry.member));
         }
         Ok((next.to_string(), reply(entries, true)))
     }

@@ -35,6 +35,8 @@ pub(super) const HASHES: u64 = 1 << (8 * HASH_BYTES);
 pub(crate) struct Members {
     /// What the keys of their rows begin with.
     prefix: Vec<u8>,
+    /// How many bytes follow the value in a row, as `fields` says.
+    number_bytes: usize,
 }
 
 /// A member and its value.
@@ -45,13 +47,15 @@ impl Elements {
     pub(crate) fn members(&self) -> Members {
         Members {
             prefix: self.row_key(MEMBER, &[]),
+            number_bytes: self.number_bytes(),
         }
     }
 }
 
 impl Members {
     pub(crate) fn get(&self, view: &View, member: &[u8]) -> Option<Vec<u8>> {
-        view.state().get(self.row_key(member))
+        let row = view.state().get(self.row_key(member))?;
+        Some(self.value_in(row))
     }
 
     pub(crate) fn contains(&self, view: &View, member: &[u8]) -> bool {
@@ -60,7 +64,17 @@ impl Members {
 
     /// The values of several members, in one call to the host.
     pub(crate) fn get_many(&self, view: &View, members: &[Vec<u8>]) -> Vec<Option<Vec<u8>>> {
-        let rows: Vec<_> = members.iter().map(|member| self.row_key(member)).collect();
+        let rows = self.rows(view, members.iter()).into_iter();
+        rows.map(|row| Some(self.value_in(row?))).collect()
+    }
+
+    /// What the rows of several members hold, in one call to the host.
+    pub(super) fn rows<'a>(
+        &self,
+        view: &View,
+        members: impl Iterator<Item = &'a Vec<u8>>,
+    ) -> Vec<Option<Vec<u8>>> {
+        let rows: Vec<_> = members.map(|member| self.row_key(member)).collect();
         let rows: Vec<&[u8]> = rows.iter().map(Vec::as_slice).collect();
         view.state().get_many(&rows)
     }
@@ -73,7 +87,7 @@ impl Members {
     }
 
     /// Adds several members, or changes their values, in one call to the host. The caller counts.
-    pub(crate) fn put_many<'a>(
+    pub(super) fn put_many<'a>(
         &self,
         ctx: &Context,
         members: impl IntoIterator<Item = (&'a [u8], &'a [u8])>,
@@ -113,6 +127,7 @@ impl Members {
     pub(crate) fn visit(&self, view: &View, mut visit: impl FnMut(&[u8], &[u8])) {
         let mut scan = view.state().scan(self.hashed(0, HASHES));
         while let Some((row, value)) = scan.next_pair() {
+            let value = &value[..value.len() - self.number_bytes];
             visit(&self.member_in(view, row), value);
         }
     }
@@ -139,46 +154,32 @@ impl Members {
         if cursor >= HASHES {
             return (0, Vec::new());
         }
-        let (next, rows) = self.step(view, cursor, count, |range| range);
-        (next % HASHES, self.members_of(view, rows))
-    }
-
-    /// The hashes of about `count` members from a hash on, after the hash at which the others begin.
-    pub(super) fn hashes(&self, view: &View, first: u64, count: u32) -> (u64, Vec<u64>) {
-        let (next, rows) = self.step(view, first, count, KeyRange::keys_only);
-        (
-            next,
-            rows.iter().map(|(row, _)| self.hash_in(row)).collect(),
-        )
-    }
-
-    /// About `count` rows from a hash on, after the hash at which the others begin. `read` says how they are read.
-    fn step(
-        &self,
-        view: &View,
-        first: u64,
-        count: u32,
-        read: impl Fn(KeyRange) -> KeyRange,
-    ) -> (u64, Vec<Member>) {
         let count = count.max(1);
-        let range = read(self.hashed(first, HASHES));
+        let range = self.hashed(cursor, HASHES);
         let rows = view.state().scan(range.limit(count.saturating_add(1)));
         let mut rows: Vec<_> = rows.collect();
         let Some((next, _)) = rows.get(count as usize) else {
-            return (HASHES, rows);
+            return (0, self.members_of(view, rows));
         };
         // Members with the same hash belong to the same step.
         let mut next = self.hash_in(next);
         if self.hash_in(&rows[0].0) == next {
-            rows = view
-                .state()
-                .scan(read(self.hashed(next, next + 1)))
-                .collect();
+            rows = view.state().scan(self.hashed(next, next + 1)).collect();
             next += 1;
         } else {
             rows.retain(|(row, _)| self.hash_in(row) < next);
         }
-        (next, rows)
+        (next % HASHES, self.members_of(view, rows))
+    }
+
+    /// The hashes of the members in a range.
+    pub(super) fn hashes(&self, view: &View, range: KeyRange) -> Vec<u64> {
+        let mut hashes = Vec::new();
+        let mut scan = view.state().scan(range.keys_only());
+        while let Some((row, _)) = scan.next_pair() {
+            hashes.push(self.hash_in(row));
+        }
+        hashes
     }
 
     /// The rows of members whose hashes are in a range.
@@ -231,8 +232,18 @@ impl Members {
         (member.len() > SHORT_BYTES_MAX).then(|| self.long_key(&digest(member)))
     }
 
+    fn value_in(&self, mut row: Vec<u8>) -> Vec<u8> {
+        row.truncate(row.len() - self.number_bytes);
+        row
+    }
+
     fn members_of(&self, view: &View, rows: Vec<Member>) -> Vec<Member> {
-        let member = |(row, value): Member| (self.member_in(view, &row).into_owned(), value);
+        let member = |(row, value): Member| {
+            (
+                self.member_in(view, &row).into_owned(),
+                self.value_in(value),
+            )
+        };
         rows.into_iter().map(member).collect()
     }
 }

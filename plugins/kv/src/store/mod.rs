@@ -22,13 +22,15 @@
 //! that exists the whole time exactly once. IDs of collections are such numbers, too.
 //!
 //! `rows` has the keys of these rows, `record` and `head` their values. `read` answers questions. `changes` changes keys.
-//! `collection` is a key with elements: `members` keeps those of hashes and sets, `places` those of lists. `order` and
-//! `ranks` sort the members of sorted sets. `ends` and `pile` keep the cost even while a sorted set or a set is emptied.
+//! `collection` is a key with elements: `members` keeps those of hashes and sets, `places` those of lists. `fields`
+//! keeps the order of small hashes. `order` and `ranks` sort the members of sorted sets.
+//! `ends` and `pile` keep the cost even while a sorted set or a set is emptied.
 
 mod changes;
 mod collection;
 mod draws;
 mod ends;
+mod fields;
 mod head;
 mod members;
 mod order;

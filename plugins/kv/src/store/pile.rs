@@ -7,7 +7,7 @@
 //! Only `SPOP` makes a pile, a few members with each draw, in the order of their hashes. Other sets pay nothing for it.
 //! The hashes are in rows `p` number, except for the last few, which are in the head.
 
-use hostd_sdk::prelude::*;
+use hostd_sdk::{Argument as _, prelude::*};
 
 use super::collection::Elements;
 use super::members::{HASH_BYTES, HASHES, Members, hash, hash_bytes, hash_from};
@@ -19,8 +19,9 @@ const PILE: u8 = b'p';
 const ROW_HASHES: u64 = 32;
 const ROW_BYTES: usize = ROW_HASHES as usize * HASH_BYTES;
 
-/// How many members a draw adds to the pile until it has all.
-const LISTED_AT_ONCE: u32 = 32;
+/// How many members are added to the pile for each that is drawn, until it has all, and how many by one command.
+const LISTED_PER_DRAW: u64 = 16;
+const LISTED_MAX: u64 = 4_000;
 
 /// More members than this are drawn together, without the pile.
 const POPPED_MAX: u64 = 1_000;
@@ -90,20 +91,22 @@ impl Pile {
         taken
     }
 
-    /// Adds the next members that the pile does not have.
-    fn grow(&mut self, ctx: &Context, set: &Elements, members: &Members) {
-        let (end, hashes) = members.hashes(ctx, self.end, LISTED_AT_ONCE);
+    /// Adds the next `count` members that the pile does not have, and those with the same hash as the last one.
+    fn grow(&mut self, ctx: &Context, set: &Elements, members: &Members, count: u32) {
+        let mut hashes = members.hashes(ctx, members.hashed(self.end, HASHES).limit(count));
+        self.end = HASHES;
+        if let Some(&last) = hashes.get(count as usize - 1) {
+            hashes.retain(|hash| *hash < last);
+            hashes.extend(members.hashes(ctx, members.hashed(last, last + 1)));
+            self.end = last + 1;
+        }
         for hash in hashes {
             self.push(ctx, set, hash);
         }
-        self.end = end;
     }
 
     /// Draws a member and removes it from the pile. Each has the same chance, whether the pile has it or not.
     fn draw(&mut self, ctx: &Context, set: &Elements, members: &Members) -> Vec<u8> {
-        if self.end < HASHES {
-            self.grow(ctx, set, members);
-        }
         let index = ctx.random().below(set.head.count);
         if index >= self.length() {
             return members.draw_from(ctx, self.end, set.head.count - self.length());
@@ -118,8 +121,17 @@ fn row_key(set: &Elements, number: u64) -> Vec<u8> {
     set.row_key(PILE, &number.to_be_bytes())
 }
 
-/// Changes of the members of a set.
+/// The members of a set.
 impl Elements {
+    /// All members; those of a small set, which are whole numbers, in rising order.
+    pub(crate) fn set_members(&self, view: &View) -> Vec<Vec<u8>> {
+        let mut members = self.members().all(view);
+        if !self.head.is_large {
+            members.sort_by_cached_key(|member| i64::parse(member.clone()).ok());
+        }
+        members
+    }
+
     /// Adds members that the set does not have.
     pub(crate) fn add_members(&mut self, ctx: &Context, members: &[Vec<u8>]) {
         let rows = members.iter().map(|member| (&member[..], &[][..]));
@@ -151,11 +163,16 @@ impl Elements {
     pub(crate) fn pop_members(&mut self, ctx: &Context, wanted: u64) -> Vec<Vec<u8>> {
         let (members, count) = (self.members(), self.head.count);
         let pile = Pile::of(self).or_else(|| (count > ROW_HASHES).then(Pile::default));
-        let Some(mut pile) = pile.filter(|_| wanted < count && wanted <= POPPED_MAX) else {
+        let Some(mut pile) = pile.filter(|_| wanted < count && (1..=POPPED_MAX).contains(&wanted))
+        else {
             let drawn = members.draw_different(ctx, count, wanted);
             self.remove_members(ctx, &drawn);
             return drawn;
         };
+        if pile.end < HASHES {
+            let listed = (wanted * LISTED_PER_DRAW).min(LISTED_MAX);
+            pile.grow(ctx, self, &members, listed as u32);
+        }
         let mut drawn = Vec::with_capacity(wanted as usize);
         for index in 0..wanted as usize {
             drawn.push(pile.draw(ctx, self, &members));

@@ -7,6 +7,9 @@ use hostd_testing::{Host, host};
 const ELEMENTS: usize = 10_000;
 const AT_ONCE: usize = 500;
 
+/// So many rounds come before the first measurement. The first calls of `SPOP` cost more, because they make its pile.
+const FIRST_ROUNDS: usize = 3;
+
 /// Calls a command whose words are separated by spaces.
 fn call(host: &mut Host, command: &str) {
     let words: Vec<_> = command.split(' ').collect();
@@ -39,14 +42,15 @@ fn assert_even_cost(mut host: Host, consume: &str, steps: &[&str]) {
         let fuel = steps.iter().map(|step| repeat(host, step, 0, 30));
         fuel.collect()
     };
-    repeat(&mut host, consume, 0, 1);
+    for round in 0..FIRST_ROUNDS {
+        repeat(&mut host, consume, round, 1);
+    }
     let early = measure(&mut host);
-    for round in 1..ELEMENTS / AT_ONCE - 1 {
+    for round in FIRST_ROUNDS..ELEMENTS / AT_ONCE - 1 {
         repeat(&mut host, consume, round, 1);
     }
     let late = measure(&mut host);
     for ((step, early), late) in steps.iter().zip(early).zip(late) {
-        println!("{early} {late} {step}");
         assert!(late < early * 3 / 2, "{step}: from {early} to {late}");
     }
 }

@@ -1,0 +1,131 @@
+//! The fields of a hash, in the order in which they were added.
+//!
+//! Redis has this order while a hash is small, and programs rely on it. So each value of a hash that began small is
+//! followed by the number of its field, and the head has the next number. Hashes that began large, and those of version 3,
+//! have neither.
+
+use hostd_sdk::prelude::*;
+
+use super::collection::Elements;
+use super::head::Kind;
+use super::members::{HASHES, Member};
+use super::read::READ_AT_ONCE;
+
+/// Size of the number after a value.
+const NUMBER_BYTES: usize = 8;
+
+/// Redis encodes a hash differently if it has more fields than this, or a longer field or value.
+const SMALL_FIELDS_MAX: u64 = 512;
+const SMALL_BYTES_MAX: usize = 64;
+
+/// Where an existing field is in the order. It stays there when its value changes.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Position(u64);
+
+impl Elements {
+    /// How many bytes follow the value in each member's row.
+    pub(super) fn number_bytes(&self) -> usize {
+        let is_numbered = self.head.kind == Kind::Hash && !self.head.rest.is_empty();
+        if is_numbered { NUMBER_BYTES } else { 0 }
+    }
+
+    /// The value and the position of a field.
+    pub(crate) fn field(&self, view: &View, name: &[u8]) -> Option<(Vec<u8>, Position)> {
+        if self.head.count == 0 {
+            return None;
+        }
+        let mut row = view.state().get(self.members().row_key(name))?;
+        let position = self.position_in(&row);
+        row.truncate(row.len() - self.number_bytes());
+        Some((row, position))
+    }
+
+    /// The positions of those of these fields that exist. Their values may be large.
+    pub(crate) fn positions(&self, view: &View, fields: &[Member]) -> Vec<Option<Position>> {
+        if let [(name, _)] = fields {
+            return vec![self.field(view, name).map(|(_, position)| position)];
+        }
+        if self.head.count == 0 {
+            return vec![None; fields.len()];
+        }
+        let members = self.members();
+        let rows = fields
+            .chunks(READ_AT_ONCE)
+            .flat_map(|fields| members.rows(view, fields.iter().map(|(name, _)| name)));
+        rows.map(|row| Some(self.position_in(&row?))).collect()
+    }
+
+    /// Sets different fields, given with the positions of those that exist. Returns how many are new.
+    pub(crate) fn put_fields(
+        &mut self,
+        ctx: &Context,
+        mut fields: Vec<Member>,
+        positions: &[Option<Position>],
+    ) -> u64 {
+        let is_new = self.head.count == 0;
+        let added = positions.iter().filter(|old| old.is_none()).count() as u64;
+        self.head.count += added;
+        let is_long = |(name, value): &Member| name.len().max(value.len()) > SMALL_BYTES_MAX;
+        self.head.is_large |= self.head.count > SMALL_FIELDS_MAX || fields.iter().any(is_long);
+        if is_new && !self.head.is_large {
+            self.head.rest = vec![0; NUMBER_BYTES];
+        }
+        if let Some(stored) = self.head.rest.first_chunk_mut() {
+            let mut next = u64::from_le_bytes(*stored);
+            for ((_, value), old) in fields.iter_mut().zip(positions) {
+                let Position(number) = old.unwrap_or(Position(next));
+                next += u64::from(old.is_none());
+                value.reserve_exact(NUMBER_BYTES);
+                value.extend_from_slice(&number.to_le_bytes());
+            }
+            *stored = next.to_le_bytes();
+        }
+        let rows = fields.iter().map(|(name, row)| (&name[..], &row[..]));
+        self.members().put_many(ctx, rows);
+        added
+    }
+
+    /// All fields with their values; those of a small hash in the order in which they were added.
+    pub(crate) fn fields(&self, view: &View) -> Vec<Member> {
+        let members = self.members();
+        // With the limit, the scan needs no further call to find its end.
+        let count = u32::try_from(self.head.count).unwrap_or(u32::MAX);
+        let mut scan = view.state().scan(members.hashed(0, HASHES).limit(count));
+        let mut fields = Vec::new();
+        let mut order = Vec::new();
+        while let Some((key, row)) = scan.next_pair() {
+            if !self.head.is_large {
+                order.push((self.position_in(row), fields.len()));
+            }
+            let value = row[..row.len() - self.number_bytes()].to_vec();
+            fields.push((members.member_in(view, key).into_owned(), value));
+        }
+        if self.head.is_large {
+            return fields;
+        }
+        order.sort_unstable();
+        let order = order.into_iter();
+        order
+            .map(|(_, index)| core::mem::take(&mut fields[index]))
+            .collect()
+    }
+
+    fn position_in(&self, row: &[u8]) -> Position {
+        let number = row.last_chunk().filter(|_| self.number_bytes() > 0);
+        Position(number.map_or(0, |number| u64::from_le_bytes(*number)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::head::Head;
+    use super::*;
+
+    #[test]
+    fn values_of_a_hash_of_version_3_have_no_numbers() {
+        let head = [&[1, 0][..], &7u64.to_le_bytes(), &2u64.to_le_bytes()].concat();
+        let head = Head::from_bytes(&head);
+        assert_eq!((head.kind, head.is_large), (Kind::Hash, false));
+        assert_eq!(Elements { head }.number_bytes(), 0);
+    }
+}
