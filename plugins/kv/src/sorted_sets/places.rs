@@ -432,7 +432,9 @@ impl Search {
                     });
                 }
             }
-            if self.any && self.count.is_some_and(|count| found.len() >= count) {
+            if let Some(count) = self.count.filter(|count| self.any && found.len() >= *count) {
+                // ANY sorts the first places that are found, not all of their cell.
+                found.truncate(count);
                 break;
             }
         }

@@ -212,7 +212,7 @@ impl Elements {
             level = level.max(ranks::level(&entry.member));
         }
         let (one, other) = (first.place(), last.place());
-        let (first, last) = ((&one).min(&other), (&one).max(&other));
+        let (first, last) = (one.as_slice().min(&other), one.as_slice().max(&other));
         self.count_removed(ctx, first, last, removed, level, &mut rows);
         write(ctx, &rows);
         self.narrow_ends(ctx, first, last, removed);
