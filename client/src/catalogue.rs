@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hostd_protocol::{Access, PluginDescription};
+use hostd_protocol::{Access, PluginDescription, database};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -64,6 +64,8 @@ impl Table {
             (None, Some((plugin, command))) => (Some(plugin), command),
             (plugin, _) => (plugin, command),
         };
+        let plugin = plugin.map(|name| database::split(name).0);
+        let plugin = plugin.filter(|plugin| !plugin.is_empty());
         let found = match self.commands.get(command) {
             Some(found) => found,
             None => self.commands.get(&command.to_ascii_lowercase())?,

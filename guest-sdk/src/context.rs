@@ -4,8 +4,9 @@ use core::marker::PhantomData;
 use core::ops::Deref;
 use core::time::Duration;
 
+use crate::bindings::hostd::plugin::caller;
 use crate::state::{Cell, Counter, List, Map, State, StateKey, StateValue};
-use crate::{Random, ReadOnly, Time, Timer, events};
+use crate::{Databases, Random, ReadOnly, Time, Timer, events};
 
 /// The state that a read command sees, and its time. Neither changes while the command runs.
 ///
@@ -82,6 +83,17 @@ impl View {
         })
     }
 
+    /// Who calls, as access rules name it: the name in the client's certificate, or the user that it logged in as. It is
+    /// empty for a timer and in a migration.
+    pub fn caller(&self) -> String {
+        caller::identity()
+    }
+
+    /// The plugin's databases, to read another one.
+    pub fn databases(&self) -> Databases<'_, ReadOnly> {
+        Databases::new()
+    }
+
     /// The command's random numbers.
     pub fn random(&self) -> Random<'_> {
         Random::new()
@@ -154,6 +166,11 @@ impl Context {
     /// A timer, to set or cancel. The method with `#[wake]` gets its id.
     pub fn timer<Id: AsRef<[u8]>>(&self, id: Id) -> Timer<'_, Id> {
         Timer::new(id)
+    }
+
+    /// The plugin's databases, to work on another one, or to empty or exchange them.
+    pub fn databases(&self) -> Databases<'_> {
+        Databases::new()
     }
 
     /// Publishes an event to the subscribers of `topic`. They get it once the command has taken effect, and not at

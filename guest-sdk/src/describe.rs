@@ -22,6 +22,8 @@ pub struct PluginInfo {
     pub migrates_by_key: bool,
     /// Which parts of its state may be watched.
     pub watched: &'static [crate::Watched],
+    /// How many databases it has.
+    pub databases: u32,
     /// Its commands, a table for each group.
     pub commands: &'static [&'static [CommandInfo]],
 }
@@ -33,6 +35,8 @@ pub struct CommandInfo {
     pub name: &'static str,
     /// Whether it goes through the log.
     pub is_write: bool,
+    /// Whether its callers can wait until it replies something else than nil.
+    pub waits: bool,
     /// Its arguments.
     pub arguments: &'static [ArgumentInfo],
     /// First paragraph of the help.
@@ -81,6 +85,7 @@ impl CommandInfo {
         Self {
             name: "",
             is_write: false,
+            waits: false,
             arguments: &[],
             summary: "",
             details: "",

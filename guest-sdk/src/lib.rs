@@ -70,6 +70,12 @@
 //!
 //! For work that is too much for one command, a command starts a [job](Context::job) and replies at once. A method
 //! with [`#[step]`](macro@step) then does the work piece by piece.
+//!
+//! # Callers, databases, waiting
+//!
+//! [`View::caller`] tells who calls. With `#[plugin(databases = 16)]`, clients choose one of several [`Databases`]. A command
+//! with `#[write(waits)]` or `#[read(waits)]` gets the argument `WAIT duration`: while it replies nil, hostd keeps its Redis
+//! client, and calls it again when a watched key or a topic changes that one of its key arguments names.
 
 #![deny(unsafe_code)]
 
@@ -81,6 +87,7 @@ mod arguments;
 pub mod bindings;
 mod clock;
 mod context;
+mod databases;
 mod describe;
 mod events;
 pub mod log;
@@ -98,6 +105,7 @@ pub use access::{Access, ReadOnly, ReadWrite};
 pub use arguments::{Argument, ArgumentType, Key};
 pub use clock::Time;
 pub use context::{Context, View};
+pub use databases::Databases;
 pub use hostd_sdk_macros::{
     IntoReply, StateValue, commands, migrate, migrate_key, plugin, read, step, wake, write,
 };

@@ -91,6 +91,16 @@ impl<P: Plugin> Guest for P {
         P::INFO.watched.iter().map(Watched::describe).collect()
     }
 
+    fn database_count() -> u32 {
+        P::INFO.databases
+    }
+
+    fn waiting_commands() -> Vec<String> {
+        let commands = P::INFO.commands.iter().copied().flatten();
+        let waiting = commands.filter(|command| command.waits);
+        waiting.map(|command| command.name.to_owned()).collect()
+    }
+
     fn apply(command: String, arguments: Vec<Vec<u8>>) -> Result<Tokens> {
         start();
         let mut arguments = Arguments::new(arguments, P::ERRORS);

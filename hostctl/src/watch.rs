@@ -129,7 +129,7 @@ fn lines(item: &WatchItem) -> Page {
                     ChangeEvent::Published { topic, payload } => {
                         words(event("publish"), &[topic.as_bytes(), payload])
                     }
-                    ChangeEvent::Renewed => continue,
+                    ChangeEvent::Renewed => words(event("renewed"), &[]),
                 });
             }
         }

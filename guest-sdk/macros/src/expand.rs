@@ -45,6 +45,8 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
     }
     let errors = arguments.errors();
     let watched = &arguments.watched;
+    let databases = arguments.databases.as_ref();
+    let databases = databases.map_or_else(|| quote!(1), |count| quote!(#count));
     let groups = &arguments.groups;
     let wake = methods.wake.as_ref().map(|handler| wake(owner, handler));
     let (job_kinds, step) = (step::constants(&methods), step::step(&methods));
@@ -72,6 +74,7 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
                     migrates: &[#(#migrates),*],
                     migrates_by_key: #by_key,
                     watched: &[#(#watched),*],
+                    databases: #databases,
                     commands: &[
                         <#owner as Commands>::COMMANDS,
                         #(<#groups as Commands>::COMMANDS),*
@@ -125,6 +128,10 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
             ::core::assert!(
                 names_are_unique(INFO.commands),
                 "two commands of the plugin have the same name"
+            );
+            ::core::assert!(
+                ::core::matches!(INFO.databases, 1..=64),
+                "a plugin has 1 to 64 databases"
             );
             exported::<#owner>();
         };
@@ -243,6 +250,7 @@ fn info(command: &Command) -> TokenStream {
     let Command {
         name,
         is_write,
+        waits,
         help,
         examples,
         parameters,
@@ -255,6 +263,7 @@ fn info(command: &Command) -> TokenStream {
         CommandInfo {
             name: #name,
             is_write: #is_write,
+            waits: #waits,
             arguments: &[#(#arguments),*],
             summary: #summary,
             details: #details,
@@ -296,7 +305,9 @@ fn runner(owner: &Ident, index: usize, command: &Command) -> TokenStream {
     } else {
         quote!(&::hostd_sdk::View)
     };
-    let pass = parameters.iter().map(Parameter::pass);
+    // The time to wait is for the host.
+    let own = &parameters[..parameters.len() - usize::from(command.waits)];
+    let pass = own.iter().map(Parameter::pass);
     let pass_context = command.takes_context.then(|| quote!(ctx,));
     // Uses the method's span, so that an error about an invalid reply type points to the method.
     let call = quote_spanned! { method.span() =>

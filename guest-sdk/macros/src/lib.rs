@@ -59,6 +59,7 @@ use syn::Error;
 /// - `reads = [N, …]`: other layouts that this code can read without migration;
 /// - `migrates = [N, …]`: layouts from which [`macro@migrate_key`] or [`macro@migrate`] makes this
 ///   one;
+/// - `databases = 16`: how many states it has for clients to choose from, 1 by default and 64 at most.
 /// - `errors = "redis"`: use Redis's wording for errors about arguments.
 ///
 /// Methods with [`macro@write`] and [`macro@read`] are commands; at most one each has [`macro@wake`]
@@ -94,7 +95,8 @@ pub fn commands(arguments: TokenStream, item: TokenStream) -> TokenStream {
 ///
 /// Its first parameter is usually `ctx: &Context`; the others are its arguments. The command is
 /// named as the method is, with dashes for underscores, or by `name = "…"`. Any number of
-/// `example = "…"` show calls as one would type them.
+/// `example = "…"` show calls as one would type them. `waits` adds the argument `WAIT duration`: so long a Redis client
+/// waits while the command replies nil.
 #[proc_macro_attribute]
 pub fn write(_: TokenStream, item: TokenStream) -> TokenStream {
     misplaced("write", item)
@@ -104,7 +106,8 @@ pub fn write(_: TokenStream, item: TokenStream) -> TokenStream {
 ///
 /// Its first parameter is usually `view: &View`; the others are its arguments. The command is
 /// named as the method is, with dashes for underscores, or by `name = "…"`. Any number of
-/// `example = "…"` show calls as one would type them.
+/// `example = "…"` show calls as one would type them. `waits` adds the argument `WAIT duration`: so long a Redis client
+/// waits while the command replies nil.
 #[proc_macro_attribute]
 pub fn read(_: TokenStream, item: TokenStream) -> TokenStream {
     misplaced("read", item)

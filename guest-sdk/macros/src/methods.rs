@@ -30,6 +30,8 @@ pub(crate) struct Command {
     pub(crate) method: Ident,
     pub(crate) name: String,
     pub(crate) is_write: bool,
+    /// Whether it can wait. Its last parameter is then the time, which the method does not have.
+    pub(crate) waits: bool,
     pub(crate) help: Help,
     pub(crate) examples: Vec<String>,
     /// Whether its first parameter is the context.
@@ -151,14 +153,19 @@ impl Command {
         let ident = method.sig.ident.clone();
         let mut name = parameter::display_name(&ident);
         let mut examples = Vec::new();
+        let mut waits = false;
         if !matches!(attribute.meta, syn::Meta::Path(_)) {
             attribute.parse_nested_meta(|meta| {
                 if meta.path.is_ident("name") {
                     name = command_name(&meta.value()?.parse()?)?;
                 } else if meta.path.is_ident("example") {
                     examples.push(meta.value()?.parse::<LitStr>()?.value());
+                } else if meta.path.is_ident("waits") {
+                    waits = true;
                 } else {
-                    return Err(meta.error("expected `name = \"...\"` or `example = \"...\"`"));
+                    return Err(
+                        meta.error("expected `name = \"...\"`, `example = \"...\"` or `waits`")
+                    );
                 }
                 Ok(())
             })?;
@@ -184,12 +191,18 @@ impl Command {
             reason = "the parameters are the command's arguments"
         )]));
         let takes_context = takes_context(method, role)?;
-        let parameters = parameters(method, usize::from(takes_context))?;
+        let mut parameters = parameters(method, usize::from(takes_context))?;
+        if waits {
+            let mut time =
+                parse_quote!(#[keyword("WAIT")] duration: Option<::core::time::Duration>);
+            parameters.push(Parameter::parse(parameters.len(), &mut time)?);
+        }
         parameter::check_order(&parameters)?;
         Ok(Self {
             method: ident,
             name,
             is_write: role == Role::Write,
+            waits,
             help,
             examples,
             takes_context,

@@ -18,6 +18,7 @@ pub(crate) struct Arguments {
     pub(crate) reads: Vec<Expr>,
     pub(crate) migrates: Vec<Expr>,
     pub(crate) watched: Vec<Expr>,
+    pub(crate) databases: Option<Expr>,
     pub(crate) redis_errors: bool,
 }
 
@@ -54,6 +55,8 @@ impl Arguments {
         } else if path.is_ident("watched") {
             let list: ExprArray = meta.value()?.parse()?;
             self.watched = list.elems.into_iter().collect();
+        } else if path.is_ident("databases") {
+            self.databases = Some(meta.value()?.parse()?);
         } else if path.is_ident("errors") {
             let wording: LitStr = meta.value()?.parse()?;
             self.redis_errors = match wording.value().as_str() {
@@ -68,7 +71,7 @@ impl Arguments {
             };
         } else {
             return Err(meta.error(
-                "expected name, version, summary, groups, state_version, reads, migrates, watched or errors",
+                "expected name, version, summary, groups, state_version, reads, migrates, watched, databases or errors",
             ));
         }
         Ok(())

@@ -10,6 +10,72 @@ pub type Reply = hostd::plugin::types::Reply;
 pub type Rejection = hostd::plugin::types::Rejection;
 #[doc(hidden)]
 #[allow(non_snake_case, unused_unsafe)]
+pub unsafe fn _export_database_count_cabi<T_: Guest>() -> i32 {
+    unsafe {
+        #[cfg(target_arch = "wasm32")] _rt::run_ctors_once();
+        let result0 = { T_::database_count() };
+        _rt::as_i32(result0)
+    }
+}
+#[doc(hidden)]
+#[allow(non_snake_case, unused_unsafe)]
+pub unsafe fn _export_waiting_commands_cabi<T_: Guest>() -> *mut u8 {
+    unsafe {
+        #[cfg(target_arch = "wasm32")] _rt::run_ctors_once();
+        let result0 = { T_::waiting_commands() };
+        let ptr1 = (&raw mut _RET_AREA.0).cast::<u8>();
+        let vec3 = result0;
+        let len3 = vec3.len();
+        let layout3 = _rt::alloc::Layout::from_size_align(
+                vec3.len() * (2 * ::core::mem::size_of::<*const u8>()),
+                ::core::mem::size_of::<*const u8>(),
+            )
+            .unwrap();
+        let (result3, _cleanup3) = wit_bindgen::rt::Cleanup::new(layout3);
+        if let Some(cleanup) = _cleanup3 {
+            cleanup.forget();
+        }
+        for (i, e) in vec3.into_iter().enumerate() {
+            let base = result3.add(i * (2 * ::core::mem::size_of::<*const u8>()));
+            {
+                let vec2 = (e.into_bytes()).into_boxed_slice();
+                let ptr2 = vec2.as_ptr().cast::<u8>();
+                let len2 = vec2.len();
+                ::core::mem::forget(vec2);
+                *base.add(::core::mem::size_of::<*const u8>()).cast::<usize>() = len2;
+                *base.add(0).cast::<*mut u8>() = ptr2.cast_mut();
+            }
+        }
+        *ptr1.add(::core::mem::size_of::<*const u8>()).cast::<usize>() = len3;
+        *ptr1.add(0).cast::<*mut u8>() = result3;
+        ptr1
+    }
+}
+#[doc(hidden)]
+#[allow(non_snake_case)]
+pub unsafe fn __post_return_waiting_commands<T_: Guest>(arg0: *mut u8) {
+    unsafe {
+        let l0 = *arg0.add(0).cast::<*mut u8>();
+        let l1 = *arg0.add(::core::mem::size_of::<*const u8>()).cast::<usize>();
+        let base4 = l0;
+        let len4 = l1;
+        for i in 0..len4 {
+            let base = base4.add(i * (2 * ::core::mem::size_of::<*const u8>()));
+            {
+                let l2 = *base.add(0).cast::<*mut u8>();
+                let l3 = *base.add(::core::mem::size_of::<*const u8>()).cast::<usize>();
+                _rt::cabi_dealloc(l2, l3, 1);
+            }
+        }
+        _rt::cabi_dealloc(
+            base4,
+            len4 * (2 * ::core::mem::size_of::<*const u8>()),
+            ::core::mem::size_of::<*const u8>(),
+        );
+    }
+}
+#[doc(hidden)]
+#[allow(non_snake_case, unused_unsafe)]
 pub unsafe fn _export_describe_cabi<T_: Guest>() -> *mut u8 {
     unsafe {
         #[cfg(target_arch = "wasm32")] _rt::run_ctors_once();
@@ -1679,6 +1745,16 @@ pub unsafe fn __post_return_migrate_key<T_: Guest>(arg0: *mut u8) {
     }
 }
 pub trait Guest {
+    /// Returns how many databases the plugin has, from 1 to 64. Clients choose one with Redis's `SELECT`, or as
+    /// `plugin@3`. Without this export there is only database 0.
+    #[allow(async_fn_in_trait)]
+    fn database_count() -> u32;
+    /// Returns the names of commands that can wait. Each has a keyword argument `WAIT` with a duration, such as `30s`,
+    /// and replies nil if there is nothing for its caller. Then the host keeps a Redis client for up to this time. It
+    /// calls the command again whenever the plugin writes a watched key, or publishes on a topic, that one of the command's
+    /// key arguments names.
+    #[allow(async_fn_in_trait)]
+    fn waiting_commands() -> _rt::Vec<_rt::String>;
     /// Returns the plugin's name, versions and commands. The host calls it when it looks at a new version. It must
     /// not depend on state, time or random numbers.
     #[allow(async_fn_in_trait)]
@@ -1728,11 +1804,18 @@ pub trait Guest {
 }
 #[doc(hidden)]
 #[macro_export]
-macro_rules! __export_world_plugin_cabi {
+macro_rules! __export_world_extended_cabi {
     ($ty:ident with_types_in $($path_to_types:tt)*) => {
-        const _ : () = { #[unsafe (export_name = "describe")] unsafe extern "C" fn
-        export_describe() -> * mut u8 { unsafe { $($path_to_types)*::
-        _export_describe_cabi::<$ty > () } } #[unsafe (export_name =
+        const _ : () = { #[unsafe (export_name = "database-count")] unsafe extern "C" fn
+        export_database_count() -> i32 { unsafe { $($path_to_types)*::
+        _export_database_count_cabi::<$ty > () } } #[unsafe (export_name =
+        "waiting-commands")] unsafe extern "C" fn export_waiting_commands() -> * mut u8 {
+        unsafe { $($path_to_types)*:: _export_waiting_commands_cabi::<$ty > () } }
+        #[unsafe (export_name = "cabi_post_waiting-commands")] unsafe extern "C" fn
+        _post_return_waiting_commands(arg0 : * mut u8,) { unsafe { $($path_to_types)*::
+        __post_return_waiting_commands::<$ty > (arg0) } } #[unsafe (export_name =
+        "describe")] unsafe extern "C" fn export_describe() -> * mut u8 { unsafe {
+        $($path_to_types)*:: _export_describe_cabi::<$ty > () } } #[unsafe (export_name =
         "cabi_post_describe")] unsafe extern "C" fn _post_return_describe(arg0 : * mut
         u8,) { unsafe { $($path_to_types)*:: __post_return_describe::<$ty > (arg0) } }
         #[unsafe (export_name = "watched")] unsafe extern "C" fn export_watched() -> *
@@ -1769,7 +1852,7 @@ macro_rules! __export_world_plugin_cabi {
     };
 }
 #[doc(hidden)]
-pub use __export_world_plugin_cabi;
+pub use __export_world_extended_cabi;
 #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
 #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
 struct _RetArea(
@@ -1782,6 +1865,139 @@ static mut _RET_AREA: _RetArea = _RetArea(
 #[allow(dead_code, clippy::all)]
 pub mod hostd {
     pub mod plugin {
+        /// Who calls a command.
+        #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
+        pub mod caller {
+            #[used]
+            #[doc(hidden)]
+            static __FORCE_SECTION_REF: fn() = super::super::super::__link_custom_section_describing_imports;
+            use super::super::super::_rt;
+            #[allow(unused_unsafe, clippy::all)]
+            /// The client's identity, as access rules name it: the name in its certificate, or the user that it logged in as. It
+            /// is empty in `wake`, `migrate` and `migrate-key`.
+            #[allow(async_fn_in_trait)]
+            pub fn identity() -> _rt::String {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 2 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 2
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "hostd:plugin/caller@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "identity"]
+                        fn wit_import1(_: *mut u8);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import1(_: *mut u8) {
+                        unreachable!()
+                    }
+                    wit_import1(ptr0);
+                    let l2 = *ptr0.add(0).cast::<*mut u8>();
+                    let l3 = *ptr0
+                        .add(::core::mem::size_of::<*const u8>())
+                        .cast::<usize>();
+                    let len4 = l3;
+                    let bytes4 = _rt::Vec::from_raw_parts(l2.cast(), len4, len4);
+                    let result5 = _rt::string_lift(bytes4);
+                    result5
+                }
+            }
+        }
+        /// The databases of a plugin that exports `database-count`. Each has keys and timers of its own. `state` and `timer`
+        /// work on the selected one. Events belong to the whole plugin.
+        ///
+        /// A number that the plugin does not have ends the command with a trap.
+        #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
+        pub mod databases {
+            #[used]
+            #[doc(hidden)]
+            static __FORCE_SECTION_REF: fn() = super::super::super::__link_custom_section_describing_imports;
+            use super::super::super::_rt;
+            #[allow(unused_unsafe, clippy::all)]
+            /// The selected database. A command begins in the one that its client has chosen, and `wake` in that of its timer.
+            #[allow(async_fn_in_trait)]
+            pub fn selected() -> u32 {
+                unsafe {
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "hostd:plugin/databases@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "selected"]
+                        fn wit_import0() -> i32;
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import0() -> i32 {
+                        unreachable!()
+                    }
+                    let ret = wit_import0();
+                    ret as u32
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Selects a database for the rest of this command.
+            #[allow(async_fn_in_trait)]
+            pub fn select(number: u32) -> () {
+                unsafe {
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "hostd:plugin/databases@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "select"]
+                        fn wit_import0(_: i32);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import0(_: i32) {
+                        unreachable!()
+                    }
+                    wit_import0(_rt::as_i32(&number));
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Removes all keys and timers of the selected database, however many there are. Up to 20 000 of them are removed
+            /// one by one, as by `delete-range`. More are gone at once for everybody, and the host frees their space in the
+            /// background; watchers of these keys then have to start again.
+            #[allow(async_fn_in_trait)]
+            pub fn clear() -> () {
+                unsafe {
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "hostd:plugin/databases@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "clear"]
+                        fn wit_import0();
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import0() {
+                        unreachable!()
+                    }
+                    wit_import0();
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Exchanges the keys and timers of two databases. Watchers of their keys have to start again.
+            #[allow(async_fn_in_trait)]
+            pub fn swap(one: u32, other: u32) -> () {
+                unsafe {
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "hostd:plugin/databases@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "swap"]
+                        fn wit_import0(_: i32, _: i32);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import0(_: i32, _: i32) {
+                        unreachable!()
+                    }
+                    wit_import0(_rt::as_i32(&one), _rt::as_i32(&other));
+                }
+            }
+        }
         /// The plugin's ordered map of keys and values, both bytes. Keys sort by their bytes. Other plugins cannot read or
         /// write it. A command sees its own writes.
         ///
@@ -2918,22 +3134,13 @@ pub mod hostd {
 #[rustfmt::skip]
 mod _rt {
     #![allow(dead_code, unused_imports, clippy::all)]
+    pub use alloc_crate::string::String;
     pub use alloc_crate::vec::Vec;
-    pub unsafe fn invalid_enum_discriminant<T>() -> T {
+    pub unsafe fn string_lift(bytes: Vec<u8>) -> String {
         if cfg!(debug_assertions) {
-            panic!("invalid enum discriminant")
+            String::from_utf8(bytes).unwrap()
         } else {
-            unsafe { core::hint::unreachable_unchecked() }
-        }
-    }
-    pub use alloc_crate::alloc;
-    pub unsafe fn cabi_dealloc(ptr: *mut u8, size: usize, align: usize) {
-        if size == 0 {
-            return;
-        }
-        unsafe {
-            let layout = alloc::Layout::from_size_align_unchecked(size, align);
-            alloc::dealloc(ptr, layout);
+            unsafe { String::from_utf8_unchecked(bytes) }
         }
     }
     pub fn as_i32<T: AsI32>(t: T) -> i32 {
@@ -2995,6 +3202,23 @@ mod _rt {
             self as i32
         }
     }
+    pub unsafe fn invalid_enum_discriminant<T>() -> T {
+        if cfg!(debug_assertions) {
+            panic!("invalid enum discriminant")
+        } else {
+            unsafe { core::hint::unreachable_unchecked() }
+        }
+    }
+    pub use alloc_crate::alloc;
+    pub unsafe fn cabi_dealloc(ptr: *mut u8, size: usize, align: usize) {
+        if size == 0 {
+            return;
+        }
+        unsafe {
+            let layout = alloc::Layout::from_size_align_unchecked(size, align);
+            alloc::dealloc(ptr, layout);
+        }
+    }
     pub fn as_i64<T: AsI64>(t: T) -> i64 {
         t.as_i64()
     }
@@ -3018,17 +3242,9 @@ mod _rt {
             self as i64
         }
     }
-    pub use alloc_crate::string::String;
     #[cfg(target_arch = "wasm32")]
     pub fn run_ctors_once() {
         wit_bindgen::rt::run_ctors_once();
-    }
-    pub unsafe fn string_lift(bytes: Vec<u8>) -> String {
-        if cfg!(debug_assertions) {
-            String::from_utf8(bytes).unwrap()
-        } else {
-            unsafe { String::from_utf8_unchecked(bytes) }
-        }
     }
     pub fn as_f64<T: AsF64>(t: T) -> f64 {
         t.as_f64()
@@ -3068,35 +3284,39 @@ mod _rt {
 #[allow(unused_macros)]
 #[doc(hidden)]
 #[macro_export]
-macro_rules! __export_plugin_impl {
+macro_rules! __export_extended_impl {
     ($ty:ident) => {
         ::hostd_sdk::bindings::export_plugin!($ty with_types_in::hostd_sdk::bindings);
     };
     ($ty:ident with_types_in $($path_to_types_root:tt)*) => {
-        $($path_to_types_root)*:: __export_world_plugin_cabi!($ty with_types_in
+        $($path_to_types_root)*:: __export_world_extended_cabi!($ty with_types_in
         $($path_to_types_root)*); const _ : () = { #[rustfmt::skip] #[cfg(target_arch =
         "wasm32")] #[unsafe (link_section =
-        "component-type:wit-bindgen:0.60.0:hostd:plugin@0.1.0:plugin:imports and exports")]
+        "component-type:wit-bindgen:0.60.0:hostd:plugin@0.1.0:extended:imports and exports")]
         #[doc(hidden)] #[allow(clippy::octal_escapes)] pub static
-        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 1905] = *
+        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 2132] = *
         b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xf4\x0d\x01A\x02\x01\
-A-\x01B\x16\x01p}\x01k\0\x01r\x05\x05start\0\x03end\x01\x07reverse\x7f\x09keys-o\
-nly\x7f\x05limity\x04\0\x05range\x03\0\x02\x01@\x01\x03key\0\0\x01\x04\0\x03get\x01\
-\x04\x01p\0\x01p\x01\x01@\x01\x04keys\x05\0\x06\x04\0\x08get-many\x01\x07\x01@\x02\
-\x03key\0\x05value\0\x01\0\x04\0\x03put\x01\x08\x01@\x01\x03key\0\x01\0\x04\0\x06\
-delete\x01\x09\x01o\x02\0\x01\x01p\x0a\x01@\x01\x06writes\x0b\x01\0\x04\0\x0bwri\
-te-batch\x01\x0c\x01@\x01\x05range\x03\0\0\x04\0\x04scan\x01\x0d\x01@\x01\x05ran\
-ge\x03\0w\x04\0\x0cdelete-range\x01\x0e\x03\0\x18hostd:plugin/state@0.1.0\x05\0\x01\
-B\x02\x01@\0\0w\x04\0\x03now\x01\0\x03\0\x18hostd:plugin/clock@0.1.0\x05\x01\x01\
-B\x05\x01@\0\0w\x04\0\x04next\x01\0\x01p}\x01@\x01\x06lengthy\0\x01\x04\0\x05byt\
-es\x01\x02\x03\0\x19hostd:plugin/random@0.1.0\x05\x02\x01B\x08\x01p}\x01@\x02\x02\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xd5\x0f\x01A\x02\x01\
+A6\x01B\x02\x01@\0\0s\x04\0\x08identity\x01\0\x03\0\x19hostd:plugin/caller@0.1.0\
+\x05\0\x01B\x08\x01@\0\0y\x04\0\x08selected\x01\0\x01@\x01\x06numbery\x01\0\x04\0\
+\x06select\x01\x01\x01@\0\x01\0\x04\0\x05clear\x01\x02\x01@\x02\x03oney\x05other\
+y\x01\0\x04\0\x04swap\x01\x03\x03\0\x1chostd:plugin/databases@0.1.0\x05\x01\x01B\
+\x16\x01p}\x01k\0\x01r\x05\x05start\0\x03end\x01\x07reverse\x7f\x09keys-only\x7f\
+\x05limity\x04\0\x05range\x03\0\x02\x01@\x01\x03key\0\0\x01\x04\0\x03get\x01\x04\
+\x01p\0\x01p\x01\x01@\x01\x04keys\x05\0\x06\x04\0\x08get-many\x01\x07\x01@\x02\x03\
+key\0\x05value\0\x01\0\x04\0\x03put\x01\x08\x01@\x01\x03key\0\x01\0\x04\0\x06del\
+ete\x01\x09\x01o\x02\0\x01\x01p\x0a\x01@\x01\x06writes\x0b\x01\0\x04\0\x0bwrite-\
+batch\x01\x0c\x01@\x01\x05range\x03\0\0\x04\0\x04scan\x01\x0d\x01@\x01\x05range\x03\
+\0w\x04\0\x0cdelete-range\x01\x0e\x03\0\x18hostd:plugin/state@0.1.0\x05\x02\x01B\
+\x02\x01@\0\0w\x04\0\x03now\x01\0\x03\0\x18hostd:plugin/clock@0.1.0\x05\x03\x01B\
+\x05\x01@\0\0w\x04\0\x04next\x01\0\x01p}\x01@\x01\x06lengthy\0\x01\x04\0\x05byte\
+s\x01\x02\x03\0\x19hostd:plugin/random@0.1.0\x05\x04\x01B\x08\x01p}\x01@\x02\x02\
 id\0\x02atw\x01\0\x04\0\x03set\x01\x01\x01@\x01\x02id\0\x01\0\x04\0\x06cancel\x01\
 \x02\x01kw\x01@\x01\x02id\0\0\x03\x04\0\x03get\x01\x04\x03\0\x18hostd:plugin/tim\
-er@0.1.0\x05\x03\x01B\x03\x01p}\x01@\x02\x05topics\x07payload\0\x01\0\x04\0\x07p\
-ublish\x01\x01\x03\0\x19hostd:plugin/events@0.1.0\x05\x04\x01B\x04\x01m\x05\x05e\
+er@0.1.0\x05\x05\x01B\x03\x01p}\x01@\x02\x05topics\x07payload\0\x01\0\x04\0\x07p\
+ublish\x01\x01\x03\0\x19hostd:plugin/events@0.1.0\x05\x06\x01B\x04\x01m\x05\x05e\
 rror\x04warn\x04info\x05debug\x05trace\x04\0\x05level\x03\0\0\x01@\x02\x05level\x01\
-\x07messages\x01\0\x04\0\x05write\x01\x02\x03\0\x16hostd:plugin/log@0.1.0\x05\x05\
+\x07messages\x01\0\x04\0\x05write\x01\x02\x03\0\x16hostd:plugin/log@0.1.0\x05\x07\
 \x01B\x1e\x01p}\x01q\x08\x03nil\0\0\x02ok\0\0\x07integer\x01x\0\x06double\x01u\0\
 \x04text\x01s\0\x05bytes\x01\0\0\x05array\x01y\0\x03map\x01y\0\x04\0\x05token\x03\
 \0\x01\x01p\x02\x04\0\x05reply\x03\0\x03\x01r\x02\x04codes\x07messages\x04\0\x07\
@@ -3112,71 +3332,76 @@ x\0\x05shown\0\x07escaped\x7f\x05tails\x0b\x04\0\x0cwatched-part\x03\0\x0c\x01m\
 ents\x16\x07summarys\x07detailss\x08examples\x17\x04\0\x07command\x03\0\x18\x01p\
 y\x01p\x19\x01r\x08\x04names\x07versions\x07summarys\x0dstate-versiony\x14reads-\
 state-versions\x1a\x17migrates-state-versions\x1a\x0fmigrates-by-key\x7f\x08comm\
-ands\x1b\x04\0\x0bdescription\x03\0\x1c\x03\0\x18hostd:plugin/types@0.1.0\x05\x06\
-\x02\x03\0\x06\x0bdescription\x03\0\x0bdescription\x03\0\x07\x02\x03\0\x06\x0cwa\
-tched-part\x03\0\x0cwatched-part\x03\0\x09\x02\x03\0\x06\x05reply\x03\0\x05reply\
-\x03\0\x0b\x02\x03\0\x06\x09rejection\x03\0\x09rejection\x03\0\x0d\x01@\0\0\x08\x04\
-\0\x08describe\x01\x0f\x01p\x0a\x01@\0\0\x10\x04\0\x07watched\x01\x11\x01p}\x01p\
-\x12\x01j\x01\x0c\x01\x0e\x01@\x02\x07commands\x09arguments\x13\0\x14\x04\0\x05a\
-pply\x01\x15\x04\0\x05query\x01\x15\x01j\0\x01\x0e\x01@\x01\x02id\x12\0\x16\x04\0\
-\x04wake\x01\x17\x01k\x12\x01j\x01\x18\x01\x0e\x01@\x02\x0cfrom-versiony\x06curs\
-or\x12\0\x19\x04\0\x07migrate\x01\x1a\x01o\x02\x12\x12\x01p\x1b\x01j\x01\x1c\x01\
-\x0e\x01@\x03\x0cfrom-versiony\x03key\x12\x05value\x12\0\x1d\x04\0\x0bmigrate-ke\
-y\x01\x1e\x04\0\x19hostd:plugin/plugin@0.1.0\x04\0\x0b\x0c\x01\0\x06plugin\x03\0\
-\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x070.254.2\x10wit-bi\
-ndgen-rust\x060.60.0";
+ands\x1b\x04\0\x0bdescription\x03\0\x1c\x03\0\x18hostd:plugin/types@0.1.0\x05\x08\
+\x02\x03\0\x08\x0bdescription\x03\0\x0bdescription\x03\0\x09\x02\x03\0\x08\x0cwa\
+tched-part\x03\0\x0cwatched-part\x03\0\x0b\x02\x03\0\x08\x05reply\x03\0\x05reply\
+\x03\0\x0d\x02\x03\0\x08\x09rejection\x03\0\x09rejection\x03\0\x0f\x01@\0\0y\x04\
+\0\x0edatabase-count\x01\x11\x01ps\x01@\0\0\x12\x04\0\x10waiting-commands\x01\x13\
+\x01@\0\0\x0a\x04\0\x08describe\x01\x14\x01p\x0c\x01@\0\0\x15\x04\0\x07watched\x01\
+\x16\x01p}\x01p\x17\x01j\x01\x0e\x01\x10\x01@\x02\x07commands\x09arguments\x18\0\
+\x19\x04\0\x05apply\x01\x1a\x04\0\x05query\x01\x1a\x01j\0\x01\x10\x01@\x01\x02id\
+\x17\0\x1b\x04\0\x04wake\x01\x1c\x01k\x17\x01j\x01\x1d\x01\x10\x01@\x02\x0cfrom-\
+versiony\x06cursor\x17\0\x1e\x04\0\x07migrate\x01\x1f\x01o\x02\x17\x17\x01p\x20\x01\
+j\x01!\x01\x10\x01@\x03\x0cfrom-versiony\x03key\x17\x05value\x17\0\"\x04\0\x0bmi\
+grate-key\x01#\x04\0\x1bhostd:plugin/extended@0.1.0\x04\0\x0b\x0e\x01\0\x08exten\
+ded\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x070.254.2\x10\
+wit-bindgen-rust\x060.60.0";
         };
     };
 }
 #[doc(inline)]
-pub use __export_plugin_impl as export_plugin;
+pub use __export_extended_impl as export_plugin;
 #[rustfmt::skip]
 #[cfg(target_arch = "wasm32")]
 #[unsafe(
-    link_section = "component-type:wit-bindgen:0.60.0:hostd:plugin@0.1.0:plugin-with-all-of-its-exports-removed:encoded world"
+    link_section = "component-type:wit-bindgen:0.60.0:hostd:plugin@0.1.0:extended-with-all-of-its-exports-removed:encoded world"
 )]
 #[doc(hidden)]
 #[allow(clippy::octal_escapes)]
-pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 1742] = *b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xb1\x0c\x01A\x02\x01\
-A\x16\x01B\x16\x01p}\x01k\0\x01r\x05\x05start\0\x03end\x01\x07reverse\x7f\x09key\
-s-only\x7f\x05limity\x04\0\x05range\x03\0\x02\x01@\x01\x03key\0\0\x01\x04\0\x03g\
-et\x01\x04\x01p\0\x01p\x01\x01@\x01\x04keys\x05\0\x06\x04\0\x08get-many\x01\x07\x01\
-@\x02\x03key\0\x05value\0\x01\0\x04\0\x03put\x01\x08\x01@\x01\x03key\0\x01\0\x04\
-\0\x06delete\x01\x09\x01o\x02\0\x01\x01p\x0a\x01@\x01\x06writes\x0b\x01\0\x04\0\x0b\
-write-batch\x01\x0c\x01@\x01\x05range\x03\0\0\x04\0\x04scan\x01\x0d\x01@\x01\x05\
-range\x03\0w\x04\0\x0cdelete-range\x01\x0e\x03\0\x18hostd:plugin/state@0.1.0\x05\
-\0\x01B\x02\x01@\0\0w\x04\0\x03now\x01\0\x03\0\x18hostd:plugin/clock@0.1.0\x05\x01\
-\x01B\x05\x01@\0\0w\x04\0\x04next\x01\0\x01p}\x01@\x01\x06lengthy\0\x01\x04\0\x05\
-bytes\x01\x02\x03\0\x19hostd:plugin/random@0.1.0\x05\x02\x01B\x08\x01p}\x01@\x02\
-\x02id\0\x02atw\x01\0\x04\0\x03set\x01\x01\x01@\x01\x02id\0\x01\0\x04\0\x06cance\
-l\x01\x02\x01kw\x01@\x01\x02id\0\0\x03\x04\0\x03get\x01\x04\x03\0\x18hostd:plugi\
-n/timer@0.1.0\x05\x03\x01B\x03\x01p}\x01@\x02\x05topics\x07payload\0\x01\0\x04\0\
-\x07publish\x01\x01\x03\0\x19hostd:plugin/events@0.1.0\x05\x04\x01B\x04\x01m\x05\
-\x05error\x04warn\x04info\x05debug\x05trace\x04\0\x05level\x03\0\0\x01@\x02\x05l\
-evel\x01\x07messages\x01\0\x04\0\x05write\x01\x02\x03\0\x16hostd:plugin/log@0.1.\
-0\x05\x05\x01B\x1e\x01p}\x01q\x08\x03nil\0\0\x02ok\0\0\x07integer\x01x\0\x06doub\
-le\x01u\0\x04text\x01s\0\x05bytes\x01\0\0\x05array\x01y\0\x03map\x01y\0\x04\0\x05\
-token\x03\0\x01\x01p\x02\x04\0\x05reply\x03\0\x03\x01r\x02\x04codes\x07messages\x04\
-\0\x07refusal\x03\0\x05\x01q\x04\x09not-found\x01s\0\x10invalid-argument\x01s\0\x0b\
-wrong-arity\x01s\0\x08rejected\x01\x06\0\x04\0\x09rejection\x03\0\x07\x01r\x03\x04\
-last}\x05bytesy\x07counted\x7f\x04\0\x04tail\x03\0\x09\x01p\x0a\x01r\x04\x06pref\
-ix\0\x05shown\0\x07escaped\x7f\x05tails\x0b\x04\0\x0cwatched-part\x03\0\x0c\x01m\
-\x02\x04read\x05write\x04\0\x06access\x03\0\x0e\x01q\x05\x08required\0\0\x08opti\
-onal\0\0\x08repeated\0\0\x07keyword\x01s\0\x04flag\x01s\0\x04\0\x0dargument-kind\
-\x03\0\x10\x01m\x04\x07integer\x06double\x04text\x05bytes\x04\0\x0dargument-type\
-\x03\0\x12\x01r\x05\x04names\x04kind\x11\x05value\x13\x06is-key\x7f\x06secret\x7f\
-\x04\0\x08argument\x03\0\x14\x01p\x15\x01ps\x01r\x06\x04names\x06access\x0f\x09a\
-rguments\x16\x07summarys\x07detailss\x08examples\x17\x04\0\x07command\x03\0\x18\x01\
-py\x01p\x19\x01r\x08\x04names\x07versions\x07summarys\x0dstate-versiony\x14reads\
--state-versions\x1a\x17migrates-state-versions\x1a\x0fmigrates-by-key\x7f\x08com\
-mands\x1b\x04\0\x0bdescription\x03\0\x1c\x03\0\x18hostd:plugin/types@0.1.0\x05\x06\
-\x02\x03\0\x06\x0bdescription\x03\0\x0bdescription\x03\0\x07\x02\x03\0\x06\x0cwa\
-tched-part\x03\0\x0cwatched-part\x03\0\x09\x02\x03\0\x06\x05reply\x03\0\x05reply\
-\x03\0\x0b\x02\x03\0\x06\x09rejection\x03\0\x09rejection\x03\0\x0d\x04\09hostd:p\
-lugin/plugin-with-all-of-its-exports-removed@0.1.0\x04\0\x0b,\x01\0&plugin-with-\
-all-of-its-exports-removed\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwi\
-t-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
+pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 1916] = *b"\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xdd\x0d\x01A\x02\x01\
+A\x1a\x01B\x02\x01@\0\0s\x04\0\x08identity\x01\0\x03\0\x19hostd:plugin/caller@0.\
+1.0\x05\0\x01B\x08\x01@\0\0y\x04\0\x08selected\x01\0\x01@\x01\x06numbery\x01\0\x04\
+\0\x06select\x01\x01\x01@\0\x01\0\x04\0\x05clear\x01\x02\x01@\x02\x03oney\x05oth\
+ery\x01\0\x04\0\x04swap\x01\x03\x03\0\x1chostd:plugin/databases@0.1.0\x05\x01\x01\
+B\x16\x01p}\x01k\0\x01r\x05\x05start\0\x03end\x01\x07reverse\x7f\x09keys-only\x7f\
+\x05limity\x04\0\x05range\x03\0\x02\x01@\x01\x03key\0\0\x01\x04\0\x03get\x01\x04\
+\x01p\0\x01p\x01\x01@\x01\x04keys\x05\0\x06\x04\0\x08get-many\x01\x07\x01@\x02\x03\
+key\0\x05value\0\x01\0\x04\0\x03put\x01\x08\x01@\x01\x03key\0\x01\0\x04\0\x06del\
+ete\x01\x09\x01o\x02\0\x01\x01p\x0a\x01@\x01\x06writes\x0b\x01\0\x04\0\x0bwrite-\
+batch\x01\x0c\x01@\x01\x05range\x03\0\0\x04\0\x04scan\x01\x0d\x01@\x01\x05range\x03\
+\0w\x04\0\x0cdelete-range\x01\x0e\x03\0\x18hostd:plugin/state@0.1.0\x05\x02\x01B\
+\x02\x01@\0\0w\x04\0\x03now\x01\0\x03\0\x18hostd:plugin/clock@0.1.0\x05\x03\x01B\
+\x05\x01@\0\0w\x04\0\x04next\x01\0\x01p}\x01@\x01\x06lengthy\0\x01\x04\0\x05byte\
+s\x01\x02\x03\0\x19hostd:plugin/random@0.1.0\x05\x04\x01B\x08\x01p}\x01@\x02\x02\
+id\0\x02atw\x01\0\x04\0\x03set\x01\x01\x01@\x01\x02id\0\x01\0\x04\0\x06cancel\x01\
+\x02\x01kw\x01@\x01\x02id\0\0\x03\x04\0\x03get\x01\x04\x03\0\x18hostd:plugin/tim\
+er@0.1.0\x05\x05\x01B\x03\x01p}\x01@\x02\x05topics\x07payload\0\x01\0\x04\0\x07p\
+ublish\x01\x01\x03\0\x19hostd:plugin/events@0.1.0\x05\x06\x01B\x04\x01m\x05\x05e\
+rror\x04warn\x04info\x05debug\x05trace\x04\0\x05level\x03\0\0\x01@\x02\x05level\x01\
+\x07messages\x01\0\x04\0\x05write\x01\x02\x03\0\x16hostd:plugin/log@0.1.0\x05\x07\
+\x01B\x1e\x01p}\x01q\x08\x03nil\0\0\x02ok\0\0\x07integer\x01x\0\x06double\x01u\0\
+\x04text\x01s\0\x05bytes\x01\0\0\x05array\x01y\0\x03map\x01y\0\x04\0\x05token\x03\
+\0\x01\x01p\x02\x04\0\x05reply\x03\0\x03\x01r\x02\x04codes\x07messages\x04\0\x07\
+refusal\x03\0\x05\x01q\x04\x09not-found\x01s\0\x10invalid-argument\x01s\0\x0bwro\
+ng-arity\x01s\0\x08rejected\x01\x06\0\x04\0\x09rejection\x03\0\x07\x01r\x03\x04l\
+ast}\x05bytesy\x07counted\x7f\x04\0\x04tail\x03\0\x09\x01p\x0a\x01r\x04\x06prefi\
+x\0\x05shown\0\x07escaped\x7f\x05tails\x0b\x04\0\x0cwatched-part\x03\0\x0c\x01m\x02\
+\x04read\x05write\x04\0\x06access\x03\0\x0e\x01q\x05\x08required\0\0\x08optional\
+\0\0\x08repeated\0\0\x07keyword\x01s\0\x04flag\x01s\0\x04\0\x0dargument-kind\x03\
+\0\x10\x01m\x04\x07integer\x06double\x04text\x05bytes\x04\0\x0dargument-type\x03\
+\0\x12\x01r\x05\x04names\x04kind\x11\x05value\x13\x06is-key\x7f\x06secret\x7f\x04\
+\0\x08argument\x03\0\x14\x01p\x15\x01ps\x01r\x06\x04names\x06access\x0f\x09argum\
+ents\x16\x07summarys\x07detailss\x08examples\x17\x04\0\x07command\x03\0\x18\x01p\
+y\x01p\x19\x01r\x08\x04names\x07versions\x07summarys\x0dstate-versiony\x14reads-\
+state-versions\x1a\x17migrates-state-versions\x1a\x0fmigrates-by-key\x7f\x08comm\
+ands\x1b\x04\0\x0bdescription\x03\0\x1c\x03\0\x18hostd:plugin/types@0.1.0\x05\x08\
+\x02\x03\0\x08\x0bdescription\x03\0\x0bdescription\x03\0\x09\x02\x03\0\x08\x0cwa\
+tched-part\x03\0\x0cwatched-part\x03\0\x0b\x02\x03\0\x08\x05reply\x03\0\x05reply\
+\x03\0\x0d\x02\x03\0\x08\x09rejection\x03\0\x09rejection\x03\0\x0f\x04\0;hostd:p\
+lugin/extended-with-all-of-its-exports-removed@0.1.0\x04\0\x0b.\x01\0(extended-w\
+ith-all-of-its-exports-removed\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0d\
+wit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
 #[inline(never)]
 #[doc(hidden)]
 pub fn __link_custom_section_describing_imports() {

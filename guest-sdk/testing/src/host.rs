@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use hostd_machine::{
-    Applied, Budget, CORRECTION_NS, Engine, Input, Machine, Plugin, Position, QueryTime,
+    Applied, Budget, CORRECTION_NS, Engine, Input, Machine, Plugin, Position, Query, QueryTime,
 };
 use hostd_protocol::{
     Access, Batch, Command, Entry, Limits, Outcome, PluginChange, PluginInfo, Rejection,
@@ -37,6 +37,7 @@ pub struct Host {
     events: Vec<Event>,
     fuel: u64,
     has_checkpoints: bool,
+    caller: String,
 }
 
 impl std::fmt::Debug for Host {
@@ -75,6 +76,7 @@ impl Host {
             disk,
             index: 0,
             clock: START,
+            caller: "test".into(),
             seed: 0,
             events: Vec::new(),
             fuel: 0,
@@ -104,6 +106,11 @@ impl Host {
         self.call_bytes(command, &arguments)
     }
 
+    /// Sets the identity that the next calls come from. It is `test` until then.
+    pub fn call_as(&mut self, identity: &str) {
+        identity.clone_into(&mut self.caller);
+    }
+
     /// As [`Host::call`], with arguments that need not be text.
     pub fn call_bytes(&mut self, command: &str, arguments: &[&[u8]]) -> Outcome {
         let arguments: Vec<ByteBuf> = arguments
@@ -115,14 +122,20 @@ impl Host {
         match access {
             Access::Read => {
                 let now = QueryTime::At(self.now());
+                let query = Query {
+                    principal: &self.caller,
+                    plugin: None,
+                    command,
+                    arguments: &arguments,
+                };
                 let answered = view
-                    .query_at(now, None, command, &arguments, Budget::Full)
+                    .query_at(now, query, Budget::Full)
                     .expect("a query on memory has no faults");
                 let (outcome, _) = answered.expect("the time is given");
                 outcome
             }
             Access::Write => self.apply(Command::Call {
-                principal: "test".into(),
+                principal: self.caller.clone(),
                 plugin: None,
                 command: command.into(),
                 arguments,

@@ -128,6 +128,11 @@ impl Runner for Story {
                     fired => format!("{fired} timers"),
                 }
             }
+            "caller" => {
+                let identity = arguments.next_pos().ok_or("who? `caller ada`")?;
+                self.host.call_as(identity);
+                String::new()
+            }
             "restart" => {
                 self.host.restart();
                 String::new()
@@ -139,7 +144,9 @@ impl Runner for Story {
                 lines.collect::<Vec<_>>().join("\n")
             }
             other => {
-                return Err(format!("no `{other}`: advance, restart, events, or `> call`").into());
+                return Err(
+                    format!("no `{other}`: advance, caller, restart, events, or `> call`").into(),
+                );
             }
         };
         arguments.reject_next()?;

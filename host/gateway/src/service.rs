@@ -8,7 +8,7 @@ use futures_util::stream::{self, BoxStream};
 use futures_util::{Stream, StreamExt};
 use hostd_protocol::{
     Access, Call, CallError, CommandDescription, EnrollRequest, Enrolled, Failure, FailureCode,
-    NodeId, Reply, Request, Response, Revision, SeenKey, Watch, WatchItem,
+    NodeId, Reply, Request, Response, Revision, SeenKey, Subject, Watch, WatchItem,
 };
 
 use crate::answer;
@@ -160,15 +160,31 @@ pub trait Service: Clone + Send + Sync + 'static {
         }
     }
 
+    /// Runs reads one after another on the same state, which has all writes that were acknowledged before. `next` gets
+    /// the result of each, and returns the next read, or `None` at the end.
+    ///
+    /// # Errors
+    /// Those of `next`, and `timeout` if the reads take too long together.
+    fn read_in_steps(
+        &self,
+        _caller: &Caller,
+        _first: Call,
+        _next: impl FnMut(Result<Reply, CallError>) -> Result<Option<Call>, CallError> + Send,
+    ) -> impl Future<Output = Result<(), CallError>> + Send {
+        async {
+            Err(Failure::new(FailureCode::Unsupported, "this node runs no reads in steps").into())
+        }
+    }
+
     /// Runs calls of one connection as a transaction, with no other call between them. Returns `None`, and runs none of
-    /// them, if a key has changed since it was `seen`.
+    /// them, if a key has changed since it was `seen`; each follows its database.
     ///
     /// # Errors
     /// No call ran, unless the error says that the outcome is unknown.
     fn transact(
         &self,
         _caller: &Caller,
-        _seen: Vec<SeenKey>,
+        _seen: Vec<(u32, SeenKey)>,
         _calls: Vec<Call>,
     ) -> impl Future<Output = Result<Option<Answers>, CallError>> + Send {
         async { Err(no_transactions()) }
@@ -178,6 +194,7 @@ pub trait Service: Clone + Send + Sync + 'static {
     fn see(
         &self,
         _caller: &Caller,
+        _database: u32,
         _keys: Vec<Vec<u8>>,
     ) -> impl Future<Output = Result<Vec<SeenKey>, CallError>> + Send {
         async { Err(no_transactions()) }
@@ -197,6 +214,16 @@ pub trait Service: Clone + Send + Sync + 'static {
         look: impl FnOnce(Option<(&str, &CommandDescription)>) -> T,
     ) -> T {
         look(None)
+    }
+
+    /// Whether a plugin declares that a command can wait.
+    fn can_wait(&self, _plugin: &str, _command: &str) -> bool {
+        false
+    }
+
+    /// How many databases RESP clients can select.
+    fn database_count(&self) -> u32 {
+        1
     }
 
     /// Whether a client may start to see the calls of all other clients.
@@ -240,14 +267,14 @@ pub trait Service: Clone + Send + Sync + 'static {
         Revision::default()
     }
 
-    /// The changes of keys that begin with `key`, from a revision on. They tell when a call is worth another attempt. No
+    /// The changes in all plugins and databases, from a revision on. They tell when a call is worth another attempt. No
     /// client sees them, so they need no access rule, unlike those of [`Service::watch`].
     ///
     /// # Errors
     /// `compacted` if this node does not have such old changes any more.
     fn changes(
         &self,
-        _key: &[u8],
+        _subject: Subject,
         _from: Revision,
     ) -> Result<BoxStream<'static, Result<WatchItem, CallError>>, CallError> {
         Ok(stream::pending().boxed())

@@ -159,8 +159,8 @@ fn permit_action(policy: &Policy, identity: &str, action: Action<'_>) -> Result<
 pub(crate) fn permit_watch(policy: &Policy, identity: &str, watch: &Watch) -> Result<(), Failure> {
     let action = Action::Watch {
         plugin: watch
-            .plugin
-            .as_deref()
+            .scope()
+            .0
             .unwrap_or(hostd_machine::policy::EVERY_PLUGIN),
         prefix: match &watch.subject {
             Subject::Keys(prefix) => prefix,

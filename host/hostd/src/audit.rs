@@ -200,11 +200,10 @@ impl Called {
 
     /// `plugin.command` if an installed plugin has it, else the words of the client.
     pub(crate) fn name(&self, view: &View) -> String {
-        let known = view
-            .catalogue()
-            .described(self.plugin.as_deref(), &self.command);
-        match (known, &self.plugin) {
-            (Some((plugin, command)), _) => format!("{plugin}.{}", command.name),
+        let (plugins, plugin) = (view.catalogue(), self.plugin.as_deref());
+        let known = plugins.database_name(plugin, &self.command);
+        match (known.zip(plugins.described(plugin, &self.command)), plugin) {
+            (Some((plugin, (_, command))), _) => format!("{plugin}.{}", command.name),
             (None, Some(plugin)) => format!("{plugin}.{}", self.command),
             (None, None) => self.command.clone(),
         }

@@ -15,6 +15,9 @@ use crate::config::ConfigError;
 /// How long one attempt to install may take before it is tried again.
 const ATTEMPT: Duration = Duration::from_secs(5);
 
+/// How long a plugin waits for the newer rules that it needs. A cluster changes to them once its last node is upgraded.
+const RULES_WITHIN: Duration = Duration::from_secs(10);
+
 /// A plugin file, validated and compiled before the node opens anything.
 #[derive(Clone)]
 pub struct PluginFile {
@@ -60,15 +63,16 @@ pub fn load(engine: &Engine, paths: &[PathBuf]) -> Result<Vec<PluginFile>, Confi
 
 /// Installs the plugins that the cluster does not have. Waits until the cluster accepts writes.
 pub(crate) async fn install(replica: &Replica, files: Vec<PluginFile>) {
+    let rules_by = Instant::now() + RULES_WITHIN;
     for file in files {
-        while !try_install(replica, &file).await {
+        while !try_install(replica, &file, rules_by).await {
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
     }
 }
 
 /// Returns whether nothing is left to do: the plugin is installed, or the cluster refuses it.
-async fn try_install(replica: &Replica, file: &PluginFile) -> bool {
+async fn try_install(replica: &Replica, file: &PluginFile, rules_by: Instant) -> bool {
     let name = &file.plugin.description().name;
     let version = &file.plugin.description().version;
     let digest = file.plugin.digest();
@@ -84,6 +88,19 @@ async fn try_install(replica: &Replica, file: &PluginFile) -> bool {
             another_version(name, file);
         }
         return true;
+    }
+    if view.lacks_rules_for(&file.plugin) {
+        let is_late = Instant::now() > rules_by;
+        if is_late {
+            tracing::error!(
+                plugin = name,
+                "the plugin is not installed, because it needs rules {}: upgrade hostd on all nodes, then run: \
+                 hostctl plugin install {}",
+                file.plugin.rules_min(),
+                file.path.display()
+            );
+        }
+        return is_late;
     }
     let command = Command::Install {
         principal: "hostd".into(),

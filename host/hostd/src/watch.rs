@@ -43,9 +43,9 @@ impl Watching {
         }
         let views = replica.views();
         // The plugin may be newer than this node's state.
-        let is_unknown = |plugin: &str| views.latest().watched_plugin(plugin).is_none();
-        let caught_up = !matches!(watch.start, Start::From(_))
-            || watch.plugin.as_deref().is_some_and(is_unknown);
+        let is_unknown = |plugin: &str| views.latest().database_count(plugin).is_none();
+        let caught_up =
+            !matches!(watch.start, Start::From(_)) || watch.scope().0.is_some_and(is_unknown);
         if caught_up {
             replica.read_barrier(Instant::now() + CATCH_UP).await?;
         }

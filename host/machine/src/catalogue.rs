@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use hashbrown::DefaultHashBuilder;
+use hostd_protocol::database;
 use hostd_protocol::{
     ARGUMENTS_MAX, CommandDescription, FailedMigration, Limits, PluginDescription, Rejection,
     RejectionCode, TimeNs,
@@ -13,16 +14,18 @@ use hostd_protocol::{
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
+use crate::databases::Database;
 use crate::sandbox::{CompileError, Engine, Idle, Plugin, Spent};
-use crate::store::{Key, Layers, Table, decode, encode, space_prefix};
+use crate::store::usage::{Usage, Usages};
+use crate::store::{Key, Layers, Table, decode_with, encode_with, space_prefix};
 use crate::{Fault, uploads};
 
 /// A plugin's row in the state.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Record {
-    /// The same for all versions. Timers refer to it.
+    /// The same for all versions. The timers of a plugin without databases are kept under it.
     pub(crate) id: u32,
-    /// Number of the key space that holds the state. Plugins and key spaces share one sequence of
+    /// Number of the key space of database 0. Plugins and key spaces share one sequence of
     /// numbers; a plugin's first key space has the plugin's own.
     pub(crate) space: u32,
     /// Layout of the state.
@@ -35,6 +38,9 @@ pub(crate) struct Record {
     pub(crate) limits: Vec<(String, u64)>,
     /// The last migration that failed, until the next change.
     pub(crate) failed: Option<FailedMigration>,
+    /// Empty if it has only ever had the database with which it began. It follows the other fields in the row.
+    #[serde(skip)]
+    databases: Vec<Database>,
 }
 
 /// A kept version.
@@ -54,12 +60,16 @@ pub(crate) struct Installed {
     pub(crate) id: u32,
     pub(crate) name: Arc<str>,
     pub(crate) record: Record,
+    /// All that it has. An earlier version may have had more than clients can choose now.
+    pub(crate) databases: Arc<[Database]>,
+    /// Their names, as watchers see them.
+    pub(crate) names: Vec<Arc<str>>,
     /// The code that runs.
     pub(crate) plugin: Arc<Plugin>,
     /// The cluster's limits with the plugin's own.
     pub(crate) limits: Arc<Limits>,
     /// Idle instances for queries.
-    pub(crate) idle: Idle,
+    pub(crate) idle: Arc<Idle>,
     /// All versions of the plugin count together.
     pub(crate) spent: Arc<Spent>,
 }
@@ -119,6 +129,21 @@ impl Target {
 }
 
 impl Installed {
+    /// How many databases clients can choose from.
+    pub(crate) fn database_count(&self) -> u32 {
+        self.plugin
+            .database_count()
+            .min(self.databases.len() as u32)
+    }
+
+    /// The database that a row belongs to, and the row's key as the plugin knows it.
+    pub(crate) fn own_key<'a>(&self, row_key: &'a [u8]) -> Option<(usize, &'a [u8])> {
+        let mut databases = self.databases.iter().enumerate();
+        databases.find_map(|(number, database)| {
+            Some((number, row_key.strip_prefix(&space_prefix(database.space))?))
+        })
+    }
+
     /// Whether the plugin shows any of its state to watchers.
     pub(crate) fn shows(&self) -> bool {
         !self.plugin.watched().is_empty()
@@ -126,12 +151,70 @@ impl Installed {
 }
 
 impl Record {
+    /// The record of a plugin that is new, with an empty state.
+    pub(crate) fn new(id: u32, state_version: u32) -> Self {
+        Self {
+            id,
+            space: id,
+            state_version,
+            active: None,
+            kept: Vec::new(),
+            limits: Vec::new(),
+            failed: None,
+            databases: Vec::new(),
+        }
+    }
+
     /// The row that holds it.
     pub(crate) fn row(&self, name: &str) -> (Key, Option<Arc<[u8]>>) {
+        let databases = Some(&self.databases).filter(|all| !all.is_empty());
         (
             Table::Catalogue.key(&[name.as_bytes()]),
-            Some(encode(self).into()),
+            Some(encode_with(self, databases).into()),
         )
+    }
+
+    pub(crate) fn from_row(row: &[u8]) -> Result<Self, Fault> {
+        let (record, databases) = decode_with(row)?;
+        let databases = databases.unwrap_or_default();
+        Ok(Self {
+            databases,
+            ..record
+        })
+    }
+
+    /// Its databases; at least one.
+    pub(crate) fn databases(&self) -> Vec<Database> {
+        if self.databases.is_empty() {
+            return vec![self.first_database()];
+        }
+        self.databases.clone()
+    }
+
+    pub(crate) fn set_databases(&mut self, databases: Vec<Database>) {
+        self.space = databases[0].space;
+        let is_plain = databases == [self.first_database()];
+        self.databases = if is_plain { Vec::new() } else { databases };
+    }
+
+    fn first_database(&self) -> Database {
+        Database {
+            space: self.space,
+            ..Database::new(self.id)
+        }
+    }
+
+    /// The keys, bytes and timers of all its databases.
+    pub(crate) fn usage(&self, usages: &Usages) -> Usage {
+        let of = |number| usages.get(&number).copied().unwrap_or_default();
+        let mut sum = Usage::default();
+        for database in self.databases() {
+            sum += Usage {
+                timers: of(database.timers).timers,
+                ..of(database.space)
+            };
+        }
+        sum
     }
 
     /// The limits in force for it.
@@ -171,7 +254,7 @@ impl Catalogue {
         let mut catalogue = Self::default();
         for item in layers.table(Table::Catalogue)? {
             let (key, row) = item?;
-            let record: Record = decode(&row.value)?;
+            let record = Record::from_row(&row.value)?;
             if let Some(digest) = record.active {
                 let plugin = compile(engine, layers, &digest)?;
                 catalogue.put(record, plugin, limits);
@@ -188,14 +271,26 @@ impl Catalogue {
         let name: Arc<str> = plugin.description().name.as_str().into();
         let before = self.plugins.get(&name);
         let spent = before.map_or_else(Arc::default, |before| Arc::clone(&before.spent));
+        let limits = record.limits(limits);
+        // Each exchange of databases comes here, and there are few instances for all views together.
+        let is_same = |before: &&Arc<Installed>| {
+            Arc::ptr_eq(&before.plugin, &plugin) && *before.limits == limits
+        };
+        let idle = before
+            .filter(is_same)
+            .map(|before| Arc::clone(&before.idle));
         self.take(&name);
+        let databases = record.databases();
+        let names = (0..databases.len() as u32).map(|number| database::name(&name, number).into());
         let installed = Arc::new(Installed {
+            names: names.collect(),
+            databases: databases.into(),
             id: record.id,
             name: Arc::clone(&name),
-            limits: Arc::new(record.limits(limits)),
+            limits: Arc::new(limits),
             record,
             plugin,
-            idle: Idle::default(),
+            idle: idle.unwrap_or_default(),
             spent,
         });
         for (position, command) in installed.plugin.description().commands.iter().enumerate() {
@@ -285,6 +380,21 @@ impl Catalogue {
         self.plugins.values().find(|installed| installed.id == id)
     }
 
+    /// The plugin and the database whose timers are kept under a number.
+    pub(crate) fn by_timers(&self, timers: u32) -> Option<(&Arc<Installed>, u32)> {
+        self.installed().find_map(|installed| {
+            let mut databases = installed.databases.iter();
+            let number = databases.position(|database| database.timers == timers)?;
+            Some((installed, number as u32))
+        })
+    }
+
+    /// The largest number of databases that any plugin has; at least 1.
+    pub fn database_count(&self) -> u32 {
+        let counts = self.installed().map(|one| one.database_count());
+        counts.max().unwrap_or(1)
+    }
+
     pub(crate) fn installed(&self) -> impl Iterator<Item = &Arc<Installed>> {
         self.plugins.values()
     }
@@ -297,12 +407,18 @@ impl Catalogue {
         })
     }
 
-    /// Where the rows are that plugins show under a key.
-    pub(crate) fn row_keys(&self, key: &[u8]) -> impl Iterator<Item = Vec<u8>> {
-        self.installed().flat_map(move |installed| {
-            let space = space_prefix(installed.record.space);
+    /// The keys under which plugins with a database keep what they show under a key.
+    pub(crate) fn state_keys<'a>(
+        &'a self,
+        database: u32,
+        key: &'a [u8],
+    ) -> impl Iterator<Item = (&'a Installed, Vec<u8>)> {
+        let plugins = self
+            .installed()
+            .filter(move |one| (database as usize) < one.databases.len());
+        plugins.flat_map(move |installed| {
             let parts = installed.plugin.watched().iter();
-            parts.filter_map(move |part| Some([&space[..], &part.state_key(key)?].concat()))
+            parts.filter_map(move |part| Some((&**installed, part.state_key(key)?)))
         })
     }
 
@@ -314,10 +430,11 @@ impl Catalogue {
     ) -> Vec<Key> {
         let mut calls = calls.peekable();
         let prefix = calls.peek().and_then(|(plugin, command, _)| {
-            let installed = &self.resolve(*plugin, command).ok()?.installed;
+            let (Target { installed, .. }, database) = self.locate(*plugin, command).ok()?;
+            let space = space_prefix(installed.databases[database as usize].space);
             let mut parts = installed.plugin.watched().iter();
             let part = parts.find(|part| part.shown.is_empty() && !part.escaped)?;
-            Some([&space_prefix(installed.record.space)[..], &part.prefix].concat())
+            Some([&space[..], &part.prefix].concat())
         });
         let Some(mut row) = prefix else {
             return Vec::new();
@@ -355,6 +472,18 @@ impl Catalogue {
         Some((&target.installed.name, target.description()))
     }
 
+    /// The name of the plugin and the database that a call means, such as `kv@3`.
+    pub fn database_name(&self, plugin: Option<&str>, command: &str) -> Option<&str> {
+        let (target, database) = self.locate(plugin, command).ok()?;
+        Some(&target.installed.names[database as usize])
+    }
+
+    /// Whether its plugin declares that a command can wait.
+    pub fn can_wait(&self, plugin: Option<&str>, command: &str) -> bool {
+        let target = self.resolve(plugin, command);
+        target.is_ok_and(|target| target.installed.plugin.can_wait(&target.command))
+    }
+
     /// The plugin that has a command, and the limits in force for it.
     pub fn limits(&self, plugin: Option<&str>, command: &str) -> Option<(&str, &Limits)> {
         let target = self.resolve(plugin, command).ok()?;
@@ -374,14 +503,59 @@ impl Catalogue {
         plugin: Option<&str>,
         command: &str,
     ) -> Result<&Target, Rejection> {
+        Ok(self.locate(plugin, command)?.0)
+    }
+
+    /// As [`Self::resolve`], and the database that the caller means.
+    pub(crate) fn locate(
+        &self,
+        plugin: Option<&str>,
+        command: &str,
+    ) -> Result<(&Target, u32), Rejection> {
         // Most calls name their command in one case, and exactly one plugin has it.
-        if let Some([target]) = self.commands.get(command).map(Vec::as_slice)
-            && plugin.is_none_or(|plugin| *target.installed.name == *plugin)
-        {
-            return Ok(target);
+        if let Some([target]) = self.commands.get(command).map(Vec::as_slice) {
+            let installed = &target.installed;
+            if plugin.is_none_or(|plugin| *installed.name == *plugin) {
+                return Ok((target, 0));
+            }
+            if let Some((plugin, Some(number))) = plugin.map(database::split)
+                && (plugin.is_empty() || *installed.name == *plugin)
+                && (1..installed.database_count()).contains(&number)
+            {
+                return Ok((target, number));
+            }
         }
         let plugin = plugin.map(str::to_ascii_lowercase);
-        self.resolve_lowercase(plugin.as_deref(), &command.to_ascii_lowercase())
+        let (plugin, command) = (plugin.as_deref(), command.to_ascii_lowercase());
+        // Under older rules no plugin has databases, and sessions keep the texts of errors.
+        if self.database_count() == 1 {
+            return Ok((self.resolve_lowercase(plugin, &command)?, 0));
+        }
+        self.locate_lowercase(plugin, &command)
+    }
+
+    fn locate_lowercase(
+        &self,
+        plugin: Option<&str>,
+        command: &str,
+    ) -> Result<(&Target, u32), Rejection> {
+        let (plugin, number) = database::split(plugin.unwrap_or_default());
+        let (plugin, number, command) = match command.split_once('.') {
+            Some((named, command)) if plugin.is_empty() => {
+                let (plugin, own) = database::split(named);
+                (plugin, own.or(number), command)
+            }
+            _ => (plugin, number, command),
+        };
+        let plugin = Some(plugin).filter(|plugin| !plugin.is_empty());
+        let target = self.resolve_lowercase(plugin, command)?;
+        let (name, number) = (&target.installed.name, number.unwrap_or(0));
+        let message = match target.installed.database_count() {
+            count if number < count => return Ok((target, number)),
+            1 => format!("plugin '{name}' has only database 0, and this call is for {number}"),
+            count => format!("plugin '{name}' has the databases 0 to {}", count - 1),
+        };
+        Err(Rejection::new(RejectionCode::InvalidArgument, message))
     }
 
     fn resolve_lowercase(&self, plugin: Option<&str>, command: &str) -> Result<&Target, Rejection> {

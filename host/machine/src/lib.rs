@@ -26,6 +26,7 @@
 
 mod audit;
 mod catalogue;
+mod databases;
 mod dates;
 mod fault;
 mod machine;
@@ -58,10 +59,13 @@ pub use machine::{CallRecord, Called, Change, Sink, Subject};
 pub use position::Position;
 pub use rehearsal::{Rehearsal, Rehearsals};
 pub use restore::{SnapshotSum, check_snapshot, restore};
-pub use rules::{RULES_CERTIFICATES, RULES_DATES, RULES_POLICY, RULES_TOKENS, RULES_TRANSACTIONS};
+pub use rules::{
+    RULES_CERTIFICATES, RULES_DATABASES, RULES_DATES, RULES_POLICY, RULES_TOKENS,
+    RULES_TRANSACTIONS,
+};
 pub use sandbox::{CompileError, Engine, Event, Inspection, Plugin, PluginError, Spent, is_name};
 pub use store::{FlushJob, Flushed, Frozen, InstallError, SnapshotReader, keep_rows};
-pub use view::{Budget, PresentCursor, PresentPage, QueryTime, View, Views};
+pub use view::{Budget, PresentCursor, PresentPage, Query, QueryTime, View, Views};
 pub use watched::{LazyChanged, Past};
 
 pub use hostd_protocol::Revision;

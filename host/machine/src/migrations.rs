@@ -11,15 +11,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::Fault;
 use crate::catalogue::compile;
+use crate::databases::Database;
 use crate::sandbox::{Engine, Plugin};
-use crate::store::{Key, Layers, Table, decode};
+use crate::store::{Key, Layers, Table, decode_with, encode_with};
 
 /// A migration's row in the state.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Migration {
     /// Digest of the component that is migrated to.
     pub(crate) to: [u8; 32],
-    /// The new key space.
+    /// The new key space of database 0.
     pub(crate) space: u32,
     pub(crate) phase: Phase,
     /// The last key of the old key space that is done.
@@ -30,6 +31,50 @@ pub(crate) struct Migration {
     pub(crate) keys: u64,
     pub(crate) since: TimeNs,
     pub(crate) principal: String,
+    /// It follows the other fields in the row.
+    #[serde(skip)]
+    pub(crate) others: Others,
+}
+
+/// What a migration knows of further databases. They are migrated one after another, in each phase.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Others {
+    /// The new key spaces, from database 1 on.
+    pub(crate) spaces: Vec<u32>,
+    /// The database that `passed` and `cursor` are about.
+    pub(crate) database: usize,
+}
+
+impl Migration {
+    /// The new key spaces, by database.
+    pub(crate) fn spaces(&self) -> impl Iterator<Item = u32> {
+        std::iter::once(self.space).chain(self.others.spaces.iter().copied())
+    }
+
+    /// The new key space of a database, if the plugin has it.
+    pub(crate) fn space_of(&self, database: usize) -> Option<u32> {
+        self.spaces().nth(database)
+    }
+
+    /// A plugin's databases with their new key spaces.
+    pub(crate) fn databases(&self, old: &[Database]) -> Vec<Database> {
+        let all = old.iter().zip(self.spaces());
+        all.map(|(old, space)| Database { space, ..*old }).collect()
+    }
+
+    pub(crate) fn to_row(&self) -> Vec<u8> {
+        let others = Some(&self.others).filter(|others| !others.spaces.is_empty());
+        encode_with(self, others)
+    }
+
+    pub(crate) fn from_row(row: &[u8]) -> Result<Self, Fault> {
+        let (migration, others) = decode_with(row)?;
+        let others = others.unwrap_or_default();
+        Ok(Self {
+            others,
+            ..migration
+        })
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,7 +105,7 @@ pub(crate) fn load(engine: &Engine, layers: &Layers) -> Result<Migrations, Fault
         let id = key[1..]
             .first_chunk()
             .ok_or_else(|| Fault::Corrupt("migration row".into()))?;
-        let mut row: Migration = decode(&row.value)?;
+        let mut row = Migration::from_row(&row.value)?;
         if planted::active(Bug::MigrateTwice) {
             (row.passed, row.cursor, row.keys) = (None, Vec::new(), 0);
         }

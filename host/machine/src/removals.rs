@@ -9,8 +9,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::sandbox::Parts;
-use crate::store::{Writes, space_prefix};
+use crate::store::Writes;
 
 /// Part of the rules.
 const PLACES: usize = 16_384;
@@ -20,16 +19,8 @@ const PLACES: usize = 16_384;
 pub(crate) struct Removals(Vec<u64>);
 
 impl Removals {
-    /// Saves that a command removed rows of a key space that clients may watch.
-    pub(crate) fn note(&mut self, parts: &Parts, space: u32, writes: &Writes, index: u64) {
-        if parts.is_empty() {
-            return;
-        }
-        let space = space_prefix(space);
-        let is_shown = |key: &[u8]| {
-            let key = key.strip_prefix(&space);
-            key.is_some_and(|key| parts.of(key).is_some())
-        };
+    /// Saves that a command removed rows that clients may watch.
+    pub(crate) fn note(&mut self, writes: &Writes, is_shown: impl Fn(&[u8]) -> bool, index: u64) {
         for (key, write) in writes {
             if write.is_none() && is_shown(key) {
                 self.0.resize(PLACES, 0);

@@ -20,6 +20,8 @@ const HONOURED: &[(&str, u32)] = &[
     // A trap after which the engine does not know the used fuel costs all of the command's fuel; clients' certificates
     // can be revoked.
     ("48.0.11", 10),
+    // Plugins can have databases, and learn who calls.
+    ("48.0.11", 11),
 ];
 
 /// [`HONOURED`] for a target of the compiler.
@@ -47,6 +49,9 @@ pub const RULES_DATES: u32 = 9;
 
 /// From these rules on, clients' certificates can be revoked, and members tell each other which of theirs need an operator.
 pub const RULES_CERTIFICATES: u32 = 10;
+
+/// From these rules on, plugins can have databases, and import `caller` and `databases`.
+pub const RULES_DATABASES: u32 = 11;
 
 /// The first rules by which a trap costs all fuel if the engine does not know how much was used.
 pub(crate) const RULES_TRAP_FUEL: u32 = 10;

@@ -9,6 +9,7 @@ use hostd_planted::{self as planted, Bug};
 use hostd_protocol::{Limits, Policy, TimeNs};
 
 use crate::catalogue::Catalogue;
+use crate::databases::Database;
 use crate::migrations::{self, Migrations, Phase};
 use crate::sandbox::Engine;
 use crate::sessions::Sessions;
@@ -142,9 +143,23 @@ impl State {
         Ok(Counted { old, usage })
     }
 
-    /// Why writes exceed a plugin's quota, if they do.
-    pub(crate) fn over_quota(&self, counted: &Counted, limits: &Limits) -> Option<String> {
-        usage::over_quota(&self.system.running.usage, &counted.usage, limits)
+    /// Why writes exceed the quota of a plugin, if they do. `databases` has its databases before and after them.
+    pub(crate) fn over_quota(
+        &self,
+        counted: &Counted,
+        databases: [&[Database]; 2],
+        limits: &Limits,
+    ) -> Option<String> {
+        let shared = databases.map(|all| {
+            move |number, usage| {
+                all.iter()
+                    .find_map(|one: &Database| one.share(number, usage))
+            }
+        });
+        // A single database has a quota for each of its numbers.
+        let is_shared = databases[0].len() > 1 || databases[0] != databases[1];
+        let shared = is_shared.then_some(shared);
+        usage::over_quota(&self.system.running.usage, &counted.usage, shared, limits)
     }
 
     /// Makes writes part of the state.

@@ -139,11 +139,13 @@ pub enum Bug {
     LeaseCheckedEarly,
     /// A leader whose disk is almost full also refuses writes that free space.
     RefuseFreeing,
+    /// Two databases are exchanged in memory, but not on disk.
+    ForgetSwap,
 }
 
 impl Bug {
     /// Every bug with its name on the command line.
-    pub const ALL: [(Bug, &'static str); 64] = [
+    pub const ALL: [(Bug, &'static str); 65] = [
         (Bug::AckBeforeFsync, "ack-before-fsync"),
         (Bug::SkipSync, "skip-sync"),
         (Bug::ReuseJournal, "reuse-journal"),
@@ -208,6 +210,7 @@ impl Bug {
         (Bug::TakeAll, "take-all"),
         (Bug::LeaseCheckedEarly, "lease-checked-early"),
         (Bug::RefuseFreeing, "refuse-freeing"),
+        (Bug::ForgetSwap, "forget-swap"),
     ];
 
     /// The bug with this name.

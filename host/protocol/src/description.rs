@@ -156,6 +156,14 @@ impl CommandDescription {
             .collect()
     }
 
+    /// The position of a keyword's value among the arguments of a call, if it is given.
+    pub fn position_of<A: AsRef<[u8]>>(&self, keyword: &str, arguments: &[A]) -> Option<usize> {
+        self.places(arguments).into_iter().position(|place| {
+            matches!(place, Place::Of(Argument { kind: ArgumentKind::Keyword(known), .. })
+                if known.eq_ignore_ascii_case(keyword))
+        })
+    }
+
     /// What each argument of a call stands for.
     fn places<A: AsRef<[u8]>>(&self, arguments: &[A]) -> Vec<Place<'_>> {
         let keyword = |word: &A| {
@@ -322,6 +330,8 @@ mod tests {
         ]);
         assert_eq!(copy.keys(&["a", "1", "to", "b"]), [b"a", b"b"]);
         assert_eq!(copy.keys(&["a"]), [b"a"]);
+        assert_eq!(copy.position_of("TO", &["to", "1", "to", "b"]), Some(3));
+        assert_eq!(copy.position_of("TO", &["to", "1"]), None);
         let pairs = command(vec![
             key("key", Repeated),
             argument("value", Repeated, false),

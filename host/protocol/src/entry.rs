@@ -67,7 +67,7 @@ pub enum Command {
     Call {
         /// Who asked: the common name of the client's certificate, or the name of a user.
         principal: String,
-        /// The plugin's name; `None` if the caller gave only the command's name.
+        /// The plugin's name, perhaps with a [database](crate::database); `None` if the caller gave only the command's name.
         plugin: Option<String>,
         /// The command's name, in any case.
         command: String,
@@ -136,6 +136,47 @@ pub enum Command {
         /// What to add to the cluster's time for the date, in nanoseconds.
         correction: i64,
     },
+    /// As [`Command::Transaction`], if some of the keys are not in database 0. Logged under rules 11 and later.
+    TransactionOfDatabases {
+        /// Who asked.
+        principal: String,
+        /// The number of calls that belong to it.
+        calls: u32,
+        /// Keys that must not have changed, each after its database.
+        seen: Vec<(u32, SeenKey)>,
+    },
+}
+
+impl Command {
+    /// The command that begins a transaction. `seen` has each key after its database.
+    pub fn transaction(principal: String, calls: u32, seen: Vec<(u32, SeenKey)>) -> Self {
+        if seen.iter().any(|(database, _)| *database != 0) {
+            return Self::TransactionOfDatabases {
+                principal,
+                calls,
+                seen,
+            };
+        }
+        let seen = seen.into_iter().map(|(_, key)| key).collect();
+        Self::Transaction {
+            principal,
+            calls,
+            seen,
+        }
+    }
+
+    /// If it begins a transaction: who asked, and the number of calls that belong to it.
+    pub fn begins_transaction(&self) -> Option<(&str, u32)> {
+        match self {
+            Self::Transaction {
+                principal, calls, ..
+            }
+            | Self::TransactionOfDatabases {
+                principal, calls, ..
+            } => Some((principal, *calls)),
+            _ => None,
+        }
+    }
 }
 
 /// The version of a key that a client has seen. Keys are named as watchers see them.

@@ -8,6 +8,7 @@
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
 pub mod codec;
+pub mod database;
 pub mod description;
 mod encoded;
 pub mod enroll;

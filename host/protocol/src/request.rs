@@ -128,7 +128,7 @@ pub enum Request {
 /// A call of a plugin's command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Call {
-    /// The plugin's name; needed where two plugins share the command's name.
+    /// The plugin's name, perhaps with a [database](crate::database); needed where two plugins share the command's name.
     pub plugin: Option<String>,
     /// The command's name, in any case.
     pub command: String,

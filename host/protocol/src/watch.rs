@@ -9,12 +9,12 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
-use crate::{Revision, shared};
+use crate::{Revision, database, shared};
 
 /// What to watch, and from which revision on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Watch {
-    /// The plugin; `None` for all plugins.
+    /// The plugin, perhaps with a [database]; `None` for all plugins. Topics belong to no database.
     pub plugin: Option<String>,
     /// Which of its changes.
     pub subject: Subject,
@@ -65,7 +65,7 @@ pub enum WatchItem {
 /// A present key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PresentKey {
-    /// The plugin.
+    /// The plugin, with the key's [database] unless that is 0.
     #[serde(with = "shared::text")]
     pub plugin: Arc<str>,
     /// The key.
@@ -90,7 +90,7 @@ pub struct Changed {
 /// A change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Change {
-    /// The plugin.
+    /// The plugin, with the [database] of a key unless that is 0.
     #[serde(with = "shared::text")]
     pub plugin: Arc<str>,
     /// What happened.
@@ -128,6 +128,9 @@ pub enum ChangeEvent {
     },
     /// All keys of the plugin may have changed: it was migrated or removed, or too much was changed at once. Nodes do
     /// not send this to watchers, who have to start again.
+    ///
+    /// If the change names a database, also `kv@0`, only this database was emptied or exchanged. Watchers of all databases
+    /// are sent that, and go on.
     Renewed,
 }
 
@@ -207,18 +210,53 @@ impl Watch {
 
     /// Whether this watch includes a change.
     pub fn matches(&self, change: &Change) -> bool {
-        let of_plugin = |watched: &String| watched.as_str() == &*change.plugin;
-        self.plugin.as_ref().is_none_or(of_plugin)
+        let (plugin, database) = database::split(&change.plugin);
+        self.is_of_plugin(plugin)
             && match (&self.subject, &change.event) {
                 (
                     Subject::Keys(prefix),
                     ChangeEvent::Put { key, .. } | ChangeEvent::Delete { key, .. },
-                ) => key.starts_with(prefix),
+                ) => key.starts_with(prefix) && self.is_of_database(database.unwrap_or(0)),
+                (Subject::Keys(_), ChangeEvent::Renewed) => {
+                    database.is_some() && self.scope().1.is_none()
+                }
                 (Subject::Topics(prefix), ChangeEvent::Published { topic, .. }) => {
                     topic.starts_with(prefix.as_str())
                 }
                 _ => false,
             }
+    }
+
+    /// Whether a change is such that this watch has to start again.
+    pub fn is_ended_by(&self, change: &Change) -> bool {
+        if change.event != ChangeEvent::Renewed {
+            return false;
+        }
+        let (plugin, database) = database::split(&change.plugin);
+        let is_of_these_keys =
+            || matches!(self.subject, Subject::Keys(_)) && self.scope().1 == database;
+        self.is_of_plugin(plugin) && (database.is_none() || is_of_these_keys())
+    }
+
+    /// The plugin and the database that it watches; `None` for all of them.
+    pub fn scope(&self) -> (Option<&str>, Option<u32>) {
+        let name = self.plugin.as_deref().unwrap_or_default();
+        let (plugin, database) = match name.strip_suffix(database::EVERY_DATABASE) {
+            Some(plugin) => (plugin, None),
+            None => match database::split(name) {
+                (plugin, Some(database)) => (plugin, Some(database)),
+                _ => return (self.plugin.as_deref(), Some(0)),
+            },
+        };
+        (Some(plugin).filter(|plugin| !plugin.is_empty()), database)
+    }
+
+    fn is_of_plugin(&self, plugin: &str) -> bool {
+        self.scope().0.is_none_or(|watched| watched == plugin)
+    }
+
+    fn is_of_database(&self, database: u32) -> bool {
+        self.scope().1.is_none_or(|watched| watched == database)
     }
 }
 
@@ -226,6 +264,43 @@ impl Watch {
 mod tests {
     use super::*;
     use crate::codec;
+
+    #[test]
+    fn a_watch_of_keys_has_one_database_or_all_and_topics_have_none() {
+        let change = |plugin: &str, event: &ChangeEvent| Change {
+            plugin: plugin.into(),
+            event: event.clone(),
+        };
+        let delete = ChangeEvent::Delete {
+            key: b"a"[..].into(),
+            expired: false,
+        };
+        let names = ["kv", "kv@0", "kv@3", "log"];
+        let those = |has: &dyn Fn(Change) -> bool, event: &ChangeEvent| {
+            let names = names.into_iter().filter(|name| has(change(name, event)));
+            names.collect::<Vec<_>>().join(" ")
+        };
+        // The watch; the keys that it is sent; the renewals that it is sent; those that end it.
+        for (watch, keys, sent, ending) in [
+            (Watch::keys(""), "kv kv@0 log", "", "kv kv@0 log"),
+            (Watch::keys("").of("kv"), "kv kv@0", "", "kv kv@0"),
+            (Watch::keys("").of("kv@3"), "kv@3", "", "kv kv@3"),
+            (Watch::keys("").of("@3"), "kv@3", "", "kv kv@3 log"),
+            (
+                Watch::keys("").of("kv@*"),
+                "kv kv@0 kv@3",
+                "kv@0 kv@3",
+                "kv",
+            ),
+            (Watch::topics("").of("kv@3"), "", "", "kv"),
+        ] {
+            let matches = |change| watch.matches(&change);
+            assert_eq!(those(&matches, &delete), keys, "{watch:?}");
+            assert_eq!(those(&matches, &ChangeEvent::Renewed), sent, "{watch:?}");
+            let ends = |change| watch.is_ended_by(&change);
+            assert_eq!(those(&ends, &ChangeEvent::Renewed), ending, "{watch:?}");
+        }
+    }
 
     #[test]
     fn items_come_back_from_their_encoding() {

@@ -136,6 +136,16 @@ impl Replica {
         };
         let compiled = self.inner().config.mode.beside(compile).await;
         match compiled.ok_or_else(|| own("the thread that compiled has panicked"))? {
+            Ok(Some(plugin)) if self.views().latest().lacks_rules_for(&plugin) => {
+                let message = format!(
+                    "this version needs rules {}, which the cluster follows once all its nodes are upgraded; see `hostctl status`",
+                    plugin.rules_min()
+                );
+                Err(Refusal::untouched(Failure::new(
+                    FailureCode::InvalidArgument,
+                    message,
+                )))
+            }
             Ok(Some(_)) => Ok(()),
             Ok(None) => Err(own("the component was removed meanwhile")),
             Err(CompileError::Plugin(error)) => Err(Refusal::untouched(Failure::new(

@@ -96,8 +96,13 @@ impl Dialer {
         }
     }
 
-    /// Connects, logs in and selects the database.
+    /// Connects, logs in and selects the database of the address.
     pub(super) async fn connect(&self) -> Result<Connection, Exit> {
+        self.connect_to(self.address.database.unwrap_or(0)).await
+    }
+
+    /// Connects, logs in and selects a database.
+    pub(super) async fn connect_to(&self, number: u32) -> Result<Connection, Exit> {
         let socket = within(self.connect_within, self.open()).await;
         let mut redis = Connection {
             socket: BufReader::with_capacity(
@@ -109,7 +114,7 @@ impl Dialer {
         };
         self.log_in(&mut redis).await?;
         redis.patience = self.answer_within;
-        if let Some(number) = self.address.database.filter(|number| *number != 0) {
+        if number != 0 {
             let selected = redis
                 .ask(&[b"SELECT", number.to_string().as_bytes()])
                 .await?;

@@ -4,12 +4,13 @@
 //! once, also if the leader is lost.
 
 use std::borrow::Cow;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use hostd_client::{CallError, CallOptions, Client, Limits, RejectionCode, Reply};
+use hostd_protocol::database;
 use hostd_protocol::text;
 
 use super::replies;
@@ -88,7 +89,9 @@ impl Write {
 /// The plugin kv of a cluster.
 pub(super) struct Kv {
     client: Client,
-    options: CallOptions,
+    patience: Duration,
+    /// The database that calls are for.
+    database: Cell<u32>,
     key_bytes_max: usize,
     value_bytes_max: usize,
     unfinished: RefCell<BTreeSet<Word>>,
@@ -117,20 +120,44 @@ impl Kv {
         };
         Ok(Self {
             client,
-            options: CallOptions {
-                plugin: Some(PLUGIN.to_owned()),
-                timeout: Some(patience),
-                ..CallOptions::default()
-            },
+            patience,
+            database: Cell::new(0),
             key_bytes_max: limit("key_bytes_max", limits.key_bytes_max),
             value_bytes_max: limit("value_bytes_max", limits.value_bytes_max),
             unfinished: RefCell::default(),
         })
     }
 
+    /// Makes the next calls in a database. Returns whether kv has it.
+    pub(super) async fn select(&self, number: u32) -> Result<bool, Exit> {
+        self.database.set(number);
+        if number == 0 {
+            return Ok(true);
+        }
+        let options = self.options();
+        match self
+            .client
+            .call_with("dbsize", &[] as &[&[u8]], &options)
+            .await
+        {
+            Err(error) if matches!(error.code(), "invalid_argument" | "unknown_command") => {
+                Ok(false)
+            }
+            answer => Ok(answer.map(|_| true)?),
+        }
+    }
+
+    fn options(&self) -> CallOptions {
+        CallOptions {
+            plugin: Some(database::name(PLUGIN, self.database.get())),
+            timeout: Some(self.patience),
+            ..CallOptions::default()
+        }
+    }
+
     /// Calls a command. If kv refuses it because of its content, the key is left out; any other error ends the import.
     pub(super) async fn call(&self, command: &str, words: &[&[u8]]) -> Result<Reply, Trouble> {
-        let answer = self.client.call_with(command, words, &self.options).await;
+        let answer = self.client.call_with(command, words, &self.options()).await;
         answer.map_err(|error| {
             if is_about_content(&error) {
                 Trouble::because(format!(
@@ -222,7 +249,8 @@ impl Kv {
     pub(super) async fn remove_unfinished(&self) {
         let names = self.unfinished.take();
         if !names.is_empty() {
-            let remove = self.client.call_with("del", names, &self.options);
+            let options = self.options();
+            let remove = self.client.call_with("del", names, &options);
             let _ = tokio::time::timeout(REMOVE_WITHIN, remove).await;
         }
     }

@@ -49,8 +49,8 @@ const PATIENCE: Duration = Duration::from_mins(1);
 #[command(after_help = "\
 Examples:
   hostctl import redis://10.0.0.5 --dry-run    show what would happen
-  hostctl import redis://10.0.0.5              copy database 0
-  hostctl import redis://10.0.0.5/2 --match 'user:*' --prefix db2:
+  hostctl import redis://10.0.0.5              copy all databases
+  hostctl import redis://10.0.0.5/2 --match 'user:*' --into 0 --prefix db2:
   hostctl import rediss://ada@db1:6380 --password-file password.txt
 
 Copies strings, hashes, lists, sets, sorted sets and streams with their deadlines, and function libraries. Redis is only \
@@ -92,6 +92,10 @@ pub(crate) struct Arguments {
     /// Do not copy keys that match this pattern; repeatable
     #[arg(long, value_name = "PATTERN")]
     exclude: Vec<String>,
+
+    /// Copy the URL's database into this one of kv, not into the one with its number
+    #[arg(long, value_name = "DATABASE")]
+    into: Option<u32>,
 
     /// Put this text before the name of each key in kv
     #[arg(long, value_name = "TEXT")]
@@ -152,6 +156,10 @@ fn address(arguments: &Arguments) -> Result<Address, Exit> {
         return Err(Exit::Usage(message.to_owned()));
     }
     let mut address: Address = arguments.url.parse().map_err(Exit::Usage)?;
+    if arguments.into.is_some() && address.database.is_none() {
+        let message = "--into needs one database of Redis: add its number to the URL, such as /0";
+        return Err(Exit::Usage(message.to_owned()));
+    }
     if let Some(file) = &arguments.password_file {
         let unusable = |why: String| Exit::Usage(format!("{}: {why}", file.display()));
         let text = input::text_file(file).map_err(|error| unusable(error.to_string()))?;
@@ -180,26 +188,35 @@ async fn import(
     kv: &Kv,
     report: &Report,
 ) -> Result<(), Exit> {
-    for (number, keys) in &server.other_databases {
-        let reason = format!(
-            "kv has one database. Import this one ({keys} keys) with /{number} after the address, perhaps with --prefix; \
-             with /0 it is ignored"
-        );
-        report.leave_out(Subject::Database, number.to_string().as_bytes(), reason);
+    let (replace, dry_run) = (arguments.replace, arguments.dry_run);
+    if !arguments.no_functions {
+        let mut redis = server.connect(dialer, server.databases[0]).await?;
+        functions::copy(&mut redis, kv, report, replace, dry_run).await?;
     }
+    for &number in &server.databases {
+        let into = arguments.into.unwrap_or(number);
+        if !kv.select(into).await? {
+            let reason = format!(
+                "kv has no database {into}. Import this one with /{number} after the address and another --into, perhaps \
+                 with --prefix"
+            );
+            report.leave_out(Subject::Database, number.to_string().as_bytes(), reason);
+            continue;
+        }
+        report.begin_database(number);
+        let copier = Copier::new(kv, report, selection(arguments), replace, dry_run);
+        let work = |_| async { copier.work(server.connect(dialer, number).await?).await };
+        try_join_all((0..CONNECTIONS).map(work)).await?;
+        kv.remove_unfinished().await;
+    }
+    Ok(())
+}
+
+fn selection(arguments: &Arguments) -> Selection {
     let patterns = |texts: &[String]| texts.iter().map(|it| Pattern::new(it.as_bytes())).collect();
-    let selection = Selection {
+    Selection {
         matches: patterns(&arguments.matches),
         excluded: patterns(&arguments.exclude),
         prefix: arguments.prefix.clone().unwrap_or_default().into_bytes(),
-    };
-    let (replace, dry_run) = (arguments.replace, arguments.dry_run);
-    if !arguments.no_functions {
-        let mut redis = server.connect(dialer).await?;
-        functions::copy(&mut redis, kv, report, replace, dry_run).await?;
     }
-    let copier = Copier::new(kv, report, selection, replace, dry_run);
-    let work = |_| async { copier.work(server.connect(dialer).await?).await };
-    try_join_all((0..CONNECTIONS).map(work)).await?;
-    Ok(())
 }

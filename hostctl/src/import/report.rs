@@ -96,6 +96,8 @@ struct Tally {
     types: BTreeMap<String, Counts>,
     left_out: Vec<LeftOut>,
     left_out_count: u64,
+    /// The database of Redis whose keys are being copied.
+    database: u32,
     bytes: u64,
 }
 
@@ -117,6 +119,11 @@ impl Report {
             bar: ProgressBar::new(keys).with_style(style),
             dry_run,
         }
+    }
+
+    /// Notes that the next keys are those of this database of Redis.
+    pub(super) fn begin_database(&self, number: u32) {
+        self.tally.borrow_mut().database = number;
     }
 
     /// Counts what happened to a key or a library. Returns the error that ends the import, if it is one.
@@ -150,6 +157,10 @@ impl Report {
                 Subject::Database => "database",
             };
             let name = name.to_vec();
+            let reason = match (subject, tally.database) {
+                (Subject::Key(_), number @ 1..) => format!("in database {number}: {reason}"),
+                _ => reason,
+            };
             tally.left_out.push(LeftOut { what, name, reason });
         }
     }

@@ -12,10 +12,10 @@ const WRITES: &str = "rdb_changes_since_last_save";
 
 /// The source before the import.
 pub(super) struct Server {
-    /// The number of keys in the selected database; 0 if Redis does not tell.
+    /// The number of keys in all of `databases`; 0 if Redis does not tell.
     pub(super) keys: u64,
-    /// If the URL names no database: the others that have keys, with how many.
-    pub(super) other_databases: Vec<(u32, u64)>,
+    /// The database that the URL names, or else 0 and all others that have keys.
+    pub(super) databases: Vec<u32>,
     is_in_cluster: bool,
     writes: Option<u64>,
 }
@@ -49,24 +49,30 @@ impl Server {
         if info.is_empty() && address.database.is_none() {
             output::warn("Redis refuses INFO, so it is unknown whether other databases have keys");
         }
-        if let Some(hashes @ 1..) = expiring_hashes(&info, address.database.unwrap_or(0)) {
+        let is_other = |(number, _): &(u32, u64)| address.database.is_none() && *number != 0;
+        let (others, other_keys): (Vec<u32>, Vec<u64>) = databases(&info).filter(is_other).unzip();
+        let databases = [vec![address.database.unwrap_or(0)], others].concat();
+        let expiring = databases
+            .iter()
+            .filter_map(|number| expiring_hashes(&info, *number));
+        if let hashes @ 1.. = expiring.sum::<u64>() {
             output::warn(&format!(
                 "{hashes} hashes have fields with deadlines. kv has deadlines only for keys, so these fields will not expire"
             ));
         }
         let size = redis.ask(&[b"DBSIZE"]).await?.ok();
-        let is_other = |(number, _): &(u32, u64)| address.database.is_none() && *number != 0;
+        let size = size.as_ref().and_then(replies::integer).unwrap_or(0) as u64;
         Ok(Self {
-            keys: size.as_ref().and_then(replies::integer).unwrap_or(0) as u64,
-            other_databases: databases(&info).filter(is_other).collect(),
+            keys: size + other_keys.iter().sum::<u64>(),
+            databases,
             is_in_cluster: mode == "cluster",
             writes: writes(&info),
         })
     }
 
-    /// A connection on which keys can be read.
-    pub(super) async fn connect(&self, dialer: &Dialer) -> Result<Connection, Exit> {
-        let mut redis = dialer.connect().await?;
+    /// A connection on which the keys of a database can be read.
+    pub(super) async fn connect(&self, dialer: &Dialer, database: u32) -> Result<Connection, Exit> {
+        let mut redis = dialer.connect_to(database).await?;
         if self.is_in_cluster {
             // A replica needs it. If it is refused, the reason comes with each key.
             let _ = redis.ask(&[b"READONLY"]).await?;

@@ -3,8 +3,10 @@
 use wit_parser::{Resolve, SourceMap, WorldId};
 
 /// Each file's name and its text.
-pub(super) const FILES: [(&str, &str); 8] = [
+pub(super) const FILES: [(&str, &str); 10] = [
+    ("caller.wit", include_str!("../../../wit/caller.wit")),
     ("clock.wit", include_str!("../../../wit/clock.wit")),
+    ("databases.wit", include_str!("../../../wit/databases.wit")),
     ("events.wit", include_str!("../../../wit/events.wit")),
     ("log.wit", include_str!("../../../wit/log.wit")),
     ("random.wit", include_str!("../../../wit/random.wit")),
@@ -14,8 +16,8 @@ pub(super) const FILES: [(&str, &str); 8] = [
     ("world.wit", include_str!("../../../wit/world.wit")),
 ];
 
-/// The files, read.
-pub(super) fn parsed() -> (Resolve, WorldId) {
+/// The files, read, and one of their worlds: `plugin` or `extended`.
+pub(super) fn parsed(world: &str) -> (Resolve, WorldId) {
     let mut sources = SourceMap::new();
     for (path, text) in FILES {
         sources.push_str(path, text);
@@ -26,7 +28,7 @@ pub(super) fn parsed() -> (Resolve, WorldId) {
         .unwrap_or_else(|(_, error)| panic!("the files of wit/ are valid: {error:?}"));
     let package = resolve.push_group(group).expect("wit/ refers to nothing");
     let world = resolve
-        .select_world(&[package], Some("plugin"))
+        .select_world(&[package], Some(world))
         .expect("wit/world.wit has the world");
     (resolve, world)
 }

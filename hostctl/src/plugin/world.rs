@@ -42,8 +42,10 @@ pub(super) fn run(global: &Global, arguments: World) -> Result<(), Exit> {
     for (name, text) in wit::FILES {
         write(format!("wit/{name}"), text.as_bytes())?;
     }
-    for (name, content) in for_c()?.iter() {
-        write(format!("c/{name}"), content)?;
+    for world in ["plugin", "extended"] {
+        for (name, content) in for_c(world)?.iter() {
+            write(format!("c/{name}"), content)?;
+        }
     }
     match global.output {
         Format::Json => output::json(&json!({
@@ -59,8 +61,8 @@ pub(super) fn run(global: &Global, arguments: World) -> Result<(), Exit> {
     Ok(())
 }
 
-fn for_c() -> Result<Files, Exit> {
-    let (mut resolve, world) = wit::parsed();
+fn for_c(world: &str) -> Result<Files, Exit> {
+    let (mut resolve, world) = wit::parsed(world);
     let mut files = Files::default();
     wit_bindgen_c::Opts::default()
         .build()

@@ -152,33 +152,45 @@ impl Keys {
         store::count(view)
     }
 
-    /// Removes every key.
+    /// Removes every key of the database.
     ///
     /// ASYNC and SYNC are accepted as in Redis and make no difference.
     ///
-    /// Cost grows with the number of keys.
+    /// Cost grows with the number of keys, up to 10 000. The space of more is freed in the background.
     #[write(example = "flushdb")]
     fn flushdb(
         ctx: &Context,
         #[flag("ASYNC")] asynchronous: bool,
         #[flag("SYNC")] synchronous: bool,
     ) -> Result<()> {
-        if asynchronous && synchronous {
-            return Err(errors::syntax());
-        }
-        store::clear(ctx);
-        Ok(())
+        flush(
+            ctx,
+            [ctx.databases().selected()],
+            asynchronous && synchronous,
+        )
     }
 
-    /// Removes every key, as FLUSHDB does: there is only one database.
+    /// Removes every key of every database, as FLUSHDB does for one.
     #[write(example = "flushall")]
     fn flushall(
         ctx: &Context,
         #[flag("ASYNC")] asynchronous: bool,
         #[flag("SYNC")] synchronous: bool,
     ) -> Result<()> {
-        Self::flushdb(ctx, asynchronous, synchronous)
+        flush(ctx, 0..store::DATABASES, asynchronous && synchronous)
     }
+}
+
+fn flush(
+    ctx: &Context,
+    databases: impl IntoIterator<Item = u32>,
+    has_both_flags: bool,
+) -> Result<()> {
+    if has_both_flags {
+        return Err(errors::syntax());
+    }
+    store::clear(ctx, databases);
+    Ok(())
 }
 
 /// Renames a key. Returns whether it has the new name now and did not before.

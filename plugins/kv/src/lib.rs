@@ -80,6 +80,7 @@ struct Kv;
         sorting::Sorting,
         events::Settings
     ],
+    databases = store::DATABASES,
     watched = [store::WATCHED]
 )]
 impl Kv {

@@ -12,8 +12,8 @@ pub(crate) struct Objects;
 impl Objects {
     /// Copies a key with its value and deadline.
     ///
-    /// Replies 1, or 0 if the key does not exist, or if the destination does; with REPLACE it is replaced. The only
-    /// database is DB 0.
+    /// Replies 1, or 0 if the key does not exist, or if the destination does; with REPLACE it is replaced. DB names
+    /// the database of the destination.
     ///
     /// Cost grows with the length of the value and the number of its elements.
     #[write(example = "copy draft letter", example = "copy draft letter REPLACE")]
@@ -24,44 +24,49 @@ impl Objects {
         #[keyword("DB")] database: Option<i64>,
         #[flag("REPLACE")] replace: bool,
     ) -> Result<bool> {
-        if database.is_some_and(|database| database != 0) {
-            return Err(errors::no_such_database());
+        let from = ctx.databases().selected();
+        let to = database.map_or(Some(from), store::database);
+        let to = to.ok_or_else(errors::no_such_database)?;
+        if (from, &source) == (to, &destination) {
+            return Err(errors::same_object());
         }
-        if source == destination {
+        let record = store::find(ctx, &source);
+        Ok(record
+            .is_some_and(|record| put_copy(ctx, record, (to, destination), replace, "copy_to")))
+    }
+
+    /// Moves a key with its value and deadline to another database.
+    ///
+    /// Replies 1, or 0 if the key does not exist, or if the other database has it too.
+    ///
+    /// Cost grows with the length of the value and the number of its elements.
+    #[write(example = "move greeting 1")]
+    fn r#move(ctx: &Context, key: Key, database: i64) -> Result<bool> {
+        let to = store::database(database).ok_or_else(errors::no_such_database)?;
+        if to == ctx.databases().selected() {
             return Err(errors::same_object());
         }
         let mut changes = Changes::new(ctx);
-        let Some(mut record) = store::find(ctx, &source) else {
-            return Ok(false);
-        };
-        let (slot, replaced) = changes.open(destination);
-        if replaced.is_some() && !replace {
-            return Ok(false);
+        let (slot, record) = changes.open(key.clone());
+        let is_moved =
+            record.is_some_and(|record| put_copy(ctx, record, (to, key), false, "move_to"));
+        if is_moved {
+            changes.give_away(slot, &[Event::generic("move_from")]);
         }
-        record.head = record.head.map(|head| changes.copy_elements(&head));
-        changes.set(slot, record, &[Event::generic("copy_to")]);
         changes.write();
-        Ok(true)
+        Ok(is_moved)
     }
 
-    /// Refuses to move a key to another database, as a Redis with a single one does.
-    #[write(example = "move greeting 0")]
-    fn r#move(_ctx: &Context, key: Key, database: i64) -> Result<bool> {
-        drop(key);
-        Err(match database {
-            0 => errors::same_object(),
-            _ => errors::no_such_database(),
-        })
-    }
-
-    /// Swaps database 0 with itself, which changes nothing. There are no other databases.
-    #[write(example = "swapdb 0 0")]
-    fn swapdb(_ctx: &Context, one: Vec<u8>, other: Vec<u8>) -> Result<()> {
+    /// Exchanges the keys of two databases.
+    ///
+    /// The cost does not depend on the number of keys. With database 0, it grows with the size of the loaded scripts.
+    #[write(example = "swapdb 0 1")]
+    fn swapdb(ctx: &Context, one: Vec<u8>, other: Vec<u8>) -> Result<()> {
         let one = i64::parse(one).map_err(|_| errors::invalid_database("first"))?;
         let other = i64::parse(other).map_err(|_| errors::invalid_database("second"))?;
-        if one != 0 || other != 0 {
-            return Err(errors::no_such_database());
-        }
+        let both = store::database(one).zip(store::database(other));
+        let (one, other) = both.ok_or_else(errors::no_such_database)?;
+        store::swap(ctx, one, other);
         Ok(())
     }
 
@@ -126,6 +131,28 @@ impl Objects {
         };
         store::find(view, &key).map_or(Ok(Reply::Nil), |record| answer(&record))
     }
+}
+
+/// Gives a key of a database a copy of a record of the selected one. Returns `false` if the key exists and is to stay.
+fn put_copy(
+    ctx: &Context,
+    mut record: Record,
+    (to, key): (u32, Key),
+    replace: bool,
+    event: &'static str,
+) -> bool {
+    let from = ctx.databases().selected();
+    ctx.databases().within(to, || {
+        let mut changes = Changes::new(ctx);
+        let (slot, replaced) = changes.open(key);
+        if replaced.is_some() && !replace {
+            return false;
+        }
+        record.head = record.head.map(|head| changes.copy_elements(from, &head));
+        changes.set(slot, record, &[Event::generic(event)]);
+        changes.write();
+        true
+    })
 }
 
 /// How many rows `MEMORY USAGE` reads at least.

@@ -1,10 +1,12 @@
 //! Upgrades hostd node by node. The present version without the newest rules is used as the old version.
 
+use std::path::Path;
+
 use anyhow::{Context as _, Result, ensure};
 use cluster_tests::{Cluster, Launch, PATIENCE};
 use serde_json::Value;
 
-use crate::support::{Load, reason, story};
+use crate::support::{Load, Resp, reason, story};
 
 /// The versions of the rules before the newest one, and the newest, from what a node can honour.
 fn two_newest(cluster: &Cluster) -> Result<[u64; 2]> {
@@ -30,8 +32,16 @@ fn rules(cluster: &Cluster) -> Result<Vec<u64>> {
         .collect())
 }
 
+/// The plugin kv of commit af22b3f. Today's needs the newest rules.
+const OLD_KV: &str = "stories/data/kv-af22b3f.wasm";
+
 fn as_old(launch: &mut Launch, old: u64) {
     launch.flags = vec!["--rules-max".into(), old.to_string()];
+    for plugin in &mut launch.plugins {
+        if plugin.ends_with("kv.wasm") {
+            *plugin = Path::new(env!("CARGO_MANIFEST_DIR")).join(OLD_KV);
+        }
+    }
 }
 
 #[test]
@@ -51,6 +61,17 @@ fn a_cluster_is_upgraded_node_by_node_and_then_follows_newer_rules() {
             cluster.start(launch)?;
         }
         cluster.wait_voters(3)?;
+        let kv = cluster.artifacts.plugin("kv")?.display().to_string();
+        let upgrade = |cluster: &Cluster| {
+            cluster
+                .hostctl()
+                .timeout("2m")
+                .run(["plugin", "upgrade", &kv])
+        };
+        let refused = upgrade(cluster)?;
+        ensure!(refused.stderr.contains("needs rules 11"), "{refused:?}");
+        let refused = Resp::to(cluster, 1)?.ask(&["SELECT", "1"])?;
+        ensure!(refused.contains("have only database 0"), "{refused}");
         let load = Load::start(cluster)?;
         load.wait_for_more(100)?;
         for id in 1..=3 {
@@ -73,6 +94,9 @@ fn a_cluster_is_upgraded_node_by_node_and_then_follows_newer_rules() {
             std::thread::sleep(std::time::Duration::from_millis(50));
         }
         load.wait_for_more(100)?;
+        let upgraded = upgrade(cluster)?;
+        ensure!(upgraded.code == Some(0), "{upgraded:?}");
+        ensure!(cluster.hostctl().call(&["kv@1.dbsize"])? == "0");
 
         // A node cannot go back to the old version. Its error says why, and nothing is lost.
         cluster.node(2)?.stop(PATIENCE)?;

@@ -254,7 +254,7 @@ fn what_kv_cannot_take_is_listed_and_the_rest_is_imported() {
         return;
     }
     story_with(&["kv"], 1, |cluster| {
-        let server = Redis::start(&[])?;
+        let server = Redis::start(&["--databases", "32"])?;
         let (mut redis, mut kv) = (server.connect()?, Resp::to(cluster, 1)?);
         cluster.hostctl().timeout("1m").ok([
             "plugin",
@@ -273,7 +273,7 @@ fn what_kv_cannot_take_is_listed_and_the_rest_is_imported() {
         redis.ask(&["EVAL", script, "0"])?;
         run(
             &mut redis,
-            "SELECT 3\nMSET user:1 a user:2 b other c\nSELECT 0",
+            "SELECT 30\nMSET user:1 a user:2 b other c\nSELECT 5\nRPUSH fifth a b\nSELECT 0",
         )?;
 
         let report = import(cluster, 4, &[&server.url()])?;
@@ -283,7 +283,7 @@ fn what_kv_cannot_take_is_listed_and_the_rest_is_imported() {
             .collect();
         listed.sort_unstable();
         let expected = [
-            ("3", "one database"),
+            ("30", "no database 30"),
             ("huge", "value_bytes_max"),
             ("kkkk", "key_bytes_max"),
             ("list", "value_bytes_max"),
@@ -299,9 +299,18 @@ fn what_kv_cannot_take_is_listed_and_the_rest_is_imported() {
         }
         assert_eq!(kv.ask(&["KEYS", "*"])?, "[\"good\"]");
 
-        let third = format!("{}/3", server.url());
+        assert_eq!(
+            kv.ask(&["kv@5.LRANGE", "fifth", "0", "-1"])?,
+            "[\"a\" \"b\"]"
+        );
+
+        let last = format!("{}/30", server.url());
         let some = ["--match", "user:*", "--exclude", "*2", "--prefix", "db3:"];
-        let report = import(cluster, 0, &[&[third.as_str()], &some[..]].concat())?;
+        let report = import(
+            cluster,
+            0,
+            &[&[last.as_str(), "--into", "0"], &some[..]].concat(),
+        )?;
         let counts = json!({"copied": 1, "replaced": 0, "same": 0, "gone": 0, "left_out": 0});
         assert_eq!(report["types"], json!({"string": counts}));
         assert_eq!(kv.ask(&["KEYS", "*"])?, "[\"db3:user:1\" \"good\"]");

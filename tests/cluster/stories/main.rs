@@ -22,6 +22,7 @@ mod blocked_log;
 mod certificates;
 mod cli_replies;
 mod clock_and_chance;
+mod databases;
 mod develop;
 mod disk_full;
 mod features;

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
+use cluster_tests::{PATIENCE, wait_for};
 
 use crate::support::story_with;
 
@@ -48,6 +49,21 @@ fn data_and_idempotency_keys_of_af22b3f_are_still_valid() {
         }
         let ticket: u64 = hostctl.call(&["ticket"])?.parse()?;
         ensure!(ticket > 20, "ticket {ticket} was given out before");
+        // The rules change by themselves. Then today's kv can take over, and use the old keys as those of any database.
+        let kv = cluster.artifacts.plugin("kv")?.display().to_string();
+        let patient = cluster.hostctl().timeout("2m");
+        wait_for("kv is upgraded", PATIENCE, || {
+            patient.ok(["plugin", "upgrade", &kv]).is_ok()
+        })?;
+        hostctl.call(&["swapdb", "0", "7"])?;
+        for (call, expected) in [
+            (&["kv@7.get", "key:200"][..], "value-200"),
+            (&["kv@7.pexpiretime", "session:1"], "4102444800000"),
+            (&["dbsize"], "0"),
+        ] {
+            let reply = hostctl.call(call)?;
+            ensure!(reply == expected, "{call:?} answers {reply:?}");
+        }
         cluster.compare_digests()?;
         Ok(())
     });

@@ -240,9 +240,9 @@ fn typed_errors() {
             (&["get", "nothing"], "nil"),
             (&["rename", "nothing", "k"], "-ERR no such key"),
             (
-                &["select", "1"],
-                "-ERR DB index is out of range: there is only database 0; this connection accepts no other commands \
-                 before SELECT 0",
+                &["select", "16"],
+                "-ERR DB index is out of range: the last one is 15; this connection accepts no other commands before a \
+                 valid SELECT",
             ),
             (
                 &["auth", "x"],

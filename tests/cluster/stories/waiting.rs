@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use cluster_tests::{Cluster, PATIENCE, wait_for};
 
-use crate::support::{Resp, connect, runtime, story};
+use crate::support::{Resp, connect, runtime, story, story_with};
 
 /// Waits until so many clients of a node wait.
 fn wait_blocked(cluster: &Cluster, id: u64, count: usize) -> Result<()> {
@@ -69,6 +69,40 @@ fn waiting_clients_get_what_is_pushed_at_any_node_in_their_order() {
                 next_is(client, &format!("[\"jobs\" \"{element}\"]"))?;
             }
             ensure!(pusher.ask(&["LPOP", "jobs"])? == "\"d\"");
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_command_of_any_plugin_waits_if_its_plugin_declares_that() {
+    story_with(&["queue"], 1, |cluster| {
+        let mut client = Resp::to(cluster, 1)?;
+        for time in ["0s", "50ms"] {
+            ensure!(client.ask(&["take", "mails", "1h", "WAIT", time])? == "nil");
+        }
+        let refused = client.ask(&["take", "mails", "1h", "WAIT", "soon"])?;
+        ensure!(refused.contains("a duration"), "{refused}");
+        // The first worker does not finish its job, so the timer gives it to the second one.
+        let mut first = waiting(cluster, 1, 0, "take mails 100ms WAIT 1h")?;
+        ensure!(client.ask(&["put", "other", "WAIT"])? == "+OK");
+        ensure!(client.ask(&["put", "mails", "hello"])? == "+OK");
+        next_is(&mut first, "[\"receipt\" :1 \"job\" \"hello\"]")?;
+        client.send("take mails 1h WAIT 1h\r\n")?;
+        next_is(&mut client, "[\"receipt\" :2 \"job\" \"hello\"]")?;
+
+        let mut workers = Vec::new();
+        for (count, time) in ["1h", "2h", "3h"].into_iter().enumerate() {
+            workers.push(waiting(
+                cluster,
+                1,
+                count,
+                &format!("take mails 1h wait {time}"),
+            )?);
+        }
+        client.send("MULTI\r\nput mails 3\r\nput mails 4\r\nput mails 5\r\nEXEC\r\n")?;
+        for (worker, job) in workers.iter_mut().zip(3..) {
+            next_is(worker, &format!("[\"receipt\" :{job} \"job\" \"{job}\"]"))?;
         }
         Ok(())
     });

@@ -18,9 +18,9 @@ set tcl_precision 17
 fconfigure stdout -encoding utf-8 -buffering line
 foreach file {redis test util} { source tests/support/$file.tcl }
 
-# Redis's options for a server with one database, whose encodings and digests are not compared.
+# Redis's options for an external server, whose encodings and digests are not compared. The tests work in database 9.
 foreach {name value} {
-    external 1 singledb 1 ignoreencoding 1 ignoredigest 1 no_latency 1 accurate 0 cluster_mode 0 large_memory 0 tls 0
+    external 1 singledb 0 ignoreencoding 1 ignoredigest 1 no_latency 1 accurate 0 cluster_mode 0 large_memory 0 tls 0
     valgrind 0 verbose 0 force_failure 0 denytags {} allowtags {} tags {} servers {} host 127.0.0.1
 } { set ::$name $value }
 
@@ -81,13 +81,13 @@ proc s {args} {
 
 proc redis_client {{level 0}} {
     set client [redis $::host [srv $level port]]
-    $client ping
+    $client select 9
     return $client
 }
 
 proc redis_deferring_client {{level 0}} {
     set client [redis $::host [srv $level port] 1]
-    $client ping
+    $client select 9
     $client read
     return $client
 }
@@ -97,6 +97,11 @@ proc reconnect {} {
     set server [lindex $::servers end]
     dict set server client [redis $::host [srv port]]
     lset ::servers end $server
+    select_unless_guarded
+}
+
+proc select_unless_guarded {} {
+    if {![dict get [lindex $::servers end] is_guarded]} { r select 9 }
 }
 
 # Waiting
@@ -162,8 +167,10 @@ proc start_server {options block} {
     set outer $::tags
     set options [dict merge {tags {} overrides {}} $options]
     lappend ::tags {*}[string map {\" ""} [dict get $options tags]]
-    set port [expr {[dict exists $options overrides requirepass] ? $::guarded_port : $::port}]
-    lappend ::servers [dict create host $::host port $port client [redis $::host $port]]
+    set is_guarded [dict exists $options overrides requirepass]
+    set port [expr {$is_guarded ? $::guarded_port : $::port}]
+    lappend ::servers [dict create host $::host port $port is_guarded $is_guarded client [redis $::host $port]]
+    select_unless_guarded
     catch {r flushall}
     catch {r function flush}
     run_block $block

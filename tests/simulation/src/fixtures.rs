@@ -74,7 +74,7 @@ impl Fixtures {
             .collect::<Result<_>>()?;
         // Each run has its own process. Without this, compiling would take much of its time.
         let compiled = std::env::current_exe()?.with_file_name("compiled");
-        let engine = Arc::new(Engine::new()?.keep_compiled(compiled));
+        let engine = Arc::new(Engine::new()?.keep_compiled(compiled).with_all_imports());
         let plugins = hostd::load_plugins(&engine, &files)?;
         let (nodes, client, guest) = certificates(directory)?;
         let older = match engine.honours() {

@@ -7,7 +7,7 @@ use axum::extract::{Extension, Request, State};
 use axum::response::{IntoResponse, Response};
 use hostd_protocol::json::of_reply;
 use hostd_protocol::{
-    Access, Call, ONCE_KEY_BYTES_MAX, Once, Request as Asked, Response as Answer,
+    Access, Call, ONCE_KEY_BYTES_MAX, Once, Request as Asked, Response as Answer, database,
 };
 use hyper::StatusCode;
 use hyper::header::{ALLOW, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
@@ -81,7 +81,7 @@ pub(super) async fn other<S: Service>(
     };
     let reads = plugins
         .iter()
-        .filter(|known| known.name.eq_ignore_ascii_case(&plugin))
+        .filter(|known| known.name.eq_ignore_ascii_case(database::split(&plugin).0))
         .flat_map(|known| &known.commands)
         .any(|known| known.name.eq_ignore_ascii_case(&command) && known.access == Access::Read);
     let methods = if reads { "GET,HEAD,POST" } else { "POST" };
@@ -109,7 +109,7 @@ async fn ask<S: Service>(
         let plugin = plugin.unwrap_or_default();
         let known = plugins
             .iter()
-            .find(|known| known.name.eq_ignore_ascii_case(&plugin));
+            .find(|known| known.name.eq_ignore_ascii_case(database::split(&plugin).0));
         let meant = match known {
             Some(known) => {
                 let commands = known.commands.iter();

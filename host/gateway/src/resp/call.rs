@@ -1,6 +1,6 @@
 //! Makes calls of plugin commands, and gives PUBLISH the reply that Redis defines.
 
-use hostd_protocol::{Call, CallError, Consistency, FailureCode, Reply};
+use hostd_protocol::{Call, CallError, Consistency, FailureCode, Reply, database};
 use serde_bytes::ByteBuf;
 
 use super::subscriptions::Subscribers;
@@ -52,12 +52,16 @@ pub(crate) fn may_have_written(answer: &Result<Reply, CallError>) -> bool {
     }
 }
 
-/// The call of a plugin's command; `None` if the name is not UTF-8.
-pub(crate) fn call<S: Service>(service: &S, words: Vec<Vec<u8>>) -> Option<Call> {
+/// The call of a plugin's command in a database; `None` if the name is not UTF-8.
+pub(crate) fn call<S: Service>(service: &S, database: u32, words: Vec<Vec<u8>>) -> Option<Call> {
     let mut words = words.into_iter();
     let command = String::from_utf8(words.next()?).ok()?;
+    let plugin = match (chosen(service, &command), database) {
+        (plugin, 0) => plugin.map(str::to_owned),
+        (plugin, _) => Some(database::name(plugin.unwrap_or_default(), database)),
+    };
     Some(Call {
-        plugin: chosen(service, &command),
+        plugin,
         command,
         arguments: words.map(Into::into).collect(),
         consistency: Consistency::Linearizable,
@@ -67,11 +71,11 @@ pub(crate) fn call<S: Service>(service: &S, words: Vec<Vec<u8>>) -> Option<Call>
 }
 
 /// The plugin that the operator has chosen for names without one, if it has this command.
-fn chosen<S: Service>(service: &S, command: &str) -> Option<String> {
+fn chosen<'a, S: Service>(service: &'a S, command: &str) -> Option<&'a str> {
     let chosen = service.redis_plugin()?;
     let has_it = !command.contains('.')
         && service.describe(command, |found| {
             found.is_some_and(|(plugin, _)| plugin == chosen)
         });
-    has_it.then(|| chosen.to_owned())
+    has_it.then_some(chosen)
 }

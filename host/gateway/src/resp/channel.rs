@@ -2,7 +2,7 @@
 //!
 //! A channel is a topic that plugins publish on. Changes of keys have the same channels as in Redis
 //! (<https://redis.io/docs/latest/develop/use/keyspace-notifications/>): a message on `__keyspace@0__:KEY` is the
-//! event, a message on `__keyevent@0__:EVENT` is the key. These names are reserved: messages that a plugin publishes on
+//! event, a message on `__keyevent@0__:EVENT` is the key; 0 is the database. These names are reserved: messages that a plugin publishes on
 //! such a topic are not delivered. The event is `set`, `del` or `expired`, unless the plugin names it in a `notice`.
 //!
 //! A Redis subscription loses messages while its client is disconnected. For one that does not, a client subscribes to
@@ -12,14 +12,17 @@
 use std::sync::Arc;
 
 use hostd_glob::{Pattern, literal_prefix};
+use hostd_protocol::database::{self, EVERY_DATABASE};
 use hostd_protocol::{Change, ChangeEvent, Start, Watch, WatchItem};
 
 use super::encode::{Version, encode_message};
 use super::notice::{KEY_EVENTS, Notice, Noticed};
 use crate::watch::{ADDRESS, Event, asked, size_bytes};
 
-const KEYSPACE: &[u8] = b"__keyspace@0__:";
-const KEYEVENT: &[u8] = b"__keyevent@0__:";
+/// The channels of keys begin with one of these, a database, and [`AFTER_DATABASE`].
+const KEYSPACE: &[u8] = b"__keyspace@";
+const KEYEVENT: &[u8] = b"__keyevent@";
+const AFTER_DATABASE: &[u8] = b"__:";
 
 /// The longest name of a subscription, in bytes. The channel of the longest key fits.
 pub(crate) const NAME_BYTES_MAX: usize = 72 << 10;
@@ -70,7 +73,7 @@ impl Subscription {
     /// has the path of a watch.
     pub(crate) fn shares_watches(&self) -> bool {
         match self {
-            Self::Channel(name) => name.starts_with(KEYEVENT),
+            Self::Channel(name) => after(KEYEVENT, name).is_some(),
             Self::Pattern(_) => true,
             Self::Watch(_) => false,
         }
@@ -85,8 +88,8 @@ impl Subscription {
             Self::Watch(address) => return watch_of(address).map(|watch| vec![watch]),
         };
         let of_all_keys =
-            begins.starts_with(KEYEVENT) || (self.is_pattern() && may_be_of_keys(begins));
-        let keys = begins.strip_prefix(KEYSPACE);
+            after(KEYEVENT, begins).is_some() || (self.is_pattern() && may_be_of_keys(begins));
+        let keys = after(KEYSPACE, begins);
         let keys = keys.or(of_all_keys.then_some(b"".as_slice()));
         let topics = (!is_of_keys(begins)).then(|| text_of(begins));
         // In a pattern, a class or a star may match the rest of a character.
@@ -95,7 +98,8 @@ impl Subscription {
         }
         let mut watches = Vec::new();
         if let Some(keys) = keys {
-            watches.push(Watch::keys(keys));
+            // Also for the channel of one database, because this watch goes on if that is emptied or exchanged.
+            watches.push(Watch::keys(keys).of(EVERY_DATABASE));
             if topics.is_none_or(|topics| !KEY_EVENTS.starts_with(topics)) {
                 watches.push(Watch::topics([KEY_EVENTS, text_of(keys)].concat()));
             }
@@ -178,10 +182,10 @@ impl Subscription {
                     tell_one(topic.as_bytes(), payload);
                 } else if let Some(notice) = Notice::of(topic, payload) {
                     if notice.on_keyspace {
-                        tell_one(&[KEYSPACE, &notice.key].concat(), notice.event);
+                        tell_one(&named(KEYSPACE, notice.database, &notice.key), notice.event);
                     }
                     if notice.on_keyevent {
-                        tell_one(&[KEYEVENT, notice.event].concat(), &notice.key);
+                        tell_one(&named(KEYEVENT, notice.database, notice.event), &notice.key);
                     }
                 }
                 return;
@@ -189,8 +193,9 @@ impl Subscription {
             ChangeEvent::Renewed => return,
         };
         let event = event.as_bytes();
-        tell_one(&[KEYSPACE, key].concat(), event);
-        tell_one(&[KEYEVENT, event].concat(), key);
+        let database = database::split(&change.plugin).1.unwrap_or(0);
+        tell_one(&named(KEYSPACE, database, key), event);
+        tell_one(&named(KEYEVENT, database, event), key);
     }
 }
 
@@ -253,12 +258,31 @@ fn text_of(bytes: &[u8]) -> &str {
 
 /// Whether a channel is about keys, and not a topic.
 pub(crate) fn is_of_keys(channel: &[u8]) -> bool {
-    channel.starts_with(KEYSPACE) || channel.starts_with(KEYEVENT)
+    after(KEYSPACE, channel).is_some() || after(KEYEVENT, channel).is_some()
 }
 
 /// Whether a channel that begins with this may be about keys.
 fn may_be_of_keys(begins: &[u8]) -> bool {
-    KEYSPACE.starts_with(begins) || KEYEVENT.starts_with(begins)
+    [KEYSPACE, KEYEVENT].into_iter().any(|kind| {
+        kind.starts_with(begins)
+            || after_number(kind, begins).is_some_and(|rest| AFTER_DATABASE.starts_with(rest))
+    })
+}
+
+/// The name of a channel about keys.
+fn named(kind: &[u8], database: u32, rest: &[u8]) -> Vec<u8> {
+    [kind, database.to_string().as_bytes(), AFTER_DATABASE, rest].concat()
+}
+
+/// The key or the event in the name of a channel, if it is of this kind.
+fn after<'a>(kind: &[u8], channel: &'a [u8]) -> Option<&'a [u8]> {
+    after_number(kind, channel)?.strip_prefix(AFTER_DATABASE)
+}
+
+fn after_number<'a>(kind: &[u8], channel: &'a [u8]) -> Option<&'a [u8]> {
+    let rest = channel.strip_prefix(kind)?;
+    let digits = rest.iter().take_while(|byte| byte.is_ascii_digit()).count();
+    (digits > 0).then(|| &rest[digits..])
 }
 
 #[cfg(test)]
@@ -296,6 +320,12 @@ mod tests {
         };
         assert_eq!(watched(&channel("__keyspace@0__:a*")), keys("a*"));
         assert_eq!(watched(&channel("__keyevent@0__:set")), keys(""));
+        assert_eq!(watched(&channel("__keyspace@12__:a")), keys("a"));
+        assert_eq!(
+            watched(&channel("__keyspace@x__:")),
+            ["topics __keyspace@x__:"]
+        );
+        assert_eq!(watched(&pattern("__keyspace@1*"))[..2], keys(""));
         assert_eq!(watched(&channel("__key")), ["topics __key"]);
         assert_eq!(watched(&pattern("news.*")), ["topics news."]);
         assert_eq!(watched(&pattern("__keyspace@0__:user:*")), keys("user:"));

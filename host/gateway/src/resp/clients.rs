@@ -47,6 +47,7 @@ pub(crate) struct Facts {
     pub(crate) name: Vec<u8>,
     pub(crate) library: [Vec<u8>; 2],
     pub(crate) version: Version,
+    pub(crate) database: u32,
     pub(crate) channels: usize,
     pub(crate) patterns: usize,
     pub(crate) is_monitor: bool,

@@ -4,7 +4,8 @@
 //! `run` executes plugin commands, several at a time where possible. `builtin` has the commands of Redis and of the
 //! node itself. `shape` gives replies Redis's types, and `encode` and `failure` encode replies and errors.
 //!
-//! `waiting` keeps the clients of commands that wait, such as BLPOP.
+//! `waiting` keeps the clients of commands that wait, such as BLPOP. `whole` puts answers together that are too large
+//! for one call, such as that of `KEYS *`.
 //!
 //! `transaction` keeps the commands between MULTI and EXEC, which are logged together.
 //!
@@ -41,6 +42,7 @@ mod tracking;
 mod transaction;
 mod unknown;
 mod waiting;
+mod whole;
 
 pub use notice::KEY_EVENTS;
 

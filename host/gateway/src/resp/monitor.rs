@@ -37,7 +37,7 @@ impl Monitors {
         self.count.store(senders.len(), Ordering::Relaxed);
     }
 
-    /// Shows a command. `hidden` tells which of its words are secret, by position.
+    /// Shows a command. `from` has its database and its client's address. `hidden` tells which of its words are secret, by position.
     pub(crate) fn show(&self, from: &str, words: &[Vec<u8>], hidden: impl Fn(usize) -> bool) {
         let line = Bytes::from(line(SystemTime::now(), from, words, hidden));
         let mut senders = self.senders.lock();
@@ -49,7 +49,7 @@ impl Monitors {
 /// `+1339518083.107412 [0 127.0.0.1:60866] "keys" "*"`
 fn line(now: SystemTime, from: &str, words: &[Vec<u8>], hidden: impl Fn(usize) -> bool) -> String {
     let now = now.duration_since(UNIX_EPOCH).unwrap_or_default();
-    let mut line = format!("+{}.{:06} [0 {from}]", now.as_secs(), now.subsec_micros());
+    let mut line = format!("+{}.{:06} [{from}]", now.as_secs(), now.subsec_micros());
     for (position, word) in words.iter().enumerate() {
         line.push(' ');
         if hidden(position) {
@@ -96,7 +96,7 @@ mod tests {
     fn a_line_hides_secrets_and_control_characters() {
         let words = [b"store".to_vec(), b"a\n\"\x00".to_vec(), b"secret".to_vec()];
         let then = UNIX_EPOCH + Duration::from_micros(1_339_518_083_107_412);
-        let shown = line(then, "1.2.3.4:5", &words, |position| position == 2);
+        let shown = line(then, "0 1.2.3.4:5", &words, |position| position == 2);
         assert_eq!(
             shown,
             "+1339518083.107412 [0 1.2.3.4:5] \"store\" \"a\\n\\\"\\x00\" \"(redacted)\"\r\n"

@@ -2,15 +2,15 @@
 //!
 //! | | |
 //! |---|---|
-//! | topic | [`KEY_EVENTS`] and the key, as far as that is UTF-8 |
-//! | payload | the channels (`K`, `E`, both or none), a space, the event, a space, and the rest of the key |
+//! | topic | [`KEY_EVENTS`], in every database, and the key, as far as that is UTF-8 |
+//! | payload | the channels (`K`, `E`, both or none) and the database unless it is 0, a space, the event, a space, and the rest of the key |
 //!
 //! The notices of a command replace the `set`, `del` or `expired` that it would cause for their keys.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use hostd_protocol::{Change, ChangeEvent, Changed, Revision};
+use hostd_protocol::{Change, ChangeEvent, Changed, Revision, database};
 
 /// What the topics begin with on which plugins name the events of their keys. The key follows, so access rules for keys
 /// apply to the rest of such a topic.
@@ -19,6 +19,7 @@ pub const KEY_EVENTS: &str = "__keyevent@0__:of:";
 /// An event of a key, and its channels.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Notice<'a> {
+    pub(super) database: u32,
     pub(super) key: Vec<u8>,
     pub(super) event: &'a [u8],
     pub(super) on_keyspace: bool,
@@ -31,7 +32,11 @@ impl<'a> Notice<'a> {
         let text = topic.strip_prefix(KEY_EVENTS)?;
         let mut parts = payload.splitn(3, |byte| *byte == b' ');
         let (channels, event, rest) = (parts.next()?, parts.next()?, parts.next()?);
+        let number = str::from_utf8(channels)
+            .ok()?
+            .trim_start_matches(['K', 'E']);
         Some(Self {
+            database: number.parse().unwrap_or(0),
             key: [text.as_bytes(), rest].concat(),
             event,
             on_keyspace: channels.contains(&b'K'),
@@ -40,7 +45,7 @@ impl<'a> Notice<'a> {
     }
 }
 
-/// The keys for which one command has published notices, with their plugins.
+/// The keys for which one command has published notices, with their plugins and databases.
 #[derive(Debug, Default)]
 pub(super) struct Noticed {
     pub(super) revision: Revision,
@@ -54,7 +59,8 @@ impl Noticed {
         let keys = changes.filter_map(|change| match &change.event {
             ChangeEvent::Published { topic, payload } => {
                 let notice = Notice::of(topic, payload)?;
-                Some((Arc::clone(&change.plugin), notice.key.into()))
+                let of = database::name(&change.plugin, notice.database);
+                Some((of.into(), notice.key.into()))
             }
             _ => None,
         });
@@ -83,13 +89,14 @@ mod tests {
     #[test]
     fn the_key_of_a_notice_continues_in_its_payload() {
         let notice = Notice {
+            database: 12,
             key: b"a b\xff c".to_vec(),
             event: b"lpush",
             on_keyspace: false,
             on_keyevent: true,
         };
         let topic = "__keyevent@0__:of:a b";
-        assert_eq!(Notice::of(topic, b"E lpush \xff c"), Some(notice));
+        assert_eq!(Notice::of(topic, b"E12 lpush \xff c"), Some(notice));
         assert_eq!(Notice::of(topic, b"lpush"), None);
         assert_eq!(Notice::of("__keyevent@0__:set", b"KE set "), None);
     }

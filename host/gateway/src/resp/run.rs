@@ -15,7 +15,8 @@ use super::builtin::Rest;
 use super::encode::{Value, Version, encode};
 use super::pace::Pace;
 use super::shape::Shapes;
-use crate::share::{FREE_BYTES, Underway};
+use super::whole::Whole;
+use crate::share::{FREE_BYTES, Seat, Underway};
 use crate::{Caller, Service};
 
 /// Commands that may wait on a connection, and reads in one run.
@@ -87,20 +88,28 @@ pub(crate) struct Answers<'a> {
 /// since its last read.
 pub(crate) fn read<S: Service>(
     service: &S,
-    caller: Arc<Caller>,
+    (caller, seat): (Arc<Caller>, Arc<Seat>),
     mut calls: Vec<Call>,
     written: Arc<AtomicBool>,
 ) -> Later<'_, Answers<'_>> {
     Box::pin(async move {
         let has_written = written.load(Ordering::Relaxed);
-        let come = service
+        let mut come = service
             .read_together(&caller, &calls, ANSWERS_BYTES_MAX, has_written)
             .await;
         if has_written && come.iter().any(Result::is_ok) {
             written.store(false, Ordering::Relaxed);
         }
+        let mut ended = calls.iter().zip(&come).enumerate();
+        let whole = ended
+            .find_map(|(place, (call, ended))| Some((place, Whole::of(service, call, ended)?)));
+        if let Some((place, whole)) = whole {
+            // It sees a newer state, so the reads behind it run again.
+            come.truncate(place);
+            come.push(Box::pin(whole.read(service, &caller, &seat)).await);
+        }
         calls.drain(..come.len());
-        let rest = (!calls.is_empty()).then(|| read(service, caller, calls, written));
+        let rest = (!calls.is_empty()).then(|| read(service, (caller, seat), calls, written));
         let writes = false;
         let come = come.into_iter().map(|ended| Answer { ended, writes });
         let come = come.collect();

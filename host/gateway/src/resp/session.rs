@@ -54,6 +54,8 @@ pub(crate) struct Session {
     pub(crate) ends: bool,
     /// The commands since MULTI.
     pub(crate) transaction: Option<Transaction>,
+    /// SELECT.
+    pub(crate) database: u32,
     /// SELECT was refused, so the client's commands are meant for a database that does not exist.
     pub(crate) select_refused: bool,
     /// The keys of WATCH with their versions, for the next transaction.
@@ -85,6 +87,7 @@ impl Session {
             tries: 0,
             ends: false,
             transaction: None,
+            database: 0,
             select_refused: false,
             watched: Watched::default(),
             mailbox: None,
@@ -103,6 +106,7 @@ impl Session {
             name: self.name.clone(),
             library: self.library.clone(),
             version: self.version,
+            database: self.database,
             channels: subscriptions.map_or(0, Subscriptions::count) - patterns,
             patterns,
             is_monitor: self.mailbox.is_some(),
@@ -151,7 +155,7 @@ impl Session {
     /// MULTI. The transaction depends on the keys that are watched now.
     pub(crate) fn begin_transaction(&mut self) {
         let watched = std::mem::take(&mut self.watched);
-        self.transaction = Some(Transaction::new(watched));
+        self.transaction = Some(Transaction::new(watched, self.database));
     }
 
     /// Notes that a command was refused on which later ones may rely: a part of a transaction, WATCH or SELECT. `words`
@@ -163,14 +167,15 @@ impl Session {
         match words.first().and_then(|name| Builtin::named(name)) {
             Some(Builtin::Watch) if self.transaction.is_none() => self.watched.refuse(),
             Some(Builtin::Select) => {
-                self.select_refused |= words.get(1).is_none_or(|number| number != b"0");
+                let selected = self.database.to_string().into_bytes();
+                self.select_refused |= words.get(1) != Some(&selected);
             }
             _ => {}
         }
     }
 
     /// Whether a command may run although SELECT was refused. Many client libraries ignore that refusal. Their next
-    /// command, such as FLUSHDB, would change database 0, which belongs to others.
+    /// command, such as FLUSHDB, would change a database that belongs to others.
     pub(crate) fn may_run(&self, command: Option<Builtin>) -> bool {
         match command {
             _ if !self.select_refused => true,

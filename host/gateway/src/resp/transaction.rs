@@ -39,6 +39,8 @@ pub(crate) enum Own {
 #[derive(Debug, Default)]
 pub(crate) struct Transaction {
     watched: Watched,
+    /// The database of the next call. The connection changes to it only if the transaction runs.
+    pub(crate) database: u32,
     calls: Vec<Call>,
     /// Built-in commands, each with the number of calls before it.
     own: Vec<(usize, Own)>,
@@ -51,16 +53,17 @@ pub(crate) struct Transaction {
 
 /// The contents of a transaction for EXEC.
 pub(crate) struct Whole {
-    pub(crate) seen: Vec<SeenKey>,
+    pub(crate) seen: Vec<(u32, SeenKey)>,
     pub(crate) calls: Vec<Call>,
     /// Built-in commands, each with the number of calls before it.
     pub(crate) own: Vec<(usize, Own)>,
 }
 
 impl Transaction {
-    pub(crate) fn new(watched: Watched) -> Self {
+    pub(crate) fn new(watched: Watched, database: u32) -> Self {
         Self {
             watched,
+            database,
             ..Self::default()
         }
     }
@@ -151,7 +154,8 @@ pub(crate) struct Watched(Arc<Mutex<Keys>>);
 
 #[derive(Debug, Default)]
 struct Keys {
-    seen: Vec<SeenKey>,
+    /// Each after its database.
+    seen: Vec<(u32, SeenKey)>,
     bytes: usize,
     /// A WATCH was refused, so keys are missing.
     is_refused: bool,
@@ -176,13 +180,14 @@ impl Watched {
         ))
     }
 
-    pub(crate) fn add(&self, seen: Vec<SeenKey>) {
+    pub(crate) fn add(&self, database: u32, seen: Vec<SeenKey>) {
         let mut keys = self.0.lock();
         keys.bytes += seen
             .iter()
             .map(|seen| seen.key.len() + KEY_BYTES)
             .sum::<usize>();
-        keys.seen.extend(seen);
+        keys.seen
+            .extend(seen.into_iter().map(|key| (database, key)));
     }
 
     /// Notes that a WATCH was refused.
@@ -191,7 +196,7 @@ impl Watched {
     }
 
     /// Returns the keys and forgets them; `None` if a WATCH was refused.
-    pub(crate) fn take(&self) -> Option<Vec<SeenKey>> {
+    pub(crate) fn take(&self) -> Option<Vec<(u32, SeenKey)>> {
         let keys = std::mem::take(&mut *self.0.lock());
         (!keys.is_refused).then_some(keys.seen)
     }

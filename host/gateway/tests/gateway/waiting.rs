@@ -159,7 +159,7 @@ impl Service for Lists {
 
     fn changes(
         &self,
-        _: &[u8],
+        _: hostd_protocol::Subject,
         from: Revision,
     ) -> Result<BoxStream<'static, Result<WatchItem, CallError>>, CallError> {
         let changed = self.state(|state| state.changed.subscribe());

@@ -275,13 +275,13 @@ fn run_query(
     budget: Budget,
 ) -> Result<Option<Found>, CallError> {
     may_call(view, principal, call)?;
-    let answered = view.query_at(
-        time,
-        call.plugin.as_deref(),
-        &call.command,
-        &call.arguments,
-        budget,
-    );
+    let query = hostd_machine::Query {
+        principal,
+        plugin: call.plugin.as_deref(),
+        command: &call.command,
+        arguments: &call.arguments,
+    };
+    let answered = view.query_at(time, query, budget);
     let answered = answered.map_err(|fault| match fault {
         Fault::Instances(_) => failure(
             FailureCode::Overloaded,

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt, TryStreamExt};
 use hostd_gateway::{Answers, Caller, Check, Elsewhere};
+use hostd_protocol::database::EVERY_DATABASE;
 use hostd_protocol::{
     Access, Call, CallError, CommandDescription, EnrollRequest, Enrolled, Failure, FailureCode,
-    Reply, Request, Response, Revision, SeenKey, Start, Watch, WatchItem,
+    Reply, Request, Response, Revision, SeenKey, Start, Subject, Watch, WatchItem,
 };
 
 use super::{Service, failure};
@@ -85,14 +86,19 @@ impl hostd_gateway::Service for Service {
     async fn transact(
         &self,
         caller: &Caller,
-        seen: Vec<SeenKey>,
+        seen: Vec<(u32, SeenKey)>,
         calls: Vec<Call>,
     ) -> Result<Option<Answers>, CallError> {
         self.run_together(caller, seen, calls).await
     }
 
-    async fn see(&self, caller: &Caller, keys: Vec<Vec<u8>>) -> Result<Vec<SeenKey>, CallError> {
-        self.see_keys(caller, keys).await
+    async fn see(
+        &self,
+        caller: &Caller,
+        database: u32,
+        keys: Vec<Vec<u8>>,
+    ) -> Result<Vec<SeenKey>, CallError> {
+        self.see_keys(caller, database, keys).await
     }
 
     async fn read_together(
@@ -103,6 +109,15 @@ impl hostd_gateway::Service for Service {
         has_written: bool,
     ) -> Vec<Result<Reply, CallError>> {
         self.read_all(caller, calls, bytes_max, has_written).await
+    }
+
+    async fn read_in_steps(
+        &self,
+        caller: &Caller,
+        first: Call,
+        next: impl FnMut(Result<Reply, CallError>) -> Result<Option<Call>, CallError> + Send,
+    ) -> Result<(), CallError> {
+        self.read_steps(caller, first, next).await
     }
 
     fn may_monitor(&self, caller: &Caller) -> Result<(), CallError> {
@@ -132,6 +147,17 @@ impl hostd_gateway::Service for Service {
         let chosen = self.redis_plugin.as_deref();
         let chosen = chosen.and_then(|plugin| described(Some(plugin)));
         look(chosen.or_else(|| described(None)))
+    }
+
+    fn can_wait(&self, plugin: &str, command: &str) -> bool {
+        self.views
+            .latest()
+            .catalogue()
+            .can_wait(Some(plugin), command)
+    }
+
+    fn database_count(&self) -> u32 {
+        self.views.latest().catalogue().database_count()
     }
 
     fn elsewhere(&self, access: Access) -> Option<Elsewhere> {
@@ -166,12 +192,14 @@ impl hostd_gateway::Service for Service {
 
     fn changes(
         &self,
-        key: &[u8],
+        subject: Subject,
         from: Revision,
     ) -> Result<BoxStream<'static, Result<WatchItem, CallError>>, CallError> {
         let watch = Watch {
+            plugin: Some(EVERY_DATABASE.into()),
+            subject,
+            start: Start::From(from),
             progress_ms: 0,
-            ..Watch::keys(key).starting(Start::From(from))
         };
         Ok(self.replica.watch(watch)?.map_err(CallError::from).boxed())
     }

@@ -10,6 +10,7 @@ mod log;
 mod numbered;
 mod order;
 mod sessions;
+mod steps;
 mod transaction;
 
 use std::sync::Arc;

@@ -53,14 +53,13 @@ impl Service {
     fn parts<'a>(&self, commands: &'a [Command]) -> Option<(&'a str, Vec<Part>)> {
         let view = self.views.latest();
         let (principal, is_transaction) = match commands.first()? {
-            Command::Transaction { principal, .. } => (principal, true),
-            Command::Call { principal, .. } => (principal, false),
-            _ => return None,
+            Command::Call { principal, .. } => (principal.as_str(), false),
+            other => (other.begins_transaction()?.0, true),
         };
         let parts = commands.iter().enumerate().map(|(place, command)| {
             let may_read = place > 0 && !is_transaction;
             match command {
-                Command::Transaction { .. } => Some(Part::Begin),
+                _ if command.begins_transaction().is_some() => Some(Part::Begin),
                 _ if may_read && view.only_reads(command) => Some(Part::ReadBetween),
                 Command::Call { once: None, .. } => Some(Part::Logged),
                 _ => None,

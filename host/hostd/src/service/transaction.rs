@@ -25,7 +25,7 @@ impl Service {
     pub(crate) async fn run_together(
         &self,
         caller: &Caller,
-        seen: Vec<SeenKey>,
+        seen: Vec<(u32, SeenKey)>,
         calls: Vec<Call>,
     ) -> Result<Option<Answers>, CallError> {
         self.until_open().await?;
@@ -42,11 +42,8 @@ impl Service {
             }
         }
         let counted = self.count(&calls);
-        let first = Command::Transaction {
-            principal: caller.identity.to_string(),
-            calls: u32::try_from(calls.len()).unwrap_or(u32::MAX),
-            seen,
-        };
+        let count = u32::try_from(calls.len()).unwrap_or(u32::MAX);
+        let first = Command::transaction(caller.identity.to_string(), count, seen);
         let calls = calls.into_iter().map(|call| command(caller, call));
         let commands: Vec<_> = [first].into_iter().chain(calls).collect();
         let ended = self.run_when_possible(&commands, begun + TIMEOUT).await;
@@ -108,6 +105,7 @@ impl Service {
     pub(crate) async fn see_keys(
         &self,
         caller: &Caller,
+        database: u32,
         keys: Vec<Vec<u8>>,
     ) -> Result<Vec<SeenKey>, CallError> {
         self.until_open().await?;
@@ -128,7 +126,7 @@ impl Service {
                 self.audit.note(caller, "watch", Err(&refused));
                 return Err(refused);
             }
-            let found = view.see(&key).map_err(|fault| {
+            let found = view.see(database, &key).map_err(|fault| {
                 tracing::error!(%fault, "a key cannot be read");
                 failure(
                     FailureCode::Fault,

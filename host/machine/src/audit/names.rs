@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use hostd_protocol::database;
+
 use super::{Rows, RowsQuestion};
 use crate::Fault;
 use crate::catalogue::Record;
 use crate::migrations::Migration;
-use crate::store::{Row, Table, decode};
+use crate::store::{Row, Table};
 
 /// The plugins of a state, by the numbers that keys have.
 #[derive(Clone, Debug, Default)]
@@ -31,17 +33,28 @@ impl Rows {
     pub fn names(&self) -> Result<Names, Fault> {
         let mut names = Names::default();
         self.each(Table::Catalogue, |key, value| {
-            let record: Record = decode(value)?;
+            let record = Record::from_row(value)?;
             let name = String::from_utf8_lossy(key).into_owned();
             names.plugins.insert(record.id, name.clone());
-            names.spaces.insert(record.space, name);
+            for (number, one) in (0..).zip(record.databases()) {
+                names
+                    .spaces
+                    .insert(one.space, database::name(&name, number));
+                if one.timers != record.id {
+                    names
+                        .plugins
+                        .insert(one.timers, database::name(&name, number));
+                }
+            }
             Ok(())
         })?;
         self.each(Table::Migration, |key, value| {
-            let migration: Migration = decode(value)?;
+            let migration = Migration::from_row(value)?;
             let id = number(key).map(|(id, _)| id);
             if let Some(name) = id.and_then(|id| names.plugins.get(&id)) {
-                names.spaces.insert(migration.space, name.clone());
+                for (number, space) in (0..).zip(migration.spaces()) {
+                    names.spaces.insert(space, database::name(name, number));
+                }
             }
             Ok(())
         })?;

@@ -6,6 +6,7 @@ use hostd_planted::{self as planted, Bug};
 use hostd_protocol::{Access, Once, Outcome, Rejection, RejectionCode};
 use serde_bytes::ByteBuf;
 
+use super::run::Origin;
 use super::{Called, Machine};
 use crate::catalogue::{Catalogue, Target};
 use crate::moment::Moment;
@@ -34,7 +35,15 @@ impl Machine {
         let Some(once) = once else {
             return self.call_anew(moment, call, events);
         };
-        let of = matches!(once, Once::Key(_)).then(|| fingerprint(call.command, &call.arguments));
+        let of = matches!(once, Once::Key(_)).then(|| {
+            // The same words in another database are another call.
+            match self.state.catalogue.locate(call.plugin, call.command) {
+                Ok((_, database @ 1..)) => {
+                    fingerprint(&format!("@{database} {}", call.command), &call.arguments)
+                }
+                _ => fingerprint(call.command, &call.arguments),
+            }
+        });
         let principal = call.principal;
         let steady = self.state.system.running.steady;
         match self
@@ -91,13 +100,18 @@ impl Machine {
         events: &mut Vec<Event>,
     ) -> Result<Outcome, Fault> {
         let catalogue = Arc::clone(&self.state.catalogue);
-        let target = match admitted(&self.state, &catalogue, &call) {
-            Ok(target) => target,
+        let (target, database) = match admitted(&self.state, &catalogue, &call) {
+            Ok(admitted) => admitted,
             Err(rejection) => return Ok(Err(rejection)),
+        };
+        let origin = Origin {
+            step: 0,
+            database,
+            principal: call.principal,
         };
         self.run(
             moment,
-            0,
+            origin,
             &target.installed,
             target.description().access,
             events,
@@ -106,13 +120,13 @@ impl Machine {
     }
 }
 
-/// The command that a call means, if the call may run now.
+/// The command and the database that a call means, if the call may run now.
 fn admitted<'a>(
     state: &State,
     catalogue: &'a Catalogue,
     call: &Call<'_>,
-) -> Result<&'a Target, Rejection> {
-    let target = catalogue.resolve(call.plugin, call.command)?;
+) -> Result<(&'a Target, u32), Rejection> {
+    let (target, database) = catalogue.locate(call.plugin, call.command)?;
     let (description, installed) = (target.description(), &target.installed);
     target.check_arguments(&call.arguments)?;
     if !planted::active(Bug::PolicyAtTheDoor) {
@@ -132,5 +146,5 @@ fn admitted<'a>(
             ),
         ));
     }
-    Ok(target)
+    Ok((target, database))
 }

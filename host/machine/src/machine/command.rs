@@ -44,6 +44,14 @@ impl Machine {
                 principal,
                 calls,
                 seen,
+            } => {
+                let seen: Vec<_> = seen.into_iter().map(|key| (0, key)).collect();
+                self.begin_transaction(moment, (&principal, calls, &seen), behind, events)
+            }
+            Command::TransactionOfDatabases {
+                principal,
+                calls,
+                seen,
             } => self.begin_transaction(moment, (&principal, calls, &seen), behind, events),
             Command::Wake => self.wake(moment, events),
             Command::OpenSession { principal } => Ok(self.open_session(&principal)),
@@ -137,6 +145,7 @@ impl Machine {
             self.state
                 .system
                 .set_engine(engine, layers, moment.revision);
+            self.add_all_databases(moment);
         }
         Ok(Ok(Reply::Ok))
     }

@@ -9,13 +9,13 @@ use hostd_planted::{self as planted, Bug};
 use hostd_protocol::{Access, FailedMigration, Outcome, Rejection, Reply, hex};
 
 use super::Machine;
-use super::run::{Code, Ran};
+use super::run::{Code, Origin, Ran};
 use crate::Fault;
-use crate::catalogue::Installed;
-use crate::migrations::{Migration, Moving, Phase, row_key};
+use crate::catalogue::{Installed, Record};
+use crate::migrations::{Migration, Moving, Others, Phase, row_key};
 use crate::moment::Moment;
 use crate::sandbox::{Finished, GuestPair, Instance, Plugin, Task};
-use crate::store::{Key, Layers, Span, Writes, data_key, encode, prefix_end, space_prefix, usage};
+use crate::store::{Key, Layers, Span, Writes, data_key, prefix_end, space_prefix, usage};
 use crate::system::Dropping;
 
 /// Rows and bytes of one step. Steps are small, so that other commands are not delayed. Part of the rules.
@@ -36,11 +36,16 @@ impl Machine {
     pub(super) fn begin_migration(
         &mut self,
         moment: &Moment<'_>,
-        id: u32,
+        record: &Record,
         plugin: Arc<Plugin>,
         principal: String,
     ) {
         let space = self.state.next_number();
+        let spaces = (1..record.databases().len()).map(|_| self.state.next_number());
+        let others = Others {
+            spaces: spaces.collect(),
+            database: 0,
+        };
         let phase = if plugin.description().migrates_by_key {
             Phase::Keys
         } else {
@@ -55,14 +60,29 @@ impl Machine {
             keys: 0,
             since: moment.now,
             principal,
+            others,
         };
-        self.put_migration(moment, id, Moving { row, plugin });
+        self.put_migration(moment, record.id, Moving { row, plugin });
+    }
+
+    /// Begins a plugin's migration again, if it has one, because its databases were replaced.
+    pub(super) fn restart_migration(
+        &mut self,
+        moment: &Moment<'_>,
+        installed: &Installed,
+    ) -> Result<(), Fault> {
+        if let Some(Moving { row, plugin }) = self.take_migration(moment, installed.id)? {
+            let dropping = &mut self.state.system.running.dropping;
+            dropping.extend(row.spaces().map(Dropping::new));
+            self.begin_migration(moment, &installed.record, plugin, row.principal);
+        }
+        Ok(())
     }
 
     fn put_migration(&mut self, moment: &Moment<'_>, id: u32, moving: Moving) {
         self.state.layers.set(
             row_key(id),
-            Some(encode(&moving.row).into()),
+            Some(moving.row.to_row().into()),
             moment.revision,
         );
         Arc::make_mut(&mut self.state.migrations).insert(id, moving);
@@ -118,9 +138,11 @@ impl Machine {
         installed: &Installed,
         mut moving: Moving,
     ) -> Result<Result<(), String>, Fault> {
+        let database = moving.row.others.database;
+        let space = moving.row.space_of(database).expect("it is being migrated");
         let rows = rows_after(
             &self.state.layers,
-            installed.record.space,
+            installed.databases[database].space,
             moving.row.passed.as_deref(),
         )?;
         let mut writes = Writes::new();
@@ -128,14 +150,14 @@ impl Machine {
         let mut passed = 0;
         for (key, value) in &rows {
             if moving.row.phase == Phase::Keys {
-                match self.translated(moment, installed, &moving, key, value, &mut fuel)? {
+                match self.translated(moment, installed, &moving, (space, key, value), &mut fuel)? {
                     Ok(new) => {
                         writes.extend(new.into_iter().map(|(key, value)| (key, Some(value))));
                     }
                     Err(reason) => return Ok(Err(reason)),
                 }
             } else {
-                writes.insert(new_key(moving.row.space, key), Some(Arc::clone(value)));
+                writes.insert(new_key(space, key), Some(Arc::clone(value)));
             }
             passed += 1;
             if fuel >= installed.limits.fuel_per_command {
@@ -147,15 +169,18 @@ impl Machine {
             moving.row.passed = Some(key.to_vec());
             moving.row.keys += passed as u64;
         }
-        if let Err(reason) = self.write_new(moment, installed, writes)? {
+        if let Err(reason) = self.write_new(moment, installed, &moving, writes)? {
             return Ok(Err(reason));
         }
         if !end {
             self.put_migration(moment, installed.id, moving);
+        } else if moving.row.space_of(database + 1).is_some() {
+            (moving.row.others.database, moving.row.passed) = (database + 1, None);
+            self.put_migration(moment, installed.id, moving);
         } else if moving.row.phase == Phase::Keys {
             self.finish_migration(moment, installed)?;
         } else {
-            moving.row.phase = Phase::Steps;
+            (moving.row.phase, moving.row.others.database) = (Phase::Steps, 0);
             self.put_migration(moment, installed.id, moving);
         }
         Ok(Ok(()))
@@ -178,20 +203,31 @@ impl Machine {
             |instance, task| instance.migrate(task, from, cursor, &mut next),
         )?;
         let written = match finished.and_then(|ran| ran.outcome.map(|_| ran.writes)) {
-            Ok(writes) => self.write_new(moment, installed, writes)?,
+            Ok(writes) => self.write_new(moment, installed, &moving, writes)?,
             Err(rejection) => Err(rejection.to_string()),
         };
         if written.is_err() {
             return Ok(written);
         }
-        match next {
-            Some(cursor) => {
-                moving.row.cursor = cursor;
-                self.put_migration(moment, installed.id, moving);
-            }
-            None => self.finish_migration(moment, installed)?,
+        if next.is_none() {
+            let Some(database) = self.next_with_keys(installed, &moving) else {
+                return self.finish_migration(moment, installed).map(Ok);
+            };
+            moving.row.others.database = database;
         }
+        moving.row.cursor = next.unwrap_or_default();
+        self.put_migration(moment, installed.id, moving);
         Ok(Ok(()))
+    }
+
+    /// The next database that has anything to migrate.
+    fn next_with_keys(&self, installed: &Installed, moving: &Moving) -> Option<usize> {
+        let mut later = moving.row.others.database + 1..moving.row.spaces().count();
+        later.find(|number| {
+            let usage = &self.state.system.running.usage;
+            let usage = usage.get(&installed.databases[*number].space);
+            usage.is_some_and(|usage| usage.keys > 0)
+        })
     }
 
     /// Runs the new version's code on the new key space.
@@ -204,21 +240,25 @@ impl Machine {
         call: impl FnOnce(&mut Instance, Task) -> Finished,
     ) -> Result<Result<Ran, Rejection>, Fault> {
         let code = Code {
-            space: moving.row.space,
+            databases: moving.row.databases(&installed.databases).into(),
+            origin: Origin {
+                step: 0,
+                database: moving.row.others.database as u32,
+                principal: "",
+            },
             plugin: &moving.plugin,
             migrating: true,
         };
-        self.guest(moment, 0, installed, code, access, call)
+        self.guest(moment, installed, code, access, call)
     }
 
-    /// Converts a pair of the old layout to the new one.
+    /// Converts a pair of the old layout to rows of a new key space.
     fn translated(
         &mut self,
         moment: &Moment<'_>,
         installed: &Installed,
         moving: &Moving,
-        key: &Arc<[u8]>,
-        value: &Arc<[u8]>,
+        (space, key, value): (u32, &Arc<[u8]>, &Arc<[u8]>),
         fuel: &mut u64,
     ) -> Result<Result<NewRows, String>, Fault> {
         let mut pairs: Vec<GuestPair> = Vec::new();
@@ -247,7 +287,6 @@ impl Machine {
             let reason = format!("a key or value is over the limit (at the key {key})");
             return Ok(Err(reason));
         }
-        let space = moving.row.space;
         let rows = pairs.into_iter();
         let rows = rows.map(|(key, value)| (new_key(space, &key), value.into()));
         Ok(Ok(rows.collect()))
@@ -258,10 +297,15 @@ impl Machine {
         &mut self,
         moment: &Moment<'_>,
         installed: &Installed,
+        moving: &Moving,
         writes: Writes,
     ) -> Result<Result<(), String>, Fault> {
         let counted = self.state.count(&writes)?;
-        if let Some(reason) = self.state.over_quota(&counted, &installed.limits) {
+        let databases = moving.row.databases(&installed.databases);
+        if let Some(reason) = self
+            .state
+            .over_quota(&counted, [&databases; 2], &installed.limits)
+        {
             return Ok(Err(format!("no_space: {reason}")));
         }
         self.state.merge(writes, counted, moment.revision)?;
@@ -282,26 +326,33 @@ impl Machine {
         let Some(moving) = self.state.migrations.get(&installed.id).cloned() else {
             return Ok(Ok(mirrored));
         };
-        let Some(passed) = &moving.row.passed else {
-            return Ok(Ok(mirrored));
-        };
         if planted::active(Bug::ForgetMirror) {
             return Ok(Ok(mirrored));
         }
-        let prefix = space_prefix(installed.record.space);
+        let passed = (moving.row.others.database, moving.row.passed.as_deref());
         let mut fuel = 0;
-        let start: Key = prefix.as_slice().into();
-        let end: Key = [prefix.as_slice(), passed, &[0]].concat().as_slice().into();
-        for (key, write) in writes.range(start..end) {
-            let own: Arc<[u8]> = key[prefix.len()..].into();
+        for (key, write) in writes {
+            let own = installed.own_key(key);
+            let Some((database, own)) = own.filter(|(number, own)| (*number, Some(*own)) <= passed)
+            else {
+                continue;
+            };
+            let space = moving.row.space_of(database).expect("it is migrated");
+            let own: Arc<[u8]> = own.into();
             if moving.row.phase == Phase::Copy {
-                mirrored.insert(new_key(moving.row.space, &own), write.clone());
+                mirrored.insert(new_key(space, &own), write.clone());
                 continue;
             }
             let old = self.state.layers.get(key)?.map(|row| row.value);
             for (value, gone) in [(old, true), (write.clone(), false)] {
                 let Some(value) = value else { continue };
-                match self.translated(moment, installed, &moving, &own, &value, &mut fuel)? {
+                match self.translated(
+                    moment,
+                    installed,
+                    &moving,
+                    (space, &own, &value),
+                    &mut fuel,
+                )? {
                     Ok(pairs) => mirrored.extend(
                         pairs
                             .into_iter()
@@ -328,12 +379,10 @@ impl Machine {
             return Ok(());
         };
         let mut record = installed.record.clone();
-        self.state
-            .system
-            .running
-            .dropping
-            .push(Dropping::new(record.space));
-        record.space = moving.row.space;
+        let old = installed.databases.iter().map(|one| one.space);
+        let dropping = &mut self.state.system.running.dropping;
+        dropping.extend(old.map(Dropping::new));
+        record.set_databases(moving.row.databases(&installed.databases));
         self.run_version(moment, record, moving.plugin, moving.row.principal)
     }
 
@@ -359,11 +408,8 @@ impl Machine {
                 "a migration failed"
             );
         }
-        self.state
-            .system
-            .running
-            .dropping
-            .push(Dropping::new(moving.row.space));
+        let dropping = &mut self.state.system.running.dropping;
+        dropping.extend(moving.row.spaces().map(Dropping::new));
         let mut record = installed.record.clone();
         record.failed = Some(FailedMigration {
             to: hex(&moving.row.to),
@@ -373,6 +419,8 @@ impl Machine {
             time: moment.now,
         });
         self.drop_unkept(moment, &record, &moving.row.to)?;
+        // The rules may have changed meanwhile.
+        self.add_databases(&mut record, &installed.plugin);
         self.put_record(moment, record, Arc::clone(&installed.plugin));
         Ok(())
     }

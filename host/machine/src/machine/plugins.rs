@@ -7,8 +7,10 @@ use hostd_protocol::{Activated, Limits, Outcome, PluginChange, Rejection, Reject
 
 use super::Machine;
 use crate::catalogue::{Catalogue, Kept, Record};
+use crate::databases::Database;
 use crate::moment::Moment;
-use crate::sandbox::{CompileError, Engine, Plugin};
+use crate::rules::RULES_DATABASES;
+use crate::sandbox::{CompileError, Engine, Plugin, PluginError};
 use crate::store::{Table, Writes};
 use crate::system::Dropping;
 use crate::{Fault, uploads};
@@ -108,7 +110,11 @@ impl Machine {
 
     fn compiled(&self, bytes: &[u8]) -> Result<Result<Arc<Plugin>, Rejection>, Fault> {
         match self.engine.compile(bytes) {
-            Ok(plugin) => Ok(Ok(plugin)),
+            Ok(plugin) if self.engine.accepts(&plugin, self.rules()) => Ok(Ok(plugin)),
+            Ok(_) => Ok(Err(Rejection::new(
+                RejectionCode::InvalidArgument,
+                PluginError::UNKNOWN_IMPORT,
+            ))),
             Err(CompileError::Fault(fault)) => Err(fault),
             Err(CompileError::Plugin(error)) => {
                 if !self.rehearses {
@@ -141,16 +147,7 @@ impl Machine {
                 );
                 return refuse(RejectionCode::TooLarge, message);
             }
-            let id = self.state.next_number();
-            let record = Record {
-                id,
-                space: id,
-                state_version: description.state_version,
-                active: None,
-                kept: Vec::new(),
-                limits: Vec::new(),
-                failed: None,
-            };
+            let record = Record::new(self.state.next_number(), description.state_version);
             self.run_version(moment, record, Arc::clone(&plugin), principal)?;
             return Ok(Ok(self.told("installed", &plugin)));
         };
@@ -175,10 +172,9 @@ impl Machine {
             return refuse(RejectionCode::Rejected("already_installed".into()), message);
         }
         let present = record.state_version;
-        let usage = self.state.system.running.usage.get(&record.space);
         let reads = description.state_version == present
             || description.reads_state_versions.contains(&present)
-            || usage.is_none_or(|usage| usage.keys == 0);
+            || record.usage(&self.state.system.running.usage).keys == 0;
         if reads {
             let what = if record.active.is_none() {
                 "installed"
@@ -198,7 +194,7 @@ impl Machine {
             );
             return refuse(RejectionCode::Rejected("state_version".into()), message);
         }
-        self.begin_migration(moment, record.id, Arc::clone(&plugin), principal);
+        self.begin_migration(moment, &record, Arc::clone(&plugin), principal);
         Ok(Ok(self.told("migrating", &plugin)))
     }
 
@@ -216,6 +212,7 @@ impl Machine {
         record.state_version = description.state_version;
         record.active = Some(digest);
         record.failed = None;
+        self.add_databases(&mut record, &plugin);
         record.kept.retain(|kept| kept.digest != digest);
         record.kept.push(Kept {
             digest,
@@ -245,6 +242,35 @@ impl Machine {
         }
         self.put_record(moment, record, plugin);
         Ok(())
+    }
+
+    /// Adds the databases that a version declares and the plugin does not have yet. Returns whether there are any.
+    pub(super) fn add_databases(&mut self, record: &mut Record, plugin: &Plugin) -> bool {
+        let mut databases = record.databases();
+        let count = plugin.database_count() as usize;
+        if self.rules() < RULES_DATABASES || databases.len() >= count {
+            return false;
+        }
+        databases.resize_with(count, || Database::new(self.state.next_number()));
+        record.set_databases(databases);
+        true
+    }
+
+    /// Adds the databases of plugins that were installed under rules without them.
+    pub(super) fn add_all_databases(&mut self, moment: &Moment<'_>) {
+        let catalogue = Arc::clone(&self.state.catalogue);
+        // A plugin that is being migrated gets them when that ends.
+        let is_migrated = |id| self.state.migrations.contains_key(&id);
+        let plugins: Vec<_> = catalogue
+            .installed()
+            .filter(|one| !is_migrated(one.id))
+            .collect();
+        for installed in plugins {
+            let mut record = installed.record.clone();
+            if self.add_databases(&mut record, &installed.plugin) {
+                self.put_record(moment, record, Arc::clone(&installed.plugin));
+            }
+        }
     }
 
     /// Sets the record of a plugin that runs.
@@ -287,11 +313,9 @@ impl Machine {
             for kept in &record.kept {
                 writes.insert(Table::Component.key(&[&kept.digest]), None);
             }
-            self.state
-                .system
-                .running
-                .dropping
-                .push(Dropping::new(record.space));
+            let spaces = record.databases().into_iter().map(|one| one.space);
+            let dropping = &mut self.state.system.running.dropping;
+            dropping.extend(spaces.map(Dropping::new));
             writes.insert(key, None);
         } else {
             writes.insert(key, row);

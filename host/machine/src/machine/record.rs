@@ -8,7 +8,7 @@ use serde_bytes::ByteBuf;
 use super::Machine;
 use crate::catalogue::Installed;
 use crate::moment::Moment;
-use crate::store::{Table, Writes, space_prefix};
+use crate::store::{Table, Writes};
 
 /// One run of a command, or of a timer's handler.
 #[derive(Clone, Debug, PartialEq)]
@@ -54,7 +54,7 @@ pub enum Called {
 pub struct Change {
     /// What was changed.
     pub subject: Subject,
-    /// The key, or the timer's id, as the plugin names it.
+    /// The key, or the timer's id, as the plugin names it. That of database 3 follows `@3` and a space.
     pub key: Vec<u8>,
     /// The value, or the time at which the timer is due, big-endian; `None` when it was removed.
     pub value: Option<Arc<[u8]>>,
@@ -140,20 +140,26 @@ impl Machine {
 
 /// The changes as the plugin made them, without the copies that a running migration makes.
 fn changes(installed: &Installed, writes: &Writes) -> Vec<Change> {
-    let data = space_prefix(installed.record.space);
-    let timers = Table::TimerById.key(&[&installed.id.to_be_bytes()]);
-    let change = |subject, key: &[u8], value: &Option<Arc<[u8]>>| Change {
-        subject,
-        key: key.to_vec(),
-        value: value.clone(),
-    };
-    writes
-        .iter()
-        .filter_map(|(key, value)| {
-            let of = |prefix: &[u8]| key.strip_prefix(prefix);
-            of(&data)
-                .map(|key| change(Subject::Key, key, value))
-                .or_else(|| of(&timers).map(|id| change(Subject::Timer, id, value)))
+    let own_timer = |row_key: &[u8]| {
+        let mut databases = installed.databases.iter().enumerate();
+        databases.find_map(|(number, database)| {
+            let timers = Table::TimerById.key(&[&database.timers.to_be_bytes()]);
+            Some((number, row_key.strip_prefix(&*timers)?.to_vec()))
         })
-        .collect()
+    };
+    let changes = writes.iter().filter_map(|(row_key, value)| {
+        let (subject, (database, key)) = match installed.own_key(row_key) {
+            Some((database, key)) => (Subject::Key, (database, key.to_vec())),
+            None => (Subject::Timer, own_timer(row_key)?),
+        };
+        Some(Change {
+            subject,
+            key: match database {
+                0 => key,
+                _ => [format!("@{database} ").into_bytes(), key].concat(),
+            },
+            value: value.clone(),
+        })
+    });
+    changes.collect()
 }

@@ -8,6 +8,7 @@ use hostd_protocol::{Access, Outcome, Rejection};
 use super::Machine;
 use crate::Fault;
 use crate::catalogue::Installed;
+use crate::databases::{Database, Selection};
 use crate::moment::Moment;
 use crate::sandbox::{
     CommandTime, Event, Finished, Generator, Instance, Messages, Plugin, Task, out_of_fuel,
@@ -16,39 +17,54 @@ use crate::store::Writes;
 
 /// Which code runs, and on what.
 pub(super) struct Code<'a> {
-    /// The key space that it sees. Each has an instance of its own.
-    pub(super) space: u32,
+    /// The databases that it sees. There is an instance for the key space of the first one.
+    pub(super) databases: Arc<[Database]>,
+    pub(super) origin: Origin<'a>,
     pub(super) plugin: &'a Plugin,
     /// Whether it migrates a state of an older layout.
     pub(super) migrating: bool,
 }
 
+/// Where a command comes from.
+#[derive(Clone, Copy)]
+pub(super) struct Origin<'a> {
+    /// 0 for a call, and the timer's number for a timer.
+    pub(super) step: u32,
+    /// The database in which it begins.
+    pub(super) database: u32,
+    /// Empty unless it is a call.
+    pub(super) principal: &'a str,
+}
+
 /// The result of guest code, before any of it is part of the state.
 pub(super) struct Ran {
     pub(super) outcome: Outcome,
+    /// `None` unless the outcome is ok and the command has replaced a database.
+    pub(super) databases: Option<Selection>,
     /// Empty unless the outcome is ok.
     pub(super) writes: Writes,
     pub(super) events: Vec<Event>,
 }
 
 impl Machine {
-    /// Runs guest code as one atomic command. `step` is 0 for a call, and the timer's number for a timer.
+    /// Runs guest code as one atomic command.
     pub(super) fn run(
         &mut self,
         moment: &Moment<'_>,
-        step: u32,
+        origin: Origin<'_>,
         installed: &Installed,
         access: Access,
         events: &mut Vec<Event>,
         call: impl FnOnce(&mut Instance, Task) -> Finished,
     ) -> Result<Outcome, Fault> {
         let code = Code {
-            space: installed.record.space,
+            databases: Arc::clone(&installed.databases),
+            origin,
             plugin: &installed.plugin,
             migrating: false,
         };
-        match self.guest(moment, step, installed, code, access, call)? {
-            Ok(ran) => self.commit(moment, step, installed, ran, events),
+        match self.guest(moment, installed, code, access, call)? {
+            Ok(ran) => self.commit(moment, origin.step, installed, ran, events),
             Err(rejection) => Ok(Err(rejection)),
         }
     }
@@ -57,7 +73,6 @@ impl Machine {
     pub(super) fn guest(
         &mut self,
         moment: &Moment<'_>,
-        step: u32,
         installed: &Installed,
         code: Code<'_>,
         access: Access,
@@ -74,7 +89,8 @@ impl Machine {
         }
         let rules = self.rules();
         let reply_room = self.reply_room(limits);
-        let instance = match self.instances.entry(code.space) {
+        let (space, origin) = (code.databases[0].space, code.origin);
+        let instance = match self.instances.entry(space) {
             btree_map::Entry::Occupied(place) => place.into_mut(),
             btree_map::Entry::Vacant(place) => {
                 let instance = Instance::new(
@@ -89,14 +105,15 @@ impl Machine {
                 }
             }
         };
+        let next_number = self.state.system.running.next_plugin;
         let task = Task {
-            plugin: installed.id,
-            space: code.space,
+            databases: Selection::new(code.databases, origin.database, next_number),
+            caller: code.plugin.caller(origin.principal),
             plugin_name: Arc::clone(&installed.name),
             access,
             migrating: code.migrating,
             time: CommandTime::new(moment.now, moment.now, self.state.system.dates),
-            generator: Generator::new(moment.seed, moment.revision.position, step),
+            generator: Generator::new(moment.seed, moment.revision.position, origin.step),
             layers: self.state.layers.lend(),
             limits: Arc::clone(limits),
             fuel_max,
@@ -110,7 +127,7 @@ impl Machine {
         };
         let finished = call(instance, task);
         if instance.poisoned {
-            self.instances.remove(&code.space);
+            self.instances.remove(&space);
         }
         self.state.system.running.fuel += finished.fuel;
         if let Some(fuel) = &mut self.fuel_together {
@@ -118,8 +135,10 @@ impl Machine {
         }
         installed.spent.add(&finished.outcome, finished.fuel);
         self.state.layers.take_back(finished.layers);
+        let outcome = finished.outcome?;
         Ok(Ok(Ran {
-            outcome: finished.outcome?,
+            databases: Some(finished.databases).filter(|all| all.is_changed && outcome.is_ok()),
+            outcome,
             writes: finished.writes,
             events: finished.events,
         }))

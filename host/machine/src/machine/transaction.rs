@@ -9,10 +9,12 @@ use hostd_protocol::{Access, Command, Outcome, Rejection, RejectionCode, Reply, 
 use super::Machine;
 use super::commit::overlay_is_full;
 use crate::Fault;
+use crate::databases::Database;
 use crate::moment::Moment;
 use crate::policy::{self, Action};
 use crate::sandbox::{Event, busy};
 use crate::state::State;
+use crate::store::space_prefix;
 
 /// All calls of a transaction together may use this many times the fuel of a command. No node applies anything else
 /// meanwhile.
@@ -23,7 +25,7 @@ impl Machine {
     pub(super) fn begin_transaction(
         &mut self,
         moment: &Moment<'_>,
-        (principal, calls, seen): (&str, u32, &[SeenKey]),
+        (principal, calls, seen): (&str, u32, &[(u32, SeenKey)]),
         behind: &[Command],
         events: &mut Vec<Event>,
     ) -> Result<Outcome, Fault> {
@@ -37,7 +39,7 @@ impl Machine {
         if self.state.layers.overlay_bytes() > self.state.limits.overlay_bytes_max / 2 {
             return Ok(Err(overlay_is_full()));
         }
-        for SeenKey { key, .. } in seen {
+        for (_, SeenKey { key, .. }) in seen {
             if let Err(denied) = policy::judge(&self.state.policy, principal, Action::See { key }) {
                 return Ok(Err(denied));
             }
@@ -52,12 +54,13 @@ impl Machine {
         {
             return Ok(Err(rejection));
         }
-        for seen in seen {
+        for (database, seen) in seen {
             let mut plugins = self.state.catalogue.showing(&seen.key);
             if plugins.any(|installed| self.state.writes_wait(installed.id)) {
                 return Ok(Err(migrating()));
             }
-            if has_changed(&self.state, seen)? && !planted::active(Bug::OverlookChanges) {
+            if has_changed(&self.state, *database, seen)? && !planted::active(Bug::OverlookChanges)
+            {
                 return Ok(Ok(Reply::Nil));
             }
         }
@@ -81,14 +84,36 @@ impl Machine {
 }
 
 /// Whether anything was written under a key since it was seen.
-fn has_changed(state: &State, seen: &SeenKey) -> Result<bool, Fault> {
+fn has_changed(state: &State, database: u32, seen: &SeenKey) -> Result<bool, Fault> {
     let mut written = Vec::new();
-    for row_key in state.catalogue.row_keys(&seen.key) {
-        match state.layers.revision(&row_key)? {
-            Some(revision) => written.push(revision),
-            None if state.system.removals.since(&row_key, seen.at) => return Ok(true),
-            None => {}
+    for (installed, own) in state.catalogue.state_keys(database, &seen.key) {
+        let row_key = |space| [&space_prefix(space)[..], &own].concat();
+        let was_removed = |space| state.system.removals.since(&row_key(space), seen.at);
+        let Database {
+            space,
+            since,
+            before,
+            ..
+        } = installed.databases[database as usize];
+        let revision = state.layers.revision(&row_key(space))?;
+        if revision.is_none() && was_removed(space) {
+            return Ok(true);
         }
+        // After one exchange, a key that neither database has had since counts as unchanged. Revisions tell nothing:
+        // one command may have written different values into both.
+        if since.index > seen.at {
+            let (old, old_since) = before;
+            let is_kept = installed.databases.iter().any(|one| one.space == old);
+            let is_known = is_kept && old_since.index <= seen.at;
+            if !is_known
+                || revision.is_some()
+                || was_removed(old)
+                || state.layers.revision(&row_key(old))?.is_some()
+            {
+                return Ok(true);
+            }
+        }
+        written.extend(revision);
     }
     Ok(written != seen.written)
 }
@@ -118,10 +143,7 @@ fn may_run(state: &State, command: &Command) -> Result<(), Rejection> {
 
 /// The number of following commands that belong to this one.
 pub(super) fn calls(command: &Command) -> u32 {
-    match command {
-        Command::Transaction { calls, .. } => *calls,
-        _ => 0,
-    }
+    command.begins_transaction().map_or(0, |(_, calls)| calls)
 }
 
 /// The outcome of a call whose transaction did not begin.

@@ -2,6 +2,7 @@
 
 use hostd_protocol::{Access, Outcome, Reply, TimeNs};
 
+use super::run::Origin;
 use super::{Called, Machine};
 use crate::Fault;
 use crate::catalogue::Installed;
@@ -30,10 +31,13 @@ impl Machine {
                 break;
             };
             fired += 1;
-            let waits = self.state.writes_wait(timer.plugin);
+            let owner = self.state.catalogue.by_timers(timer.plugin);
+            let owner = owner.map(|(installed, database)| (installed.clone(), database));
+            let waits = owner
+                .as_ref()
+                .is_some_and(|(installed, _)| self.state.writes_wait(installed.id));
             self.remove_timer(moment, &timer, waits)?;
-            let installed = self.state.catalogue.by_id(timer.plugin).cloned();
-            let Some(installed) = installed.filter(|_| !waits) else {
+            let Some((installed, database)) = owner.filter(|_| !waits) else {
                 continue;
             };
             let now = if fired == 1 {
@@ -42,7 +46,12 @@ impl Machine {
                 self.state.advance(moment.now)
             };
             let firing = Moment { now, ..*moment };
-            self.fire(&firing, fired, &installed, timer.id, events)?;
+            let origin = Origin {
+                step: fired,
+                database,
+                principal: "",
+            };
+            self.fire(&firing, origin, &installed, timer.id, events)?;
         }
         Ok(Ok(Reply::Integer(i64::from(fired))))
     }
@@ -65,11 +74,11 @@ impl Machine {
         self.state.merge(removal, counted, moment.revision)
     }
 
-    /// Runs the handler of the timer that fires as number `step` of this command.
+    /// Runs the handler of a timer.
     fn fire(
         &mut self,
         moment: &Moment<'_>,
-        step: u32,
+        origin: Origin<'_>,
         installed: &Installed,
         id: Vec<u8>,
         events: &mut Vec<Event>,
@@ -78,7 +87,7 @@ impl Machine {
         let fuel_before = self.state.system.running.fuel;
         let outcome = self.run(
             moment,
-            step,
+            origin,
             installed,
             Access::Write,
             events,

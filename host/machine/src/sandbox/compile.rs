@@ -2,13 +2,18 @@
 
 use std::sync::Arc;
 
+use hostd_protocol::database::DATABASES_MAX;
 use hostd_protocol::{PluginDescription, codec};
-use wasmtime::component::Component;
+use wasmtime::component::{Component, InstancePre, Lift};
 use wit_component::ComponentEncoder;
 
 use super::errors::{own_failure, sorted};
-use super::instance::{ask_watched, describe};
+use super::host::HostState;
+use super::instance::{ask, describe};
+use super::types::WatchedPart;
 use super::{CompileError, Engine, Parts, Plugin, PluginError, compile_cost, imports, wasi};
+use crate::Fault;
+use crate::rules::RULES_DATABASES;
 
 /// Limits for the code that runs while a plugin is checked, before it is part of a cluster.
 pub(super) const DESCRIBE_FUEL: u64 = 50_000_000;
@@ -80,23 +85,53 @@ impl Engine {
         let description = sorted(described)?
             .map_err(|rejection| PluginError::Description(rejection.to_string()))?;
         first(description_problems(&description))?;
-        // A declaration that cannot be used is no reason to refuse the plugin. Of the replicated state, it only
-        // influences whether a transaction runs.
-        let watched = ask_watched(self, &code, DESCRIBE_MEMORY_BYTES, DESCRIBE_FUEL);
-        let watched = sorted(watched)?
-            .map_err(|rejection| rejection.to_string())
-            .and_then(Parts::new)
-            .unwrap_or_else(|reason| {
-                let plugin = &description.name;
-                tracing::warn!(%plugin, reason, "nothing of the plugin's state can be watched");
-                Parts::default()
-            });
+        let name = &description.name;
+        let watched = self.declared(&code, name, "watched", |parts: Vec<WatchedPart>| {
+            Parts::new(parts.into_iter().map(Into::into).collect())
+        })?;
+        let database_count = self.declared(&code, name, "database-count", |count: u32| {
+            let refusal = || format!("more than {DATABASES_MAX} databases");
+            (count <= DATABASES_MAX)
+                .then_some(count)
+                .ok_or_else(refusal)
+        })?;
+        let waiting =
+            self.declared(&code, name, "waiting-commands", |mut names: Vec<String>| {
+                names.retain(|name| description.commands.iter().any(|one| one.name == *name));
+                names.truncate(COMMANDS_MAX);
+                Ok(names)
+            })?;
+        let component_type = component.component_type();
+        let has = |name| component_type.get_import(&self.wasmtime, name).is_some();
+        let asks_caller = has(imports::caller::INTERFACE);
+        let is_extended = asks_caller || has(imports::databases::INTERFACE);
         Ok(Plugin {
             digest,
             description,
             watched: Arc::new(watched),
+            database_count: database_count.max(1),
+            waiting,
+            asks_caller,
+            rules_min: if is_extended { RULES_DATABASES } else { 0 },
             code,
         })
+    }
+
+    /// What a plugin declares in an optional export. A declaration that cannot be used counts as none, and is no reason
+    /// to refuse the plugin: a hostd that does not know the export accepts the plugin too.
+    fn declared<T: Lift + Default + 'static, U: Default>(
+        &self,
+        code: &InstancePre<HostState>,
+        plugin: &str,
+        export: &str,
+        check: impl FnOnce(T) -> Result<U, String>,
+    ) -> Result<U, Fault> {
+        let declared = ask(self, code, export, (DESCRIBE_MEMORY_BYTES, DESCRIBE_FUEL));
+        let declared = sorted(declared)?.map_err(|rejection| rejection.to_string());
+        Ok(declared.and_then(check).unwrap_or_else(|reason| {
+            tracing::warn!(%plugin, export, reason, "an export of the plugin cannot be used, and is ignored");
+            U::default()
+        }))
     }
 }
 

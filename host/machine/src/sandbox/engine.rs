@@ -10,8 +10,8 @@ use wasmtime::{Config, InstanceAllocationStrategy, PoolingAllocationConfig};
 
 use super::compiled::Compiled;
 use super::host::HostState;
-use super::imports;
 use super::kept::Kept;
+use super::{Plugin, imports};
 use crate::Fault;
 use crate::rules::honoured;
 
@@ -47,6 +47,8 @@ pub struct Engine {
     pub(super) linker: Linker<HostState>,
     /// Oldest first.
     honours: Arc<[EngineIdentity]>,
+    /// Whether plugins are accepted under rules that do not have their imports.
+    accepts_all_imports: bool,
     pub(super) compiled: Arc<Compiled>,
     /// Where compiled code is kept over restarts.
     kept: Option<Arc<Kept>>,
@@ -76,6 +78,7 @@ impl Engine {
             wasmtime,
             linker,
             honours: honoured(TARGET).collect(),
+            accepts_all_imports: false,
             compiled: Arc::default(),
             kept: None,
             query_slots: Arc::new(AtomicUsize::new(QUERY_INSTANCES_MAX as usize)),
@@ -117,6 +120,21 @@ impl Engine {
                 .collect(),
             ..self.clone()
         }
+    }
+
+    /// The same engine, but it accepts a plugin under rules that do not have its imports. No older hostd does, so all
+    /// nodes must have such an engine. The simulator uses it to run today's plugins through an upgrade of the rules.
+    #[must_use]
+    pub fn with_all_imports(self) -> Self {
+        Self {
+            accepts_all_imports: true,
+            ..self
+        }
+    }
+
+    /// Whether a plugin can be installed under these rules.
+    pub(crate) fn accepts(&self, plugin: &Plugin, rules: u32) -> bool {
+        self.accepts_all_imports || plugin.rules_min() <= rules
     }
 
     /// The rules that this engine can follow, oldest first.

@@ -10,6 +10,7 @@ use super::output::{Level, Messages, Output};
 use super::random::Generator;
 use super::reply::ReplyRoom;
 use crate::Fault;
+use crate::databases::Selection;
 use crate::dates::Dates;
 use crate::store::{Layers, Writes};
 
@@ -54,10 +55,10 @@ pub(super) struct Scope {
 
 /// What a command needs to run.
 pub(crate) struct Task {
-    /// The plugin whose timers it sees.
-    pub(crate) plugin: u32,
-    /// The key space that it reads and writes.
-    pub(crate) space: u32,
+    /// Where it has its keys and timers.
+    pub(crate) databases: Selection,
+    /// Who calls; see [`Plugin::caller`](super::Plugin::caller).
+    pub(crate) caller: String,
     pub(crate) plugin_name: Arc<str>,
     pub(crate) access: Access,
     /// Whether it migrates the state from an older layout. Timers cannot be changed then.

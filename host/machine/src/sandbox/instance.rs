@@ -11,14 +11,12 @@ use wasmtime::component::{self, ComponentNamedList, InstancePre, Lift, Lower, Ty
 use super::errors::{loses_fuel, sort, sorted};
 use super::host::{Event, HostState, MemoryLimiter, Scope, Task};
 use super::output::Message;
-use super::types::{Description, Refused, Token, WatchedPart};
-use super::{Engine, Part, Plugin, reply};
+use super::types::{Description, Refused, Token};
+use super::{Engine, Plugin, reply};
 use crate::Fault;
+use crate::databases::Selection;
 use crate::rules::RULES_TRAP_FUEL;
 use crate::store::{Layers, Writes};
-
-/// The export in which a plugin declares what can be watched.
-const WATCHED: &str = "watched";
 
 /// Bytes that may be copied out of a guest for one call, so that a list whose items all point at
 /// the same memory cannot become gigabytes here. Part of the rules.
@@ -29,6 +27,8 @@ pub(crate) struct Finished {
     pub(crate) outcome: Result<Outcome, Fault>,
     /// The state that the task had, unchanged.
     pub(crate) layers: Layers,
+    /// The task's databases, as the command has left them.
+    pub(crate) databases: Selection,
     /// Empty unless the outcome is ok.
     pub(crate) writes: Writes,
     /// Empty unless the outcome is ok.
@@ -197,6 +197,7 @@ impl Instance {
         Finished {
             outcome,
             layers: task.layers,
+            databases: task.databases,
             writes,
             events,
             fuel,
@@ -255,22 +256,21 @@ pub(super) fn ask_description(
     Ok(description.into())
 }
 
-/// Asks a plugin which parts of its state can be watched, in an instance of its own. A plugin without this optional
-/// export has none.
-pub(super) fn ask_watched(
+/// Calls an optional export without parameters, in an instance of its own. The result is the default if the plugin does not
+/// have the export.
+pub(super) fn ask<T: Lift + Default + 'static>(
     engine: &Engine,
     code: &InstancePre<HostState>,
-    memory_bytes: u64,
-    fuel: u64,
-) -> wasmtime::Result<Vec<Part>> {
+    export: &str,
+    (memory_bytes, fuel): (u64, u64),
+) -> wasmtime::Result<T> {
     let component = code.component().component_type();
-    if component.get_export(&engine.wasmtime, WATCHED).is_none() {
-        return Ok(Vec::new());
+    if component.get_export(&engine.wasmtime, export).is_none() {
+        return Ok(T::default());
     }
     let (mut store, instance) = instantiate(engine, code, memory_bytes, fuel)?;
-    let watched = instance.get_typed_func::<(), (Vec<WatchedPart>,)>(&mut store, WATCHED)?;
-    let (parts,) = watched.call(&mut store, ())?;
-    Ok(parts.into_iter().map(Into::into).collect())
+    let function = instance.get_typed_func::<(), (T,)>(&mut store, export)?;
+    Ok(function.call(&mut store, ())?.0)
 }
 
 /// A store and a fresh instance in it.

@@ -44,7 +44,7 @@ pub(crate) use idle::{Idle, QueryInstance};
 pub use inspect::Inspection;
 pub(crate) use instance::{Finished, GuestPair, Instance};
 pub(crate) use output::{Message, Messages};
-pub(crate) use parts::{Part, Parts};
+pub(crate) use parts::Parts;
 pub use plugin::{CompileError, Plugin, PluginError};
 pub(crate) use random::Generator;
 pub(crate) use reply::{ReplyRoom, busy};

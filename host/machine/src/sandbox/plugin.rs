@@ -15,6 +15,12 @@ pub struct Plugin {
     pub(super) digest: [u8; 32],
     pub(super) description: PluginDescription,
     pub(super) watched: Arc<Parts>,
+    pub(super) database_count: u32,
+    /// The names of the commands that can wait.
+    pub(super) waiting: Vec<String>,
+    /// Whether it imports `caller`.
+    pub(super) asks_caller: bool,
+    pub(super) rules_min: u32,
     pub(super) code: InstancePre<HostState>,
 }
 
@@ -71,6 +77,9 @@ pub enum CompileError {
 }
 
 impl PluginError {
+    /// Also for an import that the rules in force do not have, because an older hostd says so.
+    pub(crate) const UNKNOWN_IMPORT: &str = "the component imports what hostd does not provide";
+
     /// A text for replicated outcomes: no part of it comes from a library, whose wording can change.
     pub(crate) fn kind(&self) -> &'static str {
         match self {
@@ -78,9 +87,7 @@ impl PluginError {
                 "not a WebAssembly component"
             }
             PluginError::CoreModule(_) => "a core module, not a component",
-            PluginError::UnknownImport { .. } => {
-                "the component imports what hostd does not provide"
-            }
+            PluginError::UnknownImport { .. } => Self::UNKNOWN_IMPORT,
             PluginError::MissingExport(_) | PluginError::WrongTypes(_) => {
                 "the component was made for another world"
             }
@@ -99,6 +106,26 @@ impl Plugin {
     /// Which parts of its state are shown to watchers.
     pub(crate) fn watched(&self) -> &Arc<Parts> {
         &self.watched
+    }
+
+    /// How many databases it declares.
+    pub(crate) fn database_count(&self) -> u32 {
+        self.database_count
+    }
+
+    /// Whether it declares that a command can wait.
+    pub(crate) fn can_wait(&self, command: &str) -> bool {
+        self.waiting.iter().any(|name| name == command)
+    }
+
+    /// A caller's identity for a command's task. It is empty if the plugin cannot ask for it, which saves the copy.
+    pub(crate) fn caller(&self, identity: &str) -> String {
+        if self.asks_caller { identity } else { "" }.to_owned()
+    }
+
+    /// The oldest rules that have all of its imports.
+    pub fn rules_min(&self) -> u32 {
+        self.rules_min
     }
 
     /// The plugin's description of itself.

@@ -11,7 +11,27 @@ pub(crate) fn encode<T: Serialize>(value: &T) -> Vec<u8> {
 }
 
 pub(crate) fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, Fault> {
-    postcard::from_bytes(bytes).map_err(|error| Fault::Corrupt(format!("state row: {error}")))
+    postcard::from_bytes(bytes).map_err(|error| corrupt(&error))
+}
+
+/// Encodes a value with an addition that most rows do not have. Without it, the row is that of [`encode`].
+pub(crate) fn encode_with<T: Serialize, U: Serialize>(value: &T, addition: Option<&U>) -> Vec<u8> {
+    let mut bytes = encode(value);
+    bytes.extend(addition.map(encode).unwrap_or_default());
+    bytes
+}
+
+/// Decodes a row of [`encode_with`].
+pub(crate) fn decode_with<T: DeserializeOwned, U: DeserializeOwned>(
+    bytes: &[u8],
+) -> Result<(T, Option<U>), Fault> {
+    let (value, rest) = postcard::take_from_bytes(bytes).map_err(|error| corrupt(&error))?;
+    let addition = (!rest.is_empty()).then(|| decode(rest));
+    Ok((value, addition.transpose()?))
+}
+
+fn corrupt(error: &postcard::Error) -> Fault {
+    Fault::Corrupt(format!("state row: {error}"))
 }
 
 impl Layers {

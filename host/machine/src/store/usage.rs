@@ -1,6 +1,7 @@
 //! Counts each plugin's keys, bytes and timers with every write, and compares them with its quota.
 
 use std::collections::BTreeMap;
+use std::ops::AddAssign;
 
 use hostd_protocol::Limits;
 use serde::{Deserialize, Serialize};
@@ -17,6 +18,14 @@ pub(crate) struct Usage {
     pub(crate) bytes: u64,
     /// Timers of the plugin.
     pub(crate) timers: u64,
+}
+
+impl AddAssign for Usage {
+    fn add_assign(&mut self, other: Self) {
+        self.keys += other.keys;
+        self.bytes += other.bytes;
+        self.timers += other.timers;
+    }
 }
 
 /// Usage by number.
@@ -61,22 +70,48 @@ pub(crate) fn after(
 }
 
 /// Why a command's writes exceed the quota, if they do: they take more than before, and more than allowed. Writes
-/// that take no more than before are always accepted.
+/// that take no more than before are always accepted. `shared` returns the part of a number's usage that has
+/// one quota together with other numbers, before and after the writes.
 pub(crate) fn over_quota(
     before: &Usages,
     after: &[(u32, Usage)],
+    shared: Option<[impl Fn(u32, Usage) -> Option<Usage>; 2]>,
     limits: &Limits,
 ) -> Option<String> {
     after.iter().find_map(|(number, usage)| {
         let old = before.get(number).copied().unwrap_or_default();
-        let bounds = [
-            ("keys", old.keys, usage.keys, limits.keys_max),
-            ("bytes", old.bytes, usage.bytes, limits.data_bytes_max),
-            ("timers", old.timers, usage.timers, limits.timers_max),
-        ];
-        bounds
-            .into_iter()
-            .find(|(_, old, new, max)| new > old && new > max)
-            .map(|(what, _, _, max)| format!("the plugin may have {max} {what}; remove some"))
+        // Most writes replace a value by one of the same size.
+        if usage.keys <= old.keys && usage.bytes <= old.bytes && usage.timers <= old.timers {
+            return None;
+        }
+        let shared = shared
+            .as_ref()
+            .filter(|[_, is]| is(*number, *usage).is_some());
+        let Some([was_shared, is_shared]) = shared else {
+            return excess(old, *usage, limits);
+        };
+        let (mut old, mut new) = (Usage::default(), Usage::default());
+        for (number, usage) in before {
+            old += was_shared(*number, *usage).unwrap_or_default();
+            if after.iter().all(|(changed, _)| changed != number) {
+                new += is_shared(*number, *usage).unwrap_or_default();
+            }
+        }
+        for (number, usage) in after {
+            new += is_shared(*number, *usage).unwrap_or_default();
+        }
+        excess(old, new, limits)
     })
+}
+
+fn excess(old: Usage, new: Usage, limits: &Limits) -> Option<String> {
+    let bounds = [
+        ("keys", old.keys, new.keys, limits.keys_max),
+        ("bytes", old.bytes, new.bytes, limits.data_bytes_max),
+        ("timers", old.timers, new.timers, limits.timers_max),
+    ];
+    bounds
+        .into_iter()
+        .find(|(_, old, new, max)| new > old && new > max)
+        .map(|(what, _, _, max)| format!("the plugin may have {max} {what}; remove some"))
 }

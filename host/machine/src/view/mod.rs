@@ -28,9 +28,9 @@ use hostd_protocol::{
 use serde_bytes::ByteBuf;
 
 pub use present::{PresentCursor, PresentPage};
-pub use query::{Budget, QueryTime};
+pub use query::{Budget, Query, QueryTime};
 
-use crate::catalogue::{Catalogue, Target};
+use crate::catalogue::Catalogue;
 use crate::dates::Dates;
 use crate::migrations::Migrations;
 use crate::policy::{self, Action};
@@ -173,6 +173,12 @@ impl View {
         self.engine.honours()
     }
 
+    /// Whether a plugin would be refused, because it needs newer rules than those in force.
+    pub fn lacks_rules_for(&self, plugin: &Plugin) -> bool {
+        self.runs()
+            .is_some_and(|runs| !self.engine.accepts(plugin, runs.rules))
+    }
+
     /// Limits in force.
     pub fn limits(&self) -> &Limits {
         &self.limits
@@ -252,18 +258,9 @@ impl View {
         command: &str,
         arguments: &[ByteBuf],
     ) -> Result<&CommandDescription, Rejection> {
-        Ok(self.target(plugin, command, arguments)?.description())
-    }
-
-    fn target(
-        &self,
-        plugin: Option<&str>,
-        command: &str,
-        arguments: &[ByteBuf],
-    ) -> Result<&Target, Rejection> {
         let target = self.catalogue.resolve(plugin, command)?;
         target.check_arguments(arguments)?;
-        Ok(target)
+        Ok(target.description())
     }
 
     /// Whether a command is a call that only reads. A call with a session or an idempotency key does not, because its

@@ -13,16 +13,16 @@ pub(super) fn describe(view: &View) -> Vec<PluginInfo> {
         .records()
         .map(|(name, record)| {
             let running = view.catalogue.get(name);
-            let usage = |number| view.usage.get(&number).copied().unwrap_or_default();
+            let usage = record.usage(&view.usage);
             let moving = view.migrations.get(&record.id);
             PluginInfo {
                 name: name.to_owned(),
                 description: running.map(|installed| installed.plugin.description().clone()),
                 digest: record.active.as_ref().map(|digest| hex(digest)),
                 state_version: record.state_version,
-                keys: usage(record.space).keys,
-                data_bytes: usage(record.space).bytes,
-                timers: usage(record.id).timers,
+                keys: usage.keys,
+                data_bytes: usage.bytes,
+                timers: usage.timers,
                 versions: record
                     .kept
                     .iter()

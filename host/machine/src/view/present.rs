@@ -35,11 +35,9 @@ pub struct PresentPage {
 }
 
 impl View {
-    /// The plugin's name as this cluster has it, if the plugin is installed.
-    pub fn watched_plugin(&self, name: &str) -> Option<Arc<str>> {
-        self.catalogue()
-            .get(&name.to_ascii_lowercase())
-            .map(|installed| Arc::clone(&installed.name))
+    /// How many databases of a plugin clients can choose from, if the plugin is installed.
+    pub fn database_count(&self, plugin: &str) -> Option<u32> {
+        Some(self.catalogue().get(plugin)?.database_count())
     }
 
     /// Whether a plugin shows any of its keys.
@@ -49,10 +47,10 @@ impl View {
             .is_some_and(|known| known.shows())
     }
 
-    /// The next keys that begin with `prefix`, of one plugin or of all, up to about `bytes_max`.
+    /// The next keys that begin with `prefix`, of one plugin and database or of all, up to about `bytes_max`.
     pub fn present(
         &self,
-        plugin: Option<&str>,
+        (plugin, database): (Option<&str>, Option<u32>),
         prefix: &[u8],
         cursor: &PresentCursor,
         bytes_max: usize,
@@ -61,14 +59,18 @@ impl View {
             .catalogue()
             .installed()
             .filter(|installed| plugin.is_none_or(|plugin| *installed.name == *plugin))
-            .flat_map(|installed| {
+            .flat_map(|installed| (0..installed.database_count()).map(move |one| (installed, one)))
+            .filter(|(_, one)| database.is_none_or(|database| database == *one))
+            .flat_map(|(installed, database)| {
                 let parts = installed.plugin.watched().iter();
-                parts.filter_map(move |part| Some((installed, part, part.state_prefix(prefix)?)))
+                let of = (installed, database as usize);
+                parts.filter_map(move |part| Some((of, part, part.state_prefix(prefix)?)))
             });
         let mut keys = Vec::new();
         let mut bytes = 0;
-        for (number, (installed, part, state_prefix)) in parts.enumerate().skip(cursor.done) {
-            let space = space_prefix(installed.record.space);
+        for (number, (of, part, state_prefix)) in parts.enumerate().skip(cursor.done) {
+            let (installed, database) = of;
+            let space = space_prefix(installed.databases[database].space);
             let whole = [&space[..], &state_prefix].concat();
             let start = match &cursor.after {
                 Some(after) if number == cursor.done => [&space[..], after, &[0]].concat(),
@@ -82,7 +84,7 @@ impl View {
                     let value = part.show_value(&row.value);
                     bytes += key.len() + value.len();
                     keys.push(PresentKey {
-                        plugin: Arc::clone(&installed.name),
+                        plugin: Arc::clone(&installed.names[database]),
                         key: key.into(),
                         value,
                         revision: row.revision,

@@ -10,6 +10,7 @@ use serde_bytes::ByteBuf;
 use super::View;
 use crate::Fault;
 use crate::catalogue::Installed;
+use crate::databases::Selection;
 use crate::sandbox::{CommandTime, Generator, Message, Messages, QueryInstance, ReplyRoom, Task};
 
 /// A query may use this many times the fuel of a command. The log waits for commands, but not for queries.
@@ -38,6 +39,19 @@ pub enum QueryTime {
     /// A time between the view's and this one. The log has not reached it yet. If the outcome depends on the exact
     /// time, the query has no answer.
     UpTo(TimeNs),
+}
+
+/// A call of a read command.
+#[derive(Clone, Copy, Debug)]
+pub struct Query<'a> {
+    /// Who asks.
+    pub principal: &'a str,
+    /// The plugin's name, perhaps with a database; `None` if the command's name is enough.
+    pub plugin: Option<&'a str>,
+    /// The command's name, in any case.
+    pub command: &'a str,
+    /// Its arguments.
+    pub arguments: &'a [ByteBuf],
 }
 
 /// The result of one run of a query.
@@ -75,7 +89,7 @@ impl View {
         self.layers.prefetch(&self.catalogue.likely_rows(keys));
     }
 
-    /// Runs a read command at the view's time. Takes as long as the command does, in the caller's thread.
+    /// Runs a read command at the view's time, for nobody. Takes as long as the command does, in the caller's thread.
     ///
     /// Random numbers drawn in a query are the same for the same state.
     pub fn query(
@@ -87,7 +101,13 @@ impl View {
     ) -> Result<Outcome, Fault> {
         let time = CommandTime::new(self.time, self.time, self.dates);
         let number = self.queries.fetch_add(1, Ordering::Relaxed);
-        let ran = self.run_query(plugin, command, arguments, budget, time, number)?;
+        let query = Query {
+            principal: "",
+            plugin,
+            command,
+            arguments,
+        };
+        let ran = self.run_query(query, budget, time, number)?;
         Ok(ran.ended(budget).0)
     }
 
@@ -99,16 +119,14 @@ impl View {
     pub fn query_at(
         &self,
         time: QueryTime,
-        plugin: Option<&str>,
-        command: &str,
-        arguments: &[ByteBuf],
+        query: Query<'_>,
         budget: Budget,
     ) -> Result<Option<(Outcome, u64)>, Fault> {
         // Both runs draw the same random numbers: only the time may make a difference.
         let number = self.queries.fetch_add(1, Ordering::Relaxed);
         let run = |now, latest| {
             let time = CommandTime::new(now, latest, self.dates);
-            self.run_query(plugin, command, arguments, budget, time, number)
+            self.run_query(query, budget, time, number)
         };
         let (now, latest) = match time {
             QueryTime::OfView => (self.time, self.time),
@@ -128,9 +146,7 @@ impl View {
 
     fn run_query(
         &self,
-        plugin: Option<&str>,
-        command: &str,
-        arguments: &[ByteBuf],
+        query: Query<'_>,
         budget: Budget,
         time: CommandTime,
         number: u64,
@@ -143,10 +159,13 @@ impl View {
                 messages: Vec::new(),
             })
         };
-        let target = match self.target(plugin, command, arguments) {
-            Ok(target) => target,
+        let (target, database) = match self.catalogue.locate(query.plugin, query.command) {
+            Ok(located) => located,
             Err(rejection) => return refused(rejection),
         };
+        if let Err(rejection) = target.check_arguments(query.arguments) {
+            return refused(rejection);
+        }
         let (description, limits) = (target.description(), &target.installed.limits);
         if description.access == Access::Write {
             let message = format!("'{}' is a write command", description.name);
@@ -160,8 +179,8 @@ impl View {
         seed[..8].copy_from_slice(&self.time.to_le_bytes());
         seed[8..].copy_from_slice(&number.to_le_bytes());
         let task = Task {
-            plugin: target.installed.id,
-            space: target.installed.record.space,
+            databases: Selection::new(Arc::clone(&target.installed.databases), database, 0),
+            caller: target.installed.plugin.caller(query.principal),
             migrating: false,
             plugin_name: Arc::clone(&target.installed.name),
             access: Access::Read,
@@ -181,7 +200,7 @@ impl View {
             },
             messages: Messages::Kept(Vec::new()),
         };
-        let finished = held.instance.call(task, &target.command, arguments);
+        let finished = held.instance.call(task, &target.command, query.arguments);
         target.installed.spent.add(&finished.outcome, finished.fuel);
         if !held.instance.poisoned && !self.recycle {
             target.installed.idle.put(held);

@@ -3,6 +3,7 @@
 use hostd_protocol::{NodeId, Rejection, SeenKey, TimeNs, TokenInfo};
 
 use super::View;
+use crate::store::space_prefix;
 use crate::{Fault, tokens, uploads};
 
 impl View {
@@ -42,12 +43,14 @@ impl View {
     ///
     /// # Errors
     /// The state cannot be read.
-    pub fn see(&self, key: &[u8]) -> Result<Option<SeenKey>, Fault> {
-        if self.catalogue.row_keys(key).next().is_none() {
+    pub fn see(&self, database: u32, key: &[u8]) -> Result<Option<SeenKey>, Fault> {
+        if self.catalogue.state_keys(database, key).next().is_none() {
             return Ok(None);
         }
         let mut written = Vec::new();
-        for row_key in self.catalogue.row_keys(key) {
+        for (installed, own) in self.catalogue.state_keys(database, key) {
+            let space = space_prefix(installed.databases[database as usize].space);
+            let row_key = [&space[..], &own].concat();
             written.extend(self.layers.revision(&row_key)?);
         }
         Ok(Some(SeenKey {

@@ -3,13 +3,13 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use hostd_protocol::{ChangeEvent, Changed, Revision, codec};
+use hostd_protocol::{ChangeEvent, Changed, Revision, codec, database};
 use serde_bytes::Bytes;
 
 use super::lazy::{BLOCK_BYTES, Block, LazyChanged, Written};
 use crate::catalogue::{Catalogue, Installed};
 use crate::sandbox::Event;
-use crate::store::{Writes, space_prefix};
+use crate::store::Writes;
 
 /// If a command changes more than this, watchers are not sent each change, but are told that the plugin's whole state
 /// is new. With its envelope, this much fits into a frame.
@@ -86,9 +86,8 @@ impl Collector {
     ) {
         let parts = installed.plugin.watched();
         if !parts.is_empty() {
-            let space = space_prefix(installed.record.space);
             for (row_key, write) in writes {
-                let Some(key) = row_key.strip_prefix(&space) else {
+                let Some((database, key)) = installed.own_key(row_key) else {
                     continue;
                 };
                 let shown = parts
@@ -105,7 +104,7 @@ impl Collector {
                     },
                     None => Written::Delete { key, expired },
                 };
-                self.running.push(&installed.name, written);
+                self.running.push(&installed.names[database], written);
             }
         }
         for Event { topic, payload, .. } in events {
@@ -115,21 +114,26 @@ impl Collector {
         }
     }
 
+    /// Adds that all keys of a database were replaced.
+    pub(crate) fn note_database(&mut self, installed: &Installed, database: usize) {
+        let name = format!("{}@{database}", installed.name);
+        self.running.push(&name.into(), Written::Renewed);
+    }
+
     /// Compares the catalogue before and after a command, and adds a change for each plugin that now shows another
     /// state. Returns whether there is any.
     pub(crate) fn note_plugins(&mut self, before: &Catalogue, after: &Catalogue) -> bool {
         let mut renewed = false;
-        let shows = |installed: &Installed| {
-            (
-                installed.id,
-                installed.record.space,
-                installed.plugin.watched().clone(),
-            )
+        let shows_the_same = |before: &Installed, now: &Installed| {
+            // A database that a command has replaced is noted with that command.
+            let (old, new) = (before.databases[0], now.databases[0]);
+            let is_migrated = old.space != new.space && old.since == new.since;
+            before.id == now.id && !is_migrated && before.plugin.watched() == now.plugin.watched()
         };
         for installed in before.installed() {
             let now = after.get(&installed.name);
             let shown = installed.shows() || now.is_some_and(|now| now.shows());
-            if shown && now.map(|now| shows(now)) != Some(shows(installed)) {
+            if shown && !now.is_some_and(|now| shows_the_same(installed, now)) {
                 renewed = true;
                 self.running.push(&installed.name, Written::Renewed);
             }
@@ -154,7 +158,8 @@ impl Collector {
         }
         if running.bytes > COMMAND_BYTES_MAX {
             for plugin in std::mem::take(running).plugins {
-                running.push(&plugin, Written::Renewed);
+                // Its events are lost too, and they belong to no database.
+                running.push(&database::split(&plugin).0.into(), Written::Renewed);
             }
         }
         let bytes = Changed::size_bytes_of(std::iter::once(running.bytes));

@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 
 use crate::common::{Disk, Log, code, component, engine, hostile};
 use hostd_machine::{
-    Budget, CallRecord, Called, Input, Machine, Position, QueryTime, Rehearsal, Subject,
+    Budget, CallRecord, Called, Input, Machine, Position, Query, QueryTime, Rehearsal, Subject,
 };
 use hostd_protocol::{Outcome, RejectionCode, Reply};
 use tracing::{Event, Metadata, Subscriber, span};
@@ -274,7 +274,13 @@ fn a_command_that_runs_again_logs_no_messages() {
     let steps = [[28, 0, 1, b'm', 19].to_vec().into()];
     let view = opened.views().latest();
     let ask = |time| {
-        let answer = view.query_at(time, Some("scripted"), "read", &steps, Budget::Full);
+        let query = Query {
+            principal: "test",
+            plugin: Some("scripted"),
+            command: "read",
+            arguments: &steps,
+        };
+        let answer = view.query_at(time, query, Budget::Full);
         answer.unwrap()
     };
     assert_eq!(ask(QueryTime::UpTo(3_000_000)), None);

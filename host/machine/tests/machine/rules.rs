@@ -369,9 +369,8 @@ fn a_trap_that_loses_the_fuel_count_costs_all_fuel() {
 fn newer_rules_apply_from_a_log_entry_on_and_are_never_undone() {
     let engine = crate::common::engine();
     // The cost of a trap differs between these two versions of the rules.
-    let [.., before, newest] = engine.honours() else {
-        panic!("there is nothing to upgrade from")
-    };
+    let before = engine.honours().iter().find(|known| known.rules == 9);
+    let (before, newest) = (before.unwrap(), engine.honours().last().unwrap());
     let older = Arc::new(engine.up_to_rules(before.rules));
     let change = |engine: &EngineIdentity| Command::Engine {
         engine: engine.clone(),

@@ -14,7 +14,7 @@ fn rig() -> Rig {
 
 fn see(rig: &Rig, key: &str) -> SeenKey {
     let view = rig.machine.views().latest();
-    let seen = view.see(key.as_bytes()).expect("the state can be read");
+    let seen = view.see(0, key.as_bytes()).expect("the state can be read");
     seen.expect("kv shows its keys")
 }
 
@@ -176,7 +176,7 @@ fn a_client_without_read_access_does_not_learn_whether_a_key_changed() {
 fn a_key_that_no_plugin_shows_cannot_be_watched() {
     let mut rig = Rig::new();
     rig.follow(&Log::founded(vec![hostile()]));
-    assert_eq!(rig.machine.views().latest().see(b"a").unwrap(), None);
+    assert_eq!(rig.machine.views().latest().see(0, b"a").unwrap(), None);
 }
 
 #[test]

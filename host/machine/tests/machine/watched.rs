@@ -208,7 +208,7 @@ fn present_keys_are_read_in_pages_with_their_revisions() {
         let mut pages = 0;
         while let Some(at) = cursor {
             let page = view
-                .present(plugin, prefix.as_bytes(), &at, bytes_max)
+                .present((plugin, Some(0)), prefix.as_bytes(), &at, bytes_max)
                 .unwrap();
             for key in page.keys {
                 let (name, value) = (show_bytes(&key.key), show_bytes(&key.value));

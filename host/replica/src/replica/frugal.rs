@@ -100,7 +100,8 @@ fn brings_no_data(view: &View, command: &Command) -> bool {
         Command::Wake
         | Command::OpenSession { .. }
         | Command::CloseSession { .. }
-        | Command::Transaction { .. } => true,
+        | Command::Transaction { .. }
+        | Command::TransactionOfDatabases { .. } => true,
         Command::Plugin { change, .. } => matches!(
             change,
             PluginChange::Remove { .. }

@@ -95,7 +95,10 @@ fn sort<'a>(view: &View, commands: &'a [Command], has_reader: bool) -> Sorted<'a
         is_read: Vec::with_capacity(commands.len()),
         ..Sorted::default()
     };
-    let is_transaction = matches!(commands.first(), Some(Command::Transaction { .. }));
+    let is_transaction = commands
+        .first()
+        .and_then(Command::begins_transaction)
+        .is_some();
     for command in commands {
         let before = sorted.writes.len() as u32;
         let is_read = before > 0 && has_reader && !is_transaction && view.only_reads(command);

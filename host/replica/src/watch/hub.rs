@@ -6,7 +6,7 @@ use std::task::{Context, Poll, Waker};
 
 use hostd_machine::{LazyChanged, Past};
 use hostd_planted::{self as planted, Bug};
-use hostd_protocol::{Change, ChangeEvent, Changed, Failure, FailureCode, Revision, Watch};
+use hostd_protocol::{Changed, Failure, FailureCode, Revision, Watch};
 use parking_lot::Mutex;
 
 use super::index::Index;
@@ -318,12 +318,7 @@ impl Cursor {
         if *revision < self.start && !planted::active(Bug::WatchRepeats) {
             return Ok(None);
         }
-        let of_plugin = |change: &Change| {
-            let plugin = self.watch.plugin.as_deref();
-            plugin.is_none_or(|plugin| plugin == &*change.plugin)
-        };
-        let renewed = |change: &Change| change.event == ChangeEvent::Renewed && of_plugin(change);
-        if changes.iter().any(renewed) {
+        if changes.iter().any(|change| self.watch.is_ended_by(change)) {
             return Err(compacted(revision.next()));
         }
         let matching = changes.iter().filter(|change| self.watch.matches(change));
@@ -372,7 +367,7 @@ fn slow() -> Failure {
 
 #[cfg(test)]
 mod tests {
-    use hostd_protocol::{Start, Subject};
+    use hostd_protocol::{Change, ChangeEvent, Start, Subject};
     use serde_bytes::ByteBuf;
 
     use super::*;

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use hostd_protocol::{Change, ChangeEvent, Subject, Watch};
+use hostd_protocol::{Change, ChangeEvent, Subject, Watch, database};
 
-/// Watchers by plugin and prefix.
+/// Watchers by plugin and prefix. Those of a plugin's other databases are woken too, and find nothing.
 #[derive(Debug, Default)]
 pub(super) struct Index {
     keys: Places,
@@ -45,8 +45,8 @@ impl Hash {
 impl Index {
     pub(super) fn add(&mut self, watch: &Watch, watcher: u64) {
         let (places, prefix) = self.place(watch);
-        let prefixes = match &watch.plugin {
-            Some(plugin) => places.by_plugin.entry(plugin.clone()).or_default(),
+        let prefixes = match watch.scope().0 {
+            Some(plugin) => places.by_plugin.entry(plugin.to_owned()).or_default(),
             None => &mut places.all,
         };
         prefixes.add(prefix, watcher);
@@ -54,7 +54,7 @@ impl Index {
 
     pub(super) fn remove(&mut self, watch: &Watch, watcher: u64) {
         let (places, prefix) = self.place(watch);
-        match &watch.plugin {
+        match watch.scope().0 {
             Some(plugin) => {
                 if let Some(prefixes) = places.by_plugin.get_mut(plugin) {
                     prefixes.remove(prefix, watcher);
@@ -69,17 +69,17 @@ impl Index {
 
     /// Calls `found` for each watcher that a change is for.
     pub(super) fn find(&self, change: &Change, mut found: impl FnMut(u64)) {
+        let (plugin, _) = database::split(&change.plugin);
         match &change.event {
             ChangeEvent::Put { key, .. } | ChangeEvent::Delete { key, .. } => {
-                self.keys.find(&change.plugin, key, &mut found);
+                self.keys.find(plugin, key, &mut found);
             }
             ChangeEvent::Published { topic, .. } => {
-                self.topics
-                    .find(&change.plugin, topic.as_bytes(), &mut found);
+                self.topics.find(plugin, topic.as_bytes(), &mut found);
             }
             ChangeEvent::Renewed => {
                 for places in [&self.keys, &self.topics] {
-                    let of_plugin = places.by_plugin.get(&*change.plugin);
+                    let of_plugin = places.by_plugin.get(plugin);
                     for prefixes in of_plugin.into_iter().chain([&places.all]) {
                         let watchers = prefixes.watchers.values().flatten();
                         watchers.copied().for_each(&mut found);

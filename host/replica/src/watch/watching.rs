@@ -43,6 +43,8 @@ enum Phase {
 struct Present {
     view: Arc<View>,
     plugin: Option<String>,
+    /// `None` for all of them.
+    database: Option<u32>,
     prefix: Vec<u8>,
     cursor: PresentCursor,
     until: Instant,
@@ -74,24 +76,10 @@ impl Watching {
     pub(crate) fn begin(hub: &Arc<Hub>, views: &Views, mut watch: Watch) -> Result<Self, Failure> {
         let view = views.latest();
         if let Some(plugin) = &mut watch.plugin {
-            let Some(known) = view.watched_plugin(plugin) else {
-                return Err(Failure::new(
-                    FailureCode::InvalidArgument,
-                    format!(
-                        "there is no plugin '{plugin}'; `hostctl plugin list` shows those that there are"
-                    ),
-                ));
-            };
-            if matches!(watch.subject, Subject::Keys(_)) && !view.shows_keys(&known) {
-                return Err(Failure::new(
-                    FailureCode::InvalidArgument,
-                    format!(
-                        "plugin '{known}' has no keys that can be watched; its author declares them (docs/plugin-guide.md)"
-                    ),
-                ));
-            }
-            known.as_ref().clone_into(plugin);
+            plugin.make_ascii_lowercase();
         }
+        check(&view, &watch)
+            .map_err(|reason| Failure::new(FailureCode::InvalidArgument, reason))?;
         let progress = (watch.progress_ms > 0)
             .then(|| PROGRESS_MIN.max(Duration::from_millis(u64::from(watch.progress_ms))));
         let (start, present) = match (watch.start, &watch.subject) {
@@ -101,7 +89,8 @@ impl Watching {
                 let next = applied.map_or(0, |position| position.index + 1);
                 let present = Present {
                     view,
-                    plugin: watch.plugin.clone(),
+                    plugin: watch.scope().0.map(str::to_owned),
+                    database: watch.scope().1,
                     prefix: prefix.to_vec(),
                     cursor: PresentCursor::default(),
                     until: Instant::now() + PRESENT_WITHIN,
@@ -164,6 +153,27 @@ impl Watching {
     }
 }
 
+/// Checks that a watch names what there is. The error says what is missing.
+fn check(view: &View, watch: &Watch) -> Result<(), String> {
+    let (Some(plugin), database) = watch.scope() else {
+        return Ok(());
+    };
+    let Some(count) = view.database_count(plugin) else {
+        return Err(format!(
+            "there is no plugin '{plugin}'; `hostctl plugin list` shows those that there are"
+        ));
+    };
+    if let Some(database) = database.filter(|database| *database >= count) {
+        return Err(format!("plugin '{plugin}' has no database {database}"));
+    }
+    if matches!(watch.subject, Subject::Keys(_)) && !view.shows_keys(plugin) {
+        return Err(format!(
+            "plugin '{plugin}' has no keys that can be watched; its author declares them (docs/plugin-guide.md)"
+        ));
+    }
+    Ok(())
+}
+
 impl Stream for Watching {
     type Item = Result<WatchItem, Failure>;
 
@@ -197,7 +207,12 @@ impl Present {
         let plugin = self.plugin.as_deref();
         let page = self
             .view
-            .present(plugin, &self.prefix, &self.cursor, PRESENT_BYTES)
+            .present(
+                (plugin, self.database),
+                &self.prefix,
+                &self.cursor,
+                PRESENT_BYTES,
+            )
             .map_err(|fault| {
                 tracing::error!(%fault, "cannot read this node's state");
                 Failure::new(

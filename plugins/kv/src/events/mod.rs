@@ -7,7 +7,7 @@
 //! | | |
 //! |---|---|
 //! | topic | `__keyevent@0__:of:` and the key, as far as that is UTF-8 |
-//! | payload | the channels (`K`, `E`, both or none), a space, the event, a space, and the rest of the key |
+//! | payload | the channels (`K`, `E`, both or none) and the database unless it is 0, a space, the event, a space, and the rest of the key |
 //!
 //! A notice without channels says that the setting selects no event of this change.
 
@@ -87,7 +87,12 @@ pub(crate) fn tell(ctx: &Context, key: &[u8], events: &[Event]) {
 pub(crate) fn publish(ctx: &Context, setting: Setting, key: &[u8], events: &[Event]) {
     let text = key.utf8_chunks().next().map_or("", |chunk| chunk.valid());
     let topic = [TOPIC, text].concat();
+    let database = match ctx.databases().selected() {
+        0 => String::new(),
+        number => number.to_string(),
+    };
     let notify = |channels: &str, name: &str| {
+        let channels = [channels, &database].concat();
         let rest = &key[text.len()..];
         let payload = [channels.as_bytes(), name.as_bytes(), rest].join(&b' ');
         if may_publish(ctx, topic.len() + payload.len()) {

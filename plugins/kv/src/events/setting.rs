@@ -5,9 +5,10 @@ use core::cell::Cell;
 use hostd_sdk::prelude::*;
 
 use crate::errors;
+use crate::store::{EVENTS, common};
 
 /// The row with the letters of the setting. There is none by default.
-const ROW: &[u8] = b"k";
+const ROW: &[u8] = &[EVENTS];
 
 /// The letters, in the order in which Redis shows them. `A` stands for those before `n`.
 const LETTERS: &[u8] = b"g$lshzxetdnKEm";
@@ -31,11 +32,10 @@ impl Settings {
     fn setkeyevents(ctx: &Context, letters: &[u8]) -> Result<()> {
         let setting = Setting::parse(letters).ok_or_else(errors::unknown_event_class)?;
         KNOWN.set(Known::Changing);
-        if letters.is_empty() {
-            ctx.state().delete(ROW);
-        } else {
-            ctx.state().put(ROW, setting.letters());
-        }
+        common(ctx, || match letters {
+            [] => ctx.state().delete(ROW),
+            _ => ctx.state().put(ROW, setting.letters()),
+        });
         Ok(())
     }
 
@@ -44,7 +44,7 @@ impl Settings {
     /// The cost is small and does not depend on the amount of data.
     #[read(example = "getkeyevents")]
     fn getkeyevents(view: &View) -> Vec<u8> {
-        view.state().get(ROW).unwrap_or_else(|| DEFAULT.to_vec())
+        common(view, || view.state().get(ROW)).unwrap_or_else(|| DEFAULT.to_vec())
     }
 }
 
@@ -79,7 +79,7 @@ impl Setting {
 
     #[cold]
     fn read(ctx: &Context) -> Option<Self> {
-        let setting = ctx.state().get(ROW).and_then(|row| Self::parse(&row));
+        let setting = common(ctx, || ctx.state().get(ROW)).and_then(|row| Self::parse(&row));
         if matches!(KNOWN.get(), Known::Nothing) {
             KNOWN.set(Known::Row(setting));
         }

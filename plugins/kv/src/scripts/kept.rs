@@ -1,4 +1,4 @@
-//! Stores scripts for EVALSHA, and libraries of functions.
+//! Stores scripts for EVALSHA, and libraries of functions. They are the same in all databases.
 //!
 //! | row | holds |
 //! |---|---|
@@ -11,7 +11,7 @@ use hostd_sdk::prelude::*;
 use hostd_sdk::state::KeyRange;
 
 use crate::errors;
-use crate::store::SCRIPT;
+use crate::store::{SCRIPT, common};
 
 const TEXT: u8 = b's';
 const COMPILED: u8 = b'c';
@@ -22,39 +22,48 @@ fn row(part: u8, name: &str) -> Vec<u8> {
     [&[SCRIPT, part], name.as_bytes()].concat()
 }
 
+fn get(view: &View, part: u8, name: &str) -> Option<Vec<u8>> {
+    common(view, || view.state().get(row(part, name)))
+}
+
+fn remove_parts(ctx: &Context, parts: [u8; 2]) {
+    for part in parts {
+        common(ctx, || {
+            ctx.state().delete_range(KeyRange::prefix([SCRIPT, part]))
+        });
+    }
+}
+
 /// Keeps a script.
 pub(super) fn keep(ctx: &Context, sha1: &str, script: &[u8], compiled: &[u8]) {
     let (text, code) = (row(TEXT, sha1), row(COMPILED, sha1));
     let rows = [(text.as_slice(), Some(script)), (&code, Some(compiled))];
-    ctx.state().write_batch(&rows);
+    common(ctx, || ctx.state().write_batch(&rows));
 }
 
 /// A script as it was compiled.
 pub(super) fn compiled(view: &View, sha1: &str) -> Option<Vec<u8>> {
-    view.state().get(row(COMPILED, sha1))
+    get(view, COMPILED, sha1)
 }
 
 /// The text of a script.
 pub(super) fn text(view: &View, sha1: &str) -> Result<Vec<u8>> {
-    let text = view.state().get(row(TEXT, sha1));
-    text.ok_or_else(errors::no_such_script)
+    get(view, TEXT, sha1).ok_or_else(errors::no_such_script)
 }
 
 /// Removes all scripts.
 pub(super) fn clear(ctx: &Context) {
-    for part in [TEXT, COMPILED] {
-        ctx.state().delete_range(KeyRange::prefix([SCRIPT, part]));
-    }
+    remove_parts(ctx, [TEXT, COMPILED]);
 }
 
 /// The code of a library.
 pub(super) fn library(view: &View, name: &str) -> Option<Vec<u8>> {
-    view.state().get(row(LIBRARY, name))
+    get(view, LIBRARY, name)
 }
 
 /// The name of the library that has a function.
 pub(super) fn library_of(view: &View, function: &str) -> Option<String> {
-    let name = view.state().get(row(FUNCTION, function))?;
+    let name = get(view, FUNCTION, function)?;
     String::from_utf8(name).ok()
 }
 
@@ -62,15 +71,19 @@ pub(super) fn library_of(view: &View, function: &str) -> Option<String> {
 pub(super) fn libraries(view: &View) -> Vec<(String, Vec<u8>)> {
     let rows = view.state().scan(KeyRange::prefix([SCRIPT, LIBRARY]));
     let name = |row: &[u8]| String::from_utf8_lossy(&row[2..]).into_owned();
-    rows.map(|(row, code)| (name(&row), code)).collect()
+    common(view, || {
+        rows.map(|(row, code)| (name(&row), code)).collect()
+    })
 }
 
 /// Keeps a library with the names of its functions.
 pub(super) fn keep_library(ctx: &Context, name: &str, code: &[u8], functions: &[String]) {
-    ctx.state().put(row(LIBRARY, name), code);
-    for function in functions {
-        ctx.state().put(row(FUNCTION, function), name);
-    }
+    common(ctx, || {
+        ctx.state().put(row(LIBRARY, name), code);
+        for function in functions {
+            ctx.state().put(row(FUNCTION, function), name);
+        }
+    });
 }
 
 /// Removes a library and its functions. Returns whether there was one.
@@ -78,19 +91,19 @@ pub(super) fn remove_library(ctx: &Context, name: &str) -> bool {
     if library(ctx, name).is_none() {
         return false;
     }
-    ctx.state().delete(row(LIBRARY, name));
-    let functions = ctx.state().scan(KeyRange::prefix([SCRIPT, FUNCTION]));
-    for (row, library) in functions {
-        if library == name.as_bytes() {
-            ctx.state().delete(row);
+    common(ctx, || {
+        ctx.state().delete(row(LIBRARY, name));
+        let functions = ctx.state().scan(KeyRange::prefix([SCRIPT, FUNCTION]));
+        for (row, library) in functions {
+            if library == name.as_bytes() {
+                ctx.state().delete(row);
+            }
         }
-    }
+    });
     true
 }
 
 /// Removes all libraries.
 pub(super) fn clear_libraries(ctx: &Context) {
-    for part in [LIBRARY, FUNCTION] {
-        ctx.state().delete_range(KeyRange::prefix([SCRIPT, part]));
-    }
+    remove_parts(ctx, [LIBRARY, FUNCTION]);
 }

@@ -11,7 +11,7 @@ use super::replies::{self, error, status};
 use super::resp3;
 use super::run::Caller;
 use super::sha1;
-use crate::errors;
+use crate::{errors, store};
 
 pub(super) type Outcome<T> = hostd_lua::Result<T>;
 
@@ -244,8 +244,13 @@ impl<'ctx> Redis<'ctx> {
                 Value::Table(heap.array(parts.to_vec()))
             }
             ("select", [database]) => match str::from_utf8(database).map(str::parse::<i64>) {
-                Ok(Ok(0)) => status(heap, "OK"),
-                Ok(Ok(_)) => return Some(Err("ERR DB index is out of range".into())),
+                Ok(Ok(number)) => {
+                    let Some(database) = store::database(number) else {
+                        return Some(Err("ERR DB index is out of range".into()));
+                    };
+                    self.caller.view().databases().select(database);
+                    status(heap, "OK")
+                }
                 _ => return Some(Err("ERR value is not an integer or out of range".into())),
             },
             ("debug", [part, kind]) if part.eq_ignore_ascii_case(b"protocol") => {

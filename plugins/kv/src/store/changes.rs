@@ -3,6 +3,7 @@
 use hostd_sdk::prelude::*;
 use hostd_sdk::state::KeyRange;
 
+use super::copies::copy_rows;
 use super::head::{Head, Kind};
 use super::read::{READ_AT_ONCE, due_range, read_row, rows_at};
 use super::record::{Marks, Record, to_row};
@@ -20,19 +21,15 @@ const DISCARDED_AT_ONCE: u32 = 1_000;
 /// How many rows one call of [`sweep`] removes.
 const SWEPT_AT_ONCE: u32 = 10_000;
 
-/// How many bytes of elements are copied together.
-const COPIED_BYTES_AT_ONCE: usize = 64 << 10;
-
 /// Once so many elements are removed, further expired keys are left for the next wake, which must not run out of fuel.
 const ELEMENTS_OF_DUE_MAX: u64 = 10_000;
 
 /// Removes every key. If there are many, a timer removes the rows that nobody sees any more, so that the fuel is enough.
-pub(crate) fn clear(ctx: &Context) {
+pub(super) fn remove_all(ctx: &Context, last_number: u64) {
     for rows in [RECORD, DEADLINE, DISCARDED] {
         ctx.state().delete_range(KeyRange::prefix([rows]));
     }
     // Numbers are never reused, so that an iteration that began earlier stays correct.
-    let last_number = totals(ctx).last_number;
     let cleared = Totals {
         keys: 0,
         last_number,
@@ -212,6 +209,14 @@ impl<'ctx> Changes<'ctx> {
         self.remove_record(slot);
     }
 
+    /// Removes the key and its elements, which were copied to another database.
+    pub(crate) fn give_away(&mut self, slot: Slot, events: &[Event]) {
+        if let Some(collection) = slot.marks.and_then(|marks| marks.collection) {
+            self.discard(collection);
+        }
+        self.take(slot, events);
+    }
+
     fn remove_record(&mut self, slot: Slot) {
         if let Some(marks) = slot.marks {
             self.move_deadline(key_in(&slot.row_key), Some(marks), None);
@@ -313,26 +318,13 @@ impl<'ctx> Changes<'ctx> {
         Head::new(kind, self.next_number())
     }
 
-    /// A collection with copies of another one's elements. They are written at once.
-    pub(crate) fn copy_elements(&mut self, head: &Head) -> Head {
+    /// A collection with copies of the elements of one in the database `from`. They are written at once.
+    pub(crate) fn copy_elements(&mut self, from: u32, head: &Head) -> Head {
         let copy = Head {
             id: self.next_number(),
             ..head.clone()
         };
-        let prefix = element_key(copy.id);
-        let elements = KeyRange::prefix(element_key(head.id));
-        let mut rows = Vec::new();
-        let mut bytes = 0;
-        for (row, value) in self.ctx.state().scan(elements) {
-            bytes += row.len() + value.len();
-            rows.push(([&prefix, &row[prefix.len()..]].concat(), value));
-            if bytes > COPIED_BYTES_AT_ONCE {
-                put_all(self.ctx, &rows);
-                rows.clear();
-                bytes = 0;
-            }
-        }
-        put_all(self.ctx, &rows);
+        copy_rows(self.ctx, from, &element_key(head.id), &element_key(copy.id));
         copy
     }
 
@@ -345,14 +337,6 @@ impl<'ctx> Changes<'ctx> {
     fn totals(&mut self) -> &mut Totals {
         self.totals.get_or_insert_with(|| totals(self.ctx))
     }
-}
-
-fn put_all(ctx: &Context, rows: &[(Vec<u8>, Vec<u8>)]) {
-    let rows: Vec<_> = rows
-        .iter()
-        .map(|(key, value)| (key.as_slice(), Some(value.as_slice())))
-        .collect();
-    ctx.state().write_batch(&rows);
 }
 
 #[derive(Clone, Copy, Default)]

@@ -25,9 +25,12 @@
 //! `collection` is a key with elements: `members` keeps those of hashes and sets, `places` those of lists. `fields`
 //! keeps the order of small hashes. `order` and `ranks` sort the members of sorted sets.
 //! `ends` and `pile` keep the cost even while a sorted set or a set is emptied.
+//! Each of the `databases` has such rows of its own, except for `k` and `s`.
 
 mod changes;
 mod collection;
+mod copies;
+mod databases;
 mod draws;
 mod ends;
 mod fields;
@@ -41,8 +44,9 @@ mod read;
 mod record;
 mod rows;
 
-pub(crate) use changes::{Changes, Slot, clear, sweep};
+pub(crate) use changes::{Changes, Slot, sweep};
 pub(crate) use collection::{Collection, Elements};
+pub(crate) use databases::{DATABASES, clear, common, database, swap};
 pub(crate) use head::{Head, Kind};
 pub(crate) use members::{Member, unique};
 pub(crate) use order::{Entry, Span, place, place_after, stored_score};
@@ -52,4 +56,4 @@ pub(crate) use read::{
     visit_below, visit_prefix,
 };
 pub(crate) use record::{MEDIA_BYTES_MAX, Record, WATCHED};
-pub(crate) use rows::SCRIPT;
+pub(crate) use rows::{EVENTS, SCRIPT};

@@ -9,8 +9,9 @@ pub(super) const DEADLINE: u8 = b'x';
 pub(super) const ELEMENT: u8 = b'e';
 pub(super) const DISCARDED: u8 = b'd';
 pub(super) const TOTALS: &[u8] = b"t";
-/// Scripts are kept by `scripts`, and stay when all keys are removed.
+/// These are kept by `scripts` and `events`, and stay when all keys are removed.
 pub(crate) const SCRIPT: u8 = b's';
+pub(crate) const EVENTS: u8 = b'k';
 
 pub(super) fn record_key(key: &[u8]) -> Vec<u8> {
     let mut row = Vec::with_capacity(1 + key.len());

@@ -28,7 +28,7 @@ struct Queue;
 impl Queue {
     /// Puts a job into a queue.
     ///
-    /// Idle workers can subscribe to the queue's topic.
+    /// Workers that wait in TAKE, or have subscribed to the queue's topic, learn of it.
     ///
     /// Cost grows with the length of the job, not with the number of waiting jobs.
     #[write(example = "put mails 'to ada'")]
@@ -40,8 +40,10 @@ impl Queue {
 
     /// Takes the first waiting job for this time, or replies nil if there is none.
     ///
+    /// With WAIT, a Redis client waits for a job.
+    ///
     /// Cost grows with the length of the job, not with the number of waiting jobs.
-    #[write(example = "take mails 5m")]
+    #[write(waits, example = "take mails 5m", example = "take mails 5m WAIT 30s")]
     fn take(ctx: &Context, #[key] queue: String, time: Duration) -> Option<Taken> {
         let waiting = ctx.map::<Place, Vec<u8>>(WAITING);
         let places = (queue.clone(), 0)..=(queue, u64::MAX);

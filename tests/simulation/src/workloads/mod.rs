@@ -2,6 +2,7 @@
 
 pub(crate) mod access;
 mod counters;
+mod databases;
 mod expiry;
 mod hostile;
 mod jobs;
@@ -48,6 +49,9 @@ const PIPELINES_PERCENT: u32 = 40;
 
 /// The percentage of runs with transactions, among those without access rules.
 const TRANSACTIONS_PERCENT: u32 = 25;
+
+/// The percentage of runs in which clients use databases.
+const DATABASES_PERCENT: u32 = 20;
 
 /// The plugins of every cluster.
 pub(crate) const PLUGINS: [&str; 3] = ["ticket", "kv", "hostile"];
@@ -287,6 +291,12 @@ impl Load {
             load.workloads.push(Arc::clone(&watches));
             load.client(CLIENTS + 5, Arc::clone(&watches), pause_ms, world);
             load.client(CLIENTS + 6, watches, pause_ms, world);
+        }
+        if Chance::new(plan.seed, "databases").percent(DATABASES_PERCENT) {
+            let databases: Arc<dyn Workload> = Arc::new(databases::Databases::default());
+            load.workloads.push(Arc::clone(&databases));
+            load.client(CLIENTS + 27, Arc::clone(&databases), pause_ms, world);
+            load.client(CLIENTS + 28, databases, pause_ms, world);
         }
         for extra in Extra::of(plan.seed) {
             let workload = (extra.workload)();

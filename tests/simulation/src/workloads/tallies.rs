@@ -11,8 +11,13 @@ use super::{Answer, Boxed, Shared, User, Workload, history, lock, record};
 use crate::operations::plugins;
 use crate::world::World;
 
-/// The names of the counters. There are many keys between them, so a migration processes one long before the other.
-const NAMES: [&str; 2] = ["apples", "zebras"];
+/// The databases and names of the counters. There are many keys between the first two, so a migration processes one long
+/// before the other.
+const NAMES: [(&str, &str); 3] = [
+    ("tally", "apples"),
+    ("tally", "zebras"),
+    ("tally@2", "pears"),
+];
 
 pub(super) struct Tallies {
     component: Option<Arc<[u8]>>,
@@ -155,7 +160,10 @@ impl Workload for Tallies {
                 .percent(50)
                 .then(|| format!("tally-{}-{}", user.number, user.done));
             let number = lock(&self.done[which]).invoke(user.number, 1);
-            let answer = user.call("tally.count", &[NAMES[which], "1"], key).await;
+            let (database, name) = NAMES[which];
+            let answer = user
+                .call(&format!("{database}.count"), &[name, "1"], key)
+                .await;
             if let Answer::Rejected(code) = &answer {
                 lock(&self.rejections).insert(code.clone());
             }
@@ -168,12 +176,16 @@ impl Workload for Tallies {
 
     fn finish(self: Arc<Self>, user: User) -> Boxed<()> {
         Box::pin(async move {
-            for name in NAMES {
+            for (database, name) in NAMES {
                 let total = loop {
-                    match user.call("tally.total", &[name], None).await {
+                    match user.call(&format!("{database}.total"), &[name], None).await {
                         Answer::Reply(reply) => break integer(reply).unwrap_or(0),
-                        // The run ended before the plugin was installed.
-                        Answer::Rejected(code) if code == "unknown_command" => break 0,
+                        // The run ended before the plugin was installed, or before it had its databases.
+                        Answer::Rejected(code)
+                            if matches!(&*code, "unknown_command" | "invalid_argument") =>
+                        {
+                            break 0;
+                        }
                         _ => {}
                     }
                 };
@@ -184,7 +196,7 @@ impl Workload for Tallies {
 
     fn judge(&self, _world: &World) -> Result<(), String> {
         lock(&self.nonsense).clone().map_or(Ok(()), Err)?;
-        for (name, done) in NAMES.iter().zip(&self.done) {
+        for ((_, name), done) in NAMES.iter().zip(&self.done) {
             let last = *lock(&self.last).get(name).ok_or("a total was not read")?;
             let counts = history(done);
             let told = |violation: String| {

@@ -70,7 +70,12 @@ pub(super) fn config<'a, S: Service>(
     asking: &Asking<'_, 'a, S>,
     arguments: &[Vec<u8>],
 ) -> Step<'a> {
-    let settings = || settings(&asking.shared.limits);
+    let settings = || {
+        settings(
+            &asking.shared.limits,
+            asking.shared.service.database_count(),
+        )
+    };
     let (wanted, arguments) = subcommand(arguments);
     Step::Now(match (wanted.as_str(), arguments) {
         ("get", [_, ..]) => return with_events(asking, get(settings(), arguments)),
@@ -148,7 +153,7 @@ fn plugin_call<'a, S: Service>(
     words: &[&[u8]],
 ) -> Option<(Node<'a, S>, Call)> {
     let service = &asking.shared.service;
-    let call = call(service, words.iter().map(|word| word.to_vec()).collect())?;
+    let call = call(service, 0, words.iter().map(|word| word.to_vec()).collect())?;
     let is_known = service.describe(&call.command, |found| found.is_some());
     is_known.then_some((asking.node()?, call))
 }
@@ -171,7 +176,7 @@ fn failed(name: &str, reason: &str) -> Value {
     ))
 }
 
-fn settings(limits: &Limits) -> Vec<Setting> {
+fn settings(limits: &Limits, databases: u32) -> Vec<Setting> {
     let own = |name, value: &dyn ToString, advice| Setting {
         name,
         value: value.to_string(),
@@ -183,7 +188,7 @@ fn settings(limits: &Limits) -> Vec<Setting> {
             &"yes",
             "every write is logged before it is answered",
         ),
-        own("databases", &1, "there is only database 0"),
+        own("databases", &databases, "each plugin declares its own"),
         own("latency-monitor-threshold", &0, MEASURED),
         own("maxclients", &limits.connections_max, FIXED),
         own(
@@ -263,7 +268,7 @@ mod tests {
     }
 
     fn got(line: &str) -> String {
-        let Value::Map(pairs) = get(settings(&Limits::default()), &words(line)) else {
+        let Value::Map(pairs) = get(settings(&Limits::default(), 1), &words(line)) else {
             panic!("CONFIG GET {line} is refused");
         };
         let text = |value| match value {
@@ -290,7 +295,7 @@ mod tests {
 
     #[test]
     fn only_the_present_value_can_be_set_unless_it_makes_no_difference() {
-        let set = |line| match set(&settings(&Limits::default()), &words(line)) {
+        let set = |line| match set(&settings(&Limits::default(), 1), &words(line)) {
             Value::Error(message) => message,
             value => {
                 assert_eq!(value, Value::OK, "{line}");

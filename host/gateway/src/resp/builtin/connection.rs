@@ -1,6 +1,6 @@
 //! Commands about the connection itself: PING, SELECT, MONITOR, RESET.
 
-use super::Asking;
+use super::{Asking, Rest, Step};
 use crate::Service;
 use crate::resp::encode::Value;
 use crate::resp::failure::{line, no_authentication};
@@ -20,21 +20,60 @@ pub(super) fn ping<S: Service>(asking: &Asking<'_, '_, S>, arguments: &[Vec<u8>]
     }
 }
 
-/// After a refusal the connection accepts hardly anything but `SELECT 0`, see [`Session::may_run`].
-pub(super) fn select(session: &mut Session, words: &[Vec<u8>]) -> Value {
-    let number = std::str::from_utf8(&words[1]).ok();
-    let refusal = match number.and_then(|number| number.parse::<i64>().ok()) {
-        Some(0) => {
-            session.select_refused = false;
-            return Value::OK;
-        }
-        Some(_) => "DB index is out of range: there is only database 0",
-        None => "value is not an integer or out of range",
+pub(super) fn select<'a, S: Service>(
+    asking: &mut Asking<'_, 'a, S>,
+    words: Vec<Vec<u8>>,
+) -> Step<'a> {
+    let service = &asking.shared.service;
+    let may_be_behind = words[1] != b"0" && service.database_count() == 1;
+    let Some(caller) = asking.session.caller.clone().filter(|_| may_be_behind) else {
+        return Step::Now(end_select(asking, &words, None));
     };
-    session.refuse(words);
-    Value::error(format!(
-        "{refusal}; this connection accepts no other commands before SELECT 0"
-    ))
+    // A node that has just started may not know the plugin yet. Looking at no keys makes it catch up.
+    Step::First(Box::pin(async move {
+        let error = service.see(&caller, 0, Vec::new()).await.err();
+        let error = error.filter(|error| error.code() != "unsupported");
+        Ok(Rest::Select(
+            words,
+            error.map(|error| Value::Error(line(&error, false))),
+        ))
+    }))
+}
+
+/// After a refusal the connection accepts hardly anything but another SELECT, see [`Session::may_run`].
+pub(super) fn end_select<S: Service>(
+    asking: &mut Asking<'_, '_, S>,
+    words: &[Vec<u8>],
+    error: Option<Value>,
+) -> Value {
+    let session: &mut Session = asking.session;
+    match error.map_or_else(|| database(&asking.shared.service, &words[1]), Err) {
+        Ok(database) => {
+            (session.database, session.select_refused) = (database, false);
+            Value::OK
+        }
+        Err(refusal) => {
+            session.refuse(words);
+            refusal
+        }
+    }
+}
+
+/// The database that the argument of SELECT names, or the refusal.
+pub(in crate::resp) fn database<S: Service>(service: &S, number: &[u8]) -> Result<u32, Value> {
+    let number = std::str::from_utf8(number).ok();
+    let number = number.and_then(|number| number.parse::<i64>().ok());
+    let refusal = match (number.map(u32::try_from), service.database_count()) {
+        (Some(Ok(number)), count) if number < count => return Ok(number),
+        (Some(_), 1) => {
+            "DB index is out of range: the installed plugins have only database 0".into()
+        }
+        (Some(_), count) => format!("DB index is out of range: the last one is {}", count - 1),
+        (None, _) => "value is not an integer or out of range".into(),
+    };
+    Err(Value::error(format!(
+        "{refusal}; this connection accepts no other commands before a valid SELECT"
+    )))
 }
 
 pub(super) fn monitor<S: Service>(asking: &mut Asking<'_, '_, S>) -> Value {

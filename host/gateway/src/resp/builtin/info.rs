@@ -185,28 +185,37 @@ fn seconds(stat: &str) -> Option<[f64; 2]> {
     Some([next()?, next()?])
 }
 
-/// The number of keys, if a plugin has Redis's DBSIZE. How many of them have a deadline is not known. Libraries expect at
+/// The number of keys in each database, if a plugin has Redis's DBSIZE. How many of them have a deadline is not known. Libraries expect at
 /// least two values, and 0 means in Redis that the average is not known.
 async fn keyspace<S: Service>(node: &Node<'_, S>) -> String {
     let service = &node.shared.service;
     if !service.describe("dbsize", |found| found.is_some()) {
         return String::new();
     }
-    let Some(call) = call(service, vec![b"dbsize".to_vec()]) else {
-        return String::new();
-    };
-    // This node's own state, so that INFO is answered without a leader too.
-    let call = Call {
-        consistency: Consistency::Stale,
-        ..call
-    };
-    match node.ask(Request::Read(call)).await {
-        Ok(Response::Read {
-            reply: Reply::Integer(keys @ 1..),
-            ..
-        }) => format!("db0:keys={keys},avg_ttl=0\r\n"),
-        _ => String::new(),
+    let mut lines = String::new();
+    for database in 0..service.database_count() {
+        let Some(call) = call(service, database, vec![b"dbsize".to_vec()]) else {
+            break;
+        };
+        // This node's own state, so that INFO is answered without a leader too.
+        let call = Call {
+            consistency: Consistency::Stale,
+            ..call
+        };
+        match node.ask(Request::Read(call)).await {
+            Ok(Response::Read {
+                reply: Reply::Integer(keys @ 1..),
+                ..
+            }) => {
+                // Writing to memory does not fail.
+                let _ = write!(lines, "db{database}:keys={keys},avg_ttl=0\r\n");
+            }
+            Ok(_) => {}
+            // The audit log gets one refusal, not one for each database.
+            Err(_) => break,
+        }
     }
+    lines
 }
 
 /// Every node says `role:master`, because every node accepts writes. `raft_role` has its role in Raft.

@@ -5,7 +5,7 @@ mod client;
 mod cluster;
 mod command;
 mod config;
-mod connection;
+pub(super) mod connection;
 mod debug;
 mod info;
 mod machine;
@@ -57,6 +57,8 @@ pub(super) enum Rest {
     Transaction(Vec<Own>),
     /// CLIENT TRACKING, with prefixes whose watches have begun.
     Tracking(Options, Prefixes),
+    /// SELECT, with the error if the node could not catch up.
+    Select(Vec<Vec<u8>>, Option<Value>),
 }
 
 /// The context of a built-in command.
@@ -233,12 +235,7 @@ const ALL: &[About] = &[
         1,
         "Resets the connection to its initial state.",
     ),
-    about(
-        Builtin::Select,
-        "select",
-        2,
-        "Chooses a database; there is only database 0.",
-    ),
+    about(Builtin::Select, "select", 2, "Chooses a database."),
     about(
         Builtin::SlowLog,
         "slowlog",
@@ -335,13 +332,7 @@ impl Builtin {
     pub(super) fn is_only_answered(self) -> bool {
         matches!(
             self,
-            Self::Config
-                | Self::Echo
-                | Self::Ping
-                | Self::ReadOnly
-                | Self::Select
-                | Self::Unwatch
-                | Self::Version
+            Self::Config | Self::Echo | Self::Ping | Self::ReadOnly | Self::Unwatch | Self::Version
         )
     }
 
@@ -430,7 +421,7 @@ pub(super) fn answer<'a, S: Service>(
         Builtin::Raft => raft::raft(asking, arguments),
         Builtin::ReadOnly => Step::Now(Value::OK),
         Builtin::Reset => Step::Now(connection::reset(asking)),
-        Builtin::Select => Step::Now(connection::select(asking.session, &words)),
+        Builtin::Select => connection::select(asking, words),
         Builtin::SlowLog => Step::Now(measured::slowlog(arguments)),
         Builtin::Subscribe => subscribe::subscribe(asking, arguments, false),
         Builtin::Time => machine::time(asking),
@@ -446,6 +437,7 @@ pub(super) fn answer<'a, S: Service>(
 pub(super) fn go_on<'a, S: Service>(asking: &mut Asking<'_, 'a, S>, rest: Rest) -> Step<'a> {
     match rest {
         Rest::Transaction(all) => transaction::finish(asking, all),
+        Rest::Select(words, error) => Step::Now(connection::end_select(asking, &words, error)),
         Rest::Tracking(options, prefixes) => Step::Now(tracking::begin(asking, options, prefixes)),
     }
 }

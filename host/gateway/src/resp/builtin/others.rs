@@ -180,7 +180,7 @@ fn describe(door: &Door, client: &Client, lines: &mut String) {
     // Writing to memory does not fail.
     let _ = writeln!(
         lines,
-        "id={} addr={} name={} age={} idle={} flags={} db=0 sub={} psub={} ssub=0 multi={} qbuf=0 qbuf-free=0 argv-mem=0 \
+        "id={} addr={} name={} age={} idle={} flags={} db={} sub={} psub={} ssub=0 multi={} qbuf=0 qbuf-free=0 argv-mem=0 \
          multi-mem={} obl=0 oll=0 omem=0 tot-mem=0 events=r cmd={} user={} redir={} resp={} lib-name={} lib-ver={}",
         client.id,
         client.from,
@@ -188,6 +188,7 @@ fn describe(door: &Door, client: &Client, lines: &mut String) {
         client.connected.elapsed().as_secs(),
         begun.elapsed().as_secs(),
         flags(&facts, door.waiting.has(client.id)),
+        facts.database,
         facts.channels,
         facts.patterns,
         transaction.map_or(-1, |(commands, _)| commands as i64),

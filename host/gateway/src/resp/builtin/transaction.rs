@@ -63,11 +63,11 @@ pub(super) fn watch<'a, S: Service>(asking: &mut Asking<'_, 'a, S>, keys: &[Vec<
     let Some(caller) = asking.session.caller.clone() else {
         return Step::Now(Value::Error(no_authentication().into()));
     };
-    let keys = keys.to_vec();
+    let (database, keys) = (asking.session.database, keys.to_vec());
     Step::Later(Box::pin(async move {
-        match service.see(&caller, keys).await {
+        match service.see(&caller, database, keys).await {
             Ok(seen) => {
-                watched.add(seen);
+                watched.add(database, seen);
                 Value::OK
             }
             Err(error) => {

@@ -63,7 +63,7 @@ impl<S: Service, T: Io> Exchange<'_, S, T> {
         self.run = Run::Calls {
             answers: read(
                 &self.shared.service,
-                caller,
+                (caller, Arc::clone(&self.session.guest.seat)),
                 calls,
                 self.session.written.clone(),
             ),
@@ -94,6 +94,7 @@ impl<S: Service, T: Io> Exchange<'_, S, T> {
             seat: Arc::clone(&self.session.guest.seat),
             client: self.session.id,
             version: self.session.version,
+            database: self.session.database,
             caller,
             written: self.session.written.clone(),
             access,
@@ -199,6 +200,9 @@ impl<S: Service, T: Io> Exchange<'_, S, T> {
         };
         self.queued_bytes -= bytes;
         // It was found by its name, which is text therefore.
-        Some((access, call(&self.shared.service, words)?))
+        Some((
+            access,
+            call(&self.shared.service, self.session.database, words)?,
+        ))
     }
 }

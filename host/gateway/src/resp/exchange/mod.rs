@@ -30,12 +30,12 @@ use super::pipe::{Broken, Pipe};
 use super::run::{BYTES_MAX, COMMANDS_MAX, Run};
 use super::session::{Session, TRIES_MAX};
 use super::subscriptions::Subscriptions;
-use super::waiting::{Wait, waits};
-use crate::Service;
+use super::waiting::{Wait, may_wait, waits};
 use crate::context::Shared;
 use crate::guest::Io;
 use crate::share::{Taken, Underway};
 use crate::shown::word;
+use crate::{Caller, Service};
 
 /// Time after which the task lets others run.
 pub(crate) const SLICE: Duration = Duration::from_micros(500);
@@ -452,10 +452,10 @@ impl<'a, S: Service, T: Io> Exchange<'a, S, T> {
         }
         if !self.session.may_run(builtin) {
             self.session.refuse(&words);
-            let command = word(&words[0]);
+            let (command, database) = (word(&words[0]), self.session.database);
             self.answer(&Value::error(format!(
-                "'{command}' was not run: SELECT was refused on this connection, and the command would use database 0; send \
-                 SELECT 0 first if that is what you want"
+                "'{command}' was not run: SELECT was refused on this connection, and the command would use database \
+                 {database}; send SELECT {database} first if that is what you want"
             )));
             return true;
         }
@@ -481,7 +481,7 @@ impl<'a, S: Service, T: Io> Exchange<'a, S, T> {
         }
         let (access, wait) = match kind {
             Kind::Plugin(access) => (Some(access), None),
-            Kind::Waiting(access) => (Some(access), Wait::of(&words, self.session.id)),
+            Kind::Waiting(access) => (Some(access), self.wait(&words, &caller)),
             _ => (None, None),
         };
         if let Some(elsewhere) = self
@@ -492,7 +492,7 @@ impl<'a, S: Service, T: Io> Exchange<'a, S, T> {
             self.answer(&sent(&elsewhere));
             return true;
         }
-        let Some(call) = call(&self.shared.service, words) else {
+        let Some(call) = call(&self.shared.service, self.session.database, words) else {
             self.answer(&Value::error("unknown command: its name is not UTF-8"));
             return true;
         };
@@ -587,12 +587,27 @@ impl<'a, S: Service, T: Io> Exchange<'a, S, T> {
         let Ok(name) = std::str::from_utf8(&words[0]) else {
             return Kind::Unknown;
         };
+        let service = &self.shared.service;
         let access = |found: Option<(&str, &hostd_protocol::CommandDescription)>| match found {
-            Some((_, command)) if waits(words) => Kind::Waiting(command.access),
+            Some(found @ (_, command)) if waits(words) || may_wait(service, found, words) => {
+                Kind::Waiting(command.access)
+            }
             Some((_, command)) => Kind::Plugin(command.access),
             None => otherwise,
         };
-        self.shared.service.describe(name, access)
+        service.describe(name, access)
+    }
+
+    /// How a command waits; `None` if its arguments are invalid.
+    fn wait(&self, words: &[Vec<u8>], caller: &Caller) -> Option<Wait> {
+        let (client, database) = (self.session.id, self.session.database);
+        if waits(words) {
+            return Wait::of(words, client, database);
+        }
+        let name = std::str::from_utf8(&words[0]).ok()?;
+        self.shared.service.describe(name, |found| {
+            Wait::declared(found?, words, (&caller.identity, database))
+        })
     }
 
     /// Shows a plugin's command to monitors.
@@ -616,8 +631,11 @@ impl<'a, S: Service, T: Io> Exchange<'a, S, T> {
         });
     }
 
+    /// The database and the client's address, as monitors see them.
     fn from(&self) -> String {
-        self.session.guest.from.to_string()
+        let transaction = self.session.transaction.as_ref();
+        let database = transaction.map_or(self.session.database, |queued| queued.database);
+        format!("{database} {}", self.session.guest.from)
     }
 
     fn answer(&mut self, value: &Value) {

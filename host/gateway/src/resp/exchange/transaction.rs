@@ -5,7 +5,7 @@ use hostd_protocol::Access;
 use super::{Exchange, Kind, busy};
 use crate::Service;
 use crate::guest::Io;
-use crate::resp::builtin::{self, Builtin, Step, sent};
+use crate::resp::builtin::{self, Builtin, Step, connection, sent};
 use crate::resp::call::call;
 use crate::resp::encode::Value;
 use crate::resp::failure;
@@ -40,6 +40,7 @@ impl<S: Service, T: Io> Exchange<'_, S, T> {
         underway: Underway,
     ) {
         match kind {
+            Kind::Builtin(Builtin::Select) => self.queue_select(words, bytes),
             Kind::Builtin(builtin) if builtin.is_only_answered() => {
                 self.queue_answer(builtin, words, bytes);
             }
@@ -85,6 +86,21 @@ impl<S: Service, T: Io> Exchange<'_, S, T> {
         self.queue_own(Own::Answered(answer), bytes);
     }
 
+    /// The calls after it are for its database. It runs itself when they have run.
+    fn queue_select(&mut self, words: Vec<Vec<u8>>, bytes: usize) {
+        let checked = Builtin::Select.check_arity(&words).map_err(Value::error);
+        match checked.and_then(|()| connection::database(&self.shared.service, &words[1])) {
+            Ok(database) => {
+                self.session.transaction.get_or_insert_default().database = database;
+                self.queue_own(Own::Later(Builtin::Select, words), bytes);
+            }
+            Err(refusal) => {
+                self.session.refuse(&words);
+                self.answer(&refusal);
+            }
+        }
+    }
+
     fn queue_own(&mut self, own: Own, bytes: usize) {
         let transaction = self.session.transaction.get_or_insert_default();
         let answer = transaction.add_own(own, bytes);
@@ -105,11 +121,11 @@ impl<S: Service, T: Io> Exchange<'_, S, T> {
             return self.refuse_within_transaction(&refusal);
         }
         self.show(&words);
+        let transaction = self.session.transaction.get_or_insert_default();
         // It was found by its name, which is text therefore.
-        let Some(call) = call(&self.shared.service, words) else {
+        let Some(call) = call(&self.shared.service, transaction.database, words) else {
             return;
         };
-        let transaction = self.session.transaction.get_or_insert_default();
         let answer = transaction.add(call, bytes);
         self.answer(&answer);
     }

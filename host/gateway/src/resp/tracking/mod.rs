@@ -136,7 +136,13 @@ fn add_read_keys<S: Service>(service: &S, call: &Call, keys: &mut Vec<Key>) {
     });
 }
 
-/// The keys that a command has written or removed, each with its revision.
+/// Whether a command has replaced all keys of a database.
+fn renews(item: &WatchItem) -> bool {
+    matches!(item, WatchItem::Changed(changed)
+        if changed.changes.iter().any(|change| change.event == ChangeEvent::Renewed))
+}
+
+/// The keys that a command has written or removed, each with its revision. As in Redis, their databases do not matter.
 fn changed_keys(item: &WatchItem) -> impl Iterator<Item = (Revision, &Key)> {
     let (revision, changes) = match item {
         WatchItem::Changed(changed) => (changed.revision, changed.changes.as_slice()),

@@ -7,9 +7,10 @@ use std::task::{Context, Poll};
 
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream, SelectAll};
+use hostd_protocol::database::EVERY_DATABASE;
 use hostd_protocol::{CallError, Failure, FailureCode, Watch};
 
-use super::changed_keys;
+use super::{changed_keys, renews};
 use crate::resp::invalid::Invalid;
 use crate::share::{Seat, Watching};
 use crate::{Caller, Service};
@@ -39,7 +40,7 @@ impl Prefixes {
             prefixes.counted.push(counted);
             let watch = Watch {
                 progress_ms: 0,
-                ..Watch::keys(name)
+                ..Watch::keys(name).of(EVERY_DATABASE)
             };
             let prefix = Prefix {
                 items: service.watch(caller, watch.clone()).await?,
@@ -96,6 +97,7 @@ impl<S: Service> Prefix<S> {
     async fn next(&mut self) -> Result<Invalid, CallError> {
         loop {
             match self.items.next().await {
+                Some(Ok(item)) if renews(&item) => return Ok(Invalid::All),
                 Some(Ok(item)) if changed_keys(&item).next().is_none() => {}
                 Some(Ok(item)) => {
                     let keys = changed_keys(&item).map(|(_, key)| Arc::clone(key));

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 use futures_util::StreamExt;
-use hostd_protocol::{Revision, WatchItem};
+use hostd_protocol::{Revision, Watch, WatchItem};
 use parking_lot::Mutex;
 use tokio::task::{AbortHandle, yield_now};
 use tokio::time::{Duration, sleep};
 
-use super::changed_keys;
+use super::{changed_keys, renews};
 use crate::Service;
 use crate::resp::clients::Client;
 use crate::resp::invalid::{Invalid, Key};
@@ -91,12 +91,15 @@ impl Table {
 
     async fn watch<S: Service>(self, service: S, mut from: Revision) {
         loop {
-            if let Ok(changes) = service.changes(b"", from) {
+            if let Ok(changes) = service.changes(Watch::keys("").subject, from) {
                 let mut together = changes.ready_chunks(TOGETHER_MAX);
                 while let Some(items) = together.next().await {
                     let Ok(items) = items.into_iter().collect::<Result<Vec<_>, _>>() else {
                         break;
                     };
+                    if items.iter().any(renews) {
+                        self.invalidate_all();
+                    }
                     self.note(&items);
                     yield_now().await;
                 }

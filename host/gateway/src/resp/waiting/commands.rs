@@ -1,4 +1,4 @@
-//! Which commands wait, for how long, and for which keys. The door knows nothing else about them.
+//! Which of Redis's commands wait, for how long, and for which keys. The door knows nothing else about them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,6 +6,7 @@ use std::time::Duration;
 use hostd_protocol::Reply;
 
 use super::lines::{Kind, Place};
+use crate::resp::encode::Value;
 
 /// The name, the form of the arguments, and what the command needs.
 const COMMANDS: &[(&str, Form, Needs)] = &[
@@ -62,7 +63,8 @@ pub(crate) struct Wait {
     pub(super) places: Vec<Place>,
     /// The arguments that are `$`, the newest entry, with their streams.
     pub(super) newest: Vec<(usize, Vec<u8>)>,
-    form: Form,
+    /// `None` if it is not one of Redis's commands.
+    form: Option<Form>,
 }
 
 /// Whether a command waits, if its arguments are valid.
@@ -83,7 +85,7 @@ fn find(name: &[u8]) -> Option<(Form, Needs)> {
 impl Wait {
     /// How a command waits; `None` if it does not, or if its arguments are invalid. `client` is the number of the
     /// connection.
-    pub(crate) fn of(words: &[Vec<u8>], client: u64) -> Option<Self> {
+    pub(crate) fn of(words: &[Vec<u8>], client: u64, database: u32) -> Option<Self> {
         let (name, arguments) = words.split_first()?;
         let (form, needs) = find(name)?;
         let mut newest = Vec::new();
@@ -117,20 +119,42 @@ impl Wait {
             Needs::Entry => Kind::Alone(client),
             Needs::EntryOfGroup => Kind::Group(group),
         };
-        let mut places: Vec<Place> = Vec::with_capacity(keys.len());
+        let keys = keys.iter().map(Vec::as_slice);
+        Some(Self {
+            newest,
+            form: Some(form),
+            ..Self::new(timeout, (database, keys), &kind)
+        })
+    }
+
+    /// A wait for keys of a database.
+    pub(super) fn new<'a>(
+        timeout: Duration,
+        (database, keys): (u32, impl Iterator<Item = &'a [u8]>),
+        kind: &Kind,
+    ) -> Self {
+        let mut places = Vec::new();
         for key in keys {
-            let (key, kind) = (key.clone(), kind.clone());
-            let place = Place { key, kind };
+            let place = Place {
+                database,
+                key: key.to_vec(),
+                kind: kind.clone(),
+            };
             if !places.contains(&place) {
                 places.push(place);
             }
         }
-        Some(Self {
+        Self {
             timeout,
             places,
-            newest,
-            form,
-        })
+            newest: Vec::new(),
+            form: None,
+        }
+    }
+
+    /// The answer when the time is over.
+    pub(super) fn nothing(&self) -> Value {
+        self.form.map_or(Value::Nil, |_| Value::NoArray)
     }
 
     /// Whether it waits for more keys than a client may.
@@ -142,12 +166,18 @@ impl Wait {
     /// The memory that it uses while it waits.
     pub(crate) fn bytes(&self) -> usize {
         let places = self.places.iter();
-        places.map(|place| PLACE_BYTES + 4 * place.key.len()).sum()
+        let call = match self.places.first().map(|place| &place.kind) {
+            Some(Kind::Call(call)) => call.1.iter().map(Vec::len).sum(),
+            _ => 0,
+        };
+        call + places
+            .map(|place| PLACE_BYTES + 4 * place.key.len())
+            .sum::<usize>()
     }
 
     /// The key from which a reply was taken; `None` if it may have been several, or if the value is still there.
     pub(super) fn source<'a>(&'a self, reply: &'a Reply) -> Option<&'a [u8]> {
-        match (self.form, reply) {
+        match (self.form?, reply) {
             (Form::Source, _) => self.places.first().map(|place| place.key.as_slice()),
             (Form::Keys | Form::Counted, Reply::Array(items)) => match items.first()? {
                 Reply::Bytes(key) => Some(key),
@@ -167,7 +197,7 @@ impl Wait {
         };
         match (self.form, error.starts_with("WRONGTYPE ")) {
             // It may be the type of the destination.
-            (Form::Source, _) | (_, false) => Some(error),
+            (None | Some(Form::Source), _) | (_, false) => Some(error),
             (_, true) => place.kind.ends().map(str::to_owned),
         }
     }
@@ -246,7 +276,7 @@ mod tests {
 
     /// The timeout in milliseconds, and the keys.
     fn wait(line: &str) -> Option<(u128, String)> {
-        let wait = Wait::of(&words(line), 7)?;
+        let wait = Wait::of(&words(line), 7, 0)?;
         let keys = wait.places.iter().map(|place| &place.key[..]);
         let keys = keys.collect::<Vec<_>>().join(&b' ');
         Some((wait.timeout.as_millis(), String::from_utf8(keys).unwrap()))
@@ -304,7 +334,7 @@ mod tests {
     #[test]
     fn the_newest_entry_is_asked_for_where_the_id_says_so() {
         let line = words("XREAD BLOCK 0 STREAMS a b c $ 0 $");
-        let wait = Wait::of(&line, 7).unwrap();
+        let wait = Wait::of(&line, 7, 0).unwrap();
         assert_eq!(wait.newest, [(6, b"a".to_vec()), (8, b"c".to_vec())]);
         assert!(wait.newest.iter().all(|(place, _)| line[place + 1] == b"$"));
     }
@@ -312,7 +342,7 @@ mod tests {
     #[test]
     fn a_reply_names_the_key_from_which_it_was_taken() {
         let taken = |line: &str, reply: Reply| {
-            let wait = Wait::of(&words(line), 7).unwrap();
+            let wait = Wait::of(&words(line), 7, 0).unwrap();
             wait.source(&reply).map(<[u8]>::to_vec)
         };
         let of = |key: &str| Reply::Array(vec![Reply::Bytes(key.into()), Reply::Nil]);
@@ -325,7 +355,7 @@ mod tests {
     #[test]
     fn a_key_of_another_type_ends_only_some_waits() {
         let refusal = |line: &str, error: &str| {
-            let wait = Wait::of(&words(line), 7).unwrap();
+            let wait = Wait::of(&words(line), 7, 0).unwrap();
             wait.refusal(error.into())
         };
         let wrong = "WRONGTYPE Operation against a key holding the wrong kind of value";

@@ -33,6 +33,7 @@ struct Held {
 /// What a line is for.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Place {
+    pub(crate) database: u32,
     pub(crate) key: Vec<u8>,
     pub(crate) kind: Kind,
 }
@@ -47,6 +48,8 @@ pub(crate) enum Kind {
     Group(Arc<[u8]>),
     /// A client that takes nothing away from others, by the number of its connection.
     Alone(u64),
+    /// Clients with the same identity that make the same call of a command whose plugin declares that it can wait.
+    Call(Arc<(Arc<str>, Vec<Vec<u8>>)>),
 }
 
 #[derive(Debug)]
@@ -225,6 +228,7 @@ mod tests {
 
     fn place(key: &str) -> Place {
         Place {
+            database: 0,
             key: key.into(),
             kind: Kind::Lists,
         }

@@ -1,8 +1,8 @@
 //! Commands that wait, such as BLPOP.
 //!
 //! A plugin's command cannot wait: it answers nil if there is nothing. This module keeps the client, and makes the call
-//! again when one of its keys was written, until there is something or the time is over. `commands` says which commands
-//! these are. `lines` has the clients that wait, in their order, and `changes` learns from the node which keys were written.
+//! again when one of its keys was written, until there is something or the time is over. `commands` has Redis's
+//! commands, and `declared` those of other plugins. `lines` has the clients that wait, in their order, and `changes` learns from the node which keys were written.
 //!
 //! A call that takes something away takes effect once, also if the leader is lost meanwhile (`once`).
 //!
@@ -10,6 +10,7 @@
 
 mod changes;
 mod commands;
+mod declared;
 mod lines;
 mod once;
 mod unblocking;
@@ -21,6 +22,7 @@ use hostd_protocol::{Access, Call, CallError, Reply};
 use tokio::time::{Instant, sleep_until};
 
 pub(crate) use self::commands::{Wait, waits};
+pub(crate) use self::declared::may_wait;
 use self::lines::{Lines, Standing};
 use self::once::Sessions;
 pub(crate) use self::unblocking::unblock;
@@ -65,6 +67,7 @@ pub(crate) struct Waiting<'a, S> {
     /// The number of the connection.
     pub(crate) client: u64,
     pub(crate) version: Version,
+    pub(crate) database: u32,
     pub(crate) caller: Arc<Caller>,
     /// The connection has written since its last read.
     pub(crate) written: Arc<AtomicBool>,
@@ -117,7 +120,7 @@ impl<S: Service> Waiting<'_, S> {
             standing.found_nothing();
             tokio::select! {
                 biased;
-                () = reached(until) => return Value::NoArray,
+                () = reached(until) => return self.wait.nothing(),
                 _ = stop.wait_for(|stop| *stop) => return Value::Error(STOPPING.into()),
                 dismissed = standing.called() => {
                     if let Some(answer) = dismissed {
@@ -138,7 +141,7 @@ impl<S: Service> Waiting<'_, S> {
             let written = Arc::clone(&self.written);
             let answers = read(
                 service,
-                Arc::clone(&self.caller),
+                (Arc::clone(&self.caller), Arc::clone(&self.seat)),
                 vec![self.call.clone()],
                 written,
             );
@@ -158,11 +161,11 @@ impl<S: Service> Waiting<'_, S> {
         for (place, stream) in std::mem::take(&mut self.wait.newest) {
             let words: [&[u8]; 6] = [b"xrevrange", &stream, b"+", b"-", b"count", b"1"];
             let words = words.map(<[u8]>::to_vec).into();
-            let Some(newest) = call(&self.shared.service, words) else {
+            let Some(newest) = call(&self.shared.service, self.database, words) else {
                 continue;
             };
             let written = Arc::clone(&self.written);
-            let caller = Arc::clone(&self.caller);
+            let caller = (Arc::clone(&self.caller), Arc::clone(&self.seat));
             let answers = read(&self.shared.service, caller, vec![newest], written);
             let Some(answer) = answers.await.come.pop() else {
                 return Err(unexpected());

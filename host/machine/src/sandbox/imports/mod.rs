@@ -1,6 +1,8 @@
 //! The functions that a plugin can import: one file for each interface of `wit/`, with the same name.
 
+pub(super) mod caller;
 mod clock;
+pub(super) mod databases;
 mod events;
 mod log;
 pub(super) mod random;
@@ -12,8 +14,10 @@ use wasmtime::component::Linker;
 use super::host::HostState;
 
 /// Every interface that a component may import.
-pub(super) const INTERFACES: [&str; 7] = [
+pub(super) const INTERFACES: [&str; 9] = [
+    caller::INTERFACE,
     clock::INTERFACE,
+    databases::INTERFACE,
     events::INTERFACE,
     log::INTERFACE,
     random::INTERFACE,
@@ -23,7 +27,9 @@ pub(super) const INTERFACES: [&str; 7] = [
 ];
 
 pub(super) fn add_all(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
+    caller::add(linker)?;
     clock::add(linker)?;
+    databases::add(linker)?;
     events::add(linker)?;
     log::add(linker)?;
     random::add(linker)?;

@@ -17,10 +17,10 @@ pub(super) const INTERFACE: &str = "hostd:plugin/state@0.1.0";
 const SCAN_BUFFER_BYTES: usize = 64 << 10;
 
 /// Fuel of each row of a range, on top of its key's bytes and of its value's where that is read.
-const ROW_FUEL: u64 = 64;
+pub(super) const ROW_FUEL: u64 = 64;
 
 /// Fuel of stepping over a row that was removed since the last checkpoint.
-const REMOVED_FUEL: u64 = 16;
+pub(super) const REMOVED_FUEL: u64 = 16;
 
 type Value = Arc<[u8]>;
 
@@ -109,7 +109,7 @@ fn own_key(
 ) -> wasmtime::Result<Vec<u8>> {
     let scope = &mut store.data_mut().scope;
     let mut buffer = std::mem::take(&mut scope.buffer);
-    let space = scope.task()?.space;
+    let space = scope.task()?.databases.get().space;
     data_key(&mut buffer, space, key.as_le_slice(&*store));
     Ok(buffer)
 }
@@ -189,7 +189,7 @@ fn visit_rows(
     mut visit: impl FnMut(Key, Row) -> ControlFlow<()>,
 ) -> wasmtime::Result<()> {
     let (task, writes) = scope.readable()?;
-    let (start, end) = span(task.space, range);
+    let (start, end) = span(task.databases.get().space, range);
     let span = Span {
         reverse: range.reverse,
         keys_only: range.keys_only,
@@ -222,7 +222,7 @@ fn visit_rows(
 }
 
 fn scan(scope: &Scope, range: &Range, meter: &mut Meter) -> wasmtime::Result<Vec<u8>> {
-    let prefix = space_prefix(scope.readable()?.0.space).len();
+    let prefix = space_prefix(scope.readable()?.0.databases.get().space).len();
     let mut buffer = Vec::new();
     visit_rows(scope, range, meter, |key, row| {
         let key = &key[prefix..];

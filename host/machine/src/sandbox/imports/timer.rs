@@ -23,7 +23,13 @@ pub(super) fn add(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
             // A handler that sets its timer for now, or for the past, comes after all other timers
             // that are due.
             let at = at.max(task.time.now() + 1);
-            Ok(timers::set(&task.layers, writes, task.plugin, &id, at)?)
+            Ok(timers::set(
+                &task.layers,
+                writes,
+                task.databases.get().timers,
+                &id,
+                at,
+            )?)
         },
     )?;
     interface.func_wrap(
@@ -31,7 +37,12 @@ pub(super) fn add(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
         |mut store: StoreContextMut<'_, HostState>, (id,): (Vec<u8>,)| {
             charge(&mut store, id.len())?;
             let (task, writes) = changeable(&mut store.data_mut().scope)?;
-            Ok(timers::cancel(&task.layers, writes, task.plugin, &id)?)
+            Ok(timers::cancel(
+                &task.layers,
+                writes,
+                task.databases.get().timers,
+                &id,
+            )?)
         },
     )?;
     interface.func_wrap(
@@ -39,13 +50,18 @@ pub(super) fn add(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
         |mut store: StoreContextMut<'_, HostState>, (id,): (Vec<u8>,)| {
             charge(&mut store, id.len())?;
             let (task, writes) = store.data().scope.readable()?;
-            Ok((timers::due(&task.layers, writes, task.plugin, &id)?,))
+            Ok((timers::due(
+                &task.layers,
+                writes,
+                task.databases.get().timers,
+                &id,
+            )?,))
         },
     )
 }
 
-/// The task and the writes of a command that may change timers.
-fn changeable(scope: &mut Scope) -> wasmtime::Result<(&mut Task, &mut Writes)> {
+/// The task and the writes of a command that may change timers, and so whole databases.
+pub(super) fn changeable(scope: &mut Scope) -> wasmtime::Result<(&mut Task, &mut Writes)> {
     let (task, writes) = scope.writable()?;
     if task.migrating {
         let message = "the plugin tried to change a timer while its state is migrated";

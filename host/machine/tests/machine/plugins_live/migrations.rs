@@ -99,7 +99,8 @@ fn timers_outlive_a_migration_and_wait_for_it() {
             .call(&format!("fill a {} 100", hundred * 100))
             .unwrap();
     }
-    cluster.call("wake-at 5").unwrap();
+    // It becomes due after the three databases were copied.
+    cluster.call("wake-at 9").unwrap();
     cluster.upgrade(&tally_steps()).unwrap();
     while cluster.info().migration.is_some() {
         cluster.one(Command::Wake).unwrap();

@@ -2,6 +2,7 @@
 
 mod cluster;
 
+mod databases;
 mod migrations;
 mod quotas;
 mod time;

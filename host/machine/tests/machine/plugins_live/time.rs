@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use hostd_machine::{Budget, CORRECTION_NS, QueryTime};
+use hostd_machine::{Budget, CORRECTION_NS, Query, QueryTime};
 use hostd_protocol::{Command, Outcome, Reply};
 
 use super::cluster::{Cluster, built, tally};
@@ -23,8 +23,13 @@ fn ask(rig: &Rig, time: QueryTime, line: &str) -> Option<(Outcome, u64)> {
         .map(|word| word.as_bytes().to_vec().into())
         .collect();
     let view = rig.machine.views().latest();
-    view.query_at(time, None, words[0], &arguments, Budget::Full)
-        .unwrap()
+    let query = Query {
+        principal: "test",
+        plugin: None,
+        command: words[0],
+        arguments: &arguments,
+    };
+    view.query_at(time, query, Budget::Full).unwrap()
 }
 
 #[test]

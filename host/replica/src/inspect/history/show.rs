@@ -3,7 +3,7 @@
 use hostd_machine::{Applied, Catalogue};
 use hostd_protocol::{
     Command, Entry, LogLine, LogPage, Logged, Outcome, PluginChange, PolicyChange, Reply, Rule,
-    TimeNs, TokenChange,
+    TimeNs, TokenChange, database,
 };
 use serde_bytes::ByteBuf;
 
@@ -189,13 +189,20 @@ pub(super) fn logged(plugins: &Catalogue, command: Command) -> Logged {
             principal,
             calls,
             seen,
-        } => {
-            let detail = match seen.len() {
-                0 => format!("of the next {calls} calls"),
-                keys => format!("of the next {calls} calls, if {keys} keys are as they were"),
-            };
-            own(&principal, "transaction", detail)
-        }
+        } => own(
+            &principal,
+            "transaction",
+            transaction_words(calls, seen.len()),
+        ),
+        Command::TransactionOfDatabases {
+            principal,
+            calls,
+            seen,
+        } => own(
+            &principal,
+            "transaction",
+            transaction_words(calls, seen.len()),
+        ),
         Command::Token { principal, change } => {
             let (what, detail) = token_words(&change);
             own(&principal, what, detail)
@@ -208,6 +215,13 @@ pub(super) fn logged(plugins: &Catalogue, command: Command) -> Logged {
 }
 
 /// The name and details of a change of tokens, without secrets.
+fn transaction_words(calls: u32, seen: usize) -> String {
+    match seen {
+        0 => format!("of the next {calls} calls"),
+        keys => format!("of the next {calls} calls, if {keys} keys are as they were"),
+    }
+}
+
 fn token_words(change: &TokenChange) -> (&'static str, String) {
     match change {
         TokenChange::Create { id, .. } => ("token-create", id.clone()),
@@ -252,9 +266,10 @@ pub(super) fn call(
         .collect();
     Logged::Call {
         principal,
-        plugin: described
-            .map(|(plugin, _)| plugin.to_string())
-            .or_else(|| plugin.map(str::to_owned)),
+        plugin: plugins
+            .database_name(plugin, &command)
+            .or(plugin)
+            .map(str::to_owned),
         command,
         arguments,
     }
@@ -356,7 +371,9 @@ fn members(membership: &crate::types::Membership) -> String {
 /// Whether a line is about a plugin.
 fn concerns(line: &LogLine, name: &str) -> bool {
     match &line.logged {
-        Logged::Call { plugin, .. } => plugin.as_deref() == Some(name),
+        Logged::Call { plugin, .. } => plugin
+            .as_deref()
+            .is_some_and(|plugin| plugin == name || database::split(plugin).0 == name),
         Logged::Own { detail, .. } => detail.split([' ', ':']).next() == Some(name),
     }
 }

@@ -5,7 +5,7 @@ from celery import Celery, chord
 
 from attempts import PATIENCE, URL, expect, say, serve, wait_for, workers
 
-app = Celery("check_celery", broker=URL, backend=URL)
+app = Celery("check_celery", broker=URL, backend=f"{URL}/1")
 
 
 @app.task

@@ -9,7 +9,7 @@ from attempts import URL, expect, say, serve, wait_for
 
 settings.configure(
     SECRET_KEY="only for this test",
-    CACHES={"default": {"BACKEND": "django_redis.cache.RedisCache", "LOCATION": URL}},
+    CACHES={"default": {"BACKEND": "django_redis.cache.RedisCache", "LOCATION": f"{URL}/1"}},
 )
 django.setup()
 sessions = {}
