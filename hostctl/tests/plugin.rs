@@ -59,7 +59,12 @@ impl Author {
         let guest = Path::new(env!("CARGO_TARGET_TMPDIR")).join("../guest");
         std::fs::create_dir_all(&guest).unwrap();
         std::fs::create_dir_all(Self::target()).unwrap();
-        match std::os::unix::fs::symlink(guest, Self::target().join("guest")) {
+        // The target directory may have been moved here from another checkout, with a link that leads nowhere.
+        let link = Self::target().join("guest");
+        if link.is_symlink() && !link.exists() {
+            drop(std::fs::remove_file(&link));
+        }
+        match std::os::unix::fs::symlink(guest, link) {
             Err(error) if error.kind() != std::io::ErrorKind::AlreadyExists => panic!("{error}"),
             _ => {}
         }
