@@ -91,6 +91,7 @@ fn tag(key: &[u8; 32], path: &str, bytes: &[u8]) -> String {
 }
 
 #[cfg(test)]
+#[expect(deprecated, reason = "these are the keys that `age-keygen` makes")]
 mod tests {
     use age::secrecy::ExposeSecret as _;
 

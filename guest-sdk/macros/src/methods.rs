@@ -234,7 +234,7 @@ impl Handler {
 }
 
 fn owner(block: &ItemImpl) -> Result<Ident> {
-    if let Some((_, path, _)) = &block.trait_ {
+    if let Some((path, _)) = &block.trait_ {
         return Err(Error::new_spanned(
             path,
             "commands are methods of a type, not of a trait",

@@ -223,7 +223,7 @@ async fn answers(address: &str) -> bool {
 
 /// Starts a QUIC handshake. Without certificates it is refused, and that is an answer too.
 async fn answers_quic(address: SocketAddr) -> io::Result<bool> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = hostd_pki::provider();
     let mut tls = rustls::ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])
         .map_err(io::Error::other)?

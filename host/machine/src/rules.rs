@@ -22,6 +22,8 @@ const HONOURED: &[(&str, u32)] = &[
     ("48.0.11", 10),
     // Plugins can have databases, and learn who calls.
     ("48.0.11", 11),
+    // Not released yet: all changes after hostd 0.2.0 share this version.
+    ("48.0.12", 12),
 ];
 
 /// [`HONOURED`] for a target of the compiler.

@@ -68,6 +68,7 @@ pub use info::{CertificateInfo, show};
 pub use issued::issued_at;
 pub use names::ServerNames;
 pub use renewal::is_renewal;
+pub use verifier::provider;
 
 /// The client certificate that is made together with an authority.
 pub const ADMIN: &str = "admin";

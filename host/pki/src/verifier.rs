@@ -136,7 +136,11 @@ impl ServerCertVerifier for NodeVerifier {
 }
 
 /// ring's algorithms, with AES-128 first: it is secure enough, and takes less processor time than AES-256.
-pub(crate) fn provider() -> Arc<CryptoProvider> {
+pub fn provider() -> Arc<CryptoProvider> {
+    #[expect(
+        deprecated,
+        reason = "ring has no post-quantum key exchange, but needs no large C library"
+    )]
     let mut provider = rustls::crypto::ring::default_provider();
     provider
         .cipher_suites

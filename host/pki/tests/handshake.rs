@@ -127,7 +127,7 @@ fn by_name(pki: &Pki, credentials: &Credentials, name: &str) -> Result<(), Error
     let mut roots = rustls::RootCertStore::empty();
     let authority = CertificateDer::from_pem_file(pki.dir.path().join("ca.pem")).unwrap();
     roots.add(authority).unwrap();
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = hostd_pki::provider();
     let client = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .unwrap()
@@ -232,7 +232,7 @@ fn a_client_without_a_certificate_is_refused() {
     let pki = Pki::new();
     let mut anonymous = pki.admin().client_config().unwrap();
     anonymous.client_auth_cert_resolver =
-        ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        ClientConfig::builder_with_provider(hostd_pki::provider())
             .with_protocol_versions(&[&rustls::version::TLS13])
             .unwrap()
             .with_root_certificates(rustls::RootCertStore::empty())

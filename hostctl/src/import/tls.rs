@@ -38,7 +38,7 @@ pub(super) fn connector(files: &Files, wanted: bool) -> Result<Option<TlsConnect
         }
         return Ok(None);
     }
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = hostd_pki::provider();
     let config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .map_err(|error| Exit::Failed(error.to_string()))?

@@ -186,7 +186,7 @@ async fn pull(global: &Global, arguments: Arguments) -> Result<(), Exit> {
         return pull.finish().await;
     }
     // Does nothing without systemd.
-    sd_notify::notify(false, &[NotifyState::Ready])?;
+    sd_notify::notify(&[NotifyState::Ready])?;
     pull.tree = client.tree(prefix, known, PROGRESS_MS);
     loop {
         pull.step().await?;

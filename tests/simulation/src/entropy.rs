@@ -142,7 +142,7 @@ mod tests {
             let set: HashSet<u32> = (0..100).collect();
             let mut bytes = [0; 32];
             getrandom::fill(&mut bytes[..16]).unwrap();
-            let random = quinn::rustls::crypto::ring::default_provider().secure_random;
+            let random = hostd_pki::provider().secure_random;
             random.fill(&mut bytes[16..]).unwrap();
             (set.into_iter().collect(), bytes)
         })

@@ -80,7 +80,7 @@ impl World {
     /// For a client that has no certificate.
     pub fn without_certificate(&self) -> ClientConfig {
         let mut config = self.admin().client_config().unwrap();
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = hostd_pki::provider();
         config.client_auth_cert_resolver = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&rustls::version::TLS13])
             .unwrap()
