@@ -59,12 +59,8 @@ impl Author {
         let guest = Path::new(env!("CARGO_TARGET_TMPDIR")).join("../guest");
         std::fs::create_dir_all(&guest).unwrap();
         std::fs::create_dir_all(Self::target()).unwrap();
-        // The target directory may have been moved here from another checkout, with a link that leads nowhere.
-        let link = Self::target().join("guest");
-        if link.is_symlink() && !link.exists() {
-            drop(std::fs::remove_file(&link));
-        }
-        match std::os::unix::fs::symlink(guest, link) {
+        // Relative, so that it stays right if the target directory is moved.
+        match std::os::unix::fs::symlink("../../guest", Self::target().join("guest")) {
             Err(error) if error.kind() != std::io::ErrorKind::AlreadyExists => panic!("{error}"),
             _ => {}
         }
@@ -72,7 +68,7 @@ impl Author {
     }
 
     fn target() -> PathBuf {
-        Path::new(env!("CARGO_TARGET_TMPDIR")).join("authors")
+        Path::new(env!("CARGO_TARGET_TMPDIR")).join("plugin-authors")
     }
 
     fn hostctl(&self, arguments: &[&str]) -> Said {

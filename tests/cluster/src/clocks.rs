@@ -30,6 +30,15 @@ impl Clocks {
         library().is_some()
     }
 
+    /// Like [`Clocks::find`], for a test that is skipped without them.
+    pub fn or_skip(directory: &Path) -> Option<Self> {
+        let clocks = Self::find(directory);
+        if clocks.is_none() {
+            crate::tools::missing("libfaketime", "apt-get install faketime");
+        }
+        clocks
+    }
+
     /// `None` where the library is missing.
     pub fn find(directory: &Path) -> Option<Self> {
         Some(Self {

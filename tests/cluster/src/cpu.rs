@@ -1,8 +1,29 @@
 //! The processor time of a process.
 
 use std::fs;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
+
+use crate::{PATIENCE, wait_for_value};
+
+/// How long a process must be idle. Longer than the period of any loop that would poll.
+const IDLE_FOR: Duration = Duration::from_secs(3);
+
+/// Waits until a process uses at most so many percent of a core, for some seconds. Work that is left from before only
+/// delays this, but a process that polls never gets there.
+pub fn wait_until_idle(process: u32, percent_max: u64) -> Result<()> {
+    let is_idle = || -> Result<bool> {
+        let (begun, before) = (Instant::now(), cpu_ticks(process)?);
+        std::thread::sleep(IDLE_FOR);
+        Ok(cpu_ticks(process)? - before <= percent_max * begun.elapsed().as_secs())
+    };
+    let what = format!("process {process} uses at most {percent_max} % of a core");
+    wait_for_value(&what, PATIENCE, || match is_idle() {
+        Ok(false) => None,
+        other => Some(other.map(drop)),
+    })?
+}
 
 /// Processor time that a process has used so far, in hundredths of a second.
 pub fn cpu_ticks(process: u32) -> Result<u64> {

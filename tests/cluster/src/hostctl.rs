@@ -114,9 +114,11 @@ impl Hostctl {
         self.run(arguments)?.ok()
     }
 
-    /// Calls a plugin's command, which must succeed.
+    /// Calls a plugin's command, which must succeed. Unless a timeout is set, it may take as long as a busy machine needs.
     pub fn call(&self, arguments: &[&str]) -> Result<String> {
-        self.ok(["call"].iter().chain(arguments))
+        let mut hostctl = self.clone();
+        hostctl.timeout.get_or_insert_with(|| "40s".into());
+        hostctl.ok(["call"].iter().chain(arguments))
     }
 
     /// Runs one command that must succeed, with `-o json`.

@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicU16, Ordering};
 use anyhow::{Result, bail};
 
 /// Below the range from which the kernel takes ports for clients, so that no client's socket
-/// takes a port between this look and the node's start.
+/// takes a port between this look and the node's start. Ports from 28 000 on are for stories whose data contain addresses.
 const FIRST: u16 = 12_000;
-const COUNT: u16 = 18_000;
+const COUNT: u16 = 16_000;
 
 /// Whether both the UDP and the TCP port are free.
 pub fn is_free(address: SocketAddr) -> bool {

@@ -5,7 +5,9 @@ use std::process::Command;
 use std::time::SystemTime;
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Answer, Clocks, Cluster, Hostctl, PATIENCE, Signal, wait_for};
+use cluster_tests::{
+    Answer, Clocks, Cluster, Hostctl, PATIENCE, Signal, Tool, has, skip, wait_for,
+};
 use hostd_client::{CallError, Client, Credentials, Start, Watch, Watcher};
 use tokio::time::timeout;
 
@@ -38,6 +40,9 @@ fn verifies(cluster: &Cluster, id: u64, host: &str, ca: &str) -> Result<bool> {
 
 #[test]
 fn curl_and_redis_cli_verify_a_node_by_its_name() {
+    if !has(&[Tool::CURL, Tool::REDIS_CLI]) {
+        return;
+    }
     story(1, |cluster| {
         for host in ["127.0.0.1", "localhost"] {
             ensure!(
@@ -134,6 +139,9 @@ fn bad_certificates_are_not_taken_up_and_the_log_says_why() {
 
 #[test]
 fn the_authority_is_rotated_under_load() {
+    if !has(&[Tool::CURL]) {
+        return;
+    }
     story(3, |cluster| {
         let pki = cluster.pki();
         let ids = cluster.ids();
@@ -198,7 +206,7 @@ fn the_authority_is_rotated_under_load() {
 const DAY_MS: i64 = 24 * 3_600_000;
 
 /// A process that is started through this sees a directory read-only. `None` if this user cannot mount anything.
-fn read_only(directory: &Path) -> Result<Option<Vec<String>>> {
+fn read_only(directory: &Path) -> Option<Vec<String>> {
     let directory = directory.display();
     let script = format!(
         "mount --bind {directory} {directory} && mount -o remount,bind,ro {directory} && exec \"$@\""
@@ -215,8 +223,9 @@ fn read_only(directory: &Path) -> Result<Option<Vec<String>>> {
     let tried = Command::new(words[0])
         .args(&words[1..])
         .arg("true")
-        .status()?;
-    Ok(tried.success().then(|| words.map(str::to_owned).to_vec()))
+        .status();
+    let works = tried.is_ok_and(|status| status.success());
+    works.then(|| words.map(str::to_owned).to_vec())
 }
 
 #[test]
@@ -232,8 +241,8 @@ fn certificates_can_be_on_a_read_only_mount() {
                 std::fs::remove_file(pki.join("ca-key.pem"))?;
             }
             std::fs::remove_file(pki.join(".lock"))?;
-            let Some(through) = read_only(&pki)? else {
-                eprintln!("skipped: this user cannot mount anything");
+            let Some(through) = read_only(&pki) else {
+                skip("this user cannot mount anything");
                 return Ok(());
             };
             let mut launch = cluster.launch(1)?;
@@ -250,6 +259,9 @@ fn certificates_can_be_on_a_read_only_mount() {
 
 #[test]
 fn http_clients_can_see_a_certificate_of_another_authority() {
+    if !has(&[Tool::CURL]) {
+        return;
+    }
     story(0, |cluster| {
         let public = cluster.directory().join("public");
         let authority = Hostctl::new(&cluster.artifacts.hostctl, Vec::new(), &public);
@@ -278,6 +290,9 @@ fn http_clients_can_see_a_certificate_of_another_authority() {
 
 #[test]
 fn health_checks_need_no_certificate_where_clients_do() {
+    if !has(&[Tool::CURL]) {
+        return;
+    }
     story(0, |cluster| {
         let mut launch = cluster.launch(1)?;
         launch.flags = ["--require", "certificate"].map(str::to_owned).to_vec();
@@ -320,8 +335,7 @@ fn health_checks_need_no_certificate_where_clients_do() {
 #[test]
 fn certificates_are_renewed_while_nodes_run() {
     let directory = tempfile::tempdir().expect("there is room");
-    let Some(clocks) = Clocks::find(directory.path()) else {
-        eprintln!("skipped: libfaketime is missing; `apt-get install faketime` brings it");
+    let Some(clocks) = Clocks::or_skip(directory.path()) else {
         return;
     };
     story(0, |cluster| {
@@ -361,8 +375,7 @@ fn certificates_are_renewed_while_nodes_run() {
 #[test]
 fn a_node_waits_until_its_machine_has_a_clock() {
     let directory = tempfile::tempdir().expect("there is room");
-    let Some(clocks) = Clocks::find(directory.path()) else {
-        eprintln!("skipped: libfaketime is missing; `apt-get install faketime` brings it");
+    let Some(clocks) = Clocks::or_skip(directory.path()) else {
         return;
     };
     story(2, |cluster| {
@@ -462,6 +475,9 @@ async fn end(watcher: &mut Watcher) -> Result<CallError> {
 
 #[test]
 fn a_revoked_certificate_is_refused_on_every_node_and_a_later_one_is_not() {
+    if !has(&[Tool::CURL, Tool::REDIS_CLI]) {
+        return;
+    }
     story(3, |cluster| {
         let hostctl = cluster.hostctl();
         hostctl.call(&["set", "k", "1"])?;
@@ -545,8 +561,7 @@ fn own_and_node_certificates_cannot_be_revoked() {
 #[test]
 fn the_status_names_an_authority_that_ends_soon() {
     let directory = tempfile::tempdir().expect("there is room");
-    let Some(clocks) = Clocks::find(directory.path()) else {
-        eprintln!("skipped: libfaketime is missing; `apt-get install faketime` brings it");
+    let Some(clocks) = Clocks::or_skip(directory.path()) else {
         return;
     };
     story(0, |cluster| {

@@ -35,8 +35,7 @@ fn replicated_clock() {
     // The simulator and the nemesis set clocks too. This test is about a difference of an hour, and checks the time of
     // each write.
     let directory = tempfile::tempdir().expect("there is room");
-    let Some(clocks) = Clocks::find(directory.path()) else {
-        eprintln!("skipped: libfaketime is missing; `apt-get install faketime` brings it");
+    let Some(clocks) = Clocks::or_skip(directory.path()) else {
         return;
     };
     story(0, |cluster| {

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Result, ensure};
-use cluster_tests::{PATIENCE, wait_for};
+use cluster_tests::{PATIENCE, skip, wait_for};
 
 use crate::support::story;
 
@@ -24,8 +24,9 @@ impl SmallDisk {
         let mounted = Command::new("mount")
             .args(["-t", "tmpfs", "-o", &format!("size={DISK_BYTES}"), "tmpfs"])
             .arg(&path)
-            .output()?;
-        Ok(mounted.status.success().then_some(Self(path)))
+            .output();
+        let is_mounted = mounted.is_ok_and(|output| output.status.success());
+        Ok(is_mounted.then(|| Self(path)))
     }
 
     fn ballast(&self) -> PathBuf {
@@ -45,7 +46,7 @@ impl Drop for SmallDisk {
 fn a_full_disk_refuses_writes_serves_reads_and_recovers_by_itself() {
     story(0, |cluster| {
         let Some(disk) = SmallDisk::mount(cluster.data().join("node-1"))? else {
-            println!("not told: this user may not mount a small disk");
+            skip("this user may not mount a small disk");
             return Ok(());
         };
         cluster.grow_to(1)?;

@@ -1,6 +1,6 @@
 //! A cluster without clients: its log does not grow, and keys expire.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use cluster_tests::{Cluster, PATIENCE, wait_for};
@@ -22,16 +22,24 @@ fn the_log_of_an_idle_cluster_does_not_grow() {
         let applied = last_log(cluster)?;
         // The checkpoint that covers the last write is the last entry.
         cluster.wait_equal_digests(applied)?;
-        let before = last_log(cluster)?;
-        std::thread::sleep(Duration::from_secs(10));
-        for _ in 0..10 {
-            cluster.hostctl().call(&["get", "k"])?;
+        let stays = || -> Result<bool> {
+            let before = last_log(cluster)?;
+            std::thread::sleep(Duration::from_secs(10));
+            for _ in 0..10 {
+                cluster.hostctl().call(&["get", "k"])?;
+            }
+            Ok(last_log(cluster)? == before)
+        };
+        // On a busy machine there may be an election, which logs an entry. Only then is the log observed again.
+        let term = || -> Result<_> { Ok(cluster.status()?.iter().map(|row| row.term).max()) };
+        let mut before = term()?;
+        let begun = Instant::now();
+        while !stays()? {
+            ensure!(begun.elapsed() < PATIENCE, "the elections do not end");
+            let now = term()?;
+            ensure!(now > before, "the log grows without a write");
+            before = now;
         }
-        let after = last_log(cluster)?;
-        ensure!(
-            before == after,
-            "without a write the log went from {before} to {after}"
-        );
         Ok(())
     });
 }

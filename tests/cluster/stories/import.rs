@@ -6,10 +6,10 @@ use std::fs::{self, File};
 use std::process::{Child, Command};
 
 use anyhow::{Result, ensure};
-use cluster_tests::{Answer, Cluster, PATIENCE, free_address, wait_for};
+use cluster_tests::{Answer, Cluster, PATIENCE, Tool, free_address, has, wait_for};
 use serde_json::{Value, json};
 
-use self::redis::{Redis, ask, compare, is_installed, run};
+use self::redis::{Redis, ask, compare, run};
 use crate::support::{Resp, command, story_with};
 
 /// Small keys of every type.
@@ -119,7 +119,7 @@ fn begin_import(cluster: &Cluster, kv: &mut Resp, url: &str) -> Result<Child> {
 
 #[test]
 fn every_key_is_imported_once_although_the_leader_is_killed() {
-    if !is_installed("redis-server") {
+    if !has(&[Tool::REDIS_SERVER]) {
         return;
     }
     story_with(&["kv"], 3, |cluster| {
@@ -205,7 +205,7 @@ fn every_key_is_imported_once_although_the_leader_is_killed() {
 
 #[test]
 fn an_interrupted_import_leaves_no_half_key_and_can_run_again() {
-    if !is_installed("redis-server") {
+    if !has(&[Tool::REDIS_SERVER]) {
         return;
     }
     story_with(&["kv"], 1, |cluster| {
@@ -250,7 +250,7 @@ fn an_interrupted_import_leaves_no_half_key_and_can_run_again() {
 
 #[test]
 fn what_kv_cannot_take_is_listed_and_the_rest_is_imported() {
-    if !is_installed("redis-server") {
+    if !has(&[Tool::REDIS_SERVER]) {
         return;
     }
     story_with(&["kv"], 1, |cluster| {
@@ -320,7 +320,7 @@ fn what_kv_cannot_take_is_listed_and_the_rest_is_imported() {
 
 #[test]
 fn logins_tls_and_wrong_sources() {
-    if !is_installed("redis-server") {
+    if !has(&[Tool::REDIS_SERVER]) {
         return;
     }
     story_with(&["kv"], 1, |cluster| {
@@ -427,7 +427,7 @@ fn logins_tls_and_wrong_sources() {
 
 #[test]
 fn redis_cli_pipes_twenty_thousand_commands_in_their_order() {
-    if !is_installed("redis-cli") {
+    if !has(&[Tool::REDIS_CLI]) {
         return;
     }
     story_with(&["kv"], 1, |cluster| {

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use cluster_tests::{Cluster, PATIENCE, Signal, cpu_ticks};
+use cluster_tests::{Cluster, PATIENCE, Signal, wait_until_idle};
 use hostd_client::{Client, Origin, Reply};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -269,11 +269,10 @@ fn reads(cluster: &Cluster) -> Result<u64> {
     Ok(reads)
 }
 
-/// How long a follower is observed while there are no records, and how much processor time it and a node may use
-/// meanwhile, in hundredths of a second. The node needs some for heartbeats and timers.
-const IDLE_FOR: Duration = Duration::from_secs(5);
-const FOLLOWER_TICKS_MAX: u64 = 5;
-const NODE_TICKS_MAX: u64 = 50;
+/// How much of a core a follower and a node may use while there are no records. The node needs some for heartbeats and
+/// timers.
+const FOLLOWER_PERCENT_MAX: u64 = 1;
+const NODE_PERCENT_MAX: u64 = 10;
 
 #[test]
 fn an_idle_follower_sends_no_requests_and_uses_no_processor_time() {
@@ -297,20 +296,10 @@ fn an_idle_follower_sends_no_requests_and_uses_no_processor_time() {
         hostctl.call(&["append", "orders", "paid"])?;
         next("paid")?;
 
-        let mut processes = vec![(following.id(), FOLLOWER_TICKS_MAX)];
+        wait_until_idle(following.id(), FOLLOWER_PERCENT_MAX)?;
         for id in cluster.ids() {
             let process = cluster.node(id)?.process_id().context("it runs")?;
-            processes.push((process, NODE_TICKS_MAX));
-        }
-        let before = processes.iter().map(|(process, _)| cpu_ticks(*process));
-        let before = before.collect::<Result<Vec<_>>>()?;
-        std::thread::sleep(IDLE_FOR);
-        for ((process, max), before) in processes.into_iter().zip(before) {
-            let ticks = cpu_ticks(process)? - before;
-            ensure!(
-                ticks <= max,
-                "process {process} took {ticks} ticks in {IDLE_FOR:?}"
-            );
+            wait_until_idle(process, NODE_PERCENT_MAX)?;
         }
 
         // The record is sent to the follower. It does not have to read it.

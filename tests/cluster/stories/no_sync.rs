@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Cluster, PATIENCE};
+use cluster_tests::{Cluster, PATIENCE, Tool, has, skip};
 
 use crate::support::{Resp, story};
 
@@ -13,10 +13,13 @@ const WRITES: usize = 300;
 
 #[test]
 fn no_sync() {
+    if !has(&[Tool::STRACE]) {
+        return;
+    }
     let mut traced = Command::new("strace");
     let traced = traced.arg("true").stderr(Stdio::null()).status();
     if !traced.is_ok_and(|status| status.success()) {
-        eprintln!("skipped: strace is missing or may not trace; `apt-get install strace`");
+        skip("strace may not trace here");
         return;
     }
     let mut counted = Vec::new();

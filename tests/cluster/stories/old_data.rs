@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
-use cluster_tests::{PATIENCE, wait_for};
+use cluster_tests::{PATIENCE, Tool, has, wait_for};
 
 use crate::support::story_with;
 
@@ -14,6 +14,9 @@ const AF22B3F: &str = "stories/data/af22b3f.tar.xz";
 
 #[test]
 fn data_and_idempotency_keys_of_af22b3f_are_still_valid() {
+    if !has(&[Tool::XZ]) {
+        return;
+    }
     story_with(&[], 0, |cluster| {
         let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join(AF22B3F);
         let unpacked = Command::new("tar")

@@ -3,7 +3,9 @@
 use std::net::SocketAddr;
 
 use anyhow::{Result, ensure};
-use cluster_tests::{Cluster, Hostctl, Launch, Namespaces, PATIENCE, Proxy, wait_for};
+use cluster_tests::{
+    Cluster, Hostctl, Launch, Namespaces, PATIENCE, Proxy, Tool, has, skip, wait_for,
+};
 
 use crate::support::story;
 
@@ -158,8 +160,11 @@ fn a_leader_cut_off_by_proxies_never_answers_an_old_value() {
 
 #[test]
 fn a_leader_cut_off_in_the_kernel_never_answers_an_old_value() {
+    if !has(&[Tool::IP]) {
+        return;
+    }
     let Some(mut namespaces) = Namespaces::create(BESIDE) else {
-        eprintln!("skipped: the story with proxies tells the same");
+        skip("this user cannot make network namespaces");
         return;
     };
     story(0, |cluster| {

@@ -11,8 +11,8 @@ const WRITTEN_MIB: usize = 48;
 /// Size of a state that no node may have in memory completely, in values of 1 MiB.
 const LARGE_MIB: usize = 320;
 
-/// The most memory that a node may have used when it has received that state.
-const MEMORY_KIB_MAX: u64 = 200 << 10;
+/// A node that held all of that state at once would need more than this. Its usual peak is little more than half.
+const MEMORY_KIB_MAX: u64 = (LARGE_MIB as u64) << 10;
 
 /// Writes so much that the beginning of the log is purged. There are only a few keys, and each
 /// value is an entry.

@@ -12,8 +12,7 @@ const HOUR_MS: i64 = 3_600_000;
 /// Runs a story with a cluster whose nodes each have their own wall clock.
 fn story_with_clocks(tell: impl FnOnce(&mut Cluster, &Clocks) -> Result<()>) {
     let directory = tempfile::tempdir().expect("there is room");
-    let Some(clocks) = Clocks::find(directory.path()) else {
-        eprintln!("skipped: libfaketime is missing; `apt-get install faketime` brings it");
+    let Some(clocks) = Clocks::or_skip(directory.path()) else {
         return;
     };
     story(0, |cluster| {

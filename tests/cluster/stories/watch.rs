@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use cluster_tests::{Cluster, PATIENCE, Signal, cpu_ticks};
+use cluster_tests::{Cluster, PATIENCE, Signal, Tool, has, wait_until_idle};
 use hostd_client::{
     Change, ChangeEvent, Changed, Client, Credentials, Revision, Start, Watch, WatchItem, Watcher,
 };
@@ -20,11 +20,8 @@ use crate::support::{connect, runtime, story};
 const IDLE_WATCHERS: usize = 10_000;
 const IDLE_KIB_MAX: u64 = 150 << 10;
 
-/// How long 10 000 idle watchers are observed, and how much processor time the node may use meanwhile, in hundredths of
-/// a second. A quarter of a core is enough for heartbeats and timers, also on slow machines. A busy loop would use all
-/// of it.
-const IDLE_FOR: Duration = Duration::from_secs(5);
-const IDLE_TICKS_MAX: u64 = 125;
+/// A quarter of a core is enough for heartbeats and timers, also on slow machines. A busy loop would use all of it.
+const IDLE_PERCENT_MAX: u64 = 25;
 
 /// Writes `w` = 0, 1, 2... until it is stopped.
 struct Writer {
@@ -191,6 +188,9 @@ fn every_change_is_sent_once_over_kills_and_restarts() {
 
 #[test]
 fn a_watcher_of_dropped_changes_gets_an_error_and_begins_with_present_keys() {
+    if !has(&[Tool::CURL]) {
+        return;
+    }
     story(0, |cluster| {
         let mut launch = cluster.launch(1)?;
         launch.flags = vec!["--watch-history".into(), "64KiB".into()];
@@ -307,13 +307,7 @@ fn ten_thousand_idle_watchers_need_little_memory_and_get_their_changes() {
                 "{IDLE_WATCHERS} watchers took it from {before} to {after} KiB"
             );
             let process = cluster.node(1)?.process_id().context("it runs")?;
-            let busy = cpu_ticks(process)?;
-            tokio::time::sleep(IDLE_FOR).await;
-            let idle = cpu_ticks(process)? - busy;
-            ensure!(
-                idle <= IDLE_TICKS_MAX,
-                "{IDLE_WATCHERS} idle watchers took {idle} ticks of CPU in {IDLE_FOR:?}"
-            );
+            wait_until_idle(process, IDLE_PERCENT_MAX)?;
             for number in [0, IDLE_WATCHERS / 2, IDLE_WATCHERS - 1] {
                 client
                     .call("set", [format!("idle/{number}/x"), number.to_string()])
@@ -424,6 +418,9 @@ impl Drop for Events {
 
 #[test]
 fn curl_can_watch_and_continue_after_the_last_event() {
+    if !has(&[Tool::CURL]) {
+        return;
+    }
     story(1, |cluster| {
         let hostctl = cluster.hostctl();
         let url = format!("http://{}/v1/watch/kv?prefix=user:", cluster.address(1)?);

@@ -2,7 +2,7 @@
 #
 #   tclsh driver.tcl FILE quick|all PORT GUARDED_PORT
 #
-# The current directory has the unpacked archive. The node at GUARDED_PORT has the password foobar. The driver takes the place of
+# The current directory has Redis's `tests`. The node at GUARDED_PORT has the password foobar. The driver takes the place of
 # Redis's test_helper.tcl and server.tcl, which start redis-server. It prints a line for each test: outcome, name, milliseconds
 # and error, with tabs between them. The last line is `end`.
 #

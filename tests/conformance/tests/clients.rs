@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Cluster, workspace_root};
-use support::{installed, run};
+use cluster_tests::{Cluster, Tool, has, workspace_root};
+use support::{empty_directory, run};
 
 /// The directory of a client's test program.
 fn program(client: &str) -> PathBuf {
@@ -35,22 +35,24 @@ fn copy(from: &Path, to: &Path, files: &[&str]) -> Result<()> {
 
 #[test]
 fn redis_cli_and_redis_benchmark() -> Result<()> {
-    let how = "`apt-get install --no-install-recommends redis-tools` installs it";
-    run(Command::new("redis-benchmark").arg("--version"), how)?;
+    if !has(&[Tool::REDIS_CLI]) {
+        return Ok(());
+    }
     check(&mut Command::new(program("cli").join("check.sh")))
 }
 
 #[test]
 fn redis_py() -> Result<()> {
-    let (program, directory) = (program("python"), installed("python")?);
-    let python = directory.join("bin/python3");
-    if !python.exists() {
-        let how = "Python 3 with venv is needed";
-        run(
-            Command::new("python3").args(["-m", "venv"]).arg(&directory),
-            how,
-        )?;
+    if !has(&[Tool::PYTHON]) {
+        return Ok(());
     }
+    let (program, directory) = (program("python"), empty_directory("python")?);
+    let python = directory.join("bin/python3");
+    let mut create = Command::new("python3");
+    run(
+        create.args(["-m", "venv"]).arg(&directory),
+        "venv is needed",
+    )?;
     let install = ["-m", "pip", "install", "--quiet", "--requirement"];
     let mut install_it = Command::new(&python);
     install_it
@@ -62,14 +64,14 @@ fn redis_py() -> Result<()> {
 
 #[test]
 fn node_redis_and_ioredis() -> Result<()> {
-    let (program, directory) = (program("node"), installed("node")?);
+    if !has(&[Tool::NODE]) {
+        return Ok(());
+    }
+    let (program, directory) = (program("node"), empty_directory("node")?);
     copy(&program, &directory, &["package.json", "check.mjs"])?;
     let mut install = Command::new("npm");
     install.args(["install", "--silent", "--no-audit", "--no-fund"]);
-    run(
-        install.current_dir(&directory),
-        "Node.js with npm is needed",
-    )?;
+    run(install.current_dir(&directory), "they come from npm")?;
     check(
         Command::new("node")
             .arg("check.mjs")
@@ -79,17 +81,23 @@ fn node_redis_and_ioredis() -> Result<()> {
 
 #[test]
 fn go_redis() -> Result<()> {
-    let (program, directory) = (program("go"), installed("go")?);
+    if !has(&[Tool::GO]) {
+        return Ok(());
+    }
+    let (program, directory) = (program("go"), empty_directory("go")?);
     copy(&program, &directory, &["go.mod", "go.sum", "main.go"])?;
     let mut build = Command::new("go");
     build.args(["build", "-o", "check", "."]);
-    run(build.current_dir(&directory), "Go is needed")?;
+    run(
+        build.current_dir(&directory),
+        "it comes from Go's module proxy",
+    )?;
     check(&mut Command::new(directory.join("check")))
 }
 
 #[test]
 fn rust_redis() -> Result<()> {
-    let (program, directory) = (program("rust"), installed("rust")?);
+    let (program, directory) = (program("rust"), empty_directory("rust")?);
     let mut build = Command::new(env!("CARGO"));
     build.args(["build", "--locked", "--manifest-path"]);
     build.arg(program.join("Cargo.toml"));

@@ -7,8 +7,8 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Artifacts, workspace_root};
-use support::{installed, run};
+use cluster_tests::{Artifacts, Tool, has, workspace_root};
+use support::{empty_directory, run};
 
 /// The commands in the page's section about a language.
 fn commands(language: &str) -> Result<String> {
@@ -42,10 +42,7 @@ fn copy_files(from: &Path, to: &Path) -> Result<()> {
 
 fn passes_the_scripts(language: &str, directory: &str) -> Result<()> {
     let examples = workspace_root().join("plugins/other-languages");
-    let place = installed(&format!("languages/{directory}"))?;
-    // An empty directory, as a reader of the page has it. Files of an earlier run could hide a missing command, and a
-    // Python environment works only in the place where it was created.
-    std::fs::remove_dir_all(&place)?;
+    let place = empty_directory(&format!("languages/{directory}"))?;
     for part in [directory, "tests/scripts"] {
         copy_files(&examples.join(part), &place.join(part))?;
     }
@@ -66,15 +63,24 @@ fn passes_the_scripts(language: &str, directory: &str) -> Result<()> {
 
 #[test]
 fn c() -> Result<()> {
+    if !has(&[Tool::CLANG]) {
+        return Ok(());
+    }
     passes_the_scripts("C", "c")
 }
 
 #[test]
 fn javascript() -> Result<()> {
+    if !has(&[Tool::NODE]) {
+        return Ok(());
+    }
     passes_the_scripts("JavaScript", "javascript")
 }
 
 #[test]
 fn python() -> Result<()> {
+    if !has(&[Tool::PYTHON]) {
+        return Ok(());
+    }
     passes_the_scripts("Python", "python")
 }

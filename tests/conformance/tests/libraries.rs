@@ -26,10 +26,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::Result;
-use cluster_tests::{Cluster, workspace_root};
+use cluster_tests::{Cluster, Tool, has, workspace_root};
 use ledger::Effect::{Counts, Jobs};
 use round::check;
-use support::{installed, run};
+use support::{empty_directory, run};
 
 /// The directory with the programs of a language.
 fn programs(language: &str) -> PathBuf {
@@ -40,7 +40,7 @@ fn programs(language: &str) -> PathBuf {
 
 /// Copies the programs of a language to where its libraries are installed, and returns that directory.
 fn copy_programs(language: &str) -> Result<PathBuf> {
-    let directory = installed(&format!("libraries/{language}"))?;
+    let directory = empty_directory(&format!("libraries/{language}"))?;
     for entry in programs(language).read_dir()? {
         let entry = entry?;
         if entry.file_type()?.is_file() {
@@ -48,15 +48,6 @@ fn copy_programs(language: &str) -> Result<PathBuf> {
         }
     }
     Ok(directory)
-}
-
-/// Whether this command fails. If so, it says which of Debian's packages are needed.
-fn is_missing(words: &[&str], packages: &str) -> bool {
-    let missing = run(&mut command(workspace_root(), words), "").is_err();
-    if missing {
-        eprintln!("skipped: {words:?} fails; `apt-get install {packages}` brings it");
-    }
-    missing
 }
 
 fn command(directory: &Path, words: &[&str]) -> Command {
@@ -71,7 +62,7 @@ fn cluster() -> Result<Cluster> {
 
 #[test]
 fn python() -> Result<()> {
-    if is_missing(&["python3", "-c", "import ensurepip"], "python3-venv") {
+    if !has(&[Tool::PYTHON]) {
         return Ok(());
     }
     let directory = copy_programs("python")?;
@@ -80,10 +71,8 @@ fn python() -> Result<()> {
         command.args(words).current_dir(&directory);
         command
     };
-    if run(&mut python(&["-m", "pip", "--version"]), "").is_err() {
-        let create = ["python3", "-m", "venv", "--clear", "venv"];
-        run(&mut command(&directory, &create), "venv is needed")?;
-    }
+    let create = ["python3", "-m", "venv", "venv"];
+    run(&mut command(&directory, &create), "venv is needed")?;
     let install = ["-m", "pip", "install", "--quiet", "-r", "requirements.txt"];
     run(&mut python(&install), "they come from PyPI")?;
 
@@ -103,11 +92,7 @@ fn python() -> Result<()> {
 
 #[test]
 fn javascript() -> Result<()> {
-    let is_recent = "assert(parseInt(process.versions.node) >= 20, 'Node.js 20 is needed')";
-    let packages = "nodejs npm";
-    if is_missing(&["node", "-e", is_recent], packages)
-        || is_missing(&["npm", "--version"], packages)
-    {
+    if !has(&[Tool::NODE]) {
         return Ok(());
     }
     let directory = copy_programs("node")?;
@@ -129,7 +114,7 @@ fn javascript() -> Result<()> {
 
 #[test]
 fn ruby() -> Result<()> {
-    if is_missing(&["sidekiq", "--version"], "ruby-sidekiq") {
+    if !has(&[Tool::SIDEKIQ]) {
         return Ok(());
     }
     let file = "check_sidekiq.rb";
@@ -139,12 +124,9 @@ fn ruby() -> Result<()> {
 
 #[test]
 fn java() -> Result<()> {
-    let packages = "default-jdk-headless maven";
-    if is_missing(&["javac", "-version"], packages) || is_missing(&["mvn", "--version"], packages) {
+    if !has(&[Tool::JAVA]) {
         return Ok(());
     }
-    // Without the libraries of an earlier run, which may have other versions.
-    std::fs::remove_dir_all(installed("libraries/java")?)?;
     let directory = copy_programs("java")?;
     let mut install = command(&directory, &["mvn", "--batch-mode", "--quiet"]);
     install.args(["dependency:copy-dependencies", "-DoutputDirectory=lib"]);

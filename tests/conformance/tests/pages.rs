@@ -1,6 +1,6 @@
 //! Runs the commands of README.md and the guides, and compares their output with the page.
 //!
-//! Each page has its own shell, which begins in an empty directory. These rules apply:
+//! Each page has its own shell, which begins in a directory that has only `target/plugins`. These rules apply:
 //!
 //! - The commands in a block of the language `console` are typed. `$ ` begins a command, `> ` continues it, and the
 //!   lines below are its output.
@@ -23,25 +23,36 @@ mod shell;
 use std::io::Write as _;
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{free_address, target_directory, workspace_root};
+use cluster_tests::{Tool, free_address, has, target_directory, workspace_root};
 use script::{Step, steps};
 use shell::Shell;
 
 /// First words of commands that install or compile hostd.
 const NOT_TYPED: [&str; 5] = ["apt-get", "cargo", "rustup", "sudo", "tar"];
 
+/// A page that types one of these commands needs its tool.
+const TOOLS: [(&str, Tool); 2] = [("$ curl ", Tool::CURL), ("$ redis-cli ", Tool::REDIS_CLI)];
+
 /// Ports on the pages. The first is the default of hostd and hostctl.
 const PORTS: [&str; 3] = ["11001", "11002", "11003"];
 
 fn follow(page: &str) -> Result<()> {
     let place = target_directory().join("conformance/pages").join(page);
-    // The reader begins without files.
+    // The reader begins without files of their own.
     if place.exists() {
         std::fs::remove_dir_all(&place)?;
     }
-    std::fs::create_dir_all(&place)?;
+    std::fs::create_dir_all(place.join("target"))?;
+    std::os::unix::fs::symlink(
+        target_directory().join("plugins"),
+        place.join("target/plugins"),
+    )?;
 
     let mut text = std::fs::read_to_string(workspace_root().join(page))?;
+    let tools = TOOLS.into_iter().filter(|(word, _)| text.contains(word));
+    if !has(&tools.map(|(_, tool)| tool).collect::<Vec<_>>()) {
+        return Ok(());
+    }
     let mut addresses = Vec::new();
     for port in PORTS {
         let address = free_address()?;

@@ -1,10 +1,11 @@
-//! Runs tests of Redis 7.0.15 against real nodes. They are by Salvatore Sanfilippo and the other authors of Redis, and are
-//! unchanged in the archive in `redis-suite/`, beside their licence.
+//! Runs tests of Redis 7.0.15 against real nodes. They are not part of this repository: see [`source`].
 //!
 //! A test may fail only if `redis-suite/exceptions.txt` has it. Those in `redis-suite/slow.txt` are left out, unless
 //! `HOSTD_REDIS_SUITE` is `all`, or names files such as `unit/type/list,unit/sort`. The outcome of each test stays in
 //! `target/conformance/redis-suite`.
 
+#[path = "redis_suite/source.rs"]
+mod source;
 mod support;
 
 use std::collections::BTreeMap;
@@ -14,8 +15,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Cluster, workspace_root};
-use support::{installed, run};
+use cluster_tests::{Cluster, Tool, has, workspace_root};
+use support::empty_directory;
 
 /// The files, those that take longest first.
 const FILES: &[&str] = &[
@@ -78,7 +79,7 @@ fn attempt(directory: &Path, file: &str, extent: &str) -> Result<Vec<Outcome>> {
     driver.arg(suite().join("driver.tcl"));
     driver.args([file, extent, &port, guarded_port]);
     let output = driver.current_dir(directory).output();
-    let output = output.context("cannot run tclsh; `apt-get install tcl` installs it")?;
+    let output = output.context("tclsh does not start")?;
     let text = String::from_utf8_lossy(&output.stdout);
     let kept = directory.join(file.replace('/', "-")).with_extension("txt");
     std::fs::write(kept, &*text)?;
@@ -122,17 +123,19 @@ fn outcomes(directory: &Path, file: &str, extent: &str) -> Result<Vec<Outcome>> 
 
 #[test]
 fn only_the_listed_tests_of_redis_fail() -> Result<()> {
+    if !has(&[Tool::TCL]) {
+        return Ok(());
+    }
     let wanted = std::env::var("HOSTD_REDIS_SUITE").unwrap_or_default();
     let (files, extent) = match wanted.as_str() {
         "" => (FILES.to_vec(), "quick"),
         "all" => (FILES.to_vec(), "all"),
         files => (files.split(',').collect(), "all"),
     };
-    let directory = installed("redis-suite")?;
-    let mut unpack = Command::new("tar");
-    unpack.arg("-xf");
-    unpack.arg(suite().join("redis-7.0.15-tests.tar.xz"));
-    run(unpack.current_dir(&directory), "tar and xz are needed")?;
+    let directory = empty_directory("redis-suite")?;
+    if !source::get(&directory)? {
+        return Ok(());
+    }
 
     let next = AtomicUsize::new(0);
     let work = || {

@@ -158,8 +158,7 @@ async fn after_a_restart_the_clock_continues_even_if_the_wall_clock_is_wrong() {
     let machines = Machines::new(1);
     let mut replicas = machines.form().await;
     time(&replicas[0]).await;
-    // The clock is saved within the first second.
-    tokio::time::sleep(Duration::from_millis(1_500)).await;
+    until("the clock is saved", async || machines.clocks(1).is_saved()).await;
     replicas.remove(0).shutdown().await;
     machines.clocks(1).set_ahead(30 * DAY);
     machines.pass(Duration::from_hours(1));

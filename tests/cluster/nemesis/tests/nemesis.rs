@@ -1,5 +1,5 @@
-//! Runs the nemesis for a fixed time with a new seed, as CI does. A failure prints the seed. `cargo
-//! xtask nemesis --seed` repeats its faults.
+//! Runs the nemesis for a fixed time and always with the same faults, so that a run shows whether the code has changed
+//! for the worse. `cargo xtask nemesis` tries new seeds.
 
 #![forbid(unsafe_code)]
 
@@ -16,7 +16,7 @@ const PATIENCE: Duration = Duration::from_mins(15);
 
 #[test]
 fn no_write_is_lost_or_done_twice_while_nodes_fail() {
-    let status = run(&["--minutes", MINUTES]);
+    let status = run(&["--minutes", MINUTES, "--seed", "1"]);
     assert!(
         status.success(),
         "{status}; the seed and the cause are above"

@@ -1,6 +1,5 @@
 //! A real Redis as the source, and a way to compare its keys with kv's.
 
-use std::io::Write as _;
 use std::net::{SocketAddr, TcpStream};
 use std::process::{Child, Command, Stdio};
 
@@ -9,19 +8,6 @@ use cluster_tests::{PATIENCE, free_address, wait_for};
 use tempfile::TempDir;
 
 use crate::support::{Resp, command};
-
-/// Whether a program is installed. If not, says that the story is left out.
-pub(super) fn is_installed(program: &str) -> bool {
-    let found = Command::new(program).arg("--version").output().is_ok();
-    if !found {
-        // Also shown if the test passes.
-        let _ = writeln!(
-            std::io::stderr(),
-            "a story is left out: {program} is not installed"
-        );
-    }
-    found
-}
 
 /// A running redis-server. Dropping it kills it.
 pub(super) struct Redis {

@@ -4,18 +4,15 @@ use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
-use std::time::Duration;
 
 use anyhow::ensure;
-use cluster_tests::{PATIENCE, cpu_ticks, wait_for};
+use cluster_tests::{PATIENCE, wait_for, wait_until_idle};
 
 use super::{Directories, Mirror, read, text, write};
 use crate::support::story_with;
 
-/// How long an idle mirror is observed, and how much processor time it may use meanwhile, in hundredths of a second.
-/// One that checks again and again would use all of it.
-const IDLE_FOR: Duration = Duration::from_secs(1);
-const IDLE_TICKS_MAX: u64 = 20;
+/// How much of a core an idle mirror may use. One that checks again and again would use all of it.
+const IDLE_PERCENT_MAX: u64 = 20;
 
 #[test]
 fn a_directory_is_mirrored_over_a_kill_and_only_changes_are_sent() {
@@ -52,10 +49,7 @@ fn a_directory_is_mirrored_over_a_kill_and_only_changes_are_sent() {
         wait_for("the mirror is done", PATIENCE, || {
             mirror.says().contains("written 9")
         })?;
-        let before = cpu_ticks(mirror.process.id())?;
-        std::thread::sleep(IDLE_FOR);
-        let ticks = cpu_ticks(mirror.process.id())? - before;
-        ensure!(ticks <= IDLE_TICKS_MAX, "an idle mirror took {ticks} ticks");
+        wait_until_idle(mirror.process.id(), IDLE_PERCENT_MAX)?;
 
         let leader = cluster.wait_leader()?;
         cluster.node(leader)?.kill()?;

@@ -6,9 +6,13 @@ use std::process::Command;
 use anyhow::{Context as _, Result, bail};
 use cluster_tests::target_directory;
 
-/// The directory in which a client is installed.
-pub(crate) fn installed(client: &str) -> Result<PathBuf> {
-    let directory = target_directory().join("conformance").join(client);
+/// An empty directory for what a test installs. Files of an earlier run could hide a missing step, and a Python
+/// environment works only where it was created.
+pub(crate) fn empty_directory(name: &str) -> Result<PathBuf> {
+    let directory = target_directory().join("conformance").join(name);
+    if directory.exists() {
+        std::fs::remove_dir_all(&directory)?;
+    }
     std::fs::create_dir_all(&directory)?;
     Ok(directory)
 }

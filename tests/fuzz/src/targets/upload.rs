@@ -79,7 +79,7 @@ fn run(bytes: &[u8]) {
     let mut one = rig();
     let described = install(&mut one, &component);
     let allowed = LOOK_MAX + LOOK_MAX_PER_BYTE * file.len() as u32;
-    assert!(start.elapsed() < allowed, "it took {:?}", start.elapsed());
+    check_time(start, allowed);
 
     let elsewhere = choices.ratio(1u8, 4u8).unwrap_or(false);
     let mut other = if elsewhere {
@@ -91,6 +91,15 @@ fn run(bytes: &[u8]) {
     assert_eq!(install(&mut other, &component), described, "nodes disagree");
     let Some(description) = described else { return };
     call(&mut choices, &description, one, other);
+}
+
+/// Only while fuzzing, which looks for slow inputs. Tests must pass on a busy machine too.
+fn check_time(start: Instant, allowed: Duration) {
+    let took = start.elapsed();
+    assert!(
+        !cfg!(feature = "driver") || took < allowed,
+        "it took {took:?}"
+    );
 }
 
 /// Installs a component, and returns its description.
@@ -123,7 +132,7 @@ fn call(
         time += u64::from(choices.arbitrary::<u16>().unwrap_or(0)) * 1_000_000;
         let applied = one.batch(time, commands.clone());
         let allowed = CALL_MAX * (count + limits().timers_per_wake as u32);
-        assert!(start.elapsed() < allowed, "it took {:?}", start.elapsed());
+        check_time(start, allowed);
         // The last command is a wake, which uses the fuel of every timer that is due.
         assert!(
             applied.fuel[..commands.len() - 1]

@@ -129,6 +129,11 @@ impl Clocks {
         wall_clock() + self.passed.load(Ordering::Relaxed)
     }
 
+    /// Whether the node has saved the cluster's time for its next start.
+    pub fn is_saved(&self) -> bool {
+        self.kept.lock().unwrap().is_some()
+    }
+
     fn wall(&self) -> Clock {
         let clocks = self.clone();
         Arc::new(move || {
