@@ -1,6 +1,6 @@
 //! The binaries and the plugins.
 
-use std::{path::PathBuf, process::Command};
+use std::{collections::BTreeSet, path::PathBuf, process::Command};
 
 use anyhow::Result;
 use cluster_tests::target_directory;
@@ -22,40 +22,55 @@ pub(crate) fn quick_directory() -> PathBuf {
     target_directory().join(QUICK)
 }
 
-/// A cargo command for what is tested.
-///
-/// Cargo compiles a dependency once for every set of features that the chosen packages ask for, and wasmtime takes
-/// minutes. So everything that is tested is chosen from the whole workspace, with the same features. Dependencies of
-/// tests count only if a test is built: `targets` must contain one.
-pub(crate) fn tested(command: &str, targets: &[&str]) -> Command {
-    let mut cargo = run::cargo(&[command, "--profile", QUICK, "--workspace"]);
-    cargo.args(["--features", PLANTED]).args(targets);
-    cargo
+/// Settings that undo the optimisation of hostd's own crates in that profile.
+const UNOPTIMISED: &str = ".cargo/unoptimised.toml";
+
+/// What most tests start, and the smallest test: see [`Build::cargo`].
+pub(crate) const PROGRAMS: [&str; 3] = ["--bin=hostd", "--bin=hostctl", "--test=exchanges"];
+
+/// How hostd's own crates are compiled for tests. Both ways share all other crates, and cargo keeps the results of both.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Build {
+    /// For a few tests, which run in less time than optimising takes. After a change, only that is compiled.
+    Unoptimised,
+    /// For the long suite, the simulator, the nemesis and fuzzing.
+    Optimised,
 }
 
-/// hostd's crates that [`tested`] optimises, as in `Cargo.toml`.
-const OPTIMISED: [&str; 7] = [
-    "hostd",
-    "hostd-gateway",
-    "hostd-machine",
-    "hostd-protocol",
-    "hostd-quic",
-    "hostd-replica",
-    "hostd-simulation",
-];
-
-/// The same for code that has just been changed, where compiling takes longer than running: hostd's own crates are not
-/// optimised, and only what has changed in them is compiled. All others are those of [`tested`].
-pub(crate) fn just_changed(command: &str, targets: &[&str]) -> Command {
-    let mut cargo = tested(command, targets);
-    for name in OPTIMISED {
-        for setting in ["opt-level=0", "codegen-units=256"] {
-            let setting = format!("profile.{QUICK}.package.{name}.{setting}");
-            cargo.args(["--config", &setting]);
+impl Build {
+    /// A cargo command for what is tested.
+    ///
+    /// Cargo compiles a dependency once for every set of features that the chosen packages ask for, and wasmtime takes
+    /// minutes. So everything that is tested is chosen from the whole workspace, with the same features. Dependencies of
+    /// tests count only if a test is built: `targets` must contain one.
+    pub(crate) fn cargo(self, command: &str, targets: &[&str]) -> Command {
+        let mut cargo = run::cargo(&[command, "--profile", QUICK, "--workspace"]);
+        cargo.args(["--features", PLANTED]);
+        if self == Self::Unoptimised {
+            cargo.args(["--config", UNOPTIMISED]);
         }
+        cargo.args(targets);
+        cargo
     }
-    cargo.env("CARGO_INCREMENTAL", "1");
-    cargo
+
+    /// Builds these targets, hostd, hostctl and all plugins.
+    pub(crate) fn all(self, targets: &[&str]) -> Result<()> {
+        // One core is idle while the other compiles the largest crates.
+        let plugins = std::thread::spawn(plugins::build_all);
+        let built = self.with_programs(targets);
+        let plugins = plugins.join();
+        built.and(plugins.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+    }
+
+    fn with_programs(self, targets: &[&str]) -> Result<()> {
+        let mut targets: BTreeSet<_> = targets.iter().copied().collect();
+        // Beside `--tests`, cargo ignores the tests that are named.
+        if targets.remove("--tests") {
+            run::run(&mut self.cargo("build", &["--tests"]))?;
+        }
+        targets.extend(PROGRAMS);
+        run::run(self.cargo("build", &[]).args(targets))
+    }
 }
 
 /// Where the demo's binaries are.
@@ -72,14 +87,6 @@ pub(crate) fn for_demo() -> Option<Command> {
     cargo.args(["-p", "hostd", "-p", "hostctl", "--bins"]);
     cargo.arg("--no-default-features");
     Some(cargo)
-}
-
-/// Everything that is tested, and all unit tests, but not the plugins.
-pub(crate) fn all_tested() -> Result<()> {
-    if is_built_elsewhere() {
-        return Ok(());
-    }
-    run::run(&mut tested("build", &["--bins", "--tests"]))
 }
 
 fn is_built_elsewhere() -> bool {

@@ -138,7 +138,7 @@ fn build() -> Result<PathBuf> {
         "--test",
         "bounded",
     ];
-    let mut command = build::tested("build", &targets);
+    let mut command = build::Build::Optimised.cargo("build", &targets);
     command
         .env("RUSTC_WORKSPACE_WRAPPER", std::env::current_exe()?)
         .env(AS_RUSTC, libfuzzer);

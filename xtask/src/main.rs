@@ -29,7 +29,7 @@ struct Arguments {
 enum Chore {
     /// Starts three nodes, kills the leader in the middle of a load, and shows that nothing is lost
     Demo(demo::Options),
-    /// Runs everything that CI runs, or only some steps of it
+    /// Runs the tests that need only Rust; with --long all others; or one test by its name
     Test(check::Options),
     /// Builds hostd, hostctl (release) and the plugins
     Build,

@@ -21,7 +21,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let targets = [
         "--bin", "hostd", "--bin", "hostctl", "--bin", "nemesis", "--test", "nemesis",
     ];
-    run::run(&mut build::tested("build", &targets))?;
+    run::run(&mut build::Build::Optimised.cargo("build", &targets))?;
     plugins::build_all()?;
     let mut command = Command::new(build::quick_directory().join("nemesis"));
     run::run(

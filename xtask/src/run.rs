@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail};
-use cluster_tests::workspace_root;
+use cluster_tests::{Signal, workspace_root};
 
 /// A cargo command in the workspace's directory. With the `cargo` that runs this program.
 pub(crate) fn cargo(arguments: &[&str]) -> Command {
@@ -106,39 +106,35 @@ fn end(child: &mut Child) {
             found.extend(ids.filter_map(|id| id.parse::<u32>().ok()));
         }
     }
-    let ids = found.iter().map(ToString::to_string);
-    let _ = Command::new("kill").arg("-KILL").args(ids).status();
+    for id in found {
+        // It may have ended by itself.
+        let _ = Signal::Kill.send(id);
+    }
     let _ = child.wait();
 }
 
 #[cfg(test)]
 mod tests {
+    use std::io::{BufRead as _, BufReader};
+    use std::process::Stdio;
+
+    use cluster_tests::{PATIENCE, wait_for};
+
     use super::*;
 
     #[test]
     fn a_hanging_command_is_killed_with_its_children() {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        let script = format!(
-            "sleep 600 & echo $! > {}; wait",
-            file.path().to_str().unwrap()
-        );
-        let mut command = Command::new("sh");
-        let error = run_within(Duration::from_secs(2), command.args(["-c", &script])).unwrap_err();
+        let mut shell = Command::new("sh");
+        shell.args(["-c", "sleep 600 & echo $!; wait"]);
+        let mut shell = shell.stdout(Stdio::piped()).spawn().unwrap();
+        let mut lines = BufReader::new(shell.stdout.take().unwrap()).lines();
+        let stat = format!("/proc/{}/stat", lines.next().unwrap().unwrap());
+        end(&mut shell);
+        let has_ended = || !std::fs::read_to_string(&stat).is_ok_and(|it| !it.contains(") Z "));
+        wait_for("its child ends", PATIENCE, has_ended).unwrap();
+
+        let error = run_within(Duration::ZERO, Command::new("sleep").arg("600")).unwrap_err();
         assert!(format!("{error:#}").contains("hung"), "{error:#}");
-        let sleeper = std::fs::read_to_string(file.path()).unwrap();
-        let alive = || {
-            let state = std::fs::read_to_string(format!("/proc/{}/stat", sleeper.trim()));
-            state.is_ok_and(|state| !state.contains(") Z "))
-        };
-        // It is killed, but may not know it yet.
-        let start = Instant::now();
-        while alive() {
-            assert!(
-                start.elapsed() < Duration::from_mins(1),
-                "{sleeper} still runs"
-            );
-            std::thread::sleep(Duration::from_millis(10));
-        }
         assert!(run_within(Duration::from_mins(1), &mut Command::new("true")).is_ok());
         assert!(run_within(Duration::from_mins(1), &mut Command::new("false")).is_err());
     }

@@ -18,10 +18,9 @@ pub(crate) struct Options {
 
 /// Builds and runs it.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    run::run(&mut build::tested(
-        "build",
-        &["--bin", "hostd-sim", "--test", "runs"],
-    ))?;
+    run::run(
+        &mut build::Build::Optimised.cargo("build", &["--bin", "hostd-sim", "--test", "runs"]),
+    )?;
     plugins::build_all()?;
     simulate(&options.arguments)
 }

@@ -5,14 +5,30 @@ The state is a map from a page to its visits, written as text.
 
 import re
 import struct
+from collections.abc import Callable, Iterator
 
 import wit_world
 from componentize_py_types import Err
 from wit_world.imports import events, state
 from wit_world.imports.types import (
-    Access, Argument, ArgumentKind, ArgumentKind_Keyword, ArgumentKind_Optional, ArgumentKind_Required,
-    ArgumentType, Command, Description, Refusal, Rejection_InvalidArgument, Rejection_NotFound,
-    Rejection_Rejected, Token_Array, Token_Integer, Token_Text,
+    Access,
+    Argument,
+    ArgumentKind,
+    ArgumentKind_Keyword,
+    ArgumentKind_Optional,
+    ArgumentKind_Required,
+    ArgumentType,
+    Command,
+    Description,
+    Refusal,
+    Rejection_InvalidArgument,
+    Rejection_NotFound,
+    Rejection_Rejected,
+    Token,
+    Token_Array,
+    Token_Integer,
+    Token_Text,
+    WatchedPart,
 )
 
 INTEGER_MAX = 2**63 - 1
@@ -55,7 +71,7 @@ def text(argument: bytes, refusal: str) -> str:
         raise Err(Rejection_InvalidArgument(refusal)) from None
 
 
-def visit(page: bytes, *by: bytes):
+def visit(page: bytes, *by: bytes) -> list[Token]:
     text(page, "a page is text in UTF-8")
     count = 1
     if by:
@@ -73,7 +89,7 @@ def visit(page: bytes, *by: bytes):
     return [Token_Integer(total)]
 
 
-def forget(page: bytes):
+def forget(page: bytes) -> list[Token]:
     had = visits_of(page)
     if not had:
         raise Err(Rejection_NotFound("nobody visited this page"))
@@ -81,21 +97,21 @@ def forget(page: bytes):
     return [Token_Integer(had)]
 
 
-def visits(page: bytes):
+def visits(page: bytes) -> list[Token]:
     return [Token_Integer(visits_of(page))]
 
 
-def top(limit: bytes = b"10"):
+def top(limit: bytes = b"10") -> list[Token]:
     shown = number(limit, "limit is 0 or more")
     pages = sorted(entries(), key=lambda entry: -entry[1])[:shown]
     # A reply is a flat list. An array is written as its length, followed by its items.
-    reply = [Token_Array(len(pages))]
+    reply: list[Token] = [Token_Array(len(pages))]
     for page, visits in pages:
         reply += [Token_Array(2), Token_Text(page.decode()), Token_Integer(visits)]
     return reply
 
 
-def entries():
+def entries() -> Iterator[tuple[bytes, int]]:
     """All pages with their visits. The host returns them in several pieces. The last one is empty."""
     start = b""
     while piece := state.scan(state.Range(start, None, reverse=False, keys_only=False, limit=0)):
@@ -115,28 +131,32 @@ def take(piece: bytes, at: int) -> tuple[bytes, int]:
     return piece[at + 4:end], end
 
 
+WRITES: dict[str, Callable[..., list[Token]]] = {"visit": visit, "forget": forget}
+READS: dict[str, Callable[..., list[Token]]] = {"visits": visits, "top": top}
+
+
 class WitWorld(wit_world.WitWorld):
     """The functions that hostd calls. If a command raises `Err`, it is rejected, and hostd drops its writes."""
 
-    def describe(self):
+    def describe(self) -> Description:
         return Description("votes", "0.1.0", "Counts visits to pages", 1, [], [], False, COMMANDS)
 
-    def apply(self, command, arguments):
-        return {"visit": visit, "forget": forget}[command](*arguments)
+    def apply(self, command: str, arguments: list[bytes]) -> list[Token]:
+        return WRITES[command](*arguments)
 
-    def query(self, command, arguments):
-        return {"visits": visits, "top": top}[command](*arguments)
+    def query(self, command: str, arguments: list[bytes]) -> list[Token]:
+        return READS[command](*arguments)
 
     # Clients cannot watch the state, there are no timers, and there is no older layout.
 
-    def watched(self):
+    def watched(self) -> list[WatchedPart]:
         return []
 
-    def wake(self, id):
+    def wake(self, id: bytes) -> None:
         pass
 
-    def migrate(self, from_version, cursor):
+    def migrate(self, from_version: int, cursor: bytes) -> bytes | None:
         raise Err(Rejection_NotFound("there is no older layout"))
 
-    def migrate_key(self, from_version, key, value):
+    def migrate_key(self, from_version: int, key: bytes, value: bytes) -> list[tuple[bytes, bytes]]:
         raise Err(Rejection_NotFound("there is no older layout"))

@@ -46,7 +46,7 @@ fn leaving_out_events_does_not_change_the_others() {
 }
 
 /// Seeds that once failed, with the reason. Some of them showed an error in hostd, others a wrong check in the
-/// simulator. Seeds up to 40 are not in this list, because `cargo xtask test` runs all of them.
+/// simulator. Seeds up to 40 are not in this list, because `cargo xtask test sim` runs all of them.
 #[test]
 fn seeds_that_once_failed_now_succeed() {
     for (seed, what) in [

@@ -13,14 +13,20 @@ use super::Outcome;
 use crate::run;
 
 /// Fetching the database takes seconds. A firewall can make it hang.
-const PATIENCE: Duration = Duration::from_mins(5);
+const PATIENCE: Duration = Duration::from_mins(1);
 
 /// How the summary begins that cargo-deny prints after a check. Without the database it prints none.
 const SUMMARY: &str = "advisories ";
 
 /// Checks with the newest database that can be had.
 pub(super) fn check() -> Result<Outcome> {
-    check_with(run::cargo)
+    let outcome = check_with(run::cargo)?;
+    if outcome == Outcome::Skipped {
+        cluster_tests::skip(
+            "the database of advisories cannot be reached, and there is no recent copy",
+        );
+    }
+    Ok(outcome)
 }
 
 fn check_with(command: impl Fn(&[&str]) -> Command) -> Result<Outcome> {
@@ -39,9 +45,7 @@ fn check_with(command: impl Fn(&[&str]) -> Command) -> Result<Outcome> {
             return ended.map(|()| Outcome::Passed);
         }
     }
-    Ok(Outcome::Skipped(
-        "the database of advisories cannot be reached, and there is no recent copy".into(),
-    ))
+    Ok(Outcome::Skipped)
 }
 
 #[cfg(test)]
@@ -72,6 +76,6 @@ mod tests {
         assert!(matches!(outcome(NO_DATABASE, GOOD), Ok(Outcome::Passed)));
         assert!(outcome(NO_DATABASE, BAD).is_err());
         let skipped = outcome(NO_DATABASE, NO_DATABASE);
-        assert!(matches!(skipped, Ok(Outcome::Skipped(_))));
+        assert!(matches!(skipped, Ok(Outcome::Skipped)));
     }
 }

@@ -1,101 +1,152 @@
-//! Runs steps beside each other that do not disturb each other: some wait for nodes most of the time, others compute.
+//! Runs steps: first those that read the sources, then the build, then those that wait for nodes beside those that
+//! compute. Each step is a process of its own.
 
 use std::fs::File;
-use std::path::Path;
+use std::path::PathBuf;
 use std::process::Command;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context as _, Result, bail};
-use cluster_tests::target_directory;
+use cluster_tests::{SKIPPED_FILE, target_directory};
 
-use super::{Outcome, Report, in_turn, steps::Step, timed};
+use super::Outcome;
+use super::report::Report;
+use super::steps::Step;
+use crate::build::Build;
 
-/// Steps that run one after another.
-pub(super) type Lane = &'static [&'static Step];
+/// The exit code of a step that was skipped, as in Automake.
+const SKIPPED: i32 = 77;
 
-/// Runs stages one after another, and the lanes of each beside each other. The first lane has priority over the others, so
-/// that its nodes are not late.
-pub(super) fn run(stages: &[&[Lane]], fail_fast: bool) -> Vec<Report> {
-    let mut reports = Vec::new();
-    for stage in stages {
-        match stage {
-            [lane] => reports.extend(in_turn(lane, fail_fast)),
-            lanes => reports.extend(beside(lanes, fail_fast)),
+/// When a step runs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Lane {
+    /// Before anything is built.
+    Sources,
+    /// It waits for nodes most of the time. It has priority, so that they are not late.
+    Nodes,
+    /// It uses all the processor time that is left.
+    Computing,
+}
+
+struct Run {
+    build: Build,
+    fail_fast: bool,
+    /// The output of a step is shown at its end, so that it is not mixed with that of another.
+    keeps_output: bool,
+    reports: Mutex<Vec<Report>>,
+}
+
+/// Builds what the steps need, and runs them.
+pub(super) fn run(steps: &[&'static Step], build: Build, fail_fast: bool) -> Vec<Report> {
+    let run = Run {
+        build,
+        fail_fast,
+        keeps_output: steps.len() > 1,
+        reports: Mutex::default(),
+    };
+    run.lane(steps, Lane::Sources);
+    if !run.is_over() && run.build_for(steps) {
+        std::thread::scope(|scope| {
+            scope.spawn(|| run.lane(steps, Lane::Nodes));
+            run.lane(steps, Lane::Computing);
+        });
+    }
+    std::mem::take(&mut run.reports())
+}
+
+/// What the process of a step does.
+pub(super) fn run_here(step: &Step, build: Build) -> Result<()> {
+    match (step.run)(build)? {
+        Outcome::Passed => Ok(()),
+        Outcome::Skipped => std::process::exit(SKIPPED),
+    }
+}
+
+impl Run {
+    fn reports(&self) -> std::sync::MutexGuard<'_, Vec<Report>> {
+        self.reports.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn is_over(&self) -> bool {
+        self.fail_fast && self.reports().iter().any(Report::has_failed)
+    }
+
+    /// Whether everything is built that the steps need.
+    fn build_for(&self, steps: &[&'static Step]) -> bool {
+        let targets = steps.iter().flat_map(|step| step.targets);
+        let targets: Vec<_> = targets.copied().collect();
+        if targets.is_empty() {
+            return true;
         }
-        if fail_fast && reports.iter().any(|report| report.outcome.is_err()) {
-            break;
+        println!("\n=== build: hostd, hostctl, the plugins and the tests");
+        let report = Report::of("build", |_| {
+            self.build.all(&targets).map(|()| Outcome::Passed)
+        });
+        report.say_end();
+        let is_built = !report.has_failed();
+        self.reports().push(report);
+        is_built
+    }
+
+    fn lane(&self, steps: &[&'static Step], lane: Lane) {
+        for step in steps.iter().filter(|step| step.lane == lane) {
+            if self.is_over() {
+                break;
+            }
+            let file = (self.keeps_output && lane != Lane::Sources).then(|| output(step));
+            let shown = file.as_ref().map_or("", |_| " (shown at its end)");
+            println!("\n=== {}: {}{shown}", step.name, step.what);
+            let report = Report::of(step.name, |skipped| {
+                self.process(step, file.as_ref(), skipped)
+            });
+            // Held while printing, so that the other lane waits.
+            let mut reports = self.reports();
+            if let Some(mut file) = file.and_then(|file| File::open(file).ok()) {
+                let _ = std::io::copy(&mut file, &mut std::io::stdout());
+            }
+            report.say_end();
+            reports.push(report);
         }
     }
-    reports
-}
 
-fn beside(lanes: &[Lane], fail_fast: bool) -> Vec<Report> {
-    let failed = AtomicBool::new(false);
-    let reports = Mutex::new(Vec::new());
-    std::thread::scope(|scope| {
-        for (number, lane) in lanes.iter().enumerate() {
-            let (failed, reports) = (&failed, &reports);
-            scope.spawn(move || {
-                for &step in *lane {
-                    if fail_fast && failed.load(Ordering::Relaxed) {
-                        break;
-                    }
-                    println!("\n=== {}: {} (shown at its end)", step.name, step.what);
-                    let report = timed(step, || apart(step, number > 0));
-                    failed.fetch_or(report.outcome.is_err(), Ordering::Relaxed);
-                    // One at a time, so that what they print is not mixed.
-                    let mut reports = reports.lock().unwrap_or_else(PoisonError::into_inner);
-                    show(&output(step));
-                    reports.push(report);
-                }
-            });
+    fn process(
+        &self,
+        step: &Step,
+        output: Option<&PathBuf>,
+        skipped: &mut Vec<String>,
+    ) -> Result<Outcome> {
+        let program = std::env::current_exe()?;
+        let mut command = Command::new(&program);
+        if step.lane == Lane::Computing {
+            command = Command::new("nice");
+            command.arg(program);
         }
-    });
-    reports.into_inner().unwrap_or_else(PoisonError::into_inner)
+        command.args(["test", "--step", step.name]);
+        command.args((self.build == Build::Optimised).then_some("--long"));
+        let reasons = tempfile::NamedTempFile::new()?;
+        command.env(SKIPPED_FILE, reasons.path());
+        if let Some(file) = output {
+            std::fs::create_dir_all(file.parent().context("it is in a directory")?)?;
+            let file = File::create(file)?;
+            command.stdout(file.try_clone()?).stderr(file);
+        }
+        let status = command.status().context("the step does not start")?;
+        let reasons = std::fs::read_to_string(reasons.path())?;
+        skipped.extend(reasons.lines().map(str::to_owned));
+        match (status.code(), output) {
+            (Some(0), _) => Ok(Outcome::Passed),
+            (Some(SKIPPED), _) => Ok(Outcome::Skipped),
+            (_, None) => bail!("again: cargo xtask test {}", step.name),
+            (_, Some(file)) => bail!(
+                "see {}; again: cargo xtask test {}",
+                file.display(),
+                step.name
+            ),
+        }
+    }
 }
 
-/// Where the output of a step goes that runs beside others.
-fn output(step: &Step) -> std::path::PathBuf {
+fn output(step: &Step) -> PathBuf {
     let directory = target_directory().join("test-output");
     directory.join(step.name).with_extension("log")
-}
-
-fn show(file: &Path) {
-    let shown =
-        File::open(file).and_then(|mut file| std::io::copy(&mut file, &mut std::io::stdout()));
-    if let Err(error) = shown {
-        println!("{} cannot be read: {error}", file.display());
-    }
-}
-
-/// Runs a step in a process of its own, with its output in a file.
-fn apart(step: &Step, is_nice: bool) -> Result<Outcome> {
-    let file = output(step);
-    std::fs::create_dir_all(file.parent().context("it is in a directory")?)?;
-    let output = File::create(&file)?;
-    let skipped = tempfile::NamedTempFile::new()?;
-    let program = std::env::current_exe()?;
-    let mut command = if is_nice {
-        let mut nice = Command::new("nice");
-        nice.arg(program);
-        nice
-    } else {
-        Command::new(program)
-    };
-    command
-        .args(["test", step.name, "--skipped"])
-        .arg(skipped.path());
-    let status = command
-        .stdout(output.try_clone()?)
-        .stderr(output)
-        .status()
-        .context("the step does not start")?;
-    if !status.success() {
-        bail!("its output is in {}", file.display());
-    }
-    match std::fs::read_to_string(skipped.path())?.as_str() {
-        "" => Ok(Outcome::Passed),
-        why => Ok(Outcome::Skipped(why.to_owned())),
-    }
 }

@@ -8,13 +8,14 @@ use cluster_tests::{target_directory, workspace_root};
 use hostd_plugin_build::Options;
 use serde_json::Value;
 
-use crate::{build, run};
+use crate::build::{self, Build};
+use crate::run;
 
 /// The libraries that the program names.
 const LIBRARIES: [&str; 3] = ["hostd", "hostd_client", "tokio"];
 
 /// Compiles both, and lets the program run a node with the plugin.
-pub(super) fn check() -> Result<()> {
+pub(super) fn check(build: Build) -> Result<()> {
     let source = workspace_root().join("tests/outside");
     let directory = target_directory().join("outside");
     std::fs::create_dir_all(&directory)?;
@@ -34,7 +35,7 @@ pub(super) fn check() -> Result<()> {
     let libraries = build::quick_directory().join("deps");
     let mut rustc = Command::new(std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()));
     rustc.args(["--edition", "2024", "-L"]).arg(libraries);
-    for (name, file) in built()? {
+    for (name, file) in built(build)? {
         rustc
             .arg("--extern")
             .arg(format!("{name}={}", file.display()));
@@ -53,9 +54,8 @@ pub(super) fn check() -> Result<()> {
 }
 
 /// The files of the libraries, as they were compiled for all tests.
-fn built() -> Result<Vec<(&'static str, PathBuf)>> {
-    let targets = ["--bin", "hostd", "--bin", "hostctl", "--test", "nemesis"];
-    let mut cargo = build::tested("build", &targets);
+fn built(build: Build) -> Result<Vec<(&'static str, PathBuf)>> {
+    let mut cargo = build.cargo("build", &build::PROGRAMS);
     cargo.args(["--message-format", "json"]);
     eprintln!("$ {}", run::as_typed(&cargo));
     let output = cargo.stderr(Stdio::inherit()).output()?;

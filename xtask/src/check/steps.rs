@@ -1,233 +1,289 @@
-//! The steps, and which of them run beside each other.
+//! The two suites and their steps. To move a step to the other suite, move its name.
 
-use std::{process::Command, time::Duration};
+use std::process::Command;
+use std::time::Duration;
 
 use anyhow::Result;
-use cluster_tests::workspace_root;
+use cluster_tests::{Tool, has, skip, workspace_root};
 
 use super::lanes::Lane;
-use super::{Outcome, advisories, boundaries, imports, outside, quick};
-use crate::{build, demo, package, plugins, run, sim};
+use super::{Outcome, advisories, boundaries, imports, lint, outside};
+use crate::build::{self, Build};
+use crate::{demo, package, run, sim};
 
-/// No command of a step takes half as long, not even one that builds everything.
-const HANGS_AFTER: Duration = Duration::from_mins(30);
+/// `cargo xtask test`. It needs only Rust, and has 25 minutes on two cores, most of which go into the build.
+pub(super) const SHORT: &[&Step] = &[&FMT, &BOUNDARIES, &UNIT, &STORIES, &EXCHANGES, &DEMO];
+
+/// `cargo xtask test --long`. Both suites together have an hour.
+///
+/// Steps of one lane run in this order. Clippy and rustdoc keep cargo's lock, so they run while the stories need none.
+pub(super) const LONG: &[&Step] = &[
+    &DENY,
+    &ADVISORIES,
+    &MORE_STORIES,
+    &CONFORMANCE,
+    &PACKAGE,
+    &NEMESIS,
+    &OUTSIDE,
+    &FUZZ,
+    &CLIPPY,
+    &DOC,
+    &DOCTESTS,
+    &TOOLS,
+    &SIM,
+    &LINT,
+];
+
+/// Parts of the names of the stories in the short suite. They need no tools. All other stories are in the long suite.
+const SHORT_STORIES: &[&str] = &[
+    "features::",
+    "formation::",
+    "http::exchanges::",
+    "links::",
+    "membership::",
+    "partitions::a_leader_cut_off_by_proxies",
+    "resp_commands::",
+    "restarts::",
+    "retries::",
+];
+
+/// No command of a step takes half as long.
+const HANGS_AFTER: Duration = Duration::from_mins(40);
 
 /// One step.
-pub(crate) struct Step {
+pub(super) struct Step {
     /// What to type to run it alone.
-    pub(crate) name: &'static str,
+    pub(super) name: &'static str,
     /// What it checks.
-    pub(crate) what: &'static str,
-    /// Runs it.
-    pub(crate) run: fn() -> Result<Outcome>,
+    pub(super) what: &'static str,
+    pub(super) lane: Lane,
+    /// What cargo must build for it. If there is anything, hostd, hostctl and all plugins are built too.
+    pub(super) targets: &'static [&'static str],
+    pub(super) run: fn(Build) -> Result<Outcome>,
 }
-
-/// All of them: what fails fast comes first. Steps of the last stage need what the one before has built.
-pub(crate) const STAGES: &[&[Lane]] = &[
-    &[&[&FMT, &BOUNDARIES, &DENY, &ADVISORIES]],
-    &[&[&BUILD], &[&PLUGINS]],
-    &[
-        // These wait for nodes most of the time.
-        &[&CLUSTER, &CONFORMANCE, &PACKAGE, &NEMESIS, &OUTSIDE, &DEMO],
-        // These compute. Cargo lets no other build begin during the last two.
-        &[&UNIT, &SIM, &CLIPPY, &DOC],
-    ],
-];
-
-/// What finds most mistakes, the most likely ones first.
-pub(crate) const QUICK: &[&Step] = &[
-    &FMT,
-    &Step {
-        name: "circles",
-        what: "modules do not use each other in circles",
-        run: || passed(imports::check()),
-    },
-    &Step {
-        name: "libraries",
-        what: "everything compiles, and the unit tests of all libraries pass",
-        run: quick::libraries,
-    },
-    &Step {
-        name: "story",
-        what: "three nodes serve clients although their leader is killed",
-        run: quick::story,
-    },
-    &Step {
-        name: "seeds",
-        what: "simulated clusters: a few seeds",
-        run: quick::seeds,
-    },
-];
 
 const FMT: Step = Step {
     name: "fmt",
     what: "the code is formatted",
-    run: fmt,
+    lane: Lane::Sources,
+    targets: &[],
+    run: |_| {
+        with(Tool::RUSTFMT, || {
+            passes(&mut run::cargo(&["fmt", "--all", "--check"]))
+        })
+    },
 };
+
 const BOUNDARIES: Step = Step {
     name: "boundaries",
     what: "crates reach only what they may, and modules do not use each other in circles",
-    run: check_boundaries,
+    lane: Lane::Sources,
+    targets: &[],
+    run: |_| passed(imports::check().and(boundaries::check())),
 };
+
 const DENY: Step = Step {
     name: "deny",
-    what: "licences and sources of dependencies",
-    run: deny,
+    what: "licences, bans and sources of dependencies",
+    lane: Lane::Sources,
+    targets: &[],
+    run: |_| {
+        let words = ["deny", "--locked", "check", "licenses", "bans", "sources"];
+        with(Tool::CARGO_DENY, || passes(&mut run::cargo(&words)))
+    },
 };
+
 const ADVISORIES: Step = Step {
     name: "advisories",
     what: "known vulnerabilities of dependencies",
-    run: check_advisories,
+    lane: Lane::Sources,
+    targets: &[],
+    run: |_| with(Tool::CARGO_DENY, advisories::check),
 };
-const PLUGINS: Step = Step {
-    name: "plugins",
-    what: "plugins and fixtures build",
-    run: build_plugins,
-};
-const BUILD: Step = Step {
-    name: "build",
-    what: "hostd, hostctl and all tests build",
-    run: build_binaries,
-};
+
+/// `--tests` leaves out the targets with `test = false` in their manifest. Other steps run those.
 const UNIT: Step = Step {
     name: "unit",
-    what: "unit, golden and documentation tests of every crate",
-    run: unit,
+    what: "unit, integration and golden tests of every crate",
+    lane: Lane::Computing,
+    targets: &["--tests"],
+    run: |build| tests(build, UNIT.targets, &[]),
 };
-const CLUSTER: Step = Step {
-    name: "cluster",
-    what: "stories with real processes",
-    run: cluster,
+
+/// Three at a time: each runs three nodes and a load, and waits for them most of the time.
+const STORIES: Step = Step {
+    name: "stories",
+    what: "clusters of real processes form, serve clients, and survive failures",
+    lane: Lane::Nodes,
+    targets: &["--test=stories"],
+    run: |build| {
+        let arguments = [&["--test-threads=3"], SHORT_STORIES].concat();
+        tests(build, STORIES.targets, &arguments)
+    },
 };
-const CONFORMANCE: Step = Step {
-    name: "conformance",
-    what: "other people's clients, Redis's own tests and golden exchanges against real nodes, and plugins in other languages",
-    run: conformance,
+
+const MORE_STORIES: Step = Step {
+    name: "more-stories",
+    what: "all other stories with real processes",
+    lane: Lane::Nodes,
+    targets: STORIES.targets,
+    run: |build| {
+        let mut arguments = vec!["--test-threads=3"];
+        arguments.extend(SHORT_STORIES.iter().flat_map(|name| ["--skip", name]));
+        tests(build, STORIES.targets, &arguments)
+    },
 };
-const PACKAGE: Step = Step {
-    name: "package",
-    what: "archive and Debian package install, run as a service, and upgrade",
-    run: package,
+
+const EXCHANGES: Step = Step {
+    name: "exchanges",
+    what: "every byte of the Redis protocol, against a real node",
+    lane: Lane::Nodes,
+    targets: &["--test=exchanges"],
+    run: |build| tests(build, EXCHANGES.targets, &[]),
 };
-const NEMESIS: Step = Step {
-    name: "nemesis",
-    what: "real processes under injected faults, for a fixed time",
-    run: nemesis,
-};
-const OUTSIDE: Step = Step {
-    name: "outside",
-    what: "a program and a plugin for the first version of hostd compile and run",
-    run: check_outside,
-};
+
+/// With the binaries that are built: without the features of tests, wasmtime would be compiled again.
 const DEMO: Step = Step {
     name: "demo",
     what: "the demo runs through",
-    run: run_demo,
+    lane: Lane::Nodes,
+    targets: &["--bin=hostd"],
+    run: |_| passed(demo::run_built()),
 };
-const SIM: Step = Step {
-    name: "sim",
-    what: "simulated clusters: tests of the simulator, regression seeds, and 40 others",
-    run: simulate,
+
+/// One at a time: a client's three nodes and its own build are enough.
+const CONFORMANCE: Step = Step {
+    name: "conformance",
+    what: "Redis's clients, libraries and tests, plugins in other languages, and the commands of the manual",
+    lane: Lane::Nodes,
+    targets: &[
+        "--test=clients",
+        "--test=languages",
+        "--test=libraries",
+        "--test=pages",
+        "--test=redis_suite",
+    ],
+    run: |build| tests(build, CONFORMANCE.targets, &["--test-threads=1"]),
 };
+
+const PACKAGE: Step = Step {
+    name: "package",
+    what: "archive and Debian package install, run as a service, and upgrade",
+    lane: Lane::Nodes,
+    targets: &["--bin=hostd"],
+    run: |_| with(Tool::DPKG, package),
+};
+
+const NEMESIS: Step = Step {
+    name: "nemesis",
+    what: "real processes under injected faults, for a fixed time",
+    lane: Lane::Nodes,
+    targets: &["--test=nemesis"],
+    run: |build| tests(build, NEMESIS.targets, &["--nocapture"]),
+};
+
+const OUTSIDE: Step = Step {
+    name: "outside",
+    what: "a program and a plugin for the first version of hostd compile and run",
+    lane: Lane::Nodes,
+    targets: &["--bin=hostd"],
+    run: |build| passed(outside::check(build)),
+};
+
+const FUZZ: Step = Step {
+    name: "fuzz",
+    what: "every fuzz target with its corpus, and with the inputs that once failed",
+    lane: Lane::Computing,
+    targets: &["--test=bounded"],
+    run: |build| tests(build, FUZZ.targets, &[]),
+};
+
 const CLIPPY: Step = Step {
     name: "clippy",
-    what: "no lints",
-    run: clippy,
+    what: "no lints in Rust",
+    lane: Lane::Computing,
+    targets: &[],
+    run: |build| {
+        let targets = ["--all-targets", "--", "-D", "warnings"];
+        with(Tool::CLIPPY, || {
+            passes(&mut build.cargo("clippy", &targets))
+        })
+    },
 };
+
+/// With the features that clippy was given, so that no dependency is looked at again.
 const DOC: Step = Step {
     name: "doc",
     what: "the documentation builds without warnings",
-    run: doc,
+    lane: Lane::Computing,
+    targets: &[],
+    run: |build| {
+        let mut command = build.cargo("doc", &["--no-deps"]);
+        passes(command.env("RUSTDOCFLAGS", "-D warnings"))
+    },
+};
+
+const DOCTESTS: Step = Step {
+    name: "doctests",
+    what: "the examples in the documentation of crates",
+    lane: Lane::Computing,
+    targets: &["--lib"],
+    run: |build| tests(build, &["--doc"], &[]),
+};
+
+const TOOLS: Step = Step {
+    name: "tools",
+    what: "unit tests of the simulator, the nemesis and the benchmark",
+    lane: Lane::Computing,
+    targets: &["--bin=hostd"],
+    run: |build| {
+        let programs = ["--bin=hostd-sim", "--bin=nemesis", "--bin=hostd-bench"];
+        tests(build, &programs, &[])
+    },
+};
+
+/// Always the same seeds, so that a run shows whether the code has changed for the worse. The limit is for machines that
+/// are far slower than CI's, or busy.
+const SIM: Step = Step {
+    name: "sim",
+    what: "simulated clusters: tests of the simulator, regression seeds, and 40 others",
+    lane: Lane::Computing,
+    targets: &["--test=runs"],
+    run: |build| {
+        tests(build, SIM.targets, &[])?;
+        let seeds = ["--iterations", "40", "--minutes", "20"];
+        passes(&mut sim::simulator(&seeds))
+    },
+};
+
+const LINT: Step = Step {
+    name: "lint",
+    what: "no lints in Python, JavaScript, Go, Ruby and shell scripts",
+    lane: Lane::Computing,
+    targets: &[],
+    run: |_| lint::check(),
 };
 
 fn passed(result: Result<()>) -> Result<Outcome> {
     result.map(|()| Outcome::Passed)
 }
 
-fn run(command: &mut Command) -> Result<()> {
-    run::run_within(HANGS_AFTER, command)
+pub(super) fn passes(command: &mut Command) -> Result<Outcome> {
+    passed(run::run_within(HANGS_AFTER, command))
 }
 
-fn cargo(arguments: &[&str]) -> Result<Outcome> {
-    passed(run(&mut run::cargo(arguments)))
-}
-
-fn fmt() -> Result<Outcome> {
-    cargo(&["fmt", "--all", "--check"])
-}
-
-fn check_boundaries() -> Result<Outcome> {
-    passed(imports::check().and(boundaries::check()))
-}
-
-fn check_outside() -> Result<Outcome> {
-    passed(outside::check())
-}
-
-fn deny() -> Result<Outcome> {
-    with_cargo_deny(|| cargo(&["deny", "--offline", "check", "licenses", "bans", "sources"]))
-}
-
-fn check_advisories() -> Result<Outcome> {
-    with_cargo_deny(advisories::check)
-}
-
-/// Only where cargo-deny is installed: building it takes minutes.
-fn with_cargo_deny(check: impl FnOnce() -> Result<Outcome>) -> Result<Outcome> {
-    let installed = run::cargo(&["deny", "--version"])
-        .output()
-        .is_ok_and(|output| output.status.success());
-    if installed {
-        return check();
+/// Runs a check if its tool is there.
+pub(super) fn with(tool: Tool, check: impl FnOnce() -> Result<Outcome>) -> Result<Outcome> {
+    if has(&[tool]) {
+        check()
+    } else {
+        Ok(Outcome::Skipped)
     }
-    let how = "cargo-deny is not installed; `cargo install --locked cargo-deny` brings it";
-    Ok(Outcome::Skipped(how.into()))
 }
 
-fn build_plugins() -> Result<Outcome> {
-    eprintln!("$ cargo xtask plugins --all");
-    passed(plugins::build_all())
-}
-
-fn build_binaries() -> Result<Outcome> {
-    passed(build::all_tested())
-}
-
-/// Tests that start processes or simulate clusters have steps of their own: their crates say `test = false`. Examples
-/// are left out: clippy looks at them, and each would link all of hostd.
-fn unit() -> Result<Outcome> {
-    let units = ["--lib", "--bins", "--tests", "--no-fail-fast"];
-    let units = run(&mut build::tested("test", &units));
-    passed(units.and(run(&mut build::tested(
-        "test",
-        &["--doc", "--no-fail-fast"],
-    ))))
-}
-
-/// Three at a time: each runs three nodes and a load, and waits for them most of the time.
-fn cluster() -> Result<Outcome> {
-    let mut command = build::tested("test", &["--test", "stories"]);
-    passed(run(command.args(["--", "--test-threads=3"])))
-}
-
-/// One at a time: a client's three nodes and its own build are enough.
-fn conformance() -> Result<Outcome> {
-    let targets = [
-        "--test",
-        "clients",
-        "--test",
-        "exchanges",
-        "--test",
-        "languages",
-        "--test",
-        "libraries",
-        "--test",
-        "pages",
-        "--test",
-        "redis_suite",
-    ];
-    let mut command = build::tested("test", &targets);
-    passed(run(command.args(["--", "--test-threads=1"])))
+fn tests(build: Build, targets: &[&str], arguments: &[&str]) -> Result<Outcome> {
+    let mut cargo = build.cargo("test", targets);
+    passes(cargo.args(["--no-fail-fast", "--"]).args(arguments))
 }
 
 /// With the binaries that are built: tuned ones take an hour.
@@ -236,44 +292,39 @@ fn package() -> Result<Outcome> {
     // If the package cannot be installed here, the test writes the reason there.
     let skipped = tempfile::NamedTempFile::new()?;
     let mut test = Command::new(workspace_root().join("packaging/test"));
-    run(test.args([archive, package]).arg(skipped.path()))?;
+    passes(test.args([archive, package]).arg(skipped.path()))?;
     match std::fs::read_to_string(skipped.path())?.trim() {
         "" => Ok(Outcome::Passed),
-        why => Ok(Outcome::Skipped(why.to_owned())),
+        why => {
+            skip(why);
+            Ok(Outcome::Skipped)
+        }
     }
 }
 
-/// With what it prints.
-fn nemesis() -> Result<Outcome> {
-    let mut command = build::tested("test", &["--test", "nemesis"]);
-    passed(run(command.args(["--", "--nocapture"])))
-}
+#[cfg(test)]
+mod tests {
+    use super::super::named;
+    use super::*;
 
-/// Always the same seeds, so that a run shows whether the code has changed for the worse. The limit is for machines that are
-/// far slower than CI's, or busy.
-fn simulate() -> Result<Outcome> {
-    run(&mut build::tested("test", &["--test", "runs"]))?;
-    passed(run(&mut sim::simulator(&[
-        "--iterations",
-        "40",
-        "--minutes",
-        "20",
-    ])))
-}
+    /// A target with `test = false` runs only if a step names it.
+    #[test]
+    fn every_file_of_tests_is_in_a_suite() {
+        let steps = SHORT.iter().chain(LONG);
+        let run: Vec<_> = steps.flat_map(|step| step.targets).copied().collect();
+        for target in named::targets().unwrap() {
+            if target.flag.starts_with("--test=") && !target.is_tested {
+                assert!(run.contains(&&*target.flag), "no step has {}", target.flag);
+            }
+        }
+    }
 
-/// With the binaries that are built: without the features of tests, wasmtime would be compiled again.
-fn run_demo() -> Result<Outcome> {
-    eprintln!("$ cargo xtask demo");
-    passed(demo::run_built())
-}
-
-fn clippy() -> Result<Outcome> {
-    let targets = ["--all-targets", "--", "-D", "warnings"];
-    passed(run(&mut build::tested("clippy", &targets)))
-}
-
-/// With the features that clippy was given, so that no dependency is looked at again.
-fn doc() -> Result<Outcome> {
-    let mut command = build::tested("doc", &["--no-deps"]);
-    passed(run(command.env("RUSTDOCFLAGS", "-D warnings")))
+    #[test]
+    fn the_stories_of_the_short_suite_exist() {
+        let targets = named::targets().unwrap();
+        let stories = targets.iter().find(|it| it.flag == STORIES.targets[0]);
+        for name in SHORT_STORIES {
+            assert!(stories.unwrap().may_have(name), "{name}");
+        }
+    }
 }

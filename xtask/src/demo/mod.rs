@@ -286,7 +286,7 @@ fn leave_running(cluster: &mut Cluster, binaries: &Path) {
 fn say_what_is_next() {
     println!("\nNext:");
     println!("  cargo xtask demo --keep      the same, and the cluster stays for you to try");
-    println!("  cargo xtask test             every check that CI runs");
+    println!("  cargo xtask test             the tests that need only Rust");
     println!(
         "  less README.md               a five-minute tour; plugins/ticket is the service above"
     );

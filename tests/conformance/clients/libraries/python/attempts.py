@@ -42,7 +42,7 @@ def serve(attempt, threads=4):
             attempt(number)
         except AssertionError as error:
             say("wrong", number, repr(error))
-        except Exception as error:
+        except Exception as error:  # noqa: BLE001 - each library has errors of its own
             say("failed", number, repr(error))
         else:
             say("done", number)

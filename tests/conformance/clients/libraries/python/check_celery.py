@@ -1,9 +1,8 @@
 """Celery with Redis as its broker and for its results. The worker imports this file for its tasks."""
 
 import redis
-from celery import Celery, chord
-
 from attempts import PATIENCE, URL, expect, say, serve, wait_for, workers
+from celery import Celery, chord
 
 app = Celery("check_celery", broker=URL, backend=f"{URL}/1")
 

@@ -1,11 +1,10 @@
 """django-redis as Django's cache and as the store of its sessions."""
 
 import django
+from attempts import URL, expect, say, serve, wait_for
 from django.conf import settings
 from django.contrib.sessions.backends.cache import SessionStore
 from django.core.cache import cache
-
-from attempts import URL, expect, say, serve, wait_for
 
 settings.configure(
     SECRET_KEY="only for this test",

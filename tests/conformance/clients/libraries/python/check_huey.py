@@ -2,9 +2,8 @@
 
 import signal
 
-from huey import RedisHuey
-
 from attempts import PATIENCE, URL, expect, say, serve, workers
+from huey import RedisHuey
 
 huey = RedisHuey(url=URL)
 

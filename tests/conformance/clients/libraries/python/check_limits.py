@@ -1,11 +1,10 @@
 """Each strategy of limits, and Flask-Limiter. Every hit must be counted once."""
 
 import limits
+from attempts import URL, expect, say, serve, wait_for
 from flask import Flask
 from flask_limiter import Limiter
 from limits.strategies import STRATEGIES
-
-from attempts import URL, expect, say, serve, wait_for
 
 MANY = 1_000_000
 

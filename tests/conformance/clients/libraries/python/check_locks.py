@@ -1,9 +1,8 @@
 """Locks of redis-py and redlock-py. Threads read and write a counter under each, so two holders at once lose a count."""
 
 import redis
-from redlock import Redlock
-
 from attempts import PATIENCE, URL, expect, say, serve, wait_for
+from redlock import Redlock
 
 client = redis.Redis.from_url(URL)
 redlock = Redlock([URL])

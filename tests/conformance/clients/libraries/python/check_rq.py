@@ -3,9 +3,8 @@
 from datetime import timedelta
 
 import redis
-from rq import Queue, Retry, Worker
-
 from attempts import URL, expect, say, serve, wait_for, workers
+from rq import Queue, Retry, Worker
 
 
 def record(number):

@@ -1,0 +1,113 @@
+//! How steps went, and the summary of a run.
+
+use std::fmt::Write as _;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+
+use super::Outcome;
+
+/// A step that has ended.
+pub(super) struct Report {
+    name: &'static str,
+    outcome: Result<Outcome>,
+    /// What was skipped, and why.
+    skipped: Vec<String>,
+    time: Duration,
+}
+
+impl Report {
+    /// Runs a step, which adds to a list what it skips.
+    pub(super) fn of(
+        name: &'static str,
+        run: impl FnOnce(&mut Vec<String>) -> Result<Outcome>,
+    ) -> Self {
+        let (begin, mut skipped) = (Instant::now(), Vec::new());
+        Self {
+            name,
+            outcome: run(&mut skipped),
+            skipped,
+            time: begin.elapsed(),
+        }
+    }
+
+    pub(super) fn has_failed(&self) -> bool {
+        self.outcome.is_err()
+    }
+
+    pub(super) fn say_end(&self) {
+        let (name, word) = (self.name, self.word());
+        println!("=== {name} {word} after {}", minutes(self.time));
+    }
+
+    fn word(&self) -> &'static str {
+        match self.outcome {
+            Ok(Outcome::Passed) => "passed",
+            Ok(Outcome::Skipped) => "skipped",
+            Err(_) => "FAILED",
+        }
+    }
+}
+
+/// A line for each step and for each test that was skipped. The last line counts the steps.
+pub(super) fn summary(reports: &[Report], total: Duration) -> String {
+    let mut text = String::from("\n=== summary\n");
+    for report in reports {
+        let (word, time) = (report.word(), minutes(report.time));
+        let error = report.outcome.as_ref().err();
+        let error = error.map_or(String::new(), |error| format!("  {error:#}"));
+        let _ = writeln!(text, "{word:>8}  {:<12} {time:>9}{error}", report.name);
+        for reason in &report.skipped {
+            let _ = writeln!(text, "{:>12}{reason}", "");
+        }
+    }
+    let count = |word| reports.iter().filter(|it| it.word() == word).count();
+    let _ = writeln!(text, "all steps took {}", minutes(total));
+    if count("skipped") > 0 {
+        let _ = write!(text, "{} skipped, ", count("skipped"));
+    }
+    let (passed, failed) = (count("passed"), count("FAILED"));
+    let _ = writeln!(text, "{passed} passed, {failed} failed");
+    text
+}
+
+/// An error if a step has failed.
+pub(super) fn verdict(reports: &[Report]) -> Result<()> {
+    let failed = reports.iter().filter(|report| report.has_failed());
+    let names: Vec<_> = failed.map(|report| report.name).collect();
+    ensure!(names.is_empty(), "failed: {}", names.join(", "));
+    Ok(())
+}
+
+fn minutes(time: Duration) -> String {
+    let seconds = time.as_secs();
+    if seconds < 60 {
+        format!("{:.1} s", time.as_secs_f64())
+    } else {
+        format!("{} m {} s", seconds / 60, seconds % 60)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_summary_names_skipped_tests_and_only_a_failure_is_an_error() {
+        let mut reports = vec![
+            Report::of("package", |_| Ok(Outcome::Skipped)),
+            Report::of("conformance", |skipped| {
+                skipped.push("skipped c: clang-19 is missing".into());
+                Ok(Outcome::Passed)
+            }),
+        ];
+        let text = summary(&reports, Duration::ZERO);
+        assert!(text.contains("c: clang-19 is missing\n"), "{text}");
+        assert!(text.ends_with("\n1 skipped, 1 passed, 0 failed\n"));
+        assert!(verdict(&reports).is_ok());
+
+        reports[0] = Report::of("unit", |_| anyhow::bail!("a test fails"));
+        assert!(summary(&reports, Duration::ZERO).ends_with("\n1 passed, 1 failed\n"));
+        assert_eq!(verdict(&reports).unwrap_err().to_string(), "failed: unit");
+    }
+}
