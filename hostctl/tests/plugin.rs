@@ -36,6 +36,8 @@ fn replies() {
         }
     }
     trycmd::TestCases::new()
+        .insert_var("[VERSION]", env!("CARGO_PKG_VERSION"))
+        .unwrap()
         .case(place.path().join("*.trycmd"))
         .run();
 }

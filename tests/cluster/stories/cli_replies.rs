@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use cluster_tests::{Cluster, target_directory};
 use serde_json::Value;
 
-use crate::live_plugins::{fixture, with_version};
+use crate::live_plugins::{VERSION, fixture, with_version};
 use crate::support::{make_wrong, set, story};
 
 /// Fields of JSON documents that differ from run to run.
@@ -105,8 +105,8 @@ impl<'a> Terminal<'a> {
         file.to_string_lossy().into_owned()
     }
 
-    /// Replaces addresses, directories, digests and times of this run by texts of the same length, so that tables keep
-    /// their form.
+    /// Replaces addresses, directories, digests and times of this run, and hostd's version, by texts of the same length,
+    /// so that tables keep their form.
     fn settled(&self, text: &str) -> Result<String> {
         let mut text = text.to_owned();
         for id in self.cluster.ids() {
@@ -127,7 +127,7 @@ impl<'a> Terminal<'a> {
                 text = text.replace(shown, &"x".repeat(digits));
             }
         }
-        Ok(times_settled(&text))
+        Ok(times_settled(&text.replace(VERSION, "X.Y.Z")))
     }
 
     /// The digests of all components that the cluster has.

@@ -1,4 +1,4 @@
-//! Upgrades hostd node by node. The present version without the newest rules is used as the old version.
+//! Upgrades hostd node by node. The present version without its newer rules is used as the old version.
 
 use std::path::Path;
 
@@ -8,18 +8,15 @@ use serde_json::Value;
 
 use crate::support::{Load, Resp, reason, story};
 
-/// The versions of the rules before the newest one, and the newest, from what a node can honour.
-fn two_newest(cluster: &Cluster) -> Result<[u64; 2]> {
+/// The rules of the old version: the last ones without databases, which today's kv needs.
+const OLD_RULES: u64 = 10;
+
+/// The newest rules that a node knows.
+fn newest(cluster: &Cluster) -> Result<u64> {
     let status = cluster.hostctl().json(&["status"])?;
     let honours = status[0]["honours"].as_array().context("no honours")?;
-    let rules: Vec<u64> = honours
-        .iter()
-        .filter_map(|one| one["rules"].as_u64())
-        .collect();
-    rules
-        .last_chunk()
-        .copied()
-        .context("there are no older rules to upgrade from")
+    let rules = honours.iter().filter_map(|one| one["rules"].as_u64());
+    rules.max().context("it knows no rules")
 }
 
 /// The rules in force, as each node that answers has them.
@@ -32,7 +29,7 @@ fn rules(cluster: &Cluster) -> Result<Vec<u64>> {
         .collect())
 }
 
-/// The plugin kv of commit af22b3f. Today's needs the newest rules.
+/// The plugin kv of commit af22b3f. Today's needs newer rules.
 const OLD_KV: &str = "stories/data/kv-af22b3f.wasm";
 
 fn as_old(launch: &mut Launch, old: u64) {
@@ -50,7 +47,7 @@ fn a_cluster_is_upgraded_node_by_node_and_then_follows_newer_rules() {
         // A temporary node shows which rules this hostd knows.
         let launch = cluster.launch(9)?;
         cluster.start(launch)?;
-        let [old, new] = two_newest(cluster)?;
+        let (old, new) = (OLD_RULES, newest(cluster)?);
         cluster.node(9)?.stop(PATIENCE)?;
         cluster.forget(9);
 

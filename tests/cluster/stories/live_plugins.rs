@@ -35,6 +35,14 @@ pub(crate) fn with_version(cluster: &Cluster, name: &str, from: &str, to: &str) 
     Ok(file)
 }
 
+/// The version of hostd, and of the plugins that come with it.
+pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// [`VERSION`] with another first digit: [`with_version`] needs a text of the same length.
+fn later_version(major: u8) -> String {
+    format!("{major}{}", &VERSION[1..])
+}
+
 pub(crate) fn plugin(cluster: &Cluster, words: &[&str]) -> Result<Answer> {
     cluster
         .hostctl()
@@ -89,7 +97,7 @@ fn joined(thread: JoinHandle<Result<Answer>>) -> Result<Answer> {
 const ROUNDS: usize = 20;
 
 fn back_and_forth(cluster: &Cluster, load: &Load) -> Result<()> {
-    let next = with_version(cluster, "ticket", "0.1.0", "0.2.0")?;
+    let next = with_version(cluster, "ticket", VERSION, &later_version(8))?;
     for round in 0..ROUNDS {
         let told = file_ok(cluster, "upgrade", &next)?;
         let expected = if round == 0 {
@@ -98,12 +106,15 @@ fn back_and_forth(cluster: &Cluster, load: &Load) -> Result<()> {
             "rolled back"
         };
         ensure!(
-            is_done(&told, expected, "ticket 0.2.0"),
+            is_done(&told, expected, &format!("ticket {}", later_version(8))),
             "{told}, not {expected}"
         );
         load.wait_for_more(20)?;
         let told = plugin_ok(cluster, &["rollback", "ticket"])?;
-        ensure!(is_done(&told, "rolled back", "ticket 0.1.0"), "{told}");
+        ensure!(
+            is_done(&told, "rolled back", &format!("ticket {VERSION}")),
+            "{told}"
+        );
         load.wait_for_more(20)?;
     }
     Ok(())
@@ -142,7 +153,7 @@ fn twenty_upgrades_and_rollbacks_while_a_follower_is_down_fail_no_call() {
         let follower = cluster.follower()?;
         cluster.node(follower)?.kill()?;
         back_and_forth(cluster, &load)?;
-        let next = with_version(cluster, "ticket", "0.1.0", "0.3.0")?;
+        let next = with_version(cluster, "ticket", VERSION, &later_version(9))?;
         file_ok(cluster, "upgrade", &next)?;
         cluster.restart(follower)?;
         cluster.wait_voters(3)?;
@@ -181,7 +192,7 @@ fn the_leader_dies_while_a_version_is_compiled() {
     story(3, |cluster| {
         // A component that compiles slowly, so that the leader is killed while the nodes compile it.
         let slow = cluster.directory().join("slow.wasm");
-        let ticket = std::fs::read(with_version(cluster, "ticket", "0.1.0", "0.2.0")?)?;
+        let ticket = std::fs::read(with_version(cluster, "ticket", VERSION, &later_version(8))?)?;
         std::fs::write(&slow, costly::beside(&ticket, &costly::slow()))?;
         let load = Load::crowd(cluster)?;
         let asked = asked_to_activate(cluster);
@@ -199,7 +210,7 @@ fn the_leader_dies_while_a_version_is_compiled() {
 #[test]
 fn the_leader_dies_while_a_version_is_activated() {
     story(3, |cluster| {
-        let next = with_version(cluster, "ticket", "0.1.0", "0.2.0")?;
+        let next = with_version(cluster, "ticket", VERSION, &later_version(8))?;
         file_ok(cluster, "upgrade", &next)?;
         let load = Load::crowd(cluster)?;
         // In each round, the leader is killed at another moment of the activation.

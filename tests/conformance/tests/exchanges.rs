@@ -3,7 +3,7 @@
 //! A script in `scripts/` has a command on each line. `send "PING\r\n"` sends exactly these bytes, and `ask set k v`
 //! sends a command as clients encode it. Both print the answer. A prefix, as in `other: ask get k`, names another
 //! connection. `closed` prints whether the node has closed the connection. Each script has its own node.
-//! `UPDATE_GOLDENFILES=1` writes the present answers into the scripts.
+//! hostd's version is shown as `X.Y.Z`. `UPDATE_GOLDENFILES=1` writes the present answers into the scripts.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -110,7 +110,8 @@ impl Runner for Exchange {
         for line in self.answers(&name)?.split_inclusive(|byte| *byte == b'\n') {
             writeln!(shown, "{}", line.escape_ascii())?;
         }
-        Ok(shown)
+        let bulk = |text: &str| format!("${}\\r\\n\n{text}\\r\\n\n", text.len());
+        Ok(shown.replace(&bulk(env!("CARGO_PKG_VERSION")), &bulk("X.Y.Z")))
     }
 }
 

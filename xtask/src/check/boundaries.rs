@@ -5,6 +5,9 @@ use cluster_tests::workspace_root;
 
 use crate::run;
 
+/// The plugin log. Another crate has the same name.
+const LOG: &str = concat!("log@", env!("CARGO_PKG_VERSION"));
+
 /// (from, never to)
 const RULES: &[(&str, &str)] = &[
     ("hostd-protocol", "tokio"),
@@ -26,9 +29,8 @@ const RULES: &[(&str, &str)] = &[
     ("kv", "hostd-machine"),
     ("secrets", "tokio"),
     ("secrets", "hostd-machine"),
-    // There is another crate of this name.
-    ("log@0.1.0", "tokio"),
-    ("log@0.1.0", "hostd-machine"),
+    (LOG, "tokio"),
+    (LOG, "hostd-machine"),
     ("timeseries", "tokio"),
     ("timeseries", "hostd-machine"),
     ("orset", "tokio"),
