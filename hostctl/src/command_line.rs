@@ -8,8 +8,9 @@ use hostd_install::escaped;
 use crate::args::Arguments;
 
 /// Reads them. Ends the process if they are wrong, or ask for help.
-pub(crate) fn read() -> Arguments {
+pub(crate) fn read(version: &'static str) -> Arguments {
     let command = with_variables(Arguments::command(), |name| std::env::var_os(name));
+    let command = command.version(version);
     parse(command, std::env::args_os()).unwrap_or_else(|error| error.exit())
 }
 

@@ -15,6 +15,8 @@ use tempfile::TempDir;
 #[test]
 fn without_a_server() {
     trycmd::TestCases::new()
+        .insert_var("[VERSION]", env!("CARGO_PKG_VERSION"))
+        .unwrap()
         .env("HOSTCTL_SERVER", "127.0.0.1:1")
         .env("HOSTCTL_PKI", "./data/pki")
         .case("tests/cmd/*.trycmd");

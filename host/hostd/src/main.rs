@@ -37,7 +37,7 @@ fn main() -> ExitCode {
 }
 
 fn run() -> ExitCode {
-    let mut options = Options::from_command_line();
+    let mut options = Options::from_command_line_with_version(hostd_version::version!());
     match options.command.take() {
         Some(Command::Dev(options)) => return develop(options),
         Some(Command::RecoverCluster(options)) => return recover_cluster(options),

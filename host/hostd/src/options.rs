@@ -263,9 +263,14 @@ pub enum LogFormat {
 impl Options {
     /// Reads the command line and the environment. Ends the process if it is wrong, or asks for help.
     pub fn from_command_line() -> Self {
+        Self::from_command_line_with_version(env!("CARGO_PKG_VERSION"))
+    }
+
+    /// As [`Options::from_command_line`], with the text that `--version` prints.
+    pub fn from_command_line_with_version(version: &'static str) -> Self {
         let mut quoted = None;
         let variable = |name: &OsStr| std::env::var_os(name);
-        let mut command = read_variables(Self::command(), &variable, &mut quoted);
+        let mut command = read_variables(Self::command().version(version), &variable, &mut quoted);
         if let Some(name) = quoted {
             let message = format!(
                 "the value of {name} is in quotes, and they are part of it: write it without the quotes"

@@ -3,9 +3,10 @@
 
 use std::fmt::Write as _;
 use std::path::Path;
+use std::process::Command;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use cluster_tests::{Cluster, target_directory};
+use cluster_tests::{Artifacts, Cluster, target_directory};
 use serde_json::Value;
 
 use crate::live_plugins::{VERSION, fixture, with_version};
@@ -284,6 +285,22 @@ fn times_settled(text: &str) -> String {
         rest = &rest[taken..];
     }
     settled
+}
+
+#[test]
+fn of_the_version() -> Result<()> {
+    let artifacts = Artifacts::locate()?;
+    for (name, program) in [("hostd", artifacts.hostd), ("hostctl", artifacts.hostctl)] {
+        for flag in ["-V", "--version"] {
+            let printed = String::from_utf8(Command::new(&program).arg(flag).output()?.stdout)?;
+            let start = format!("{name} {VERSION} (");
+            ensure!(
+                printed.starts_with(&start) && printed.ends_with(")\n"),
+                "{printed}"
+            );
+        }
+    }
+    Ok(())
 }
 
 #[test]

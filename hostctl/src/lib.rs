@@ -1,0 +1,95 @@
+//! `hostctl`, the command line of hostd. Each command has its own file, which calls the client library and prints the answer
+//! as text or JSON.
+//!
+//! Exit codes: 0 done; 2 wrong usage; otherwise see [`CallError::exit_code`](hostd_protocol::CallError::exit_code).
+
+#![forbid(unsafe_code)]
+#![cfg_attr(not(test), warn(clippy::unwrap_used))]
+
+mod advice;
+mod args;
+mod bench;
+mod beneath;
+mod call;
+mod command_line;
+mod commands;
+mod completion;
+mod connect;
+mod exit;
+mod follow;
+mod import;
+mod input;
+mod log;
+mod member;
+mod names;
+mod output;
+mod pki;
+mod plugin;
+mod policy;
+mod pull;
+mod reply;
+mod revocation;
+#[cfg_attr(not(feature = "seal"), path = "unsealed.rs")]
+mod seal;
+mod snapshot;
+mod status;
+mod stop;
+mod store;
+mod template;
+mod token;
+mod user;
+mod verify;
+mod watch;
+
+use std::process::ExitCode;
+
+use clap::CommandFactory;
+
+use args::{Arguments, Command};
+use exit::Exit;
+
+/// Runs the command line of this process. `version` is what `--version` prints.
+pub fn run(version: &'static str) -> ExitCode {
+    let Arguments { global, command } = command_line::read(version);
+    let done = match command {
+        Command::Call(call) => run_here(call::run(&global, call)),
+        Command::Commands(commands) => run_here(commands::run(&global, commands)),
+        Command::Status(status) => run_here(status::run(&global, status)),
+        Command::Verify => run_here(verify::run(&global)),
+        Command::Watch(watch) => run_here(watch::run(&global, watch)),
+        Command::Follow(follow) => run_here(follow::run(&global, follow)),
+        Command::Member(member) => run_here(member::run(&global, member)),
+        Command::Pki(command) => pki::run(&global, command),
+        Command::Policy(command) => run_here(policy::run(&global, command)),
+        Command::User(command) => run_here(user::run(&global, command)),
+        Command::Bench(arguments) => bench::run(&global, arguments),
+        Command::Log(command) => log::run(&global, command),
+        Command::Plugin(command) => plugin::run(&global, command),
+        Command::Completion { shell } => completion::run(shell),
+        Command::InstallFiles(to) => {
+            hostd_install::install_files(Arguments::command(), &to).map_err(Exit::Io)
+        }
+        Command::Token(command) => run_here(token::run(&global, command)),
+        Command::Snapshot(command) => run_here(snapshot::run(&global, command)),
+        Command::Store(store) => run_here(store::run(&global, store)),
+        Command::Pull(pull) => pull::run(&global, pull),
+        Command::Import(import) => run_here(import::run(&global, import)),
+    };
+    let code = match done {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(exit) => exit.report(),
+    };
+    output::flush();
+    code
+}
+
+/// Runs a command that makes few calls, for which one thread is enough.
+fn run_here(command: impl Future<Output = Result<(), Exit>>) -> Result<(), Exit> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    let ended = runtime.block_on(command);
+    // A thread may still wait for the reader of its output.
+    runtime.shutdown_background();
+    ended
+}
