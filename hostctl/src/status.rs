@@ -122,6 +122,7 @@ fn text(
         .into_iter()
         .chain(problems(certificates))
         .chain(removed(rows))
+        .chain(mixed_versions(rows))
         .chain(newer_rules(rows));
     for line in notes {
         page.wrapped("", &line);
@@ -205,6 +206,19 @@ fn wrong_clocks(clocks: &ClockComparison) -> Vec<String> {
         ));
     }
     lines
+}
+
+/// Which nodes run which version, if they differ. A narrow terminal has no room for that column.
+fn mixed_versions(rows: &[NodeStatus]) -> Option<String> {
+    let mut versions = BTreeMap::<_, Vec<_>>::new();
+    for row in rows.iter().filter(|row| row.reachable) {
+        versions.entry(&row.version).or_default().push(row);
+    }
+    let versions: Vec<_> = versions
+        .iter()
+        .map(|(version, rows)| format!("{version} on {}", nodes(rows)))
+        .collect();
+    (versions.len() > 1).then(|| format!("the versions of hostd differ: {}", versions.join("; ")))
 }
 
 /// The nodes that still run an older hostd during an upgrade. The cluster follows new rules once every member knows them.

@@ -474,7 +474,8 @@ impl FakeService {
             .map(|member| NodeStatus {
                 id: member.id,
                 address: format!("10.0.0.{}:11001", member.id),
-                version: "0.1.0".into(),
+                // The last member still runs an older hostd.
+                version: if member.id == 3 { "0.1.0" } else { "0.3.0" }.into(),
                 role: match member.id {
                     id if id == removed => Role::Unknown,
                     id if id == leader => Role::Leader,
@@ -488,7 +489,6 @@ impl FakeService {
                 checkpoint: 100,
                 digest: "ab".repeat(32),
                 engine: Some(engine(4)),
-                // The last member still runs an older hostd.
                 honours: match member.id {
                     3 => vec![engine(4)],
                     _ => vec![engine(4), engine(5)],
