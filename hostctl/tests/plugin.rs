@@ -42,7 +42,8 @@ fn replies() {
         .run();
 }
 
-/// A directory in which an author types commands, and a target directory that all tests share.
+/// A directory in which an author types commands, with a copy of `hostctl` and nothing else of hostd, and a target
+/// directory that all tests share.
 struct Author {
     place: TempDir,
 }
@@ -66,6 +67,11 @@ impl Author {
             Err(error) if error.kind() != std::io::ErrorKind::AlreadyExists => panic!("{error}"),
             _ => {}
         }
+        // Not `std::fs::copy`: a process that another test starts meanwhile would inherit the open file, and a file that is
+        // open for writing cannot be run.
+        let mut copy = Command::new("cp");
+        copy.arg(env!("CARGO_BIN_EXE_hostctl")).arg(place.path());
+        assert!(copy.status().unwrap().success());
         Self { place }
     }
 
@@ -73,8 +79,16 @@ impl Author {
         Path::new(env!("CARGO_TARGET_TMPDIR")).join("plugin-authors")
     }
 
+    fn path(&self, file: &str) -> PathBuf {
+        self.place.path().join(file)
+    }
+
+    fn read(&self, file: &str) -> String {
+        std::fs::read_to_string(self.path(file)).unwrap()
+    }
+
     fn hostctl(&self, arguments: &[&str]) -> Said {
-        let output = Command::new(env!("CARGO_BIN_EXE_hostctl"))
+        let output = Command::new(self.path("hostctl"))
             .args(arguments)
             .current_dir(self.place.path())
             .env("CARGO_TARGET_DIR", Self::target())
@@ -97,20 +111,18 @@ impl Author {
 
     /// Replaces a part of a file.
     fn edit(&self, file: &str, old: &str, new: &str) {
-        let path = self.place.path().join(file);
-        let text = std::fs::read_to_string(&path).unwrap();
+        let text = self.read(file);
         assert!(text.contains(old), "{file} has no {old:?}");
-        std::fs::write(path, text.replacen(old, new, 1)).unwrap();
+        std::fs::write(self.path(file), text.replacen(old, new, 1)).unwrap();
     }
 }
 
 #[test]
 fn a_new_plugin_builds_and_passes_its_tests() {
     let author = Author::new();
-    let checkout = Path::new(HERE).join("..");
-    let checkout = checkout.to_str().unwrap();
-    let made = author.done(&["plugin", "new", "page-votes", "--sdk", checkout]);
-    assert!(made.contains("SDK: "), "{made}");
+    author.done(&["plugin", "new", "made", "--name", "page-votes"]);
+    // The crate does not depend on its place.
+    std::fs::rename(author.path("made"), author.path("page-votes")).unwrap();
 
     // The new crate builds and passes its tests unchanged.
     let built = author.done(&["plugin", "build", "page-votes"]);
@@ -127,6 +139,16 @@ fn a_new_plugin_builds_and_passes_its_tests() {
         author.done(&["plugin", "check", file.to_str().unwrap()]),
         built
     );
+
+    // All of hostd's crates that it needs, also for `cargo test`, come from its own directory.
+    let lock: toml_edit::DocumentMut = author.read("page-votes/Cargo.lock").parse().unwrap();
+    let packages = lock["package"].as_array_of_tables().unwrap().iter();
+    let ours: Vec<_> = packages
+        .filter(|package| package["name"].as_str().unwrap().starts_with("hostd"))
+        .collect();
+    assert!(ours.iter().all(|package| !package.contains_key("source")));
+    let has = |name| ours.iter().any(|one| one["name"].as_str() == Some(name));
+    assert!(has("hostd-machine") && !has("hostd-replica"), "{lock}");
 
     // A changed reply is shown as a difference until it is blessed. The crate builds with the new version although
     // `Cargo.lock` has the old one.
@@ -183,17 +205,38 @@ fn a_new_plugin_builds_and_passes_its_tests() {
 }
 
 #[test]
-fn a_crate_inside_a_checkout_uses_the_sdk_there() {
+fn the_sdk_of_a_crate_is_replaced_by_that_of_hostctl() {
+    const VERSION: &str = env!("CARGO_PKG_VERSION");
     let author = Author::new();
-    let checkout = author.place.path().canonicalize().unwrap();
-    let sdk = checkout.join("guest-sdk");
-    std::fs::create_dir(&sdk).unwrap();
-    std::fs::write(sdk.join("Cargo.toml"), "[package]\nname = \"hostd-sdk\"\n").unwrap();
-    let made = author.done(&["plugin", "new", "deep/inside", "-o", "json"]);
-    let made: Value = serde_json::from_str(&made).unwrap();
-    assert_eq!(made["sdk"]["path"], sdk.to_str().unwrap());
-    assert_eq!(made["name"], "inside");
-    let manifest = std::fs::read_to_string(checkout.join("deep/inside/Cargo.toml")).unwrap();
-    let testing = format!("hostd-testing = {{ path = {:?} }}\n", sdk.join("testing"));
-    assert!(manifest.contains(&testing), "{manifest}");
+    author.done(&["plugin", "new", "votes"]);
+    let manifest = author.read("votes/Cargo.toml");
+
+    // A crate with an older copy.
+    author.edit("votes/hostd-sdk/Cargo.toml", VERSION, "0.0.1");
+    let obsolete = author.path("votes/hostd-sdk/guest-sdk/src/obsolete.rs");
+    std::fs::write(&obsolete, "").unwrap();
+    let told = author.done(&["plugin", "sdk", "votes"]);
+    let expected = format!("SDK {VERSION} in votes/hostd-sdk now (it was 0.0.1)");
+    assert!(told.contains(&expected), "{told}");
+    assert!(!obsolete.exists());
+    assert!(author.read("votes/hostd-sdk/Cargo.toml").contains(VERSION));
+    assert_eq!(author.read("votes/Cargo.toml"), manifest);
+
+    // A crate that depends on a checkout gets a copy, but not in place of the author's own files.
+    let checkout = Path::new(HERE).parent().unwrap().canonicalize().unwrap();
+    let checkout = checkout.to_str().unwrap();
+    author.done(&["plugin", "new", "old", "--name", "votes", "--sdk", checkout]);
+    let old = author.read("old/Cargo.toml");
+    assert!(old.contains(&format!("\"{checkout}/guest-sdk/testing\"")));
+    std::fs::create_dir(author.path("old/hostd-sdk")).unwrap();
+    std::fs::write(author.path("old/hostd-sdk/README.md"), "mine").unwrap();
+    let said = author.hostctl(&["plugin", "sdk", "old"]);
+    assert_eq!(said.code, 2);
+    assert!(said.error.contains("move it away"), "{}", said.error);
+    assert_eq!(author.read("old/hostd-sdk/README.md"), "mine");
+    assert_eq!(author.read("old/Cargo.toml"), old);
+    std::fs::remove_dir_all(author.path("old/hostd-sdk")).unwrap();
+    author.done(&["plugin", "sdk", "old"]);
+    assert_eq!(author.read("old/Cargo.toml"), manifest);
+    assert!(author.path("old/hostd-sdk/guest-sdk/src/lib.rs").exists());
 }

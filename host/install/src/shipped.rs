@@ -7,9 +7,6 @@ use std::path::{Path, PathBuf};
 /// Directories of shipped plugins, seen from the directory of the program: installed, and in a checkout's `target`.
 const PLUGINS: [&str; 2] = ["../lib/hostd/plugins", "../plugins"];
 
-/// The SDK's sources, seen from the directory of the program.
-const SDK: &str = "../lib/hostd/sdk";
-
 /// A name that no shipped plugin has.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnknownPlugin {
@@ -43,12 +40,6 @@ impl std::error::Error for UnknownPlugin {}
 /// Lists the shipped plugins if there is neither.
 pub fn plugin_file(named: &Path) -> Result<PathBuf, UnknownPlugin> {
     find(named, program_directory().as_deref())
-}
-
-/// The SDK that was installed with the program that runs: a directory like a checkout of hostd.
-pub fn sdk() -> Option<PathBuf> {
-    let sdk = program_directory()?.join(SDK).canonicalize().ok()?;
-    sdk.is_dir().then_some(sdk)
 }
 
 fn program_directory() -> Option<PathBuf> {

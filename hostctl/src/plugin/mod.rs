@@ -1,4 +1,4 @@
-//! `hostctl plugin`: one file for each subcommand. Those for authors (`new`, `build`, `test`, `check`, `world`) need no server.
+//! `hostctl plugin`: one file for each subcommand. Those for authors (`new`, `sdk`, `build`, `test`, `check`, `world`) need no server.
 
 mod activate;
 mod build;
@@ -11,11 +11,13 @@ mod new;
 mod package;
 mod remove;
 mod rollback;
+mod sdk;
 mod show;
 mod test;
 mod wit;
 mod world;
 
+use std::io;
 use std::path::Path;
 use std::time::Duration;
 
@@ -59,6 +61,8 @@ pub(crate) enum Command {
     Limits(limits::Limits),
     /// Make the crate of a new plugin, with code and tests to start from
     New(new::New),
+    /// Update the SDK in a plugin's crate to the one of this hostctl
+    Sdk(sdk::Sdk),
     /// Build a plugin's crate into a component
     Build(build::Build),
     /// Build a plugin's crate and run its test scripts
@@ -80,6 +84,7 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
         Command::Remove(remove) => run_here(remove::run(global, remove)),
         Command::Limits(limits) => run_here(limits::run(global, limits)),
         Command::New(new) => new::run(global, new),
+        Command::Sdk(sdk) => sdk::run(global, sdk),
         Command::Build(build) => build::run(global, build),
         Command::Test(test) => test::run(global, test),
         Command::Check(check) => check::run(global, check),
@@ -110,6 +115,16 @@ fn read(file: &Path) -> Result<Vec<u8>, Exit> {
         Exit::Usage(format!(
             "cannot read {file}: {error}; name a file that `hostctl plugin build` made"
         ))
+    })
+}
+
+/// Writes a file, and makes its directory. The error names the file.
+fn write_file(path: &Path, content: &[u8]) -> io::Result<()> {
+    let written = std::fs::create_dir_all(path.parent().unwrap_or(Path::new("")))
+        .and_then(|()| std::fs::write(path, content));
+    written.map_err(|error| {
+        let message = format!("cannot write {}: {error}", path.display());
+        io::Error::new(error.kind(), message)
     })
 }
 

@@ -15,6 +15,7 @@ pub(super) fn build(directory: &Path, release: bool) -> Result<Plugin, Exit> {
             directory.display()
         )));
     }
+    super::sdk::note_other_version(directory);
     let failed = |error| Exit::Build(format!("{error:#}").trim().to_owned());
     let toolchain = hostd_plugin_build::find(directory).map_err(failed)?;
     output::note(&format!("building with {toolchain}"));

@@ -1,12 +1,11 @@
 //! `hostctl plugin world`: writes the interface files from which plugins in other languages than Rust are built.
 
-use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use serde_json::json;
 use wit_bindgen_core::Files;
 
-use super::wit;
+use super::{wit, write_file};
 use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::output;
@@ -29,13 +28,7 @@ pub(super) fn run(global: &Global, arguments: World) -> Result<(), Exit> {
     let directory = &arguments.directory;
     let mut files = Vec::new();
     let mut write = |name: String, content: &[u8]| {
-        let path = directory.join(&name);
-        let written = std::fs::create_dir_all(path.parent().unwrap_or(Path::new("")))
-            .and_then(|()| std::fs::write(&path, content));
-        written.map_err(|error| {
-            let message = format!("cannot write {}: {error}", path.display());
-            io::Error::new(error.kind(), message)
-        })?;
+        write_file(&directory.join(&name), content)?;
         files.push(name);
         Ok::<_, Exit>(())
     };

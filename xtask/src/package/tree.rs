@@ -33,7 +33,7 @@ const FILES: [(&str, &str); 11] = [
     ("packaging/dashboard.json", "share/hostd/dashboard.json"),
 ];
 
-/// What a plugin's crate needs of this repository: the SDK, and the real machine for its tests.
+/// The SDK, and the real machine for its tests. Crates that hostctl 0.2.0 made depend on them by their installed path.
 const SDK: [&str; 7] = [
     "Cargo.toml",
     "Cargo.lock",

@@ -28,7 +28,8 @@ impl Problem {
         Self {
             code: "wrong_type",
             message,
-            advice: "build it with the hostd-sdk of the hostd version that is to run it".into(),
+            advice: "build it with the SDK of the hostd that is to run it: `hostctl plugin sdk`"
+                .into(),
         }
     }
 }
@@ -82,7 +83,7 @@ fn instead_of(import: &str) -> &'static str {
         "build for WASI 0.2; docs/other-languages.md lists what plugins can use of it. Build a crate in Rust with \
          `hostctl plugin build`, which needs no WASI"
     } else if import.starts_with("hostd:") {
-        "build it with the hostd-sdk of the hostd version that is to run it"
+        "build it with the SDK of the hostd that is to run it: `hostctl plugin sdk`"
     } else {
         "remove the code or the dependency that imports it; a plugin can use only the functions of hostd-sdk"
     }

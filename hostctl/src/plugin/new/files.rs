@@ -1,10 +1,12 @@
 //! The files of a new crate. They are in `templates/plugin` as they come out, but for the names.
 
-use std::io;
 use std::path::Path;
 
 use super::name::Name;
 use super::sdk::Sdk;
+use crate::exit::Exit;
+use crate::plugin::sdk::sources;
+use crate::plugin::write_file;
 
 const FILES: [(&str, &str); 7] = [
     (
@@ -35,7 +37,7 @@ const FILES: [(&str, &str); 7] = [
 ];
 
 /// Writes them, and tells which they are.
-pub(super) fn write(directory: &Path, name: &Name, sdk: &Sdk) -> io::Result<Vec<&'static str>> {
+pub(super) fn write(directory: &Path, name: &Name, sdk: &Sdk) -> Result<Vec<&'static str>, Exit> {
     let [sdk_itself, testing] = sdk.dependencies();
     for (path, template) in FILES {
         let text = template
@@ -43,16 +45,15 @@ pub(super) fn write(directory: &Path, name: &Name, sdk: &Sdk) -> io::Result<Vec<
             .replace("@TYPE@", &name.type_name())
             .replace("@SDK@", &sdk_itself)
             .replace("@TESTING@", &testing);
-        let path = directory.join(path);
-        if let Some(parent) = path.parent() {
-            std::fs::create_dir_all(parent)?;
-        }
-        std::fs::write(path, text)?;
+        write_file(&directory.join(path), text.as_bytes())?;
     }
     let mut files: Vec<_> = FILES.iter().map(|(path, _)| *path).collect();
     if let Some(lock) = sdk.lock_file() {
-        std::fs::copy(lock, directory.join("Cargo.lock"))?;
+        write_file(&directory.join("Cargo.lock"), lock.as_bytes())?;
         files.push("Cargo.lock");
+    }
+    if let Sdk::Copy = sdk {
+        sources::copy_into(directory)?;
     }
     Ok(files)
 }

@@ -2,7 +2,6 @@
 
 mod files;
 mod name;
-mod repository;
 mod sdk;
 
 use std::path::{Path, PathBuf};
@@ -22,8 +21,8 @@ Examples:
   hostctl plugin new . --name votes
   hostctl plugin new ~/votes --sdk ~/src/hostd
 
-The crate depends on hostd-sdk: with --sdk, on the one in that checkout; inside a checkout of hostd, \
-on the one there; else on the one that was installed with hostctl, or that it was built from.")]
+The crate gets a copy of the SDK in DIR/hostd-sdk, so it builds wherever it is cloned. `hostctl plugin sdk` updates \
+that copy.")]
 pub(crate) struct New {
     /// The directory, which is made, or is empty
     #[arg(value_name = "DIR")]
@@ -33,7 +32,7 @@ pub(crate) struct New {
     #[arg(long)]
     name: Option<String>,
 
-    /// A checkout of hostd, whose SDK the crate is to use
+    /// Use the SDK in this checkout of hostd instead of a copy
     #[arg(long, value_name = "PATH")]
     sdk: Option<PathBuf>,
 }
@@ -47,14 +46,14 @@ pub(super) fn run(global: &Global, new: New) -> Result<(), Exit> {
     is_free(&directory)?;
     let sdk = match &new.sdk {
         Some(path) => Sdk::at(path)?,
-        None => Sdk::near(&directory),
+        None => Sdk::Copy,
     };
     let files = files::write(&directory, &name, &sdk)?;
     match global.output {
         Format::Json => output::json(&json!({
             "directory": directory.to_string_lossy(),
             "name": name.as_str(),
-            "sdk": sdk.to_json(),
+            "sdk": sdk.to_json(&directory),
             "files": files,
         }))?,
         Format::Text => output::lines(&next_steps(&new.directory, &name, &sdk, &files))?,

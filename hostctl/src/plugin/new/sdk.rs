@@ -5,116 +5,74 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
-use super::repository::Repository;
 use crate::exit::Exit;
-
-/// Where the SDK is in a checkout.
-const PLACE: &str = "guest-sdk";
+use crate::plugin::sdk::{is_checkout, sources};
 
 /// Where the SDK comes from.
 #[derive(Debug)]
 pub(super) enum Sdk {
-    /// A checkout of hostd: its SDK's directory, and why this one.
-    Checkout(PathBuf, &'static str),
-    /// The repository that `cargo install --git` built this program from.
-    Repository(Repository),
-    /// The registry's release of this version.
-    Registry(&'static str),
+    /// A copy of this program's own, in the crate.
+    Copy,
+    /// The root of a checkout of hostd, for work on the SDK itself.
+    Checkout(PathBuf),
 }
 
 impl Sdk {
     /// The one that was asked for: a checkout, or the SDK's directory in one.
     pub(super) fn at(path: &Path) -> Result<Self, Exit> {
-        let found = [path.join(PLACE), path.to_owned()]
-            .into_iter()
-            .find(|directory| is_sdk(directory));
-        let shown = path.display();
-        let found = found.ok_or_else(|| {
+        let mut roots = [path.to_owned(), path.join("..")].into_iter();
+        let root = roots.find(|root| is_checkout(root)).ok_or_else(|| {
+            let shown = path.display();
             Exit::Usage(format!(
                 "{shown} has no hostd-sdk; name a checkout of hostd with --sdk"
             ))
         })?;
-        Ok(Self::Checkout(found.canonicalize()?, "as --sdk says"))
+        Ok(Self::Checkout(root.canonicalize()?))
     }
 
-    /// The SDK of the checkout that the user is in, or that the new directory is in; else the one that this program was
-    /// installed with or built from.
-    pub(super) fn near(directory: &Path) -> Self {
-        let here = std::env::current_dir().ok();
-        if let Some(found) = here.as_deref().and_then(around) {
-            return Self::Checkout(found, "of the checkout that you are in");
+    /// The directory of the package `hostd-sdk`, seen from the crate.
+    fn path(&self) -> PathBuf {
+        match self {
+            Self::Copy => Path::new(sources::DIRECTORY),
+            Self::Checkout(root) => root,
         }
-        if let Some(found) = around(directory) {
-            return Self::Checkout(found, "of the checkout that it is in");
-        }
-        let installed = hostd_install::sdk().map(|sdk| sdk.join(PLACE));
-        if let Some(found) = installed.filter(|directory| is_sdk(directory)) {
-            return Self::Checkout(found, "installed with hostctl");
-        }
-        match Repository::of_this_program() {
-            Some(repository) => Self::Repository(repository),
-            None => Self::Registry(env!("CARGO_PKG_VERSION")),
-        }
+        .join("guest-sdk")
     }
 
     /// What `Cargo.toml` says of the SDK and of its test harness.
     pub(super) fn dependencies(&self) -> [String; 2] {
+        [self.path(), self.path().join("testing")]
+            // JSON's strings are TOML's as well.
+            .map(|path| format!("{{ path = {} }}", json!(path.to_string_lossy())))
+    }
+
+    /// The versions of all dependencies with which the SDK was tested.
+    pub(super) fn lock_file(&self) -> Option<String> {
         match self {
-            Self::Checkout(directory, _) => [directory.clone(), directory.join("testing")]
-                // JSON's strings are TOML's as well.
-                .map(|path| format!("{{ path = {} }}", json!(path.to_string_lossy()))),
-            Self::Repository(Repository { url, revision }) => {
-                let from = format!("{{ git = {}, rev = {} }}", json!(url), json!(revision));
-                [from.clone(), from]
-            }
-            Self::Registry(version) => [format!("{version:?}"), format!("{version:?}")],
+            Self::Copy => Some(sources::lock_file().to_owned()),
+            Self::Checkout(root) => std::fs::read_to_string(root.join("Cargo.lock")).ok(),
         }
     }
 
-    /// The versions of all dependencies with which that checkout was tested.
-    pub(super) fn lock_file(&self) -> Option<PathBuf> {
-        match self {
-            Self::Checkout(directory, _) => Some(directory.parent()?.join("Cargo.lock")),
-            Self::Repository(_) | Self::Registry(_) => None,
+    pub(super) fn to_json(&self, directory: &Path) -> Value {
+        let mut sdk = json!({ "path": directory.join(self.path()).to_string_lossy() });
+        if let Self::Copy = self {
+            sdk["version"] = sources::VERSION.into();
         }
-        .filter(|file| file.is_file())
+        sdk
     }
-
-    pub(super) fn to_json(&self) -> Value {
-        match self {
-            Self::Checkout(directory, _) => json!({ "path": directory.to_string_lossy() }),
-            Self::Repository(Repository { url, revision }) => {
-                json!({ "git": url, "rev": revision })
-            }
-            Self::Registry(version) => json!({ "version": version }),
-        }
-    }
-}
-
-/// The SDK of the checkout that a directory is in.
-fn around(directory: &Path) -> Option<PathBuf> {
-    directory
-        .ancestors()
-        .map(|ancestor| ancestor.join(PLACE))
-        .find(|directory| is_sdk(directory))
-}
-
-fn is_sdk(directory: &Path) -> bool {
-    let manifest = std::fs::read_to_string(directory.join("Cargo.toml"));
-    manifest.is_ok_and(|manifest| manifest.contains("name = \"hostd-sdk\""))
 }
 
 impl fmt::Display for Sdk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Checkout(directory, why) => write!(f, "SDK: {}, {why}", directory.display()),
-            Self::Repository(Repository { url, revision }) => {
-                write!(f, "SDK: {url} at {revision}, which hostctl was built from")
-            }
-            Self::Registry(version) => write!(
+            Self::Copy => write!(
                 f,
-                "SDK: hostd-sdk {version} from the registry; to use the one of a checkout of hostd, make the crate anew with --sdk PATH"
+                "SDK: {}, copied to {}/; commit it with the crate",
+                sources::VERSION,
+                sources::DIRECTORY
             ),
+            Self::Checkout(_) => write!(f, "SDK: {}, as --sdk says", self.path().display()),
         }
     }
 }
