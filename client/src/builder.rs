@@ -54,7 +54,8 @@ impl Builder {
         self
     }
 
-    /// How long a call may take unless its options say otherwise. The default is 10 s.
+    /// How long a call may take unless its options say otherwise. The default is 10 s. A large call gets a second more
+    /// for each 64 KiB of its arguments.
     #[must_use]
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;

@@ -151,7 +151,8 @@ impl Client {
             once: options.key.clone().map(Once::Key),
             timeout_ms: 0,
         };
-        let deadline = Instant::now() + options.timeout.unwrap_or(self.inner.timeout);
+        let usual = self.inner.timeout + hostd_quic::transfer_time(bytes);
+        let deadline = Instant::now() + options.timeout.unwrap_or(usual);
         self.decide(call, deadline).await
     }
 
@@ -252,7 +253,11 @@ impl Client {
 
     /// Changes the plugins or their limits. Repeating a change is not an error.
     pub async fn change_plugins(&self, change: PluginChange) -> Result<Reply, CallError> {
-        let deadline = Instant::now() + self.inner.timeout;
+        let bytes = match &change {
+            PluginChange::Upload { bytes, .. } => bytes.len(),
+            _ => 0,
+        };
+        let deadline = Instant::now() + self.inner.timeout + hostd_quic::transfer_time(bytes);
         let mut request = Request::Plugin {
             change,
             timeout_ms: 0,

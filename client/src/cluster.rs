@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use hostd_protocol::{Member, NodeId};
-use hostd_quic::Ended;
+use hostd_quic::{Ended, STAGGER};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
 use crate::link::Link;
-use crate::node::{Dialer, Node, STAGGER};
+use crate::node::{Dialer, Node};
 
 /// A node to ask, and the connection to it.
 #[derive(Clone, Debug)]

@@ -5,19 +5,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use futures_util::stream::{FuturesUnordered, StreamExt};
 use hostd_pki::Identity;
 use hostd_protocol::NodeId;
 use hostd_quic::Ended;
 use parking_lot::Mutex;
 use quinn::{ClientConfig, Connection, Endpoint};
-use tokio::net::lookup_host;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use crate::link::Link;
-
-/// If there are several addresses, each one is dialled this much later than the one before.
-pub(crate) const STAGGER: Duration = Duration::from_millis(150);
 
 /// An address that did not answer is not dialled again for so long.
 const REDIAL_AFTER: Duration = Duration::from_millis(100);
@@ -43,31 +38,16 @@ impl Dialer {
         }
     }
 
-    /// Dials every address that a name has, each a little later than the one before, and takes the
-    /// first that answers. For example, `localhost` may mean an IPv6 address on which no node
-    /// listens.
+    /// Connects to the first of a name's addresses that answers.
     pub(crate) async fn connect(&self, address: &str) -> Result<Connection, Ended> {
-        let resolved: Vec<SocketAddr> = lookup_host(address)
-            .await
-            .map_err(|error| Ended::Lost(format!("not an address: {error}")))?
-            .collect();
-        let mut dialled: FuturesUnordered<_> = resolved
-            .into_iter()
-            .zip(0u32..)
-            .map(|(target, position)| async move {
-                sleep(STAGGER * position).await;
-                timeout(self.within, self.connect_to(target)).await
-            })
-            .collect();
-        let mut last = Ended::Lost("the name has no address".to_owned());
-        while let Some(result) = dialled.next().await {
-            match result {
-                Ok(Ok(connection)) => return Ok(connection),
-                Ok(Err(ended)) => last = ended,
-                Err(_) => last = Ended::Lost(format!("no answer within {:?}", self.within)),
-            }
-        }
-        Err(last)
+        let resolved = hostd_quic::resolve(address).await.map_err(Ended::Lost)?;
+        let silent = || Ended::Lost(format!("no answer within {:?}", self.within));
+        let dial = |target| async move {
+            let connected = timeout(self.within, self.connect_to(target)).await;
+            connected.unwrap_or_else(|_| Err(silent()))
+        };
+        let connected = hostd_quic::dial_any(resolved, dial).await;
+        connected.map_err(|mut errors| errors.pop().unwrap_or_else(silent))
     }
 
     async fn dial(&self, address: &str) -> Result<Link, Ended> {

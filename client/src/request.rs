@@ -2,7 +2,8 @@
 //!
 //! When a node does not answer within the client's patience, the request is sent to another node as well, long before
 //! the connection to a dead node times out. That is safe: a write carries a number or a key by which the cluster
-//! recognises it, and a read changes nothing.
+//! recognises it, and a read changes nothing. A large request or answer is given the time that its bytes need, because a
+//! second copy would only compete with it for the link.
 //!
 //! It must not know sessions: a request itself says by what the cluster recognises it.
 
@@ -14,7 +15,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use hostd_protocol::{Call, CallError, Failure, FailureCode, Request, Response, SnapshotRequest};
-use hostd_quic::Ended;
+use hostd_quic::{Ended, transfer_time};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::cluster::{Cluster, NoRoute, Route};
@@ -111,7 +112,8 @@ pub(crate) fn send<'a>(
             // The common case. It needs none of the state for several attempts.
             if let Ok(mut pending) = route.link.send(request) {
                 attempts.sends = 1;
-                let patience = (begun + attempts.patience).min(deadline);
+                let wait = attempts.patience + transfer_time(pending.size_bytes());
+                let patience = (begun + wait).min(deadline);
                 if let Ok(answer) = timeout_at(patience, &mut pending).await {
                     if let Some(answer) = attempts.judge(&route.node, answer) {
                         return Outcome { answer, sends: 1 };
@@ -183,6 +185,11 @@ impl Attempts<'_> {
         request: &mut Request,
         route: Result<Route, NoRoute>,
     ) -> Result<(), CallError> {
+        let arrives = |(_, pending): &(_, Pending)| pending.is_arriving(self.patience);
+        if self.pending.iter().any(arrives) {
+            self.wait(LOOK_AGAIN);
+            return Ok(());
+        }
         match route {
             Ok(route) => {
                 set_timeout(request, self.deadline);
@@ -195,8 +202,8 @@ impl Attempts<'_> {
                 match route.link.send(request) {
                     Ok(pending) => {
                         self.sends += 1;
+                        self.wait(self.patience + transfer_time(pending.size_bytes()));
                         self.pending.push((route.node, pending));
-                        self.wait(self.patience);
                         self.patience = (self.patience * 2).min(PATIENCE_LAST);
                     }
                     Err(_) => self.cluster.unsettle(&route.node),

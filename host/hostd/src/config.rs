@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use hostd_gateway::{Limits, Require};
 use hostd_pki::{
@@ -25,6 +26,8 @@ pub struct Config {
     pub data: PathBuf,
     /// How this node becomes a member of a cluster. Ignored once it is one.
     pub formation: Formation,
+    /// The silence after which a leader is replaced. Less than the default, a second, counts as a second.
+    pub election_timeout: Duration,
     /// Where certificates come from.
     pub pki: Pki,
     /// A certificate that RESP and HTTP clients see in place of the node's own, such as one of a public authority.
@@ -68,6 +71,7 @@ impl Config {
             listen: SocketAddr::from(([127, 0, 0, 1], 0)),
             advertise: None,
             formation: Formation::Found,
+            election_timeout: hostd_replica::Timing::ELECTION_TIMEOUT,
             pki: Pki::Directory(data.join("pki")),
             client_certificate: None,
             data,

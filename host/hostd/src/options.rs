@@ -194,6 +194,11 @@ pub struct Options {
     #[serde(default, deserialize_with = "values::de::text")]
     pub watch_history: Option<String>,
 
+    /// Silence after which the leader is replaced, 1s to 60s; at least five round trips between the nodes [default: 1s]
+    #[arg(long, value_name = "DURATION", env = "HOSTD_ELECTION_TIMEOUT")]
+    #[serde(default, deserialize_with = "values::de::text")]
+    pub election_timeout: Option<String>,
+
     /// If this node's data is damaged or outdated: set it aside, and copy everything from the other members
     #[arg(long, env = "HOSTD_RECOVER", value_parser = values::switch)]
     #[serde(default)]
@@ -335,6 +340,7 @@ impl Options {
             try_errors: self.try_errors || file.try_errors,
             redis_plugin: self.redis_plugin.or(file.redis_plugin),
             watch_history: self.watch_history.or(file.watch_history),
+            election_timeout: self.election_timeout.or(file.election_timeout),
             recover: self.recover || file.recover,
             rules_max: self.rules_max.or(file.rules_max),
         }
@@ -463,6 +469,8 @@ impl Options {
                 }
                 None => WATCH_BYTES,
             },
+            election_timeout: values::election_timeout(self.election_timeout.as_deref())
+                .map_err(|detail| bad("--election-timeout", detail))?,
             rules_max: self.rules_max,
             ..Config::new(PathBuf::new())
         })

@@ -21,8 +21,8 @@ use crate::data_dir::{SNAPSHOT_DIRECTORY, SPOOL_DIRECTORY, STATE_FILE};
 use crate::ground::Ground;
 use crate::start_error::StartError;
 
-/// How long a call waits for a leader and a majority. An election takes less.
-const UNAVAILABLE_AFTER: Duration = Duration::from_secs(3);
+/// Election timeouts that a call waits for a leader and a majority. An election takes less.
+const UNAVAILABLE_AFTER: u32 = 3;
 
 /// Opens the log, and takes part in the cluster that log and state belong to, if any.
 pub(crate) async fn open(
@@ -44,11 +44,12 @@ pub(crate) async fn open(
         directory,
         audit: _,
     } = ground;
+    let timing = Timing::with_election_timeout(config.election_timeout);
     let replica_config = ReplicaConfig {
         id: config.node_id,
         address: config.address(address),
         mode,
-        timing: Timing::default(),
+        timing,
         checkpoint,
         propose: ProposeLimits::default(),
         founding: Founding {
@@ -61,7 +62,7 @@ pub(crate) async fn open(
         log_file: directory.join(LOG_FILE),
         replaces: config.recover,
         watch_bytes: config.watch_bytes,
-        unavailable_after: UNAVAILABLE_AFTER,
+        unavailable_after: timing.election_timeout() * UNAVAILABLE_AFTER,
     };
     let parts = ReplicaParts {
         log,

@@ -1,8 +1,10 @@
 //! Reads values as people write them: switches, addresses, sizes, lists. It must not know which options have them.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::time::Duration;
 
 use hostd_protocol::{DEFAULT_ADDRESS, text};
+use hostd_replica::Timing;
 
 /// Reads a switch of the environment or the configuration file. Empty means off, as for a variable that is not set.
 pub(crate) fn switch(text: &str) -> Result<bool, String> {
@@ -11,6 +13,18 @@ pub(crate) fn switch(text: &str) -> Result<bool, String> {
         "" | "0" | "false" | "no" | "off" | "n" | "f" => Ok(false),
         _ => Err("write true or false".to_owned()),
     }
+}
+
+/// Reads an election timeout; the default if there is none.
+pub(crate) fn election_timeout(text: Option<&str>) -> Result<Duration, String> {
+    let Some(text) = text.map(str::trim).filter(|text| !text.is_empty()) else {
+        return Ok(Timing::ELECTION_TIMEOUT);
+    };
+    let allowed = Timing::ELECTION_TIMEOUT..=Duration::from_mins(1);
+    let timeout = humantime::parse_duration(text).ok();
+    timeout
+        .filter(|timeout| allowed.contains(timeout))
+        .ok_or_else(|| format!("{text:?} is not a duration from 1s to 60s; write 2s or 1500ms"))
 }
 
 /// Reads an address to listen on. The port can be missing, and so can the IP address, for all networks.

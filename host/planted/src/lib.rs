@@ -137,6 +137,10 @@ pub enum Bug {
     TakeAll,
     /// The leader checks its lease when it is renewed, and not when it answers a read.
     LeaseCheckedEarly,
+    /// A heartbeat is given up when the next one is due.
+    OneHeartbeat,
+    /// An answer to a message from before a read confirms the leadership for it.
+    OldAnswerConfirms,
     /// A leader whose disk is almost full also refuses writes that free space.
     RefuseFreeing,
     /// Two databases are exchanged in memory, but not on disk.
@@ -145,7 +149,7 @@ pub enum Bug {
 
 impl Bug {
     /// Every bug with its name on the command line.
-    pub const ALL: [(Bug, &'static str); 65] = [
+    pub const ALL: [(Bug, &'static str); 67] = [
         (Bug::AckBeforeFsync, "ack-before-fsync"),
         (Bug::SkipSync, "skip-sync"),
         (Bug::ReuseJournal, "reuse-journal"),
@@ -209,6 +213,8 @@ impl Bug {
         (Bug::OpenUnguarded, "open-unguarded"),
         (Bug::TakeAll, "take-all"),
         (Bug::LeaseCheckedEarly, "lease-checked-early"),
+        (Bug::OneHeartbeat, "one-heartbeat"),
+        (Bug::OldAnswerConfirms, "old-answer-confirms"),
         (Bug::RefuseFreeing, "refuse-freeing"),
         (Bug::ForgetSwap, "forget-swap"),
     ];

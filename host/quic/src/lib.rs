@@ -9,6 +9,7 @@
 
 mod chunks;
 mod close;
+mod dial;
 mod mux;
 mod reader;
 #[cfg(unix)]
@@ -19,11 +20,12 @@ mod writer;
 
 pub use chunks::{FrameChunks, NoFrame};
 pub use close::{Close, Ended};
+pub use dial::{STAGGER, dial_any, resolve};
 pub use mux::{Decode, Mux, MuxConfig, Pending};
 pub use reader::{FrameReader, Next};
 pub use stream::FrameStream;
 pub use transport::{
     IDLE_TIMEOUT, Profile, SERVER_NAME, bind, bind_abstract, certificate, client_config, connect,
-    credit_peer, server_config,
+    credit_peer, server_config, transfer_time,
 };
 pub use writer::FrameWriter;

@@ -64,6 +64,8 @@ struct State<A> {
     waker: Option<Waker>,
     /// Since when there are requests without any data from the other side.
     unheard_since: Option<Instant>,
+    /// When the last bytes arrived of an answer that is not complete yet.
+    partial_at: Option<Instant>,
     /// Set once, when no answer will come any more.
     ended: Option<Ended>,
 }
@@ -78,6 +80,7 @@ impl<A: Send + 'static> Mux<A> {
                 next_id: 0,
                 waker: None,
                 unheard_since: None,
+                partial_at: None,
                 ended: None,
             }),
             unwritten: AtomicUsize::new(0),
@@ -107,7 +110,9 @@ impl<A: Send + 'static> Mux<A> {
         }
         let id = state.next_id;
         state.next_id += 1;
+        let before = state.outgoing.len();
         encode_frame(&request(id), &mut state.outgoing);
+        let bytes = state.outgoing.len() - before;
         state.waiting.insert(id, sender);
         if state.unheard_since.is_none() {
             state.unheard_since = Some(Instant::now());
@@ -120,6 +125,7 @@ impl<A: Send + 'static> Mux<A> {
         Ok(Pending {
             receiver,
             id,
+            bytes,
             shared: self.0.clone(),
             answered: false,
         })
@@ -143,8 +149,22 @@ impl<A: Send + 'static> Mux<A> {
 pub struct Pending<A> {
     receiver: oneshot::Receiver<Result<A, Ended>>,
     id: u64,
+    bytes: usize,
     shared: Arc<Shared<A>>,
     answered: bool,
+}
+
+impl<A> Pending<A> {
+    /// The size of the request on the wire.
+    pub fn size_bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Whether a part of a large answer has arrived on the stream within this time. It is this answer, or one before it.
+    pub fn is_arriving(&self, within: Duration) -> bool {
+        let partial_at = self.shared.state.lock().partial_at;
+        partial_at.is_some_and(|at| at.elapsed() < within)
+    }
 }
 
 impl<A> Future for Pending<A> {
@@ -288,6 +308,7 @@ impl<A> Task<A> {
             // Answers whose callers have given up are dropped here.
             .filter_map(|(id, answer)| Some((state.waiting.remove(&id)?, answer)))
             .collect();
+        state.partial_at = (!self.stream.reader.at_boundary()).then(Instant::now);
         state.unheard_since = (!state.waiting.is_empty()).then(Instant::now);
         drop(state);
         for (sender, answer) in found {

@@ -48,9 +48,18 @@ const PEER_STREAMS: u32 = 64;
 /// send. Beyond 65 507 bytes that send fails, and all ten are lost.
 const DATAGRAM_BYTES_MAX: u16 = 6500;
 
-/// Bytes that may be in flight before the first is acknowledged: two milliseconds at 1 Gbit/s. quinn's default of 12
-/// 000 is two large datagrams, so a single probe of the path's limit would delay everything else.
-const INITIAL_WINDOW_BYTES: u64 = 256 << 10;
+/// Bytes that may be in flight before the first is acknowledged: ten large datagrams. quinn's default of 12 000 is two,
+/// so a single probe of the path's limit would delay everything else. Much more overflows the queue of a slow link.
+const INITIAL_WINDOW_BYTES: u64 = 64 << 10;
+
+/// The slowest link that time limits allow for: 0.5 Mbit/s.
+const BYTES_PER_SECOND_MIN: u32 = 64 << 10;
+
+/// How long so many bytes take on the slowest link. Time limits are this much longer, or a large message would be given
+/// up and sent again, and never arrive.
+pub fn transfer_time(bytes: usize) -> Duration {
+    Duration::from_secs(bytes as u64) / BYTES_PER_SECOND_MIN
+}
 
 const _: () = assert!(DATAGRAM_BYTES_MAX as usize * 10 <= 65_507);
 
@@ -85,7 +94,8 @@ fn transport(streams: u32, window_bytes: u32) -> Arc<TransportConfig> {
         .stream_receive_window(VarInt::from_u32(STREAM_WINDOW_BYTES))
         .receive_window(VarInt::from_u32(window_bytes))
         .send_window(u64::from(window_bytes))
-        .send_fairness(false)
+        // Otherwise quinn finishes one stream's data before it looks at priorities, and heartbeats wait behind entries.
+        .send_fairness(true)
         .mtu_discovery_config(Some(mtu));
     Arc::new(config)
 }

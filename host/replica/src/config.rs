@@ -157,11 +157,7 @@ pub struct Timing {
 
 impl Default for Timing {
     fn default() -> Self {
-        Self {
-            heartbeat: Duration::from_millis(150),
-            election_min: Duration::from_millis(400),
-            election_max: Duration::from_millis(600),
-        }
+        Self::with_election_timeout(Self::ELECTION_TIMEOUT)
     }
 }
 
@@ -188,11 +184,29 @@ impl Default for CheckpointPolicy {
 }
 
 impl Timing {
-    /// How long the leader may rely on an answer of the majority, from when it sent the message. Followers elect nobody
-    /// else for [`Timing::election_max`], so their clocks may run faster than the leader's by two thirds. Two
-    /// heartbeats in a row may be late before reads notice.
+    /// The default election timeout, and the shortest.
+    pub const ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
+
+    /// The timing with which a leader is replaced after 1 to 1.2 times this silence.
+    pub fn with_election_timeout(timeout: Duration) -> Self {
+        let timeout = timeout.max(Self::ELECTION_TIMEOUT);
+        Self {
+            heartbeat: Duration::from_millis(150),
+            election_min: timeout * 2 / 5,
+            election_max: timeout * 3 / 5,
+        }
+    }
+
+    /// The shortest silence after which a leader is replaced.
+    pub fn election_timeout(&self) -> Duration {
+        self.election_min + self.election_max
+    }
+
+    /// How long the leader may rely on an answer of the majority, from when it sent the message. Every follower elects
+    /// nobody else for at least the default [`Timing::election_max`], whatever its own setting is, so its clock may run
+    /// faster than the leader's by two thirds. Two heartbeats in a row may be late before reads notice.
     pub(crate) fn lease(&self) -> Duration {
-        self.election_max * 3 / 5
+        self.election_max.min(Self::default().election_max) * 3 / 5
     }
 
     /// openraft's settings.
@@ -228,5 +242,21 @@ impl Timing {
     }
 }
 
-/// How long one snapshot may take, start to end.
+/// How long one step of a snapshot may take: sending a chunk, or installing all of them.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_mins(30);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lease_is_safe_whatever_election_timeouts_the_nodes_have() {
+        let timings = [0, 1, 5, 60].map(|s| Timing::with_election_timeout(Duration::from_secs(s)));
+        for leader in timings {
+            leader.raft_config().unwrap();
+            for follower in timings {
+                assert!(leader.lease() * 5 / 3 <= follower.election_max);
+            }
+        }
+    }
+}

@@ -44,6 +44,8 @@ fn a_bad_flag_is_refused_with_its_name() {
             (&["--join", "http://node1:11001"], "--join"),
             (&["--advertise", "node1:port"], "--advertise"),
             (&["--watch-history", "much"], "--watch-history"),
+            (&["--election-timeout", "2000"], "--election-timeout"),
+            (&["--election-timeout", "500ms"], "--election-timeout"),
             // There is no data to recover and no other node to ask. So the node must not found a cluster.
             (&["--recover"], "--join"),
             (&["--config", "/nonexistent.toml"], "--config"),

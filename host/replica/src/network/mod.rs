@@ -13,7 +13,7 @@ use std::{sync::Arc, time::Duration};
 
 use futures_util::future::BoxFuture;
 use hostd_protocol::NodeId;
-use openraft::network::{RaftNetworkFactory, v2::RaftNetworkV2};
+use openraft::network::RaftNetworkFactory;
 
 pub(crate) use self::service::Core;
 pub use self::service::{PeerService, SnapshotReceiver};
@@ -23,10 +23,14 @@ pub use crate::{
         Meeting, Opening, PROTOCOL_VERSION, Question, Rebuff, Refusal, SnapshotHead, SnapshotPart,
         SnapshotTell, Tell,
     },
+    raft::heartbeats::PeerClient,
     types::SnapshotMeta,
 };
 use crate::{
-    raft::{lease::Lease, leased::Leased, pacing::Followers, state_machine::SnapshotData},
+    raft::{
+        heartbeats::Heartbeats, lease::Lease, leased::Leased, pacing::Followers,
+        state_machine::SnapshotData,
+    },
     replica::Asks,
     types::{Node, Nodes, TypeConfig},
 };
@@ -45,7 +49,7 @@ pub enum Lane {
 /// Carries messages between nodes.
 pub trait Transport: Send + Sync + 'static {
     /// A client of Raft's messages to one node.
-    type Network: RaftNetworkV2<TypeConfig, SnapshotData = SnapshotData>;
+    type Network: PeerClient<SnapshotData = SnapshotData>;
 
     /// Passes messages from other nodes to `service` from now on.
     fn start(&self, service: PeerService);
@@ -53,7 +57,7 @@ pub trait Transport: Send + Sync + 'static {
     /// A client for `target`. Makes no connection yet.
     fn network(&self, target: NodeId, node: &Node, lane: Lane) -> Self::Network;
 
-    /// Asks another replica. The transport gives up after `within`, and says whether the
+    /// Asks another replica. The transport gives up after `within` and the time of the way there and back, and says whether the
     /// question can have reached the other side.
     fn ask(
         &self,
@@ -127,6 +131,7 @@ impl<T: Transport> Factory<T> {
             target,
             lease: Arc::clone(&self.lease),
             followers: Arc::clone(&self.followers),
+            heartbeats: (lane == Lane::Control).then(Heartbeats::default),
         }
     }
 }

@@ -169,6 +169,27 @@ impl PeerService {
         answered.map_err(|error| error.to_string())
     }
 
+    /// Called while a large message of a node arrives. If that is this node's leader, and its heartbeats are late, Raft
+    /// gets one in their place. It can only delay an election, so no guarantee depends on it.
+    pub(crate) async fn still_hears(&self, node: NodeId) {
+        let Ok(replica) = self.replica() else { return };
+        let heartbeat = replica.inner().config.timing.heartbeat;
+        let heard = replica.inner().leader_heard.since();
+        let vote = replica.known(|known| known.vote);
+        let leads = vote.is_committed() && vote.leader_id().voted_for == node;
+        if leads && heard.is_some_and(|since| since > heartbeat) {
+            let request = AppendEntriesRequest {
+                vote,
+                prev_log_id: None,
+                entries: Vec::new(),
+                leader_commit: None,
+            };
+            if self.0.raft.append_entries(request).await.is_ok() {
+                replica.inner().leader_heard.now();
+            }
+        }
+    }
+
     /// Answers a heartbeat, a vote or a transfer. `from` is how that node introduced itself.
     ///
     /// # Errors

@@ -2,7 +2,8 @@
 //!
 //! A follower that has heard from its leader neither votes nor stands for election for [`crate::Timing::election_max`]. So once a
 //! majority has answered a message, nobody else can be elected until that time has passed since the message was *sent*. The
-//! lease is shorter ([`crate::Timing::lease`]), because clocks differ in speed.
+//! lease is shorter ([`crate::Timing::lease`]), because clocks differ in speed. It does not grow with a node's election
+//! timeout, because other nodes may have a shorter one.
 //!
 //! # What it relies on in openraft (0.10.0-alpha.37)
 //!
@@ -16,7 +17,8 @@
 //! - The leader publishes its metrics before each turn of its loop, and a change of the voters takes several turns. So the voters
 //!   in the metrics are at most one step behind, and majorities of neighbouring steps overlap.
 //! - `last_quorum_acked` is not used: where two requests end at the same entry, the answer to the first counts as the answer to
-//!   both (`InflightAppendQueue::drain_acked`), although the second may be lost. Here each answer counts for its own request.
+//!   both (`InflightAppendQueue::drain_acked`), although the second may be lost. Late answers to heartbeats count for newer ones
+//!   too ([`super::heartbeats`]). Here each answer counts for its own request.
 //!
 //! # Clocks
 //!
@@ -48,6 +50,7 @@ use openraft::{
 };
 use parking_lot::Mutex;
 
+use super::read_index::{Acknowledgements, Message};
 use crate::{
     config::Clock,
     types::{LogEntry, LogId, TypeConfig, term_and_index},
@@ -72,6 +75,8 @@ pub(crate) struct Lease {
     /// The uptime at which the lease ends; 0 for none.
     until: AtomicU64,
     answers: Mutex<Answers>,
+    /// The same answers, for reads without a lease.
+    pub(crate) acknowledgements: Acknowledgements,
 }
 
 /// What the other nodes have answered.
@@ -87,6 +92,7 @@ struct Answers {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sent {
     term: u64,
+    number: u64,
     /// The uptime just before.
     at: TimeNs,
 }
@@ -102,6 +108,7 @@ impl Lease {
             term: AtomicU64::new(0),
             until: AtomicU64::new(0),
             answers: Mutex::default(),
+            acknowledgements: Acknowledgements::default(),
         }
     }
 
@@ -144,6 +151,7 @@ impl Lease {
         }
         Sent {
             term,
+            number: self.acknowledgements.next_number(),
             at: (self.uptime)(),
         }
     }
@@ -166,6 +174,8 @@ impl Lease {
     /// Called when a node has accepted a request.
     pub(crate) fn answered(&self, by: NodeId, sent: Sent) {
         self.look(Some((by, sent)));
+        let Sent { term, number, .. } = sent;
+        self.acknowledgements.record(by, Message { term, number });
     }
 
     /// Computes the lease again, because the voters may have changed.
@@ -280,8 +290,9 @@ mod tests {
 
         /// Node `by` answers in term `term` what was sent to it at `at`.
         fn answer(&self, voters: &[BTreeSet<NodeId>], term: u64, by: NodeId, at: TimeNs) {
+            let number = 0;
             self.lease
-                .extend(term, voters, Some((by, Sent { term, at })));
+                .extend(term, voters, Some((by, Sent { term, number, at })));
         }
 
         /// What a read at this uptime must see, where this node has applied entry 7 in term 3.

@@ -3,7 +3,7 @@
 
 use std::{collections::VecDeque, future::Future, sync::Arc};
 
-use futures_util::{Stream, StreamExt};
+use futures_util::{Stream, StreamExt, stream};
 use hostd_protocol::NodeId;
 use openraft::{
     Snapshot,
@@ -18,6 +18,7 @@ use openraft::{
 use parking_lot::Mutex;
 
 use super::{
+    heartbeats::{Heartbeats, PeerClient},
     lease::{Lease, Sent},
     pacing::Followers,
     state_machine::SnapshotData,
@@ -33,11 +34,13 @@ pub(crate) struct Leased<N> {
     pub(crate) target: NodeId,
     pub(crate) lease: Arc<Lease>,
     pub(crate) followers: Arc<Followers>,
+    /// `None` unless this is the client for heartbeats.
+    pub(crate) heartbeats: Option<Heartbeats>,
 }
 
 impl<N> RaftNetworkV2<TypeConfig> for Leased<N>
 where
-    N: RaftNetworkV2<TypeConfig, SnapshotData = SnapshotData>,
+    N: PeerClient<SnapshotData = SnapshotData>,
 {
     type SnapshotData = SnapshotData;
 
@@ -53,13 +56,26 @@ where
 
     fn stream_append<'s, S>(
         &'s mut self,
-        requests: S,
+        mut requests: S,
         option: RPCOption,
     ) -> BoxFuture<'s, Result<Answers<'s>, RaftError>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
         let (target, lease) = (self.target, Arc::clone(&self.lease));
+        if self.heartbeats.is_some() {
+            return Box::pin(async move {
+                let mut answer = None;
+                if let (Some(heartbeats), Some(request)) =
+                    (&mut self.heartbeats, requests.next().await)
+                {
+                    let follower = (&self.client, target);
+                    answer = Some(heartbeats.send(follower, &lease, request, &option).await);
+                }
+                let answers: Answers<'s> = Box::pin(stream::iter(answer));
+                Ok(answers)
+            });
+        }
         let (requests, mut confirmed) = Arc::clone(&self.followers).pace(target, requests);
         // A transport answers in the order of the requests.
         let unanswered = Arc::new(Mutex::new(VecDeque::<Sent>::new()));

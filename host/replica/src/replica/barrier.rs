@@ -8,15 +8,17 @@ use hostd_planted::{self as planted, Bug};
 use hostd_protocol::{Command, Failure, FailureCode, TimeNs};
 use openraft::{
     LinearizerOption,
+    async_runtime::WatchReceiver,
     errors::{LinearizableReadError, RaftError},
 };
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::{handle::Replica, leader::misunderstood};
 use crate::{
     messages::{Ask, Refusal, Tell},
-    propose::{no_quorum, not_leader, stopped},
-    raft::apply::quarantined,
+    propose::{NO_LEADER, no_quorum, not_leader, stopped},
+    raft::{apply::quarantined, read_index::Message},
+    types::term_and_index,
 };
 
 impl Replica {
@@ -130,11 +132,16 @@ impl Replica {
         if planted::active(Bug::SkipReadIndex) {
             return Ok(self.applied_index());
         }
-        // ReadIndex: acknowledgements from before this round do not count, however recent they are.
+        let number = self.inner.lease.acknowledgements.next_number();
+        // openraft sends heartbeats at once, and fails if no majority is alive.
         let option = LinearizerOption::new(Some(Duration::ZERO), true)
             .with_wait_timeout(self.inner.config.timing.election_max);
         match self.inner.raft.get_read_log_id(option).await {
             Ok((read, _)) => {
+                let term = term_and_index(read.log_id()).0;
+                if !planted::active(Bug::OldAnswerConfirms) {
+                    self.confirm_leadership(Message { term, number }).await?;
+                }
                 // The only voter needs no answers, so its lease begins here.
                 self.inner.lease.renew();
                 Ok(read.index())
@@ -144,6 +151,38 @@ impl Replica {
                 LinearizableReadError::QuorumNotEnough(_) => no_quorum(),
             })),
             Err(RaftError::Fatal(_)) => Err(stopped()),
+        }
+    }
+
+    /// Waits until a majority has accepted this leader's message, or a later one.
+    async fn confirm_leadership(&self, first: Message) -> Result<(), Refusal> {
+        let deadline = Instant::now() + self.inner.config.unavailable_after;
+        let mut acknowledged = self.inner.lease.acknowledgements.subscribe();
+        let mut server = self.inner.raft.server_metrics();
+        loop {
+            let voters = self.known(|known| {
+                let is_current = known.vote.leader_id().term <= first.term;
+                let members = known.membership_config.membership();
+                is_current.then(|| members.get_joint_config().clone())
+            });
+            let Some(voters) = voters else {
+                return Err(Refusal::untouched(Failure::new(
+                    FailureCode::NoLeader,
+                    NO_LEADER,
+                )));
+            };
+            if acknowledged
+                .borrow_and_update()
+                .confirms(first, &voters, self.id())
+            {
+                return Ok(());
+            }
+            tokio::select! {
+                biased;
+                _ = acknowledged.changed() => {}
+                changed = server.changed() => changed.map_err(|_| stopped())?,
+                () = sleep_until(deadline) => return Err(Refusal::untouched(no_quorum())),
+            }
         }
     }
 

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use hostd_planted::{self as planted, Bug};
-use hostd_protocol::{Command, Failure, FailureCode, Outcome};
+use hostd_protocol::{Command, Failure, FailureCode, Outcome, PluginChange};
+use hostd_quic::transfer_time;
 use tokio::time::{Instant, timeout_at};
 
 use super::{
@@ -57,7 +58,7 @@ impl Replica {
     }
 
     /// The same, but the caller decides whether the commands are `repeatable`: proposed again after an attempt whose
-    /// outcome is unknown.
+    /// outcome is unknown. Large commands get the time that their bytes need, beyond the deadline.
     #[inline(never)]
     pub fn write_run<'a>(
         &'a self,
@@ -74,6 +75,7 @@ impl Replica {
                 }
                 _ => commands,
             };
+            let deadline = deadline + transfer_time(commands.iter().map(payload_bytes).sum());
             let attempt = || async {
                 match self.other_leader()? {
                     None => self.run_here(commands, deadline).await,
@@ -175,5 +177,20 @@ impl Replica {
                 )));
             }
         }
+    }
+}
+
+/// The size of those parts of a command that can be large.
+fn payload_bytes(command: &Command) -> usize {
+    match command {
+        Command::Call { arguments, .. } => arguments.iter().map(|argument| argument.len()).sum(),
+        Command::Install {
+            component: bytes, ..
+        }
+        | Command::Plugin {
+            change: PluginChange::Upload { bytes, .. },
+            ..
+        } => bytes.len(),
+        _ => 0,
     }
 }

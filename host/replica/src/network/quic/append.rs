@@ -11,7 +11,7 @@ use std::{
 };
 
 use futures_util::Stream;
-use hostd_quic::{Ended, FrameStream};
+use hostd_quic::{Ended, transfer_time};
 use openraft::{
     errors::RPCError,
     network::RPCOption,
@@ -21,7 +21,7 @@ use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::{
     Lost,
-    link::{Link, open},
+    link::{BulkStream, Link, open},
     network, priority, rpc_error,
 };
 use crate::{
@@ -38,9 +38,8 @@ const OUTBOX_BYTES_MAX: usize = 4 << 20;
 /// alive.
 const IDLE_MIN: Duration = Duration::from_secs(1);
 const IDLE_HEARTBEATS: u32 = 10;
-/// The slowest link over which entries are sent, 0.5 Mbit/s. Requests that are under way may take as long as on this one,
-/// or a large entry, such as a plugin, would be sent again and again.
-const BYTES_PER_SECOND_MIN: u32 = 64 << 10;
+/// Followers that may share the slowest link.
+const FOLLOWERS_MAX: u32 = 4;
 
 /// How long the oldest request may wait while no answer arrives, besides the time that its bytes take.
 pub(super) fn idle_timeout(option: &RPCOption) -> Duration {
@@ -50,7 +49,7 @@ pub(super) fn idle_timeout(option: &RPCOption) -> Duration {
 /// An open stream.
 pub(super) struct AppendStream {
     link: Arc<Link>,
-    frames: FrameStream,
+    frames: BulkStream,
     next: u64,
 }
 
@@ -59,7 +58,7 @@ impl AppendStream {
         let frames = open(&link.connection, priority::APPEND, &Opening::Append).await?;
         Ok(Self {
             link,
-            frames,
+            frames: BulkStream(frames),
             next: 0,
         })
     }
@@ -85,6 +84,8 @@ pub(super) struct Session<'s, S> {
     input: Option<S>,
     in_flight: VecDeque<InFlight>,
     idle: Duration,
+    /// Since when the oldest request is the oldest.
+    waits_since: Instant,
     timer: Pin<Box<Sleep>>,
     ended: bool,
 }
@@ -106,6 +107,7 @@ where
             input: Some(input),
             in_flight: VecDeque::new(),
             idle,
+            waits_since: Instant::now(),
             timer: Box::pin(sleep_until(Instant::now() + idle)),
             ended: false,
         };
@@ -124,13 +126,13 @@ where
         };
         let id = stream.next;
         stream.next += 1;
-        let before = stream.frames.writer.pending_bytes();
-        stream.frames.writer.push(&Question {
+        let before = stream.frames.0.writer.pending_bytes();
+        stream.frames.0.writer.push(&Question {
             group: GROUP,
             id,
             body: request,
         });
-        let bytes = stream.frames.writer.pending_bytes() - before;
+        let bytes = stream.frames.0.writer.pending_bytes() - before;
         let is_oldest = self.in_flight.is_empty();
         self.in_flight.push_back(InFlight {
             id,
@@ -146,19 +148,20 @@ where
     /// How long the oldest request may wait for its answer. Those before it have arrived.
     fn patience(&self) -> Duration {
         let bytes = self.in_flight.front().map_or(0, |oldest| oldest.bytes);
-        self.idle + Duration::from_secs(bytes as u64) / BYTES_PER_SECOND_MIN
+        let delay = self.stream.as_ref().map(|stream| stream.link.delay_max());
+        self.idle + delay.unwrap_or_default() + transfer_time(bytes) * FOLLOWERS_MAX
     }
 
     fn wait_for_oldest(&mut self) {
-        let until = Instant::now() + self.patience();
-        self.timer.as_mut().reset(until);
+        self.waits_since = Instant::now();
+        self.timer.as_mut().reset(self.waits_since + self.idle);
     }
 
     /// Takes requests from Raft as long as they can be sent.
     fn poll_input(&mut self, context: &mut Context<'_>) {
         while let (Some(stream), Some(input)) = (self.stream.as_mut(), self.input.as_mut()) {
             if self.in_flight.len() >= IN_FLIGHT_MAX
-                || stream.frames.writer.pending_bytes() >= OUTBOX_BYTES_MAX
+                || stream.frames.0.writer.pending_bytes() >= OUTBOX_BYTES_MAX
             {
                 return;
             }
@@ -179,10 +182,10 @@ where
         let Some(stream) = self.stream.as_mut() else {
             return Ok(());
         };
-        if stream.frames.writer.pending_bytes() == 0 {
+        if stream.frames.0.writer.pending_bytes() == 0 {
             return Ok(());
         }
-        match stream.frames.poll_write(context) {
+        match stream.frames.0.poll_write(context) {
             Poll::Ready(written) => written,
             Poll::Pending => Ok(()),
         }
@@ -194,7 +197,7 @@ where
             let Some(stream) = self.stream.as_mut() else {
                 return Poll::Ready(Err("the stream is closed".into()));
             };
-            let answer = ready!(stream.frames.poll_read(context));
+            let answer = ready!(stream.frames.0.poll_read(context));
             let answer: Answer<AppendEntriesResponse<TypeConfig>> = answer?;
             let Some(oldest) = self.in_flight.front() else {
                 continue;
@@ -253,6 +256,13 @@ where
             Poll::Pending => {}
         }
         if !session.in_flight.is_empty() && session.timer.as_mut().poll(context).is_ready() {
+            // Only now is the round trip looked up, which takes the connection's lock.
+            let until = session.waits_since + session.patience();
+            if until > Instant::now() {
+                session.timer.as_mut().reset(until);
+                context.waker().wake_by_ref();
+                return Poll::Pending;
+            }
             let lost = Lost::Broken(format!("no answer within {:?}", session.patience()));
             return session.fail(rpc_error(lost));
         }

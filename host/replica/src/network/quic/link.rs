@@ -1,7 +1,7 @@
 //! The connection to a peer. One task dials it when it is needed. It is closed as soon as the peer does not answer any
 //! more.
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{collections::VecDeque, net::SocketAddr, sync::Arc, time::Duration};
 
 use hostd_protocol::NodeId;
 use hostd_quic::{Close, Ended, FrameStream};
@@ -9,22 +9,26 @@ use parking_lot::Mutex;
 use quinn::Connection;
 use tokio::{
     sync::{OnceCell, watch},
-    time::Instant,
+    time::{Instant, timeout},
 };
 
-use super::{Lost, QuicTransport, asker::Asker, priority};
+use super::{Lost, QuicTransport, asker::Asker, names::Name, priority};
 use crate::{
-    network::{ANSWER_BYTES_MAX, ControlTell, Hello, Opening, Rebuff, Refusal, Tell},
+    network::{ANSWER_BYTES_MAX, Ask, ControlTell, Hello, Opening, Rebuff, Refusal, Tell},
     types::Node,
 };
 
-/// How long a handshake and the exchange of hellos may take.
-const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a handshake and the exchange of hellos may take: two round trips, or three under load.
+const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 /// Pause between two attempts to reach a peer: at first, and at most.
 const PAUSE_MIN: Duration = Duration::from_millis(30);
 const PAUSE_MAX: Duration = Duration::from_millis(500);
-/// A peer that was asked and from which nothing arrives for this long counts as gone.
+/// A peer that was asked and from which nothing arrives for this long, and for three round trips, counts as gone.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
+/// Round trips that a message may need on a congested link, where it is lost and sent again.
+const ROUND_TRIPS_MAX: u32 = 8;
+/// While data flow to a peer, it acknowledges some of them at least this often.
+const ACKNOWLEDGED_WITHIN: Duration = Duration::from_millis(200);
 
 /// The other side of a connection.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -50,9 +54,13 @@ struct State {
     /// The last attempt used the reported address. The next one uses that of the membership, and so on in turn, because
     /// either may be old.
     tried_there: bool,
+    /// The addresses that were dialled last: that of the membership, and the reported one.
+    names: VecDeque<Arc<Name>>,
     connection: Progress,
     /// Attempts that failed since the last success.
     failures: u32,
+    /// The reason of the last one that was logged.
+    logged: String,
 }
 
 enum Progress {
@@ -98,8 +106,10 @@ impl Peer {
                 expected: None,
                 heard_at: None,
                 tried_there: false,
+                names: VecDeque::new(),
                 connection: Progress::Down(Instant::now(), unreachable("not tried yet")),
                 failures: 0,
+                logged: String::new(),
             }),
         }
     }
@@ -134,8 +144,13 @@ impl Peer {
         let Target::Member(id) = &self.target else {
             return None;
         };
+        Some((*id, self.current_link()?.connection.rtt()))
+    }
+
+    /// The connection, if there is one.
+    pub(super) fn current_link(&self) -> Option<Arc<Link>> {
         match &self.state.lock().connection {
-            Progress::Up(link) => Some((*id, link.connection.rtt())),
+            Progress::Up(link) => Some(Arc::clone(link)),
             Progress::Down(..) | Progress::Dialling(_) => None,
         }
     }
@@ -196,7 +211,10 @@ impl Peer {
             }
             Err(lost) => {
                 let pause = PAUSE_MIN * 2u32.saturating_pow(state.failures.min(10));
-                if state.failures == 0 {
+                // The cause can change, as from a name that is unknown to a port that is closed.
+                let is_new = state.failures.is_power_of_two() && state.logged != lost.to_string();
+                if state.failures == 0 || is_new {
+                    state.logged = lost.to_string();
                     tracing::info!(peer = ?self.target, reason = %lost, "cannot reach a peer");
                 }
                 state.failures += 1;
@@ -206,23 +224,46 @@ impl Peer {
         }
     }
 
+    /// Resolves the peer's name, and greets the node at the first address that answers. The time of the look-up does not
+    /// count against the node.
     async fn dial(&self, transport: &QuicTransport, expected: Option<Node>) -> Dialled {
-        let link = tokio::time::timeout(DIAL_TIMEOUT, self.dial_now(transport, expected));
-        link.await
-            .unwrap_or_else(|_| Err(unreachable("it does not answer")))
-    }
-
-    async fn dial_now(&self, transport: &QuicTransport, expected: Option<Node>) -> Dialled {
-        let service = transport.service()?;
         let (id, address) = match (&self.target, &expected) {
             (Target::Member(id), Some(node)) => (Some(*id), node.address.as_str()),
             (Target::Member(_), None) => return Err(unreachable("its address is not known")),
             (Target::Address(address), _) => (None, address.as_str()),
         };
+        let own = transport.0.endpoint.local_addr();
+        let own = own.map_err(|error| unreachable(&error.to_string()))?;
+        let name = self.state.lock().name(address);
+        let mut found = name.resolve().await.map_err(Lost::Unreachable)?;
+        // A socket for IPv6 may also reach IPv4 addresses.
+        found.retain(|found| own.is_ipv6() || found.is_ipv4());
+        let expected = expected.as_ref();
+        let greet = |at| async move {
+            let greeted = timeout(DIAL_TIMEOUT, self.greet(transport, id, at, expected)).await;
+            greeted.unwrap_or_else(|_| Err(unreachable(&format!("{at} does not answer"))))
+        };
+        hostd_quic::dial_any(found, greet).await.map_err(|errors| {
+            // One address that refuses for good says nothing about the others.
+            let passing = |lost: &Lost| !matches!(lost, Lost::Unwelcome(_));
+            let lost = errors.into_iter().max_by_key(passing);
+            lost.unwrap_or_else(|| {
+                unreachable(&format!(
+                    "{address} has no address that can be reached from {own}"
+                ))
+            })
+        })
+    }
+
+    async fn greet(
+        &self,
+        transport: &QuicTransport,
+        id: Option<NodeId>,
+        address: SocketAddr,
+        expected: Option<&Node>,
+    ) -> Dialled {
+        let service = transport.service()?;
         let endpoint = &transport.0.endpoint;
-        let address = resolve(endpoint, address)
-            .await
-            .map_err(Lost::Unreachable)?;
         let config = (transport.0.dial)(id).map_err(Lost::Unreachable)?;
         let connection = hostd_quic::connect(endpoint, config, address).await;
         let connection = connection.map_err(refused)?;
@@ -232,7 +273,7 @@ impl Peer {
         let greeting = control.read::<Result<Hello, Rebuff>>().await;
         let greeting = greeting.map_err(|ended| Lost::Unreachable(ended.into()))?;
         let hello = greeting.map_err(|rebuff| lost("it refuses this node: ", rebuff))?;
-        let wanted = service.admit(&hello, id).and_then(|()| match &expected {
+        let wanted = service.admit(&hello, id).and_then(|()| match expected {
             // The member may have returned with another directory, and this node may not know it yet.
             Some(node) if node.incarnation != hello.identity.incarnation => {
                 Err(Rebuff::for_now(format!(
@@ -255,7 +296,7 @@ impl Peer {
                 at: Instant::now(),
             }),
             control: Asker::new(&connection, control),
-            forward: OnceCell::new(),
+            forward: Default::default(),
             hello,
             connection,
         }))
@@ -263,6 +304,17 @@ impl Peer {
 }
 
 impl State {
+    /// What is known about an address.
+    fn name(&mut self, address: &str) -> Arc<Name> {
+        if let Some(known) = self.names.iter().find(|name| name.address == address) {
+            return Arc::clone(known);
+        }
+        let name = Arc::new(Name::new(address.to_owned()));
+        self.names.push_front(Arc::clone(&name));
+        self.names.truncate(2);
+        name
+    }
+
     /// The node to look for, with the address to try next.
     fn whom_to_expect(&mut self) -> Option<Node> {
         let mut node = self.expected.clone()?;
@@ -307,9 +359,12 @@ pub(crate) struct Link {
     pub(super) hello: Hello,
     /// The stream for messages that must not wait.
     pub(super) control: Asker<ControlTell>,
-    forward: OnceCell<Asker<Result<Tell, Refusal>>>,
+    /// The streams for small and for large questions between replicas.
+    forward: [OnceCell<Forward>; 2],
     heard: Mutex<Heard>,
 }
+
+type Forward = Asker<Result<Tell, Refusal>>;
 
 /// When the last bytes of the peer arrived.
 struct Heard {
@@ -321,29 +376,58 @@ impl Link {
     pub(super) fn is_alive(&self) -> bool {
         self.connection.close_reason().is_none()
             && self.control.is_open()
-            && self.forward.get().is_none_or(Asker::is_open)
+            && self
+                .forward
+                .iter()
+                .filter_map(OnceCell::get)
+                .all(Asker::is_open)
     }
 
-    /// The stream for questions between replicas.
-    pub(super) async fn forward(&self) -> Result<&Asker<Result<Tell, Refusal>>, Lost> {
+    /// The stream for a question between replicas. Those that can be large have their own, so that a read does not wait
+    /// behind a write.
+    pub(super) async fn forward(&self, ask: &Ask) -> Result<&Forward, Lost> {
         let open = || async {
             let stream = open(&self.connection, priority::FORWARD, &Opening::Forward).await?;
             Ok(Asker::new(&self.connection, stream))
         };
-        self.forward.get_or_try_init(open).await
+        let is_bulk = matches!(
+            ask,
+            Ask::Write { .. } | Ask::Writes { .. } | Ask::Rows { .. }
+        );
+        self.forward[usize::from(is_bulk)]
+            .get_or_try_init(open)
+            .await
     }
 
-    /// Called when the peer did not answer in time. If no bytes of it arrive at all, the connection is closed, because
-    /// QUIC would take seconds to notice.
-    pub(super) fn suspect(&self) {
-        let datagrams = self.connection.stats().udp_rx.datagrams;
-        let now = Instant::now();
-        let mut heard = self.heard.lock();
-        if datagrams != heard.datagrams {
-            *heard = Heard { datagrams, at: now };
-        } else if now - heard.at > SILENCE_MAX {
+    /// The longest time that the link alone can delay an answer.
+    pub(super) fn delay_max(&self) -> Duration {
+        self.connection.rtt() * ROUND_TRIPS_MAX
+    }
+
+    /// Whether the link is slow enough to explain that there was no answer for so long. The peer's machine must still
+    /// acknowledge packets.
+    pub(super) fn is_delayed(&self, unanswered: Duration) -> bool {
+        unanswered < self.delay_max() && self.silence() < ACKNOWLEDGED_WITHIN
+    }
+
+    /// Called before a heartbeat or a vote is sent. If not a byte has arrived since earlier ones, the connection is
+    /// closed, because QUIC would take seconds to notice.
+    pub(super) fn close_if_silent(&self) {
+        if self.silence() > SILENCE_MAX.max(3 * self.connection.rtt()) {
             self.close("nothing arrives from it any more");
         }
+    }
+
+    /// The time since the first call that saw the peer's newest datagram. Callers have just sent something that the
+    /// peer must acknowledge.
+    fn silence(&self) -> Duration {
+        let datagrams = self.connection.stats().udp_rx.datagrams;
+        let mut heard = self.heard.lock();
+        if datagrams != heard.datagrams {
+            let at = Instant::now();
+            *heard = Heard { datagrams, at };
+        }
+        heard.at.elapsed()
     }
 
     fn close(&self, reason: &str) {
@@ -366,17 +450,15 @@ pub(super) async fn open(
     Ok(stream)
 }
 
-/// An address that this endpoint's socket can reach.
-async fn resolve(endpoint: &quinn::Endpoint, address: &str) -> Result<SocketAddr, String> {
-    let own = endpoint.local_addr().map_err(|error| error.to_string())?;
-    let found = tokio::net::lookup_host(address)
-        .await
-        .map_err(|error| format!("{address}: {error}"))?;
-    found
-        .into_iter()
-        // A socket for IPv6 may also reach IPv4 addresses.
-        .find(|found| own.is_ipv6() || found.is_ipv4())
-        .ok_or_else(|| format!("{address} has no address that can be reached from {own}"))
+/// A stream for entries or a snapshot. If it is dropped, what was not sent yet is discarded. Otherwise megabytes that
+/// nobody waits for would take the link from the next attempt.
+pub(super) struct BulkStream(pub(super) FrameStream);
+
+impl Drop for BulkStream {
+    fn drop(&mut self) {
+        // The stream may have ended already.
+        drop(self.0.send.reset(0u32.into()));
+    }
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@
 mod append;
 mod asker;
 mod link;
+mod names;
 mod serve;
 mod snapshot;
 
@@ -28,7 +29,7 @@ use hostd_protocol::{Failure, FailureCode, NodeId};
 use openraft::{
     RPCTypes, Snapshot,
     errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable},
-    network::{RPCOption, stream_append_sequential, v2::RaftNetworkV2},
+    network::{RPCOption, v2::RaftNetworkV2},
     raft::{
         AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
         TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
@@ -43,7 +44,8 @@ use self::{
     link::{Link, Peer, Target},
 };
 use super::{
-    Ask, ControlAsk, ControlTell, Destination, Hello, Lane, PeerService, Refusal, Tell, Transport,
+    Ask, ControlAsk, ControlTell, Destination, Hello, Lane, PeerClient, PeerService, Refusal, Tell,
+    Transport,
 };
 use crate::{
     raft::state_machine::SnapshotData,
@@ -54,7 +56,8 @@ use crate::{
 mod priority {
     pub(super) const CONTROL: i32 = 3;
     pub(super) const APPEND: i32 = 2;
-    pub(super) const FORWARD: i32 = 1;
+    /// Takes turns with entries: a follower's reads must not wait for a large one.
+    pub(super) const FORWARD: i32 = 2;
     pub(super) const SNAPSHOT: i32 = -1;
 }
 
@@ -204,13 +207,13 @@ impl Transport for QuicTransport {
                 Ok(Err(lost)) => return Err(Refusal::unreached(&lost.to_string())),
                 Err(_) => return Err(Refusal::unreached("it does not answer")),
             };
-            let forward = match tokio::time::timeout_at(deadline, link.forward()).await {
+            let forward = match tokio::time::timeout_at(deadline, link.forward(&ask)).await {
                 Ok(Ok(forward)) => forward,
                 Ok(Err(lost)) => return Err(Refusal::unreached(&lost.to_string())),
                 Err(_) => return Err(Refusal::unreached("it does not answer")),
             };
             let left = deadline.saturating_duration_since(tokio::time::Instant::now());
-            match forward.call(ask, left).await {
+            match forward.call(ask, left + 2 * link.connection.rtt()).await {
                 Ok(answer) => answer,
                 Err(Lost::Unreachable(reason)) => Err(Refusal::unreached(&reason)),
                 Err(lost) => Err(Refusal::unknown(Failure::new(
@@ -286,6 +289,24 @@ impl fmt::Debug for QuicNetwork {
     }
 }
 
+impl Clone for QuicNetwork {
+    fn clone(&self) -> Self {
+        Self {
+            transport: self.transport.clone(),
+            peer: Arc::clone(&self.peer),
+            append: None,
+            ..*self
+        }
+    }
+}
+
+impl PeerClient for QuicNetwork {
+    fn is_delayed(&self, unanswered: Duration) -> bool {
+        let link = self.peer.current_link();
+        link.is_some_and(|link| link.is_delayed(unanswered))
+    }
+}
+
 type RaftError = RPCError<TypeConfig>;
 
 impl QuicNetwork {
@@ -303,18 +324,16 @@ impl QuicNetwork {
     }
 
     async fn control(&self, ask: ControlAsk, option: &RPCOption) -> Result<ControlTell, RaftError> {
-        let within = option.soft_ttl();
+        // Votes cannot be late, so they get all the time that Raft waits.
+        let within = option.hard_ttl();
         let deadline = tokio::time::Instant::now() + within;
         let link = tokio::time::timeout_at(deadline, self.link())
             .await
             .map_err(|_| unreachable("it does not answer"))?
             .map_err(rpc_error)?;
         let left = deadline.saturating_duration_since(tokio::time::Instant::now());
-        let answer = link.control.call(ask, left).await;
-        if answer.is_err() {
-            link.suspect();
-        }
-        answer.map_err(rpc_error)
+        link.close_if_silent();
+        link.control.call(ask, left).await.map_err(rpc_error)
     }
 
     fn mismatched() -> RaftError {
@@ -378,9 +397,6 @@ impl RaftNetworkV2<TypeConfig> for QuicNetwork {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
-        if self.lane == Lane::Control {
-            return stream_append_sequential(self, input, option);
-        }
         Box::pin(async move {
             let mut input = input;
             // Raft waits between its attempts inside of this stream. So a request must be taken from it before an
@@ -446,13 +462,12 @@ impl RaftNetworkV2<TypeConfig> for QuicNetwork {
             return Err(rpc_error(Lost::Broken("there is nothing to send".into())).into());
         };
         let link = self.link().await.map_err(rpc_error)?;
-        let sent = snapshot::send(&link, vote, snapshot.meta, reader);
+        let sent = snapshot::send(&link, vote, snapshot.meta, reader, option.hard_ttl());
         tokio::select! {
             closed = cancel => Err(closed.into()),
-            sent = tokio::time::timeout(option.hard_ttl(), sent) => match sent {
-                Ok(Ok(response)) => Ok(SnapshotResponse::new(hearsay(response.vote))),
-                Ok(Err(lost)) => Err(rpc_error(lost).into()),
-                Err(_) => Err(self.timeout(RPCTypes::InstallSnapshot, option.hard_ttl()).into()),
+            sent = sent => match sent {
+                Ok(response) => Ok(SnapshotResponse::new(hearsay(response.vote))),
+                Err(lost) => Err(rpc_error(lost).into()),
             },
         }
     }

@@ -1,6 +1,7 @@
 //! Answers the requests of peers on the connections that they dialled.
 
 use std::{
+    convert::Infallible,
     future::Future,
     sync::Arc,
     task::{Context, Poll, Waker},
@@ -30,6 +31,10 @@ use crate::{
 const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
 /// Questions of one stream that are answered at the same time. Others wait in the stream.
 const IN_FLIGHT_MAX: usize = 4096;
+
+/// A transfer from the leader is alive if so many bytes arrive in this time: more than QUIC's probes of a dead path.
+const TRANSFER_BYTES_MIN: u64 = 4 << 10;
+const TRANSFER_CHECK: Duration = Duration::from_millis(250);
 
 /// Bytes of answers that may wait for a peer that does not read them.
 const OUTBOX_BYTES_MAX: usize = 64 << 20;
@@ -139,7 +144,11 @@ async fn stream_of(
                     }
                 }
             });
-            log_end("append", ended.await);
+            tokio::select! {
+                biased;
+                ended = ended => log_end("append", ended),
+                never = hear_leader(&service, &from, &connection) => match never {},
+            }
         }
         Opening::Forward => {
             drop(stream.send.set_priority(priority::FORWARD));
@@ -155,7 +164,24 @@ async fn stream_of(
             });
             log_end("forward", ended.await);
         }
-        Opening::Snapshot => log_end("snapshot", receive_snapshot(&service, &from, stream).await),
+        Opening::Snapshot => tokio::select! {
+            biased;
+            ended = receive_snapshot(&service, &from, stream) => log_end("snapshot", ended),
+            never = hear_leader(&service, &from, &connection) => match never {},
+        },
+    }
+}
+
+/// Counts the bytes of entries or of a snapshot as heartbeats. On a slow link the real ones wait behind these bytes in
+/// the queues of routers, where priorities do not help. A leader that steps down resets its streams, which ends this.
+async fn hear_leader(service: &PeerService, from: &Hello, connection: &Connection) -> Infallible {
+    let mut received = connection.stats().udp_rx.bytes;
+    loop {
+        tokio::time::sleep(TRANSFER_CHECK).await;
+        let before = std::mem::replace(&mut received, connection.stats().udp_rx.bytes);
+        if received - before >= TRANSFER_BYTES_MIN {
+            service.still_hears(from.node).await;
+        }
     }
 }
 

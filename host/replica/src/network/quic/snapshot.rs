@@ -1,12 +1,15 @@
 //! Sends a snapshot in chunks, with one of them in memory at a time.
 
+use std::time::Duration;
+
 use hostd_machine::SnapshotReader;
 use hostd_quic::Ended;
 use openraft::raft::SnapshotResponse;
+use tokio::time::timeout;
 
 use super::{
     Lost,
-    link::{Link, open},
+    link::{BulkStream, Link, open},
     priority,
 };
 use crate::{
@@ -14,14 +17,19 @@ use crate::{
     types::{GROUP, TypeConfig, Vote},
 };
 
-/// Sends a snapshot and waits until it is installed.
+/// Sends a snapshot and waits until it is installed. Each chunk may take `step_max`, and so may the installation: the
+/// whole takes as long as the link needs.
 pub(super) async fn send(
     link: &Link,
     vote: Vote,
     meta: SnapshotMeta,
     reader: Box<SnapshotReader>,
+    step_max: Duration,
 ) -> Result<SnapshotResponse<TypeConfig>, Lost> {
-    let mut stream = open(&link.connection, priority::SNAPSHOT, &Opening::Snapshot).await?;
+    let stream = open(&link.connection, priority::SNAPSHOT, &Opening::Snapshot).await?;
+    let mut stream = BulkStream(stream);
+    let stream = &mut stream.0;
+    let stalled = |_| Lost::Broken(format!("the snapshot made no progress for {step_max:?}"));
     let head = SnapshotHead {
         group: GROUP,
         vote,
@@ -32,7 +40,8 @@ pub(super) async fn send(
     for chunk in reader {
         let chunk = chunk
             .map_err(|fault| Lost::Broken(format!("this node's state cannot be read: {fault}")))?;
-        if let Err(ended) = stream.write(&SnapshotPart::Chunk(chunk)).await {
+        let written = timeout(step_max, stream.write(&SnapshotPart::Chunk(chunk))).await;
+        if let Err(ended) = written.map_err(stalled)? {
             // The other side may have sent the reason why it stopped reading.
             return Err(match stream.read::<SnapshotTell>().await {
                 Ok(Err(reason)) => Lost::Refused(reason),
@@ -40,7 +49,10 @@ pub(super) async fn send(
             });
         }
     }
-    stream.write(&SnapshotPart::End).await.map_err(broken)?;
-    let answer = stream.read::<SnapshotTell>().await;
+    let installed = async {
+        stream.write(&SnapshotPart::End).await?;
+        stream.read::<SnapshotTell>().await
+    };
+    let answer = timeout(step_max, installed).await.map_err(stalled)?;
     answer.map_err(broken)?.map_err(Lost::Refused)
 }

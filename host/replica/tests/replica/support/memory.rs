@@ -12,8 +12,8 @@ use hostd_protocol::{Failure, FailureCode, NodeId, codec};
 use hostd_replica::{
     SnapshotData,
     network::{
-        Ask, ControlAsk, ControlTell, Destination, Hello, Lane, PeerService, Refusal, SnapshotHead,
-        Tell, Transport,
+        Ask, ControlAsk, ControlTell, Destination, Hello, Lane, PeerClient, PeerService, Refusal,
+        SnapshotHead, Tell, Transport,
     },
     types::{CommittedLeaderId, Node, TypeConfig, Vote},
 };
@@ -87,6 +87,7 @@ pub struct MemoryTransport {
     address: String,
 }
 
+#[derive(Clone)]
 pub struct MemoryNetwork {
     hub: Hub,
     id: NodeId,
@@ -138,6 +139,8 @@ impl MemoryNetwork {
 fn mismatch() -> RPCError<TypeConfig> {
     RPCError::Network(NetworkError::from_string("another answer"))
 }
+
+impl PeerClient for MemoryNetwork {}
 
 impl RaftNetworkV2<TypeConfig> for MemoryNetwork {
     type SnapshotData = SnapshotData;
