@@ -63,6 +63,8 @@ pub(crate) struct SimNode {
     pub(crate) guarded: bool,
     /// When checkpoints are made.
     pub(crate) checkpoint: CheckpointPolicy,
+    /// Its `--election-timeout`.
+    pub(crate) election_timeout: Duration,
     /// Bytes of changes that it keeps for watchers.
     watch_bytes: usize,
     /// The memory that its clients may use.
@@ -156,6 +158,7 @@ impl SimNode {
             older: false,
             guarded: false,
             checkpoint,
+            election_timeout: hostd_replica::Timing::ELECTION_TIMEOUT,
             watch_bytes: watch_bytes(seed),
             client_memory_bytes: shares::client_memory_bytes(seed),
             running: None,
@@ -199,6 +202,7 @@ impl SimNode {
             recover: self.recover,
             older: self.older,
             checkpoint: self.checkpoint,
+            election_timeout: self.election_timeout,
             watch_bytes: self.watch_bytes,
             client_memory_bytes: self.client_memory_bytes,
             policy: if self.guarded {
@@ -358,6 +362,7 @@ struct Begin {
     recover: bool,
     older: bool,
     checkpoint: CheckpointPolicy,
+    election_timeout: Duration,
     watch_bytes: usize,
     client_memory_bytes: usize,
     policy: Vec<Rule>,
@@ -436,6 +441,7 @@ impl Begin {
             listen: self.address,
             formation: self.formation,
             recover: self.recover,
+            election_timeout: self.election_timeout,
             watch_bytes: self.watch_bytes,
             client_memory_bytes: self.client_memory_bytes,
             policy: self.policy,

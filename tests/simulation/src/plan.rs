@@ -110,6 +110,12 @@ impl Plan {
         }
     }
 
+    /// Whether the cluster stays healthy throughout.
+    pub(crate) fn is_harmless(&self) -> bool {
+        let is_harmless = |event: &Event| named(&event.what).is_some_and(Fault::is_harmless);
+        self.events.iter().all(is_harmless)
+    }
+
     /// The addresses of the nodes with which the cluster begins.
     pub(crate) fn addresses(&self) -> Vec<String> {
         (1..=self.nodes)
@@ -155,6 +161,9 @@ const LATER: &[&dyn Fault] = &[
     &faults::Suspend,
     &operations::FreeSpace,
     &operations::Revoke,
+    &faults::network::SlowLinks,
+    &faults::network::FarRegions,
+    &operations::LargeWrite,
 ];
 
 /// The events of each later kind are numbered from a multiple of this.

@@ -152,7 +152,14 @@ fn story(plan: &Plan, world: &mut World) -> Result<(), Violation> {
             fault.begin(world, &mut chance, event.for_ms);
         });
     }
-    world.run_until(plan.length_ms, |_| false)?;
+    let (leader, must_stay) = (world.invariants.leader, plan.is_harmless());
+    let is_lost = |world: &mut World| must_stay && world.invariants.leader != leader;
+    if world.run_until(plan.length_ms, is_lost)? {
+        return Err(Violation::new(
+            "stable leader",
+            "a healthy cluster has held an election",
+        ));
+    }
     world.heal();
     if !world.run_until(MEND_MS, World::all_well)? {
         return Err(Violation::new(

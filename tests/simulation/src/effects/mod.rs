@@ -2,6 +2,7 @@
 
 mod clocks;
 mod full_disk;
+mod links;
 mod partitions;
 mod slow_disks;
 

@@ -6,7 +6,7 @@ mod crash;
 mod damage;
 mod disk;
 mod flip;
-mod network;
+pub(crate) mod network;
 pub(crate) mod partition;
 mod pause;
 
@@ -21,6 +21,11 @@ use crate::world::World;
 pub(crate) trait Fault: Sync {
     /// Its name in plans and reports.
     fn name(&self) -> &'static str;
+
+    /// Whether a cluster is healthy in spite of it, and so must keep its leader.
+    fn is_harmless(&self) -> bool {
+        false
+    }
 
     /// Begins the fault. It ends after about `for_ms`, by a change that is planned with [`World::later`], or at
     /// [`World::heal`].

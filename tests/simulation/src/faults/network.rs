@@ -1,8 +1,8 @@
-//! The network loses, delays, reorders and duplicates datagrams.
+//! The network loses, delays, reorders and duplicates datagrams, or is slow.
 
 use super::{Fault, somebody};
 use crate::chance::Chance;
-use crate::net::{Link, node_address};
+use crate::net::{Link, Uplink, node_address};
 use crate::world::World;
 
 /// Changes all links for a while.
@@ -123,5 +123,62 @@ impl Fault for Lossy {
                 });
             });
         }
+    }
+}
+
+/// Limits what each node can send, to all others together.
+pub(crate) fn limit_uplinks(world: &mut World, uplink: Option<Uplink>) {
+    world.trace.say(&format!("uplinks: {uplink:?}"));
+    for id in world.nodes.keys() {
+        world.net.set_uplink(node_address(*id).ip(), uplink);
+    }
+}
+
+/// Sets the round trip between any two nodes. Clients stay near all of them.
+pub(crate) fn set_round_trip(world: &mut World, round_trip_ms: u64) {
+    world.trace.say(&format!("round trips: {round_trip_ms} ms"));
+    let hosts = || world.nodes.keys().map(|id| node_address(*id).ip());
+    for (from, to) in hosts().flat_map(|from| hosts().map(move |to| (from, to))) {
+        world.net.change(from, to, |link| {
+            link.delay_min_ms = round_trip_ms / 2;
+            link.delay_max_ms = round_trip_ms / 2;
+        });
+    }
+}
+
+/// Gives each node a line of 4 to 20 Mbit/s, with a short or a long queue.
+pub(crate) struct SlowLinks;
+
+impl Fault for SlowLinks {
+    fn name(&self) -> &'static str {
+        "slow-links"
+    }
+
+    fn is_harmless(&self) -> bool {
+        true
+    }
+
+    fn begin(&self, world: &mut World, chance: &mut Chance, for_ms: u64) {
+        let uplink = Uplink::new(chance.within(4_000..=20_000), chance.within(20..=1_000));
+        limit_uplinks(world, Some(uplink));
+        world.later(2 * for_ms, |world| limit_uplinks(world, None));
+    }
+}
+
+/// Puts the nodes into distant regions.
+pub(crate) struct FarRegions;
+
+impl Fault for FarRegions {
+    fn name(&self) -> &'static str {
+        "far-regions"
+    }
+
+    fn is_harmless(&self) -> bool {
+        true
+    }
+
+    fn begin(&self, world: &mut World, chance: &mut Chance, for_ms: u64) {
+        set_round_trip(world, chance.within(60..=300));
+        world.later(2 * for_ms, |world| set_round_trip(world, 2));
     }
 }

@@ -23,6 +23,9 @@ const INBOX_MAX: usize = 2_000;
 /// The most bytes that wait for a slow link. Further ones are dropped.
 const QUEUE_BYTES_MAX: u64 = 75_000;
 
+/// The largest datagram that passes an uplink, as over Ethernet.
+const MTU_BYTES: usize = 1_472;
+
 /// The link between two hosts, in one direction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Link {
@@ -53,6 +56,26 @@ impl Default for Link {
     }
 }
 
+/// A line with limited speed. All datagrams of a host leave through it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Uplink {
+    /// Bytes that pass in a millisecond.
+    pub(crate) bytes_each_ms: u64,
+    /// The most bytes that wait. Further ones are dropped.
+    queue_bytes: u64,
+}
+
+impl Uplink {
+    /// A line whose full queue delays a datagram by `queue_ms`.
+    pub(crate) fn new(kbit_per_second: u64, queue_ms: u64) -> Self {
+        let bytes_each_ms = kbit_per_second / 8;
+        Self {
+            bytes_each_ms,
+            queue_bytes: bytes_each_ms * queue_ms,
+        }
+    }
+}
+
 /// The network. Clones share it.
 #[derive(Clone, Debug)]
 pub(crate) struct Net {
@@ -71,8 +94,9 @@ struct Inner {
     /// Links with their own properties.
     links: BTreeMap<(IpAddr, IpAddr), Link>,
     usual: Link,
-    /// The number of bytes that wait on links with limited speed, and the time of this number.
-    waiting: BTreeMap<(IpAddr, IpAddr), (u64, u64)>,
+    uplinks: BTreeMap<IpAddr, Uplink>,
+    /// The number of bytes that wait on links with limited speed, and the time of this number. An uplink has no receiver.
+    waiting: BTreeMap<(IpAddr, Option<IpAddr>), (u64, u64)>,
     chance: Chance,
     counters: Counters,
 }
@@ -101,6 +125,7 @@ impl Net {
             sockets: BTreeMap::new(),
             links: BTreeMap::new(),
             usual: Link::default(),
+            uplinks: BTreeMap::new(),
             waiting: BTreeMap::new(),
             chance: Chance::new(seed, "network"),
             counters,
@@ -146,16 +171,29 @@ impl Net {
         }
     }
 
-    /// Removes the links' own properties.
+    /// Limits what a host can send, or removes the limit.
+    pub(crate) fn set_uplink(&self, host: IpAddr, uplink: Option<Uplink>) {
+        let mut inner = self.lock();
+        inner.waiting.remove(&(host, None));
+        match uplink {
+            Some(uplink) => inner.uplinks.insert(host, uplink),
+            None => inner.uplinks.remove(&host),
+        };
+    }
+
+    /// Removes the links' own properties, and the limits of hosts.
     pub(crate) fn heal(&self) {
-        self.lock().links.clear();
+        let mut inner = self.lock();
+        inner.links.clear();
+        inner.uplinks.clear();
     }
 
     fn send(&self, from: SocketAddr, to: SocketAddr, bytes: &[u8]) {
         let mut inner = self.lock();
         let link = inner.link(from.ip(), to.ip());
         inner.counters.add("datagrams", 1);
-        if link.cut || inner.chance.ppm(link.loss_ppm) {
+        let is_too_large = bytes.len() > MTU_BYTES && inner.uplinks.contains_key(&from.ip());
+        if link.cut || is_too_large || inner.chance.ppm(link.loss_ppm) {
             inner.counters.add("datagrams lost", 1);
             return;
         }
@@ -218,17 +256,25 @@ impl Inner {
 
     /// The time that a datagram waits for those before it. `None` if it is dropped because too many wait.
     fn queue(&mut self, from: IpAddr, to: IpAddr, link: Link, bytes: usize) -> Option<u64> {
-        if link.bytes_each_ms == 0 {
-            return Some(0);
-        }
-        let (since, waiting) = self.waiting.get(&(from, to)).copied().unwrap_or_default();
-        let passed = (self.now_ms - since) * link.bytes_each_ms;
+        let (queue, line) = match self.uplinks.get(&from) {
+            Some(uplink) => ((from, None), *uplink),
+            None if link.bytes_each_ms == 0 => return Some(0),
+            None => (
+                (from, Some(to)),
+                Uplink {
+                    bytes_each_ms: link.bytes_each_ms,
+                    queue_bytes: QUEUE_BYTES_MAX,
+                },
+            ),
+        };
+        let (since, waiting) = self.waiting.get(&queue).copied().unwrap_or_default();
+        let passed = (self.now_ms - since) * line.bytes_each_ms;
         let waiting = waiting.saturating_sub(passed) + bytes as u64;
-        if waiting > QUEUE_BYTES_MAX {
+        if waiting > line.queue_bytes {
             return None;
         }
-        self.waiting.insert((from, to), (self.now_ms, waiting));
-        Some(waiting / link.bytes_each_ms)
+        self.waiting.insert(queue, (self.now_ms, waiting));
+        Some(waiting / line.bytes_each_ms)
     }
 }
 
