@@ -8,7 +8,7 @@ use std::fs::File;
 use std::io;
 use std::os::fd::OwnedFd;
 
-use rustix::fs::{Mode, OFlags, mkdirat, openat};
+use rustix::fs::{Mode, OFlags, openat};
 use rustix::io::{Errno, Result};
 
 use crate::names;
@@ -25,11 +25,6 @@ pub(crate) fn locate<'a>(root: &OwnedFd, name: &'a str) -> Result<(OwnedFd, &'a 
     })
 }
 
-/// As [`locate`], but creates missing directories.
-pub(crate) fn make<'a>(root: &OwnedFd, name: &'a str) -> Result<(OwnedFd, &'a str)> {
-    descend(root, name, open_or_make)
-}
-
 /// Opens a regular file for reading, and a symbolic link only with `follow_link`. Anything else is refused.
 pub(crate) fn open(root: &OwnedFd, name: &str, follow_link: bool) -> io::Result<File> {
     let (directory, file) = locate(root, name)?;
@@ -43,18 +38,11 @@ pub(crate) fn open(root: &OwnedFd, name: &str, follow_link: bool) -> io::Result<
     Ok(file)
 }
 
-/// Opens a directory in another one, and creates it if necessary.
-pub(crate) fn open_or_make(directory: &OwnedFd, name: &str) -> Result<OwnedFd> {
-    match mkdirat(directory, name, Mode::RWXU) {
-        Ok(()) | Err(Errno::EXIST) => openat(directory, name, DIRECTORY, Mode::empty()),
-        Err(error) => Err(error),
-    }
-}
-
-fn descend<'a>(
+/// As [`locate`], with `open` to get from each directory to the next one.
+pub(crate) fn descend<'a>(
     root: &OwnedFd,
     name: &'a str,
-    open: impl Fn(&OwnedFd, &str) -> Result<OwnedFd>,
+    mut open: impl FnMut(&OwnedFd, &str) -> Result<OwnedFd>,
 ) -> Result<(OwnedFd, &'a str)> {
     names::check(name).map_err(|_| Errno::INVAL)?;
     let mut directory = openat(root, ".", DIRECTORY, Mode::empty())?;

@@ -14,9 +14,9 @@
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
-use std::path::Path;
 
 use hostd_client::{Object, ObjectChange, Revision};
+use redb::backends::FileBackend;
 use redb::{
     Database, Durability, Error, ReadOnlyTable, ReadableDatabase as _, ReadableTable as _,
     ReadableTableMetadata as _, TableDefinition, WriteTransaction,
@@ -24,7 +24,9 @@ use redb::{
 
 use super::files::{Files, Found};
 use crate::exit::Exit;
-use crate::names::MIRRORS_OWN;
+use crate::names::{MIRRORS_OWN, parents};
+
+const FILE: &str = "index.redb";
 
 /// Version, size in bytes, time in nanoseconds, tag.
 type Row<'a> = (u64, u64, u64, &'a str);
@@ -82,11 +84,14 @@ const UNSEALED: &str = " unsealed";
 
 impl Index {
     /// Opens the index of a directory. A directory always mirrors the same prefix.
-    pub(super) fn open(directory: &Path, prefix: &str, unsealed: bool) -> Result<Self, Exit> {
-        let file = directory.join(MIRRORS_OWN).join("index.redb");
-        let opened = Database::builder()
-            .set_cache_size(CACHE_BYTES)
-            .create(&file);
+    pub(super) fn open(files: &Files, prefix: &str, unsealed: bool) -> Result<Self, Exit> {
+        let directory = files.directory();
+        let file = directory.join(MIRRORS_OWN).join(FILE);
+        let opened = FileBackend::new(files.open_own(FILE)?).and_then(|backend| {
+            Database::builder()
+                .set_cache_size(CACHE_BYTES)
+                .create_with_backend(backend)
+        });
         let database = opened.map_err(|error| match Error::from(error) {
             Error::DatabaseAlreadyOpen => Exit::Failed(format!(
                 "another `hostctl pull` writes to {}",
@@ -200,6 +205,17 @@ impl Index {
     /// The number of objects.
     pub(super) fn count(&self) -> Result<u64, Error> {
         Ok(self.database.begin_read()?.open_table(OBJECTS)?.len()?)
+    }
+
+    /// Whether an object has the name of a directory that this file is in.
+    pub(super) fn is_below_object(&self, name: &str) -> Result<bool, Error> {
+        let objects = self.database.begin_read()?.open_table(OBJECTS)?;
+        for directory in parents(name) {
+            if objects.get(directory)?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// The next objects after a name whose files are missing or differ, [`GROUP`] at most, and the number of objects

@@ -74,7 +74,7 @@ impl Mirror {
         client: Client,
         timeout: Duration,
         key: Option<Key>,
-        files: Files,
+        files: Arc<Files>,
         index: Arc<Index>,
         triggers: Option<Triggers>,
     ) -> Self {
@@ -82,7 +82,7 @@ impl Mirror {
             client,
             key,
             timeout,
-            files: Arc::new(files),
+            files,
             room: Semaphore::new(FETCHED_BYTES_MAX as usize),
         };
         Self {
@@ -218,7 +218,7 @@ impl Mirror {
                 .push(format!("{}: {error}", files.path(name).display()));
         };
         for name in surplus {
-            match files.remove(&name) {
+            match files.remove(&name, self.index.is_below_object(&name)?) {
                 Ok(()) => removed.push(name),
                 Err(error) => refuse(&name, error),
             }
@@ -226,7 +226,8 @@ impl Mirror {
         done.removed += removed.len() as u64;
         for (missing, file) in staged {
             match file.place(&missing.name) {
-                Ok(()) => {
+                Ok(warnings) => {
+                    done.doubtful.extend(warnings);
                     if let Some(why) = names::misleads(&missing.name) {
                         let path = &missing.object.path;
                         done.doubtful
@@ -293,7 +294,7 @@ impl Source {
             )));
         }
         match missing.found {
-            Found::Nothing | Found::File(_) => {}
+            Found::Nothing | Found::File(_) | Found::OtherAccess => {}
             Found::Other => return Ok(self.in_the_way(&missing)),
             Found::Unknown(error) => return Ok(self.refuse(&missing, &error.into())),
         }
@@ -339,7 +340,9 @@ impl Source {
                     Err(error) => return Ok(source.refuse(&missing, &error)),
                 }
             }
-            let staged = source.files.stage(&bytes, missing.object.time_ns)?;
+            let staged = source
+                .files
+                .stage(&missing.name, &bytes, missing.object.time_ns)?;
             Ok(Fetched::Staged(missing, staged))
         };
         spawn_blocking(write).await.map_err(io::Error::other)?

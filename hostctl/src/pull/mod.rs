@@ -3,10 +3,12 @@
 //! The `index` records the objects that the cluster reports, `mirror` updates the `files` accordingly, then `triggers` run.
 //! hostctl can be killed in any of these steps; the next start continues there.
 
+mod access;
 mod files;
 mod index;
 mod mirror;
 mod pause;
+mod process;
 mod triggers;
 
 use std::collections::BTreeSet;
@@ -18,8 +20,10 @@ use std::time::Duration;
 use hostd_client::{ObjectChange, Revision, Tree, TreeItem};
 use sd_notify::NotifyState;
 use serde_json::json;
+use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::{Instant, sleep_until};
 
+use self::access::Access;
 use self::files::Files;
 use self::index::Index;
 use self::mirror::{Done, Mirror};
@@ -55,19 +59,25 @@ const REASONS_MAX: usize = 10;
 Examples:
   hostctl pull /app /run/app
   hostctl pull /app /run/app --once             update the files once, for cron
+  hostctl pull /app /run/app --group www-data --mode 0640
   hostctl pull /app /run/app --triggers-dir /etc/app/triggers
   hostctl pull /app /run/app --unseal key.txt   for objects from `store --seal`
 
 The object /app/tls/key becomes the file /run/app/tls/key.
 
 Runs until you stop it, and updates each file as soon as its object changes. A program that reads a file sees the old \
-content or the new one, never a part. Files have mode 0600. hostctl neither overwrites nor removes files that it has \
-not written. As a systemd service with Type=notify it counts as started once all files are up to date.
+content or the new one, never a part. hostctl neither overwrites nor removes files that it has \
+not written. As a systemd service with Type=notify it counts as started once all files are up to date. On SIGHUP it \
+compares all files with their objects.
+
+New files have mode 0600. An update keeps a file's owner, group, mode, ACL and SELinux label, except for what --owner, \
+--group and --mode set.
 
 Triggers run a command after changes. Each is a file NAME or NAME.json in --triggers-dir: \
 {\"path\": \"/app/tls\", \"command\": \"systemctl reload nginx\"}. The command runs once for all changes that belong \
 together at this path or below. HOSTD_CHANGED has the changed paths, one a line (or only the trigger's path, if there \
-are very many), and HOSTD_DIR the directory. A command that fails is run again.
+are very many), and HOSTD_DIR the directory. A command that fails is run again. So is one that takes more than \
+5 minutes, after it was ended; \"timeout\": \"30s\" sets another limit, and \"0s\" none.
 
 Exit codes: 0 stopped, or with --once everything is up to date; 1 with --once a file or a trigger failed; 5 not \
 allowed; 7 the cluster did not answer at the start.")]
@@ -91,6 +101,9 @@ pub(crate) struct Arguments {
     /// Unseal (decrypt) the objects with the keys in this file
     #[arg(long, value_name = "KEY-FILE")]
     unseal: Option<PathBuf>,
+
+    #[command(flatten)]
+    access: Access,
 }
 
 pub(crate) fn run(global: &Global, arguments: Arguments) -> Result<(), Exit> {
@@ -103,8 +116,9 @@ pub(crate) fn run(global: &Global, arguments: Arguments) -> Result<(), Exit> {
     let once = arguments.once;
     let ended = runtime.block_on(async {
         let stopped = stopped()?;
+        let hangup = signal(SignalKind::hangup())?;
         tokio::select! {
-            ended = pull(global, arguments) => ended,
+            ended = pull(global, arguments, hangup) => ended,
             () = stopped => if once {
                 Err(Exit::Failed("stopped before all files were up to date; the next run continues".into()))
             } else {
@@ -139,9 +153,10 @@ struct Pull {
     /// When to try again what failed, and how long to wait after that.
     again: Option<Instant>,
     pause: Pause,
+    hangup: Signal,
 }
 
-async fn pull(global: &Global, arguments: Arguments) -> Result<(), Exit> {
+async fn pull(global: &Global, arguments: Arguments, hangup: Signal) -> Result<(), Exit> {
     let Arguments {
         prefix, directory, ..
     } = arguments;
@@ -149,13 +164,24 @@ async fn pull(global: &Global, arguments: Arguments) -> Result<(), Exit> {
     let client = connect::builder(global)?.patience(NODE_PATIENCE);
     let client = client.connect().await?;
     let cluster = client.identity().await?;
-    let files = Files::open(&directory)
+    let umask = arguments.access.loosen_umask();
+    let files = Files::open(&directory, arguments.access)
         .map_err(|error| Exit::Usage(format!("{}: {error}", directory.display())))?;
-    let index = Arc::new(Index::open(&directory, &prefix, key.is_some())?);
+    let files = Arc::new(files);
+    let index = Arc::new(Index::open(&files, &prefix, key.is_some())?);
     files.clean()?;
+    files.check_access()?;
     let triggers = arguments.triggers_dir.as_deref();
     let triggers = triggers
-        .map(|triggers| Triggers::open(triggers, &directory, Arc::clone(&index), arguments.once))
+        .map(|triggers| {
+            Triggers::open(
+                triggers,
+                &directory,
+                Arc::clone(&index),
+                arguments.once,
+                umask,
+            )
+        })
         .transpose()?;
     let from = index.reached(&cluster)?;
     let timeout = global.timeout.max(FETCH_PATIENCE);
@@ -180,6 +206,7 @@ async fn pull(global: &Global, arguments: Arguments) -> Result<(), Exit> {
         failed: false,
         again: None,
         pause: Pause::default(),
+        hangup,
     };
     let known = pull.catch_up(from).await?;
     if arguments.once {
@@ -223,6 +250,12 @@ impl Pull {
                 return Ok(None);
             }
             () = at(again), if again.is_some() => {
+                self.settle_all().await?;
+                return Ok(None);
+            }
+            // A signal that arrives during the start is kept until the objects are known.
+            _ = self.hangup.recv(), if !self.only_learns => {
+                output::note("SIGHUP: comparing all files with their objects");
                 self.settle_all().await?;
                 return Ok(None);
             }

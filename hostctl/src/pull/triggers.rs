@@ -1,28 +1,40 @@
 //! Triggers: commands that run after files have changed.
 //!
 //! The index keeps the changed paths until a trigger's command has succeeded, also when hostctl is stopped. Triggers run
-//! beside the mirror and beside each other: a slow command delays nothing else.
+//! beside the mirror and beside each other: a slow command delays nothing else, and one that hangs is ended and run again.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::pin::pin;
 use std::process::Stdio;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
-use serde::Deserialize;
+use futures_util::future::join_all;
+use humantime::format_duration;
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer};
 use tokio::process::Command;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::index::Index;
 use super::pause::Pause;
+use super::process::Processes;
 use crate::exit::Exit;
-use crate::{input, output};
+use crate::{args, input, output};
+
+/// The time limit of a command whose trigger has none. systemd allows a service three minutes to restart.
+const TIMEOUT: Duration = Duration::from_mins(5);
+
+/// After this time the user is told that a command still runs.
+const SLOW: Duration = Duration::from_secs(30);
 
 /// The content of a trigger's file.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Trigger {
     #[serde(skip)]
@@ -31,6 +43,19 @@ pub(super) struct Trigger {
     path: String,
     /// A shell command.
     command: String,
+    /// The command's time limit, if it is not [`TIMEOUT`].
+    #[serde(default, deserialize_with = "time_limit")]
+    timeout: Option<Duration>,
+}
+
+/// Reads a time limit. Zero means that there is none.
+fn time_limit<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration>, D::Error> {
+    let text = String::deserialize(deserializer).unwrap_or_default();
+    match args::time(&text) {
+        Ok(Duration::ZERO) => Ok(Some(Duration::MAX)),
+        Ok(limit) => Ok(Some(limit)),
+        Err(why) => Err(D::Error::custom(format!("timeout: {why}, in quotes"))),
+    }
 }
 
 /// Runs the commands.
@@ -42,6 +67,9 @@ struct Runner {
     index: Arc<Index>,
     /// The last batch that an earlier process recorded. Batches up to this one are run together.
     left: u64,
+    /// The umask that hostctl was started with.
+    umask: u32,
+    processes: Processes,
 }
 
 #[derive(Debug)]
@@ -64,6 +92,7 @@ impl Triggers {
         mirror: &Path,
         index: Arc<Index>,
         once: bool,
+        umask: u32,
     ) -> Result<Self, Exit> {
         let refuse =
             |why: &str| Exit::Usage(format!("--triggers-dir {}: {why}", directory.display()));
@@ -82,6 +111,8 @@ impl Triggers {
                 mirror,
                 index,
                 left,
+                umask,
+                processes: Processes::default(),
             }),
             placed: watch::Sender::new(left),
             served: BTreeSet::new(),
@@ -114,8 +145,7 @@ impl Triggers {
             };
             let trigger = self.runner.read(&name).unwrap_or_else(|_| Trigger {
                 name,
-                path: String::new(),
-                command: String::new(),
+                ..Trigger::default()
             });
             let mirrored = self.runner.index.path("");
             if !trigger.overlaps(&mirrored) {
@@ -157,21 +187,27 @@ impl Triggers {
     /// Runs all triggers that are due and waits for them. Returns the names of those that failed, which stay due.
     pub(super) async fn run_once(&self) -> Result<Vec<String>, Exit> {
         let batch = *self.placed.borrow();
-        let mut failed = Vec::new();
-        for name in self.runner.index.triggers()?.0 {
-            loop {
-                match self.runner.step(&name, batch, self.runner.left).await {
-                    Ok(true) => {}
-                    Ok(false) => break,
-                    Err(why) => {
-                        warn(&name, &why);
-                        failed.push(name);
-                        break;
-                    }
+        let run = async |name: String| loop {
+            match self.runner.step(&name, batch, self.runner.left).await {
+                Ok(true) => {}
+                Ok(false) => return None,
+                Err(why) => {
+                    warn(&name, &why);
+                    return Some(name);
                 }
             }
-        }
-        Ok(failed)
+        };
+        let due = self.runner.index.triggers()?.0;
+        let ended = join_all(due.into_iter().map(|name| run(name))).await;
+        Ok(ended.into_iter().flatten().collect())
+    }
+}
+
+impl Drop for Triggers {
+    /// Ends the commands, which would otherwise run beside those of the next start.
+    fn drop(&mut self) {
+        self.tasks.abort_all();
+        self.runner.processes.stop();
     }
 }
 
@@ -264,20 +300,33 @@ impl Runner {
     }
 
     async fn run(&self, trigger: &Trigger, paths: &str) -> Result<(), String> {
-        let status = Command::new("sh")
-            .args(["-c", &trigger.command])
+        let script = format!("umask {:o}; {}", self.umask, trigger.command);
+        let mut command = Command::new("sh");
+        command
+            .args(["-c", &script])
             .env("HOSTD_CHANGED", paths)
             .env("HOSTD_DIR", &self.mirror)
             .stdin(Stdio::null())
             // Standard output is for the mirror's own reports.
-            .stdout(output::stdio())
-            .status()
-            .await
-            .map_err(|error| format!("the shell sh cannot be started: {error}"))?;
-        if status.success() {
-            return Ok(());
+            .stdout(output::stdio());
+        let limit = trigger.timeout.unwrap_or(TIMEOUT);
+        let mut running = pin!(self.processes.run(&mut command, limit));
+        let ended = if let Ok(ended) = timeout(SLOW, &mut running).await {
+            ended
+        } else {
+            let why = format!("its command still runs after {SLOW:?}");
+            warn(&trigger.name, &why);
+            running.await
+        };
+        match ended {
+            Ok(Some(status)) if status.success() => Ok(()),
+            Ok(Some(status)) => Err(format!("its command ended with {status}")),
+            Ok(None) => Err(format!(
+                "its command was ended after {}, the trigger's \"timeout\"",
+                format_duration(limit)
+            )),
+            Err(error) => Err(format!("its command cannot be run with sh: {error}")),
         }
-        Err(format!("its command ended with {status}"))
     }
 
     fn read(&self, name: &str) -> io::Result<Trigger> {
@@ -307,7 +356,7 @@ mod tests {
             let trigger = Trigger {
                 name: "reload".into(),
                 path: path.into(),
-                command: String::new(),
+                ..Trigger::default()
             };
             let changed = ["/app/tls/cert", "/app/tls/key", "/app/tlsx"];
             trigger.concern(changed.into_iter()).map(|(_, paths)| paths)
@@ -329,6 +378,20 @@ mod tests {
     }
 
     #[test]
+    fn a_timeout_is_a_time_with_its_unit_and_zero_is_no_limit() {
+        let read = |value: &str| {
+            let file = format!(r#"{{"path": "/", "command": "true", "timeout": {value}}}"#);
+            serde_json::from_str::<Trigger>(&file).map(|trigger| trigger.timeout.unwrap())
+        };
+        assert_eq!(read(r#""2m""#).unwrap(), Duration::from_mins(2));
+        assert_eq!(read(r#""0s""#).unwrap(), Duration::MAX);
+        for bad in ["30", r#""30""#, r#""""#] {
+            let refused = read(bad).unwrap_err().to_string();
+            assert!(refused.starts_with("timeout: write a time"), "{refused}");
+        }
+    }
+
+    #[test]
     fn trigger_files_are_named_name_or_name_json() {
         let named = |file: &str| name(OsStr::new(file)).is_some();
         assert!(named("reload") && named("reload.json") && named("RELOAD.JSON"));
@@ -343,9 +406,8 @@ mod tests {
     fn a_trigger_outside_of_the_mirror_is_recognised() {
         let overlaps = |path: &str, prefix: &str| {
             let trigger = Trigger {
-                name: String::new(),
                 path: path.into(),
-                command: String::new(),
+                ..Trigger::default()
             };
             trigger.overlaps(prefix)
         };

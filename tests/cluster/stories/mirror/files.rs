@@ -6,7 +6,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 
 use anyhow::ensure;
-use cluster_tests::{PATIENCE, wait_for, wait_until_idle};
+use cluster_tests::{PATIENCE, Signal, wait_for, wait_until_idle};
 
 use super::{Directories, Mirror, read, text, write};
 use crate::support::story_with;
@@ -208,6 +208,29 @@ fn a_mirror_changes_only_files_that_it_has_written() {
         refused.refused(2, "usage")?;
         let other = hostctl.run(["pull", "/", text(target), "--once"])?;
         other.refused(3, "invalid_argument")?;
+        Ok(())
+    });
+}
+
+#[test]
+fn a_running_mirror_has_its_directory_alone_and_compares_all_files_on_sighup() {
+    story_with(&["secrets"], 1, |cluster| {
+        let directories = Directories::new()?;
+        let (hostctl, target) = (cluster.hostctl(), &directories.target);
+        write(&directories.source, &[("key", b"1")])?;
+        directories.store(&hostctl)?;
+        let log = directories.other.join("log");
+        let mirror = Mirror::start(&hostctl, &["/app", text(target)], &log)?;
+        directories.wait_mirrored()?;
+        let second = hostctl.run(["pull", "/app", text(target), "--once"])?;
+        ensure!(
+            second.stderr.contains("another `hostctl pull`"),
+            "{second:?}"
+        );
+        fs::remove_file(target.join("key"))?;
+        Signal::Hup.send(mirror.process.id())?;
+        directories.wait_mirrored()?;
+        mirror.stop()?;
         Ok(())
     });
 }

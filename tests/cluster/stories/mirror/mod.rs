@@ -1,6 +1,7 @@
 //! `hostctl store` and `hostctl pull`: the mirrored directory has the same files as the stored one, also after nodes or
 //! the mirror have failed.
 
+mod access;
 mod files;
 mod kills;
 mod seal;

@@ -2,9 +2,10 @@
 
 use std::fs::{self, File};
 use std::os::unix::net::UnixDatagram;
+use std::path::Path;
 
 use anyhow::{Context as _, ensure};
-use cluster_tests::{PATIENCE, wait_for};
+use cluster_tests::{PATIENCE, Signal, wait_for};
 use serde_json::json;
 
 use super::{Directories, Mirror, text, write};
@@ -188,6 +189,79 @@ fn a_mirror_that_was_stopped_fetches_only_the_last_version() {
         ensure!(told.matches("written 1").count() == 1, "{told}");
         ensure!(fs::read(directories.target.join("cert"))? == b"5");
         ensure!(fs::read_to_string(&runs)? == "run\nrun\n");
+        Ok(())
+    });
+}
+
+/// Whether the process runs whose id is in this file. A zombie has no command line.
+fn runs(id_file: &Path) -> bool {
+    let id = fs::read_to_string(id_file).unwrap_or_default();
+    let words = fs::read(format!("/proc/{}/cmdline", id.trim()));
+    id.ends_with('\n') && words.is_ok_and(|words| !words.is_empty())
+}
+
+#[test]
+fn a_trigger_that_hangs_is_ended_with_its_children_and_run_again() {
+    story_with(&["secrets"], 1, |cluster| {
+        let directories = Directories::new()?;
+        let (hostctl, other) = (cluster.hostctl(), &directories.other);
+        // The first run hangs, with a child that ignores SIGTERM.
+        let command = format!(
+            "cd {}; if test -e child; then touch again; else trap '' TERM; sleep 600 & echo $! > child; trap - TERM; wait; fi",
+            text(other)
+        );
+        let trigger = json!({ "path": "/app", "command": command, "timeout": "1s" });
+        let triggers = other.join("triggers");
+        write(&triggers, &[("reload", trigger.to_string().as_bytes())])?;
+        hostctl.call(&["store", "/app/key", "1"])?;
+        let target = text(&directories.target);
+        let pull = ["/app", target, "--triggers-dir", text(&triggers)];
+        let mirror = Mirror::start(&hostctl, &pull, &other.join("log"))?;
+        wait_for("it runs again", PATIENCE, || other.join("again").exists())?;
+        wait_for("the child ends", PATIENCE, || !runs(&other.join("child")))?;
+        let said = mirror.stop()?;
+        let expected = "warning: trigger reload: its command was ended after 1s";
+        ensure!(said.contains(expected), "{said}");
+        Ok(())
+    });
+}
+
+#[test]
+fn a_trigger_that_hangs_delays_nothing_and_ends_with_the_mirror() {
+    story_with(&["secrets"], 1, |cluster| {
+        let directories = Directories::new()?;
+        let (hostctl, other) = (cluster.hostctl(), &directories.other);
+        let triggers = other.join("triggers");
+        for (name, command) in [
+            ("a", "trap 'exit 0' TERM; sleep 600 & echo $! > child; wait"),
+            ("b", "cp \"$HOSTD_DIR/key\" seen"),
+        ] {
+            let command = format!("cd {}; {command}", text(other));
+            let trigger = json!({ "path": "/app", "command": command });
+            write(&triggers, &[(name, trigger.to_string().as_bytes())])?;
+        }
+        let (target, child) = (text(&directories.target), other.join("child"));
+        let pull = ["/app", target, "--triggers-dir", text(&triggers), "--once"];
+        let wait_seen = |version: &str| {
+            wait_for("the other trigger runs", PATIENCE, || {
+                fs::read_to_string(other.join("seen")).is_ok_and(|seen| seen == version)
+            })
+        };
+        hostctl.call(&["store", "/app/key", "1"])?;
+        let mut once = Mirror::start(&hostctl, &pull, &other.join("log"))?;
+        wait_for("the trigger hangs", PATIENCE, || runs(&child))?;
+        wait_seen("1")?;
+        Signal::Term.send(once.process.id())?;
+        ensure!(once.process.wait()?.code() == Some(1), "{}", once.says());
+        wait_for("the child ends", PATIENCE, || !runs(&child))?;
+
+        // It was interrupted, so it is still due.
+        let mirror = Mirror::start(&hostctl, &pull[..4], &other.join("log"))?;
+        wait_for("the trigger hangs again", PATIENCE, || runs(&child))?;
+        hostctl.call(&["store", "/app/key", "2"])?;
+        wait_seen("2")?;
+        mirror.stop()?;
+        wait_for("the child ends", PATIENCE, || !runs(&child))?;
         Ok(())
     });
 }
