@@ -4,8 +4,7 @@
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
 use std::convert::Infallible;
-use std::io::Write;
-use std::pin::pin;
+use std::io::{self, Write};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -13,7 +12,7 @@ use clap::CommandFactory as _;
 use hostd::dev::{self, DevOptions};
 use hostd::options::{Command, LogFormat, LogLevel, Options};
 use hostd::recover_cluster::{self, RecoverClusterError, RecoverClusterOptions};
-use hostd::{Config, Node, StartError, logging, open_files, supervisor};
+use hostd::{Node, StartError, logging, open_files, supervisor};
 use mimalloc::MiMalloc;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
@@ -47,6 +46,26 @@ fn run() -> ExitCode {
         }
         None => {}
     }
+    let runtime = match tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(workers())
+        .enable_all()
+        .build()
+    {
+        Ok(runtime) => runtime,
+        Err(error) => return fault(&error),
+    };
+    runtime.block_on(serve(options))
+}
+
+async fn serve(options: Options) -> ExitCode {
+    // Signals are handled before the first file is read, which can take long. SIGHUP would end the process; `Node` acts on
+    // it once there is something to read again.
+    let handlers = signal(SignalKind::hangup()).and_then(|_| Ok((stop_signal()?, stop_signal()?)));
+    let (early_stop, stop) = match handlers {
+        Ok(handlers) => handlers,
+        Err(error) => return fault(&format!("cannot handle signals: {error}")),
+    };
+    let early_stop = tokio::spawn(exit_on(early_stop));
     let options = match options.with_file() {
         Ok(options) => options,
         Err(error) => return usage(&error),
@@ -59,34 +78,15 @@ fn run() -> ExitCode {
         Ok(config) => config,
         Err(error) => return usage(&error),
     };
-    let runtime = match tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(workers())
-        .enable_all()
-        .build()
-    {
-        Ok(runtime) => runtime,
-        Err(error) => return fault(&error),
-    };
     log_panics();
     open_files::raise_limit();
-    runtime.block_on(serve(config))
-}
-
-async fn serve(config: Config) -> ExitCode {
-    let mut stop = pin!(stop_signal());
     supervisor::status("Starting. The log says what it waits for");
     let patience = tokio::spawn(async {
         sleep(SUPERVISOR_PATIENCE).await;
         supervisor::ready();
     });
-    let started = tokio::select! {
-        started = Node::start(config) => started,
-        () = &mut stop => {
-            tracing::info!("stopping before this node was ready");
-            supervisor::stopping();
-            return ExitCode::SUCCESS;
-        }
-    };
+    let started = Node::start(config).await;
+    early_stop.abort();
     let node = match started {
         Ok(node) => node,
         Err(StartError::Config(error)) => return usage(&error),
@@ -105,6 +105,16 @@ async fn serve(config: Config) -> ExitCode {
     supervisor::stopping();
     node.shutdown().await;
     ExitCode::SUCCESS
+}
+
+/// Ends the process when it is stopped during its start. This is a task of its own, because the start blocks the main thread,
+/// for example while it compiles plugins. As after a crash, the next start finishes what was begun.
+async fn exit_on(stop: impl Future<Output = ()>) {
+    stop.await;
+    tracing::info!("stopping before this node was ready");
+    supervisor::stopping();
+    logging::flush();
+    std::process::exit(0);
 }
 
 /// Waits until the node serves, and says so on standard output and to systemd. Never returns.
@@ -138,7 +148,14 @@ fn develop(options: DevOptions) -> ExitCode {
         Ok(runtime) => runtime,
         Err(error) => return fault(&error),
     };
-    match runtime.block_on(dev::run(options, Box::pin(stop_signal()))) {
+    // The handlers are installed when this is first polled. Until then, Ctrl-C ends the first build at once.
+    let stop = async {
+        match stop_signal() {
+            Ok(stop) => stop.await,
+            Err(_) => std::future::pending().await,
+        }
+    };
+    match runtime.block_on(dev::run(options, Box::pin(stop))) {
         Ok(()) => ExitCode::SUCCESS,
         Err(StartError::Config(error)) => usage(&error),
         Err(error) => fault(&error),
@@ -182,21 +199,16 @@ fn stop_on_panic() {
     }));
 }
 
-/// Waits for SIGTERM or SIGINT.
-async fn stop_signal() {
-    let (Ok(mut terminate), Ok(mut interrupt)) = (
-        signal(SignalKind::terminate()),
-        signal(SignalKind::interrupt()),
-    ) else {
-        tracing::error!(
-            "this process cannot receive SIGTERM and SIGINT; stop it with SIGKILL, which loses nothing"
-        );
-        return std::future::pending().await;
-    };
-    tokio::select! {
-        _ = terminate.recv() => {}
-        _ = interrupt.recv() => {}
-    }
+/// Completes on SIGTERM or SIGINT, also if the signal arrives before it is first polled.
+fn stop_signal() -> io::Result<impl Future<Output = ()>> {
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    Ok(async move {
+        tokio::select! {
+            _ = terminate.recv() => {}
+            _ = interrupt.recv() => {}
+        }
+    })
 }
 
 fn usage(error: &impl std::fmt::Display) -> ExitCode {

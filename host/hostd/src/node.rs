@@ -18,7 +18,7 @@ use crate::config::Config;
 use crate::data_dir::{self, DataDir};
 use crate::ground::{self, Ground};
 use crate::plugins::PluginFile;
-use crate::reload::Reload;
+use crate::reload::{Hangup, Reload};
 use crate::service::{ReadSink, Service};
 use crate::start_error::StartError;
 use crate::{enroll, plugins, policy, recover, replication, restore};
@@ -61,6 +61,7 @@ impl Node {
     }
 
     async fn open(config: Config) -> Result<Self, StartError> {
+        let hangup = Hangup::listen();
         let engine = Engine::new()?.keep_compiled(data_dir::compiled(&config.data));
         let engine = Arc::new(match config.rules_max {
             Some(newest) => engine.up_to_rules(newest),
@@ -73,9 +74,9 @@ impl Node {
         let credentials = ground::credentials(&config)?;
         let data = DataDir::open(&config.data, config.node_id)?;
         let doors = Doors::bind(config.listen, &credentials, config.require).await?;
-        restore::restore(&config, &data, &engine, doors.quic.local_addr()?)?;
         let credentials = CurrentCredentials::from(credentials);
-        let reload = Reload::start(&config, credentials.clone(), doors.clone());
+        let reload = Reload::start(&config, hangup, credentials.clone(), doors.clone());
+        restore::restore(&config, &data, &engine, doors.quic.local_addr()?)?;
         let credentials_to_keep = credentials.clone();
         let start = async |config: &Config, data: &DataDir| {
             let (engine, credentials) = (Arc::clone(&engine), credentials.clone());

@@ -21,10 +21,39 @@ const LOOK: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub(crate) struct Reload(JoinHandle<()>);
 
+/// Notices SIGHUP from the beginning of a node's start, and keeps it until [`Reload`] runs.
+#[derive(Debug)]
+pub(crate) struct Hangup(Option<Signal>);
+
+impl Hangup {
+    pub(crate) fn listen() -> Self {
+        let hangup = signal(SignalKind::hangup()).inspect_err(|error| {
+            tracing::warn!(%error, "this process cannot receive SIGHUP; it still finds certificate files that change");
+        });
+        Self(hangup.ok())
+    }
+
+    async fn next(&mut self) {
+        match &mut self.0 {
+            Some(hangup) => {
+                hangup.recv().await;
+            }
+            None => std::future::pending().await,
+        }
+    }
+}
+
 impl Reload {
-    pub(crate) fn start(config: &Config, current: CurrentCredentials, doors: Doors) -> Self {
+    /// `current` must have been read just now: only later changes of the files are noticed.
+    pub(crate) fn start(
+        config: &Config,
+        hangup: Hangup,
+        current: CurrentCredentials,
+        doors: Doors,
+    ) -> Self {
         let files = config.certificate_files();
-        Self(tokio::spawn(watch(files, current, doors)))
+        let taken = files.prints();
+        Self(tokio::spawn(watch(files, taken, hangup, current, doors)))
     }
 }
 
@@ -56,20 +85,18 @@ impl PkiFiles {
     }
 }
 
-async fn watch(files: PkiFiles, current: CurrentCredentials, doors: Doors) {
-    let mut hangup = match signal(SignalKind::hangup()) {
-        Ok(hangup) => Some(hangup),
-        Err(error) => {
-            tracing::warn!(%error, "this process cannot receive SIGHUP; it still finds certificate files that change");
-            None
-        }
-    };
-    let mut taken = files.prints();
+async fn watch(
+    files: PkiFiles,
+    mut taken: Vec<Print>,
+    mut hangup: Hangup,
+    current: CurrentCredentials,
+    doors: Doors,
+) {
     let mut seen = taken.clone();
     loop {
         let asked = tokio::select! {
             () = sleep(LOOK) => false,
-            () = next(&mut hangup) => true,
+            () = hangup.next() => true,
         };
         let found = files.prints();
         // A certificate and its key are two files. Once nothing has changed between two looks, both are there.
@@ -79,15 +106,6 @@ async fn watch(files: PkiFiles, current: CurrentCredentials, doors: Doors) {
             taken = found;
             report(take_up(&files, &current, &doors));
         }
-    }
-}
-
-async fn next(hangup: &mut Option<Signal>) {
-    match hangup {
-        Some(hangup) => {
-            hangup.recv().await;
-        }
-        None => std::future::pending().await,
     }
 }
 

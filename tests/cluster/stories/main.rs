@@ -58,6 +58,7 @@ mod resp_subscribe;
 mod restarts;
 mod retries;
 mod shares;
+mod signals;
 mod snapshots;
 mod time;
 mod timeseries;
