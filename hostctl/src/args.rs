@@ -7,6 +7,7 @@ use std::time::Duration;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
 use hostd_install::InstallFiles;
+use hostd_protocol::text::check_address;
 use hostd_protocol::{Consistency, DEFAULT_ADDRESS, NodeId};
 
 use crate::{
@@ -241,7 +242,7 @@ pub(crate) fn node_id(text: &str) -> Result<NodeId, String> {
 }
 
 /// Parses the address of a node, `HOST:PORT`. If the port is missing, it is the usual one.
-pub(crate) fn address(text: &str) -> Result<String, String> {
+fn address(text: &str) -> Result<String, String> {
     let text = text.trim();
     let usual = DEFAULT_ADDRESS
         .rsplit_once(':')
@@ -261,6 +262,13 @@ pub(crate) fn address(text: &str) -> Result<String, String> {
     } else {
         Err(format!("write host:port, such as {DEFAULT_ADDRESS}"))
     }
+}
+
+/// Parses the address at which other nodes dial a member.
+pub(crate) fn member_address(text: &str) -> Result<String, String> {
+    let address = address(text)?;
+    check_address(&address)?;
+    Ok(address)
 }
 
 /// Parses addresses of nodes that are separated by commas or white space.

@@ -2,25 +2,66 @@
 
 use std::ffi::{OsStr, OsString};
 
-use clap::{Command, CommandFactory as _, Error, FromArgMatches as _};
+use clap::error::{ContextKind, ErrorKind};
+use clap::{ArgMatches, Command, CommandFactory as _, Error, FromArgMatches as _};
 use hostd_install::escaped;
 
 use crate::args::Arguments;
+use crate::output;
+
+/// Options for which an empty text has a meaning.
+const MAY_BE_EMPTY: [&str; 2] = ["prefix", "exclude"];
 
 /// Reads them. Ends the process if they are wrong, or ask for help.
 pub(crate) fn read(version: &'static str) -> Arguments {
     let command = with_variables(Arguments::command(), |name| std::env::var_os(name));
-    let command = command.version(version);
-    parse(command, std::env::args_os()).unwrap_or_else(|error| error.exit())
+    let mut command = command.version(version);
+    parse(&mut command, std::env::args_os()).unwrap_or_else(|error| {
+        let Some(help) = help_for_missing_command(&command, &error) else {
+            error.exit()
+        };
+        output::notes(&help.lines().collect::<Vec<_>>());
+        std::process::exit(error.exit_code())
+    })
 }
 
 fn parse(
-    mut command: Command,
+    command: &mut Command,
     words: impl IntoIterator<Item = OsString>,
 ) -> Result<Arguments, Error> {
     let matches = command.try_get_matches_from_mut(words).map_err(escaped)?;
+    if let Some(flag) = empty_option(command, &matches) {
+        let message = format!("the value of --{flag} is empty; write one, or remove the option");
+        return Err(command.error(ErrorKind::InvalidValue, message));
+    }
     let arguments = Arguments::from_arg_matches(&matches);
-    arguments.map_err(|error| escaped(error.format(&mut command)))
+    arguments.map_err(|error| escaped(error.format(command)))
+}
+
+/// The help of `hostctl` or of a group such as `hostctl member`, if no command follows. clap shows it only if no
+/// option is set, and counts variables as options.
+fn help_for_missing_command(command: &Command, error: &Error) -> Option<String> {
+    if error.kind() != ErrorKind::MissingSubcommand {
+        return None;
+    }
+    let typed = error.get(ContextKind::InvalidSubcommand)?.to_string();
+    let mut names = typed.split(' ').skip(1);
+    let group = names.try_fold(command, |group, name| group.find_subcommand(name))?;
+    Some(group.clone().render_help().to_string())
+}
+
+/// An option whose value is empty, as a script leaves it with a variable that is not set. With `--key "$ID"`, all
+/// writes would then count as the same one.
+fn empty_option(command: &Command, matches: &ArgMatches) -> Option<String> {
+    let empty = command.get_arguments().find_map(|argument| {
+        let flag = argument.get_long()?;
+        let mut values = matches.try_get_raw(argument.get_id().as_str()).ok()??;
+        (values.any(OsStr::is_empty) && !MAY_BE_EMPTY.contains(&flag)).then(|| flag.to_owned())
+    });
+    empty.or_else(|| {
+        let (name, matches) = matches.subcommand()?;
+        empty_option(command.find_subcommand(name)?, matches)
+    })
 }
 
 /// Ignores variables that are empty, such as `HOSTCTL_SERVER=${SERVER:-}` in a compose file, and white space around the
@@ -63,7 +104,10 @@ mod tests {
             Some(known.map_or("", |(_, value)| *value).into())
         });
         let words = std::iter::once(&"hostctl").chain(words);
-        parse(command.styles(Styles::plain()), words.map(OsString::from))
+        parse(
+            &mut command.styles(Styles::plain()),
+            words.map(OsString::from),
+        )
     }
 
     #[test]
@@ -92,6 +136,30 @@ mod tests {
         let read = parse_with(&variables, &options).unwrap().global;
         assert_eq!(read.servers, [["c:3"], ["d:4"]]);
         assert_eq!(read.identity, "bob");
+    }
+
+    #[test]
+    fn an_option_with_an_empty_value_is_refused() {
+        for (words, flag) in [
+            (&["call", "ticket", "--key", ""][..], "--key"),
+            (&["--identity=", "status"], "--identity"),
+            (&["status", "--pki", ""], "--pki"),
+            (&["plugin", "limits", "--plugin", ""], "--plugin"),
+            (&["follow", "orders", "--group", ""], "--group"),
+            (&["import", "redis://db1", "--match", ""], "--match"),
+            (&["pull", "/app", ""], "<DIR>"),
+        ] {
+            let error = parse_with(&[], words).unwrap_err();
+            assert_eq!(error.kind(), ErrorKind::InvalidValue, "{error}");
+            assert!(error.to_string().contains(flag), "{error}");
+        }
+        for words in [
+            &["call", "set", "", ""][..],
+            &["watch", ""],
+            &["import", "redis://db1", "--prefix", "", "--exclude", ""],
+        ] {
+            assert!(parse_with(&[], words).is_ok(), "{words:?}");
+        }
     }
 
     #[test]

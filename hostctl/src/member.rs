@@ -3,7 +3,7 @@
 use hostd_client::Client;
 use hostd_protocol::{Member, MemberChange, NodeId};
 
-use crate::args::{Format, Global, address, node_id};
+use crate::args::{Format, Global, member_address, node_id};
 use crate::exit::Exit;
 use crate::status::is_removed;
 use crate::{connect, output};
@@ -27,7 +27,7 @@ pub(crate) enum Command {
         #[arg(value_parser = node_id)]
         id: NodeId,
         /// host:port at which the other nodes reach it
-        #[arg(value_name = "ADDR", value_parser = address)]
+        #[arg(value_name = "ADDR", value_parser = member_address)]
         address: String,
         /// Do not make it a voter
         #[arg(long)]

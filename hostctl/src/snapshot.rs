@@ -19,7 +19,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use rustix::fs::OFlags;
 use serde_json::{Value, json};
 
-use crate::args::{Format, Global, address, node_id};
+use crate::args::{Format, Global, member_address, node_id};
 use crate::exit::Exit;
 use crate::{connect, output};
 
@@ -66,7 +66,7 @@ pub(crate) enum Command {
         #[arg(long, value_name = "ID", default_value = "1", value_parser = node_id)]
         node: NodeId,
         /// host:port at which others reach the node; hostd updates it when it starts
-        #[arg(long, value_name = "ADDR", default_value = hostd_protocol::DEFAULT_ADDRESS, value_parser = address)]
+        #[arg(long, value_name = "ADDR", default_value = hostd_protocol::DEFAULT_ADDRESS, value_parser = member_address)]
         advertise: String,
     },
 }

@@ -9,9 +9,11 @@ use hostd_gateway::{Limits, Require};
 use hostd_pki::{
     CA_FILE, Credentials, PkiError, ServerNames, certificate_file, key_file, node_stem,
 };
-use hostd_protocol::text::one_line;
+use hostd_protocol::text::{check_address, one_line};
 use hostd_protocol::{NodeId, Rule};
 use thiserror::Error;
+
+use crate::data_dir;
 
 /// A node's configuration.
 #[derive(Clone, Debug)]
@@ -95,6 +97,26 @@ impl Config {
     /// The address that others dial, if this node listens on `bound`.
     pub(crate) fn address(&self, bound: SocketAddr) -> String {
         self.advertise.clone().unwrap_or_else(|| bound.to_string())
+    }
+
+    /// Refuses addresses that nobody can dial. A node that has data only warns: it may have run with them, alone or
+    /// with other members in its list, and an upgrade must not stop it.
+    pub(crate) fn check_addresses(&self) -> Result<(), ConfigError> {
+        let members = match &self.formation {
+            Formation::Found => &[][..],
+            Formation::Join(members) | Formation::Expect { members, .. } => members,
+        };
+        let own = self.advertise.iter().map(|own| ("--advertise", own));
+        for (flag, address) in own.chain(members.iter().map(|member| ("--join", member))) {
+            if let Err(detail) = check_address(address) {
+                let error = ConfigError::Flag { flag, detail };
+                if !data_dir::has_state(&self.data, self.node_id) {
+                    return Err(error);
+                }
+                tracing::warn!("{error}");
+            }
+        }
+        Ok(())
     }
 
     /// The files of this node's certificates.

@@ -19,6 +19,15 @@ pub(crate) const SNAPSHOT_DIRECTORY: &str = "snapshots";
 /// Where snapshots are received.
 pub(crate) const SPOOL_DIRECTORY: &str = "incoming";
 
+/// Whether a node has run with this `--data` before.
+pub(crate) fn has_state(data: &Path, node: NodeId) -> bool {
+    of_node(data, node).join(STATE_FILE).exists()
+}
+
+fn of_node(data: &Path, node: NodeId) -> PathBuf {
+    data.join(format!("node-{node}"))
+}
+
 /// The directory of compiled plugins. All nodes with this `--data` share it.
 pub(crate) fn compiled(data: &Path) -> PathBuf {
     data.join("compiled")
@@ -45,7 +54,7 @@ pub(crate) struct DataDir {
 impl DataDir {
     /// Creates or opens `data/node-N` and locks it.
     pub(crate) fn open(data: &Path, node: NodeId) -> Result<Self, StartError> {
-        let path = data.join(format!("node-{node}"));
+        let path = of_node(data, node);
         let fail = |error: io::Error| StartError::DataDir {
             path: path.clone(),
             detail: error.to_string(),

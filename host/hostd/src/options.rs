@@ -346,12 +346,37 @@ impl Options {
         }
     }
 
+    /// Refuses empty paths, which templates with a missing value leave. Joined with a name, they would mean the current
+    /// directory.
+    fn check_paths(&self) -> Result<(), ConfigError> {
+        let paths = [
+            ("--data", &self.data),
+            ("--pki", &self.pki),
+            ("--ca", &self.ca),
+            ("--cert", &self.cert),
+            ("--key", &self.key),
+            ("--tls-cert", &self.tls_cert),
+            ("--tls-key", &self.tls_key),
+            ("--restore", &self.restore),
+            ("--policy", &self.policy),
+        ];
+        for (flag, path) in paths {
+            let text = path.as_deref().and_then(Path::to_str);
+            if text.is_some_and(|text| text.trim().is_empty()) {
+                let detail = "the path is empty; write one (\".\" is the current directory), or remove the option".into();
+                return Err(ConfigError::Flag { flag, detail });
+            }
+        }
+        Ok(())
+    }
+
     /// The node's configuration.
     ///
     /// # Errors
     /// Names the flag and what to do about it.
     pub fn into_config(self) -> Result<Config, ConfigError> {
         let bad = |flag: &'static str, detail: String| ConfigError::Flag { flag, detail };
+        self.check_paths()?;
         let node_id = self.node_id.unwrap_or(1);
         if node_id == 0 {
             return Err(bad("--node-id", "node numbers start at 1".into()));
@@ -442,7 +467,10 @@ impl Options {
                 Some(path) => crate::policy::read(&path)?,
                 None => Vec::new(),
             },
-            token: self.token.map(Secret::from),
+            token: self
+                .token
+                .filter(|token| !token.trim().is_empty())
+                .map(Secret::from),
             auth: self.auth.map(secret).transpose()?,
             require: match self.require {
                 None => Require::Nothing,
@@ -617,6 +645,27 @@ mod tests {
             let error = parse(arguments).unwrap_err().to_string();
             assert!(error.contains(flag), "{arguments:?}: {error}");
         }
+    }
+
+    #[test]
+    fn an_empty_value_in_the_file_is_refused_or_means_none() {
+        for argument in Options::command().get_arguments() {
+            let key = argument.get_long().unwrap();
+            let Ok(file) = toml::from_str::<Options>(&format!("{key} = \"\"")) else {
+                continue;
+            };
+            match file.into_config() {
+                Err(error) => assert!(
+                    error.to_string().starts_with(&format!("--{key}: ")),
+                    "{key}: {error}"
+                ),
+                Ok(config) => {
+                    assert!(["join", "plugin", "token"].contains(&key), "{key}");
+                    assert_eq!(format!("{config:?}"), format!("{:?}", parse(&[]).unwrap()));
+                }
+            }
+        }
+        assert!(parse(&["--data", " "]).is_err());
     }
 
     #[test]

@@ -43,6 +43,9 @@ fn a_bad_flag_is_refused_with_its_name() {
             (&["--bootstrap-expect", "3"][..], "--bootstrap-expect"),
             (&["--join", "http://node1:11001"], "--join"),
             (&["--advertise", "node1:port"], "--advertise"),
+            (&["--advertise", "0.0.0.0"], "--advertise"),
+            (&["--advertise", "11001"], "--advertise"),
+            (&["--join", "[::]:11001"], "--join"),
             (&["--watch-history", "much"], "--watch-history"),
             (&["--election-timeout", "2000"], "--election-timeout"),
             (&["--election-timeout", "500ms"], "--election-timeout"),
@@ -55,6 +58,24 @@ fn a_bad_flag_is_refused_with_its_name() {
             let message = refused(cluster, launch, 2)?;
             ensure_says(&message, &[name])?;
         }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_member_with_an_address_that_cannot_be_dialled_warns_and_keeps_its_old_one() {
+    story(1, |cluster| {
+        let node = cluster.node(1)?;
+        let mut launch = node.launch.clone();
+        let address = launch.address();
+        node.stop(PATIENCE)?;
+        launch.flags = vec!["--advertise".into(), "0.0.0.0".into()];
+        cluster.start(launch)?;
+        let log = cluster.node(1)?.log_since_start();
+        ensure_says(&log, &["--advertise: ", "cannot be dialled"])?;
+        ensure_undisturbed(cluster, 1)?;
+        let members = cluster.hostctl().json(&["member", "list"])?;
+        ensure!(members[0]["address"] == address, "{members}");
         Ok(())
     });
 }

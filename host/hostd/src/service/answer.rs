@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use hostd_gateway::Caller;
+use hostd_protocol::text::check_address;
 use hostd_protocol::{
     CallError, Command, Failure, FailureCode, MemberChange, PluginChange, Policy, Reply, Request,
     Response,
@@ -164,9 +165,8 @@ impl Service {
             )),
             Request::Member(change) => {
                 if let MemberChange::Add { address, .. } = &change
-                    && !is_address(address)
+                    && let Err(message) = check_address(address)
                 {
-                    let message = format!("'{address}' is not an address: write HOST:PORT");
                     return Err(failure(FailureCode::InvalidArgument, &message));
                 }
                 self.replica
@@ -190,9 +190,4 @@ impl Service {
             }
         }
     }
-}
-
-fn is_address(text: &str) -> bool {
-    let parts = text.rsplit_once(':');
-    parts.is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
 }

@@ -4,14 +4,16 @@
 //! in a log, look like another access rule, or control the reader's terminal. There is one function for each
 //! kind of place. Each replaces only what does harm there: ordinary text comes out as it went in.
 //!
-//! [`decode()`] and [`size()`] read what people write.
+//! [`decode()`], [`size()`] and [`check_address`] read what people write.
 
+mod address;
 mod decode;
 mod json;
 mod size;
 
 use std::borrow::Cow;
 
+pub use address::check_address;
 pub use decode::{NotText, decode};
 pub use json::json;
 pub use size::size;

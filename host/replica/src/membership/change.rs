@@ -2,6 +2,7 @@
 
 use futures_util::future::BoxFuture;
 use hostd_machine::policy::{Action, decide};
+use hostd_protocol::text::check_address;
 use hostd_protocol::{Failure, FailureCode, MemberChange, NodeId};
 use openraft::ChangeMembers;
 use tokio::time::Instant;
@@ -38,6 +39,9 @@ pub(crate) async fn take_in(replica: &Replica, joiner: Joiner) -> Result<(), Ref
     decide(view.policy(), &name, Action::Join(id))
         .map_err(|reason| Failure::new(FailureCode::PermissionDenied, reason))
         .map_err(Refusal::untouched)?;
+    // Nodes of older versions do not check their own address.
+    check_address(&node.address)
+        .map_err(|why| invalid(format!("--advertise of node {id}: {why}")))?;
     let _turn = turn(replica, deadline).await?;
     match replica.member(id) {
         None => {
