@@ -133,7 +133,10 @@ impl Argument for f64 {
     fn parse(bytes: Vec<u8>) -> Result<Self, &'static str> {
         let text = core::str::from_utf8(&bytes).ok();
         let number = text.and_then(|text| text.parse::<f64>().ok());
-        number.filter(|number| !number.is_nan()).ok_or("a number")
+        // Digits that are too large for a double are parsed as infinity, which the caller did not mean.
+        let has_digits = || bytes.iter().any(u8::is_ascii_digit);
+        let is_meant = |number: &f64| number.is_finite() || (number.is_infinite() && !has_digits());
+        number.filter(is_meant).ok_or("a number")
     }
 }
 
@@ -476,6 +479,7 @@ mod tests {
     fn doubles_are_numbers() {
         assert_eq!(f64::parse("1e3".into()).ok(), Some(1000.0));
         assert_eq!(f64::parse("-inf".into()).ok(), Some(f64::NEG_INFINITY));
+        assert_eq!(f64::parse("1e999".into()).ok(), None);
         assert_eq!(f64::parse("nan".into()).ok(), None);
         assert_eq!(f64::parse("one".into()).ok(), None);
     }

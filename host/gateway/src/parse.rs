@@ -10,6 +10,7 @@ use percent_encoding::percent_decode_str;
 use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_bytes::ByteBuf;
+use serde_json::value::RawValue;
 
 /// Why a request cannot be parsed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -99,16 +100,47 @@ pub(crate) fn name(text: &str) -> Result<String, Malformed> {
 
 /// Parses arguments from a JSON array of strings, numbers, booleans and, for bytes that are not text, `{"base64": …}`.
 pub(crate) fn arguments(json: &[u8]) -> Result<Vec<ByteBuf>, Malformed> {
-    serde_json::from_slice::<Arguments>(json)
-        .map(|arguments| arguments.0)
-        .map_err(|error| {
-            malformed(format!(
-                "the body must be a JSON array of arguments: {error}"
-            ))
-        })
+    let invalid = |error| {
+        malformed(format!(
+            "the body must be a JSON array of arguments: {error}"
+        ))
+    };
+    let Arguments(arguments) = serde_json::from_slice(json).map_err(invalid)?;
+    // Only bodies with doubles are read a second time, for the digits that the client wrote.
+    let is_double = |argument: &Argument| matches!(argument, Argument::Double(_));
+    let written: Vec<&RawValue> = if arguments.iter().any(is_double) {
+        serde_json::from_slice(json).map_err(invalid)?
+    } else {
+        Vec::new()
+    };
+    let arguments = arguments.into_iter().enumerate();
+    let arguments = arguments.map(|(index, argument)| match argument {
+        Argument::Bytes(bytes) => bytes,
+        Argument::Double(value) => ByteBuf::from(exact(value, written[index].get())),
+    });
+    Ok(arguments.collect())
 }
 
-struct Arguments(Vec<ByteBuf>);
+/// The shortest text of a double, if that is the number that was `written`. An integer, and a number with more digits
+/// than a double holds, stay as they were written.
+fn exact(value: f64, written: &str) -> String {
+    let shortest = format!("{value:?}");
+    let is_integer = !written.contains(['.', 'e', 'E']);
+    if is_integer || significant_digits(&shortest) != significant_digits(written) {
+        return written.to_owned();
+    }
+    shortest
+}
+
+fn significant_digits(number: &str) -> String {
+    let mantissa = number.split(['e', 'E']).next().unwrap_or_default();
+    mantissa
+        .replace(['-', '.'], "")
+        .trim_matches('0')
+        .to_owned()
+}
+
+struct Arguments(Vec<Argument>);
 
 impl<'de> Deserialize<'de> for Arguments {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
@@ -127,7 +159,7 @@ impl<'de> Visitor<'de> for ArgumentsVisitor {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Arguments, A::Error> {
         let mut arguments = Vec::new();
-        while let Some(Argument(argument)) = items.next_element()? {
+        while let Some(argument) = items.next_element()? {
             if arguments.len() == ARGUMENTS_MAX {
                 return Err(A::Error::invalid_length(arguments.len() + 1, &self));
             }
@@ -137,7 +169,11 @@ impl<'de> Visitor<'de> for ArgumentsVisitor {
     }
 }
 
-struct Argument(ByteBuf);
+enum Argument {
+    Bytes(ByteBuf),
+    /// The double that is nearest to a number that is not a 64-bit integer.
+    Double(f64),
+}
 
 impl<'de> Deserialize<'de> for Argument {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
@@ -149,7 +185,7 @@ struct ArgumentVisitor;
 
 impl Argument {
     fn of(text: impl Into<String>) -> Self {
-        Self(ByteBuf::from(text.into().into_bytes()))
+        Self::Bytes(ByteBuf::from(text.into().into_bytes()))
     }
 }
 
@@ -177,14 +213,7 @@ impl<'de> Visitor<'de> for ArgumentVisitor {
     }
 
     fn visit_f64<E: Error>(self, value: f64) -> Result<Argument, E> {
-        // The text may have had more digits than an f64 can hold.
-        const EXACT_MAX: f64 = 9_007_199_254_740_992.0;
-        if value.abs() > EXACT_MAX {
-            return Err(E::custom(
-                "this number is too large to be exact; write it as a string",
-            ));
-        }
-        Ok(Argument::of(format!("{value:?}")))
+        Ok(Argument::Double(value))
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Argument, A::Error> {
@@ -202,7 +231,7 @@ impl<'de> Visitor<'de> for ArgumentVisitor {
             ));
         }
         let bytes = STANDARD.decode(encoded).map_err(A::Error::custom)?;
-        Ok(Argument(bytes.into()))
+        Ok(Argument::Bytes(bytes.into()))
     }
 }
 
@@ -234,6 +263,46 @@ mod tests {
         assert_eq!(arguments(b" [] ").unwrap(), Vec::<ByteBuf>::new());
     }
 
+    fn argument(number: &str) -> String {
+        let parsed = arguments(format!(r#"["a", {number} ]"#).as_bytes()).unwrap();
+        String::from_utf8(parsed[1].to_vec()).unwrap()
+    }
+
+    #[test]
+    fn a_number_keeps_its_value() {
+        for number in [
+            "449.49106478873813",
+            "-0",
+            "-0.0",
+            "5e-324",
+            "1e-999",
+            "1.7976931348623157e308",
+            "9007199254740993.0",
+            "0.1234567890123456789012",
+            "18446744073709551616",
+            "-9223372036854775809",
+            "100000000000000000000",
+        ] {
+            assert_eq!(argument(number), number);
+        }
+        for (number, shortest) in [("1.50", "1.5"), ("1E3", "1000.0"), ("1e+300", "1e300")] {
+            assert_eq!(argument(number), shortest);
+        }
+    }
+
+    #[test]
+    fn a_double_in_any_notation_becomes_its_shortest_text() {
+        for step in 1..=2_000_u64 {
+            let bits = step.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+            let usual = (bits >> 11) as f64 / (1_u64 << 53) as f64 * 1_000.0;
+            for value in [usual, f64::from_bits(bits)] {
+                if value.is_finite() {
+                    assert_eq!(argument(&format!("{value:E}")), format!("{value:?}"));
+                }
+            }
+        }
+    }
+
     #[test]
     fn anything_else_is_refused() {
         for json in [
@@ -247,8 +316,8 @@ mod tests {
             r#"[{"base64": "A"}]"#,
             r#"[{"base64": "AA==", "more": "x"}]"#,
             r#"[{"base64": 1}]"#,
-            "[18446744073709551616]",
-            "[1e300]",
+            "[1e999]",
+            "[NaN]",
             "[1] 2",
             "[\"\\ud800\"]",
         ] {

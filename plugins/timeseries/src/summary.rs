@@ -4,6 +4,9 @@ use core::fmt;
 
 use hostd_sdk::prelude::*;
 
+/// 2^64: more than any count, and a division by it changes no digit of a large number.
+const SCALE: f64 = 18_446_744_073_709_551_616.0;
+
 /// The numbers that a field had within an interval.
 pub(crate) struct Summary {
     /// The date at which the interval begins, since the Unix epoch.
@@ -12,6 +15,8 @@ pub(crate) struct Summary {
     min: f64,
     max: f64,
     sum: f64,
+    /// The sum divided by [`SCALE`], for numbers whose sum is too large for a double.
+    scaled_sum: f64,
 }
 
 impl Summary {
@@ -22,6 +27,7 @@ impl Summary {
             min: value,
             max: value,
             sum: value,
+            scaled_sum: value / SCALE,
         }
     }
 
@@ -30,6 +36,7 @@ impl Summary {
         self.min = self.min.min(value);
         self.max = self.max.max(value);
         self.sum += value;
+        self.scaled_sum += value / SCALE;
     }
 }
 
@@ -41,9 +48,14 @@ impl fmt::Display for Summary {
             min,
             max,
             sum,
+            scaled_sum,
             ..
         } = self;
-        let mean = sum / *count as f64;
+        let mean = if sum.is_finite() {
+            sum / *count as f64
+        } else {
+            (scaled_sum / *count as f64 * SCALE).clamp(*min, *max)
+        };
         write!(f, "count={count},min={min},max={max},mean={mean}")
     }
 }
@@ -72,4 +84,16 @@ pub(crate) fn value(fields: &str, field: &str) -> Option<f64> {
     let mut fields = fields.split(',').filter_map(|one| one.split_once('='));
     let (_, value) = fields.find(|(name, _)| *name == field)?;
     value.parse().ok().filter(|value: &f64| value.is_finite())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_mean_of_the_largest_numbers_is_finite() {
+        let values = [f64::MAX, f64::MAX, 0.0, 0.0].map(|value| (Duration::ZERO, value));
+        let summary = sum_up(values.into_iter(), Duration::from_secs(1))[0].to_string();
+        assert_eq!(value(&summary, "mean"), Some(f64::MAX / 2.0));
+    }
 }

@@ -263,7 +263,14 @@ fn number<T: std::str::FromStr>(text: &[u8]) -> Option<T> {
 }
 
 fn seconds(text: &[u8]) -> Option<Duration> {
-    Duration::try_from_secs_f64(number(text)?).ok()
+    let seconds: f64 = number(text)?;
+    // A tiny timeout must not be rounded to 0, which means none.
+    let seconds = if seconds > 0.0 {
+        seconds.max(0.001)
+    } else {
+        seconds
+    };
+    Duration::try_from_secs_f64(seconds).ok()
 }
 
 #[cfg(test)]
@@ -287,6 +294,7 @@ mod tests {
         for (line, timeout, keys) in [
             ("BLPOP a b a 1.5", 1_500, "a b"),
             ("brpop a 0", 0, "a"),
+            ("brpop a 1e-10", 1, "a"),
             ("BLMOVE a b LEFT RIGHT 2", 2_000, "a"),
             ("brpoplpush a b 0.01", 10, "a"),
             ("BLMPOP 3 2 a b LEFT COUNT 10", 3_000, "a b"),
