@@ -9,7 +9,7 @@ use std::time::Duration;
 use hostd_pki::{Credentials, PkiError};
 use quinn::Endpoint;
 use thiserror::Error;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 use tracing::warn;
@@ -21,6 +21,10 @@ use crate::{Limits, Load, PeerHandler, Require, Service, quic, tcp};
 
 /// Attempts to find a port that is free for both UDP and TCP.
 const PORT_TRIES: usize = 16;
+
+/// Connections that may wait to be accepted. A client beyond them waits a second or more for a retransmission. The
+/// system lowers this to its own limit, which is `net.core.somaxconn` on Linux.
+const BACKLOG: u32 = 65_535;
 
 /// Why a listener could not be opened.
 #[derive(Debug, Error)]
@@ -70,7 +74,7 @@ impl Doors {
             let config = hostd_quic::server_config(credentials.server_config()?);
             let quic = hostd_quic::bind(address, Some(config)).map_err(failed("UDP"))?;
             let chosen = quic.local_addr().map_err(failed("UDP"))?;
-            match TcpListener::bind(chosen).await {
+            match listen(chosen) {
                 Ok(listener) => {
                     let tcp = Some(TcpDoor::new(listener, credentials, require)?);
                     return Ok(Self { quic, tcp });
@@ -102,6 +106,18 @@ impl Doors {
             })?;
         Ok(Self { quic, tcp: None })
     }
+}
+
+/// As `TcpListener::bind`, whose backlog is only 128.
+fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+    let socket = match address {
+        SocketAddr::V4(_) => TcpSocket::new_v4(),
+        SocketAddr::V6(_) => TcpSocket::new_v6(),
+    }?;
+    // A node that restarts gets its port although connections of the last process linger.
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(BACKLOG)
 }
 
 /// A running gateway. Dropping it does not stop it: see [`shutdown`](Self::shutdown).
