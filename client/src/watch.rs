@@ -27,11 +27,14 @@ const BEGIN_WITHIN: Duration = Duration::from_secs(5);
 const PAUSE_FIRST: Duration = Duration::from_millis(50);
 const PAUSE_LAST: Duration = Duration::from_secs(1);
 
+/// Time without a node that serves the watch, before the first warning and between two.
+const WARN_EVERY: Duration = Duration::from_secs(10);
+
 /// A watch. Made by [`Client::watch`].
 ///
 /// When a connection breaks or a node stops, it continues on that node or another one. Every change is returned once and in
 /// order. [`WatchItem::Begin`] comes once. With [`Start::Present`] it comes again, followed by all keys, if the connection broke
-/// before [`WatchItem::Synced`].
+/// before [`WatchItem::Synced`]. While no node can serve it, it keeps trying, and logs the reason as a warning with `tracing`.
 #[derive(Debug)]
 pub struct Watcher {
     client: Client,
@@ -39,8 +42,11 @@ pub struct Watcher {
     /// Where to continue, once it is known.
     resume: Option<Revision>,
     live: Option<Live>,
-    /// The node that failed last; it is asked after the others.
-    failed: Option<Arc<Node>>,
+    /// The addresses that were tried, the latest last. They are asked in this order, after all others. So a node that
+    /// does not answer is not asked first again, also if the caller has dropped the future meanwhile.
+    tried: Vec<String>,
+    /// Since when no node has served the watch, or since the last warning about that.
+    unserved_since: Option<Instant>,
     began: bool,
 }
 
@@ -78,7 +84,8 @@ impl Watcher {
             watch,
             resume: None,
             live: None,
-            failed: None,
+            tried: Vec::new(),
+            unserved_since: None,
             began: false,
         }
     }
@@ -120,8 +127,7 @@ impl Watcher {
                         }
                     }
                     Err(trouble) => {
-                        let live = self.live.take();
-                        self.failed = live.map(|live| live.node);
+                        self.live = None;
                         if let Trouble::Final(error) = trouble {
                             return Err(error);
                         }
@@ -170,7 +176,10 @@ impl Watcher {
         let mut asked_for_members = false;
         loop {
             let trouble = match self.round().await {
-                Ok(live) => return Ok(live),
+                Ok(live) => {
+                    self.unserved_since = None;
+                    return Ok(live);
+                }
                 Err(Trouble::Final(error)) if error.code() == "compacted" && !asked_for_members => {
                     // There may be members that this client does not know yet, and that keep more changes.
                     asked_for_members = true;
@@ -186,6 +195,12 @@ impl Watcher {
             if !self.began && begun.elapsed() + pause >= patience {
                 return Err(trouble);
             }
+            let since = self.unserved_since.get_or_insert(begun);
+            if since.elapsed() >= WARN_EVERY {
+                *since = Instant::now();
+                let reason = trouble.message();
+                tracing::warn!("no node serves the watch; trying again: {reason}");
+            }
             sleep(pause).await;
             pause = (pause * 2).min(PAUSE_LAST);
         }
@@ -195,18 +210,21 @@ impl Watcher {
     async fn round(&mut self) -> Result<Live, Trouble> {
         let cluster = &self.client.inner.cluster;
         let mut nodes = cluster.in_turn();
-        if let Some(failed) = self.failed.take() {
-            nodes.sort_by_key(|node| Arc::ptr_eq(node, &failed));
-        }
+        nodes.sort_by_key(|node| self.tried.iter().position(|tried| tried == node.address()));
         let mut last = None;
         let mut compacted = None;
-        let mut others = false;
+        let mut is_any_busy = false;
         for node in nodes {
+            self.tried.retain(|tried| tried != node.address());
+            self.tried.push(node.address().to_owned());
             match self.begin(&node).await {
                 Ok(live) => return Ok(live),
                 Err(Trouble::Passing(error)) => {
-                    others |= !matches!(error.code(), "unreachable" | "no_leader");
-                    last = Some(error);
+                    is_any_busy |= error.code() == "overloaded";
+                    // A node's own reason says more than that another one is down.
+                    if last.is_none() || error.code() != "unreachable" {
+                        last = Some(error);
+                    }
                 }
                 Err(Trouble::Final(error)) if error.code() == "compacted" => {
                     // Another node may keep more changes.
@@ -216,8 +234,8 @@ impl Watcher {
             }
         }
         match (compacted, last) {
-            // A node that cannot be reached may be lost permanently. One that is busy is not.
-            (Some(error), _) if !others => Err(Trouble::Final(error)),
+            // A node that is unreachable, cut off or quarantined may stay so. One that is busy does not.
+            (Some(error), _) if !is_any_busy => Err(Trouble::Final(error)),
             (_, Some(error)) => Err(Trouble::Passing(error)),
             (Some(error), None) => Err(Trouble::Final(error)),
             (None, None) => Err(Trouble::Passing(failure::unreachable(

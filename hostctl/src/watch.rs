@@ -67,6 +67,7 @@ pub(crate) async fn run(global: &Global, arguments: Arguments) -> Result<(), Exi
         (None, false) => Start::Now,
     };
     let client = connect::builder(global)?.connect().await?;
+    show_outages();
     let mut watcher = client.watch(watch);
     let stopped = stopped()?;
     tokio::pin!(stopped);
@@ -81,6 +82,33 @@ pub(crate) async fn run(global: &Global, arguments: Arguments) -> Result<(), Exi
             done = step => done?,
             () = &mut stopped => return Ok(()),
         }
+    }
+}
+
+/// Prints the client library's warnings that no node serves a watch.
+pub(crate) fn show_outages() {
+    // Fails only if a logger is set already.
+    let _ = tracing_subscriber::fmt()
+        .with_env_filter("hostd_client::watch=warn")
+        .with_writer(|| Warning)
+        .with_level(false)
+        .with_ansi(false)
+        .with_target(false)
+        .without_time()
+        .try_init();
+}
+
+/// Gets each line of the log in one piece.
+struct Warning;
+
+impl io::Write for Warning {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        output::warn(String::from_utf8_lossy(line).trim());
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }
 

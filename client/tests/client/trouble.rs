@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use hostd_client::{CallOptions, Client, FailureCode, MemberChange};
+use hostd_client::{CallOptions, Client, FailureCode, MemberChange, Watch};
 
 use crate::support::{FakeNode, WITHIN, World, eventually, integer};
 
@@ -36,6 +36,14 @@ async fn a_retry_after_a_lost_reply_takes_effect_once() {
         eventually_at(&client, 1).await;
     }
     assert_eq!(world.cluster.state().repeated, 3);
+}
+
+#[tokio::test]
+async fn a_quarantined_node_does_not_hide_that_changes_are_lost() {
+    let world = World::new(2).await;
+    let client = world.client(&[1, 2]).await;
+    let error = client.watch(Watch::keys("")).next().await.unwrap_err();
+    assert_eq!(error.code(), "compacted");
 }
 
 async fn eventually_at(client: &Client, id: i64) {

@@ -101,6 +101,8 @@ pub enum Bug {
     WatchRepeats,
     /// A node that installed a snapshot continues its watches as if it had applied all entries.
     WatchSkipsSnapshot,
+    /// A node that loses the leader ends its watches once, and then accepts new ones.
+    CutWatchesOnce,
     /// Writes of one pipeline are logged in another order.
     ShuffleRun,
     /// Writes of one pipeline are proposed again when their outcome is unknown.
@@ -149,7 +151,7 @@ pub enum Bug {
 
 impl Bug {
     /// Every bug with its name on the command line.
-    pub const ALL: [(Bug, &'static str); 67] = [
+    pub const ALL: [(Bug, &'static str); 68] = [
         (Bug::AckBeforeFsync, "ack-before-fsync"),
         (Bug::SkipSync, "skip-sync"),
         (Bug::ReuseJournal, "reuse-journal"),
@@ -195,6 +197,7 @@ impl Bug {
         (Bug::WatchSkipsAfterRestart, "watch-skips-after-restart"),
         (Bug::WatchRepeats, "watch-repeats"),
         (Bug::WatchSkipsSnapshot, "watch-skips-snapshot"),
+        (Bug::CutWatchesOnce, "cut-watches-once"),
         (Bug::ShuffleRun, "shuffle-run"),
         (Bug::RepeatRun, "repeat-run"),
         (Bug::ReadPipelineEnd, "read-pipeline-end"),

@@ -204,6 +204,7 @@ impl Replica {
             apply,
             asks: Box::new(Arc::clone(&transport)),
             leader_heard: Heard::default(),
+            outage: tasks::watchers::Outage::default(),
             lease: Arc::clone(&lease),
             followers,
             promise,

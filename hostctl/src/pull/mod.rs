@@ -108,6 +108,7 @@ pub(crate) struct Arguments {
 
 pub(crate) fn run(global: &Global, arguments: Arguments) -> Result<(), Exit> {
     output::never_wait()?;
+    crate::watch::show_outages();
     // This thread may block on the disk; the other one serves the connections.
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)

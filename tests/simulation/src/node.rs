@@ -177,6 +177,13 @@ impl SimNode {
         self.running.is_some()
     }
 
+    /// Whether its process is ready, is not paused, and has timers that are not slow.
+    pub(crate) fn keeps_time(&self) -> bool {
+        let running = self.running.as_ref();
+        let runs = running.is_some_and(|running| running.pause.is_none());
+        runs && self.speed_ppm >= 1_000_000 && self.is_ready()
+    }
+
     /// Whether it runs the previous version of hostd, or would start it.
     pub(crate) fn runs_older(&self) -> bool {
         let running = self.running.as_ref();

@@ -161,6 +161,7 @@ const LATER: &[&dyn Fault] = &[
     &faults::Suspend,
     &operations::FreeSpace,
     &operations::Revoke,
+    &faults::partition::IsolateLong,
     &faults::network::SlowLinks,
     &faults::network::FarRegions,
     &operations::LargeWrite,

@@ -19,7 +19,7 @@ use hostd_pki::Authority;
 use hostd_protocol::{
     Access, Call, CallError, CommandDescription, EngineIdentity, Failure, FailureCode, Health,
     LogLine, LogPage, Logged, Member, NodeId, NodeStatus, Once, Outcome, PluginDescription,
-    PluginInfo, PluginStatus, Rejection, RejectionCode, Reply, Request, Response, Role,
+    PluginInfo, PluginStatus, Rejection, RejectionCode, Reply, Request, Response, Revision, Role,
     VersionInfo, Watch, WatchItem,
 };
 use proxy::Proxy;
@@ -282,7 +282,12 @@ impl Service for FakeService {
     type Watching = Pending<Result<WatchItem, CallError>>;
 
     async fn watch(&self, _: &Caller, _: Watch) -> Result<Self::Watching, CallError> {
-        Err(Failure::new(FailureCode::Unsupported, "nothing changes here").into())
+        // Node 1 acts as if it were quarantined, and the others keep no changes.
+        let code = match self.id {
+            1 => FailureCode::Fault,
+            _ => FailureCode::Compacted(Revision::start_of(9)),
+        };
+        Err(Failure::new(code, "no changes here").into())
     }
 
     async fn handle(&self, _: &Caller, request: Request) -> Result<Response, CallError> {

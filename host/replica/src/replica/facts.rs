@@ -13,7 +13,8 @@ use tokio::sync::watch;
 use super::handle::{Leadership, Replica};
 use crate::{
     messages::{Ask, Destination, Refusal, Tell},
-    raft::{apply::quarantined, log_store::Fact},
+    raft::log_store::Fact,
+    tasks::watchers,
     types::{LogId, Membership, Node, Nodes, StoredMembership, TypeConfig},
     watch::Watching,
 };
@@ -57,11 +58,9 @@ impl Replica {
     /// Starts a watch of the changes that are applied here.
     ///
     /// # Errors
-    /// `compacted` when it would begin further back than this node knows.
+    /// `compacted` when it would begin further back than this node knows; `no_leader` while this node gets no changes.
     pub fn watch(&self, watch: Watch) -> Result<Watching, Failure> {
-        if self.quarantined() {
-            return Err(quarantined());
-        }
+        watchers::check(self)?;
         Watching::begin(&self.inner.hub, &self.inner.views, watch)
     }
 

@@ -2,6 +2,7 @@
 //! the mirror have failed.
 
 mod access;
+mod cut_off;
 mod files;
 mod kills;
 mod seal;

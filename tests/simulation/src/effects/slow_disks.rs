@@ -1,6 +1,11 @@
 //! Disks whose syncs take seconds.
 
-use super::{Scene, scene};
+use std::sync::{Arc, Mutex};
+
+use hostd_client::Watch;
+
+use super::{CALLERS, Scene, scene};
+use crate::net::node_address;
 use crate::node::Death;
 
 /// The longest time of a sync. It is far longer than a call.
@@ -52,6 +57,36 @@ fn a_leader_with_a_slow_disk_hands_over_and_no_client_waits_for_it() {
             assert_ne!(scene.leader(), leader);
         });
     }
+}
+
+#[test]
+fn a_watcher_leaves_a_follower_whose_disk_hangs() {
+    scene(4, |scene| {
+        let follower = scene.follower();
+        let address = node_address(follower).to_string();
+        let dialing = scene.world.dialing().clone();
+        let at = Arc::new(Mutex::new(None));
+        let (seen_at, wanted) = (Arc::clone(&at), address.clone());
+        scene.world.clients.spawn(async move {
+            let client = dialing.connect(CALLERS + 2).await;
+            // Watches go to the nodes in turn.
+            let mut watcher = loop {
+                let mut watcher = client.watch(Watch::keys("key-").of("kv"));
+                watcher.next().await.unwrap();
+                if watcher.node() == Some(wanted.as_str()) {
+                    break watcher;
+                }
+            };
+            while watcher.next().await.is_ok() {
+                *seen_at.lock().unwrap() = watcher.node().map(str::to_owned);
+            }
+        });
+        scene.pass(1_000);
+        assert_eq!(at.lock().unwrap().as_ref(), Some(&address));
+        scene.slow_disk(follower, 1_000 * STUCK_MS);
+        scene.pass(8_000);
+        assert_ne!(at.lock().unwrap().as_ref(), Some(&address));
+    });
 }
 
 /// Shows that the other tests of this file could detect a wait for a slow disk.

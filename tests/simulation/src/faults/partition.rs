@@ -63,6 +63,32 @@ impl Fault for Isolate {
     }
 }
 
+/// A node and the others cannot reach each other for so long that it must turn its watchers away.
+pub(crate) struct IsolateLong;
+
+impl Fault for IsolateLong {
+    fn name(&self) -> &'static str {
+        "isolate-long"
+    }
+
+    fn begin(&self, world: &mut World, chance: &mut Chance, for_ms: u64) {
+        // Several of these at a time would leave most of a run without a majority.
+        if world.nodes.keys().any(|id| is_cut_off(world, *id)) {
+            return;
+        }
+        if let Some(id) = somebody(world, chance, chance.clone().percent(50)) {
+            let others = everybody(world);
+            cut_for(world, vec![host(id)], others, for_ms + 10_000);
+        }
+    }
+}
+
+/// Whether a node hears from no other node.
+pub(crate) fn is_cut_off(world: &World, id: u64) -> bool {
+    let mut others = world.nodes.keys().filter(|other| **other != id);
+    others.all(|other| world.net.is_cut(host(*other), host(id)))
+}
+
 /// The leader and the others cannot reach each other, but clients still reach it.
 pub(crate) struct IsolateLeader;
 

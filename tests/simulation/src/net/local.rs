@@ -35,6 +35,11 @@ impl Local {
             .connect(SocketAddr::new(address, 6_379))
     }
 
+    /// Connects to node `id`. `None` if it has no process.
+    pub(crate) fn connect_to(&self, id: u64) -> Option<DuplexStream> {
+        self.lock().get(&id)?.connect(SocketAddr::new(FROM, 6_379))
+    }
+
     fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<u64, Connector>> {
         self.0
             .lock()

@@ -171,6 +171,11 @@ impl Net {
         }
     }
 
+    /// Whether no datagram passes from one host to another.
+    pub(crate) fn is_cut(&self, from: IpAddr, to: IpAddr) -> bool {
+        self.lock().link(from, to).cut
+    }
+
     /// Limits what a host can send, or removes the limit.
     pub(crate) fn set_uplink(&self, host: IpAddr, uplink: Option<Uplink>) {
         let mut inner = self.lock();

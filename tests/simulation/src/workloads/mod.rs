@@ -32,6 +32,8 @@ use hostd_history::{Operation, OperationId, Recorder};
 
 use crate::chance::Chance;
 use crate::clock::WorldTime;
+use crate::faults::Fault;
+use crate::faults::partition::IsolateLong;
 use crate::operations::policy;
 use crate::operator::Dialing;
 use crate::plan::Plan;
@@ -286,7 +288,12 @@ impl Load {
             load.client(shares::HOARDER, Arc::clone(&shares), pause_ms, world);
             load.client(shares::NEIGHBOUR, shares, pause_ms, world);
         }
-        if Chance::new(plan.seed, "watchers").percent(WATCHERS_PERCENT) {
+        let isolates = plan
+            .events
+            .iter()
+            .any(|event| event.what == IsolateLong.name());
+        if isolates || Chance::new(plan.seed, "watchers").percent(WATCHERS_PERCENT) {
+            watches::check_cut_off_nodes(world);
             let watches: Arc<dyn Workload> = Arc::new(watches::Watches::default());
             load.workloads.push(Arc::clone(&watches));
             load.client(CLIENTS + 5, Arc::clone(&watches), pause_ms, world);

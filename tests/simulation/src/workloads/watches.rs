@@ -3,16 +3,24 @@
 //! Clients write unique values, and watch. A watcher reads rarely, so it lags. It is dropped and begun again from its
 //! position, at any node, or with the present state if the changes since then are not kept. It must get every value
 //! that was written while it watched.
+//!
+//! Each node also has a watcher on its own computer, which resumes there whenever its watch ends. A node that is cut off
+//! must not leave it waiting.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use hostd_client::{Change, ChangeEvent, Client, Revision, Start, Watch, WatchItem, Watcher};
-use tokio::time::timeout;
+use hostd_replica::Timing;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::time::{sleep, timeout};
 
+use super::resp::PASSWORD;
 use super::{Answer, Boxed, User, Workload, lock};
-use crate::world::World;
+use crate::faults::partition::is_cut_off;
+use crate::net::Local;
+use crate::world::{Violation, World};
 
 /// The prefix of the keys, and their number.
 const PREFIX: &str = "watched/";
@@ -23,6 +31,73 @@ const LAST: &str = "last";
 
 /// Time limit for a watcher to get the last write, after all faults have ended.
 const TOLD_WITHIN: Duration = Duration::from_secs(40);
+
+/// After so many of the longest election timeouts, a node that is cut off has no watchers: two until it misses the leader,
+/// eight of grace, two for the pauses between its checks, and two for datagrams that were still on their way.
+const ELECTIONS_MAX: u32 = 14;
+
+/// The nodes whose own watcher has a watch that was accepted and has not ended.
+type Open = Arc<Mutex<BTreeSet<u64>>>;
+
+/// Starts a watcher at each node, and checks them until all faults have ended.
+pub(super) fn check_cut_off_nodes(world: &World) {
+    let open = Open::default();
+    for &id in world.nodes.keys() {
+        let (ports, open) = (world.net.local.clone(), Arc::clone(&open));
+        world.clients.spawn(async move {
+            loop {
+                watch_at(&ports, id, &open).await;
+                lock(&open).remove(&id);
+                sleep(Duration::from_millis(300)).await;
+            }
+        });
+    }
+    let check = move |world: &mut World| check_each_ms(world, open, BTreeMap::new());
+    world.mailbox.put(check);
+}
+
+/// Resumes a watch over HTTP, at a revision that is never too old. Returns when the node refuses or ends it.
+async fn watch_at(ports: &Local, id: u64, open: &Open) -> Option<()> {
+    let mut connection = ports.connect_to(id)?;
+    let request = format!(
+        "GET /v1/watch/kv?from=1000000000 HTTP/1.0\r\nAuthorization: Bearer {PASSWORD}\r\n\r\n"
+    );
+    connection.write_all(request.as_bytes()).await.ok()?;
+    let mut lines = BufReader::new(connection).lines();
+    loop {
+        if lines.next_line().await.ok()??.starts_with(": watching") {
+            lock(open).insert(id);
+        }
+    }
+}
+
+/// `cut_ms` says for how long each node has been cut off, without a pause of its own.
+fn check_each_ms(world: &mut World, open: Open, mut cut_ms: BTreeMap<u64, u128>) {
+    let limit_ms = (Timing::default().election_max * ELECTIONS_MAX).as_millis();
+    let mut silent = None;
+    for (&id, node) in &world.nodes {
+        let needs_others = || {
+            let mut others = world.nodes.keys().filter(|other| **other != id);
+            others.any(|other| world.invariants.votes(*other))
+        };
+        let lasted = cut_ms.entry(id).or_default();
+        let counts = is_cut_off(world, id) && node.keeps_time() && needs_others();
+        *lasted = if counts { *lasted + 1 } else { 0 };
+        if *lasted == limit_ms {
+            world.counters.add("nodes cut off from watched changes", 1);
+        }
+        if *lasted >= limit_ms && lock(&open).contains(&id) {
+            silent = Some(id);
+        }
+    }
+    if let Some(id) = silent {
+        let text = format!(
+            "node {id} has been cut off for {limit_ms} ms, and a watcher there still waits"
+        );
+        world.fail(Violation::new("watches", text));
+    }
+    world.later(1, move |world| check_each_ms(world, open, cut_ms));
+}
 
 #[derive(Default)]
 pub(super) struct Watches {
@@ -159,7 +234,7 @@ impl Watches {
                         *watching = Watching::new(&user.client, Start::Present, writes);
                     }
                     // No node could be reached. Tries again.
-                    Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
+                    Err(_) => sleep(Duration::from_millis(100)).await,
                 }
             }
         };
@@ -222,7 +297,7 @@ impl Workload for Watches {
     fn finish(self: Arc<Self>, user: User) -> Boxed<()> {
         Box::pin(async move {
             while self.write(&user, 0, LAST.to_owned()).await != Fate::Done {
-                tokio::time::sleep(Duration::from_millis(50)).await;
+                sleep(Duration::from_millis(50)).await;
             }
             let all = std::mem::take(&mut *lock(&self.watching));
             for (number, mut watching) in all {
