@@ -296,6 +296,10 @@ pub trait Service: Clone + Send + Sync + 'static {
     /// Writes to the audit log that a client was refused because it had not logged in.
     fn note_stranger(&self, _from: SocketAddr, _what: &str) {}
 
+    /// Writes to the audit log that the gateway itself has refused a login or a connection. `name` is who the client
+    /// claims to be, and may be empty.
+    fn note_refused(&self, _from: SocketAddr, _name: &str, _what: &str, _reason: &str) {}
+
     /// Why a client's certificate is not accepted; `None` if it is. Asked when a RESP client connects. A refusal is written
     /// to the audit log. Requests over QUIC and HTTP are refused one by one.
     fn revoked(&self, _caller: &Caller) -> Option<String> {
@@ -306,6 +310,22 @@ pub trait Service: Clone + Send + Sync + 'static {
     fn is_still_proved(&self, _caller: &Caller) -> bool {
         true
     }
+}
+
+/// [`Service::prove`] for a name and a secret as a client has sent them. Every failure is written to the audit log.
+pub(crate) fn log_in(
+    service: &impl Service,
+    from: SocketAddr,
+    name: Option<&[u8]>,
+    secret: &[u8],
+) -> Option<Caller> {
+    if let (Ok(name), Ok(secret)) = (name.map(str::from_utf8).transpose(), str::from_utf8(secret)) {
+        return service.prove(from, name, secret);
+    }
+    let name = String::from_utf8_lossy(name.unwrap_or_default());
+    let reason = "the name, password or token is not UTF-8";
+    service.note_refused(from, &name, "authenticate", reason);
+    None
 }
 
 fn no_transactions() -> CallError {

@@ -104,7 +104,7 @@ impl AuditLog {
             TEXT_BYTES_MAX
         };
         let (what, reason) = (&*cut(what, what_max), &*cut(reason, TEXT_BYTES_MAX));
-        let (identity, from) = (&*caller.identity, caller.from);
+        let (identity, from) = (&*cut(&caller.identity, TEXT_BYTES_MAX), caller.from);
         if outcome == "done" {
             tracing::info!(target: "audit", identity, %from, what, outcome);
         } else {

@@ -21,13 +21,14 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hyper::header::{AUTHORIZATION, HOST, HeaderMap, HeaderName, HeaderValue, ORIGIN};
 use hyper::http::request::Parts;
-use hyper::{Method, StatusCode, Version};
+use hyper::{Method, Version};
 use tokio::time::sleep;
 
 use super::connection::Connection;
 use super::refused::Refused;
 use crate::context::Shared;
 use crate::guest::Guest;
+use crate::service::log_in;
 use crate::shown::word;
 use crate::{Caller, Service};
 
@@ -57,11 +58,6 @@ pub(super) async fn identify<S: Service>(
         Err(refused) => {
             if parts.headers.contains_key(AUTHORIZATION) {
                 sleep(WRONG_PAUSE).await;
-            } else if refused.status == StatusCode::UNAUTHORIZED
-                && let Some(Connection { guest, .. }) = parts.extensions.get::<Connection>()
-            {
-                let what = format!("{} {}", parts.method, parts.uri.path());
-                shared.service.note_stranger(guest.from, &what);
             }
             refused.into_response()
         }
@@ -72,22 +68,29 @@ fn identified<S: Service>(service: &S, parts: &Parts) -> Result<Caller, Refused>
     let Some(Connection { guest, .. }) = parts.extensions.get::<Connection>() else {
         return Err(Refused::misunderstood());
     };
+    let what = || format!("{} {}", parts.method, parts.uri.path());
+    let noted = |refused: Refused| {
+        let name = guest.certificate.as_ref().map_or("", |who| &who.identity);
+        service.note_refused(guest.from, name, &what(), &refused.message);
+        refused
+    };
     if guest.certificate.is_none()
         && let Some(reason) = service.closed()
     {
-        return Err(Refused::forbidden(reason));
+        return Err(noted(Refused::forbidden(reason)));
     }
     let host = host(parts)?;
-    same_origin(&parts.method, &parts.headers, host)?;
+    same_origin(&parts.method, &parts.headers, host).map_err(noted)?;
     if let Some(caller) = proved(service, guest, &parts.headers)? {
         return Ok(caller);
     }
     let unproved = service.unproved().ok_or_else(|| {
+        service.note_stranger(guest.from, &what());
         Refused::unauthenticated(
             "log in with a client certificate, or with the header Authorization: Bearer TOKEN or Basic user:password",
         )
     })?;
-    not_rebound(host, service.host_name())?;
+    not_rebound(host, service.host_name()).map_err(noted)?;
     Ok(Caller::new(unproved, guest.from))
 }
 
@@ -103,14 +106,14 @@ fn proved<S: Service>(
     let Some(credentials) = headers.get(AUTHORIZATION) else {
         return Ok(None);
     };
-    let secret = credentials.to_str().ok().and_then(Secret::parse);
-    let Some(secret) = secret else {
+    let Some(secret) = Secret::parse(credentials.as_bytes()) else {
         let message =
             "the header Authorization must be Bearer TOKEN or Basic base64(user:password)";
+        service.note_refused(guest.from, "", "authenticate", message);
         return Err(Refused::unauthenticated(message));
     };
     let name = secret.name.as_deref();
-    match service.prove(guest.from, name, &secret.secret) {
+    match log_in(service, guest.from, name, &secret.secret) {
         Some(caller) => Ok(Some(caller)),
         None => Err(Refused::unauthenticated(
             "wrong password, token or user name",
@@ -120,30 +123,35 @@ fn proved<S: Service>(
 
 /// The contents of an `Authorization` header.
 struct Secret {
-    name: Option<String>,
-    secret: String,
+    name: Option<Vec<u8>>,
+    secret: Vec<u8>,
 }
 
 impl Secret {
-    fn parse(credentials: &str) -> Option<Self> {
-        let (scheme, rest) = credentials.split_once(' ')?;
-        let rest = rest.trim();
-        if scheme.eq_ignore_ascii_case("bearer") {
+    fn parse(credentials: &[u8]) -> Option<Self> {
+        let (scheme, rest) = split_once(credentials, b' ')?;
+        let rest = rest.trim_ascii();
+        if scheme.eq_ignore_ascii_case(b"bearer") {
             return Some(Self {
                 name: None,
                 secret: rest.to_owned(),
             });
         }
-        if !scheme.eq_ignore_ascii_case("basic") {
+        if !scheme.eq_ignore_ascii_case(b"basic") {
             return None;
         }
-        let pair = String::from_utf8(STANDARD.decode(rest).ok()?).ok()?;
-        let (name, secret) = pair.split_once(':')?;
+        let pair = STANDARD.decode(rest).ok()?;
+        let (name, secret) = split_once(&pair, b':')?;
         Some(Self {
             name: (!name.is_empty()).then(|| name.to_owned()),
             secret: secret.to_owned(),
         })
     }
+}
+
+fn split_once(bytes: &[u8], separator: u8) -> Option<(&[u8], &[u8])> {
+    let at = bytes.iter().position(|byte| *byte == separator)?;
+    Some((&bytes[..at], &bytes[at + 1..]))
 }
 
 /// The host that the request names, with its port. Only HTTP/1.0 may name none.
@@ -227,11 +235,12 @@ mod tests {
 
     #[test]
     fn secrets_are_read_from_both_schemes() {
-        let parse = |text: &str| Secret::parse(text).map(|found| (found.name, found.secret));
-        let some =
-            |name: Option<&str>, secret: &str| Some((name.map(str::to_owned), secret.into()));
+        let parse =
+            |text: &str| Secret::parse(text.as_bytes()).map(|found| (found.name, found.secret));
+        let some = |name: Option<&str>, secret: &str| Some((name.map(Vec::from), secret.into()));
         assert_eq!(parse("Bearer abc"), some(None, "abc"));
         assert_eq!(parse("bearer  abc "), some(None, "abc"));
+        assert_eq!(parse("Bearer größe"), some(None, "größe"));
         let basic = |pair: &str| parse(&format!("Basic {}", STANDARD.encode(pair)));
         assert_eq!(basic("ann:pass:word"), some(Some("ann"), "pass:word"));
         assert_eq!(basic(":word"), some(None, "word"));

@@ -14,9 +14,10 @@ use hostd_pki::{Identity, issued_at};
 use hostd_protocol::{ALPN_PEER, NodeId};
 use hostd_quic::Close;
 use quinn::crypto::rustls::HandshakeData;
-use quinn::{Connection, Endpoint, Incoming, SendStream};
+use quinn::rustls::AlertDescription;
+use quinn::{Connection, ConnectionError, Endpoint, Incoming, SendStream, TransportErrorCode};
 use tokio::time::timeout;
-use tracing::{debug, warn};
+use tracing::debug;
 
 use crate::context::Shared;
 use crate::share::Door;
@@ -51,7 +52,7 @@ pub(crate) async fn accept<S: Service>(endpoint: Endpoint, shared: Arc<Shared<S>
         } else if let Some(begun) = shared.handshakes.begin(from, HANDSHAKES_MAX) {
             let shared = shared.clone();
             tokio::spawn(async move {
-                let connection = greet(incoming, shared.limits.handshake_timeout).await;
+                let connection = greet(incoming, &shared).await;
                 drop(begun);
                 if let Some((connection, greeting)) = connection {
                     dispatch(shared, connection, greeting).await;
@@ -72,10 +73,19 @@ struct Greeting {
     issued: u64,
 }
 
-async fn greet(incoming: Incoming, within: Duration) -> Option<(Connection, Greeting)> {
+async fn greet<S: Service>(
+    incoming: Incoming,
+    shared: &Shared<S>,
+) -> Option<(Connection, Greeting)> {
     let from = incoming.remote_address();
+    let note = |reason: &str| shared.service.note_refused(from, "", "connect", reason);
+    let within = shared.limits.handshake_timeout;
     let connection = match timeout(within, incoming.into_future()).await {
         Ok(Ok(connection)) => connection,
+        Ok(Err(ConnectionError::TransportError(error))) if is_about_certificate(error.code) => {
+            note(&error.reason);
+            return None;
+        }
         Ok(Err(error)) => {
             debug!(%from, %error, "handshake failed");
             return None;
@@ -88,11 +98,29 @@ async fn greet(incoming: Incoming, within: Duration) -> Option<(Connection, Gree
     match greeting(&connection) {
         Ok(greeting) => Some((connection, greeting)),
         Err(reason) => {
-            warn!(%from, reason, "connection refused");
+            note(&reason);
             Close::Refused.close(&connection, &reason);
             None
         }
     }
+}
+
+/// Whether this node has ended a handshake because it does not accept the other side's certificate.
+fn is_about_certificate(code: TransportErrorCode) -> bool {
+    use AlertDescription as Alert;
+    [
+        Alert::BadCertificate,
+        Alert::UnsupportedCertificate,
+        Alert::CertificateRevoked,
+        Alert::CertificateExpired,
+        Alert::CertificateUnknown,
+        Alert::CertificateRequired,
+        Alert::UnknownCA,
+        // A wrong signature, as that of another CA with the same name.
+        Alert::DecryptError,
+    ]
+    .into_iter()
+    .any(|alert| code == TransportErrorCode::crypto(alert.into()))
 }
 
 fn greeting(connection: &Connection) -> Result<Greeting, String> {
@@ -141,7 +169,7 @@ async fn dispatch<S: Service>(shared: Arc<Shared<S>>, connection: Connection, gr
             "{node} is a node's certificate; make one for this client with `hostctl pki issue NAME`"
         ),
     };
-    warn!(%from, reason = refused, "connection refused");
+    shared.service.note_refused(from, "", "connect", &refused);
     Close::Refused.close(&connection, &refused);
 }
 

@@ -22,8 +22,8 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::LazyConfigAcceptor;
-use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::server::Acceptor;
+use tokio_rustls::rustls::{self, ServerConfig};
 use tokio_rustls::server::TlsStream;
 use tracing::{debug, info, warn};
 
@@ -228,6 +228,7 @@ async fn meet<S: Service>(
     let from = guest.from;
     let mut stop = shared.stop.clone();
     let patience = shared.limits.idle_timeout;
+    let note = |reason: &str| shared.service.note_refused(from, "", "connect", reason);
     let greeted = tokio::select! {
         greeted = timeout(patience, greet(&mut stream, &shared.limits)) => greeted,
         _ = stop.wait_for(|stop| *stop) => return,
@@ -243,6 +244,7 @@ async fn meet<S: Service>(
             let handshake = timeout(shared.limits.handshake_timeout, tls.accept(stream));
             let (mut stream, newcomer) = match handshake.await {
                 Ok(Ok(accepted)) => accepted,
+                Ok(Err(error)) if is_about_certificate(&error) => return note(&error.to_string()),
                 Ok(Err(error)) => return debug!(%from, %error, "TLS handshake failed"),
                 Err(_) => return debug!(%from, "TLS handshake took too long"),
             };
@@ -261,11 +263,9 @@ async fn meet<S: Service>(
                     Some(Caller::certified(&name, issued.unwrap_or(0), from))
                 }
                 Some(Ok(node @ Identity::Node { .. })) => {
-                    return warn!(%from, %node, "connection refused: the client uses a node's certificate");
+                    return note(&format!("the client uses a node's certificate: {node}"));
                 }
-                Some(Err(error)) => {
-                    return warn!(%from, reason = error.to_string(), "connection refused");
-                }
+                Some(Err(error)) => return note(&error.to_string()),
             };
             let greeted = tokio::select! {
                 greeted = timeout(patience, greet(&mut stream, &shared.limits)) => greeted,
@@ -281,12 +281,18 @@ async fn meet<S: Service>(
             converse(spoken, begun, Box::new(stream), guest, shared, protocols).await;
         }
         _ if require > Require::Nothing => {
-            debug!(%from, "connection refused: the client does not use TLS");
+            note("the client does not use TLS");
             let reason = "this port requires TLS; with redis-cli add --tls --cacert ca.pem, with curl use https://";
             refuse(spoken, &mut stream, reason).await;
         }
         spoken => converse(spoken, begun, Box::new(stream), guest, shared, protocols).await,
     }
+}
+
+/// Whether a handshake has failed because this node does not accept the client's certificate.
+fn is_about_certificate(error: &io::Error) -> bool {
+    let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
+    matches!(cause, Some(rustls::Error::InvalidCertificate(_)))
 }
 
 /// `stream` is boxed so that RESP and HTTP are compiled once, and not for each kind of stream.
@@ -306,10 +312,13 @@ async fn converse<S: Service>(
         Spoken::Resp => {
             let refused = match &guest.certificate {
                 Some(caller) => shared.service.revoked(caller),
-                None => shared.service.closed(),
+                None => shared.service.closed().inspect(|reason| {
+                    shared
+                        .service
+                        .note_refused(guest.from, "", "connect", reason);
+                }),
             };
             if let Some(reason) = refused {
-                debug!(from = %guest.from, reason, "connection refused");
                 return refuse(spoken, &mut stream, &reason).await;
             }
             resp::serve(begun, stream, guest, shared, &protocols.resp).await;

@@ -216,22 +216,20 @@ impl hostd_gateway::Service for Service {
         let policy = self.views.latest();
         let proved = self.doorkeeper.prove(policy.policy(), from, name, secret);
         if proved.is_none() {
-            let caller = Caller::new(name.unwrap_or_default().into(), from);
-            let refused = failure(
-                FailureCode::Unauthenticated,
-                "no user has this name and password or token",
-            );
-            self.audit.note(&caller, "authenticate", Err(&refused));
+            let reason = "no user has this name and password or token";
+            self.note_refused(from, name.unwrap_or_default(), "authenticate", reason);
         }
         proved
     }
 
     fn note_stranger(&self, from: SocketAddr, what: &str) {
-        let caller = Caller::new("".into(), from);
-        let refused = failure(
-            FailureCode::Unauthenticated,
-            "the request has neither a certificate nor a password or token",
-        );
+        let reason = "the request has neither a certificate nor a password or token";
+        self.note_refused(from, "", what, reason);
+    }
+
+    fn note_refused(&self, from: SocketAddr, name: &str, what: &str, reason: &str) {
+        let caller = Caller::new(name.into(), from);
+        let refused = failure(FailureCode::Unauthenticated, reason);
         self.audit.note(&caller, what, Err(&refused));
     }
 

@@ -1,9 +1,10 @@
 //! Logging in over HTTP where a password is set.
 
 use anyhow::ensure;
+use cluster_tests::{PATIENCE, wait_for};
 
 use crate::support::http::{ask, get};
-use crate::support::story;
+use crate::support::{Resp, command, story};
 
 #[test]
 fn a_password_is_required_and_accepted_in_both_forms() {
@@ -47,6 +48,46 @@ fn a_password_is_required_and_accepted_in_both_forms() {
             let answer = ask(&address, "GET", "/v1/commands", &headers, b"")?;
             ensure!(answer.status == status, "{credentials}: {}", answer.text());
         }
+        Ok(())
+    });
+}
+
+#[test]
+fn every_refused_login_is_recorded_once_and_without_its_secret() {
+    story(1, |cluster| {
+        let address = cluster.address(1)?;
+        let logins: [&[&[u8]]; 4] = [
+            &[b"auth", b"hush"],
+            &[b"auth", b"hush\xff"],
+            &[b"auth", b"ann\xff", b"hush"],
+            &[b"hello", b"3", b"auth", b"ann", b"hush\xff"],
+        ];
+        for login in logins {
+            let mut resp = Resp::to(cluster, 1)?;
+            resp.send(command(login))?;
+            ensure!(resp.answer()?.starts_with('-'));
+        }
+        // The first is `ann:hush\xff`.
+        let headers = [
+            "Basic YW5uOmh1c2j/",
+            "Basic hush!",
+            "Bearer hushé",
+            "Digest hush",
+        ];
+        for header in headers {
+            let answer = ask(&address, "GET", "/", &[("Authorization", header)], b"")?;
+            ensure!(answer.status == 401, "{header}");
+        }
+        ask(&address, "GET", "/last", &[("Host", "other.example")], b"")?;
+        let file = cluster.data().join("node-1/refused.log");
+        let read = || std::fs::read_to_string(&file).unwrap_or_default();
+        wait_for("the last one is recorded", PATIENCE, || {
+            read().contains("GET /last")
+        })?;
+        let log = read();
+        let recorded = log.matches(r#""what":"authenticate""#).count();
+        ensure!(recorded == logins.len() + headers.len(), "{log}");
+        ensure!(!log.contains("hush"), "{log}");
         Ok(())
     });
 }

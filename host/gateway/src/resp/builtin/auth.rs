@@ -7,6 +7,7 @@ use super::{Asking, Step};
 use crate::Service;
 use crate::resp::encode::{Value, Version};
 use crate::resp::failure::no_authentication;
+use crate::service::log_in;
 
 /// Delay before a wrong password is answered, to slow down guessing. It grows with each try of a connection.
 const WRONG_PAUSE: Duration = Duration::from_millis(100);
@@ -106,14 +107,8 @@ fn prove<S: Service>(
     name: Option<&Vec<u8>>,
     secret: &[u8],
 ) -> bool {
-    let text = |bytes| std::str::from_utf8(bytes).ok();
-    let name = name.map(|name| text(name));
-    let (Some(secret), false) = (text(secret), name == Some(None)) else {
-        return false;
-    };
-    let from = asking.session.guest.from;
-    let service = &asking.shared.service;
-    let Some(caller) = service.prove(from, name.flatten(), secret) else {
+    let (service, from) = (&asking.shared.service, asking.session.guest.from);
+    let Some(caller) = log_in(service, from, name.map(Vec::as_slice), secret) else {
         return false;
     };
     asking.session.is(caller);
