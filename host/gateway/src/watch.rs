@@ -28,6 +28,7 @@ pub(crate) fn asked(plugin: &str, query: Option<&str>) -> Result<Watch, Malforme
             }
             b"from" => watch.start = Start::From(revision(&value)?),
             b"after" => watch.start = Start::From(revision(&value)?.next()),
+            b"present" if value == b"false" => {}
             b"present" => watch.start = Start::Present,
             other => {
                 return Err(Malformed(format!(
@@ -126,6 +127,9 @@ mod tests {
         let again = asked("kv", Some("after=12-3")).unwrap();
         assert_eq!(again.start, Start::From(revision.next()));
         assert_eq!(asked("kv", None).unwrap().start, Start::Now);
+        let start = |query| asked("kv", Some(query)).unwrap().start;
+        assert_eq!(start("present=true"), Start::Present);
+        assert_eq!(start("present=false"), Start::Now);
         let topics = asked("kv", Some("topics=news.")).unwrap();
         assert_eq!(topics.subject, Subject::Topics("news.".into()));
         for query in ["from=x", "prefx=a", "topics=%ff"] {

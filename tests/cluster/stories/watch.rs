@@ -7,14 +7,15 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use cluster_tests::{Cluster, PATIENCE, Signal, Tool, has, wait_until_idle};
+use cluster_tests::{Cluster, PATIENCE, Signal, Tool, has, wait_for, wait_until_idle};
 use hostd_client::{
     Change, ChangeEvent, Changed, Client, Credentials, Revision, Start, Watch, WatchItem, Watcher,
 };
 use tokio::time::timeout;
 
 use crate::snapshots::{ensure_installed, write_much};
-use crate::support::{connect, runtime, story};
+use crate::support::http::ask;
+use crate::support::{Resp, command, connect, runtime, story};
 
 /// The most that 10 000 idle watchers may cost a node.
 const IDLE_WATCHERS: usize = 10_000;
@@ -447,6 +448,50 @@ fn curl_can_watch_and_continue_after_the_last_event() {
         present.next("event: synced")?;
         // Watches end when the node stops.
         cluster.stop()
+    });
+}
+
+#[test]
+fn a_node_without_a_majority_ends_and_refuses_every_kind_of_watch() {
+    story(2, |cluster| {
+        let address = cluster.address(1)?;
+        let url = format!("http://{address}/v1/watch/kv");
+        let mut events = Events::of(&url, None)?;
+        let last = events.next("id: ")?;
+        let mut subscriber = Resp::to(cluster, 1)?;
+        subscriber.ask(&["subscribe", "news"])?;
+        let mut cache = Resp::to(cluster, 1)?;
+        cache.ask(&["hello", "3"])?;
+        cache.ask(&["client", "tracking", "on"])?;
+        cache.ask(&["get", "key"])?;
+        let mut blocked = Resp::to(cluster, 1)?;
+        blocked.send(command(&["blpop", "queue", "0"]))?;
+        let mut other = Resp::to(cluster, 1)?;
+        wait_for("the client is blocked", PATIENCE, || {
+            let info = other.ask(&["info", "clients"]);
+            info.is_ok_and(|info| info.contains("blocked_clients:1"))
+        })?;
+
+        cluster.node(2)?.kill()?;
+        ensure!(events.next("data: ")?.contains("no_leader"));
+        ensure!(subscriber.answer()?.starts_with("-CLUSTERDOWN"));
+        ensure!(blocked.answer()?.starts_with("-CLUSTERDOWN"));
+        ensure!(cache.answer()? == r#"["invalidate" nil]"#);
+
+        let resumed = other.ask(&["subscribe", &format!("/v1/watch/kv?after={last}")])?;
+        ensure!(resumed.starts_with("-CLUSTERDOWN"), "{resumed}");
+        let headers = [("Last-Event-ID", &*last), ("Accept", "text/event-stream")];
+        let resumed = ask(&address, "GET", "/v1/watch/kv", &headers, b"")?;
+        ensure!(resumed.status == 503, "{}", resumed.text());
+
+        cluster.restart(2)?;
+        cluster.wait_voters(2)?;
+        ensure!(other.ask(&["set", "key", "again"])? == "+OK");
+        let mut events = Events::of(&url, Some(&last))?;
+        ensure!(events.next("data: ")?.contains("again"));
+        cluster.node(1)?.stop(PATIENCE)?;
+        ensure!(events.next("data: ")?.contains("this node is stopping"));
+        Ok(())
     });
 }
 

@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use super::body::Held;
 use super::connection::{Connection, HEADER_LIST_BYTES_MAX};
 use super::refused::Refused;
+use super::watch::EventSource;
 use crate::Service;
 use crate::context::Shared;
 use crate::share::{FREE_BYTES, Underway, Wait};
@@ -47,12 +48,22 @@ impl Slot {
     }
 }
 
-/// Admits a request if there is memory for it, and counts that memory until the client has read the answer.
+/// Admits a request if there is memory for it, and counts that memory until the client has read the answer. Every answer
+/// passes here, so this also adapts errors for an `EventSource`.
 pub(super) async fn admit<S: Service>(
     State(shared): State<Arc<Shared<S>>>,
-    mut request: Request,
+    request: Request,
     next: Next,
 ) -> Response {
+    let source = EventSource::of(&request);
+    let response = counted(&shared, request, next).await;
+    match source {
+        Some(source) => source.keep_trying(response),
+        None => response,
+    }
+}
+
+async fn counted<S: Service>(shared: &Shared<S>, mut request: Request, next: Next) -> Response {
     let Some(connection) = request.extensions().get::<Connection>() else {
         return Refused::misunderstood().into_response();
     };

@@ -5,7 +5,7 @@ use axum::response::{IntoResponse, Response};
 use hostd_protocol::{CallError, FailureCode, Rejection, RejectionCode};
 use hyper::StatusCode;
 use hyper::header::{HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::answer::WRONG_KIND;
 use crate::parse::Malformed;
@@ -13,8 +13,11 @@ use crate::parse::Malformed;
 /// Seconds after which a retry makes sense: longer than most elections.
 const RETRY_SECONDS: HeaderValue = HeaderValue::from_static("1");
 
-const CHALLENGE: HeaderValue =
-    HeaderValue::from_static("Bearer realm=\"hostd\", Basic realm=\"hostd\", charset=\"UTF-8\"");
+/// Each has a header line of its own, because Chromium reads only the first challenge of a line.
+const CHALLENGES: [HeaderValue; 2] = [
+    HeaderValue::from_static("Bearer realm=\"hostd\""),
+    HeaderValue::from_static("Basic realm=\"hostd\", charset=\"UTF-8\""),
+];
 
 /// An error answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,6 +30,10 @@ pub(super) struct Refused {
     /// The client should try again: the answer has `Retry-After`.
     retry: bool,
 }
+
+/// Marks an error answer after which the client should try again, and has its body.
+#[derive(Clone)]
+pub(super) struct Temporary(pub(super) Value);
 
 impl Refused {
     pub(super) fn new(status: StatusCode, code: &str, message: impl Into<String>) -> Self {
@@ -130,12 +137,15 @@ impl IntoResponse for Refused {
         if let Some(own) = self.plugin_code {
             body["plugin_code"] = own.into();
         }
-        let mut response = (self.status, Json(body)).into_response();
+        let mut response = (self.status, Json(&body)).into_response();
         if self.retry {
+            response.extensions_mut().insert(Temporary(body));
             response.headers_mut().insert(RETRY_AFTER, RETRY_SECONDS);
         }
         if self.status == StatusCode::UNAUTHORIZED {
-            response.headers_mut().insert(WWW_AUTHENTICATE, CHALLENGE);
+            for challenge in CHALLENGES {
+                response.headers_mut().append(WWW_AUTHENTICATE, challenge);
+            }
         }
         response
     }

@@ -3,6 +3,9 @@
 //! One event holds all changes of one command, and its id is their revision. A client that reconnects with
 //! `Last-Event-ID` gets the changes after it. Progress events carry ids too, so that an idle client does not start far
 //! back.
+//!
+//! An `EventSource` gives up for good after any status but 200, and reconnects with its last id whenever a stream ends. So
+//! it gets temporary errors as events, and after `compacted` its stream goes on with a new watch.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -11,18 +14,17 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::extract::{Extension, Request, State};
 use axum::response::{IntoResponse, Response};
-use bytes::Bytes;
-use futures_util::stream::unfold;
-use futures_util::{Stream, StreamExt};
-use hostd_protocol::{CallError, Start, Watch, WatchItem};
-use hyper::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderName, HeaderValue};
+use futures_util::StreamExt;
+use futures_util::stream::{iter, unfold};
+use hostd_protocol::{CallError, Failure, FailureCode, Revision, Start, Watch, WatchItem};
+use hyper::header::{ACCEPT, CACHE_CONTROL, CONNECTION, CONTENT_TYPE, HeaderName, HeaderValue};
 use serde_json::json;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::admit::Endless;
 use super::connection::Connection;
-use super::refused::Refused;
+use super::refused::{Refused, Temporary};
 use crate::context::Shared;
 use crate::share::{Seat, Taken, Watching};
 use crate::watch::{ADDRESS, Event, asked, revision, size_bytes};
@@ -37,6 +39,43 @@ const ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering")
 /// Interval of comments on an idle connection, so that proxies and clients do not take it for dead.
 const HEARTBEAT: Duration = Duration::from_secs(15);
 
+/// Milliseconds after which an `EventSource` asks again, as `Retry-After` tells other clients.
+const RETRY_MS: u32 = 1_000;
+
+/// The request of an `EventSource` for a watch.
+pub(super) struct EventSource {
+    last_id: Option<Revision>,
+}
+
+impl EventSource {
+    /// Recognises it by two headers that the standard makes it send. `Accept` alone is common in programs that act on
+    /// statuses, and browsers send `Sec-Fetch-Mode` only over TLS or to their own machine.
+    pub(super) fn of(request: &Request) -> Option<Self> {
+        let header = |name| request.headers().get(name).map(HeaderValue::as_bytes);
+        let is_one = request.uri().path().starts_with(ADDRESS)
+            && header(ACCEPT).is_some_and(|kind| kind == b"text/event-stream")
+            && header(CACHE_CONTROL).is_some_and(|how| how == b"no-cache");
+        is_one.then(|| Self {
+            last_id: header(LAST_EVENT_ID).and_then(|id| revision(id).ok()),
+        })
+    }
+
+    /// Turns a temporary error into a stream that tells the reason and ends, so that the client asks again.
+    pub(super) fn keep_trying(self, response: Response) -> Response {
+        let Some(Temporary(error)) = response.extensions().get() else {
+            return response;
+        };
+        // By the standard, an event without an id in a new stream makes the client forget its last one.
+        let id = id_line(self.last_id);
+        let text = format!("retry: {RETRY_MS}\nevent: error\n{id}data: {error}\n\n");
+        let mut response = event_stream(text.into());
+        // With a new connection, a load balancer can choose another node.
+        let close = HeaderValue::from_static("close");
+        response.headers_mut().insert(CONNECTION, close);
+        response
+    }
+}
+
 /// GET: sends the changes of a plugin's keys, or the messages that it publishes.
 pub(super) async fn watch<S: Service>(
     State(shared): State<Arc<Shared<S>>>,
@@ -44,13 +83,30 @@ pub(super) async fn watch<S: Service>(
     Extension(connection): Extension<Connection>,
     request: Request,
 ) -> Result<Response, Refused> {
-    let watch = watch_of(&request)?;
+    let mut watch = watch_of(&request)?;
+    let anew = EventSource::of(&request).map(|_| match watch.start {
+        Start::Present => watch.clone(),
+        _ => watch.clone().starting(Start::Now),
+    });
+    watch.start = resumed(&request)?.unwrap_or(watch.start);
     let seat = connection.guest.seat;
     let counted = seat.watch(0).ok_or_else(Refused::overloaded)?;
-    let present = watch.start == Start::Present;
+    let mut present = watch.start == Start::Present;
+    let mut first = None;
+    let watching = match (shared.service.watch(&caller, watch).await, &anew) {
+        (Err(error), Some(anew)) if is_compacted(&error) => {
+            present = anew.start == Start::Present;
+            first = Some(gap(&error, present));
+            shared.service.watch(&caller, anew.clone()).await?
+        }
+        (begun, _) => begun?,
+    };
     let events = Events {
-        watching: shared.service.watch(&caller, watch).await?,
+        watching,
         stop: shared.stop.clone(),
+        shared,
+        caller,
+        anew,
         seat,
         present,
         telling: None,
@@ -58,25 +114,31 @@ pub(super) async fn watch<S: Service>(
         _counted: counted,
     };
     let events = unfold(events, async |mut events| {
-        let told = events.next().await?;
-        Some((Ok::<_, Infallible>(Bytes::from(told)), events))
+        Some((events.next().await?, events))
     });
-    let mut response = Body::from_stream(events).into_response();
+    let events = iter(first).chain(events).map(Ok::<_, Infallible>);
+    let mut response = event_stream(Body::from_stream(events));
     response.extensions_mut().insert(Endless);
-    let headers = response.headers_mut();
-    headers.insert(
-        CONTENT_TYPE,
-        HeaderValue::from_static("text/event-stream; charset=utf-8"),
-    );
-    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
-    headers.insert(ACCEL_BUFFERING, HeaderValue::from_static("no"));
     Ok(response)
 }
 
+fn event_stream(body: Body) -> Response {
+    let headers = [
+        (CONTENT_TYPE, "text/event-stream; charset=utf-8"),
+        (CACHE_CONTROL, "no-cache"),
+        (ACCEL_BUFFERING, "no"),
+    ];
+    (headers, body).into_response()
+}
+
 /// The events of a watch, as text.
-struct Events<W> {
-    watching: W,
+struct Events<S: Service> {
+    watching: S::Watching,
     stop: watch::Receiver<bool>,
+    shared: Arc<Shared<S>>,
+    caller: Caller,
+    /// The watch with which an `EventSource` continues after `compacted`.
+    anew: Option<Watch>,
     seat: Arc<Seat>,
     /// The watch begins with the present keys.
     present: bool,
@@ -86,20 +148,33 @@ struct Events<W> {
     _counted: Watching,
 }
 
-impl<W: Stream<Item = Result<WatchItem, CallError>> + Unpin> Events<W> {
+impl<S: Service> Events<S> {
     async fn next(&mut self) -> Option<String> {
         // The next event is asked for only after the client has taken the last one.
         self.telling = None;
         if self.over {
             return None;
         }
-        let item = tokio::select! {
+        let mut item = tokio::select! {
             item = self.watching.next() => item?,
             // The sender lives as long as the gateway.
-            _ = self.stop.wait_for(|stop| *stop) => return None,
+            _ = self.stop.wait_for(|stop| *stop) => Err(stopping()),
             // Writing also shows whether the client is gone.
             () = sleep(HEARTBEAT) => return Some(": alive\n\n".to_owned()),
         };
+        if let (Err(error), Some(anew)) = (&item, &self.anew)
+            && is_compacted(error)
+        {
+            match self.shared.service.watch(&self.caller, anew.clone()).await {
+                Ok(watching) => {
+                    self.watching = watching;
+                    self.present = anew.start == Start::Present;
+                    return Some(gap(error, self.present));
+                }
+                // The client keeps its id, so it learns of the gap when it reconnects.
+                Err(error) => item = Err(error),
+            }
+        }
         // Bytes are longer in JSON.
         let bytes = item.as_ref().map_or(0, |item| 2 * size_bytes(item));
         self.telling = self.seat.take_soon(bytes).await;
@@ -108,29 +183,53 @@ impl<W: Stream<Item = Result<WatchItem, CallError>> + Unpin> Events<W> {
     }
 }
 
-/// Reads the path, the query and the headers.
+fn is_compacted(error: &CallError) -> bool {
+    error.code() == "compacted"
+}
+
+fn stopping() -> CallError {
+    let message = "this node is stopping; watch another node, or this one after its restart";
+    Failure::new(FailureCode::Unreachable, message).into()
+}
+
+/// Tells an `EventSource` that it has missed changes. The new watch has begun already, so a page that reads the state
+/// now misses nothing more. If `present` keys follow, the empty id makes a client that loses some of them begin again.
+fn gap(error: &CallError, present: bool) -> String {
+    error_event(error, if present { "id:\n" } else { "" })
+}
+
+fn error_event(error: &CallError, id: &str) -> String {
+    let data = json!({ "code": error.code(), "message": error.message() });
+    format!("event: error\n{id}data: {data}\n\n")
+}
+
+fn id_line(id: Option<Revision>) -> String {
+    id.map_or_else(String::new, |id| format!("id: {id}\n"))
+}
+
+/// Reads the path and the query.
 fn watch_of(request: &Request) -> Result<Watch, Refused> {
     let path = request.uri().path();
     let plugin = path.strip_prefix(ADDRESS).unwrap_or_default();
-    let mut watch = asked(plugin, request.uri().query())?;
-    // A client that reconnects sends its first URL again, so the header counts more.
-    if let Some(last) = request.headers().get(LAST_EVENT_ID) {
-        watch.start = Start::From(revision(last.as_bytes())?.next());
-    }
-    Ok(watch)
+    Ok(asked(plugin, request.uri().query())?)
+}
+
+/// Where a client continues that reconnects. It sends its first URL again, so this counts more.
+fn resumed(request: &Request) -> Result<Option<Start>, Refused> {
+    let Some(last) = request.headers().get(LAST_EVENT_ID) else {
+        return Ok(None);
+    };
+    Ok(Some(Start::From(revision(last.as_bytes())?.next())))
 }
 
 /// An item as an event, or as a comment where nothing happened.
 fn event(item: Result<WatchItem, CallError>, present: bool) -> String {
     let item = match item {
         Ok(item) => item,
-        Err(error) => {
-            let data = json!({ "code": error.code(), "message": error.message() });
-            return format!("event: error\ndata: {data}\n\n");
-        }
+        Err(error) => return error_event(&error, ""),
     };
     let Event { name, id, data } = Event::of(&item, present);
-    let id = id.map_or_else(String::new, |id| format!("id: {id}\n"));
+    let id = id_line(id);
     match item {
         // A comment with an id: clients remember the id, and show no event.
         WatchItem::Begin(from) | WatchItem::Progress(from) => {
@@ -143,7 +242,7 @@ fn event(item: Result<WatchItem, CallError>, present: bool) -> String {
 
 #[cfg(test)]
 mod tests {
-    use hostd_protocol::{Change, ChangeEvent, Changed, Failure, FailureCode, Revision};
+    use hostd_protocol::{Change, ChangeEvent, Changed};
 
     use super::*;
 
@@ -152,10 +251,10 @@ mod tests {
         let asked = |last: &str| {
             let request = Request::builder().uri("/v1/watch/kv?from=1");
             let request = request.header(LAST_EVENT_ID, last).body(Body::empty());
-            watch_of(&request.unwrap())
+            resumed(&request.unwrap())
         };
         let revision: Revision = "12-3".parse().unwrap();
-        assert_eq!(asked("12-3").unwrap().start, Start::From(revision.next()));
+        assert_eq!(asked("12-3"), Ok(Some(Start::From(revision.next()))));
         assert_eq!(asked("?").unwrap_err().status, 400);
     }
 

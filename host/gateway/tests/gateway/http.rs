@@ -2,16 +2,18 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use hostd_gateway::{Limits, Require};
 use hostd_quic::SERVER_NAME;
 use rustls::ClientConfig;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use crate::support::World;
+use crate::support::{World, eventually, open};
 
 async fn dial(world: &World, protocol: &[u8]) -> TlsStream<TcpStream> {
     dial_with(world.admin().client_config().unwrap(), world, protocol).await
@@ -102,10 +104,76 @@ async fn a_client_that_has_not_logged_in_learns_how_to() {
         answer.starts_with("HTTP/1.1 401 Unauthorized\r\n"),
         "{answer}"
     );
-    assert!(
-        answer.contains("\r\nwww-authenticate: Bearer realm=\"hostd\""),
-        "{answer}"
-    );
+    for scheme in ["Bearer", "Basic"] {
+        let line = format!("\r\nwww-authenticate: {scheme} realm=\"hostd\"");
+        assert!(answer.contains(&line), "{answer}");
+    }
+}
+
+#[tokio::test]
+async fn an_overloaded_node_makes_an_event_source_ask_again() {
+    let limits = Limits {
+        connections_max: 0,
+        ..Limits::default()
+    };
+    let world = World::new(limits).await;
+    let head = "GET /v1/watch/any HTTP/1.0\r\nAccept: text/event-stream\r\nLast-Event-ID: 7-1\r\n";
+    let answer = asked(&world, &format!("{head}\r\n")).await;
+    assert!(answer.starts_with("HTTP/1.0 429 "), "{answer}");
+    let answer = asked(&world, &format!("{head}Cache-Control: no-cache\r\n\r\n")).await;
+    assert!(answer.starts_with("HTTP/1.0 200 "), "{answer}");
+    let event = "retry: 1000\nevent: error\nid: 7-1\ndata: {\"code\":\"overloaded\"";
+    assert!(answer.contains(event), "{answer}");
+}
+
+#[tokio::test]
+async fn refused_connections_are_recorded() {
+    let world = World::requiring(Limits::default(), Require::Certificate).await;
+    world.service.closed.store(true, Ordering::Relaxed);
+    let recorded = async |reason: &str| {
+        eventually(|| !world.service.refusals.lock().unwrap().is_empty()).await;
+        let refusals = std::mem::take(&mut *world.service.refusals.lock().unwrap());
+        assert!(
+            matches!(&refusals[..], [one] if one.contains(reason)),
+            "{refusals:?}"
+        );
+    };
+    asked(&world, "AUTH right\r\n").await;
+    recorded("TLS").await;
+    for request in ["PING\r\n", "GET / HTTP/1.0\r\n\r\n"] {
+        let mut stream = dial_with(world.without_certificate(), &world, b"http/1.1").await;
+        stream.write_all(request.as_bytes()).await.unwrap();
+        recorded("set a password").await;
+    }
+    let other = World::new(Limits::default()).await;
+    let mut foreign = world.admin().client_config().unwrap();
+    let of_other = other.admin().client_config().unwrap();
+    foreign.client_auth_cert_resolver = of_other.client_auth_cert_resolver;
+    let of_node = world.node(2).client_config().unwrap();
+    for (config, reason) in [(foreign, "invalid peer certificate"), (of_node, "a node's")] {
+        let _tcp = dial_with(config.clone(), &world, b"http/1.1").await;
+        recorded(reason).await;
+        let _quic = world.dial(config).await;
+        recorded(reason).await;
+    }
+    let _quic = world.dial(world.without_certificate()).await;
+    recorded("no certificates").await;
+}
+
+#[tokio::test]
+async fn a_burst_of_connections_waits_in_the_listen_queue() {
+    // Nothing accepts them, so one that finds the queue full never gets through.
+    let (_pki, _, doors) = open(Require::Nothing).await;
+    let address = doors.quic.local_addr().unwrap();
+    let allowed = std::fs::read_to_string("/proc/sys/net/core/somaxconn");
+    let allowed = allowed.map_or(128, |text| text.trim().parse().unwrap());
+    for count in 0..Limits::default().connections_max.min(allowed) {
+        let connected = timeout(Duration::from_mins(1), TcpStream::connect(address)).await;
+        assert!(
+            matches!(connected, Ok(Ok(_))),
+            "after {count}: {connected:?}"
+        );
+    }
 }
 
 /// Load balancers and Kubernetes have no certificate of the cluster.

@@ -33,7 +33,7 @@ impl Curl {
     fn shown(&mut self, method: &str, answer: &Answer) -> Result<String, Box<dyn Error>> {
         let mut text = format!("{}\n", answer.status);
         for name in SHOWN {
-            if let Some(value) = answer.header(name) {
+            for (_, value) in answer.headers.iter().filter(|(known, _)| known == name) {
                 writeln!(text, "{name}: {value}")?;
             }
         }

@@ -1,8 +1,10 @@
 //! HTTP, as curl, browsers and hostile clients use it.
 
+mod browser;
 mod exchanges;
 mod health;
 mod hostile;
 mod identity;
 mod keys;
+mod numbers;
 mod protocols;

@@ -1,5 +1,6 @@
 //! Functions that all stories use.
 
+pub(crate) mod browser;
 mod diverge;
 pub(crate) mod http;
 pub(crate) mod http2;

@@ -133,9 +133,15 @@ function showCommands() {
   ])));
 }
 
+// A relative address would inherit a password in the page's own, and fetch refuses such addresses.
+const get = (path) => fetch(location.origin + path, { cache: "no-store" });
+
+// A node's number can have more digits than a number of JavaScript, so it is kept as text where the browser can.
+const keepId = (key, value, context) => (key === "id" && typeof value === "number" && context ? context.source : value);
+
 async function fetched(path) {
-  const answer = await fetch(path, { cache: "no-store" });
-  if (answer.ok) return answer.json();
+  const answer = await get(path);
+  if (answer.ok) return JSON.parse(await answer.text(), keepId);
   const refusal = await answer.json().catch(() => ({}));
   throw Object.assign(new Error(refusal.message || path + ": HTTP status " + answer.status), { refused: true });
 }
@@ -144,7 +150,7 @@ let rounds = 0;
 
 async function refresh() {
   try {
-    const checks = await fetch("/readyz?verbose", { cache: "no-store" });
+    const checks = await get("/readyz?verbose");
     const isReady = !showProblems(await checks.text());
     const rows = await fetched("/v1/status");
     showFigures(rows.filter((row) => !isRemoved(row)), isReady);

@@ -176,6 +176,8 @@ pub struct TestService {
     pub closed: Arc<AtomicBool>,
     pub handled: Arc<AtomicUsize>,
     pub principals: Arc<Mutex<Vec<String>>>,
+    /// The reasons of refusals, as the audit log gets them.
+    pub refusals: Arc<Mutex<Vec<String>>>,
 }
 
 impl Default for TestService {
@@ -185,6 +187,7 @@ impl Default for TestService {
             closed: Arc::default(),
             handled: Arc::default(),
             principals: Arc::default(),
+            refusals: Arc::default(),
         }
     }
 }
@@ -259,6 +262,10 @@ impl Service for TestService {
     fn closed(&self) -> Option<String> {
         let closed = self.closed.load(Ordering::Relaxed);
         closed.then(|| "set a password".to_owned())
+    }
+
+    fn note_refused(&self, _: SocketAddr, _: &str, _: &str, reason: &str) {
+        self.refusals.lock().unwrap().push(reason.to_owned());
     }
 
     fn unproved(&self) -> Option<Arc<str>> {
