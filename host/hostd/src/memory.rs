@@ -3,8 +3,13 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use rustix::process::{Resource, getrlimit};
+
 /// Rows take up to an eighth of the memory. Clients, plugins and other programs need the rest.
 const ROWS_SHARE: u64 = 8;
+
+/// Under a limit of its addresses, a node counts this part of them as its memory. Plugins reserve most of the others.
+const ADDRESSES_SHARE: u64 = 8;
 
 /// The memory that is assumed if the system does not say it.
 const UNKNOWN: u64 = 1 << 30;
@@ -17,6 +22,8 @@ pub(crate) fn for_rows() -> usize {
     let limits = limit_files(&groups);
     let limits = limits.filter_map(|file| fs::read_to_string(file).ok()?.trim().parse().ok());
     let all = limits.chain(machine).min().unwrap_or(UNKNOWN);
+    let addresses = getrlimit(Resource::As).current;
+    let all = addresses.map_or(all, |bytes| all.min(bytes / ADDRESSES_SHARE));
     usize::try_from(all / ROWS_SHARE).unwrap_or(usize::MAX)
 }
 

@@ -17,8 +17,7 @@ pub enum Fault {
     /// A row on disk does not have the checksum it was written with.
     #[error("the state database is damaged: {0}")]
     Corrupt(String),
-    /// The host has no room for another plugin instance, or no memory for this one. From a query:
-    /// too many run at once.
+    /// The host has no room for another plugin instance, or no memory for this one.
     #[error("no room for a plugin instance: {0}")]
     Instances(String),
     /// The log asks for an engine that this build is not.

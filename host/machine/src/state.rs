@@ -105,8 +105,14 @@ impl State {
             layers: Lendable(Some(layers)),
             system,
         };
+        engine.check_plugins(state.running_versions())?;
         state.settle_timers()?;
         Ok(state)
+    }
+
+    /// How many versions of plugins can have an instance for the log.
+    pub(crate) fn running_versions(&self) -> usize {
+        self.catalogue.installed().count() + self.migrations.len()
     }
 
     /// The next command's time: the time of its entry, or later, so that time always rises.

@@ -12,6 +12,7 @@ mod support;
 mod costly;
 
 mod access_rules;
+mod address_space;
 mod backups;
 mod bad_calls;
 mod bad_files;

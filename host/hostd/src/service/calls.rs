@@ -285,7 +285,7 @@ fn run_query(
     let answered = answered.map_err(|fault| match fault {
         Fault::Instances(_) => failure(
             FailureCode::Overloaded,
-            "too many queries at once; try again in a moment",
+            "this node has no memory for the query; try again in a moment",
         ),
         fault => {
             tracing::error!(%fault, "a query failed");

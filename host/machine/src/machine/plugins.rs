@@ -195,6 +195,7 @@ impl Machine {
             return refuse(RejectionCode::Rejected("state_version".into()), message);
         }
         self.begin_migration(moment, &record, Arc::clone(&plugin), principal);
+        self.engine.check_plugins(self.state.running_versions())?;
         Ok(Ok(self.told("migrating", &plugin)))
     }
 
@@ -241,7 +242,8 @@ impl Machine {
             return Ok(());
         }
         self.put_record(moment, record, plugin);
-        Ok(())
+        // A node with too few addresses stops here, and not at some later call.
+        self.engine.check_plugins(self.state.running_versions())
     }
 
     /// Adds the databases that a version declares and the plugin does not have yet. Returns whether there are any.

@@ -11,7 +11,7 @@ use crate::catalogue::Installed;
 use crate::databases::{Database, Selection};
 use crate::moment::Moment;
 use crate::sandbox::{
-    CommandTime, Event, Finished, Generator, Instance, Messages, Plugin, Task, out_of_fuel,
+    CommandTime, Event, Finished, Generator, Instance, Messages, Plugin, Purpose, Task, out_of_fuel,
 };
 use crate::store::Writes;
 
@@ -93,8 +93,14 @@ impl Machine {
         let instance = match self.instances.entry(space) {
             btree_map::Entry::Occupied(place) => place.into_mut(),
             btree_map::Entry::Vacant(place) => {
+                let purpose = if self.rehearses {
+                    Purpose::Replay
+                } else {
+                    Purpose::Log
+                };
                 let instance = Instance::new(
                     &self.engine,
+                    purpose,
                     code.plugin,
                     limits.memory_bytes_max,
                     limits.fuel_per_command,

@@ -2,16 +2,17 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use hostd_protocol::{EngineIdentity, Limits};
 use wasmtime::component::{Component, Linker};
 use wasmtime::{Config, InstanceAllocationStrategy, PoolingAllocationConfig};
 
 use super::compiled::Compiled;
+use super::errors::own_failure;
 use super::host::HostState;
 use super::kept::Kept;
-use super::{Plugin, imports};
+use super::slots::{QUERY_INSTANCES_MAX, Slots};
+use super::{Plugin, address_space, imports};
 use crate::Fault;
 use crate::rules::honoured;
 
@@ -28,12 +29,12 @@ const PLUGINS_MAX: u32 = 64;
 /// A dry run can need as many instances as the log, at the same time.
 const LOG_INSTANCES_MAX: u32 = 2 * 2 * PLUGINS_MAX;
 
-/// Instances for queries, running and idle.
-const QUERY_INSTANCES_MAX: u32 = 64;
-
 /// Instances for reading the description of a plugin: by the log, when this node starts, when a version is prepared,
 /// and in a dry run.
 const DESCRIBE_INSTANCES: u32 = 4;
+
+/// With so many instances, commands never wait for one. They take 1.3 TiB of addresses.
+const INSTANCES_MAX: u32 = LOG_INSTANCES_MAX + QUERY_INSTANCES_MAX + DESCRIBE_INSTANCES;
 
 /// Core instances, and tables, that one plugin may consist of.
 const PARTS_MAX: u32 = 16;
@@ -52,28 +53,15 @@ pub struct Engine {
     pub(super) compiled: Arc<Compiled>,
     /// Where compiled code is kept over restarts.
     kept: Option<Arc<Kept>>,
-    /// How many more query instances can be made, of [`QUERY_INSTANCES_MAX`].
-    query_slots: Arc<AtomicUsize>,
-}
-
-/// Permission for one query instance. Dropping it allows another.
-pub(crate) struct QuerySlot(Arc<AtomicUsize>);
-
-impl Drop for QuerySlot {
-    fn drop(&mut self) {
-        self.0.fetch_add(1, Ordering::Relaxed);
-    }
+    pub(super) slots: Arc<Slots>,
 }
 
 impl Engine {
-    /// Sets up the engine.
+    /// Sets up the engine, with as many instances as fit into the address space of this process.
     pub fn new() -> Result<Self, Fault> {
-        let fail = |error: wasmtime::Error| Fault::Engine(format!("{error:#}"));
-        let mut config = config().map_err(fail)?;
-        config.allocation_strategy(InstanceAllocationStrategy::Pooling(pool()));
-        let wasmtime = wasmtime::Engine::new(&config).map_err(fail)?;
+        let (wasmtime, instances) = with_largest_pool()?;
         let mut linker = Linker::new(&wasmtime);
-        imports::add_all(&mut linker).map_err(fail)?;
+        imports::add_all(&mut linker).map_err(|error| broken(&error))?;
         Ok(Self {
             wasmtime,
             linker,
@@ -81,7 +69,7 @@ impl Engine {
             accepts_all_imports: false,
             compiled: Arc::default(),
             kept: None,
-            query_slots: Arc::new(AtomicUsize::new(QUERY_INSTANCES_MAX as usize)),
+            slots: Arc::new(Slots::new(instances)),
         })
     }
 
@@ -166,14 +154,9 @@ impl Engine {
         Ok(())
     }
 
-    /// Permission for one more query instance, if there is one left.
-    pub(crate) fn query_slot(&self) -> Option<QuerySlot> {
-        self.query_slots
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| {
-                left.checked_sub(1)
-            })
-            .ok()
-            .map(|_| QuerySlot(Arc::clone(&self.query_slots)))
+    /// Refuses more plugins than fit into the address space. A version that a state is migrated to counts as one.
+    pub(crate) fn check_plugins(&self, plugins: usize) -> Result<(), Fault> {
+        self.slots.check_plugins(plugins)
     }
 }
 
@@ -182,8 +165,28 @@ impl Engine {
 /// overflows, is the same on every machine of that triple.
 const TARGET: &str = env!("HOSTD_TARGET");
 
-fn pool() -> PoolingAllocationConfig {
-    let instances = LOG_INSTANCES_MAX + QUERY_INSTANCES_MAX + DESCRIBE_INSTANCES;
+/// wasmtime with the largest pool that can be reserved, and its number of instances. Nothing else depends on that number:
+/// compiled code is the same, and so are the components that are accepted.
+fn with_largest_pool() -> Result<(wasmtime::Engine, u32), Fault> {
+    let mut config = config().map_err(|error| broken(&error))?;
+    let mut instances = address_space::instances_allowed().min(INSTANCES_MAX.into()) as u32;
+    while instances > 0 {
+        config.allocation_strategy(InstanceAllocationStrategy::Pooling(pool(instances)));
+        match wasmtime::Engine::new(&config) {
+            Ok(wasmtime) => return Ok((wasmtime, instances)),
+            // Only trying tells how many addresses the kernel has in one piece.
+            Err(error) if own_failure(&error).is_some() => instances -= instances.div_ceil(16),
+            Err(error) => return Err(broken(&error)),
+        }
+    }
+    Err(address_space::too_small("running 1 plugin", 2))
+}
+
+fn broken(error: &wasmtime::Error) -> Fault {
+    Fault::Engine(format!("{error:#}"))
+}
+
+fn pool(instances: u32) -> PoolingAllocationConfig {
     let mut pool = PoolingAllocationConfig::new();
     pool.total_component_instances(instances)
         .total_core_instances(instances * PARTS_MAX)

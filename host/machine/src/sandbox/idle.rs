@@ -1,45 +1,45 @@
 //! Instances for queries. There is a limited number of them for all plugins of a node, and some wait for the next query.
 
+use std::sync::Arc;
+
 use hostd_protocol::Rejection;
 use parking_lot::Mutex;
 
-use super::engine::QuerySlot;
-use super::{Engine, Instance, Plugin};
+use super::{Engine, Instance, Plugin, Purpose, out_of_fuel};
 use crate::Fault;
 
 /// Idle instances kept for each plugin.
 const IDLE_MAX: usize = 4;
 
-/// An instance for queries, and its place among all of them.
+/// An instance for queries.
 pub(crate) struct QueryInstance {
     /// Boxed, because each query moves it twice.
     pub(crate) instance: Box<Instance>,
     /// The last checkpoint before this instance was made. Instances are dropped at checkpoints. A plugin may cache
     /// what it reads in its memory, so an older instance could answer from an older state.
     checkpoint: Option<u64>,
-    /// Declared last: free once the instance is gone.
-    _slot: QuerySlot,
 }
 
 impl QueryInstance {
-    /// Makes an instance if there is a place for it. `make_place` drops an idle one of any plugin.
+    /// Makes an instance that can be put into `idle` later. If it must not wait for a slot and there is none, the query is
+    /// out of fuel: like a long one, it runs again on a thread that can wait.
     pub(crate) fn new(
         engine: &Engine,
-        plugin: &Plugin,
+        (plugin, idle): (&Plugin, &Arc<Idle>),
         (memory_bytes, fuel): (u64, u64),
         checkpoint: Option<u64>,
-        make_place: impl FnOnce(),
+        may_wait: bool,
     ) -> Result<Result<Self, Rejection>, Fault> {
-        let slot = engine.query_slot().or_else(|| {
-            make_place();
-            engine.query_slot()
-        });
-        let slot = slot.ok_or_else(|| Fault::Instances("too many queries run at once".into()))?;
-        let instance = Instance::new(engine, plugin, memory_bytes, fuel)?;
+        let slot = match engine.slots.try_take_for_query() {
+            Some(slot) => slot,
+            None if may_wait => engine.slots.take(Purpose::Query)?,
+            None => return Ok(Err(out_of_fuel())),
+        };
+        engine.slots.register(idle);
+        let instance = Instance::in_slot(engine, slot, plugin, memory_bytes, fuel)?;
         Ok(instance.map(|instance| Self {
             instance: Box::new(instance),
             checkpoint,
-            _slot: slot,
         }))
     }
 }
@@ -59,16 +59,17 @@ impl Idle {
         Some(idle.swap_remove(position))
     }
 
-    /// Keeps an instance for the next query, if there are not too many.
+    /// Keeps an instance for the next query, if there are not too many and no thread waits for a slot.
     pub(crate) fn put(&self, held: QueryInstance) {
         let mut idle = self.0.lock();
-        if idle.len() < IDLE_MAX {
+        // Asked under the lock: a thread that begins to wait later finds the instance in the list.
+        if idle.len() < IDLE_MAX && !held.instance.slot.is_wanted() {
             idle.push(held);
         }
     }
 
     /// Takes any instance, to drop it.
-    pub(crate) fn pop(&self) -> Option<QueryInstance> {
+    pub(super) fn pop(&self) -> Option<QueryInstance> {
         self.0.lock().pop()
     }
 }

@@ -10,7 +10,7 @@ use super::compile::{DESCRIBE_FUEL, DESCRIBE_MEMORY_BYTES, description_problems,
 use super::errors::{own_failure, sorted};
 use super::host::HostState;
 use super::instance::{ask_description, instantiate, mistyped_exports};
-use super::{CompileError, Engine, Plugin, PluginError, compile_cost, wasi};
+use super::{CompileError, Engine, Plugin, PluginError, Purpose, compile_cost, wasi};
 use crate::Fault;
 
 /// The result of inspecting a component.
@@ -85,6 +85,7 @@ impl Engine {
 
     /// Finds problems that only a running instance shows: exports of wrong types, and the description.
     fn run(&self, linked: &InstancePre<HostState>, found: &mut Inspection) -> Result<(), Fault> {
+        let _slot = self.slots.take(Purpose::Describe)?;
         let instance = instantiate(self, linked, DESCRIBE_MEMORY_BYTES, DESCRIBE_FUEL);
         let (mut store, instance) = match sorted(instance)? {
             Ok(living) => living,

@@ -11,6 +11,7 @@ use wasmtime::component::{self, ComponentNamedList, InstancePre, Lift, Lower, Ty
 use super::errors::{loses_fuel, sort, sorted};
 use super::host::{Event, HostState, MemoryLimiter, Scope, Task};
 use super::output::Message;
+use super::slots::{Purpose, Slot};
 use super::types::{Description, Refused, Token};
 use super::{Engine, Plugin, reply};
 use crate::Fault;
@@ -60,12 +61,27 @@ pub(crate) struct Instance {
     migrate_key: TypedFunc<PairParameters, PairResults>,
     /// Set after a trap: the plugin's memory is then undefined, and the instance must be dropped.
     pub(crate) poisoned: bool,
+    /// Declared last: free once the store is gone.
+    pub(super) slot: Slot,
 }
 
 impl Instance {
     /// Makes an instance. `fuel` limits the code that runs while it is made.
     pub(crate) fn new(
         engine: &Engine,
+        purpose: Purpose,
+        plugin: &Plugin,
+        memory_bytes: u64,
+        fuel: u64,
+    ) -> Result<Result<Self, Rejection>, Fault> {
+        let slot = engine.slots.take(purpose)?;
+        Self::in_slot(engine, slot, plugin, memory_bytes, fuel)
+    }
+
+    /// As [`Instance::new`], in a slot that was taken before.
+    pub(super) fn in_slot(
+        engine: &Engine,
+        slot: Slot,
         plugin: &Plugin,
         memory_bytes: u64,
         fuel: u64,
@@ -80,6 +96,7 @@ impl Instance {
                 migrate_key: instance.get_typed_func(&mut store, "migrate-key")?,
                 store,
                 poisoned: false,
+                slot,
             })
         };
         sorted(make())
@@ -214,6 +231,7 @@ pub(super) fn describe(
     memory_bytes: u64,
     fuel: u64,
 ) -> wasmtime::Result<PluginDescription> {
+    let _slot = engine.slots.take(Purpose::Describe)?;
     let (mut store, instance) = instantiate(engine, code, memory_bytes, fuel)?;
     match mistyped_exports(&mut store, &instance).into_iter().next() {
         Some((_, error)) => Err(error),
@@ -268,12 +286,13 @@ pub(super) fn ask<T: Lift + Default + 'static>(
     if component.get_export(&engine.wasmtime, export).is_none() {
         return Ok(T::default());
     }
+    let _slot = engine.slots.take(Purpose::Describe)?;
     let (mut store, instance) = instantiate(engine, code, memory_bytes, fuel)?;
     let function = instance.get_typed_func::<(), (T,)>(&mut store, export)?;
     Ok(function.call(&mut store, ())?.0)
 }
 
-/// A store and a fresh instance in it.
+/// A store and a fresh instance in it. The caller keeps a slot as long as the store exists.
 pub(super) fn instantiate(
     engine: &Engine,
     code: &InstancePre<HostState>,

@@ -8,12 +8,14 @@
 //! | `compile`, `compile_cost`, `inspect` | make a [`Plugin`] of a component, or say what is wrong with it |
 //! | `engine`, `compiled`, `kept` | wasmtime with the settings that all nodes share, and compiled code |
 //! | `instance`, `idle` | call a plugin; instances that wait for the next query |
+//! | `slots`, `address_space` | how many instances there can be, and which of them get a slot first |
 //! | `host` | what one command works on, and its fuel |
 //! | `imports`, `wasi` | the functions that a plugin can call |
 //! | `errors` | tells rejections from faults |
 //!
 //! It must not know: the log, sessions, access rules, which plugins a cluster has.
 
+mod address_space;
 mod compile;
 mod compile_cost;
 mod compiled;
@@ -30,6 +32,7 @@ mod parts;
 mod plugin;
 mod random;
 mod reply;
+mod slots;
 mod spent;
 mod types;
 mod unsupported;
@@ -48,4 +51,5 @@ pub(crate) use parts::Parts;
 pub use plugin::{CompileError, Plugin, PluginError};
 pub(crate) use random::Generator;
 pub(crate) use reply::{ReplyRoom, busy};
+pub(crate) use slots::Purpose;
 pub use spent::Spent;

@@ -179,6 +179,22 @@ impl View {
             .is_some_and(|runs| !self.engine.accepts(plugin, runs.rules))
     }
 
+    /// Refuses a version that would not fit into this node's address space beside those that run.
+    pub fn check_address_space(&self, plugin: &Plugin) -> Result<(), Fault> {
+        let next = plugin.description();
+        let replaces = self.catalogue.get(&next.name).is_some_and(|installed| {
+            let present = installed.record.state_version;
+            // A version that has to migrate the state runs beside the present one.
+            next.state_version == present
+                || next.reads_state_versions.contains(&present)
+                || !next.migrates_state_versions.contains(&present)
+                || installed.record.usage(&self.usage).keys == 0
+                || self.migrations.contains_key(&installed.id)
+        });
+        let running = self.catalogue.installed().count() + self.migrations.len();
+        self.engine.check_plugins(running + usize::from(!replaces))
+    }
+
     /// Limits in force.
     pub fn limits(&self) -> &Limits {
         &self.limits

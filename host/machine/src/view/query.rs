@@ -23,7 +23,8 @@ const SHORT_FUEL: u64 = 1_000_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Budget {
     /// About a millisecond; then it is rejected with `fuel_exhausted` and may be run again with
-    /// the full budget elsewhere. A query has no effects, so running it twice does no harm.
+    /// the full budget elsewhere. A query has no effects, so running it twice does no harm. The same happens
+    /// if it would have to wait for an instance.
     Short,
     /// Ten times what a command may use.
     Full,
@@ -171,7 +172,7 @@ impl View {
             let message = format!("'{}' is a write command", description.name);
             return refused(Rejection::new(RejectionCode::ReadOnly, message));
         }
-        let mut held = match self.instance(&target.installed)? {
+        let mut held = match self.instance(&target.installed, budget)? {
             Ok(held) => held,
             Err(rejection) => return refused(rejection),
         };
@@ -213,7 +214,11 @@ impl View {
         })
     }
 
-    fn instance(&self, installed: &Installed) -> Result<Result<QueryInstance, Rejection>, Fault> {
+    fn instance(
+        &self,
+        installed: &Installed,
+        budget: Budget,
+    ) -> Result<Result<QueryInstance, Rejection>, Fault> {
         if let Some(idle) = installed.idle.take(self.checkpoint) {
             return Ok(Ok(idle));
         }
@@ -221,13 +226,8 @@ impl View {
             installed.limits.memory_bytes_max,
             installed.limits.fuel_per_command,
         );
-        let plugin = &installed.plugin;
-        QueryInstance::new(&self.engine, plugin, limits, self.checkpoint, || {
-            drop(
-                self.catalogue
-                    .installed()
-                    .find_map(|other| other.idle.pop()),
-            );
-        })
+        let plugin = (&*installed.plugin, &installed.idle);
+        let may_wait = budget == Budget::Full;
+        QueryInstance::new(&self.engine, plugin, limits, self.checkpoint, may_wait)
     }
 }

@@ -102,35 +102,31 @@ fn log_commands_get_instances_before_queries_and_a_full_pool_is_a_fault() {
         rig.follow(&Log::founded(components));
         rig
     };
-    let mut rigs: Vec<Rig> = (0..65).map(|_| rig(vec![hostile()])).collect();
-    for rig in &rigs[..63] {
+    // The pool has 324 slots, and idle instances for queries take 64 of them.
+    let mut rigs: Vec<Rig> = (0..324).map(|_| rig(vec![hostile()])).collect();
+    for rig in &rigs[..70] {
         rig.query("get a").unwrap();
     }
-    let two = rig(vec![hostile(), hostile_named("hostila")]);
-    for line in ["hostile.get a", "hostila.get a", "hostile.get a"] {
-        two.try_query(line)
-            .expect("an idle instance of the other plugin makes room")
-            .unwrap();
-    }
-    let refused = rigs[64].try_query("get a");
-    assert!(matches!(refused, Err(Fault::Instances(_))), "{refused:?}");
-    rigs[0].checkpoint(1);
-    assert!(rigs[64].try_query("get a").is_err(), "still idle");
-    drop(rigs.remove(0));
-    rigs[63].query("get a").unwrap();
-
-    // Queries cannot keep a log command waiting, even if there are as many as possible.
+    let mut last = rigs.pop().unwrap();
     for rig in &mut rigs {
         rig.call(2, "spin 1").unwrap();
     }
-    let mut full: Vec<Rig> = (0..196).map(|_| rig(vec![hostile()])).collect();
-    for rig in &mut full {
-        rig.call(2, "spin 1").unwrap();
+    // The last slot stays for queries and descriptions.
+    for rig in &rigs[..2] {
+        rig.query("get a").unwrap();
     }
-    let mut log = Log::founded(vec![hostile_named("hostilb")]);
-    let mut last = Rig::with_engine(Arc::clone(&engine), Disk::default());
-    let position = Position { term: 1, index: 1 };
-    let fault = last.machine.apply(position, Input::Entry(log.0.remove(0)));
+    engine.compile(&hostile_named("hostilb")).unwrap();
+    let batch = Entry::Batch(Batch {
+        time: 2,
+        seed: [0; 16],
+        commands: vec![call("spin 1")],
+    });
+    let before = last.machine.position().unwrap();
+    let position = Position {
+        index: before.index + 1,
+        ..before
+    };
+    let fault = last.machine.apply(position, Input::Entry(batch));
     assert!(matches!(fault, Err(Fault::Instances(_))), "{fault:?}");
 }
 
