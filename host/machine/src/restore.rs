@@ -1,4 +1,5 @@
-//! Makes a new cluster's state from a snapshot. Only the rows that name the cluster and its members are replaced.
+//! Makes a new cluster's state from a snapshot. Only the rows that name the cluster, its members and their target are
+//! replaced.
 //!
 //! It must not know: where the snapshot comes from.
 
@@ -10,7 +11,7 @@ use redb::StorageBackend;
 use crate::machine::Machine;
 use crate::sandbox::Engine;
 use crate::store::{InstallError, Row, StateDigest, Table, read_rows};
-use crate::system::{FOUNDING, MEMBERSHIP};
+use crate::system::{ENGINE, FOUNDING, MEMBERSHIP};
 use crate::{Fault, OpenError, Position};
 
 /// Sums of the rows of a snapshot.
@@ -20,8 +21,8 @@ pub struct SnapshotSum {
     pub rows: u64,
     /// Digest of the state.
     pub digest: [u8; 32],
-    /// Digest of all rows except those that name the cluster and its members. It is equal for a state and a state
-    /// restored from it.
+    /// Digest of all rows except those that name the cluster, its members and their engine. It is equal for a state and
+    /// a state restored from it.
     pub contents: [u8; 32],
 }
 
@@ -50,6 +51,9 @@ pub fn check_snapshot(
 /// Writes the state of a snapshot to an empty database, as the state of a new cluster with these members. The cluster's
 /// log continues after `begin`. Clock, founding time, rules and everything else continue unchanged.
 ///
+/// The snapshot can be of any target. Results depend on the target only while entries are applied, and none is applied
+/// here, so the new cluster has the target of `engine`.
+///
 /// # Errors
 /// [`InstallError::Damaged`] when the chunks are not exactly the whole snapshot of the checkpoint at
 /// `expected`. The database is of no use then.
@@ -61,6 +65,7 @@ pub fn restore(
     chunks: impl Iterator<Item = io::Result<Vec<u8>>>,
     (cluster, membership): (&str, &[u8]),
 ) -> Result<(), InstallError> {
+    let engine = Arc::new(Arc::unwrap_or_clone(engine).for_restore());
     let mut machine = Machine::open(engine, backend).map_err(|error| match error {
         OpenError::Fault(fault) => fault,
         other => Fault::Storage(other.to_string()),
@@ -70,11 +75,11 @@ pub fn restore(
     Ok(())
 }
 
-/// Whether a row names the cluster or its members. Only these rows differ between a state and a state restored from
-/// it.
+/// Whether a row names the cluster, its members or their engine. Only these rows can differ between a state and a
+/// state restored from it.
 fn is_of_the_cluster(key: &[u8]) -> bool {
     let system = |name: &[u8]| Table::System.key(&[name]);
-    [FOUNDING, MEMBERSHIP]
+    [ENGINE, FOUNDING, MEMBERSHIP]
         .iter()
         .any(|name| *system(name) == *key)
 }

@@ -75,7 +75,7 @@ pub(crate) struct System {
 }
 
 const DATES: &[u8] = b"dates";
-const ENGINE: &[u8] = b"engine";
+pub(crate) const ENGINE: &[u8] = b"engine";
 const LIMITS: &[u8] = b"limits";
 pub(crate) const FOUNDING: &[u8] = b"founding";
 const POLICY: &[u8] = b"policy";

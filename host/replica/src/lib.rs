@@ -61,7 +61,7 @@ pub use files::{
 pub use inspect::{
     backup::{
         Checked, Restoration, SnapshotError, SnapshotFile, SnapshotHeader, Survivor,
-        begin_from_survivor, finish_restore, restore,
+        begin_from_survivor, finish_restore, restore, write_snapshot,
     },
     history::{History, HistoryError},
 };

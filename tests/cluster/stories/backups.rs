@@ -3,13 +3,17 @@
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
 use cluster_tests::{Cluster, PATIENCE};
 use hostd_client::Snapshots;
+use hostd_machine::{Engine, Machine};
+use hostd_replica::{Restoration, SnapshotFile, SnapshotHeader, open_database, write_snapshot};
 use serde_json::Value;
 
-use crate::support::{Load, Resp, connect, runtime, story};
+use crate::support::{Load, Resp, connect, reason, runtime, story};
 
 /// Takes a snapshot and downloads it. Returns the output of hostctl.
 fn save(cluster: &Cluster, file: &Path) -> Result<Value> {
@@ -310,4 +314,80 @@ async fn read_all(node: &Snapshots, id: &str, step: u64) -> Result<Vec<u8>> {
         }
         all.extend(piece);
     }
+}
+
+/// A target that no test runs on.
+const OTHER_TARGET: &str = "sparc64-unknown-linux-gnu";
+
+/// Makes a node's directory from a snapshot, as a hostd for [`OTHER_TARGET`] does, and replaces the snapshot by one of
+/// that node.
+fn move_to_other_target(file: &Path, directory: &Path) -> Result<()> {
+    let engine = Engine::new()?.keep_compiled(directory.with_file_name("compiled"));
+    let engine = Arc::new(engine.with_target_name(OTHER_TARGET));
+    let restoration = Restoration {
+        node: 1,
+        address: "127.0.0.1:1".into(),
+        cluster: "other".into(),
+        incarnation: 1,
+    };
+    fs::create_dir(directory)?;
+    let snapshot = SnapshotFile::open(file)?;
+    let header = hostd_replica::restore(snapshot, directory, Arc::clone(&engine), &restoration)?;
+    let state = open_database(&directory.join("state.redb"), true, 1 << 20)?;
+    let machine = Machine::open(engine, state)?;
+    let reader = machine.snapshot()?.context("there is no checkpoint")?;
+    let header = SnapshotHeader {
+        index: reader.position().index,
+        digest: reader.digest(),
+        ..header
+    };
+    write_snapshot(fs::File::create(file)?, &header, reader)?;
+    Ok(())
+}
+
+#[test]
+fn a_snapshot_of_another_target_is_restored_and_its_data_directory_is_refused() {
+    crate::support::story_with(&["ticket"], 1, |cluster| {
+        ensure!(cluster.hostctl().call(&["ticket"])? == "1");
+        let file = cluster.directory().join("backup.snapshot");
+        save(cluster, &file)?;
+        let (hostctl, name) = (cluster.hostctl(), file.to_string_lossy());
+        let before = hostctl.json(&["snapshot", "check", &name])?;
+        cluster.stop()?;
+        let directory = cluster.node(1)?.launch.directory();
+        fs::remove_dir_all(&directory)?;
+        move_to_other_target(&file, &directory)?;
+        let after = hostctl.json(&["snapshot", "check", &name])?;
+        ensure!(before["contents"] == after["contents"]);
+
+        let advises = |text: &str| text.contains(OTHER_TARGET) && text.contains("hostd --restore");
+        let node = cluster.node(1)?;
+        node.spawn()?;
+        ensure!(node.wait_exit(PATIENCE)? == Some(1));
+        let log = node.log_since_start();
+        ensure!(advises(reason(&log)), "{log}");
+        let mut recover = Command::new(&cluster.artifacts.hostd);
+        recover.args(["recover-cluster", "--yes", "--data"]);
+        let recovered = recover.arg(cluster.data()).output()?;
+        let told = String::from_utf8_lossy(&recovered.stderr);
+        ensure!(!recovered.status.success() && advises(&told), "{told}");
+
+        let mut other = restored(&file)?;
+        other.grow_to(2)?;
+        ensure!(other.hostctl().call(&["ticket"])? == "2");
+        other.hostctl().ok(["verify"])?;
+
+        fs::remove_dir_all(&directory)?;
+        let data = cluster.data();
+        hostctl.ok([
+            "snapshot",
+            "restore",
+            &name,
+            "--data",
+            &data.to_string_lossy(),
+        ])?;
+        cluster.restart(1)?;
+        ensure!(cluster.hostctl().call(&["ticket"])? == "2");
+        Ok(())
+    });
 }

@@ -110,8 +110,9 @@ impl Machine {
         Ok(())
     }
 
-    /// Changes the cluster to which this state belongs, and its position in the log. Call it right after a durable
-    /// checkpoint, and apply nothing afterwards: the new state is on disk, and has to be opened again.
+    /// Changes the cluster to which this state belongs, its position in the log, and its target to that of the engine.
+    /// Call it right after a durable checkpoint, and apply nothing afterwards: the new state is on disk, and has to be
+    /// opened again.
     pub fn begin_anew(
         &mut self,
         position: Position,
@@ -133,6 +134,12 @@ impl Machine {
             system.save(layers, revision);
         }
         system.rename(founding, layers, revision);
+        if let Some(runs) = system.engine().cloned() {
+            let own = self.engine.with_own_target(&runs);
+            if own != *runs {
+                system.set_engine(own, layers, revision);
+            }
+        }
         system.set_membership(membership, layers, revision);
         // The new cluster has had no watchers.
         FlushJob::new(&self.store, layers, position, &self.durable.digest, None).run()?;

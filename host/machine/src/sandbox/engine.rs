@@ -50,6 +50,8 @@ pub struct Engine {
     honours: Arc<[EngineIdentity]>,
     /// Whether plugins are accepted under rules that do not have their imports.
     accepts_all_imports: bool,
+    /// Whether it only loads a snapshot for a restore, which can be of any target.
+    restores: bool,
     pub(super) compiled: Arc<Compiled>,
     /// Where compiled code is kept over restarts.
     kept: Option<Arc<Kept>>,
@@ -67,6 +69,7 @@ impl Engine {
             linker,
             honours: honoured(TARGET).collect(),
             accepts_all_imports: false,
+            restores: false,
             compiled: Arc::default(),
             kept: None,
             slots: Arc::new(Slots::new(instances)),
@@ -120,6 +123,31 @@ impl Engine {
         }
     }
 
+    /// The same engine, but it names another target, like that of a hostd on another architecture. Tests use it.
+    #[must_use]
+    pub fn with_target_name(&self, target: &'static str) -> Self {
+        Self {
+            honours: honoured(target).collect(),
+            ..self.clone()
+        }
+    }
+
+    /// The same engine, but it loads the state of any target. It must apply no entries to that state.
+    pub(crate) fn for_restore(self) -> Self {
+        Self {
+            restores: true,
+            ..self
+        }
+    }
+
+    /// An identity with the target of this engine.
+    pub(crate) fn with_own_target(&self, identity: &EngineIdentity) -> EngineIdentity {
+        EngineIdentity {
+            target: self.honours[0].target.clone(),
+            ..identity.clone()
+        }
+    }
+
     /// Whether a plugin can be installed under these rules.
     pub(crate) fn accepts(&self, plugin: &Plugin, rules: u32) -> bool {
         self.accepts_all_imports || plugin.rules_min() <= rules
@@ -132,14 +160,38 @@ impl Engine {
 
     /// Refuses an identity that this engine cannot follow, and says how it differs.
     pub(crate) fn honour(&self, asked: &EngineIdentity) -> Result<(), Fault> {
-        if self.honours.contains(asked) {
-            return Ok(());
+        if self.restores {
+            if self.honours.contains(&self.with_own_target(asked)) {
+                return Ok(());
+            }
+            return Err(Fault::Engine(format!(
+                "the snapshot is of {asked}, which this version does not know. Restore it with the version of hostd that \
+                 made it; `hostctl snapshot check -o json` shows which"
+            )));
         }
-        let own: Vec<String> = self.honours.iter().map(ToString::to_string).collect();
-        Err(Fault::Engine(format!(
-            "the cluster runs {asked}; this hostd has {}. Start the hostd version that the other nodes run",
-            own.join(", or ")
-        )))
+        Self::mismatch(asked, &self.honours, "this hostd")
+            .map_or(Ok(()), |why| Err(Fault::Engine(why)))
+    }
+
+    /// Why a hostd that knows the engines `known` cannot be in a cluster that `runs` this one, and what to do. `None` if
+    /// it can. `name` is what the text calls that hostd.
+    pub fn mismatch(runs: &EngineIdentity, known: &[EngineIdentity], name: &str) -> Option<String> {
+        if known.contains(runs) {
+            return None;
+        }
+        if let Some(other) = known.first().filter(|other| other.target != runs.target) {
+            let (cluster, own) = (&runs.target, &other.target);
+            return Some(format!(
+                "the cluster runs {runs}, and {name} is built for {own}, where the same log can have other results. Use a \
+                 hostd for {cluster}. To move the cluster to {own}, run `hostctl snapshot save` while it is on {cluster}, \
+                 and start a new cluster with `hostd --restore`"
+            ));
+        }
+        let known: Vec<String> = known.iter().map(ToString::to_string).collect();
+        Some(format!(
+            "the cluster runs {runs}; {name} has {}. Start the hostd version that the other nodes run",
+            known.join(", or ")
+        ))
     }
 
     /// Refuses limits that this hostd cannot enforce, and says how they differ.
@@ -240,6 +292,17 @@ mod tests {
             let fault = engine.honour(&other).unwrap_err();
             assert!(fault.to_string().contains(&other.to_string()), "{fault}");
         }
+    }
+
+    #[test]
+    fn a_restore_takes_any_target_and_no_unknown_version() {
+        let engine = Engine::new().unwrap().for_restore();
+        let mut other = Engine::identity();
+        other.target = "riscv64gc-unknown-linux-gnu".into();
+        engine.honour(&other).unwrap();
+        other.rules += 1;
+        let fault = engine.honour(&other).unwrap_err().to_string();
+        assert!(fault.contains("Restore it with the version"), "{fault}");
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Adds, promotes, demotes and removes members, as an administrator asks.
 
 use futures_util::future::BoxFuture;
+use hostd_machine::Engine;
 use hostd_machine::policy::{Action, decide};
 use hostd_protocol::text::check_address;
 use hostd_protocol::{Failure, FailureCode, MemberChange, NodeId};
@@ -29,11 +30,9 @@ pub(crate) async fn take_in(replica: &Replica, joiner: Joiner) -> Result<(), Ref
         honours,
     } = joiner;
     let view = replica.views().latest();
-    if let Some(runs) = view.runs().filter(|runs| !honours.contains(runs)) {
-        return Err(invalid(format!(
-            "the cluster runs {runs}, which node {id} does not know: start the hostd version there that the \
-             other nodes run"
-        )));
+    let mismatch = |runs| Engine::mismatch(runs, &honours, &format!("node {id}"));
+    if let Some(why) = view.runs().and_then(mismatch) {
+        return Err(invalid(why));
     }
     let name = format!("node-{id}");
     decide(view.policy(), &name, Action::Join(id))

@@ -39,6 +39,14 @@ pub enum SnapshotError {
         /// What is wrong with it.
         source: InstallError,
     },
+    /// This version of hostd cannot run the state in it.
+    #[error("{}: {reason}", path.display())]
+    Unsupported {
+        /// The file.
+        path: PathBuf,
+        /// Why not, and what to do.
+        reason: String,
+    },
     /// A node has data there.
     #[error(
         "{} holds a node's data already, and nothing was changed: restore to another --data, or start without --restore",

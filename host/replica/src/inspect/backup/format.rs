@@ -56,19 +56,15 @@ pub struct Checked {
     pub header: SnapshotHeader,
     /// How many rows it has.
     pub rows: u64,
-    /// Digest of all rows but those that say who the cluster and its members are: equal for a state
+    /// Digest of all rows but those that say who the cluster, its members and their engine are: equal for a state
     /// and what was restored of it.
     pub contents: [u8; 32],
     /// Size of the file.
     pub size_bytes: u64,
 }
 
-/// Writes what `reader` reads. Returns the size.
-pub(crate) fn write(
-    file: File,
-    header: &SnapshotHeader,
-    reader: SnapshotReader,
-) -> io::Result<u64> {
+/// Writes a snapshot's file with what `reader` reads. Returns the size.
+pub fn write(file: File, header: &SnapshotHeader, reader: SnapshotReader) -> io::Result<u64> {
     let mut out = Hashing::new(BufWriter::new(file));
     out.write_all(&MAGIC)?;
     out.write_all(&FORMAT.to_le_bytes())?;

@@ -15,7 +15,7 @@ mod take;
 
 pub use self::{
     error::SnapshotError,
-    format::{Checked, SnapshotFile, SnapshotHeader},
+    format::{Checked, SnapshotFile, SnapshotHeader, write as write_snapshot},
     restore::{Restoration, finish_restore, restore},
     survivor::{Survivor, begin_from_survivor},
 };

@@ -11,7 +11,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use hostd_machine::{Engine, InstallError, Position};
+use hostd_machine::{Engine, Fault, InstallError, Position};
 use hostd_protocol::{NodeId, codec};
 
 use super::{
@@ -198,6 +198,10 @@ fn restore_into(
         (&restoration.cluster, &membership),
     )
     .map_err(|source| match source {
+        InstallError::Fault(Fault::Engine(reason)) => SnapshotError::Unsupported {
+            path: path.clone(),
+            reason,
+        },
         InstallError::Fault(fault) => SnapshotError::io("restore", &path)(io::Error::other(fault)),
         source => SnapshotError::Damaged {
             path: path.clone(),
