@@ -7,10 +7,10 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use hostd_protocol::codec::FRAME_BYTES_MAX;
 use hostd_protocol::{
-    ARGUMENTS_MAX, Access, Call, CallError, CertificateWarning, ClockComparison, Consistency,
-    DryRun, Limits, LogPage, Member, MemberChange, NodeId, NodeStatus, Once, PluginChange,
-    PluginDescription, PluginInfo, Policy, PolicyChange, Reply, Request, Response, TokenChange,
-    TokenInfo, TokenRequest, UPLOAD_CHUNK_BYTES, Verified,
+    ARGUMENTS_MAX, Access, Activated, Call, CallError, CertificateWarning, ClockComparison,
+    Consistency, DryRun, Limits, LogPage, Member, MemberChange, NodeId, NodeStatus, Once,
+    PluginChange, PluginDescription, PluginInfo, Policy, PolicyChange, Reply, Request, Response,
+    TokenChange, TokenInfo, TokenRequest, UPLOAD_CHUNK_BYTES, Verified, hex,
 };
 use hostd_quic::Ended;
 use serde_bytes::ByteBuf;
@@ -265,6 +265,32 @@ impl Client {
         reply(self.send(&mut request, Plan::WRITE, deadline).await)
     }
 
+    /// Activates a version that was uploaded or is kept; with `replace`, also instead of another one. Waits as long as the
+    /// nodes compile it, and passes their reports to `progress`. The client's timeout begins again with each report.
+    pub async fn activate(
+        &self,
+        digest: [u8; 32],
+        replace: bool,
+        progress: impl FnMut(&str),
+    ) -> Result<Activated, CallError> {
+        let (before, _) = self.plugins().await?;
+        let request = Request::Plugin {
+            change: PluginChange::Activate { digest, replace },
+            timeout_ms: 0,
+        };
+        let Response::Reply(reply) = self.ask_compiling(request, Plan::WRITE, progress).await?
+        else {
+            return Err(failure::unexpected());
+        };
+        let mut activated = Activated::from(&reply);
+        if activated.result == "unchanged" {
+            // If the request was sent twice, this may be the answer to the second one.
+            let before = before.iter().find(|one| one.name == activated.plugin);
+            activated.result = activation(before, &hex(&digest)).into();
+        }
+        Ok(activated)
+    }
+
     /// A part of the log of the node that answers: at most `count` lines, from the entry `from` on.
     pub async fn log(
         &self,
@@ -283,14 +309,15 @@ impl Client {
         }
     }
 
-    /// Repeats the last logged calls of a plugin on a new version of it, on one node and without any effect.
+    /// Repeats the last logged calls of a plugin on a new version of it, on one node and without any effect. Waits
+    /// for the compilation as [`Client::activate`] does.
     pub async fn dry_run(&self, component: Vec<u8>, last: u32) -> Result<DryRun, CallError> {
         let bytes_max = FRAME_BYTES_MAX - ENVELOPE_BYTES;
         if component.len() > bytes_max {
             return Err(failure::component_too_large(component.len(), bytes_max));
         }
         match self
-            .ask(Request::DryRun { component, last }, Plan::READ)
+            .ask_compiling(Request::DryRun { component, last }, Plan::READ, |_| {})
             .await?
         {
             Response::DryRun(run) => Ok(*run),
@@ -411,6 +438,26 @@ impl Client {
         self.ask_until(request, plan, deadline).await
     }
 
+    /// Repeats a request as long as the answer is that a plugin is still being compiled.
+    async fn ask_compiling(
+        &self,
+        mut request: Request,
+        plan: Plan,
+        mut progress: impl FnMut(&str),
+    ) -> Result<Response, CallError> {
+        let plan = Plan {
+            compiles: true,
+            ..plan
+        };
+        loop {
+            let deadline = Instant::now() + self.inner.timeout;
+            match self.send(&mut request, plan, deadline).await.answer {
+                Err(error) if error.is_still_compiling() => progress(error.message()),
+                answer => return answer,
+            }
+        }
+    }
+
     async fn ask_until(
         &self,
         mut request: Request,
@@ -512,6 +559,18 @@ impl Client {
             Response::Commands(plugins) => Ok(catalogue.learn(&plugins)),
             _ => Err(failure::unexpected()),
         }
+    }
+}
+
+/// What has happened to a plugin that was as `before`, and runs the version with this digest now.
+fn activation(before: Option<&PluginInfo>, digest: &str) -> &'static str {
+    let Some(before) = before.filter(|before| before.digest.is_some()) else {
+        return "installed";
+    };
+    match before.versions.iter().find(|kept| kept.digest == digest) {
+        Some(kept) if kept.active => "unchanged",
+        Some(_) => "rolled back",
+        None => "upgraded",
     }
 }
 

@@ -60,9 +60,9 @@ pub use client::{ARGUMENTS_BYTES_MAX, CallOptions, Client};
 pub use follow::{Follower, Origin, Records};
 pub use hostd_pki::Credentials;
 pub use hostd_protocol::{
-    Access, CallError, Consistency, Failure, FailureCode, Limits, Member, MemberChange, NodeStatus,
-    PluginChange, PluginDescription, PluginInfo, PolicyChange, Rejection, RejectionCode, Reply,
-    Revision, Rule,
+    Access, Activated, CallError, Consistency, Failure, FailureCode, Limits, Member, MemberChange,
+    NodeStatus, PluginChange, PluginDescription, PluginInfo, PolicyChange, Rejection,
+    RejectionCode, Reply, Revision, Rule,
 };
 pub use hostd_protocol::{
     Change, ChangeEvent, Changed, PresentKey, Start, Subject, Watch, WatchItem,

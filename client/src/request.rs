@@ -26,6 +26,9 @@ use crate::node::Node;
 /// The longest time after which another node is asked as well.
 const PATIENCE_LAST: Duration = Duration::from_mins(1);
 
+/// The shortest time for a request that may wait for a compilation. A node reports its progress well within it.
+const PATIENCE_COMPILING: Duration = Duration::from_secs(5);
+
 /// First pause after a node answered that it cannot decide now. Each further pause is twice as long, up to the last
 /// one.
 const PAUSE_FIRST: Duration = Duration::from_millis(10);
@@ -43,6 +46,8 @@ pub(crate) struct Plan {
     pub(crate) writes: bool,
     /// Any node can answer, so the nodes take turns.
     pub(crate) rotate: bool,
+    /// The request may wait for a compilation. It ends with the node's report of progress, for the caller to repeat it.
+    pub(crate) compiles: bool,
 }
 
 impl Plan {
@@ -51,24 +56,28 @@ impl Plan {
         repeatable: true,
         writes: false,
         rotate: false,
+        compiles: false,
     };
     /// A read that takes long, so that it is not sent to a second node as well.
     pub(crate) const ONCE: Self = Self {
         repeatable: false,
         writes: false,
         rotate: false,
+        compiles: false,
     };
     /// A write that the cluster recognises when it is repeated.
     pub(crate) const WRITE: Self = Self {
         repeatable: true,
         writes: true,
         rotate: false,
+        compiles: false,
     };
     /// A change that is sent once.
     pub(crate) const CHANGE: Self = Self {
         repeatable: false,
         writes: true,
         rotate: false,
+        compiles: false,
     };
 }
 
@@ -100,7 +109,11 @@ pub(crate) fn send<'a>(
             pending: Vec::new(),
             sends: 0,
             next: begun,
-            patience: cluster.patience(),
+            patience: if plan.compiles {
+                cluster.patience().max(PATIENCE_COMPILING)
+            } else {
+                cluster.patience()
+            },
             pause: PAUSE_FIRST,
             passed_over: None,
             last_error: None,
@@ -264,6 +277,9 @@ impl Attempts<'_> {
         let CallError::Failed(Failure { code, leader, .. }) = &error else {
             return Some(Err(error));
         };
+        if self.plan.compiles && error.is_still_compiling() {
+            return Some(Err(error));
+        }
         let never_began = never_began(*code);
         if !error.is_retryable() || !(self.plan.repeatable || never_began) {
             if !self.is_open() {

@@ -68,7 +68,7 @@ impl Node {
             Some(newest) => engine.up_to_rules(newest),
             None => engine,
         });
-        let files = plugins::load(&engine, &config.plugins)?;
+        let files = plugins::load_with_progress(&engine, &config.plugins).await?;
         restore::check(&config)?;
         certificates::until_clock_is_set().await;
         enroll::enroll(&config).await?;
@@ -231,11 +231,12 @@ impl Node {
         Box::pin(async move { self.service.call(&caller, call).await })
     }
 
-    /// Upgrades a plugin to this component, or installs it.
+    /// Upgrades a plugin to this component, or installs it. `compiling` is called now and then while that takes long.
     pub(crate) async fn upgrade(
         &self,
         principal: &str,
         component: &[u8],
+        mut compiling: impl FnMut(),
     ) -> Result<Reply, CallError> {
         let digest = *blake3::hash(component).as_bytes();
         let deadline = || Instant::now() + Duration::from_millis(CALL_TIMEOUT_MS.into());
@@ -250,13 +251,20 @@ impl Node {
                 .change_plugins(principal, change, deadline())
                 .await?;
         }
-        let change = PluginChange::Activate {
-            digest,
-            replace: true,
-        };
-        self.service
-            .change_plugins(principal, change, deadline())
-            .await
+        loop {
+            let change = PluginChange::Activate {
+                digest,
+                replace: true,
+            };
+            match self
+                .service
+                .change_plugins(principal, change, deadline())
+                .await
+            {
+                Err(error) if error.is_still_compiling() => compiling(),
+                result => return result,
+            }
+        }
     }
 
     /// Waits until this node answers reads and writes: a majority follows a leader, and this node has applied all that was

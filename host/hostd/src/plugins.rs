@@ -6,11 +6,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hostd_machine::{Engine, Plugin};
-use hostd_protocol::{Command, Limits, Outcome, RejectionCode};
+use hostd_protocol::{Command, Limits, RejectionCode, STILL_COMPILING};
 use hostd_replica::Replica;
-use tokio::time::Instant;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout};
 
 use crate::config::ConfigError;
+use crate::start_error::StartError;
+
+/// Time between two messages about a compilation that goes on.
+pub(crate) const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 
 /// How long one attempt to install may take before it is tried again.
 const ATTEMPT: Duration = Duration::from_secs(5);
@@ -61,6 +66,33 @@ pub fn load(engine: &Engine, paths: &[PathBuf]) -> Result<Vec<PluginFile>, Confi
         .collect()
 }
 
+/// As [`load`], and says in the log which file takes long.
+pub(crate) async fn load_with_progress(
+    engine: &Arc<Engine>,
+    paths: &[PathBuf],
+) -> Result<Vec<PluginFile>, StartError> {
+    let mut files = Vec::new();
+    for path in paths {
+        let (result, mut loaded) = oneshot::channel();
+        let (engine, one) = (Arc::clone(engine), [path.clone()]);
+        // Not a thread of the runtime, which would wait for it when the node is stopped.
+        std::thread::Builder::new()
+            .name("compile".into())
+            .spawn(move || drop(result.send(load(&engine, &one))))?;
+        let begun = Instant::now();
+        let loaded = loop {
+            if let Ok(loaded) = timeout(PROGRESS_EVERY, &mut loaded).await {
+                break loaded;
+            }
+            let seconds = begun.elapsed().as_secs();
+            tracing::info!(file = %path.display(), seconds, "{STILL_COMPILING} the plugin");
+        };
+        let panicked = |_| StartError::Fault("the thread that compiled has panicked".into());
+        files.extend(loaded.map_err(panicked)??);
+    }
+    Ok(files)
+}
+
 /// Installs the plugins that the cluster does not have. Waits until the cluster accepts writes.
 pub(crate) async fn install(replica: &Replica, files: Vec<PluginFile>) {
     let rules_by = Instant::now() + RULES_WITHIN;
@@ -77,7 +109,7 @@ async fn try_install(replica: &Replica, file: &PluginFile, rules_by: Instant) ->
     let version = &file.plugin.description().version;
     let digest = file.plugin.digest();
     // A node that is up to date knows the installed plugins without writing to the log.
-    let _ = replica.read_barrier(Instant::now() + ATTEMPT).await;
+    let current = replica.read_barrier(Instant::now() + ATTEMPT).await;
     let view = replica.views().latest();
     let installed = view
         .catalogue()
@@ -106,7 +138,12 @@ async fn try_install(replica: &Replica, file: &PluginFile, rules_by: Instant) ->
         principal: "hostd".into(),
         component: file.component.clone(),
     };
-    let outcome: Outcome = match replica.write(command, Instant::now() + ATTEMPT).await {
+    // An earlier attempt may be in the log already, while the other nodes compile it. It is not logged again.
+    let written = match current {
+        Ok(_) => replica.write(command, Instant::now() + ATTEMPT).await,
+        Err(failure) => Err(failure),
+    };
+    let outcome = match written {
         Ok(outcome) => outcome,
         Err(failure) => {
             tracing::info!(plugin = name, %failure, "the plugin is not installed yet; trying again");

@@ -42,8 +42,8 @@ pub use history::{Difference, DryRun, LogLine, LogPage, Logged, WriteDifference,
 pub use limits::{LimitInfo, Limits};
 pub use outcome::{Outcome, Rejection, RejectionCode};
 pub use plugin::{
-    Activated, FailedMigration, MigrationInfo, PluginChange, PluginInfo, UPLOAD_CHUNK_BYTES,
-    VersionInfo,
+    Activated, FailedMigration, MigrationInfo, PluginChange, PluginInfo, STILL_COMPILING,
+    UPLOAD_CHUNK_BYTES, VersionInfo,
 };
 pub use policy::{
     EVERYBODY, Grant, Policy, PolicyChange, ROOT, RULES_FILE_BYTES_MAX, Rule, RuleError,

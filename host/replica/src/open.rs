@@ -190,7 +190,7 @@ impl Replica {
             clock,
             changing: tokio::sync::Mutex::new(()),
             shortage: Shortage::default(),
-            prepared: Arc::<Prepared>::default(),
+            prepared: Prepared::default(),
             rehearsals,
             audits,
             hooks: Hooks::default(),

@@ -1,6 +1,9 @@
 //! Compiles a new version of a plugin on every node before it is activated, in the background. This is not part of the
 //! state: a node that was not asked compiles the version when it applies the entry that activates it.
 //!
+//! A compilation can take minutes, so no request waits for its end. After a short time the answer is
+//! [`STILL_COMPILING`], and the client asks again.
+//!
 //! This module must not know who wants a version, or why.
 
 use std::{sync::Arc, time::Duration};
@@ -9,26 +12,80 @@ use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use hostd_machine::CompileError;
-use hostd_protocol::{Failure, FailureCode, NodeId};
+use hostd_protocol::{Failure, FailureCode, NodeId, STILL_COMPILING};
 use tokio::time::{Instant, timeout_at};
 
 use crate::{
     messages::{Ask, Destination, Refusal},
-    replica::Replica,
+    replica::{Compiled, Job, Replica},
 };
 
-/// How long to wait for the other nodes once a quorum is ready.
+/// How long a request waits for a compilation.
+const REPORT_AFTER: Duration = Duration::from_secs(1);
+
+/// The same for a request that contains the component, which has to be sent again.
+const REPORT_AFTER_WITH_COMPONENT: Duration = Duration::from_secs(3);
+
+/// How long to wait for the answers of other nodes after that, once a quorum has answered.
 const GRACE: Duration = Duration::from_secs(1);
+
+/// With less time than this, a request cannot be repeated. A quorum is enough then, although other nodes still compile.
+const LAST_ATTEMPT: Duration = Duration::from_secs(5);
 
 /// Pause between two checks whether the component has arrived here.
 const LOOK: Duration = Duration::from_millis(10);
 
+/// What the nodes have answered.
+#[derive(Default)]
+struct Tally {
+    voters: Vec<NodeId>,
+    ready: Vec<NodeId>,
+    compiling: Vec<NodeId>,
+    last_failure: Option<(NodeId, Failure)>,
+}
+
+impl Tally {
+    fn votes(&self, nodes: &[NodeId]) -> usize {
+        nodes.iter().filter(|id| self.voters.contains(id)).count()
+    }
+
+    fn is_quorum(&self, votes: usize) -> bool {
+        votes > self.voters.len() / 2
+    }
+
+    /// Whether a quorum is ready, or will be.
+    fn is_on_its_way(&self) -> bool {
+        self.is_quorum(self.votes(&self.ready) + self.votes(&self.compiling))
+    }
+
+    /// A node that still compiles would apply nothing after the activation until it is done. So all are waited for, if
+    /// there is time.
+    fn result(mut self, has_time: bool) -> Result<(), Failure> {
+        let ready = self.votes(&self.ready);
+        if self.is_quorum(ready) && (self.compiling.is_empty() || !has_time) {
+            return Ok(());
+        }
+        if self.is_on_its_way() {
+            self.compiling.sort_unstable();
+            return Err(still_compiling(&self.compiling));
+        }
+        let why = self.last_failure.map_or_else(String::new, |(id, failure)| {
+            format!("; node {id}: {failure}")
+        });
+        let voters = self.voters.len();
+        Err(Failure::new(
+            FailureCode::NoQuorum,
+            format!("{ready} of {voters} voters have the new version ready{why}"),
+        ))
+    }
+}
+
 impl Replica {
-    /// Asks every node to validate and compile a component that was uploaded or is kept. Waits until a quorum has done
-    /// so.
+    /// Asks every node to validate and compile a component that was uploaded or is kept. Succeeds once all that answer
+    /// have done so, and these are a quorum.
     ///
     /// # Errors
-    /// `invalid_argument` with what is wrong with the component.
+    /// `invalid_argument` with what is wrong with the component; `overloaded` with [`STILL_COMPILING`].
     #[inline(never)]
     pub fn prepare(
         &self,
@@ -36,68 +93,55 @@ impl Replica {
         deadline: Instant,
     ) -> BoxFuture<'_, Result<(), Failure>> {
         Box::pin(async move {
-            let voters: Vec<NodeId> = self
-                .members()
-                .into_iter()
-                .filter(|member| member.voter)
-                .map(|member| member.id)
-                .collect();
+            let now = Instant::now();
+            let left = deadline.saturating_duration_since(now);
+            // The rest of the time is for the answers, and for the activation.
+            let within = REPORT_AFTER.min(left / 2);
             let mut asked: FuturesUnordered<_> = self
                 .nodes()
                 .into_iter()
                 .map(|(id, node)| async move {
-                    let within = deadline.saturating_duration_since(Instant::now());
                     let told = if id == self.id() {
-                        self.prepare_here(digest, deadline).await
+                        self.prepare_here(digest, now + within).await
                     } else {
                         let ask = Ask::Prepare { digest, within };
-                        self.ask(Destination::Member(id, node), ask, within)
+                        self.ask(Destination::Member(id, node), ask, left)
                             .await
                             .map(drop)
                     };
-                    (id, told)
+                    (id, told.map_err(|refusal| refusal.failure))
                 })
                 .collect();
-            let mut ready = 0;
-            let mut patience = deadline;
-            let mut last = None;
-            loop {
-                let Ok(next) = timeout_at(patience, asked.next()).await else {
-                    break;
-                };
-                let Some((id, told)) = next else { break };
+            let voters = self.members().into_iter().filter(|member| member.voter);
+            let mut tally = Tally {
+                voters: voters.map(|member| member.id).collect(),
+                ..Tally::default()
+            };
+            let mut until = deadline;
+            while let Ok(Some((id, told))) = timeout_at(until, asked.next()).await {
                 match told {
-                    Ok(()) if voters.contains(&id) => {
-                        ready += 1;
-                        if ready == voters.len() / 2 + 1 {
-                            patience = deadline.min(Instant::now() + GRACE);
-                        }
-                    }
-                    Ok(()) => {}
+                    Ok(()) => tally.ready.push(id),
+                    Err(failure) if is_compiling(&failure) => tally.compiling.push(id),
                     // If this node refuses the component, so does every other. An error of another node may only
                     // concern that node.
-                    Err(refusal)
-                        if id == self.id()
-                            && refusal.failure.code == FailureCode::InvalidArgument =>
+                    Err(failure)
+                        if id == self.id() && failure.code == FailureCode::InvalidArgument =>
                     {
-                        return Err(refusal.failure);
+                        return Err(failure);
                     }
-                    Err(refusal) => last = Some((id, refusal.failure)),
+                    // The activation would stop that node.
+                    Err(failure) if failure.code == FailureCode::NoSpace => {
+                        let message = format!("node {id}: {}", failure.message);
+                        return Err(Failure::new(FailureCode::InvalidArgument, message));
+                    }
+                    Err(failure) => tally.last_failure = Some((id, failure)),
+                }
+                if tally.is_on_its_way() {
+                    let others = Instant::now().max(now + within) + GRACE.min(left / 4);
+                    until = until.min(others);
                 }
             }
-            if ready > voters.len() / 2 {
-                return Ok(());
-            }
-            let why = last.map_or_else(String::new, |(id, failure)| {
-                format!("; node {id}: {failure}")
-            });
-            Err(Failure::new(
-                FailureCode::NoQuorum,
-                format!(
-                    "{ready} of {} voters have the new version ready{why}",
-                    voters.len()
-                ),
-            ))
+            tally.result(left > LAST_ATTEMPT)
         })
     }
 
@@ -107,57 +151,95 @@ impl Replica {
         digest: [u8; 32],
         deadline: Instant,
     ) -> Result<(), Refusal> {
-        let view = loop {
+        let prepared = async {
+            let job = match self.inner().prepared.find(&digest) {
+                Some(job) => job,
+                None => self.start_compiling(digest, self.arrived(&digest, deadline).await?)?,
+            };
+            let plugin = self.compiled(&digest, job, deadline).await?;
             let view = self.views().latest();
-            match view.component(&digest) {
-                Ok(Some(_)) => break view,
-                Ok(None) if Instant::now() + LOOK < deadline => tokio::time::sleep(LOOK).await,
-                Ok(None) => {
-                    return Err(Refusal::untouched(Failure::new(
-                        FailureCode::Timeout,
-                        "this node does not have the component; upload it again",
-                    )));
-                }
-                Err(fault) => return Err(own(&fault.to_string())),
-            }
-        };
-        let Ok(_turn) = timeout_at(deadline, self.inner().prepared.turn.lock()).await else {
-            return Err(own("it is busy compiling other versions"));
-        };
-        // The compiling thread keeps the result: if the connection of the node that asked breaks, its next attempt
-        // finds it.
-        let prepared = Arc::clone(&self.inner().prepared);
-        let compile = move || {
-            let compiled = view.compile(&digest);
-            if let Ok(Some(plugin)) = &compiled {
-                prepared.keep(Arc::clone(plugin));
-            }
-            compiled
-        };
-        let compiled = self.inner().config.mode.beside(compile).await;
-        match compiled.ok_or_else(|| own("the thread that compiled has panicked"))? {
-            Ok(Some(plugin)) if self.views().latest().lacks_rules_for(&plugin) => {
+            if view.lacks_rules_for(&plugin) {
                 let message = format!(
                     "this version needs rules {}, which the cluster follows once all its nodes are upgraded; see `hostctl status`",
                     plugin.rules_min()
                 );
-                Err(Refusal::untouched(Failure::new(
-                    FailureCode::InvalidArgument,
-                    message,
-                )))
+                return Err(Failure::new(FailureCode::InvalidArgument, message));
             }
-            Ok(Some(_)) => Ok(()),
-            Ok(None) => Err(own("the component was removed meanwhile")),
-            Err(CompileError::Plugin(error)) => Err(Refusal::untouched(Failure::new(
-                FailureCode::InvalidArgument,
-                error.to_string(),
-            ))),
-            Err(CompileError::Fault(fault)) => Err(own(&fault.to_string())),
+            view.check_address_space(&plugin)
+                .map_err(|fault| Failure::new(FailureCode::NoSpace, fault.to_string()))
+        };
+        prepared.await.map_err(Refusal::untouched)
+    }
+
+    /// Validates and compiles a component that was not uploaded, only on this node. It stays compiled for a while.
+    ///
+    /// # Errors
+    /// As [`Replica::prepare`].
+    pub async fn compile(&self, component: &[u8]) -> Result<(), Failure> {
+        let digest = *blake3::hash(component).as_bytes();
+        let job = self.start_compiling(digest, component.into())?;
+        let deadline = Instant::now() + REPORT_AFTER_WITH_COMPONENT;
+        self.compiled(&digest, job, deadline).await.map(drop)
+    }
+
+    /// Waits until this node has applied the upload of a component.
+    async fn arrived(&self, digest: &[u8; 32], deadline: Instant) -> Result<Arc<[u8]>, Failure> {
+        loop {
+            let component = self.views().latest().component(digest);
+            match component.map_err(|fault| own(&fault.to_string()))? {
+                Some(component) => return Ok(component),
+                None if Instant::now() + LOOK < deadline => tokio::time::sleep(LOOK).await,
+                None => {
+                    let message = "this node does not have the component; upload it again";
+                    return Err(Failure::new(FailureCode::Timeout, message));
+                }
+            }
         }
+    }
+
+    fn start_compiling(&self, digest: [u8; 32], component: Arc<[u8]>) -> Result<Job, Failure> {
+        let engine = self.inner().rehearsals.engine();
+        let mode = self.inner().config.mode.clone();
+        self.inner().prepared.start(digest, async move {
+            let compiled = mode.beside(move || engine.compile(&component)).await;
+            let compiled = compiled.ok_or_else(|| own("the thread that compiled has panicked"))?;
+            compiled.map_err(|error| match error {
+                CompileError::Plugin(error) => {
+                    Failure::new(FailureCode::InvalidArgument, error.to_string())
+                }
+                CompileError::Fault(fault) => own(&fault.to_string()),
+            })
+        })
+    }
+
+    /// Waits for the result of a compilation.
+    async fn compiled(&self, digest: &[u8; 32], mut job: Job, deadline: Instant) -> Compiled {
+        let Ok(ended) = timeout_at(deadline, job.wait_for(Option::is_some)).await else {
+            return Err(still_compiling(&[self.id()]));
+        };
+        let compiled = ended.ok().and_then(|compiled| compiled.clone());
+        let compiled = compiled.unwrap_or_else(|| Err(own("this node stops")));
+        if matches!(&compiled, Err(failure) if failure.code != FailureCode::InvalidArgument) {
+            self.inner().prepared.forget(digest);
+        }
+        compiled
     }
 }
 
+fn still_compiling(nodes: &[NodeId]) -> Failure {
+    let plural = if nodes.len() == 1 { "" } else { "s" };
+    let nodes: Vec<String> = nodes.iter().map(ToString::to_string).collect();
+    let nodes = nodes.join(", ");
+    own(&format!("{STILL_COMPILING} on node{plural} {nodes}"))
+}
+
+/// Whether a node has answered that it compiles. Nodes of hostd 0.2.0 and before use the second text.
+fn is_compiling(failure: &Failure) -> bool {
+    let texts = [STILL_COMPILING, "it is busy compiling"];
+    texts.iter().any(|text| failure.message.starts_with(text))
+}
+
 /// An error that concerns only this node, at the moment.
-fn own(why: &str) -> Refusal {
-    Refusal::untouched(Failure::new(FailureCode::Overloaded, why))
+fn own(why: &str) -> Failure {
+    Failure::new(FailureCode::Overloaded, why)
 }

@@ -5,10 +5,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use hostd_client::Client;
-use hostd_protocol::{Activated, PluginChange, PluginDescription, RejectionCode, hex};
+use hostd_protocol::{Activated, PluginDescription, RejectionCode, hex};
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::{Map, Value, json};
 
+use super::progress::Progress;
 use super::{dry_run, find, patient, refusal};
 use crate::args::{Format, Global};
 use crate::exit::Exit;
@@ -94,7 +95,10 @@ fn read(file: &Path) -> Result<Vec<u8>, Exit> {
 /// upgrade that cannot be undone.
 async fn check_upgrade(client: &Client, component: &[u8], file: &Path) -> Result<(), Exit> {
     // What this hostctl cannot read may be a plugin for a newer cluster, which reports what is wrong with it.
-    let Some(next) = super::check::description_of(component) else {
+    let progress = Progress::start("compiling the new version here, to check it");
+    let next = super::check::description_of(component);
+    drop(progress);
+    let Some(next) = next else {
         return Ok(());
     };
     let (plugins, _) = client.plugins().await?;
@@ -136,13 +140,12 @@ pub(super) async fn activate(
     replace: bool,
     no_wait: bool,
 ) -> Result<(), Exit> {
-    let spinner = ProgressBar::new_spinner().with_message("the nodes compile the plugin");
-    spinner.enable_steady_tick(Duration::from_millis(100));
+    let progress = Progress::start("the nodes compile the plugin");
     let activated = client
-        .change_plugins(PluginChange::Activate { digest, replace })
+        .activate(digest, replace, |report| progress.set(report))
         .await;
-    spinner.finish_and_clear();
-    let mut told = Activated::from(&activated?);
+    drop(progress);
+    let mut told = activated?;
     if told.result == "migrating" && !no_wait {
         follow(client, &told, digest).await?;
         told.result = "migrated".into();
@@ -152,20 +155,18 @@ pub(super) async fn activate(
 
 /// Waits for the end of a migration.
 async fn follow(client: &Client, told: &Activated, digest: [u8; 32]) -> Result<(), Exit> {
-    let spinner = ProgressBar::new_spinner();
+    let progress = Progress::start("migrating");
     let to = hex(&digest);
     loop {
         let plugin = find(client, &told.plugin).await?;
         if let Some(migration) = &plugin.migration {
-            spinner.set_message(format!(
+            progress.set(&format!(
                 "migrating: {} of about {} keys",
                 migration.keys, plugin.keys
             ));
-            spinner.tick();
             tokio::time::sleep(Duration::from_millis(200)).await;
             continue;
         }
-        spinner.finish_and_clear();
         if plugin.digest.as_ref() == Some(&to) {
             return Ok(());
         }

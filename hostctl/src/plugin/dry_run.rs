@@ -5,6 +5,7 @@ use std::path::Path;
 use hostd_protocol::{Difference, DryRun, WriteDifference, Written};
 use serde_json::{Value, json};
 
+use super::progress::Progress;
 use super::{patient, refusal};
 use crate::args::{Format, Global};
 use crate::exit::Exit;
@@ -24,11 +25,10 @@ pub(super) async fn run(
         )
     })?;
     let client = patient(global).await?;
-    let spinner = indicatif::ProgressBar::new_spinner()
-        .with_message("a node repeats the last calls on both versions");
-    spinner.enable_steady_tick(std::time::Duration::from_millis(100));
+    let progress =
+        Progress::start("a node compiles the new version, and repeats the last calls on both");
     let run = client.dry_run(component, last).await;
-    spinner.finish_and_clear();
+    drop(progress);
     client.close().await;
     let run = run?;
     match global.output {

@@ -9,6 +9,7 @@ mod limits;
 mod list;
 mod new;
 mod package;
+mod progress;
 mod remove;
 mod rollback;
 mod sdk;
@@ -92,7 +93,7 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
     }
 }
 
-/// The shortest deadline: the nodes may have to compile a large component.
+/// The shortest deadline. Nodes of hostd 0.2.0 and before report no progress while they compile.
 const PATIENCE: Duration = Duration::from_mins(1);
 
 /// Bytes of a plugin's file. A component may have less; this leaves room for debug information, which is removed.

@@ -101,11 +101,17 @@ impl Hostctl {
                 .trim_end_matches('\n')
                 .to_owned()
         };
+        // Whether there are lines of progress depends on the speed of the machine.
+        let stderr = text(&output.stderr);
+        let stderr: Vec<&str> = stderr
+            .split('\n')
+            .filter(|line| !line.starts_with("waiting: "))
+            .collect();
         Ok(Answer {
             command: format!("{command:?}"),
             code: output.status.code(),
             stdout: text(&output.stdout),
-            stderr: text(&output.stderr),
+            stderr: stderr.join("\n"),
         })
     }
 

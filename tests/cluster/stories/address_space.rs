@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use cluster_tests::{Cluster, PATIENCE};
 use tokio::task::JoinSet;
 
-use crate::live_plugins::{file_ok, fixture, plugin};
+use crate::live_plugins::{file_ok, fixture};
 use crate::support::{connect, reason, runtime, story_with};
 
 /// Words that start a program under `ulimit -v`.
@@ -87,7 +87,10 @@ fn a_node_under_a_limit_has_the_same_state_as_the_others() {
         file_ok(cluster, "upgrade", &file)?;
 
         let third = fixture("tally")?;
-        let refused = plugin(cluster, &["install", &third.to_string_lossy()])?;
+        let refused =
+            cluster
+                .hostctl_at(3)?
+                .run(["plugin", "install", &third.to_string_lossy()])?;
         let refused = refused.refused(3, "invalid_argument")?;
         ensure!(
             refused.contains("node 3: ") && refused.contains("3 plugins needs 20 GiB"),

@@ -21,7 +21,12 @@ fn refused(cluster: &mut Cluster, file: PathBuf, reason: &str) -> Result<()> {
         file.display()
     );
     ensure!(
-        message.trim_end().lines().count() == 1,
+        message
+            .trim_end()
+            .lines()
+            .filter(|line| !line.contains("still compiling"))
+            .count()
+            == 1,
         "more than one line: {message}"
     );
     ensure!(

@@ -9,13 +9,13 @@ use anyhow::{Context as _, Result, bail, ensure};
 use cluster_tests::{Artifacts, Hostctl, PATIENCE, Signal, free_address};
 
 /// A terminal in which `hostd dev` runs.
-struct Terminal {
+pub(crate) struct Terminal {
     process: Child,
     lines: Receiver<String>,
 }
 
 impl Terminal {
-    fn open(artifacts: &Artifacts, words: &[&str]) -> Result<Self> {
+    pub(crate) fn open(artifacts: &Artifacts, words: &[&str]) -> Result<Self> {
         let mut process = Command::new(&artifacts.hostd)
             .arg("dev")
             .args(words)
@@ -35,7 +35,7 @@ impl Terminal {
     }
 
     /// Waits for a line that contains this text.
-    fn wait_for(&self, what: &str) -> Result<String> {
+    pub(crate) fn wait_for(&self, what: &str) -> Result<String> {
         loop {
             match self.lines.recv_timeout(PATIENCE) {
                 Ok(line) if line.contains(what) => return Ok(line),

@@ -80,10 +80,7 @@ fn a_component_that_compiles_slowly_delays_no_client() {
         let slow = costly::beside(&tally, &costly::slow());
         let file = write(cluster, "slow", &slow)?;
         let told = file_ok(cluster, "install", &file)?;
-        // On a busy machine the client may ask twice. Then the second answer says that the version
-        // runs already.
-        let done = ["installed: tally 1.0.0", "tally 1.0.0 runs already"];
-        ensure!(done.contains(&&*told), "{told}");
+        ensure!(told == "installed: tally 1.0.0", "{told}");
         load.wait_for_more(10)?;
         ensure!(cluster.hostctl().call(&["count", "a", "1"])? == "1");
         ensure_small(cluster)?;

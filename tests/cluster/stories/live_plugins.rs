@@ -106,15 +106,12 @@ fn back_and_forth(cluster: &Cluster, load: &Load) -> Result<()> {
             "rolled back"
         };
         ensure!(
-            is_done(&told, expected, &format!("ticket {}", later_version(8))),
+            told == format!("{expected}: ticket {}", later_version(8)),
             "{told}, not {expected}"
         );
         load.wait_for_more(20)?;
         let told = plugin_ok(cluster, &["rollback", "ticket"])?;
-        ensure!(
-            is_done(&told, "rolled back", &format!("ticket {VERSION}")),
-            "{told}"
-        );
+        ensure!(told == format!("rolled back: ticket {VERSION}"), "{told}");
         load.wait_for_more(20)?;
     }
     Ok(())
@@ -129,12 +126,6 @@ fn ensure_same_versions(cluster: &Cluster) -> Result<()> {
         "{status:#}"
     );
     Ok(())
-}
-
-/// Whether a change of version succeeded. On a busy machine the client may ask twice, and the second answer says that
-/// the version runs already.
-fn is_done(told: &str, done: &str, version: &str) -> bool {
-    told == format!("{done}: {version}") || told == format!("{version} runs already")
 }
 
 #[test]

@@ -60,6 +60,7 @@ mod restarts;
 mod retries;
 mod shares;
 mod signals;
+mod slow_compilation;
 mod snapshots;
 mod time;
 mod timeseries;

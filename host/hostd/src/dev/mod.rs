@@ -7,6 +7,7 @@ mod source;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Instant;
 
 use clap::Args;
 use futures_util::future::BoxFuture;
@@ -18,6 +19,7 @@ use crate::config::{Config, ConfigError, Pki};
 use crate::data_dir::{self, DataDir};
 use crate::ground::{self, Ground};
 use crate::node::Node;
+use crate::plugins::PROGRESS_EVERY;
 use crate::start_error::StartError;
 use source::Source;
 
@@ -127,7 +129,15 @@ async fn take_up(node: &Node, source: &Source) {
     for warning in Plugin::warnings(&component) {
         print::warning(source.path(), warning);
     }
-    match node.upgrade("developer", &component).await {
+    let begun = Instant::now();
+    let mut next = begun + PROGRESS_EVERY;
+    let compiling = || {
+        if Instant::now() >= next {
+            next += PROGRESS_EVERY;
+            print::compiling(source.path(), begun.elapsed());
+        }
+    };
+    match node.upgrade("developer", &component, compiling).await {
         Ok(reply) => print::taken_up(&Activated::from(&reply)),
         Err(error) => print::not_taken_up(&error),
     }

@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use std::io::Write as _;
 use std::net::SocketAddr;
 use std::path::Path;
+use std::time::Duration;
 
 use hostd_machine::{CallRecord, Called, Change, Subject};
 use hostd_protocol::text::{one_line, shortened, terminal};
@@ -58,6 +59,11 @@ pub(super) fn ready(address: SocketAddr, data: &Path) {
 
 pub(super) fn building(path: &Path) {
     say(&format!("building {}", path.display()));
+}
+
+pub(super) fn compiling(path: &Path, since: Duration) {
+    let (path, seconds) = (path.display(), since.as_secs());
+    say(&format!("waiting: still compiling {path} ({seconds} s)"));
 }
 
 pub(super) fn not_built(path: &Path, error: &str) {

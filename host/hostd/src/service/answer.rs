@@ -5,8 +5,7 @@ use std::time::Duration;
 use hostd_gateway::Caller;
 use hostd_protocol::text::check_address;
 use hostd_protocol::{
-    CallError, Command, Failure, FailureCode, MemberChange, PluginChange, Policy, Reply, Request,
-    Response,
+    CallError, Command, Failure, FailureCode, MemberChange, Policy, Reply, Request, Response,
 };
 use tokio::time::Instant;
 
@@ -93,10 +92,6 @@ impl Service {
             Request::Status { all } => Ok(Response::Status(self.replica.status(all).await)),
             Request::Members => Ok(Response::Members(self.replica.members())),
             Request::Plugin { change, timeout_ms } => {
-                if !matches!(change, PluginChange::Upload { .. }) {
-                    // Logged before it is tried, so that the log has it even if this node ends meanwhile.
-                    tracing::info!(principal = &**principal, ?change, "plugin change asked for");
-                }
                 let deadline = Instant::now() + patience(timeout_ms);
                 self.change_plugins(principal, change, deadline)
                     .await
@@ -128,6 +123,7 @@ impl Service {
                 Ok(Response::Log(page))
             }
             Request::DryRun { component, last } => {
+                self.replica.compile(&component).await?;
                 let run = self
                     .replica
                     .look_back(move |history| history.dry_run(&component, last as usize))

@@ -11,7 +11,8 @@ use super::{Service, TIMEOUT_MAX, failure};
 use crate::config::DEFAULT_IDENTITY;
 
 impl Service {
-    /// Changes plugins. A majority compiles a version before it is activated.
+    /// Changes plugins. The nodes compile a version before it is activated; until then the error is
+    /// [`STILL_COMPILING`](hostd_protocol::STILL_COMPILING).
     pub(crate) async fn change_plugins(
         &self,
         principal: &str,
@@ -43,6 +44,10 @@ impl Service {
             PluginChange::Upload { total, .. } => Some(*total),
             _ => None,
         };
+        if bytes.is_none() {
+            // Logged before it is proposed, so that the log has it even if this node ends meanwhile.
+            tracing::info!(principal, ?change, "plugin change asked for");
+        }
         let command = Command::Plugin {
             principal: principal.to_owned(),
             change,

@@ -34,6 +34,8 @@ impl hostd_gateway::Service for Service {
             (Err(refused), _) => Err(refused.into()),
         };
         match (&subject, &answer) {
+            // The request comes again, and its outcome is noted then.
+            (_, Err(error)) if error.is_still_compiling() => {}
             (Some(what), _) => self.audit.note(caller, what, answer.as_ref().map(drop)),
             (None, Err(error)) if audit::is_refusal(error) => {
                 let name = called.map(|called| called.name(&self.views.latest()));

@@ -20,6 +20,9 @@ const BYTES_MAX: u64 = 1 << 30;
 /// Compiled code may use only this part of the free disk space, which the node needs for its data.
 const FREE_SHARE: u64 = 10;
 
+/// From this size on, the log says that a component is compiled: a start or a snapshot may wait for it.
+const LARGE_BYTES: usize = 4 << 20;
+
 /// The directory.
 pub(super) struct Kept {
     directory: PathBuf,
@@ -39,6 +42,10 @@ impl Kept {
         let file = self.directory.join(name(engine, binary));
         if let Some(component) = self.read(engine, &file) {
             return Ok(component);
+        }
+        if binary.len() >= LARGE_BYTES {
+            let bytes = binary.len();
+            tracing::info!(bytes, "compiling a large plugin, which can take minutes");
         }
         let component = Component::from_binary(engine, binary)?;
         let code = component.serialize().map_err(io::Error::other);

@@ -34,7 +34,7 @@ use crate::catalogue::Catalogue;
 use crate::dates::Dates;
 use crate::migrations::Migrations;
 use crate::policy::{self, Action};
-use crate::sandbox::{CompileError, Engine, Plugin};
+use crate::sandbox::{Engine, Plugin};
 use crate::state::State;
 use crate::store::Layers;
 use crate::store::usage::Usages;
@@ -250,15 +250,6 @@ impl View {
     /// The bytes of a component that is kept or uploaded.
     pub fn component(&self, digest: &[u8; 32]) -> Result<Option<Arc<[u8]>>, Fault> {
         uploads::component(&self.layers, digest)
-    }
-
-    /// Validates and compiles a component that is kept or uploaded; `None` when there is none with
-    /// this digest.
-    pub fn compile(&self, digest: &[u8; 32]) -> Result<Option<Arc<Plugin>>, CompileError> {
-        match self.component(digest)? {
-            Some(component) => self.engine.compile(&component).map(Some),
-            None => Ok(None),
-        }
     }
 
     /// When the first timer is due.

@@ -73,7 +73,7 @@ pub(crate) struct ReplicaInner {
     pub(crate) clock: Arc<ClusterClock>,
     pub(crate) changing: tokio::sync::Mutex<()>,
     pub(crate) shortage: Shortage,
-    pub(crate) prepared: Arc<Prepared>,
+    pub(crate) prepared: Prepared,
     pub(crate) rehearsals: Rehearsals,
     pub(crate) audits: Audits,
     pub(crate) hooks: Hooks,

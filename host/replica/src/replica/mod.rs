@@ -27,7 +27,7 @@ pub(crate) use self::{
     heard::Heard,
     leader::{misunderstood, remaining},
     leadership::{watch_faults, watch_leadership},
-    prepared::Prepared,
+    prepared::{Compiled, Job, Prepared},
     reads::Outcomes,
     rounds::Rounds,
     shortage::Shortage,

@@ -102,7 +102,9 @@ impl Shell {
                 break;
             }
             // The shell's message about a node that the page kills.
-            if !(line.starts_with("bash: ") && line.contains(" Killed ")) {
+            let is_kill = line.starts_with("bash: ") && line.contains(" Killed ");
+            // Whether there are lines of progress depends on the speed of the machine.
+            if !is_kill && !line.starts_with("waiting: ") {
                 printed.push(line);
             }
         }

@@ -1,0 +1,126 @@
+//! Everything that waits for a compilation says so, and goes on waiting.
+
+use std::fs::{self, DirBuilder, OpenOptions};
+use std::io::{BufRead as _, BufReader};
+use std::os::unix::fs::{DirBuilderExt as _, symlink};
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, ensure};
+use cluster_tests::{Cluster, PATIENCE, free_address, wait_for};
+use hostd_client::{Client, Credentials};
+use hostd_machine::Engine;
+use hostd_protocol::hex;
+use serde_json::Value;
+
+use crate::develop::Terminal;
+use crate::live_plugins::fixture;
+use crate::support::{runtime, story_with};
+
+/// Holds up every compilation of a plugin until it is dropped, on a machine of any speed. A named pipe takes the place of
+/// its compiled code, and a node waits when it opens that.
+struct Hold(PathBuf);
+
+impl Hold {
+    /// Call it before the first node starts, so that the nodes do not share compiled code with other tests.
+    fn of(cluster: &Cluster, plugin: &str) -> Result<Self> {
+        let directory = cluster.data().join("compiled");
+        fs::create_dir_all(cluster.data())?;
+        DirBuilder::new()
+            .mode(0o700)
+            .recursive(true)
+            .create(&directory)?;
+        let engine = Engine::new()?.keep_compiled(directory.clone());
+        let digest = hex(&engine.compile(&fs::read(fixture(plugin)?)?)?.digest());
+        let mut files = fs::read_dir(directory)?.flatten();
+        let file = files.find(|file| file.file_name().to_string_lossy().starts_with(&digest));
+        let file = file.context("no compiled code was kept")?.path();
+        fs::remove_file(&file)?;
+        ensure!(Command::new("mkfifo").arg(&file).status()?.success());
+        Ok(Self(file))
+    }
+}
+
+impl Drop for Hold {
+    fn drop(&mut self) {
+        let _open = OpenOptions::new().read(true).write(true).open(&self.0);
+        let _ = fs::remove_file(&self.0);
+    }
+}
+
+#[test]
+fn an_install_shows_progress_and_outlasts_its_timeout() {
+    const TIMEOUT: Duration = Duration::from_secs(6);
+    story_with(&[], 0, |cluster| {
+        let mut holds = Some([Hold::of(cluster, "ticket")?, Hold::of(cluster, "chance")?]);
+        cluster.grow_to(3)?;
+        let mut install = cluster
+            .hostctl()
+            .command(["-o", "json", "plugin", "install"]);
+        install.arg(fixture("ticket")?);
+        let mut install = install
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()?;
+        let mut lines = BufReader::new(install.stderr.take().context("no pipe")?).lines();
+
+        let mut is_shown = false;
+        let activated = runtime()?.block_on(async {
+            let client = Client::builder()
+                .servers(cluster.addresses())
+                .credentials(Credentials::from_dir_client(&cluster.pki(), "admin")?);
+            let client = client.timeout(TIMEOUT).connect().await?;
+            let digest = client
+                .upload(&fs::read(fixture("chance")?)?, |_| {})
+                .await?;
+            let begun = Instant::now();
+            let progress = |_: &str| {
+                if holds.is_some() && begun.elapsed() > TIMEOUT {
+                    let mut lines = lines.by_ref().map_while(Result::ok).take(10);
+                    is_shown =
+                        lines.any(|line| line.starts_with("waiting: still compiling on nodes "));
+                    holds = None;
+                }
+            };
+            anyhow::Ok(client.activate(digest, false, progress).await)
+        });
+        drop(holds);
+        let output = install.wait_with_output()?;
+        ensure!(activated??.result == "installed" && is_shown);
+        let told: Value = serde_json::from_slice(&output.stdout)?;
+        ensure!(told["result"] == "installed", "{told}");
+        ensure!(cluster.hostctl().call(&["ticket"])? == "1");
+        for node in cluster.nodes() {
+            let audit = fs::read_to_string(node.launch.directory().join("audit.log"))?;
+            ensure!(!audit.contains("still compiling"), "{audit}");
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_starting_node_and_hostd_dev_show_progress() {
+    story_with(&["ticket"], 0, |cluster| {
+        let hold = Hold::of(cluster, "ticket")?;
+        let data = cluster.directory().join("dev");
+        fs::create_dir(&data)?;
+        symlink(cluster.data().join("compiled"), data.join("compiled"))?;
+        let (file, listen) = (fixture("ticket")?, free_address()?.to_string());
+        let (file, data) = (file.to_string_lossy(), data.to_string_lossy());
+        let words = ["--plugin", &file, "--data", &data, "--listen", &listen];
+        let dev = Terminal::open(&cluster.artifacts, &words)?;
+        let launch = cluster.launch(1)?;
+        let node = cluster.spawn(launch)?;
+
+        wait_for("the node logs its progress", PATIENCE, || {
+            node.log_since_start().contains("still compiling")
+        })?;
+        dev.wait_for("waiting: still compiling")?;
+        drop(hold);
+        dev.wait_for("installed: ticket")?;
+        node.wait_ready(PATIENCE)?;
+        ensure!(cluster.hostctl().call(&["ticket"])? == "1");
+        Ok(())
+    });
+}
