@@ -21,13 +21,13 @@ use crate::{
 };
 
 /// How long a request waits for a compilation.
-const REPORT_AFTER: Duration = Duration::from_secs(1);
+const REPORT_AFTER: Duration = Duration::from_millis(500);
 
 /// The same for a request that contains the component, which has to be sent again.
 const REPORT_AFTER_WITH_COMPONENT: Duration = Duration::from_secs(3);
 
-/// How long to wait for the answers of other nodes after that, once a quorum has answered.
-const GRACE: Duration = Duration::from_secs(1);
+/// How long to wait for the other nodes after that, once a quorum has answered. A node that is down costs both times.
+const GRACE: Duration = Duration::from_millis(500);
 
 /// With less time than this, a request cannot be repeated. A quorum is enough then, although other nodes still compile.
 const LAST_ATTEMPT: Duration = Duration::from_secs(5);

@@ -24,7 +24,7 @@ struct Hold(PathBuf);
 
 impl Hold {
     /// Call it before the first node starts, so that the nodes do not share compiled code with other tests.
-    fn of(cluster: &Cluster, plugin: &str) -> Result<Self> {
+    fn of(cluster: &Cluster, component: &[u8]) -> Result<Self> {
         let directory = cluster.data().join("compiled");
         fs::create_dir_all(cluster.data())?;
         DirBuilder::new()
@@ -32,7 +32,7 @@ impl Hold {
             .recursive(true)
             .create(&directory)?;
         let engine = Engine::new()?.keep_compiled(directory.clone());
-        let digest = hex(&engine.compile(&fs::read(fixture(plugin)?)?)?.digest());
+        let digest = hex(&engine.compile(component)?.digest());
         let mut files = fs::read_dir(directory)?.flatten();
         let file = files.find(|file| file.file_name().to_string_lossy().starts_with(&digest));
         let file = file.context("no compiled code was kept")?.path();
@@ -50,10 +50,14 @@ impl Drop for Hold {
 }
 
 #[test]
-fn an_install_shows_progress_and_outlasts_its_timeout() {
+fn installs_and_dry_runs_outlast_their_timeout_and_hostctl_shows_progress() {
     const TIMEOUT: Duration = Duration::from_secs(6);
-    story_with(&[], 0, |cluster| {
-        let mut holds = Some([Hold::of(cluster, "ticket")?, Hold::of(cluster, "chance")?]);
+    story_with(&["chance"], 0, |cluster| {
+        let ticket = fs::read(fixture("ticket")?)?;
+        let mut next = fs::read(fixture("chance")?)?;
+        // A custom section changes only the digest.
+        next.extend_from_slice(&[0, 5, 4, b'n', b'e', b'x', b't']);
+        let mut holds = Some([Hold::of(cluster, &ticket)?, Hold::of(cluster, &next)?]);
         cluster.grow_to(3)?;
         let mut install = cluster
             .hostctl()
@@ -71,9 +75,9 @@ fn an_install_shows_progress_and_outlasts_its_timeout() {
                 .servers(cluster.addresses())
                 .credentials(Credentials::from_dir_client(&cluster.pki(), "admin")?);
             let client = client.timeout(TIMEOUT).connect().await?;
-            let digest = client
-                .upload(&fs::read(fixture("chance")?)?, |_| {})
-                .await?;
+            let digest = client.upload(&ticket, |_| {}).await?;
+            let other = client.clone();
+            let dry_run = tokio::spawn(async move { other.dry_run(next, 1).await });
             let begun = Instant::now();
             let progress = |_: &str| {
                 if holds.is_some() && begun.elapsed() > TIMEOUT {
@@ -83,11 +87,15 @@ fn an_install_shows_progress_and_outlasts_its_timeout() {
                     holds = None;
                 }
             };
-            anyhow::Ok(client.activate(digest, false, progress).await)
+            let activated = client.activate(digest, false, progress).await?;
+            ensure!(dry_run.await??.plugin == "chance");
+            Ok(activated)
         });
         drop(holds);
         let output = install.wait_with_output()?;
-        ensure!(activated??.result == "installed" && is_shown);
+        ensure!(is_shown, "{activated:?}");
+        // The log has two activations, as for a request that is sent twice. Neither reports "unchanged".
+        ensure!(activated?.result == "installed");
         let told: Value = serde_json::from_slice(&output.stdout)?;
         ensure!(told["result"] == "installed", "{told}");
         ensure!(cluster.hostctl().call(&["ticket"])? == "1");
@@ -102,7 +110,7 @@ fn an_install_shows_progress_and_outlasts_its_timeout() {
 #[test]
 fn a_starting_node_and_hostd_dev_show_progress() {
     story_with(&["ticket"], 0, |cluster| {
-        let hold = Hold::of(cluster, "ticket")?;
+        let hold = Hold::of(cluster, &fs::read(fixture("ticket")?)?)?;
         let data = cluster.directory().join("dev");
         fs::create_dir(&data)?;
         symlink(cluster.data().join("compiled"), data.join("compiled"))?;
