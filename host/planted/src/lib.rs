@@ -17,6 +17,8 @@ pub enum Bug {
     SkipSync,
     /// The journal's space is used again before `log.redb` has the entries that are still needed.
     ReuseJournal,
+    /// A frame of the journal shares a block of the disk with the one before it.
+    ShareBlocks,
     /// The mark of a commit is written before the commit.
     MarkFirst,
     /// A vote is not written to disk.
@@ -151,10 +153,11 @@ pub enum Bug {
 
 impl Bug {
     /// Every bug with its name on the command line.
-    pub const ALL: [(Bug, &'static str); 68] = [
+    pub const ALL: [(Bug, &'static str); 69] = [
         (Bug::AckBeforeFsync, "ack-before-fsync"),
         (Bug::SkipSync, "skip-sync"),
         (Bug::ReuseJournal, "reuse-journal"),
+        (Bug::ShareBlocks, "share-blocks"),
         (Bug::MarkFirst, "mark-first"),
         (Bug::ForgetVote, "forget-vote"),
         (Bug::SkipReadIndex, "skip-read-index"),

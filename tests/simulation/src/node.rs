@@ -33,7 +33,7 @@ pub(crate) const LOG: &str = LOG_FILE;
 /// Name of the log's journal.
 pub(crate) const JOURNAL: &str = JOURNAL_FILE;
 /// The size of the journal. It is so small that its space is reused often, and that some commits do not fit.
-const JOURNAL_BYTES: u64 = 64 << 10;
+const JOURNAL_BYTES: u64 = 256 << 10;
 
 /// The largest error of a machine's oscillator.
 const DRIFT_PPM: u64 = 500;
@@ -308,8 +308,8 @@ impl SimNode {
             drop(running);
         });
         match death {
-            Death::Process => self.disk.survive(),
-            Death::Power => {
+            Death::Process if !self.disk.is_interrupted() => self.disk.survive(),
+            Death::Process | Death::Power => {
                 self.disk.crash();
                 self.boot = BootClock::default();
             }

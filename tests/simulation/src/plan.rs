@@ -165,6 +165,7 @@ const LATER: &[&dyn Fault] = &[
     &faults::network::SlowLinks,
     &faults::network::FarRegions,
     &operations::LargeWrite,
+    &faults::GarbledBlocks,
 ];
 
 /// The events of each later kind are numbered from a multiple of this.

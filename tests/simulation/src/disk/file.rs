@@ -92,6 +92,11 @@ impl StorageBackend for DiskFile {
         let Some(file) = inner.files.get_mut(&self.name) else {
             return Err(io::ErrorKind::NotFound.into());
         };
+        let cut_ppm = inner.faults.power_cut_ppm;
+        if cut_ppm > 0 && !self.process.is_dead() && inner.chance.ppm(cut_ppm) {
+            inner.interrupted = true;
+            self.process.kill();
+        }
         if self.process.effect() {
             for change in std::mem::take(&mut file.unsafe_changes) {
                 apply(&mut file.safe, &change);

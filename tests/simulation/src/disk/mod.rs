@@ -1,18 +1,19 @@
 //! The simulated disk of one node, with its faults.
 //!
 //! A write can be read at once, and is safe after the next sync of its file. At a power cut, each write that is not safe is
-//! kept, lost, or cut off at the end of a sector, at random.
+//! kept, lost, or cut off at the end of a sector, at random. A power cut during a sync garbles blocks that are being written.
 
 mod file;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 pub(crate) use file::DiskFile;
 
-use hostd_replica::Room;
+use hostd_replica::{LOG_FILE, Room, STATE_FILE};
 
 use crate::chance::Chance;
 use crate::process::Process;
@@ -20,6 +21,9 @@ use crate::trace::Counters;
 
 /// The unit that a disk writes completely or not at all.
 const SECTOR_BYTES: usize = 512;
+
+/// The unit in which the kernel writes, even if only one byte of it has changed.
+const BLOCK_BYTES: usize = 4096;
 
 /// The disk of one node. Clones are the same one.
 #[derive(Clone, Debug)]
@@ -32,6 +36,8 @@ struct Inner {
     /// Longest time that a sync of a healthy disk takes.
     usual_sync_ms: u64,
     flipped: bool,
+    /// The power was cut during a sync, and the computer has not been switched off yet.
+    interrupted: bool,
     chance: Chance,
     counters: Counters,
 }
@@ -43,6 +49,8 @@ pub(crate) struct DiskFaults {
     pub(crate) write_error_ppm: u32,
     /// Syncs that fail, in a million.
     pub(crate) sync_error_ppm: u32,
+    /// Syncs during which the power is cut, in a million.
+    pub(crate) power_cut_ppm: u32,
     /// Reads that give a flipped bit, in a million.
     pub(crate) flip_ppm: u32,
     /// The size of the disk; 0 for no limit.
@@ -69,6 +77,18 @@ enum Change {
     Resize(usize),
 }
 
+impl Change {
+    /// The numbers of the blocks that the kernel writes for it.
+    fn blocks(&self) -> Range<usize> {
+        match self {
+            Self::Write { offset, bytes } => {
+                offset / BLOCK_BYTES..(offset + bytes.len()).div_ceil(BLOCK_BYTES)
+            }
+            Self::Resize(_) => 0..0,
+        }
+    }
+}
+
 fn apply(bytes: &mut Vec<u8>, change: &Change) {
     match change {
         Change::Write {
@@ -93,6 +113,7 @@ impl Disk {
             faults: DiskFaults::default(),
             usual_sync_ms,
             flipped: false,
+            interrupted: false,
             chance: Chance::new(seed, &format!("disk {name}")),
             counters,
         })))
@@ -165,10 +186,25 @@ impl Disk {
         inner.chance.within(0..=longest)
     }
 
+    /// Whether the process has died because the power was cut during a sync.
+    pub(crate) fn is_interrupted(&self) -> bool {
+        self.lock().interrupted
+    }
+
     /// Cuts the power. Writes that are not safe are kept, lost or cut off.
     pub(crate) fn crash(&self) {
         let inner = &mut *self.lock();
-        for file in inner.files.values_mut() {
+        let interrupted = std::mem::take(&mut inner.interrupted);
+        for (name, file) in &mut inner.files {
+            let mut garbled = BTreeSet::new();
+            if interrupted {
+                garbled.extend(file.unsafe_changes.iter().flat_map(Change::blocks));
+                // redb writes its header in place, and does not survive its loss. The node then refuses the file, as
+                // with the faults `damaged-log` and `damaged-state`.
+                if [LOG_FILE, STATE_FILE].contains(&name.as_str()) {
+                    garbled.remove(&0);
+                }
+            }
             if !file.unsafe_changes.is_empty() {
                 inner.counters.add("crashes with unsynced writes", 1);
             }
@@ -195,6 +231,12 @@ impl Disk {
                     }
                     // The file system's own journal protects the lengths of files.
                     resize @ Change::Resize(_) => apply(&mut file.safe, &resize),
+                }
+            }
+            for (number, block) in file.safe.chunks_mut(BLOCK_BYTES).enumerate() {
+                if garbled.contains(&number) && inner.chance.percent(70) {
+                    inner.counters.add("garbled blocks", 1);
+                    block.fill(inner.chance.below(256) as u8);
                 }
             }
             file.seen = file.safe.clone();

@@ -204,3 +204,25 @@ impl Fault for FlippedReads {
         }
     }
 }
+
+/// The power is cut during syncs, also while the node starts again. Blocks that are being written are garbled.
+pub(crate) struct GarbledBlocks;
+
+impl Fault for GarbledBlocks {
+    fn name(&self) -> &'static str {
+        "garbled-blocks"
+    }
+
+    fn begin(&self, world: &mut World, chance: &mut Chance, for_ms: u64) {
+        if let Some(id) = somebody(world, chance, false) {
+            let ppm = chance.within(20_000..=200_000) as u32;
+            faulty_for(
+                world,
+                id,
+                for_ms,
+                |faults| faults.power_cut_ppm = ppm,
+                |faults| faults.power_cut_ppm = 0,
+            );
+        }
+    }
+}

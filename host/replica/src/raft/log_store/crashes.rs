@@ -23,6 +23,7 @@ use crate::{
 
 const RING_BYTES: u64 = 32 << 10;
 const SECTOR_BYTES: usize = 512;
+const BLOCK_BYTES: usize = 4096;
 const GROUPS: u64 = 2;
 
 /// Random numbers that a seed determines (`SplitMix64`).
@@ -45,6 +46,8 @@ enum Power {
     Fails,
     /// Each sector is lost or kept.
     FailsAtRandom(u64),
+    /// Each block that was being written is garbled. redb's header is spared: see the test about it.
+    Garbles,
 }
 
 /// The log's three files, on a computer that goes off after a number of writes and syncs.
@@ -55,6 +58,8 @@ struct Disk(Arc<Mutex<Files>>);
 struct Files {
     files: [File; 3],
     left: Option<u64>,
+    /// The journal's next sync fails, and its writes count as done, as in Linux.
+    sync_fails: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -101,12 +106,19 @@ impl Disk {
     fn restart(&self, power: Power) {
         let mut files = self.lock();
         files.left = None;
-        for file in &mut files.files {
+        for (which, file) in files.files.iter_mut().enumerate() {
             let mut chance = match power {
                 Power::FailsAtRandom(seed) => Some(Chance(seed)),
                 _ => None,
             };
             for (offset, bytes) in std::mem::take(&mut file.unsynced) {
+                if matches!(power, Power::Garbles) && (which, offset) != (ROWS, 0) {
+                    let blocks = file.safe.chunks_mut(BLOCK_BYTES);
+                    let blocks = blocks.take((offset + bytes.len()).div_ceil(BLOCK_BYTES));
+                    blocks
+                        .skip(offset / BLOCK_BYTES)
+                        .for_each(|block| block.fill(0xa5));
+                }
                 let sectors = bytes.chunks(SECTOR_BYTES).enumerate();
                 for (number, sector) in sectors {
                     let kept = match (&mut chance, power) {
@@ -163,9 +175,16 @@ impl StorageBackend for Opened {
     fn sync_data(&self) -> io::Result<()> {
         let mut files = self.0.lock();
         files.effect()?;
+        if self.1 == JOURNAL && std::mem::take(&mut files.sync_fails) {
+            files.files[JOURNAL].unsynced.clear();
+            return Err(io::Error::other("the disk has failed"));
+        }
         let file = &mut files.files[self.1];
-        file.unsynced.clear();
-        file.safe = file.seen.clone();
+        for (offset, bytes) in std::mem::take(&mut file.unsynced) {
+            if let Some(safe) = file.safe.get_mut(offset..offset + bytes.len()) {
+                safe.copy_from_slice(&bytes);
+            }
+        }
         Ok(())
     }
 
@@ -341,9 +360,10 @@ fn reopen(disk: &Disk, chance: &mut Chance) -> LogDatabase {
 }
 
 fn random_power(chance: &mut Chance) -> Power {
-    match chance.below(4) {
+    match chance.below(5) {
         0 => Power::Stays,
         1 => Power::Fails,
+        2 => Power::Garbles,
         _ => Power::FailsAtRandom(chance.below(u64::MAX)),
     }
 }
@@ -421,13 +441,9 @@ fn history(database: &LogDatabase, expected: &mut Expected) -> io::Result<()> {
 
 #[test]
 fn a_crash_at_any_write_or_sync_loses_nothing_that_was_acknowledged() {
-    for all in [true, false] {
+    for power in [|_| Power::Fails, |_| Power::Garbles, Power::FailsAtRandom] {
         for effects in 0.. {
-            let power = if all {
-                Power::Fails
-            } else {
-                Power::FailsAtRandom(effects)
-            };
+            let power = power(effects);
             let disk = Disk::with_database();
             disk.lock().left = Some(effects);
             let mut expected = Expected::default();
@@ -445,6 +461,83 @@ fn a_crash_at_any_write_or_sync_loses_nothing_that_was_acknowledged() {
             }
         }
     }
+}
+
+/// A log whose journal has small frames with these `unit_bytes`. Those of hostd 0.2 have 512.
+fn with_frames(count: u64, unit_bytes: u64) -> (Disk, Model) {
+    let disk = Disk::with_database();
+    drop(disk.open().unwrap());
+    let journal = disk.log().journal;
+    journal.set_len(RING_BYTES).unwrap();
+    let (mut group, mut frame) = (Group::default(), Frame::default());
+    for index in 0..count {
+        group.entries.insert(index, entry(1, index, 10));
+        frame.begin();
+        frame.put(0, &Record::new(&entry(1, index, 10)));
+        let meta = Meta {
+            sequence: index + 1,
+            ..Meta::default()
+        };
+        frame.end_aligned(&meta, unit_bytes);
+        let position = index * unit_bytes;
+        journal.write(position, frame.seal(42, position)).unwrap();
+    }
+    disk.restart(Power::Stays);
+    (disk, Model::from([(0, group)]))
+}
+
+#[test]
+fn a_garbled_block_at_or_after_a_start_takes_no_acknowledged_frame_with_it() {
+    // The frames end within a block, at the end of one, and within the ring's last block.
+    for (count, unit_bytes) in [(3, 4096), (11, 512), (16, 512), (63, 512)] {
+        for effects in 0.. {
+            let (disk, before) = with_frames(count, unit_bytes);
+            let deed = Deed::Put {
+                term: 1,
+                index: count,
+                size: 10,
+            };
+            let mut after = before.clone();
+            after.entry(0).or_default().apply(&deed);
+            disk.lock().left = Some(effects);
+            let opened = disk.open();
+            let done = opened.is_ok_and(|database| database.commit(vec![deed.change(0)]).is_ok());
+            disk.restart(Power::Garbles);
+            let found = read(&disk.open().unwrap()).unwrap();
+            assert!(
+                found == after || (found == before && !done),
+                "{count} frames, {effects} effects: {found:?}"
+            );
+            if done {
+                break;
+            }
+        }
+    }
+}
+
+#[test]
+fn a_frame_that_is_found_after_failed_syncs_is_made_durable() {
+    let (disk, _) = with_frames(3, 4096);
+    let database = disk.open().unwrap();
+    disk.lock().sync_fails = true;
+    let vote = Deed::Vote { term: 2 };
+    database.commit(vec![vote.change(0)]).unwrap_err();
+    drop(database);
+    disk.lock().sync_fails = true;
+    disk.open().unwrap_err();
+    let found = read(&disk.open().unwrap()).unwrap();
+    assert_eq!(found[&0].meta.vote, Some(Vote::new(2, 1)));
+    disk.restart(Power::Fails);
+    assert_eq!(read(&disk.open().unwrap()).unwrap(), found);
+}
+
+/// redb has both of its commit slots in its first block, and writes that block in place.
+#[test]
+fn a_garbled_header_of_redb_is_refused_by_name() {
+    let (disk, _) = with_frames(3, 4096);
+    disk.lock().files[ROWS].seen[..BLOCK_BYTES].fill(0xa5);
+    let refused = disk.open().unwrap_err().to_string();
+    assert!(refused.starts_with("disk/log.redb is damaged"), "{refused}");
 }
 
 #[test]

@@ -9,7 +9,7 @@ use parking_lot::{Mutex, RwLock};
 
 use super::{
     error::{OpenLogError, Problem, lost},
-    journal::{Boundary, Frame, Journal, Place, Shelves, Space, Start},
+    journal::{Boundary, Frame, Journal, LastFrame, Place, Shelves, Space, Start},
     record::{FORMAT, Fact, GroupMeta, Identity, LogKey, Meta, Record, read_entry},
     rows::{Head, Rows},
 };
@@ -162,12 +162,9 @@ impl LogDatabase {
         if found < promised {
             return Err(Problem::DamagedJournal(lost(found, promised)));
         }
-        if random.is_some() {
-            journal.settle(&replayed).map_err(Problem::Io)?;
-        }
         meta = replayed.meta.unwrap_or(meta);
         shelves.purge(&meta);
-        Ok(Self {
+        let database = Self {
             rows,
             journal,
             file: disk.name,
@@ -180,7 +177,23 @@ impl LogDatabase {
             }),
             durable: Mutex::new(Durable { meta, shelves }),
             reading: RwLock::default(),
-        })
+        };
+        if random.is_some() {
+            database.settle(&replayed.last).map_err(Problem::Io)?;
+        }
+        Ok(database)
+    }
+
+    /// Prepares the journal for the first commit. If that would share a block with an acknowledged frame, the entries
+    /// move to `log.redb`, and the journal continues at the next block.
+    fn settle(&self, last: &LastFrame) -> io::Result<()> {
+        let space = &mut self.writing.lock().space;
+        if let Some(start) = space.realigned() {
+            self.take_over(start, |place| self.journal.read(place))?;
+            space.take(start);
+            space.free(start);
+        }
+        self.journal.settle(last, space.end())
     }
 
     /// Random number made with this log.

@@ -1,16 +1,20 @@
-//! One group commit as bytes: a header, the rows of its entries one after the other, and its
+//! One group commit as bytes: a header, the rows of its entries one after the other, padding, and its
 //! contents: what the log remembers from then on, and where each row belongs.
 //!
 //! The header has a checksum of its own, and its lengths are used only after that was checked. The checksum depends on
 //! the journal's key, a random number that clients do not know, so no data of a client can look like a frame.
 
+use hostd_planted::{self as planted, Bug};
 use hostd_protocol::codec;
 use serde::{Deserialize, Serialize};
 
 use super::super::record::{CHECKSUM_BYTES, LogKey, Meta, Record, checksum, unseal};
 
-/// Frames begin at multiples of this, which a disk writes whole or not at all: no write touches
-/// what was acknowledged before.
+/// The unit in which the kernel writes a file. A power cut can damage all of a block that is being written, so each
+/// frame fills whole blocks: no write touches what was acknowledged before.
+pub(super) const BLOCK_BYTES: u64 = 4096;
+
+/// The format lets a frame begin at any multiple of this, and those of hostd 0.2 do.
 pub(super) const SECTOR_BYTES: u64 = 512;
 
 /// Position, number, length of the rows, length of the contents, checksum of the contents, and a
@@ -67,9 +71,24 @@ impl Frame {
 
     /// Adds the contents and makes room for the header.
     pub(crate) fn end(&mut self, meta: &Meta) {
-        let rows_end = self.bytes.len();
+        let shares = planted::active(Bug::ShareBlocks);
+        self.end_aligned(meta, if shares { SECTOR_BYTES } else { BLOCK_BYTES });
+    }
+
+    /// The same, with padding up to a multiple of `unit_bytes`.
+    pub(crate) fn end_aligned(&mut self, meta: &Meta, unit_bytes: u64) {
+        let used = self.bytes.len();
         let bytes = std::mem::take(&mut self.bytes);
         self.bytes = codec::append(&(meta, &self.steps), bytes);
+        // The padding counts as part of the rows, so that hostd 0.2 computes the same length, and finds the next frame.
+        let (unpadded, length) = (
+            self.bytes.len(),
+            self.bytes.len().next_multiple_of(unit_bytes as usize),
+        );
+        let rows_end = used + length - unpadded;
+        self.bytes.resize(length, 0);
+        self.bytes.copy_within(used..unpadded, rows_end);
+        self.bytes[used..rows_end].fill(0);
         let contents = checksum((meta.sequence, 0), &self.bytes[rows_end..]);
         let header = Header {
             position: 0,
@@ -79,8 +98,6 @@ impl Frame {
             contents,
         };
         header.write(&mut self.bytes);
-        let length = self.bytes.len().next_multiple_of(SECTOR_BYTES as usize);
-        self.bytes.resize(length, 0);
     }
 
     /// The finished frame, as it belongs at a position.

@@ -10,6 +10,8 @@
 //! But frames are written one at a time and each is synced before the next, so if any later frame is
 //! there, something was lost that had been acknowledged, and the log is refused. `log.mark` tells
 //! the same of the last frame. A damaged entry that nobody needs any more does no harm.
+//!
+//! No block that holds an acknowledged frame is written again before the frame's space is freed.
 
 mod frame;
 mod shelf;
@@ -51,9 +53,12 @@ pub(crate) struct Replayed {
     pub(crate) space: Space,
     /// The log's metadata; `None` if there is no frame.
     pub(crate) meta: Option<Meta>,
-    /// The last frame's position and bytes.
-    last: Option<(u64, Vec<u8>)>,
+    pub(crate) last: LastFrame,
 }
+
+/// The offset and the bytes of the last frame that was found, if there is one.
+#[derive(Debug)]
+pub(crate) struct LastFrame(Option<(u64, Vec<u8>)>);
 
 impl Journal {
     pub(crate) fn new(file: Box<dyn StorageBackend>, start: &Start) -> Self {
@@ -113,7 +118,16 @@ impl Journal {
         if planted::active(Bug::SkipSync) {
             return Ok(());
         }
-        self.file.sync_data()
+        self.sync(offset, bytes)
+    }
+
+    /// Syncs the newest frame, which has these `bytes`.
+    ///
+    /// After a failed sync, Linux keeps the pages in memory but counts them as written. The next start would find the
+    /// frame, and its sync would leave it out. So the frame is written again.
+    fn sync(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        let synced = self.file.sync_data();
+        synced.inspect_err(|_| drop(self.file.write(offset, bytes)))
     }
 
     /// Reads an entry's row. Decoding it verifies it.
@@ -131,7 +145,7 @@ impl Journal {
         let mut replayed = Replayed {
             space: Space::new(self.ring_bytes, from),
             meta: None,
-            last: None,
+            last: LastFrame(None),
         };
         let mut last = None;
         let mut damaged = BTreeSet::new();
@@ -168,10 +182,10 @@ impl Journal {
         if !damaged.is_empty() {
             check(&damaged, shelves)?;
         }
-        replayed.last = last.map(|(position, length)| {
-            let offset = (position % self.ring_bytes) as usize;
-            (position, ring[offset..offset + length as usize].to_vec())
-        });
+        replayed.last = LastFrame(last.map(|(position, length)| {
+            let offset = position % self.ring_bytes;
+            (offset, ring[offset as usize..][..length as usize].to_vec())
+        }));
         Ok(replayed)
     }
 
@@ -185,18 +199,17 @@ impl Journal {
 
     /// Makes sure that the frames that were found are on disk, and that the next start finds the same ones.
     ///
-    /// The last frame may have been read from the system's memory after its sync had failed or had
-    /// never begun, so it is written again. What is left of an interrupted frame behind it loses its
-    /// header.
-    pub(crate) fn settle(&self, replayed: &Replayed) -> io::Result<()> {
-        if let Some((position, bytes)) = &replayed.last {
-            self.file.write(position % self.ring_bytes, bytes)?;
-        }
-        let offset = replayed.space.end().position % self.ring_bytes;
+    /// The last frame may have been read from the system's memory. What is left of an interrupted frame at the `end`
+    /// loses its header.
+    pub(crate) fn settle(&self, last: &LastFrame, end: Boundary) -> io::Result<()> {
+        let offset = end.position % self.ring_bytes;
         if offset + SECTOR_BYTES <= self.file.len()? {
             self.file.write(offset, &[0; SECTOR_BYTES as usize])?;
         }
-        self.file.sync_data()
+        match &last.0 {
+            Some((offset, bytes)) => self.sync(*offset, bytes),
+            None => self.file.sync_data(),
+        }
     }
 }
 

@@ -7,6 +7,8 @@ use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
+use super::frame::BLOCK_BYTES;
+
 /// The ring is freed and prepared in parts. This is their number.
 const PARTS: u64 = 256;
 
@@ -54,7 +56,7 @@ impl Space {
 
     /// Where a frame of so many bytes is to be written. `None` while there is no room for it.
     ///
-    /// At least one sector stays free: see [`super::Journal::settle`].
+    /// At least one block stays free: see [`super::Journal::settle`].
     pub(crate) fn find(&self, length: u64) -> Option<u64> {
         let [end, lap] = self.next();
         let position = if end % self.ring_bytes + length > self.ring_bytes {
@@ -62,7 +64,22 @@ impl Space {
         } else {
             end
         };
-        (position + length < self.start + self.ring_bytes).then_some(position)
+        (position + length < self.limit()).then_some(position)
+    }
+
+    /// Where the block with the oldest frame comes round again.
+    fn limit(&self) -> u64 {
+        self.start - self.start % BLOCK_BYTES + self.ring_bytes
+    }
+
+    /// The next block, if the used space ends within a block that is in use. Only frames of hostd 0.2 leave it so.
+    pub(crate) fn realigned(&self) -> Option<Boundary> {
+        let position = self.end.position.next_multiple_of(BLOCK_BYTES);
+        let is_shared = position != self.end.position || position >= self.limit();
+        is_shared.then_some(Boundary {
+            position,
+            ..self.end
+        })
     }
 
     /// Whether a frame of so many bytes always fits once the ring is empty.
@@ -109,5 +126,5 @@ impl Space {
 
 /// How much of a ring is prepared at once.
 pub(super) fn part(ring_bytes: u64) -> u64 {
-    (ring_bytes / PARTS).max(super::frame::SECTOR_BYTES)
+    (ring_bytes / PARTS).max(BLOCK_BYTES)
 }
