@@ -264,6 +264,7 @@ impl PeerService {
         );
         Ok(SnapshotReceiver {
             raft: self.0.raft.clone(),
+            replica: Weak::clone(&self.0.replica),
             head,
             spool: Spool::create(&self.0.spool).map_err(|error| error.to_string())?,
         })
@@ -273,6 +274,7 @@ impl PeerService {
 /// A snapshot that is being received. Dropping this removes what was received.
 pub struct SnapshotReceiver {
     raft: Raft,
+    replica: Weak<ReplicaInner>,
     head: SnapshotHead,
     spool: Spool,
 }
@@ -295,16 +297,21 @@ impl SnapshotReceiver {
         self.spool.push(chunk)
     }
 
-    /// Installs the snapshot after its last chunk.
+    /// Installs the snapshot after its last chunk. The answer tells the leader that this node has everything up to the
+    /// snapshot's last entry on disk.
     pub async fn finish(self) -> SnapshotTell {
         let file = self.spool.finish().map_err(|error| error.to_string())?;
         let snapshot = Snapshot {
             meta: self.head.meta,
             snapshot: SnapshotData::Received(ReceivedSnapshot(file)),
         };
-        self.raft
-            .install_full_snapshot(self.head.vote, snapshot)
-            .await
-            .map_err(|error| error.to_string())
+        let answer = self.raft.install_full_snapshot(self.head.vote, snapshot);
+        let answer = answer.await.map_err(|error| error.to_string())?;
+        // openraft 0.10.0-alpha.37 answers at once if this node knows the snapshot's entries to be committed, although
+        // they may still wait for its disk. After a power cut, the node would lack entries that it has acknowledged.
+        let log = self.replica.upgrade().map(|replica| replica.log.clone());
+        let flushed = log.ok_or("the node is stopping")?.flush().await;
+        flushed.map_err(|error| error.to_string())?;
+        Ok(answer)
     }
 }

@@ -10,4 +10,5 @@ mod divergence;
 mod dry_run;
 mod quic;
 mod replace;
+mod snapshots;
 mod support;

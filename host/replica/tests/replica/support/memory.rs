@@ -72,7 +72,7 @@ impl Hub {
         self.0.lock().unwrap().cut.clear();
     }
 
-    fn service(&self, from: NodeId, to: NodeId) -> Option<PeerService> {
+    pub fn service(&self, from: NodeId, to: NodeId) -> Option<PeerService> {
         let ether = self.0.lock().unwrap();
         if ether.cut.contains(&(from, to)) {
             return None;

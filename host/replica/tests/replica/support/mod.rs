@@ -179,10 +179,20 @@ pub async fn open_by<T: Transport>(
     directory: &Path,
     transport: Arc<T>,
 ) -> Result<Replica, OpenError> {
+    Replica::open_with(config, parts(clocks, engine, directory, transport).await?).await
+}
+
+/// What a node in this directory is made of.
+pub async fn parts<T: Transport>(
+    clocks: &Clocks,
+    engine: Arc<Engine>,
+    directory: &Path,
+    transport: Arc<T>,
+) -> std::io::Result<ReplicaParts<T>> {
     log_to_stderr();
     let state = once_free(|| open_database(&directory.join("state.redb"), true, 1 << 20)).await?;
     let machine = Machine::open(engine, state).expect("the state opens");
-    let parts = ReplicaParts {
+    Ok(ReplicaParts {
         log: once_free(|| LogDisk::open(directory, true)).await?,
         machine,
         transport,
@@ -190,8 +200,7 @@ pub async fn open_by<T: Transport>(
         uptime: clocks.uptime(),
         entropy: Arc::new(random),
         room: Arc::new(|| None),
-    };
-    Replica::open_with(config, parts).await
+    })
 }
 
 /// Fills a buffer with bytes that differ each time. That is enough for tests.

@@ -1,0 +1,119 @@
+//! What the answer to a snapshot promises.
+
+use std::{
+    io,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use hostd_replica::{
+    Replica,
+    network::SnapshotHead,
+    types::{SnapshotMeta, StoredMembership, Vote, log_id},
+};
+use openraft::{EntryPayload, raft::AppendEntriesRequest};
+use redb::StorageBackend;
+
+use crate::support::{
+    Clocks,
+    cluster::{Cluster, address},
+    config, directory_of, engine, parts, soon, until,
+};
+
+/// A file whose syncs wait while the flag is set.
+#[derive(Debug)]
+struct Stalling(Box<dyn StorageBackend>, Arc<AtomicBool>);
+
+impl StorageBackend for Stalling {
+    fn len(&self) -> io::Result<u64> {
+        self.0.len()
+    }
+
+    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        self.0.read(offset, out)
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        self.0.set_len(len)
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        let deadline = soon().into_std();
+        while self.1.load(Ordering::SeqCst) && std::time::Instant::now() < deadline {
+            std::thread::sleep(Duration::from_millis(1));
+        }
+        self.0.sync_data()
+    }
+
+    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        self.0.write(offset, data)
+    }
+}
+
+#[tokio::test]
+async fn a_snapshot_of_known_entries_is_answered_once_they_are_on_disk() {
+    let cluster = Cluster::new();
+    let directory = directory_of(cluster.root.path(), 2);
+    let transport = Arc::new(cluster.hub.transport(2, &address(2)));
+    let mut parts = parts(&Clocks::new(), engine(), &directory, transport)
+        .await
+        .unwrap();
+    let stalls = Arc::new(AtomicBool::new(false));
+    parts.log.journal = Box::new(Stalling(parts.log.journal, Arc::clone(&stalls)));
+    let follower = Replica::open_with(config(2, &address(2), &directory), parts)
+        .await
+        .unwrap();
+
+    // The test is the leader. Each entry that it sends is committed already.
+    let service = cluster.hub.service(1, 2).unwrap();
+    let mut leader = service.hello().unwrap();
+    leader.node = 1;
+    let vote = Vote::new_committed(1, 1);
+    let append = |index: u64| {
+        let (service, leader) = (service.clone(), leader.clone());
+        let request = AppendEntriesRequest {
+            vote,
+            prev_log_id: index.checked_sub(1).map(|before| log_id(1, before)),
+            entries: vec![openraft::Entry {
+                log_id: log_id(1, index),
+                payload: EntryPayload::Blank,
+            }],
+            leader_commit: Some(log_id(1, index)),
+        };
+        tokio::spawn(async move { service.append(&leader, request).await })
+    };
+    append(0).await.unwrap().unwrap();
+    stalls.store(true, Ordering::SeqCst);
+    let appended = append(1);
+    until("the entry is applied", async || {
+        follower.applied_index() == 1
+    })
+    .await;
+
+    let head = SnapshotHead {
+        group: 0,
+        vote,
+        meta: SnapshotMeta {
+            last_log_id: Some(log_id(1, 1)),
+            last_membership: StoredMembership::default(),
+        },
+    };
+    let receiver = service.receive_snapshot(&leader, head).await.unwrap();
+    let answer = tokio::spawn(receiver.finish());
+    // Raft and this test share a thread, so Raft has seen the snapshot when it has applied two more entries.
+    for index in 2..4 {
+        append(index);
+        until("a later entry is applied", async || {
+            follower.applied_index() == index
+        })
+        .await;
+    }
+    let is_early = answer.is_finished();
+    assert!(!appended.is_finished());
+    stalls.store(false, Ordering::SeqCst);
+    assert!(!is_early, "the snapshot was answered before the sync");
+    assert_eq!(answer.await.unwrap().unwrap().vote, vote);
+}
