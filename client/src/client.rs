@@ -498,22 +498,30 @@ impl Client {
 
     async fn write_in_session(&self, call: Call, deadline: Instant) -> Result<Reply, CallError> {
         let mut request = Request::Call(call);
+        let mut ticket = self.ticket(deadline).await?;
         loop {
-            let ticket = self.ticket(deadline).await?;
             if let Request::Call(call) = &mut request {
                 call.once = Some(ticket.once());
             }
             let outcome = self.send(&mut request, Plan::WRITE, deadline).await;
-            let expired =
-                matches!(&outcome.answer, Err(error) if error.code() == "session_expired");
-            if expired {
-                self.inner.sessions.expire(ticket.session());
-                if outcome.sends == 1 {
-                    // It was sent once and refused, so it certainly did not run.
-                    continue;
+            match outcome.answer.as_ref().map_err(CallError::code) {
+                Err("session_expired") => {
+                    self.inner.sessions.expire(ticket.session());
+                    // Only if it was sent once and refused, it certainly did not run.
+                    if outcome.sends > 1 {
+                        return reply(outcome);
+                    }
                 }
+                // The cluster's window is narrower than this client's. No attempt has run.
+                Err("session_full") => match timeout_at(deadline, ticket.move_up()).await {
+                    Ok(true) => continue,
+                    Ok(false) => {}
+                    Err(_) => return reply(outcome),
+                },
+                _ => return reply(outcome),
             }
-            return reply(outcome);
+            drop(ticket);
+            ticket = self.ticket(deadline).await?;
         }
     }
 

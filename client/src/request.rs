@@ -275,6 +275,11 @@ impl Attempts<'_> {
         error: CallError,
     ) -> Option<Result<Response, CallError>> {
         let CallError::Failed(Failure { code, leader, .. }) = &error else {
+            // The cluster does not remember this refusal, so an earlier attempt may still run once there is room.
+            if error.code() == "session_full" && self.is_open() {
+                let unknown = self.timed_out(self.begun.elapsed(), true);
+                return self.pending.is_empty().then_some(Err(unknown));
+            }
             return Some(Err(error));
         };
         if self.plan.compiles && error.is_still_compiling() {

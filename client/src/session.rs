@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 /// Writes of a session that may be unanswered at the same time, counted from the oldest. This is half of the cluster's
-/// limit, because the cluster may not know the newest acknowledgement yet.
+/// default limit. If an admin sets a lower one, writes are refused and wait: see [`Ticket::move_up`].
 const WINDOW: u64 = 2_048;
 
 /// The session of a client: opened when needed, replaced when it has expired.
@@ -137,13 +137,14 @@ impl Session {
         }
         let position = usize::try_from(sequence - window.oldest).expect("within the window");
         window.answered[position] = true;
-        let full = window.answered.len() as u64 >= WINDOW;
+        let oldest = window.oldest;
         while window.answered.front() == Some(&true) {
             window.answered.pop_front();
             window.oldest += 1;
         }
+        let has_advanced = window.oldest > oldest;
         drop(window);
-        if full {
+        if has_advanced {
             self.advanced.notify_waiters();
         }
     }
@@ -164,6 +165,24 @@ impl Ticket {
             session: self.session.number,
             sequence: self.sequence,
             acknowledged: self.acknowledged,
+        }
+    }
+
+    /// Waits until at most half of the writes before this one are still unacknowledged, and acknowledges the others. So
+    /// a write fits into any window after a few attempts. Returns `false` at once if it was the oldest already.
+    pub(crate) async fn move_up(&mut self) -> bool {
+        let before = self.sequence - self.acknowledged - 1;
+        if before == 0 {
+            return false;
+        }
+        loop {
+            let advanced = self.session.advanced.notified();
+            let oldest = self.session.window.lock().oldest;
+            if self.sequence - oldest <= before / 2 {
+                self.acknowledged = oldest - 1;
+                return true;
+            }
+            advanced.await;
         }
     }
 

@@ -295,6 +295,40 @@ async fn an_expired_session_is_replaced_if_the_call_cannot_have_run() {
 }
 
 #[tokio::test]
+async fn writes_wait_for_room_in_a_narrow_session_window() {
+    let world = World::new(1).await;
+    let builder = world.builder(&[1]).patience(WITHIN).timeout(WITHIN);
+    let client = builder.connect().await.unwrap();
+    let mut tickets = HashSet::new();
+    for window in [1, 7, 4_096] {
+        world.cluster.state().window = Some(window);
+        let calls = (0..50).map(|_| client.call("ticket", NONE));
+        let replies = futures_util::future::join_all(calls).await;
+        tickets.extend(replies.into_iter().map(|reply| integer(reply.unwrap())));
+    }
+    assert_eq!((tickets.len(), world.cluster.state().tickets), (150, 150));
+}
+
+#[tokio::test]
+async fn a_full_session_says_nothing_of_an_attempt_without_an_answer() {
+    let world = World::new(2).await;
+    let client = world.client(&[1, 2]).await;
+    client.prepare().await.unwrap();
+    world.cluster.state().window = Some(0);
+    // The first attempt is held up, and could run once the window is wider again.
+    world.node(1).seen.stuck.store(true, Ordering::Relaxed);
+    let options = CallOptions {
+        timeout: Some(Duration::from_secs(2)),
+        ..CallOptions::default()
+    };
+    let error = client
+        .call_with("ticket", NONE, &options)
+        .await
+        .unwrap_err();
+    assert_eq!(error.code(), "timeout");
+}
+
+#[tokio::test]
 async fn a_change_of_members_is_not_sent_twice() {
     let world = World::new(2).await;
     let patience = Duration::from_millis(20);

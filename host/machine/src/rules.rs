@@ -57,3 +57,6 @@ pub const RULES_DATABASES: u32 = 11;
 
 /// The first rules by which a trap costs all fuel if the engine does not know how much was used.
 pub(crate) const RULES_TRAP_FUEL: u32 = 10;
+
+/// From these rules on, a transaction begins only if its session lets all of its calls run.
+pub(crate) const RULES_WHOLE_TRANSACTIONS: u32 = 12;

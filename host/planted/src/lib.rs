@@ -113,6 +113,10 @@ pub enum Bug {
     ReadPipelineEnd,
     /// A transaction is logged in two pieces.
     SplitTransaction,
+    /// A transaction begins although its session has room for only some of its calls.
+    CutTransaction,
+    /// A node that has repeated a call reports its expired session as if the call had been sent once.
+    HideRepeat,
     /// A transaction runs although a key that it depends on was changed.
     OverlookChanges,
     /// A client that follows a stream is sent the records again that it had read before the watch began.
@@ -153,7 +157,7 @@ pub enum Bug {
 
 impl Bug {
     /// Every bug with its name on the command line.
-    pub const ALL: [(Bug, &'static str); 69] = [
+    pub const ALL: [(Bug, &'static str); 71] = [
         (Bug::AckBeforeFsync, "ack-before-fsync"),
         (Bug::SkipSync, "skip-sync"),
         (Bug::ReuseJournal, "reuse-journal"),
@@ -205,6 +209,8 @@ impl Bug {
         (Bug::RepeatRun, "repeat-run"),
         (Bug::ReadPipelineEnd, "read-pipeline-end"),
         (Bug::SplitTransaction, "split-transaction"),
+        (Bug::CutTransaction, "cut-transaction"),
+        (Bug::HideRepeat, "hide-repeat"),
         (Bug::OverlookChanges, "overlook-changes"),
         (Bug::FollowRepeats, "follow-repeats"),
         (Bug::ResumeTooEarly, "resume-too-early"),

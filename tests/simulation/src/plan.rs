@@ -166,6 +166,7 @@ const LATER: &[&dyn Fault] = &[
     &faults::network::FarRegions,
     &operations::LargeWrite,
     &faults::GarbledBlocks,
+    &operations::SessionLimits,
 ];
 
 /// The events of each later kind are numbered from a multiple of this.

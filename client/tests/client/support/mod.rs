@@ -179,6 +179,8 @@ pub struct State {
     next_session: u64,
     /// The number of calls that were recognised as repeated.
     pub repeated: usize,
+    /// The limit `session_window`, if it is not the default.
+    pub window: Option<u64>,
     /// Text that is used wherever plugins or clients can choose one. Empty unless a test sets it.
     pub chosen: String,
 }
@@ -244,7 +246,10 @@ impl State {
                     self.repeated += 1;
                     return outcome.clone();
                 }
-                assert!(found.outcomes.len() < 4_096, "session_full");
+                let window = self.window.unwrap_or(4_096);
+                if found.outcomes.len() as u64 >= window || sequence - kept > window {
+                    return reject(RejectionCode::SessionFull);
+                }
                 let outcome = self.run(call);
                 let session = self.sessions.get_mut(session).unwrap();
                 session.outcomes.insert(*sequence, outcome.clone());

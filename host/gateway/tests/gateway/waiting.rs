@@ -10,7 +10,8 @@ use futures_util::stream::{self, BoxStream};
 use hostd_gateway::{Caller, Gateway, Limits, Require, Service};
 use hostd_protocol::{
     Access, Call, CallError, Change, ChangeEvent, Changed, CommandDescription, Failure,
-    FailureCode, Once, Reply, Request, Response, Revision, Watch, WatchItem,
+    FailureCode, Once, Rejection, RejectionCode, Reply, Request, Response, Revision, Watch,
+    WatchItem,
 };
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
@@ -37,6 +38,9 @@ struct State {
     attempts: usize,
     /// The next so many replies are lost, although the calls have run.
     lost: usize,
+    /// A session is forgotten after so many calls in it.
+    session_calls_max: Option<usize>,
+    session_calls: BTreeMap<u64, usize>,
 }
 
 impl State {
@@ -118,6 +122,11 @@ impl Service for Lists {
                 Some(Once::Session {
                     session, sequence, ..
                 }) => {
+                    let calls = state.session_calls.entry(*session).or_default();
+                    if state.session_calls_max == Some(*calls) {
+                        return Err(Rejection::new(RejectionCode::SessionExpired, "").into());
+                    }
+                    *calls += 1;
                     let number = (*session, *sequence);
                     let reply = match state.ran.get(&number) {
                         Some(reply) => reply.clone(),
@@ -316,6 +325,20 @@ async fn a_pop_whose_reply_was_lost_is_not_done_again() {
     assert!(pusher.line().await.starts_with("-ERR timeout"));
     assert_eq!(client.popped().await, "c");
     assert_eq!(world.lists.state(|state| state.sessions), 1);
+}
+
+#[tokio::test]
+async fn a_pop_in_a_forgotten_session_is_repeated_only_if_it_cannot_have_run() {
+    let world = World::new().await;
+    world.push("jobs a b c d").await;
+    world.lists.state(|state| state.session_calls_max = Some(2));
+    let mut client = world.client("BLPOP jobs 0").await;
+    assert_eq!(client.popped().await, "a");
+    world.lists.state(|state| state.lost = 1);
+    client.send("BLPOP jobs 0").await;
+    assert!(client.line().await.starts_with("-ERR timeout"));
+    client.send("BLPOP jobs 0").await;
+    assert_eq!(client.popped().await, "c");
 }
 
 #[tokio::test]

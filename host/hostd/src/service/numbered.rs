@@ -68,7 +68,8 @@ impl Service {
         let mut parts: Vec<_> = parts.collect::<Option<_>>()?;
         let last = parts.iter().rposition(|part| *part == Part::Logged)?;
         parts[last + 1..].fill(Part::ReadAfter);
-        // The window never changes once the cluster is founded, so no run is cut off by it.
+        // An admin may narrow the window before the run is applied. Then a transaction does not begin, and the rest of a
+        // pipeline does not run. Both are tried again.
         let logged = parts.iter().filter(|part| **part == Part::Logged).count();
         let fits = view.cluster().is_some() && logged as u64 <= view.limits().session_window;
         fits.then_some((principal, parts))
@@ -101,6 +102,14 @@ impl Service {
             tracing::debug!(has_run, "writes without an answer were probed");
         } else if ended.iter().any(has_no_session) {
             return None;
+        } else {
+            for ended in &mut ended {
+                if let Ok(Err(rejection)) = ended
+                    && rejection.code == RejectionCode::SessionFull
+                {
+                    rejection.code = RejectionCode::Busy;
+                }
+            }
         }
         self.sessions.put_back(principal, session);
         Some(ended)

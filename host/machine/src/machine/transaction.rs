@@ -12,6 +12,7 @@ use crate::Fault;
 use crate::databases::Database;
 use crate::moment::Moment;
 use crate::policy::{self, Action};
+use crate::rules::RULES_WHOLE_TRANSACTIONS;
 use crate::sandbox::{Event, busy};
 use crate::state::State;
 use crate::store::space_prefix;
@@ -48,6 +49,20 @@ impl Machine {
             if let Err(rejection) = may_run(&self.state, command) {
                 return Ok(Err(rejection));
             }
+        }
+        let numbers = behind.iter().filter_map(|command| match command {
+            Command::Call { once, .. } => once.as_ref(),
+            _ => None,
+        });
+        if self.rules() >= RULES_WHOLE_TRANSACTIONS
+            && !planted::active(Bug::CutTransaction)
+            && self
+                .state
+                .sessions
+                .admits_only_some(numbers, &self.state.limits)
+        {
+            let message = "the session has no room for all commands of the transaction; try again";
+            return Ok(Err(Rejection::new(RejectionCode::Busy, message)));
         }
         if !seen.is_empty()
             && let Err(rejection) = self.fire_due_timers(moment, events)?

@@ -69,9 +69,11 @@ impl Sessions {
         if sequence <= session.acknowledged {
             return Err(forgotten());
         }
-        if session.ran.len() as u64 >= limits.session_window
-            || sequence - session.acknowledged > limits.session_window
-        {
+        if !fits(
+            session.ran.len() as u64,
+            sequence - session.acknowledged,
+            limits,
+        ) {
             return Err(Rejection::new(
                 RejectionCode::SessionFull,
                 format!(
@@ -81,6 +83,45 @@ impl Sessions {
             ));
         }
         Ok(Admission::Run)
+    }
+
+    /// Whether [`Sessions::admit`] would let only some of these commands run. Their numbers rise, and each has the same
+    /// session and acknowledgement, as those of a transaction do.
+    pub(crate) fn admits_only_some<'a>(
+        &self,
+        commands: impl Iterator<Item = &'a Once>,
+        limits: &Limits,
+    ) -> bool {
+        let (mut admitted, mut refused) = (0, 0);
+        let mut kept = None;
+        for once in commands {
+            let Once::Session {
+                session,
+                sequence,
+                acknowledged,
+            } = once
+            else {
+                continue;
+            };
+            let Some(session) = self.open.get(session) else {
+                continue;
+            };
+            let acknowledged = session.acknowledged.max(*acknowledged);
+            let kept = *kept.get_or_insert_with(|| {
+                session
+                    .ran
+                    .keys()
+                    .filter(|ran| **ran > acknowledged)
+                    .count() as u64
+            });
+            let is_new = *sequence > acknowledged && !session.ran.contains_key(sequence);
+            if is_new && fits(kept + admitted, sequence - acknowledged, limits) {
+                admitted += 1;
+            } else {
+                refused += 1;
+            }
+        }
+        admitted > 0 && refused > 0
     }
 
     fn admit_key(
@@ -133,6 +174,11 @@ impl Ran {
             .map(Admission::Replay)
             .ok_or_else(forgotten)
     }
+}
+
+/// Whether a session that has `kept` outcomes takes a command that is so far `ahead` of the acknowledged ones.
+fn fits(kept: u64, ahead: u64, limits: &Limits) -> bool {
+    kept < limits.session_window && ahead <= limits.session_window
 }
 
 fn forgotten() -> Rejection {

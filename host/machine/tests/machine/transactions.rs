@@ -1,6 +1,6 @@
 //! Transactions: either all calls of a group run, or none of them does.
 
-use crate::common::{Log, Rig, call, code, component, hostile, integer, rig_with};
+use crate::common::{Log, Rig, call, call_once, code, component, hostile, integer, rig_with};
 use hostd_protocol::{
     Batch, Command, Entry, Limits, Outcome, PluginChange, PolicyChange, RejectionCode, Reply,
     SeenKey,
@@ -278,4 +278,46 @@ fn a_transaction_begins_with_room_for_what_it_writes() {
     rig.checkpoint(5_000_000);
     let outcomes = together(&mut rig, 6_000_000, vec![], &["kv.incr a", "kv.incr b"]);
     assert!(outcomes.iter().all(Result::is_ok), "{outcomes:?}");
+}
+
+#[test]
+fn a_session_lets_all_calls_of_a_transaction_run_or_none() {
+    // The rules, the session's window, whether the first number is used up, and how many of the two calls run.
+    for (rules, session_window, is_used, expected) in [
+        (12, 2, false, 2),
+        (12, 1, false, 0),
+        (12, 2, true, 0),
+        (11, 1, false, 1),
+    ] {
+        let limits = Limits {
+            session_window,
+            ..Limits::default()
+        };
+        let mut rig = Rig::new();
+        rig.follow(&Log::with_limits(vec![component("plugins/kv")], limits).with_rules(rules));
+        let principal = "test".to_owned();
+        let session = integer(&rig.command(2_000_000, Command::OpenSession { principal })) as u64;
+        if is_used {
+            rig.command(3_000_000, call_once("nothing", session, 1))
+                .unwrap_err();
+        }
+        let begin = Command::Transaction {
+            principal: "test".into(),
+            calls: 2,
+            seen: vec![],
+        };
+        let calls = [1, 2].map(|sequence| call_once("kv.incr a", session, sequence));
+        let outcomes = rig
+            .apply(&Entry::Batch(Batch {
+                time: 4_000_000,
+                seed: [9; 16],
+                commands: [begin].into_iter().chain(calls).collect(),
+            }))
+            .outcomes;
+        let ran = integer(&rig.call(5_000_000, "kv.incrby a 0"));
+        assert_eq!(ran, expected, "{outcomes:?}");
+        if expected == 0 {
+            assert_eq!(code(&outcomes[0]), &RejectionCode::Busy);
+        }
+    }
 }

@@ -1,10 +1,13 @@
 //! Sends commands through the log and waits for their outcomes.
 
-use std::time::Duration;
+use std::{
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
+};
 
 use futures_util::future::BoxFuture;
 use hostd_planted::{self as planted, Bug};
-use hostd_protocol::{Command, Failure, FailureCode, Outcome, PluginChange};
+use hostd_protocol::{Command, Failure, FailureCode, Outcome, PluginChange, RejectionCode};
 use hostd_quic::transfer_time;
 use tokio::time::{Instant, timeout_at};
 
@@ -76,18 +79,27 @@ impl Replica {
                 _ => commands,
             };
             let deadline = deadline + transfer_time(commands.iter().map(payload_bytes).sum());
+            let may_have_run = AtomicBool::new(false);
             let attempt = || async {
-                match self.other_leader()? {
+                let ended = match self.other_leader()? {
                     None => self.run_here(commands, deadline).await,
                     // Boxed because it is large, and most calls do not need it.
                     Some(leader) => Box::pin(self.pass_on(leader, commands, deadline)).await,
+                };
+                if ended.as_ref().is_err_and(|refusal| !refusal.untouched) {
+                    may_have_run.store(true, Ordering::Relaxed);
                 }
+                ended
             };
             match self.attempts(deadline, repeatable, attempt).await {
                 Ok(outcomes) => {
                     let failed = |refusal: Refusal| self.with_leader(refusal.failure);
                     let outcomes = outcomes.into_iter();
-                    outcomes.map(|outcome| outcome.map_err(failed)).collect()
+                    let outcomes = outcomes.map(|outcome| outcome.map_err(failed));
+                    if may_have_run.load(Ordering::Relaxed) && !planted::active(Bug::HideRepeat) {
+                        return outcomes.map(|outcome| of_repeat(outcome?)).collect();
+                    }
+                    outcomes.collect()
                 }
                 Err(failure) => vec![Err(failure); commands.len()],
             }
@@ -192,5 +204,20 @@ fn payload_bytes(command: &Command) -> usize {
             ..
         } => bytes.len(),
         _ => 0,
+    }
+}
+
+/// The result of a command that was proposed again after an attempt of unknown outcome. If its session refuses it, that
+/// says nothing of the earlier attempt. A caller that has sent it once would take the refusal as proof that it has not run.
+fn of_repeat(outcome: Outcome) -> Result<Outcome, Failure> {
+    use RejectionCode::{SessionExpired, SessionFull};
+    match outcome {
+        Err(rejection) if matches!(rejection.code, SessionExpired | SessionFull) => {
+            Err(Failure::new(
+                FailureCode::Timeout,
+                "the leader was lost, and the command's session has expired or is full; its outcome is unknown",
+            ))
+        }
+        outcome => Ok(outcome),
     }
 }

@@ -4,6 +4,7 @@ mod clocks;
 mod full_disk;
 mod links;
 mod partitions;
+mod sessions;
 mod slow_disks;
 
 use std::ops::Range;

@@ -163,6 +163,7 @@ impl Answer {
     /// The result of a failed call, as the client library documents it.
     fn of(error: &CallError) -> Self {
         match error {
+            _ if matches!(error.code(), "session_expired" | "reply_forgotten") => Self::Unknown,
             CallError::Rejected(rejection) => Self::Rejected(rejection.code.as_str().to_owned()),
             CallError::Failed(failure) => match failure.code {
                 FailureCode::Timeout | FailureCode::NoQuorum | FailureCode::Fault => Self::Unknown,
@@ -266,14 +267,21 @@ impl Load {
             }
         }
         let rules = plan.events.iter().any(|event| event.what == policy::NAME);
-        if !rules && Chance::new(plan.seed, "pipelines").percent(PIPELINES_PERCENT) {
+        // Only pipelines and transactions have several writes in a session at once.
+        let limits = plan
+            .events
+            .iter()
+            .any(|event| event.what == "session-limits");
+        if !rules && (limits || Chance::new(plan.seed, "pipelines").percent(PIPELINES_PERCENT)) {
             let ports = world.net.local.clone();
             let pipelines: Arc<dyn Workload> = Arc::new(pipelines::Pipelines::new(ports));
             load.workloads.push(Arc::clone(&pipelines));
             load.client(CLIENTS + 7, Arc::clone(&pipelines), pause_ms, world);
             load.client(CLIENTS + 8, pipelines, pause_ms, world);
         }
-        if !rules && Chance::new(plan.seed, "transactions").percent(TRANSACTIONS_PERCENT) {
+        if !rules
+            && (limits || Chance::new(plan.seed, "transactions").percent(TRANSACTIONS_PERCENT))
+        {
             let ports = world.net.local.clone();
             let transactions: Arc<dyn Workload> = Arc::new(transactions::Transactions::new(ports));
             load.workloads.push(Arc::clone(&transactions));

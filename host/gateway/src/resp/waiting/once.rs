@@ -25,9 +25,6 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// A session that was not used for so long is not used again. The cluster may have forgotten it.
 const IDLE_MAX: Duration = Duration::from_mins(5);
 
-/// The cluster keeps every session for at least this long after its last call.
-const FORGOTTEN_AFTER_MIN: Duration = Duration::from_secs(1);
-
 /// The sessions that no call uses at present, by identity. The last is the one that was used last.
 #[derive(Debug, Default)]
 pub(crate) struct Sessions(Mutex<HashMap<Arc<str>, VecDeque<Session>>>);
@@ -53,7 +50,7 @@ impl Sessions {
     /// Makes a call, and repeats it until its outcome is known.
     ///
     /// # Errors
-    /// `timeout` and `session_expired` if the outcome is unknown.
+    /// `timeout` if the outcome is unknown.
     pub(crate) async fn call<S: Service>(
         &self,
         service: &S,
@@ -62,12 +59,11 @@ impl Sessions {
     ) -> Result<Reply, CallError> {
         loop {
             let mut taken = self.take(service, caller).await?;
-            let begun = Instant::now();
             let call = Call {
                 once: Some(taken.once.clone()),
                 ..call.clone()
             };
-            let ended = repeat(service, caller, &call, begun + KNOWN_WITHIN).await;
+            let ended = repeat(service, caller, &call, Instant::now() + KNOWN_WITHIN).await;
             let has_expired = matches!(&ended, Err(CallError::Rejected(rejection))
                 if rejection.code == RejectionCode::SessionExpired);
             if !has_expired {
@@ -75,10 +71,10 @@ impl Sessions {
             }
             let session = taken.session.take();
             let is_new = session.is_none_or(|session| session.sequence == 1);
-            if is_new || begun.elapsed() > FORGOTTEN_AFTER_MIN {
+            if is_new {
                 return ended;
             }
-            // It had expired before this call, which has not run therefore.
+            // No attempt has an unknown outcome, so the call has not run.
         }
     }
 
@@ -142,11 +138,17 @@ async fn repeat<S: Service>(
     until: Instant,
 ) -> Result<Reply, CallError> {
     // A later attempt that had no effect says nothing about an earlier one.
-    let mut unknown = None;
+    let mut unknown: Option<Failure> = None;
     loop {
         let ended = service.handle(caller, Request::Call(call.clone())).await;
         let failure = match ended {
             Err(CallError::Failed(failure)) => failure,
+            // The cluster may forget a session at any time, to make room for others.
+            Err(CallError::Rejected(rejection))
+                if rejection.code == RejectionCode::SessionExpired =>
+            {
+                return Err(unknown.map_or(rejection.into(), CallError::from));
+            }
             ended => return ended.and_then(answer::reply),
         };
         if failure.code == FailureCode::Timeout {
