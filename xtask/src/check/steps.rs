@@ -40,9 +40,9 @@ const SHORT_STORIES: &[&str] = &[
     "formation::",
     "http::exchanges::",
     "links::",
-    "membership::",
     "partitions::a_leader_cut_off_by_proxies",
-    "resp_commands::",
+    "resp_commands::pipelining_read_your_writes",
+    "resp_commands::writes_work_through_each_node",
     "restarts::",
     "retries::",
 ];
