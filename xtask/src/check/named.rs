@@ -1,6 +1,7 @@
 //! `cargo xtask test NAME`: finds tests by their name, builds only what they need, and runs them.
 
 use std::collections::BTreeSet;
+use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
@@ -10,6 +11,12 @@ use serde_json::Value;
 use super::steps::{LONG, SHORT};
 use crate::build::Build;
 use crate::run;
+
+/// What a test program prints that has no test with the name. Dozens of them would hide the result.
+const NO_TESTS: [&str; 2] = [
+    "running 0 tests",
+    "test result: ok. 0 passed; 0 failed; 0 ignored;",
+];
 
 /// A library, program or file of tests of the workspace.
 pub(super) struct Target {
@@ -30,19 +37,23 @@ pub(super) fn run(name: &str, build: Build, arguments: &[String]) -> Result<()> 
         return not_found(name);
     }
     build.all(&flags)?;
-    let cargo = || {
-        let mut cargo = build.cargo("test", &flags);
-        cargo.args(["--no-fail-fast", "--"]).args(filter);
-        cargo.args(arguments);
-        cargo
-    };
-    let listed = cargo().arg("--list").stderr(Stdio::inherit()).output()?;
-    ensure!(listed.status.success(), "the tests cannot be listed");
-    let listed = String::from_utf8_lossy(&listed.stdout);
-    if !listed.lines().any(|line| line.ends_with(": test")) {
-        return not_found(name);
+    run::run(build.cargo("test", &flags).arg("--no-run"))?;
+    let mut cargo = build.cargo("test", &flags);
+    cargo.args(["--quiet", "--no-fail-fast", "--", "--format=pretty"]);
+    cargo.args(filter).args(arguments).stdout(Stdio::piped());
+    eprintln!("$ {}", run::as_typed(&cargo));
+    let mut cargo = cargo.spawn().context("cargo does not start")?;
+    let output = BufReader::new(cargo.stdout.take().context("it is piped")?);
+    let mut has_run = false;
+    for line in output.split(b'\n') {
+        let line = String::from_utf8_lossy(&line?).into_owned();
+        if !line.is_empty() && !NO_TESTS.iter().any(|start| line.starts_with(start)) {
+            has_run = true;
+            println!("{line}");
+        }
     }
-    run::run(&mut cargo())
+    ensure!(cargo.wait()?.success(), "a test has failed");
+    if has_run { Ok(()) } else { not_found(name) }
 }
 
 fn not_found(name: &str) -> Result<()> {
