@@ -31,6 +31,7 @@ macro_rules! tools {
 
 tools! {
     CARGO_DENY: "cargo-deny", "cargo deny --version", "cargo install --locked cargo-deny";
+    CHROMIUM: "Chromium", "command -v chromium", "apt-get install chromium";
     CLANG: "clang-19 for WebAssembly",
         "command -v clang-19 && command -v wasm-ld-19 && test -e /usr/lib/wasm32-wasi/libc.a",
         "apt-get install clang-19 lld-19 wasi-libc";

@@ -91,6 +91,19 @@ fn changes_of_the_membership_are_repeated_until_they_succeed() {
 }
 
 #[test]
+fn a_healthy_cluster_keeps_its_leader_on_slow_and_long_links() {
+    let flags = [
+        "--seed",
+        "1",
+        "--only",
+        "slow-links,far-regions,large-write",
+    ];
+    assert_eq!(one(&flags)["violation"], Value::Null);
+    let planted = one(&[&flags[..], &["--plant", "one-heartbeat"]].concat());
+    assert_eq!(planted["check"], "stable leader");
+}
+
+#[test]
 fn a_planted_bug_is_found_and_reduced_to_the_necessary_events() {
     let output = Command::new(env!("CARGO_BIN_EXE_hostd-sim"))
         .args(["run", "--seed", "1", "--iterations", "20"])

@@ -1,7 +1,7 @@
 //! The dashboard and `EventSource` in a real browser.
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Cluster, PATIENCE};
+use cluster_tests::{Cluster, PATIENCE, Tool, has};
 
 use crate::live_plugins::{file_ok, fixture};
 use crate::support::browser::Browser;
@@ -22,7 +22,7 @@ const MIRROR: &str = "
     }";
 
 fn page(cluster: &Cluster, program: std::path::PathBuf) -> Result<Browser> {
-    let mut browser = Browser::open(program, &format!("http://{}/", cluster.address(1)?))?;
+    let mut browser = Browser::open(&format!("http://{}/", cluster.address(1)?))?;
     browser.run(MIRROR)?;
     Ok(browser)
 }
@@ -31,9 +31,9 @@ fn page(cluster: &Cluster, program: std::path::PathBuf) -> Result<Browser> {
 fn a_user_logs_in_to_the_dashboard() {
     // A double cannot hold this number.
     const NODE: u64 = (1 << 53) + 1;
-    let Some(program) = Browser::find() else {
+    if !has(&[Tool::CHROMIUM]) {
         return;
-    };
+    }
     story(0, |cluster| {
         cluster.start(cluster.launch(NODE)?)?;
         let hostctl = cluster.hostctl();
@@ -42,7 +42,7 @@ fn a_user_logs_in_to_the_dashboard() {
         hostctl.ok(["policy", "allow", "ann", "admin"])?;
         // The browser sends these only in answer to a challenge that it understands, as it does with its dialog.
         let url = format!("http://ann:{secret}@{}/", cluster.address(NODE)?);
-        let mut browser = Browser::open(program, &url)?;
+        let mut browser = Browser::open(&url)?;
         browser.wait("document.querySelectorAll('#commands td').length > 0")?;
         let text = browser.run("document.body.innerText")?.to_string();
         ensure!(text.contains(&format!("node {NODE}")), "{text}");
@@ -52,11 +52,11 @@ fn a_user_logs_in_to_the_dashboard() {
 
 #[test]
 fn an_event_source_outlasts_a_lost_majority_and_a_restart() {
-    let Some(program) = Browser::find() else {
+    if !has(&[Tool::CHROMIUM]) {
         return;
-    };
+    }
     story(2, |cluster| {
-        let mut browser = page(cluster, program)?;
+        let mut browser = page(cluster)?;
         browser.run("var kv = mirror('/v1/watch/kv?present=true')")?;
         browser.wait("kv.synced == 1")?;
         cluster.node(2)?.kill()?;
@@ -81,9 +81,9 @@ fn an_event_source_outlasts_a_lost_majority_and_a_restart() {
 
 #[test]
 fn an_event_source_is_told_of_a_gap_once_and_goes_on() {
-    let Some(program) = Browser::find() else {
+    if !has(&[Tool::CHROMIUM]) {
         return;
-    };
+    }
     story(0, |cluster| {
         let mut launch = cluster.launch(1)?;
         launch.flags = vec!["--watch-history".into(), "64KiB".into()];
@@ -91,7 +91,7 @@ fn an_event_source_is_told_of_a_gap_once_and_goes_on() {
         let hostctl = cluster.hostctl();
         file_ok(cluster, "install", &fixture("tenants")?)?;
         hostctl.call(&["set", "old", "1"])?;
-        let mut browser = page(cluster, program)?;
+        let mut browser = page(cluster)?;
         browser.run("var kv = mirror('/v1/watch/kv?present=true')")?;
         browser.run("var tenants = mirror('/v1/watch/tenants?topics=')")?;
         browser.wait("kv.keys.old == '1' && tenants.source.readyState == EventSource.OPEN")?;

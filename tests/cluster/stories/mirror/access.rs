@@ -47,7 +47,7 @@ fn can_run(words: &[String]) -> bool {
         .output();
     let can = tried.is_ok_and(|tried| tried.status.success());
     if !can {
-        eprintln!("skipped: {} needs root", words[0]);
+        cluster_tests::skip(&format!("{} needs root", words[0]));
     }
     can
 }

@@ -2,7 +2,6 @@
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::unix::fs::MetadataExt as _;
-use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 
@@ -34,28 +33,15 @@ pub(crate) struct Browser {
 }
 
 impl Browser {
-    /// The program, or `None` after saying that the test is skipped.
-    pub(crate) fn find() -> Option<PathBuf> {
-        let path = std::env::var_os("PATH").unwrap_or_default();
-        let names = ["chromium", "chromium-browser", "google-chrome"];
-        let found = std::env::split_paths(&path)
-            .flat_map(|directory| names.map(|name| directory.join(name)))
-            .find(|program| program.is_file());
-        if found.is_none() {
-            eprintln!("skipped: chromium is missing; `apt-get install chromium` brings it");
-        }
-        found
-    }
-
     /// Starts the browser, and opens an address.
-    pub(crate) fn open(program: PathBuf, url: &str) -> Result<Self> {
+    pub(crate) fn open(url: &str) -> Result<Self> {
         let profile = TempDir::new()?;
         // Chromium's sandbox does not start as root.
         let is_root = profile.path().metadata()?.uid() == 0;
         let mut process = Command::new("sh")
             // Chromium expects the protocol on the descriptors 3 and 4.
             .args(["-c", r#"exec "$0" "$@" 3<&0 4>&1 </dev/null >/dev/null"#])
-            .arg(program)
+            .arg("chromium")
             .args(FLAGS)
             .args(is_root.then_some("--no-sandbox"))
             .arg(format!("--user-data-dir={}", profile.path().display()))
