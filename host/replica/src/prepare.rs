@@ -12,7 +12,7 @@ use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use hostd_machine::CompileError;
-use hostd_protocol::{Failure, FailureCode, NodeId, STILL_COMPILING};
+use hostd_protocol::{Failure, FailureCode, NodeId, STILL_COMPILING, hex};
 use tokio::time::{Instant, timeout_at};
 
 use crate::{
@@ -201,6 +201,7 @@ impl Replica {
         let engine = self.inner().rehearsals.engine();
         let mode = self.inner().config.mode.clone();
         self.inner().prepared.start(digest, async move {
+            tracing::info!(digest = hex(&digest), "preparing a version of a plugin");
             let compiled = mode.beside(move || engine.compile(&component)).await;
             let compiled = compiled.ok_or_else(|| own("the thread that compiled has panicked"))?;
             compiled.map_err(|error| match error {

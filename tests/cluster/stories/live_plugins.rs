@@ -169,11 +169,11 @@ fn kill_the_leader_after_activate_is_asked(
     Ok(leader)
 }
 
-/// How often the nodes have received requests to activate a version.
+/// How often the nodes have begun to compile or to activate a version.
 fn asked_to_activate(cluster: &Cluster) -> usize {
     let asked = |node: &Node| {
         let log = std::fs::read_to_string(node.log_file()).unwrap_or_default();
-        log.matches("change=Activate").count()
+        log.matches("preparing a version").count() + log.matches("change=Activate").count()
     };
     cluster.nodes().map(asked).sum()
 }
