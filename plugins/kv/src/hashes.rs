@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use hostd_sdk::{Argument as _, ReplyMap as Map, prelude::*};
 
+use crate::comparing::Sorted;
 use crate::errors;
 use crate::events::Event;
 use crate::floats::Float;
@@ -162,11 +163,8 @@ impl Hashes {
         let Some(mut hash) = Collection::open_existing(ctx, key, Kind::Hash)? else {
             return Ok(0);
         };
-        let fields = unique(fields);
-        let removed = hash.members().count(ctx, &fields);
+        let removed = hash.remove_fields(ctx, &unique(fields));
         if removed > 0 {
-            hash.members().remove_many(ctx, &fields);
-            hash.head.count -= removed;
             hash.save(&[Event::hash("hdel")]);
         }
         Ok(removed)
@@ -302,7 +300,7 @@ fn without_repetitions(mut fields: Vec<Member>) -> Vec<Member> {
     }
     let mut places = BTreeMap::new();
     let firsts = fields.iter().enumerate();
-    let firsts = firsts.map(|(place, (field, _))| *places.entry(field).or_insert(place));
+    let firsts = firsts.map(|(place, (field, _))| *places.entry(Sorted(field)).or_insert(place));
     let firsts: Vec<usize> = firsts.collect();
     for (place, first) in firsts.iter().enumerate() {
         fields.swap(*first, place);

@@ -14,6 +14,7 @@
 mod bit_fields;
 mod bits;
 mod channels;
+mod comparing;
 mod deadlines;
 mod errors;
 mod events;
@@ -50,8 +51,9 @@ struct Kv;
 // come first.
 #[plugin(
     errors = "redis",
-    state_version = 4, // 1 knew no media types, 2 only strings, 3 no ends, piles and order of fields.
-    reads = [1, 2, 3],
+    // 1 knew no media types, 2 only strings, 3 no ends, piles and order of fields, 4 no pieces and labels of long members.
+    state_version = 5,
+    reads = [1, 2, 3, 4],
     groups = [
         strings::Strings,
         numbers::Numbers,

@@ -5,6 +5,7 @@ use core::ops::{ControlFlow, Range};
 use hostd_sdk::prelude::*;
 use hostd_sdk::{Argument, ArgumentType};
 
+use crate::comparing::equal;
 use crate::errors;
 use crate::events::Event;
 use crate::store::{Collection, Elements, End, Kind};
@@ -363,7 +364,7 @@ fn indexes_of(
 ) -> Vec<u64> {
     let mut found = Vec::new();
     list.visit_elements(view, indexes, from, |index, other| {
-        if other == element {
+        if equal(other, element) {
             found.push(index);
             if found.len() as u64 == limit {
                 return ControlFlow::Break(());

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use hostd_sdk::{Argument as _, prelude::*};
 
+use crate::comparing::Sorted;
 use crate::errors;
 use crate::events::Event;
-use crate::sets::add_new;
+use crate::sets;
 use crate::store::{Changes, Collection, Elements, Kind};
 
 pub(crate) struct SetAlgebra;
@@ -66,7 +67,7 @@ impl SetAlgebra {
         // Each set comes in this order, so that they are only merged.
         members.sort();
         members.dedup();
-        Ok(members.into_iter().map(|(_, member)| member).collect())
+        Ok(members.into_iter().map(|(_, member)| member.0).collect())
     }
 
     /// Stores the members that any of the sets has in another set, and replies with how many there are.
@@ -141,8 +142,9 @@ fn intersection(view: &View, sets: Vec<Option<Elements>>, limit: usize) -> Vec<V
 fn select(view: &View, mut members: Vec<Vec<u8>>, other: &Elements, has: bool) -> Vec<Vec<u8>> {
     if other.head.count < members.len() as u64 / 4 {
         // Reading all of a small set costs less.
-        let known = BTreeSet::from_iter(other.members().all(view));
-        members.retain(|member| known.contains(member) == has);
+        let known = other.members().all(view);
+        let known: BTreeSet<_> = known.iter().map(|member| Sorted(&member[..])).collect();
+        members.retain(|member| known.contains(&Sorted(&member[..])) == has);
         return members;
     }
     let looked_up = members.chunks(LOOKED_UP_AT_ONCE);
@@ -163,7 +165,7 @@ fn store(ctx: &Context, destination: Key, members: &[Vec<u8>], event: &'static s
         return 0;
     }
     let mut set = Collection::replace(ctx, destination, Kind::Set);
-    add_new(&mut set, members);
+    sets::add(&mut set, members);
     set.save(&[Event::set(event)]);
     members.len()
 }

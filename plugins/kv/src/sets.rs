@@ -5,7 +5,7 @@ use hostd_sdk::{Argument as _, prelude::*};
 use crate::errors;
 use crate::events::Event;
 use crate::steps;
-use crate::store::{Collection, Elements, Kind, unique};
+use crate::store::{Collection, Elements, Kind, is_long, unique};
 
 pub(crate) struct Sets;
 
@@ -23,7 +23,7 @@ impl Sets {
     #[write(example = "sadd tags red blue")]
     fn sadd(ctx: &Context, key: Key, members: Vec<Vec<u8>>) -> Result<u64> {
         let mut set = Collection::open(ctx, key, Kind::Set)?;
-        let added = add(&mut set, members);
+        let added = add(&mut set, &unique(members));
         if added > 0 {
             set.save(&[Event::set("sadd")]);
         }
@@ -40,14 +40,11 @@ impl Sets {
         let Some(mut set) = Collection::open_existing(ctx, key, Kind::Set)? else {
             return Ok(0);
         };
-        let mut members = unique(members);
-        let mut found = set.members().get_many(ctx, &members).into_iter();
-        members.retain(|_| found.next().flatten().is_some());
-        if !members.is_empty() {
-            set.remove_members(ctx, &members);
+        let removed = set.remove_members(ctx, &unique(members));
+        if removed > 0 {
             set.save(&[Event::set("srem")]);
         }
-        Ok(members.len() as u64)
+        Ok(removed)
     }
 
     /// All members of a set, in no particular order. A few whole numbers are sorted.
@@ -157,10 +154,12 @@ impl Sets {
             return Ok(false);
         };
         Elements::find(ctx, &destination, Kind::Set)?;
-        let has_member = set.members().contains(ctx, &member);
-        if has_member && !is_same {
-            let member = [member];
-            set.remove_members(ctx, &member);
+        if is_same {
+            return Ok(set.members().contains(ctx, &member));
+        }
+        let member = [member];
+        let has_member = set.remove_members(ctx, &member) > 0;
+        if has_member {
             set.save(&[Event::set("srem")]);
             // Opened only now, because both may change the number of keys.
             Self::sadd(ctx, destination, member.into())?;
@@ -192,22 +191,15 @@ impl Sets {
     }
 }
 
-/// Adds members, and returns how many are new.
-fn add(set: &mut Collection<'_>, members: Vec<Vec<u8>>) -> u64 {
-    let mut members = unique(members);
-    let mut found = set.members().get_many(set.ctx(), &members).into_iter();
-    members.retain(|_| found.next().is_some_and(|found| found.is_none()));
-    add_new(set, &members);
-    members.len() as u64
-}
-
-/// Adds members that the set does not have.
-pub(crate) fn add_new(set: &mut Collection<'_>, members: &[Vec<u8>]) {
+/// Adds different members. Returns how many of them are new.
+pub(crate) fn add(set: &mut Collection<'_>, members: &[Vec<u8>]) -> u64 {
     let ctx = set.ctx();
-    set.add_members(ctx, members);
-    let is_number = |member: &Vec<u8>| i64::parse(member.clone()).is_ok();
-    set.head.is_large =
-        set.head.is_large || set.head.count > SMALL_MEMBERS_MAX || !members.iter().all(is_number);
+    let added = set.add_members(ctx, members);
+    let is_number = |member: &Vec<u8>| !is_long(member) && i64::parse(member.clone()).is_ok();
+    set.head.is_large = set.head.is_large
+        || set.head.count > SMALL_MEMBERS_MAX
+        || (added > 0 && !members.iter().all(is_number));
+    added
 }
 
 fn array(members: Vec<Vec<u8>>) -> Reply {

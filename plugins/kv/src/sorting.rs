@@ -216,7 +216,7 @@ fn list_elements(view: &View, list: &Elements, indexes: Range<usize>, from: End)
 fn set_members(view: &View, set: &Elements) -> Vec<Vec<u8>> {
     let mut members = Vec::with_capacity(set.head.count as usize);
     set.members()
-        .visit(view, |member, _| members.push(member.to_vec()));
+        .visit(view, |member, _| members.push(member.into_owned()));
     members
 }
 

@@ -2,6 +2,7 @@
 
 use hostd_sdk::prelude::*;
 
+use crate::comparing::equal;
 use crate::errors;
 use crate::events::Event;
 use crate::expiry::{Deadline, Given};
@@ -286,7 +287,7 @@ impl Strings {
     fn cas(ctx: &Context, key: Key, expected: Vec<u8>, new: Vec<u8>) -> Result<bool> {
         let mut changes = Changes::new(ctx);
         let (slot, old) = changes.open_string(key)?;
-        let Some(old) = old.filter(|old| old.value == expected) else {
+        let Some(old) = old.filter(|old| equal(&old.value, &expected)) else {
             return Ok(false);
         };
         changes.set(slot, Record::new(new, old.deadline), &[Event::SET]);

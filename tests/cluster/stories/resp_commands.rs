@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use anyhow::{Context as _, Result, ensure};
 use cluster_tests::Cluster;
 
-use crate::support::{Resp, command, story};
+use crate::support::{Resp, command, story, story_with};
 
 fn last_log(cluster: &Cluster) -> Result<u64> {
     let rows = cluster.status()?;
@@ -316,6 +316,28 @@ fn transactions_are_whole_over_leader_changes() {
             whole > ROUNDS * EACH,
             "only {whole} transactions went through"
         );
+        Ok(())
+    });
+}
+
+/// A transaction goes on after an error, so a refused ZADD would lose the job.
+#[test]
+fn a_transaction_moves_a_long_job_from_a_list_to_a_sorted_set() {
+    story_with(&["kv"], 1, |cluster| {
+        let mut client = Resp::to(cluster, 1)?;
+        let job = "j".repeat(5_000);
+        client.ask(&["RPUSH", "q", &job])?;
+        for words in [
+            &["MULTI"][..],
+            &["LPOP", "q"],
+            &["ZADD", "retry", "1", &job],
+        ] {
+            client.ask(words)?;
+        }
+        let replies = client.ask(&["EXEC"])?.replace(&job, "job");
+        assert_eq!(replies, "[\"job\" :1]");
+        let waiting = client.ask(&["ZRANGEBYSCORE", "retry", "-inf", "1"])?;
+        assert_eq!(waiting.replace(&job, "job"), "[\"job\"]");
         Ok(())
     });
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use hostd_sdk::{Argument as _, prelude::*};
 
 use super::{in_order, replace, reply, score, split_keys};
+use crate::comparing::Sorted;
 use crate::errors;
 use crate::store::{self, Elements, Entry, Kind, stored_score};
 
@@ -185,10 +186,10 @@ impl Source {
         self.weight * score
     }
 
-    fn visit(&self, view: &View, mut visit: impl FnMut(&[u8], f64)) {
+    fn visit(&self, view: &View, mut visit: impl FnMut(Vec<u8>, f64)) {
         if let Some(elements) = &self.elements {
             elements.members().visit(view, |member, value| {
-                visit(member, number(self.score(value)));
+                visit(member.into_owned(), number(self.score(value)));
             });
         }
     }
@@ -267,6 +268,7 @@ fn combine(
         Operation::Intersection => intersection(view, sources, aggregate),
         Operation::Difference => difference(view, sources),
     };
+    let members = members.into_iter().map(|(name, score)| (name.0, score));
     Ok((in_order(members), with_scores))
 }
 
@@ -299,18 +301,17 @@ fn sources(
 }
 
 /// Members by name, with their scores.
-type Scored = BTreeMap<Vec<u8>, f64>;
+type Scored = BTreeMap<Sorted<Vec<u8>>, f64>;
 
 fn union(view: &View, mut sources: Vec<Source>, aggregate: Aggregate) -> Scored {
     // Scores are added in the same order as in Redis, because sums of doubles depend on it.
     sources.sort_by_key(Source::count);
     let mut union = Scored::new();
     for source in sources {
-        source.visit(view, |member, score| match union.get_mut(member) {
-            Some(sum) => *sum = aggregate.of(*sum, score),
-            None => {
-                union.insert(member.to_vec(), score);
-            }
+        source.visit(view, |member, score| {
+            let sum = union.entry(Sorted(member));
+            sum.and_modify(|sum| *sum = aggregate.of(*sum, score))
+                .or_insert(score);
         });
     }
     union
@@ -318,50 +319,43 @@ fn union(view: &View, mut sources: Vec<Source>, aggregate: Aggregate) -> Scored 
 
 fn intersection(view: &View, mut sources: Vec<Source>, aggregate: Aggregate) -> Scored {
     sources.sort_by_key(Source::count);
-    let mut sources = sources.into_iter();
-    let mut common = members(view, sources.next());
-    for source in sources {
-        let mut kept = Vec::new();
-        for members in common.chunks(READ_AT_ONCE) {
-            let names: Vec<_> = members.iter().map(|(member, _)| member.clone()).collect();
-            let scores = source.scores(view, &names).into_iter();
-            for ((member, score), other) in members.iter().zip(scores) {
-                if let Some(other) = other {
-                    kept.push((member.clone(), aggregate.of(*score, other)));
-                }
-            }
-        }
-        common = kept;
-    }
-    common.into_iter().collect()
+    select(view, sources, |score, other| {
+        Some(aggregate.of(score, other?))
+    })
 }
 
 fn difference(view: &View, sources: Vec<Source>) -> Scored {
-    let mut sources = sources.into_iter();
-    let mut left = members(view, sources.next());
-    for source in sources {
-        let mut kept = Vec::new();
-        for members in left.chunks(READ_AT_ONCE) {
-            let names: Vec<_> = members.iter().map(|(member, _)| member.clone()).collect();
-            let scores = source.scores(view, &names).into_iter();
-            let others = members
-                .iter()
-                .zip(scores)
-                .filter(|(_, other)| other.is_none());
-            kept.extend(others.map(|(member, _)| member.clone()));
-        }
-        left = kept;
-    }
-    left.into_iter().collect()
+    select(view, sources, |score, other| {
+        other.is_none().then_some(score)
+    })
 }
 
-/// All members of a source.
-fn members(view: &View, source: Option<Source>) -> Vec<(Vec<u8>, f64)> {
-    let mut members = Vec::new();
-    if let Some(source) = source {
-        source.visit(view, |member, score| members.push((member.to_vec(), score)));
+/// Members of the first source. For each other source, `keep` gets a member's score and the one that it has there, and
+/// returns its new score if it stays.
+fn select(
+    view: &View,
+    sources: Vec<Source>,
+    keep: impl Fn(f64, Option<f64>) -> Option<f64>,
+) -> Scored {
+    let mut sources = sources.into_iter();
+    let (mut names, mut scores) = (Vec::new(), Vec::new());
+    if let Some(first) = sources.next() {
+        first.visit(view, |member, score| {
+            names.push(member);
+            scores.push(score);
+        });
     }
-    members
+    for source in sources {
+        let others = names.chunks(READ_AT_ONCE);
+        let others: Vec<_> = others
+            .flat_map(|names| source.scores(view, names))
+            .collect();
+        let members = names.into_iter().zip(scores).zip(others);
+        (names, scores) = members
+            .filter_map(|((name, score), other)| Some((name, keep(score, other)?)))
+            .unzip();
+    }
+    names.into_iter().map(Sorted).zip(scores).collect()
 }
 
 /// 0 in place of what is no number, such as the product of 0 and infinity, and in place of -0.

@@ -87,9 +87,13 @@ fn pop(ctx: &Context, key: Key, end: End, count: u64) -> Result<Vec<Entry>> {
     let Some(mut set) = open(ctx, key)? else {
         return Ok(Vec::new());
     };
-    let entries = set.entries(ctx, &Span::all(), end == End::Max, 0, count);
+    let places = set.places_in(ctx, &Span::all(), end == End::Max, 0, count);
+    let entries: Vec<_> = places
+        .iter()
+        .map(|place| set.entry_at(ctx, place))
+        .collect();
     if !entries.is_empty() {
-        set.remove_neighbours(ctx, &entries);
+        set.remove_neighbours(ctx, &places);
         set.save(&[Event::sorted_set(match end {
             End::Min => "zpopmin",
             End::Max => "zpopmax",

@@ -4,7 +4,7 @@ use hostd_sdk::prelude::*;
 
 use super::{integer, score};
 use crate::errors;
-use crate::store::{Elements, Entry, Span, place, place_after};
+use crate::store::{Elements, Entry, Span, place, place_after, score_at};
 
 /// Reading fewer members than this costs less than counting them by their ranks.
 const FEW: u64 = 64;
@@ -100,20 +100,16 @@ impl Range {
 
     /// Removes the members of the range, and returns how many there were.
     pub(super) fn remove(self, ctx: &Context, set: &mut Elements) -> u64 {
-        if !matches!(self, Self::Ranks(..)) {
-            let few = set.entries(ctx, &self.span(ctx, set), false, 0, FEW);
-            if (few.len() as u64) < FEW {
-                set.remove_neighbours(ctx, &few);
-                return few.len() as u64;
-            }
-        }
-        let removed = self.count(ctx, set);
+        let Self::Ranks(start, stop) = self else {
+            let span = self.span(ctx, set);
+            return remove_span(ctx, set, &span);
+        };
+        let (first, removed) = ranks(start, stop, set.head.count);
         if removed == set.head.count {
             // The rows go with the key, so there is no need to read them.
             set.head.count = 0;
         } else {
-            let entries = self.entries(ctx, set, false, Limit::NONE);
-            set.remove_neighbours(ctx, &entries);
+            set.remove_neighbours(ctx, &set.places_from_rank(ctx, first, removed));
         }
         removed
     }
@@ -125,15 +121,15 @@ impl Range {
             Self::Scores(span) => span.clone(),
             Self::Names(start, end) => {
                 let score = |from_end| {
-                    let entry = set.entries(view, &Span::all(), from_end, 0, 1).pop();
-                    entry.map_or(0.0, |entry| entry.score)
+                    let place = set.places_in(view, &Span::all(), from_end, 0, 1).pop();
+                    place.map_or(0.0, |place| score_at(&place))
                 };
                 let (lowest, highest) = (score(false), score(true));
                 let place = |name: &Name| match name {
                     Name::First => Span::all().start,
                     Name::Last => Span::all().end,
                     Name::Before(member) if lowest < highest => search(view, set, member),
-                    Name::Before(member) => place(lowest, member),
+                    Name::Before(member) => set.place_from(view, lowest, member),
                 };
                 Span {
                     start: place(start),
@@ -144,15 +140,28 @@ impl Range {
     }
 }
 
+/// Removes the members of a span, and returns how many there were.
+fn remove_span(ctx: &Context, set: &mut Elements, span: &Span) -> u64 {
+    let mut places = set.places_in(ctx, span, false, 0, FEW);
+    if places.len() as u64 == FEW {
+        if set.count_in(ctx, span) == set.head.count {
+            return core::mem::take(&mut set.head.count);
+        }
+        places = set.places_in(ctx, span, false, 0, u64::MAX);
+    }
+    set.remove_neighbours(ctx, &places);
+    places.len() as u64
+}
+
 /// The place of the first member whose name is not before this one, by binary search.
 fn search(view: &View, set: &Elements, name: &[u8]) -> Vec<u8> {
     let (mut low, mut high) = (0, set.head.count);
     let mut found = Span::all().end;
     while low < high {
         let middle = low.midpoint(high);
-        match set.entries_from_rank(view, middle, 1).pop() {
-            Some(entry) if entry.member.as_slice() >= name => {
-                found = place(entry.score, &entry.member);
+        match set.places_from_rank(view, middle, 1).pop() {
+            Some(place) if set.compare_at(view, &place, name, 0).0.is_ge() => {
+                found = place;
                 high = middle;
             }
             _ => low = middle + 1,
@@ -196,10 +205,7 @@ fn name(text: &[u8], is_end: bool) -> Option<Name> {
         [b'[', member @ ..] => (false, member),
         _ => return None,
     };
-    let mut member = member.to_vec();
-    if excludes != is_end {
-        // The next name in the order.
-        member.push(0);
-    }
-    Some(Name::Before(member))
+    // With a zero after it, it is the next name in the order.
+    let zero: &[u8] = if excludes == is_end { &[] } else { &[0] };
+    Some(Name::Before([member, zero].concat()))
 }

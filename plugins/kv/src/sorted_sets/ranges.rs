@@ -6,7 +6,7 @@ use super::range::{By, Limit, Range};
 use super::{find, integer, open, replace, reply};
 use crate::errors;
 use crate::events::Event;
-use crate::store::{Entry, place};
+use crate::store::Entry;
 
 pub(crate) struct Ranges;
 
@@ -227,10 +227,10 @@ fn rank(view: &View, key: &[u8], member: &[u8]) -> Result<Option<(u64, u64)>> {
     let Some(set) = find(view, key)? else {
         return Ok(None);
     };
-    let Some(score) = set.score(view, member) else {
+    let Some(place) = set.place_of(view, &set.find_member(view, member), member) else {
         return Ok(None);
     };
-    let before = set.rank(view, &place(score, member));
+    let before = set.rank(view, &place);
     Ok(Some((before, set.head.count - 1 - before)))
 }
 

@@ -6,9 +6,10 @@ use hostd_glob::Pattern;
 use hostd_sdk::prelude::*;
 
 use super::{find, in_order, open, reply, score};
+use crate::comparing::Sorted;
 use crate::errors;
 use crate::events::Event;
-use crate::store::{Collection, Elements, Entry, Kind, Member, Span, stored_score};
+use crate::store::{Collection, Elements, Entry, Found, Kind, Member, Span, stored_score};
 
 pub(crate) struct Scores;
 
@@ -71,8 +72,8 @@ impl Scores {
             if set.head.count == 0 {
                 break;
             }
-            if let Some(score) = set.score(ctx, &member) {
-                set.remove_neighbours(ctx, &[Entry { score, member }]);
+            if let Some(place) = set.place_of(ctx, &set.find_member(ctx, &member), &member) {
+                set.remove_neighbours(ctx, &[place]);
             }
         }
         let removed = count - set.head.count;
@@ -299,31 +300,22 @@ pub(super) struct Added {
 }
 
 impl Added {
-    /// Decides what a given score changes, and counts it.
-    fn note(&mut self, options: AddOptions, change: &mut Change, given: f64) -> Result<()> {
-        self.score = options.new_score(change.new, given)?;
-        if self.score.is_some() && self.score != change.new {
-            match change.new {
+    /// Decides how a given score changes the one of a member, and counts that.
+    fn note(&mut self, options: AddOptions, score: &mut Option<f64>, given: f64) -> Result<()> {
+        self.score = options.new_score(*score, given)?;
+        if self.score.is_some() && self.score != *score {
+            match score {
                 Some(_) => self.changed += 1,
                 None => self.new += 1,
             }
-            change.new = self.score;
+            *score = self.score;
         }
         Ok(())
     }
 }
 
-/// The score of a member before and after a command.
-struct Change {
-    old: Option<f64>,
-    new: Option<f64>,
-}
-
-impl Change {
-    fn of(old: Option<f64>) -> Self {
-        Self { old, new: old }
-    }
-}
+/// The new scores of members, each after the index of its first entry in the command.
+type NewScores = BTreeMap<Sorted<Vec<u8>>, (usize, Option<f64>)>;
 
 pub(super) fn add(
     ctx: &Context,
@@ -342,23 +334,25 @@ pub(super) fn add(
     };
     if let [Entry { score, member }] = &entries[..] {
         // Most calls have one member, which needs no map of changes.
-        let mut change = Change::of(set.score(ctx, member));
-        added.note(options, &mut change, *score)?;
-        if let Some(score) = change.new.filter(|_| change.new != change.old) {
-            let member = member.clone();
-            set.set_score(ctx, change.old, &Entry { score, member });
+        let found = set.find_member(ctx, member);
+        let mut new = found.score;
+        added.note(options, &mut new, *score)?;
+        if let Some(score) = new.filter(|_| new != found.score) {
+            set.set_score(ctx, found, score, member);
         }
     } else {
-        let members: Vec<_> = entries.iter().map(|entry| entry.member.clone()).collect();
-        let values = set.members().get_many(ctx, &members);
-        let mut changes = BTreeMap::new();
-        for (Entry { score, member }, value) in entries.into_iter().zip(values) {
-            let old = value.map(|value| stored_score(&value));
+        let found = match set.head.count {
+            0 => Vec::new(),
+            _ => set.find_members(ctx, &entries),
+        };
+        let mut scores = NewScores::new();
+        for (index, Entry { score, member }) in entries.into_iter().enumerate() {
+            let old = found.get(index).and_then(|found| found.score);
             // A member that is given again already has its new score.
-            let change = changes.entry(member).or_insert(Change::of(old));
-            added.note(options, change, score)?;
+            let (_, new) = scores.entry(Sorted(member)).or_insert((index, old));
+            added.note(options, new, score)?;
         }
-        apply(ctx, &mut set, changes);
+        apply(ctx, &mut set, found, scores);
     }
     if added.new + added.changed > 0 {
         let event = if options.increments { "zincr" } else { "zadd" };
@@ -367,18 +361,19 @@ pub(super) fn add(
     Ok(added)
 }
 
-fn apply(ctx: &Context, set: &mut Elements, changes: BTreeMap<Vec<u8>, Change>) {
-    let changed = changes
-        .into_iter()
-        .filter(|(_, change)| change.new != change.old);
-    let changed = changed.filter_map(|(member, Change { old, new })| Some((member, old, new?)));
+fn apply(ctx: &Context, set: &mut Elements, mut found: Vec<Found>, scores: NewScores) {
+    let scores = scores.into_iter();
+    let scores = scores.filter_map(|(member, (index, new))| Some((member.0, index, new?)));
     if set.head.count == 0 {
         // Filling a new sorted set costs less than adding one member after another.
-        let members = changed.map(|(member, _, score)| (member, score));
+        let members = scores.map(|(member, _, score)| (member, score));
         set.fill(ctx, &in_order(members));
         return;
     }
-    for (member, old, score) in changed {
-        set.set_score(ctx, old, &Entry { score, member });
+    for (member, index, score) in scores {
+        let found = core::mem::take(&mut found[index]);
+        if found.score != Some(score) {
+            set.set_score(ctx, found, score, &member);
+        }
     }
 }

@@ -6,6 +6,7 @@ use hostd_sdk::prelude::*;
 use hostd_sdk::state::KeyRange;
 
 use super::members::{HASHES, Member, Members};
+use crate::comparing::Sorted;
 
 /// How many members are in a range of hashes on average.
 const RANGE_MEMBERS: u64 = 32;
@@ -46,9 +47,9 @@ impl Members {
             let mut drawn = BTreeSet::new();
             // More are needed only if somebody has chosen members with similar hashes.
             for _ in 0..2 * wanted {
-                drawn.insert(self.draw_one(view, count));
+                drawn.insert(Sorted(self.draw_one(view, count)));
                 if drawn.len() as u64 == wanted {
-                    return drawn.into_iter().collect();
+                    return drawn.into_iter().map(|member| member.0).collect();
                 }
             }
         }
@@ -79,9 +80,15 @@ impl Members {
         if wanted < count / DRAW_COST {
             return (0..wanted).map(|_| self.draw_one(view, count)).collect();
         }
-        let all = self.all(view);
+        // Of long members, only those that are drawn are read.
+        let mut scan = view.state().scan(self.hashed(0, HASHES).keys_only());
+        let mut rows = Vec::new();
+        while let Some((row, _)) = scan.next_pair() {
+            rows.push(row.to_vec());
+        }
         let places = numbers(view, wanted).map(|random| below(count, random) as usize);
-        places.map(|place| all[place].clone()).collect()
+        let members = places.map(|place| self.member_in(view, &rows[place]).into_owned());
+        members.collect()
     }
 
     fn draw_one(&self, view: &View, count: u64) -> Vec<u8> {

@@ -158,8 +158,8 @@ impl Elements {
             return;
         }
         let outermost = |from_end| {
-            let entry = self.entries(view, &Span::all(), from_end, 0, 1).pop();
-            entry.expect("a member is left").place()
+            let place = self.places_in(view, &Span::all(), from_end, 0, 1).pop();
+            place.expect("a member is left")
         };
         let start = is_first.then(|| outermost(false));
         let end = is_last.then(|| after(&outermost(true)));

@@ -34,7 +34,7 @@ impl Elements {
         if self.head.count == 0 {
             return None;
         }
-        let mut row = view.state().get(self.members().row_key(name))?;
+        let mut row = view.state().get(self.members().row_key(view, name))?;
         let position = self.position_in(&row);
         row.truncate(row.len() - self.number_bytes());
         Some((row, position))
@@ -80,9 +80,22 @@ impl Elements {
             }
             *stored = next.to_le_bytes();
         }
-        let rows = fields.iter().map(|(name, row)| (&name[..], &row[..]));
-        self.members().put_many(ctx, rows);
+        let members = self.members();
+        let rows = fields.iter();
+        let rows = rows.map(|(name, row)| (members.row_key(ctx, name), &name[..], &row[..]));
+        members.put_rows(ctx, &mut rows.collect::<Vec<_>>());
         added
+    }
+
+    /// Removes different fields. Returns how many of them there were.
+    pub(crate) fn remove_fields(&mut self, ctx: &Context, names: &[Vec<u8>]) -> u64 {
+        let members = self.members();
+        let keys = members.present(ctx, names, READ_AT_ONCE);
+        if !keys.is_empty() {
+            members.remove_rows(ctx, &keys);
+            self.head.count -= keys.len() as u64;
+        }
+        keys.len() as u64
     }
 
     /// All fields with their values; those of a small hash in the order in which they were added.

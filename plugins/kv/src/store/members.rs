@@ -3,7 +3,7 @@
 //! Their rows are sorted by a hash of the member. So an iteration can continue at a number, and a member can be drawn at
 //! random, without further rows. The members of several sets come in the same order.
 //!
-//! Keys of rows have a limited size, so a long member has a second row, and its first one has a digest of it.
+//! Keys of rows have a limited size, so the row of a long member has a stand-in, as `long` says.
 
 use std::borrow::Cow;
 
@@ -11,19 +11,18 @@ use hostd_sdk::prelude::*;
 use hostd_sdk::state::KeyRange;
 
 use super::collection::Elements;
-use super::read::READ_AT_ONCE;
+use super::long::{self, LongTexts, SHORT_BYTES_MAX, is_long};
+use super::read::rows_at;
+use crate::comparing::Sorted;
 
 /// The part of a collection's rows that has members.
 const MEMBER: u8 = b'm';
 
-/// The part that has long members, by their digests.
+/// The part that has the texts of long members.
 const LONG: u8 = b'l';
 
-/// Size of the longest member that is a part of its row's key.
-const SHORT_BYTES_MAX: usize = 1024;
-
-/// Size of a digest.
-const DIGEST_BYTES: usize = 32;
+/// A step of an iteration ends once it has so many bytes, so that its reply has room for the largest member.
+const STEP_BYTES_MAX: usize = 4 << 20;
 
 /// Bytes of a member's hash. A client in JavaScript can read a number of this size as a cursor.
 pub(super) const HASH_BYTES: usize = 6;
@@ -54,7 +53,7 @@ impl Elements {
 
 impl Members {
     pub(crate) fn get(&self, view: &View, member: &[u8]) -> Option<Vec<u8>> {
-        let row = view.state().get(self.row_key(member))?;
+        let row = view.state().get(self.row_key(view, member))?;
         Some(self.value_in(row))
     }
 
@@ -74,76 +73,72 @@ impl Members {
         view: &View,
         members: impl Iterator<Item = &'a Vec<u8>>,
     ) -> Vec<Option<Vec<u8>>> {
-        let rows: Vec<_> = members.map(|member| self.row_key(member)).collect();
-        let rows: Vec<&[u8]> = rows.iter().map(Vec::as_slice).collect();
-        view.state().get_many(&rows)
+        let keys: Vec<_> = members.map(|member| self.row_key(view, member)).collect();
+        rows_at(view, &keys)
     }
 
-    /// How many of the members there are. Their values may be large.
-    pub(crate) fn count(&self, view: &View, members: &[Vec<u8>]) -> u64 {
-        let members = members.chunks(READ_AT_ONCE);
-        let values = members.flat_map(|members| self.get_many(view, members));
-        values.flatten().count() as u64
+    /// The keys of the rows of those members that there are. So many are read at once: their values may be large.
+    pub(super) fn present(&self, view: &View, members: &[Vec<u8>], at_once: usize) -> Vec<Vec<u8>> {
+        let mut keys = self.row_keys(view, members);
+        let mut found = Vec::with_capacity(keys.len());
+        for keys in keys.chunks(at_once) {
+            found.extend(rows_at(view, keys).iter().map(Option::is_some));
+        }
+        let mut found = found.into_iter();
+        keys.retain(|_| found.next() == Some(true));
+        keys
     }
 
-    /// Adds several members, or changes their values, in one call to the host. The caller counts.
-    pub(super) fn put_many<'a>(
-        &self,
-        ctx: &Context,
-        members: impl IntoIterator<Item = (&'a [u8], &'a [u8])>,
-    ) {
-        let members = members.into_iter();
-        self.write(ctx, members.map(|(member, value)| (member, Some(value))));
-    }
-
-    /// Removes several members, in one call to the host. The caller counts.
-    pub(crate) fn remove_many(&self, ctx: &Context, members: &[Vec<u8>]) {
-        self.write(ctx, members.iter().map(|member| (&member[..], None)));
-    }
-
-    fn write<'a>(
-        &self,
-        ctx: &Context,
-        members: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)>,
-    ) {
-        let mut rows = Vec::with_capacity(members.size_hint().0);
-        for (member, value) in members {
-            rows.push((self.row_key(member), value));
-            if member.len() > SHORT_BYTES_MAX {
-                rows.push((self.long_key(&digest(member)), value.map(|_| member)));
+    /// Adds several members, or changes their values, in one call to the host. Each comes with the key of its row and its
+    /// value. The caller counts.
+    pub(super) fn put_rows(&self, ctx: &Context, rows: &mut [(Vec<u8>, &[u8], &[u8])]) {
+        for (key, member, _) in &mut *rows {
+            if is_long(member) {
+                self.keep(ctx, key, member);
             }
         }
         // A single call is faster than a batch of one.
-        match &rows[..] {
-            [(row, Some(value))] => return ctx.state().put(row, value),
-            [(row, None)] => return ctx.state().delete(row),
-            _ => {}
+        if let [(key, _, value)] = &*rows {
+            return ctx.state().put(key, value);
         }
-        let rows: Vec<_> = rows.iter().map(|(row, value)| (&row[..], *value)).collect();
-        ctx.state().write_batch(&rows);
+        let rows = rows.iter().map(|(key, _, value)| (&key[..], Some(*value)));
+        ctx.state().write_batch(&rows.collect::<Vec<_>>());
+    }
+
+    /// Removes the members that have these rows, in one call to the host. The caller counts.
+    pub(super) fn remove_rows(&self, ctx: &Context, keys: &[Vec<u8>]) {
+        for key in keys {
+            self.remove_text(ctx, key);
+        }
+        if let [key] = keys {
+            return ctx.state().delete(key);
+        }
+        let rows = keys.iter().map(|key| (&key[..], None));
+        ctx.state().write_batch(&rows.collect::<Vec<_>>());
     }
 
     /// Visits all members with their values.
-    pub(crate) fn visit(&self, view: &View, mut visit: impl FnMut(&[u8], &[u8])) {
+    pub(crate) fn visit(&self, view: &View, mut visit: impl FnMut(Cow<'_, [u8]>, &[u8])) {
         let mut scan = view.state().scan(self.hashed(0, HASHES));
         while let Some((row, value)) = scan.next_pair() {
             let value = &value[..value.len() - self.number_bytes];
-            visit(&self.member_in(view, row), value);
+            visit(self.member_in(view, row), value);
         }
     }
 
     /// All members without their values.
     pub(crate) fn all(&self, view: &View) -> Vec<Vec<u8>> {
         let hashed = self.all_hashed(view).into_iter();
-        hashed.map(|(_, member)| member).collect()
+        hashed.map(|(_, member)| member.0).collect()
     }
 
     /// All members with their hashes, sorted by these.
-    pub(crate) fn all_hashed(&self, view: &View) -> Vec<(u64, Vec<u8>)> {
+    pub(crate) fn all_hashed(&self, view: &View) -> Vec<(u64, Sorted<Vec<u8>>)> {
         let mut all = Vec::new();
         let mut scan = view.state().scan(self.hashed(0, HASHES).keys_only());
         while let Some((row, _)) = scan.next_pair() {
-            all.push((self.hash_in(row), self.member_in(view, row).into_owned()));
+            let member = self.member_in(view, row).into_owned();
+            all.push((self.hash_in(row), Sorted(member)));
         }
         all
     }
@@ -156,20 +151,32 @@ impl Members {
         }
         let count = count.max(1);
         let range = self.hashed(cursor, HASHES);
-        let rows = view.state().scan(range.limit(count.saturating_add(1)));
-        let mut rows: Vec<_> = rows.collect();
-        let Some((next, _)) = rows.get(count as usize) else {
-            return (0, self.members_of(view, rows));
-        };
-        // Members with the same hash belong to the same step.
-        let mut next = self.hash_in(next);
-        if self.hash_in(&rows[0].0) == next {
-            rows = view.state().scan(self.hashed(next, next + 1)).collect();
-            next += 1;
-        } else {
-            rows.retain(|(row, _)| self.hash_in(row) < next);
+        let mut scan = view.state().scan(range.limit(count.saturating_add(1)));
+        let (mut found, mut bytes) = (Vec::new(), 0);
+        // Members with the same hash belong to the same step. Those with the last hash begin here.
+        let (mut last, mut last_from) = (HASHES, 0);
+        loop {
+            let Some((row, value)) = scan.next_pair() else {
+                return (0, found);
+            };
+            let hash = self.hash_in(row);
+            if hash != last {
+                (last, last_from) = (hash, found.len());
+            }
+            if found.len() == count as usize || bytes >= STEP_BYTES_MAX {
+                break;
+            }
+            let member = self.with_value(view, row, value);
+            bytes += member.0.len() + member.1.len();
+            found.push(member);
         }
-        (next % HASHES, self.members_of(view, rows))
+        found.truncate(last_from);
+        if !found.is_empty() {
+            return (last, found);
+        }
+        let rows = view.state().scan(self.hashed(last, last + 1));
+        found.extend(rows.map(|(row, value)| self.with_value(view, &row, &value)));
+        ((last + 1) % HASHES, found)
     }
 
     /// The hashes of the members in a range.
@@ -193,43 +200,60 @@ impl Members {
         KeyRange::within(key(start)..[collection, &[MEMBER + 1]].concat())
     }
 
-    pub(super) fn row_key(&self, member: &[u8]) -> Vec<u8> {
-        let short = short(member);
-        let mut row = Vec::with_capacity(self.prefix.len() + HASH_BYTES + short.len());
+    /// The key of a member's row. If the member is long and new, it needs [`Members::keep`] before the row is written.
+    pub(super) fn row_key(&self, view: &View, member: &[u8]) -> Vec<u8> {
+        if is_long(member) {
+            return self.texts().find(view, &self.prefix, member);
+        }
+        let mut row = Vec::with_capacity(self.prefix.len() + HASH_BYTES + member.len());
         row.extend_from_slice(&self.prefix);
         row.extend_from_slice(&hash_bytes(hash(member)));
-        row.extend_from_slice(&short);
+        row.extend_from_slice(member);
         row
     }
 
-    /// The key of the second row of a long member.
-    fn long_key(&self, digest: &[u8]) -> Vec<u8> {
-        let collection = &self.prefix[..self.prefix.len() - 1];
-        [collection, &[LONG], digest].concat()
+    pub(super) fn row_keys(&self, view: &View, members: &[Vec<u8>]) -> Vec<Vec<u8>> {
+        let keys = members.iter().map(|member| self.row_key(view, member));
+        keys.collect()
     }
 
-    fn hash_in(&self, row: &[u8]) -> u64 {
+    /// The key of a long member's row, from its [`long::reference`] and a prefix of it.
+    pub(super) fn referenced_key(&self, reference: &[u8], prefix: &[u8]) -> Vec<u8> {
+        long::key_from(&self.prefix, reference, prefix)
+    }
+
+    /// Stores the text of a long member that is new, and completes the key of its row.
+    pub(super) fn keep(&self, ctx: &Context, key: &mut [u8], member: &[u8]) {
+        self.texts().keep(ctx, key, member);
+    }
+
+    /// Removes the text of a long member.
+    pub(super) fn remove_text(&self, ctx: &Context, key: &[u8]) {
+        if self.has_stand_in(key) {
+            self.texts().remove(ctx, key);
+        }
+    }
+
+    pub(super) fn texts(&self) -> LongTexts {
+        let collection = &self.prefix[..self.prefix.len() - 1];
+        let prefix = [collection, &[LONG]].concat();
+        LongTexts { prefix }
+    }
+
+    fn has_stand_in(&self, key: &[u8]) -> bool {
+        key.len() > self.prefix.len() + HASH_BYTES + SHORT_BYTES_MAX
+    }
+
+    pub(super) fn hash_in(&self, row: &[u8]) -> u64 {
         hash_from(&row[self.prefix.len()..])
     }
 
     /// The member that has a row.
     pub(super) fn member_in<'row>(&self, view: &View, row: &'row [u8]) -> Cow<'row, [u8]> {
-        self.member_of(view, &row[self.prefix.len() + HASH_BYTES..])
-    }
-
-    /// The member for which [`short`] returned this.
-    pub(crate) fn member_of<'short>(&self, view: &View, short: &'short [u8]) -> Cow<'short, [u8]> {
-        if short.len() <= SHORT_BYTES_MAX {
-            return Cow::Borrowed(short);
+        if self.has_stand_in(row) {
+            return Cow::Owned(self.texts().read(view, row));
         }
-        let digest = &short[short.len() - DIGEST_BYTES..];
-        let member = view.state().get(self.long_key(digest));
-        Cow::Owned(member.expect("a long member has a second row"))
-    }
-
-    /// The key of the second row of a long member.
-    pub(super) fn second_key(&self, member: &[u8]) -> Option<Vec<u8>> {
-        (member.len() > SHORT_BYTES_MAX).then(|| self.long_key(&digest(member)))
+        Cow::Borrowed(&row[self.prefix.len() + HASH_BYTES..])
     }
 
     fn value_in(&self, mut row: Vec<u8>) -> Vec<u8> {
@@ -237,39 +261,24 @@ impl Members {
         row
     }
 
-    fn members_of(&self, view: &View, rows: Vec<Member>) -> Vec<Member> {
-        let member = |(row, value): Member| {
-            (
-                self.member_in(view, &row).into_owned(),
-                self.value_in(value),
-            )
-        };
-        rows.into_iter().map(member).collect()
+    fn with_value(&self, view: &View, row: &[u8], value: &[u8]) -> Member {
+        let value = &value[..value.len() - self.number_bytes];
+        (self.member_in(view, row).into_owned(), value.to_vec())
     }
 }
 
 /// Removes repeated members. Comparing their hashes first costs a fraction of comparing texts.
 pub(crate) fn unique(members: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
-    let hashed = members.into_iter().map(|member| (hash(&member), member));
+    if members.len() == 1 {
+        return members;
+    }
+    let hashed = members
+        .into_iter()
+        .map(|member| (hash(&member), Sorted(member)));
     let mut hashed: Vec<_> = hashed.collect();
     hashed.sort_unstable();
     hashed.dedup();
-    hashed.into_iter().map(|(_, member)| member).collect()
-}
-
-/// What stands for a member in the key of a row: the member itself, or the beginning and a digest of a long one. This is
-/// longer than any member that stands for itself.
-pub(crate) fn short(member: &[u8]) -> Cow<'_, [u8]> {
-    if member.len() <= SHORT_BYTES_MAX {
-        return Cow::Borrowed(member);
-    }
-    let beginning = &member[..=SHORT_BYTES_MAX - DIGEST_BYTES];
-    Cow::Owned([beginning, &digest(member)].concat())
-}
-
-/// Different members have different digests, also if somebody tries to find two with the same.
-fn digest(member: &[u8]) -> [u8; DIGEST_BYTES] {
-    *blake3::hash(member).as_bytes()
+    hashed.into_iter().map(|(_, member)| member.0).collect()
 }
 
 /// The hash with which these bytes begin.
@@ -288,11 +297,24 @@ pub(super) fn hash_bytes(hash: u64) -> [u8; HASH_BYTES] {
 /// time, then the last step of `SplitMix64`, which spreads similar members over the whole range.
 pub(super) fn hash(member: &[u8]) -> u64 {
     let mut hash = 0xcbf2_9ce4_8422_2325 ^ member.len() as u64;
-    for chunk in member.chunks(8) {
-        let mut word = [0; 8];
-        word[..chunk.len()].copy_from_slice(chunk);
-        hash = (hash ^ u64::from_le_bytes(word)).wrapping_mul(0x0100_0000_01b3);
+    let mut add = |word: &[u8; 8]| {
+        hash = (hash ^ u64::from_le_bytes(*word)).wrapping_mul(0x0100_0000_01b3);
         hash ^= hash >> 29;
+    };
+    let (words, rest) = member.as_chunks();
+    let (blocks, words) = words.as_chunks::<16>();
+    for block in blocks {
+        // Written out, because a loop costs as much fuel as its body.
+        macro_rules! add {
+            ($($word:literal)*) => { $(add(&block[$word]);)* };
+        }
+        add!(0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15);
+    }
+    words.iter().for_each(&mut add);
+    if !rest.is_empty() {
+        let mut word = [0; 8];
+        word[..rest.len()].copy_from_slice(rest);
+        add(&word);
     }
     hash = (hash ^ hash >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     hash = (hash ^ hash >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -318,6 +340,8 @@ mod tests {
                 20_104_477_137_037
             ]
         );
+        let long: Vec<u8> = (0..=250).cycle().take(300).collect();
+        assert_eq!(hash(&long), 8_288_968_698_535);
     }
 
     #[test]

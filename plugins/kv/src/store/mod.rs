@@ -24,6 +24,7 @@
 //! `rows` has the keys of these rows, `record` and `head` their values. `read` answers questions. `changes` changes keys.
 //! `collection` is a key with elements: `members` keeps those of hashes and sets, `places` those of lists. `fields`
 //! keeps the order of small hashes. `order` and `ranks` sort the members of sorted sets.
+//! `long` stores members that do not fit into the key of a row, and `ties` sorts them.
 //! `ends` and `pile` keep the cost even while a sorted set or a set is emptied.
 //! Each of the `databases` has such rows of its own, except for `k` and `s`.
 
@@ -35,6 +36,7 @@ mod draws;
 mod ends;
 mod fields;
 mod head;
+mod long;
 mod members;
 mod order;
 mod pile;
@@ -43,13 +45,15 @@ mod ranks;
 mod read;
 mod record;
 mod rows;
+mod ties;
 
 pub(crate) use changes::{Changes, Slot, sweep};
 pub(crate) use collection::{Collection, Elements};
 pub(crate) use databases::{DATABASES, clear, common, database, swap};
 pub(crate) use head::{Head, Kind};
+pub(crate) use long::{LongTexts, STAND_IN_BYTES, is_long};
 pub(crate) use members::{Member, unique};
-pub(crate) use order::{Entry, Span, place, place_after, stored_score};
+pub(crate) use order::{Entry, Found, Span, place, place_after, score_at, stored_score};
 pub(crate) use places::End;
 pub(crate) use read::{
     count, count_existing, draw, find, get, get_many, kinds, size_bytes, soonest_deadline,

@@ -2,21 +2,29 @@
 //!
 //! A member's *place* is its score, as eight bytes that sort as the numbers do, and its name. Each member has a row `o`
 //! place, besides its row in `members`, which holds the score.
+//!
+//! The place of a long member ends with a label, as `ties` says. Its row in `members` has the label after the score, and
+//! its row `o` refers to that one.
 
 use hostd_sdk::prelude::*;
 use hostd_sdk::state::KeyRange;
 
 use super::collection::Elements;
 use super::ends::Part;
+use super::long::{self, is_long};
 use super::members::Members;
 use super::ranks::{self, NEAR};
+use super::read::rows_at;
 use super::rows::element_row_key;
+use super::ties::{LABEL_AT, label_by_rank, labelled};
 
 /// The part of a collection's rows that has the places.
 const ORDER: u8 = b'o';
 
 /// Where the place begins in the key of a row, after the collection and the part.
 const PLACE_AT: usize = 10;
+
+pub(super) const SCORE_BYTES: usize = 8;
 
 /// How many rows are written in one call to the host.
 const WRITTEN_AT_ONCE: usize = 1_000;
@@ -35,21 +43,21 @@ pub(crate) struct Entry {
     pub(crate) member: Vec<u8>,
 }
 
-impl Entry {
-    pub(super) fn place(&self) -> Vec<u8> {
-        place(self.score, &self.member)
-    }
-
-    fn from_place(place: &[u8]) -> Self {
-        let (score, member) = place.split_first_chunk().expect("a place has a score");
-        Self {
-            score: score_from(*score),
-            member: member.to_vec(),
-        }
-    }
+/// What a sorted set has of a member.
+#[derive(Default)]
+pub(crate) struct Found {
+    /// The key of its row in `members`.
+    key: Vec<u8>,
+    /// `None` if the member is not there.
+    pub(crate) score: Option<f64>,
 }
 
-/// The place of a member. `place(score, b"")` is before all members with this score.
+/// The score of the member at a place.
+pub(crate) fn score_at(place: &[u8]) -> f64 {
+    score_from(*place.first_chunk().expect("a place has a score"))
+}
+
+/// The place of a short member. `place(score, b"")` is before all members with this score.
 pub(crate) fn place(score: f64, member: &[u8]) -> Vec<u8> {
     [&score_bytes(score), member].concat()
 }
@@ -88,6 +96,69 @@ impl Elements {
             .map(|value| stored_score(&value))
     }
 
+    /// Looks for a member, in order to change it or to learn its place.
+    pub(crate) fn find_member(&self, view: &View, member: &[u8]) -> Found {
+        let key = self.members().row_key(view, member);
+        let score = view.state().get(&key).map(|row| stored_score(&row));
+        Found { key, score }
+    }
+
+    /// As [`Elements::find_member`] for the members of several entries, in one call to the host.
+    pub(crate) fn find_members(&self, view: &View, entries: &[Entry]) -> Vec<Found> {
+        let members = self.members();
+        let keys = entries
+            .iter()
+            .map(|entry| members.row_key(view, &entry.member));
+        let keys: Vec<_> = keys.collect();
+        let rows = rows_at(view, &keys).into_iter();
+        let scores = rows.map(|row| row.map(|row| stored_score(&row)));
+        let found = keys.into_iter().zip(scores);
+        found.map(|(key, score)| Found { key, score }).collect()
+    }
+
+    /// The place of a member, if it is there.
+    pub(crate) fn place_of(&self, view: &View, found: &Found, member: &[u8]) -> Option<Vec<u8>> {
+        let score = found.score?;
+        // A label is read when it is needed, because it can change whenever another member is added.
+        if is_long(member)
+            && let Some(row) = view.state().get(&found.key)
+            && row.len() > SCORE_BYTES
+        {
+            return Some(labelled(score, member, &row[SCORE_BYTES..]));
+        }
+        Some(place(score, member))
+    }
+
+    /// The member at a place.
+    pub(crate) fn entry_at(&self, view: &View, place: &[u8]) -> Entry {
+        let score = score_at(place);
+        if place.len() > LABEL_AT
+            && let Some(reference) = self.reference_at(view, place)
+        {
+            let member = self.members().texts().read(view, &reference);
+            return Entry { score, member };
+        }
+        let member = place[SCORE_BYTES..].to_vec();
+        Entry { score, member }
+    }
+
+    /// The [`long::reference`] of the member at a place; `None` if the place has the whole member.
+    pub(super) fn reference_at(&self, view: &View, place: &[u8]) -> Option<Vec<u8>> {
+        if place.len() <= LABEL_AT {
+            return None;
+        }
+        let row = view.state().get(self.row_key(ORDER, place));
+        row.filter(|reference| !reference.is_empty())
+    }
+
+    /// The key of the row in `members` of the member at a place.
+    fn member_key(&self, view: &View, members: &Members, place: &[u8]) -> Vec<u8> {
+        match self.reference_at(view, place) {
+            Some(reference) => members.referenced_key(&reference, &place[SCORE_BYTES..]),
+            None => members.row_key(view, &place[SCORE_BYTES..]),
+        }
+    }
+
     /// The members of a span in their order, or from the last to the first. The first `skipped` are left out.
     pub(crate) fn entries(
         &self,
@@ -97,6 +168,30 @@ impl Elements {
         skipped: u64,
         limit: u64,
     ) -> Vec<Entry> {
+        let entry = |place: &[u8]| self.entry_at(view, place);
+        self.read_span(view, span, from_end, (skipped, limit), entry)
+    }
+
+    /// As [`Elements::entries`], but only their places, for which long members are not read.
+    pub(crate) fn places_in(
+        &self,
+        view: &View,
+        span: &Span,
+        from_end: bool,
+        skipped: u64,
+        limit: u64,
+    ) -> Vec<Vec<u8>> {
+        self.read_span(view, span, from_end, (skipped, limit), <[u8]>::to_vec)
+    }
+
+    fn read_span<T>(
+        &self,
+        view: &View,
+        span: &Span,
+        from_end: bool,
+        (skipped, limit): (u64, u64),
+        read: impl Fn(&[u8]) -> T,
+    ) -> Vec<T> {
         let mut entries = Vec::new();
         if limit == 0 {
             return entries;
@@ -116,7 +211,7 @@ impl Elements {
             while let Some((row, _)) = scan.next_pair() {
                 passed += 1;
                 if u64::from(passed) > skipped {
-                    entries.push(Entry::from_place(&row[PLACE_AT..]));
+                    entries.push(read(&row[PLACE_AT..]));
                 }
             }
         }
@@ -125,10 +220,25 @@ impl Elements {
 
     /// So many members from a rank on, in their order.
     pub(crate) fn entries_from_rank(&self, view: &View, first: u64, length: u64) -> Vec<Entry> {
+        self.read_ranks(view, first, length, |place| self.entry_at(view, place))
+    }
+
+    /// As [`Elements::entries_from_rank`], but only their places.
+    pub(crate) fn places_from_rank(&self, view: &View, first: u64, length: u64) -> Vec<Vec<u8>> {
+        self.read_ranks(view, first, length, <[u8]>::to_vec)
+    }
+
+    fn read_ranks<T>(
+        &self,
+        view: &View,
+        first: u64,
+        length: u64,
+        read: impl Fn(&[u8]) -> T,
+    ) -> Vec<T> {
         let after = self.head.count.saturating_sub(first.saturating_add(length));
         if after < first.min(NEAR) {
             let length = length.min(self.head.count.saturating_sub(first));
-            let mut entries = self.entries(view, &Span::all(), true, after, length);
+            let mut entries = self.read_span(view, &Span::all(), true, (after, length), read);
             entries.reverse();
             return entries;
         }
@@ -137,7 +247,7 @@ impl Elements {
             start,
             ..Span::all()
         };
-        self.entries(view, &span, false, skipped, length)
+        self.read_span(view, &span, false, (skipped, length), read)
     }
 
     /// How many members a span has.
@@ -151,11 +261,18 @@ impl Elements {
         self.count_rows(view, &span.start, &span.end)
     }
 
-    /// Gives a member a score. `old` is the one that it has.
-    pub(crate) fn set_score(&mut self, ctx: &Context, old: Option<f64>, entry: &Entry) {
-        let old = old.map(|old| place(old, &entry.member));
-        let new = entry.place();
-        let level = ranks::level(&entry.member);
+    /// Gives a member a score that it does not have.
+    pub(crate) fn set_score(&mut self, ctx: &Context, found: Found, score: f64, member: &[u8]) {
+        let members = self.members();
+        let old = self.place_of(ctx, &found, member);
+        let mut key = found.key;
+        let new = if is_long(member) {
+            members.keep(ctx, &mut key, member);
+            self.make_place(ctx, score, member)
+        } else {
+            place(score, member)
+        };
+        let level = ranks::level(members.hash_in(&key));
         let mut rows = Rows::with_capacity(8);
         match &old {
             Some(old) if level == 0 => {
@@ -172,9 +289,8 @@ impl Elements {
                 self.head.count += 1;
             }
         }
-        self.push_entry(&self.members(), entry, &mut rows);
-        self.head.is_large |=
-            self.head.count > SMALL_COUNT_MAX || entry.member.len() > SMALL_MEMBER_MAX;
+        push_member(key, self.row_key(ORDER, &new), &mut rows);
+        self.head.is_large |= self.head.count > SMALL_COUNT_MAX || member.len() > SMALL_MEMBER_MAX;
         write(ctx, &rows);
         self.widen_ends(&new);
         if let Some(old) = &old {
@@ -190,29 +306,57 @@ impl Elements {
         write(ctx, &rows);
     }
 
-    /// Removes members that are neighbours in the order, given in any direction.
-    ///
-    /// If no others are left, their rows stay: saving the collection removes them together with the key.
-    pub(crate) fn remove_neighbours(&mut self, ctx: &Context, entries: &[Entry]) {
-        let ([first, ..], [.., last]) = (entries, entries) else {
+    /// Gives neighbours other places, in the same order. Old and new ones differ only in their labels, so the ends stay.
+    pub(super) fn move_neighbours(&mut self, ctx: &Context, old: &[Vec<u8>], new: &[Vec<u8>]) {
+        let (Some(first), Some(last)) = (old.first(), old.last()) else {
             return;
         };
-        let removed = entries.len() as u64;
+        let members = self.members();
+        let keys = old
+            .iter()
+            .map(|place| self.member_key(ctx, &members, place));
+        let keys: Vec<_> = keys.collect();
+        let rows = old.iter().map(|place| (self.row_key(ORDER, place), None));
+        let mut rows: Rows = rows.collect();
+        self.count_removed(ctx, first, last, old.len() as u64, u8::MAX, &mut rows);
+        self.head.count -= old.len() as u64;
+        write(ctx, &rows);
+        for (key, place) in keys.into_iter().zip(new) {
+            rows.clear();
+            self.count_added(ctx, place, ranks::level(members.hash_in(&key)), &mut rows);
+            self.head.count += 1;
+            push_member(key, self.row_key(ORDER, place), &mut rows);
+            write(ctx, &rows);
+        }
+    }
+
+    /// Removes the members at places that are neighbours in the order, given in any direction.
+    ///
+    /// If no others are left, their rows stay: saving the collection removes them together with the key.
+    pub(crate) fn remove_neighbours(&mut self, ctx: &Context, places: &[Vec<u8>]) {
+        let ([one, ..], [.., other]) = (places, places) else {
+            return;
+        };
+        let removed = places.len() as u64;
         self.head.count -= removed;
         if self.head.count == 0 {
             return;
         }
-        let mut rows = Vec::with_capacity(2 * entries.len() + 4);
+        let mut rows = Vec::with_capacity(2 * places.len() + 4);
         let mut level = 0;
         let members = self.members();
-        for entry in entries {
-            rows.push((members.row_key(&entry.member), None));
-            rows.extend(members.second_key(&entry.member).map(|key| (key, None)));
-            rows.push((self.order_key(entry), None));
-            level = level.max(ranks::level(&entry.member));
+        for place in places {
+            let key = self.member_key(ctx, &members, place);
+            members.remove_text(ctx, &key);
+            level = level.max(ranks::level(members.hash_in(&key)));
+            rows.push((key, None));
+            rows.push((self.row_key(ORDER, place), None));
         }
-        let (one, other) = (first.place(), last.place());
-        let (first, last) = (one.as_slice().min(&other), one.as_slice().max(&other));
+        let (first, last) = if removed > 1 && other < one {
+            (other, one)
+        } else {
+            (one, other)
+        };
         self.count_removed(ctx, first, last, removed, level, &mut rows);
         write(ctx, &rows);
         self.narrow_ends(ctx, first, last, removed);
@@ -221,12 +365,24 @@ impl Elements {
     /// Gives a new collection its members, which are different and in their order.
     pub(crate) fn fill(&mut self, ctx: &Context, entries: &[Entry]) {
         let mut rows = Vec::with_capacity(2 * entries.len());
+        let mut markers = Vec::new();
         let members = self.members();
-        for entry in entries {
-            self.push_entry(&members, entry, &mut rows);
+        for (rank, Entry { score, member }) in entries.iter().enumerate() {
+            let mut key = members.row_key(ctx, member);
+            let order_key = if is_long(member) {
+                members.keep(ctx, &mut key, member);
+                self.row_key(ORDER, &labelled(*score, member, &label_by_rank(rank)))
+            } else {
+                element_row_key(self.head.id, ORDER, &[&score_bytes(*score), member])
+            };
+            let level = ranks::level(members.hash_in(&key));
+            if level > 0 {
+                markers.push((rank as u64, level, order_key[PLACE_AT..].to_vec()));
+            }
+            push_member(key, order_key, &mut rows);
         }
-        self.count_all(entries, &mut rows);
         self.head.count = entries.len() as u64;
+        self.count_all(&markers, &mut rows);
         self.head.is_large = self.head.count > SMALL_COUNT_MAX
             || entries
                 .iter()
@@ -249,25 +405,24 @@ impl Elements {
     fn order_range(&self, (start, end): Part<'_>) -> KeyRange {
         KeyRange::within(self.row_key(ORDER, start)..self.row_key(ORDER, end)).keys_only()
     }
+}
 
-    /// Adds the rows of a member.
-    fn push_entry(&self, members: &Members, entry: &Entry, rows: &mut Rows) {
-        let score = entry.score.to_le_bytes().to_vec();
-        rows.push((members.row_key(&entry.member), Some(score)));
-        let second = members.second_key(&entry.member);
-        rows.extend(second.map(|key| (key, Some(entry.member.clone()))));
-        rows.push((self.order_key(entry), Some(Vec::new())));
+/// Adds the rows of a member, given the keys of the one in `members` and of the one in the order.
+fn push_member(key: Vec<u8>, order_key: Vec<u8>, rows: &mut Rows) {
+    let place = &order_key[PLACE_AT..];
+    let mut value = score_at(place).to_le_bytes().to_vec();
+    let mut reference = Vec::new();
+    if place.len() > LABEL_AT {
+        value.extend_from_slice(&place[LABEL_AT..]);
+        reference = long::reference(&key);
     }
-
-    fn order_key(&self, entry: &Entry) -> Vec<u8> {
-        let score = score_bytes(entry.score);
-        element_row_key(self.head.id, ORDER, &[&score, &entry.member])
-    }
+    rows.push((key, Some(value)));
+    rows.push((order_key, Some(reference)));
 }
 
 /// The score that a row of `members` holds.
 pub(crate) fn stored_score(value: &[u8]) -> f64 {
-    f64::from_le_bytes(value.try_into().expect("a score has eight bytes"))
+    f64::from_le_bytes(*value.first_chunk().expect("a score has eight bytes"))
 }
 
 fn write(ctx: &Context, rows: &Rows) {

@@ -10,7 +10,7 @@
 use hostd_sdk::{Argument as _, prelude::*};
 
 use super::collection::Elements;
-use super::members::{HASH_BYTES, HASHES, Members, hash, hash_bytes, hash_from};
+use super::members::{HASH_BYTES, HASHES, Members, hash_bytes, hash_from};
 
 /// The part of a set's rows that has the pile.
 const PILE: u8 = b'p';
@@ -132,29 +132,53 @@ impl Elements {
         members
     }
 
-    /// Adds members that the set does not have.
-    pub(crate) fn add_members(&mut self, ctx: &Context, members: &[Vec<u8>]) {
-        let rows = members.iter().map(|member| (&member[..], &[][..]));
-        self.members().put_many(ctx, rows);
-        self.head.count += members.len() as u64;
+    /// Adds different members. Returns how many of them are new.
+    pub(crate) fn add_members(&mut self, ctx: &Context, added: &[Vec<u8>]) -> u64 {
+        let members = self.members();
+        let mut rows = Vec::with_capacity(added.len());
+        for member in added {
+            rows.push((members.row_key(ctx, member), &member[..], &[][..]));
+        }
+        if self.head.count > 0 {
+            let keys: Vec<_> = rows.iter().map(|(key, ..)| &key[..]).collect();
+            let mut found = ctx.state().get_many(&keys).into_iter();
+            rows.retain(|_| found.next().flatten().is_none());
+        }
+        if rows.is_empty() {
+            return 0;
+        }
+        members.put_rows(ctx, &mut rows);
+        self.head.count += rows.len() as u64;
         if let Some(mut pile) = Pile::of(self) {
-            for hash in members.iter().map(|member| hash(member)) {
+            for hash in rows.iter().map(|(key, ..)| members.hash_in(key)) {
                 if hash < pile.end {
                     pile.push(ctx, self, hash);
                 }
             }
             self.head.rest = pile.to_rest();
         }
+        rows.len() as u64
     }
 
-    /// Removes members that the set has. If no others are left, their rows stay until the set is saved.
-    pub(crate) fn remove_members(&mut self, ctx: &Context, members: &[Vec<u8>]) {
-        self.head.count -= members.len() as u64;
+    /// Removes different members. Returns how many of them there were.
+    pub(crate) fn remove_members(&mut self, ctx: &Context, removed: &[Vec<u8>]) -> u64 {
+        let members = self.members();
+        let keys = members.present(ctx, removed, usize::MAX);
+        if !keys.is_empty() {
+            self.remove_rows(ctx, &members, &keys);
+        }
+        keys.len() as u64
+    }
+
+    /// Removes the members that have these rows. If no others are left, the rows stay until the set is saved.
+    fn remove_rows(&mut self, ctx: &Context, members: &Members, keys: &[Vec<u8>]) {
+        self.head.count -= keys.len() as u64;
         if self.head.count > 0 {
-            self.members().remove_many(ctx, members);
+            members.remove_rows(ctx, keys);
         }
         // Their places in the pile are not known, so the next draw begins a new one, which writes over its rows.
-        if Pile::of(self).is_some_and(|pile| members.iter().any(|member| hash(member) < pile.end)) {
+        if Pile::of(self).is_some_and(|pile| keys.iter().any(|key| members.hash_in(key) < pile.end))
+        {
             self.head.rest.clear();
         }
     }
@@ -166,7 +190,12 @@ impl Elements {
         let Some(mut pile) = pile.filter(|_| wanted < count && (1..=POPPED_MAX).contains(&wanted))
         else {
             let drawn = members.draw_different(ctx, count, wanted);
-            self.remove_members(ctx, &drawn);
+            if wanted >= count {
+                // The rows go with the key.
+                self.head.count = 0;
+            } else {
+                self.remove_rows(ctx, &members, &members.row_keys(ctx, &drawn));
+            }
             return drawn;
         };
         if pile.end < HASHES {
@@ -174,9 +203,10 @@ impl Elements {
             pile.grow(ctx, self, &members, listed as u32);
         }
         let mut drawn = Vec::with_capacity(wanted as usize);
-        for index in 0..wanted as usize {
-            drawn.push(pile.draw(ctx, self, &members));
-            members.remove_many(ctx, &drawn[index..]);
+        for _ in 0..wanted {
+            let member = pile.draw(ctx, self, &members);
+            members.remove_rows(ctx, &[members.row_key(ctx, &member)]);
+            drawn.push(member);
             self.head.count -= 1;
         }
         self.head.rest = pile.to_rest();

@@ -15,15 +15,14 @@ use hostd_sdk::state::KeyRange;
 
 use super::collection::Elements;
 use super::ends::Part;
-use super::members::hash;
-use super::order::{Entry, Rows, Span};
+use super::order::{Rows, Span};
 use super::rows::element_row_key;
 
 /// The part of a collection's rows that has the counts.
 const COUNTS: u8 = b'k';
 
 /// Where the place begins in the key of a marker's row, after the collection, the part and the level.
-const PLACE_AT: usize = 11;
+pub(super) const PLACE_AT: usize = 11;
 
 /// A member is a marker of a level if this many more bits of its hash are 0.
 const BITS_PER_LEVEL: u32 = 6;
@@ -33,10 +32,10 @@ const LEVELS_MAX: u8 = 4;
 /// Members that are as near to an end of the order are found by passing the others.
 pub(super) const NEAR: u64 = 1 << BITS_PER_LEVEL;
 
-/// The highest level of which a member is a marker; 0 if it is none.
-pub(super) fn level(member: &[u8]) -> u8 {
+/// The highest level of which a member with this hash is a marker; 0 if it is none.
+pub(super) fn level(hash: u64) -> u8 {
     // Rows of members sort by the first bits of the same hash, so these are the last ones.
-    let levels = hash(member).trailing_zeros() / BITS_PER_LEVEL;
+    let levels = hash.trailing_zeros() / BITS_PER_LEVEL;
     levels.min(u32::from(LEVELS_MAX)) as u8
 }
 
@@ -160,26 +159,18 @@ impl Elements {
         }
     }
 
-    /// Counts the members of a new collection, given in their order.
-    pub(super) fn count_all(&mut self, entries: &[Entry], rows: &mut Rows) {
-        let levels: Vec<u8> = entries.iter().map(|entry| level(&entry.member)).collect();
-        let highest = levels.iter().copied().max().unwrap_or(0);
+    /// Counts the members of a new collection. Its markers are given in their order, with rank, level and place.
+    pub(super) fn count_all(&mut self, markers: &[(u64, u8, Vec<u8>)], rows: &mut Rows) {
+        let highest = markers.iter().map(|(_, own, _)| *own).max().unwrap_or(0);
         for level in 1..=highest {
-            let mut marker = Vec::new();
-            let mut first = 0;
-            for (rank, entry) in entries.iter().enumerate() {
-                if levels[rank] >= level {
-                    rows.push((
-                        self.marker_key(level, &marker),
-                        Some(count_row((rank - first) as u64)),
-                    ));
-                    (marker, first) = (entry.place(), rank);
-                }
+            let (mut marker, mut first) = (&[][..], 0);
+            for (rank, _, place) in markers.iter().filter(|(_, own, _)| *own >= level) {
+                let count = count_row(rank - first);
+                rows.push((self.marker_key(level, marker), Some(count)));
+                (marker, first) = (place, *rank);
             }
-            rows.push((
-                self.marker_key(level, &marker),
-                Some(count_row((entries.len() - first) as u64)),
-            ));
+            let count = count_row(self.head.count - first);
+            rows.push((self.marker_key(level, marker), Some(count)));
         }
         if highest > 0 {
             self.set_levels(highest);
@@ -198,6 +189,16 @@ impl Elements {
             ControlFlow::Continue(())
         });
         sum
+    }
+
+    /// The places of a level's markers in a span, in their order.
+    pub(super) fn marker_places(&self, view: &View, level: u8, span: &Span) -> Vec<Vec<u8>> {
+        let mut places = Vec::new();
+        self.visit_markers(view, level, (&span.start, &span.end), |place, _| {
+            places.push(place.to_vec());
+            ControlFlow::Continue(())
+        });
+        places
     }
 
     /// Visits the places and counts of a level's markers in a range, in their order, until `visit` breaks.
@@ -243,7 +244,7 @@ impl Elements {
         (row, count_from(&count))
     }
 
-    fn levels(&self) -> u8 {
+    pub(super) fn levels(&self) -> u8 {
         self.head.rest.first().copied().unwrap_or(0)
     }
 

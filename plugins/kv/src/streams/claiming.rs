@@ -115,6 +115,8 @@ pub(super) struct Claim<'a> {
     entries: Entries,
     changes: GroupChanges<'a>,
     terms: Terms,
+    /// The stored name of the consumer, once it has claimed an entry.
+    consumer: Option<Vec<u8>>,
     claimed: Vec<(Id, Fields)>,
 }
 
@@ -130,6 +132,7 @@ impl<'a> Claim<'a> {
             entries: Entries::of(stream),
             changes,
             terms,
+            consumer: None,
             claimed: Vec::new(),
         }
     }
@@ -205,14 +208,14 @@ impl<'a> Claim<'a> {
             return old;
         }
         let deliveries = old.as_ref().map_or(1, |old| old.deliveries);
+        let see = || self.changes.see(&terms.consumer).into_owned();
         let new = Pending {
-            consumer: terms.consumer.clone(),
+            consumer: self.consumer.get_or_insert_with(see).clone(),
             delivered: terms.delivered,
             deliveries: terms
                 .deliveries
                 .unwrap_or(deliveries + i64::from(!terms.only_ids)),
         };
-        self.changes.see(&terms.consumer);
         self.changes.give(id, old.as_ref(), &new);
         self.claimed.push((id, fields));
         Some(new)

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use hostd_sdk::prelude::*;
 
-use super::entries::{Entries, Fields, READ_AT_ONCE};
+use super::entries::{Entries, Fields};
 use super::groups::GroupChanges;
 use super::ids::Id;
 use super::pending::Pending;
@@ -32,9 +32,8 @@ pub(super) fn deliver_new(
     } else {
         changes.pending.read(ctx, *first..=*last, None).collect()
     };
-    changes.see(consumer);
     let given = Pending {
-        consumer: consumer.to_vec(),
+        consumer: changes.see(consumer).into_owned(),
         delivered: ctx.now(),
         deliveries: 1,
     };
@@ -59,18 +58,19 @@ pub(super) fn deliver_again(
     after: Id,
     room: &mut Room,
 ) -> Vec<Delivered> {
-    changes.see(consumer);
+    let consumer = &*changes.see(consumer);
     let mut ids = after.next().map_or_else(Vec::new, |start| {
         let ids = start..=Id::MAX;
         let limit = Some(room.limit());
         changes.pending.ids_of(ctx, consumer, ids, limit)
     });
     let mut fields = Vec::with_capacity(ids.len());
-    for ids in ids.chunks(READ_AT_ONCE) {
-        let read = entries.get_many(ctx, ids);
-        let bytes = read.iter().flatten().flatten().map(Vec::len).sum();
-        fields.extend(read);
-        if !room.take(ids.len(), bytes) {
+    // One by one, because a few large entries fill the plugin's memory.
+    for id in &ids {
+        let read = entries.get(ctx, *id);
+        let bytes = read.iter().flatten().map(Vec::len).sum();
+        fields.push(read);
+        if !room.take(1, bytes) {
             break;
         }
     }

@@ -92,6 +92,11 @@ impl Entries {
         entries
     }
 
+    /// The fields of an entry, if it exists.
+    pub(super) fn get(&self, view: &View, id: Id) -> Option<Fields> {
+        Some(unpack_all(&view.state().get(self.row_key(id))?))
+    }
+
     /// The entries with these IDs; `None` for those that do not exist.
     pub(super) fn get_many(&self, view: &View, ids: &[Id]) -> Vec<Option<Fields>> {
         let mut entries = Vec::with_capacity(ids.len());

@@ -4,9 +4,9 @@ use hostd_sdk::prelude::*;
 
 use crate::errors::error;
 
-/// A name as error texts show it.
+/// A name as error texts show it. hostd keeps only the first 1 024 bytes of a message.
 fn shown(name: &[u8]) -> impl core::fmt::Display {
-    String::from_utf8_lossy(name)
+    String::from_utf8_lossy(&name[..name.len().min(1024)])
 }
 
 pub(super) fn wrong_arity(command: &str) -> Rejection {

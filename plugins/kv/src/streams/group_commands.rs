@@ -1,12 +1,15 @@
 //! Commands for groups of consumers.
 
+use std::borrow::Cow;
+
 use hostd_sdk::prelude::*;
 
 use super::claiming::{Claim, Claimed, Options, Terms};
 use super::delivery::{Delivered, deliver_again, deliver_new};
 use super::entries::Entries;
-use super::groups::{Consumer, Group, GroupChanges, destroy};
+use super::groups::{Group, GroupChanges, destroy};
 use super::ids::{Id, parse_range, parse_start};
+use super::names::Names;
 use super::pending::PendingRows;
 use super::reading::{Reading, Start};
 use super::summary::Summary;
@@ -64,14 +67,15 @@ impl Groups {
             (b"setid", Some(key), Some(group), Some(id)) if !create_stream => {
                 let read = known_entries_read(entries_read)?;
                 let stream = existing_stream(ctx, &key)?;
-                let Some(old) = Group::find(ctx, &stream, &group) else {
+                let stored = Names::groups(&stream).stored(ctx, &group);
+                let Some(old) = Group::find(ctx, &stream, &stored) else {
                     return Err(errors::no_group_of_key(&key, &group));
                 };
                 let last = match id.as_slice() {
                     b"$" => Summary::of(&stream.head).last,
                     id => *parse_range(id, b"+")?.start(),
                 };
-                Group { last, read, ..old }.write(ctx, &stream, &group);
+                Group { last, read, ..old }.write(ctx, &stream, &stored);
                 events::tell(ctx, &key, &[Event::stream("xgroup-setid")]);
                 Ok(Reply::Ok)
             }
@@ -79,10 +83,11 @@ impl Groups {
                 let Some(stream) = Collection::open_existing(ctx, key, Kind::Stream)? else {
                     return Err(errors::key_must_exist());
                 };
-                if Group::find(ctx, &stream, &group).is_none() {
+                let stored = Names::groups(&stream).stored(ctx, &group);
+                if Group::find(ctx, &stream, &stored).is_none() {
                     return Ok(Reply::Integer(0));
                 }
-                destroy(ctx, &stream, &group);
+                destroy(ctx, &stream, &stored);
                 // Consumers that wait for entries of this group notice that it is gone.
                 stream.save(&[Event::stream("xgroup-destroy")]);
                 Ok(Reply::Integer(1))
@@ -91,15 +96,12 @@ impl Groups {
                 if !has_options =>
             {
                 let stream = existing_stream(ctx, &key)?;
-                let Some(mut changes) = GroupChanges::open(ctx, &key, &stream, &group) else {
+                let stored = Names::groups(&stream).stored(ctx, &group);
+                let Some(mut changes) = GroupChanges::open(ctx, &key, &stream, &stored) else {
                     return Err(errors::no_group_of_key(&key, &group));
                 };
-                let exists = Consumer::find(ctx, &stream, &group, &consumer).is_some();
                 let reply = if name == b"createconsumer" {
-                    if !exists {
-                        changes.see(&consumer);
-                    }
-                    i64::from(!exists)
+                    i64::from(changes.create(&consumer))
                 } else {
                     changes.remove(&consumer).unwrap_or(0) as i64
                 };
@@ -143,25 +145,23 @@ impl Groups {
         let mut room = reading.room();
         let mut streams = Vec::with_capacity(reading.streams.len());
         for (key, start) in reading.streams {
-            let stream = Elements::find(ctx, &key, Kind::Stream)?;
-            let stream = stream.filter(|stream| Group::find(ctx, stream, group).is_some());
-            let Some(stream) = stream else {
+            let Some((stream, stored, _)) = find_group(ctx, &key, group)? else {
                 return Err(errors::no_key_or_group_to_read(&key, group));
             };
             let start = Start::parse(&start)?;
             if start == Start::Last {
                 return Err(errors::last_id_for_group());
             }
-            streams.push((key, stream, start));
+            streams.push((key, stream, stored, start));
         }
         let mut found = Vec::new();
-        for (key, stream, start) in streams {
+        for (key, stream, stored, start) in streams {
             if room.limit() == 0 {
                 // An empty list would mean that nothing is left.
                 break;
             }
             // The group is read again, because a key can come twice.
-            let Some(changes) = GroupChanges::open(ctx, &key, &stream, group) else {
+            let Some(changes) = GroupChanges::open(ctx, &key, &stream, &stored) else {
                 continue;
             };
             let entries = Entries::of(&stream);
@@ -188,7 +188,8 @@ impl Groups {
         let Some(stream) = Elements::find(ctx, &key, Kind::Stream)? else {
             return Ok(0);
         };
-        let Some(mut changes) = GroupChanges::open(ctx, &key, &stream, &group) else {
+        let stored = Names::groups(&stream).stored(ctx, &group);
+        let Some(mut changes) = GroupChanges::open(ctx, &key, &stream, &stored) else {
             return Ok(0);
         };
         let pending = changes.pending.get_many(ctx, &Id::parse_all(&ids)?);
@@ -220,15 +221,13 @@ impl Groups {
             3..=6 => Some(info::PendingRange::parse(rest)?),
             _ => return Err(syntax()),
         };
-        let stream = Elements::find(view, &key, Kind::Stream)?;
-        let found = stream.and_then(|stream| Some((Group::find(view, &stream, group)?, stream)));
-        let Some((found, stream)) = found else {
+        let Some((stream, stored, found)) = find_group(view, &key, group)? else {
             return Err(errors::no_key_or_group(&key, group));
         };
-        let rows = PendingRows::of(&stream, group, found.first_pending);
+        let rows = PendingRows::of(&stream, &stored, found.first_pending);
         Ok(match wanted {
-            Some(range) => range.read(view, &rows),
-            None => info::summarize_pending(view, &stream, group, found, &rows),
+            Some(range) => range.read(view, Names::consumers(&stream, &stored), &rows),
+            None => info::summarize_pending(view, &stream, &stored, found, &rows),
         })
     }
 
@@ -249,13 +248,10 @@ impl Groups {
         min_idle: Vec<u8>,
         ids: Vec<Vec<u8>>,
     ) -> Result<Claimed> {
-        let stream = Elements::find(ctx, &key, Kind::Stream)?;
-        let changes = stream
-            .as_ref()
-            .and_then(|stream| Some((stream, GroupChanges::open(ctx, &key, stream, &group)?)));
-        let Some((stream, mut changes)) = changes else {
+        let Some((stream, stored, found)) = find_group(ctx, &key, &group)? else {
             return Err(errors::no_key_or_group(&key, &group));
         };
+        let mut changes = GroupChanges::of(ctx, &key, &stream, &stored, found);
         let min_idle_millis = parse_min_idle(min_idle, "XCLAIM")?;
         let (ids, options) = Options::parse(ctx, ids.into_iter())?;
         changes.group.last = changes.group.last.max(options.last);
@@ -267,7 +263,7 @@ impl Groups {
             force: options.force,
             only_ids: options.only_ids,
         };
-        Ok(Claim::new(ctx, stream, changes, terms).claim(&ids))
+        Ok(Claim::new(ctx, &stream, changes, terms).claim(&ids))
     }
 
     /// Moves all entries that have been pending for some time to another consumer.
@@ -298,13 +294,10 @@ impl Groups {
             None => Some(100),
         };
         let count = count.ok_or_else(errors::count_is_not_positive)?;
-        let stream = Elements::find(ctx, &key, Kind::Stream)?;
-        let changes = stream
-            .as_ref()
-            .and_then(|stream| Some((stream, GroupChanges::open(ctx, &key, stream, &group)?)));
-        let Some((stream, changes)) = changes else {
+        let Some((stream, stored, found)) = find_group(ctx, &key, &group)? else {
             return Err(errors::no_key_or_group(&key, &group));
         };
+        let changes = GroupChanges::of(ctx, &key, &stream, &stored, found);
         let terms = Terms {
             consumer,
             min_idle_millis,
@@ -313,7 +306,7 @@ impl Groups {
             force: false,
             only_ids,
         };
-        Ok(Claim::new(ctx, stream, changes, terms).claim_from(start, limit(count).into()))
+        Ok(Claim::new(ctx, &stream, changes, terms).claim_from(start, limit(count).into()))
     }
 
     /// What is known of a stream, its groups and their consumers.
@@ -356,10 +349,11 @@ impl Groups {
             }
             (b"consumers", Some(key), Some(group)) if !has_options => {
                 let stream = info::find(view, &key)?;
-                if Group::find(view, &stream, &group).is_none() {
+                let stored = Names::groups(&stream).stored(view, &group);
+                if Group::find(view, &stream, &stored).is_none() {
                     return Err(errors::no_group_of_key(&key, &group));
                 }
-                Ok(info::consumers(view, &stream, &group))
+                Ok(info::consumers(view, &stream, &stored))
             }
             (b"help" | b"stream" | b"groups" | b"consumers", ..) => {
                 let name = String::from_utf8_lossy(&name);
@@ -389,14 +383,15 @@ fn create_group(
     };
     let new = Group::new(last, read);
     if let Some(stream) = existing {
-        if Group::find(ctx, &stream, group).is_some() {
+        let stored = Names::groups(&stream).keep(ctx, group);
+        if Group::find(ctx, &stream, &stored).is_some() {
             return Err(errors::group_exists());
         }
-        new.write(ctx, &stream, group);
+        new.write(ctx, &stream, &stored);
         events::tell(ctx, &key, &[CREATED]);
     } else {
         let stream = Collection::open(ctx, key, Kind::Stream)?;
-        new.write(ctx, &stream, group);
+        new.write(ctx, &stream, &Names::groups(&stream).keep(ctx, group));
         stream.save(&[CREATED]);
     }
     Ok(Reply::Ok)
@@ -416,4 +411,17 @@ fn known_entries_read(entries_read: Option<i64>) -> Result<Option<i64>> {
 
 fn parse_min_idle(text: Vec<u8>, command: &str) -> Result<i64> {
     integer(Some(text)).map_err(|_| errors::invalid_argument_of_claim("min-idle-time", command))
+}
+
+/// The stream at a key, and the stored name and the row of its group with this full name, if both exist.
+fn find_group<'name>(
+    view: &View,
+    key: &[u8],
+    name: &'name [u8],
+) -> Result<Option<(Elements, Cow<'name, [u8]>, Group)>> {
+    let Some(stream) = Elements::find(view, key, Kind::Stream)? else {
+        return Ok(None);
+    };
+    let stored = Names::groups(&stream).stored(view, name);
+    Ok(Group::find(view, &stream, &stored).map(|group| (stream, stored, group)))
 }

@@ -2,21 +2,18 @@
 //!
 //! A group's changes are collected and written together, because the counts in several rows belong together.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use hostd_sdk::prelude::*;
 use hostd_sdk::state::KeyRange;
 
 use super::ids::Id;
-use super::packing::pack;
+use super::names::Names;
 use super::pending::{Pending, PendingRows};
 use super::summary::Summary;
 use crate::events::{self, Event};
 use crate::store::Elements;
-
-/// The parts of a stream's rows that have groups and consumers.
-const GROUP: u8 = b'g';
-const CONSUMER: u8 = b'c';
 
 /// How far a group has read a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,13 +44,13 @@ impl Group {
     }
 
     pub(super) fn find(view: &View, stream: &Elements, name: &[u8]) -> Option<Self> {
-        let row = view.state().get(stream.row_key(GROUP, name))?;
+        let row = view.state().get(Names::groups(stream).row_key(name))?;
         Some(Self::from_row(&row))
     }
 
-    /// All groups with their names, in the order of these.
+    /// All groups with their names.
     pub(super) fn all(view: &View, stream: &Elements) -> Vec<(Vec<u8>, Self)> {
-        let prefix = stream.row_key(GROUP, &[]);
+        let prefix = Names::groups(stream).row_key(&[]);
         let name = prefix.len();
         let rows = view.state().scan(KeyRange::prefix(prefix));
         rows.map(|(mut key, row)| (key.split_off(name), Self::from_row(&row)))
@@ -61,7 +58,7 @@ impl Group {
     }
 
     pub(super) fn write(self, ctx: &Context, stream: &Elements, name: &[u8]) {
-        let row = stream.row_key(GROUP, name);
+        let row = Names::groups(stream).row_key(name);
         ctx.state().put(row, self.to_row());
     }
 
@@ -127,7 +124,7 @@ impl Consumer {
         Some(Self::from_row(&row))
     }
 
-    /// All consumers of a group with their names, in the order of these.
+    /// All consumers of a group with their names.
     pub(super) fn all(view: &View, stream: &Elements, group: &[u8]) -> Vec<(Vec<u8>, Self)> {
         let prefix = Self::row_key(stream, group, &[]);
         let name = prefix.len();
@@ -137,10 +134,7 @@ impl Consumer {
     }
 
     fn row_key(stream: &Elements, group: &[u8], name: &[u8]) -> Vec<u8> {
-        let mut key = Vec::with_capacity(group.len() + 1 + name.len());
-        pack(group, &mut key);
-        key.extend_from_slice(name);
-        stream.row_key(CONSUMER, &key)
+        Names::consumers(stream, group).row_key(name)
     }
 
     fn to_row(self) -> Vec<u8> {
@@ -163,10 +157,11 @@ impl Consumer {
 
 /// Removes a group with its consumers and pending entries.
 pub(super) fn destroy(ctx: &Context, stream: &Elements, group: &[u8]) {
-    let consumers = Consumer::row_key(stream, group, &[]);
-    ctx.state().delete_range(KeyRange::prefix(consumers));
+    Names::consumers(stream, group).clear(ctx);
     PendingRows::of(stream, group, Id::ZERO).clear(ctx);
-    ctx.state().delete(stream.row_key(GROUP, group));
+    let names = Names::groups(stream);
+    names.remove(ctx, group);
+    ctx.state().delete(names.row_key(group));
 }
 
 /// A group, to change it.
@@ -195,7 +190,18 @@ impl<'a> GroupChanges<'a> {
         name: &'a [u8],
     ) -> Option<Self> {
         let group = Group::find(ctx, stream, name)?;
-        Some(Self {
+        Some(Self::of(ctx, key, stream, name, group))
+    }
+
+    /// A group that was just read.
+    pub(super) fn of(
+        ctx: &'a Context,
+        key: &'a [u8],
+        stream: &'a Elements,
+        name: &'a [u8],
+        group: Group,
+    ) -> Self {
+        Self {
             ctx,
             key,
             stream,
@@ -205,13 +211,30 @@ impl<'a> GroupChanges<'a> {
             lost_first: false,
             consumers: BTreeMap::new(),
             rows: Vec::new(),
-        })
+        }
     }
 
-    /// Notes that a consumer asks for entries. Creates it if it does not exist.
-    pub(super) fn see(&mut self, consumer: &[u8]) {
+    /// Notes that a consumer asks for entries, and creates it if it does not exist. Takes its full name, and returns the
+    /// stored one.
+    pub(super) fn see<'name>(&mut self, consumer: &'name [u8]) -> Cow<'name, [u8]> {
+        let stored = self.names().keep(self.ctx, consumer);
         let seen = self.ctx.now();
-        self.consumer(consumer).seen = seen;
+        self.consumer(&stored).seen = seen;
+        stored
+    }
+
+    /// Creates a consumer with this full name. Returns whether it is new.
+    pub(super) fn create(&mut self, consumer: &[u8]) -> bool {
+        let stored = self.names().keep(self.ctx, consumer);
+        let is_new = Consumer::find(self.ctx, self.stream, self.name, &stored).is_none();
+        if is_new {
+            self.consumer(&stored);
+        }
+        is_new
+    }
+
+    fn names(&self) -> Names<'a> {
+        Names::consumers(self.stream, self.name)
     }
 
     /// Gives an entry to a consumer. `old` says who has it at present.
@@ -240,9 +263,11 @@ impl<'a> GroupChanges<'a> {
         self.rows.push((self.pending.row_key(id), None));
     }
 
-    /// Removes a consumer with its pending entries. Returns how many it had; `None` if it does not exist.
+    /// Removes a consumer, given by its full name, with its pending entries. Returns how many it had; `None` if it does not exist.
     pub(super) fn remove(&mut self, consumer: &[u8]) -> Option<u64> {
+        let consumer = &*self.names().stored(self.ctx, consumer);
         let old = Consumer::find(self.ctx, self.stream, self.name, consumer)?;
+        self.names().remove(self.ctx, consumer);
         for id in self.pending.clear_owned(self.ctx, consumer) {
             self.rows.push((self.pending.row_key(id), None));
         }
@@ -279,7 +304,7 @@ impl<'a> GroupChanges<'a> {
         if self.group.pending == 0 {
             self.group.first_pending = Id::MAX;
         }
-        let group = self.stream.row_key(GROUP, self.name);
+        let group = Names::groups(self.stream).row_key(self.name);
         self.rows.push((group, Some(self.group.to_row())));
         let rows = self.rows.iter();
         let rows: Vec<_> = rows

@@ -7,6 +7,7 @@ use hostd_sdk::prelude::*;
 use super::entries::{Entries, Fields, Order};
 use super::groups::{Consumer, Group};
 use super::ids::{Id, parse_range};
+use super::names::Names;
 use super::pending::{Pending, PendingRows};
 use super::{integer, limit};
 use crate::errors::{no_such_key, syntax};
@@ -79,7 +80,9 @@ pub(super) fn full_stream(view: &View, stream: &Elements, count: Option<i64>) ->
     let limit = (count > 0).then(|| limit(count));
     let entries = Entries::of(stream);
     let shown = entries.read(view, Id::ZERO..=Id::MAX, Order::OldestFirst, limit);
-    let groups = Group::all(view, stream).into_iter();
+    let groups = Names::groups(stream)
+        .sorted(view, Group::all(view, stream))
+        .into_iter();
     let groups = groups.map(|(name, group)| full_group(view, stream, &entries, name, group, limit));
     let groups = groups.collect();
     let mut fields = facts(&entries);
@@ -102,6 +105,7 @@ fn full_group(
     limit: Option<u32>,
 ) -> Reply {
     let rows = PendingRows::of(stream, &name, group.first_pending);
+    let names = Names::consumers(stream, &name);
     let delivered = |pending: &Pending| {
         let date = view.date(pending.delivered).as_millis();
         [
@@ -114,13 +118,15 @@ fn full_group(
         let [date, deliveries] = delivered(&pending);
         Reply::Array(vec![
             text(id.to_text()),
-            Reply::Bytes(pending.consumer),
+            Reply::Bytes(names.full(view, pending.consumer)),
             date,
             deliveries,
         ])
     });
     let pending = pending.collect();
-    let consumers = Consumer::all(view, stream, &name).into_iter();
+    let consumers = names
+        .sorted(view, Consumer::all(view, stream, &name))
+        .into_iter();
     let consumers = consumers.map(|(name, consumer)| {
         let ids = rows.ids_of(view, &name, Id::ZERO..=Id::MAX, limit);
         let pending = rows.get_many(view, &ids).into_iter();
@@ -131,7 +137,7 @@ fn full_group(
         let pending = pending.collect();
         let seen = view.date(consumer.seen).as_millis();
         map(vec![
-            ("name", Reply::Bytes(name)),
+            ("name", Reply::Bytes(names.full(view, name))),
             ("seen-time", Reply::Integer(seen as i64)),
             ("pel-count", integer_reply(consumer.pending)),
             ("pending", Reply::Array(pending)),
@@ -139,7 +145,7 @@ fn full_group(
     });
     let consumers = consumers.collect();
     map(vec![
-        ("name", Reply::Bytes(name)),
+        ("name", Reply::Bytes(Names::groups(stream).full(view, name))),
         ("last-delivered-id", text(group.last.to_text())),
         ("entries-read", optional(group.read)),
         ("lag", optional(group.lag(&entries.summary))),
@@ -151,11 +157,13 @@ fn full_group(
 
 pub(super) fn groups(view: &View, stream: &Elements) -> Reply {
     let summary = Entries::of(stream).summary;
-    let groups = Group::all(view, stream).into_iter();
+    let groups = Names::groups(stream)
+        .sorted(view, Group::all(view, stream))
+        .into_iter();
     let groups = groups.map(|(name, group)| {
         let consumers = Consumer::all(view, stream, &name).len() as u64;
         map(vec![
-            ("name", Reply::Bytes(name)),
+            ("name", Reply::Bytes(Names::groups(stream).full(view, name))),
             ("consumers", integer_reply(consumers)),
             ("pending", integer_reply(group.pending)),
             ("last-delivered-id", text(group.last.to_text())),
@@ -167,11 +175,14 @@ pub(super) fn groups(view: &View, stream: &Elements) -> Reply {
 }
 
 pub(super) fn consumers(view: &View, stream: &Elements, group: &[u8]) -> Reply {
-    let consumers = Consumer::all(view, stream, group).into_iter();
+    let names = Names::consumers(stream, group);
+    let consumers = names
+        .sorted(view, Consumer::all(view, stream, group))
+        .into_iter();
     let consumers = consumers.map(|(name, consumer)| {
         let idle = (view.now() - consumer.seen).as_millis();
         map(vec![
-            ("name", Reply::Bytes(name)),
+            ("name", Reply::Bytes(names.full(view, name))),
             ("pending", integer_reply(consumer.pending)),
             ("idle", Reply::Integer(idle as i64)),
         ])
@@ -223,9 +234,12 @@ pub(super) fn summarize_pending(
     let Some((first, last)) = rows.ends(view) else {
         return PendingReply::Summary((0, None, None, None));
     };
-    let consumers = Consumer::all(view, stream, name).into_iter();
-    let consumers = consumers.filter(|(_, consumer)| consumer.pending > 0);
-    let consumers = consumers.map(|(name, consumer)| (name, consumer.pending.to_string()));
+    let names = Names::consumers(stream, name);
+    let mut consumers = Consumer::all(view, stream, name);
+    consumers.retain(|(_, consumer)| consumer.pending > 0);
+    let consumers = names.sorted(view, consumers).into_iter();
+    let consumers =
+        consumers.map(|(name, consumer)| (names.full(view, name), consumer.pending.to_string()));
     PendingReply::Summary((
         group.pending,
         Some(first.to_text()),
@@ -263,17 +277,23 @@ impl PendingRange {
         })
     }
 
-    pub(super) fn read(self, view: &View, rows: &PendingRows) -> PendingReply {
+    pub(super) fn read(self, view: &View, names: Names<'_>, rows: &PendingRows) -> PendingReply {
         // With a condition, it is not known how many have to be looked at.
         let limit = (self.min_idle_millis <= 0).then(|| limit(self.count as i64));
         let now = view.now();
         let shown = |(id, pending): (Id, Pending)| {
             let idle = pending.idle_millis(now);
-            (idle >= self.min_idle_millis)
-                .then(|| (id.to_text(), pending.consumer, idle, pending.deliveries))
+            (idle >= self.min_idle_millis).then(|| {
+                (
+                    id.to_text(),
+                    names.full(view, pending.consumer),
+                    idle,
+                    pending.deliveries,
+                )
+            })
         };
         PendingReply::Entries(if let Some(consumer) = &self.consumer {
-            let ids = rows.ids_of(view, consumer, self.ids, limit);
+            let ids = rows.ids_of(view, &names.stored(view, consumer), self.ids, limit);
             let pending = rows.get_many(view, &ids).into_iter();
             pending.filter_map(shown).take(self.count).collect()
         } else {

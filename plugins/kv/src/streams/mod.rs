@@ -7,6 +7,7 @@
 //! | `c` group, consumer | when it was seen, and how many entries it has |
 //! | `p` group, ID | a pending entry: who has it, since when, how often it was delivered |
 //! | `o` group, consumer, ID | nothing: lists the pending entries of a consumer |
+//! | `l` …, `n` group … | long names of groups and of consumers, as `names` says |
 //!
 //! The head has the last ID and what else the file `summary` says. Groups change without it, so that `WATCH` notices
 //! only changes of entries, as in Redis.
@@ -20,6 +21,7 @@ mod group_commands;
 mod groups;
 mod ids;
 mod info;
+mod names;
 mod options;
 mod packing;
 mod pending;

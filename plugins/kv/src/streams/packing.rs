@@ -16,7 +16,7 @@ pub(super) fn pack(item: &[u8], out: &mut Vec<u8>) {
 }
 
 pub(super) fn pack_all(items: &[Vec<u8>]) -> Vec<u8> {
-    let mut out = Vec::with_capacity(items.iter().map(|item| item.len() + 1).sum());
+    let mut out = Vec::with_capacity(items.iter().map(|item| item.len() + 5).sum());
     for item in items {
         pack(item, &mut out);
     }

@@ -1,0 +1,224 @@
+//! Keeps long members of a sorted set in their order.
+//!
+//! The place of a long member has its score, its first 1 024 bytes and a *label*. Members whose places differ only in
+//! the label are *ties*. A new one is compared with them in a binary search, and gets a label between those of its
+//! neighbours. So all rows are in the exact order, and reading them needs no comparisons.
+//!
+//! Up to version 4, a place had the whole member. The rest of such a member serves as its label.
+
+use core::cmp::Ordering;
+
+use hostd_sdk::prelude::*;
+
+use super::collection::Elements;
+use super::long::{SHORT_BYTES_MAX, is_long};
+use super::order::{SCORE_BYTES, Span, place};
+use crate::comparing::first_difference;
+
+/// Where the label begins in a place.
+pub(super) const LABEL_AT: usize = SCORE_BYTES + SHORT_BYTES_MAX;
+
+/// With such a label, the key of a marker's row has the 4 KiB that a key may have by default.
+const LABEL_BYTES_MAX: usize = 4096 - super::ranks::PLACE_AT - LABEL_AT;
+
+/// A label is a fraction with digits of this size.
+const DIGIT_BYTES: usize = 8;
+
+/// The distance between the labels of members that come in rising or falling order. Billions of them fit into one digit.
+const STEP: u128 = 1 << 32;
+
+/// The label of a long member in a sorted set that is filled at once, where it has this rank.
+pub(super) fn label_by_rank(rank: usize) -> [u8; DIGIT_BYTES] {
+    ((rank as u64 + 1) * STEP as u64).to_be_bytes()
+}
+
+pub(super) fn labelled(score: f64, member: &[u8], label: &[u8]) -> Vec<u8> {
+    let mut place = place(score, &member[..SHORT_BYTES_MAX]);
+    place.extend_from_slice(label);
+    place
+}
+
+/// The places of the ties of a long member.
+fn ties(score: f64, member: &[u8]) -> Span {
+    let mut end = labelled(score, member, &[]);
+    let last = end.iter().rposition(|byte| *byte != u8::MAX);
+    let last = last.expect("no score has all bits set");
+    end.truncate(last + 1);
+    end[last] += 1;
+    let start = labelled(score, member, &[0]);
+    Span { start, end }
+}
+
+/// A binary search for a name among its ties.
+struct Search<'a> {
+    name: &'a [u8],
+    /// The members before these places are before the name, and those after them are not.
+    open: Span,
+    /// How many bytes the name shares with the members next to `open`. Those in between have the fewer of them, too.
+    common: (usize, usize),
+}
+
+impl Search<'_> {
+    /// Compares the name with some of these open places, given in their order, until none of them is open.
+    fn narrow(&mut self, view: &View, set: &Elements, mut places: &[Vec<u8>]) {
+        while !places.is_empty() {
+            let middle = places.len() / 2;
+            let known = self.common.0.min(self.common.1);
+            let (order, common) = set.compare_at(view, &places[middle], self.name, known);
+            if order.is_lt() {
+                self.open.start = [&places[middle][..], &[0]].concat();
+                self.common.0 = common;
+                places = &places[middle + 1..];
+            } else {
+                self.open.end.clone_from(&places[middle]);
+                self.common.1 = common;
+                places = &places[..middle];
+            }
+        }
+    }
+}
+
+impl Elements {
+    /// Where the members with this score begin that are not before a name.
+    pub(crate) fn place_from(&self, view: &View, score: f64, name: &[u8]) -> Vec<u8> {
+        if !is_long(name) {
+            return place(score, name);
+        }
+        let mut search = Search {
+            name,
+            open: ties(score, name),
+            common: (SHORT_BYTES_MAX, SHORT_BYTES_MAX),
+        };
+        // The outermost ties come first. After them, the prefix that all ties share is not read again.
+        for from_end in [true, false] {
+            let outermost = self.places_in(view, &search.open, from_end, 0, 1);
+            if outermost.is_empty() {
+                return search.open.end;
+            }
+            search.narrow(view, self, &outermost);
+        }
+        for level in (1..=self.levels()).rev() {
+            let markers = self.marker_places(view, level, &search.open);
+            search.narrow(view, self, &markers);
+        }
+        let others = self.places_in(view, &search.open, false, 0, u64::MAX);
+        search.narrow(view, self, &others);
+        search.open.end
+    }
+
+    /// The order of the member at a place and a name, and the length of their common prefix, which is at least `known`.
+    pub(crate) fn compare_at(
+        &self,
+        view: &View,
+        place: &[u8],
+        name: &[u8],
+        known: usize,
+    ) -> (Ordering, usize) {
+        match self.reference_at(view, place) {
+            Some(reference) => {
+                let texts = self.members().texts();
+                texts.compare(view, &reference, name, known)
+            }
+            None => first_difference(&place[SCORE_BYTES..], name),
+        }
+    }
+
+    /// A place for a long member that does not have this score yet. If no label is left between its neighbours, they get
+    /// new ones.
+    pub(super) fn make_place(&mut self, ctx: &Context, score: f64, member: &[u8]) -> Vec<u8> {
+        let Span { start, end } = ties(score, member);
+        let split = self.place_from(ctx, score, member);
+        let below = Span {
+            start,
+            end: split.clone(),
+        };
+        let above = Span { start: split, end };
+        // How many neighbours on each side get new labels.
+        let mut reach = 0;
+        loop {
+            let neighbours = |span, from_end| {
+                let mut moved = self.places_in(ctx, span, from_end, 0, reach as u64 + 1);
+                let staying =
+                    (moved.len() > reach).then(|| moved.remove(reach).split_off(LABEL_AT));
+                (moved, staying)
+            };
+            let ((mut moved, low), (after, high)) =
+                (neighbours(&below, true), neighbours(&above, false));
+            let count = moved.len() + 1 + after.len();
+            if let Some(labels) = spread(&low.unwrap_or_default(), high.as_deref(), count) {
+                let places = labels.iter().map(|label| labelled(score, member, label));
+                let mut places: Vec<_> = places.collect();
+                let own = places.remove(moved.len());
+                moved.reverse();
+                moved.extend(after);
+                self.move_neighbours(ctx, &moved, &places);
+                return own;
+            }
+            reach = (2 * reach).max(1);
+        }
+    }
+}
+
+/// So many rising labels between two others, as short as possible; `None` if they do not fit. An empty `low` is before
+/// all labels, and no `high` after all.
+fn spread(low: &[u8], mut high: Option<&[u8]>, count: usize) -> Option<Vec<Vec<u8>>> {
+    let count = count as u128;
+    let mut stem = Vec::new();
+    while stem.len() < LABEL_BYTES_MAX {
+        let (at, width) = (stem.len(), DIGIT_BYTES.min(LABEL_BYTES_MAX - stem.len()));
+        let digit = |label: &[u8]| {
+            let bytes = (at..at + width).map(|index| label.get(index).copied().unwrap_or(0));
+            bytes.fold(0, |digit, byte| digit << 8 | u128::from(byte))
+        };
+        let (from, to) = (digit(low), high.map_or(1 << (8 * width), digit));
+        let bytes = |digit: u128| digit.to_be_bytes().into_iter().skip(16 - width);
+        if to - from > count {
+            let even = (to - from) / (count + 1);
+            // Where one side is open, the next member probably comes there.
+            let (base, step) = match (low.len() > at, high.is_some()) {
+                (true, false) => (from, even.min(STEP)),
+                (false, true) => (to - even.min(STEP) * (count + 1), even.min(STEP)),
+                _ => (from, even),
+            };
+            let label = |index| stem.iter().copied().chain(bytes(base + step * index));
+            return Some((1..=count).map(|index| label(index).collect()).collect());
+        }
+        if from < to {
+            high = None;
+        }
+        stem.extend(bytes(from));
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn between(low: &[u8], high: Option<&[u8]>) -> Option<Vec<u8>> {
+        let label = spread(low, high, 1)?.remove(0);
+        assert!(low < &label[..] && high.is_none_or(|high| &label[..] < high));
+        Some(label)
+    }
+
+    #[test]
+    fn labels_stay_short_while_members_come_in_their_order() {
+        let (low, high) = (5u64.to_be_bytes(), 6u64.to_be_bytes());
+        let (mut rising, mut falling) = (low.to_vec(), high.to_vec());
+        for _ in 0..10_000 {
+            rising = between(&rising, Some(&high)).unwrap();
+            falling = between(&low, Some(&falling)).unwrap();
+        }
+        assert_eq!([rising.len(), falling.len()], [2 * DIGIT_BYTES; 2]);
+    }
+
+    #[test]
+    fn no_label_is_longer_than_a_key_allows() {
+        let long = |last| [vec![b'x'; LABEL_BYTES_MAX - 1], vec![last]].concat();
+        assert_eq!(between(&long(1), Some(&long(3))), Some(long(2)));
+        assert_eq!(between(&long(1), Some(&long(2))), None);
+        assert_eq!(between(&[u8::MAX; LABEL_BYTES_MAX], None), None);
+        assert_eq!(between(b"a", Some(b"a\0")), None);
+        assert_eq!(between(b"", Some(b"\0")), None);
+    }
+}
