@@ -70,7 +70,14 @@ impl Existing<'_> {
 
     /// Compares the last ID of a stream, and how far its groups are.
     pub(super) async fn has_groups(self, stream: &Stream) -> Result<(), Trouble> {
-        let info = self.call("xinfo", &[b"STREAM", self.name]).await?;
+        let info = match self.call("xinfo", &[b"STREAM", self.name]).await {
+            // The first and the last entry can be too large for one reply. This form has only one of them.
+            Err(Trouble::LeftOut(_)) => {
+                let full: [&[u8]; 5] = [b"STREAM", self.name, b"FULL", b"COUNT", b"1"];
+                self.call("xinfo", &full).await?
+            }
+            info => info?,
+        };
         same(streams::last_id(&info) == Some(&stream.last_id[..]))?;
         let groups = self.call("xinfo", &[b"GROUPS", self.name]).await?;
         same(Group::all(&groups).as_ref() == Some(&stream.groups))

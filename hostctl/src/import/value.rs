@@ -13,6 +13,10 @@ pub(super) type Word = Vec<u8>;
 /// and values.
 pub(super) type Element = Vec<Word>;
 
+/// kv compares a longer member of a sorted set with others that begin alike, which can cost as much as so many words.
+const SHORT_MEMBER_BYTES_MAX: usize = 1024;
+const LONG_MEMBER_WORDS: usize = 30;
+
 /// The types that kv has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -96,10 +100,16 @@ impl Kind {
             }
             element
         };
-        let pieces = pieces(elements, |element| Weight::of(element)).into_iter();
-        pieces
-            .map(|piece| Command::new(name, piece.into_iter().flat_map(words).collect()))
-            .collect()
+        let extra = |element: &Element| match self {
+            Self::SortedSet if element[0].len() > SHORT_MEMBER_BYTES_MAX => LONG_MEMBER_WORDS,
+            _ => 0,
+        };
+        let weight = |element: &Element| Weight::of(element).with_words(extra(element));
+        let command = |piece: Vec<Element>| Command {
+            extra_words: piece.iter().map(extra).sum(),
+            ..Command::new(name, piece.into_iter().flat_map(words).collect())
+        };
+        pieces(elements, weight).into_iter().map(command).collect()
     }
 }
 
@@ -136,8 +146,8 @@ impl Id {
 pub(super) struct Command {
     pub(super) name: &'static [&'static str],
     pub(super) arguments: Vec<Word>,
-    /// Elements that it removes without naming them.
-    removed: usize,
+    /// Work that its arguments do not show, counted in words.
+    extra_words: usize,
 }
 
 impl Command {
@@ -145,22 +155,21 @@ impl Command {
         Self {
             name,
             arguments,
-            removed: 0,
+            extra_words: 0,
         }
     }
 
     /// Says that the command removes so many elements, which is work too.
     pub(super) fn removing(self, removed: usize) -> Self {
-        Self { removed, ..self }
+        Self {
+            extra_words: removed,
+            ..self
+        }
     }
 
     pub(super) fn weight(&self) -> Weight {
         // A command costs kv about as much as four words of it.
-        Weight {
-            words: 4 + self.removed,
-            bytes: 0,
-        }
-        .and(Weight::of(&self.arguments))
+        Weight::of(&self.arguments).with_words(4 + self.extra_words)
     }
 }
 
@@ -183,6 +192,10 @@ impl Weight {
             words: words.len(),
             bytes: words.iter().map(Vec::len).sum(),
         }
+    }
+
+    fn with_words(self, words: usize) -> Self {
+        self.and(Self { words, bytes: 0 })
     }
 
     pub(super) fn and(self, other: Self) -> Self {

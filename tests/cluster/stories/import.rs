@@ -249,6 +249,38 @@ fn an_interrupted_import_leaves_no_half_key_and_can_run_again() {
 }
 
 #[test]
+fn elements_are_imported_up_to_the_size_of_a_value() {
+    if !is_installed("redis-server") {
+        return;
+    }
+    story_with(&["kv"], 1, |cluster| {
+        let server = Redis::start(&[])?;
+        let (mut redis, mut kv) = (server.connect()?, Resp::to(cluster, 1)?);
+        let script = "
+            local largest, long = string.rep('x', 8 * 1024 * 1024 - 9), string.rep('x', 5000)
+            redis.call('zadd', 'zset', 1, largest, 1, long, 1, 'y')
+            redis.call('sadd', 'set', largest)
+            redis.call('hset', 'hash', largest, 'v')
+            redis.call('rpush', 'list', largest)
+            redis.call('xadd', 'stream', '1-0', 'f', largest)
+            redis.call('xadd', 'groups', '1-0', 'f', 'v')
+            redis.call('xgroup', 'create', 'groups', long, 0)
+            redis.call('xreadgroup', 'group', long, long, 'streams', 'groups', '>')
+            for n = 1, 600 do redis.call('zadd', 'ties', 0, string.rep('x', 1030) .. n) end";
+        ensure!(redis.ask(&["EVAL", script, "0"])? == "nil");
+        for outcome in ["copied", "same"] {
+            let report = import(cluster, 0, &[&server.url()])?;
+            assert_eq!(sum(&report, outcome), 7, "{report}");
+        }
+        for key in ["ties", "groups"] {
+            compare(&mut redis, &mut kv, key.as_bytes())?;
+        }
+        assert_eq!(kv.ask(&["ZRANK", "zset", "y"])?, ":2");
+        Ok(())
+    });
+}
+
+#[test]
 fn what_kv_cannot_take_is_listed_and_the_rest_is_imported() {
     if !has(&[Tool::REDIS_SERVER]) {
         return;
