@@ -53,7 +53,6 @@ tools! {
     SIDEKIQ: "Sidekiq", "command -v sidekiq", "apt-get install ruby-sidekiq";
     STRACE: "strace", "command -v strace", "apt-get install strace";
     TCL: "tclsh", "command -v tclsh", "apt-get install tcl";
-    XZ: "xz", "command -v xz && command -v tar", "apt-get install xz-utils";
 }
 
 impl Tool {
