@@ -13,8 +13,6 @@ use hostd_protocol::text::{check_address, one_line};
 use hostd_protocol::{NodeId, Rule};
 use thiserror::Error;
 
-use crate::data_dir;
-
 /// A node's configuration.
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -101,7 +99,7 @@ impl Config {
 
     /// Refuses addresses that nobody can dial. A node that has data only warns: it may have run with them, alone or
     /// with other members in its list, and an upgrade must not stop it.
-    pub(crate) fn check_addresses(&self) -> Result<(), ConfigError> {
+    pub(crate) fn check_addresses(&self, has_data: bool) -> Result<(), ConfigError> {
         let members = match &self.formation {
             Formation::Found => &[][..],
             Formation::Join(members) | Formation::Expect { members, .. } => members,
@@ -110,7 +108,7 @@ impl Config {
         for (flag, address) in own.chain(members.iter().map(|member| ("--join", member))) {
             if let Err(detail) = check_address(address) {
                 let error = ConfigError::Flag { flag, detail };
-                if !data_dir::has_state(&self.data, self.node_id) {
+                if !has_data {
                     return Err(error);
                 }
                 tracing::warn!("{error}");

@@ -62,7 +62,7 @@ impl Node {
 
     async fn open(config: Config) -> Result<Self, StartError> {
         let hangup = Hangup::listen();
-        config.check_addresses()?;
+        config.check_addresses(crate::data_dir::has_state(&config.data, config.node_id))?;
         let engine = Engine::new()?.keep_compiled(data_dir::compiled(&config.data));
         let engine = Arc::new(match config.rules_max {
             Some(newest) => engine.up_to_rules(newest),

@@ -38,7 +38,7 @@ use crate::{
     },
     replica::{
         Audits, Heard, Hooks, Leadership, Prepared, Replica, ReplicaInner, Rounds, Shortage,
-        watch_faults, watch_leadership,
+        watch_faults, watch_leadership, watchers,
     },
     tasks,
     types::{GROUP, LogId, Node, Standing, position_log_id},
@@ -204,7 +204,7 @@ impl Replica {
             apply,
             asks: Box::new(Arc::clone(&transport)),
             leader_heard: Heard::default(),
-            outage: tasks::watchers::Outage::default(),
+            outage: watchers::Outage::default(),
             lease: Arc::clone(&lease),
             followers,
             promise,
@@ -260,7 +260,7 @@ impl Replica {
         running.spawn(tasks::round_trips::watch(self.clone()));
         running.spawn(tasks::slow_disk::watch(self.clone()));
         running.spawn(tasks::room::watch(self.clone(), room));
-        running.spawn(tasks::watchers::watch(self.clone()));
+        running.spawn(watchers::watch(self.clone()));
     }
 }
 

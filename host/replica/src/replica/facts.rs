@@ -14,7 +14,6 @@ use super::handle::{Leadership, Replica};
 use crate::{
     messages::{Ask, Destination, Refusal, Tell},
     raft::log_store::Fact,
-    tasks::watchers,
     types::{LogId, Membership, Node, Nodes, StoredMembership, TypeConfig},
     watch::Watching,
 };
@@ -60,7 +59,7 @@ impl Replica {
     /// # Errors
     /// `compacted` when it would begin further back than this node knows; `no_leader` while this node gets no changes.
     pub fn watch(&self, watch: Watch) -> Result<Watching, Failure> {
-        watchers::check(self)?;
+        super::watchers::check(self)?;
         Watching::begin(&self.inner.hub, &self.inner.views, watch)
     }
 

@@ -32,7 +32,6 @@ use crate::{
         pacing::Followers,
         promise::Promise,
     },
-    tasks::watchers::Outage,
     types::{Node, Nodes},
     watch::Hub,
 };
@@ -89,7 +88,7 @@ pub(crate) struct ReplicaInner {
     pub(crate) apply: Arc<ApplyHandle>,
     pub(crate) asks: Box<dyn Asks>,
     pub(crate) leader_heard: Heard,
-    pub(crate) outage: Outage,
+    pub(crate) outage: super::watchers::Outage,
     pub(crate) lease: Arc<Lease>,
     pub(crate) followers: Arc<Followers>,
     pub(crate) promise: Promise,

@@ -17,6 +17,7 @@ mod reads;
 mod rounds;
 mod shortage;
 mod status;
+pub(crate) mod watchers;
 mod writes;
 
 pub use self::handle::{CertificateWarner, Enroller, Leadership, Reader, Replica};

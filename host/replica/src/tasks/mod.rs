@@ -9,4 +9,3 @@ pub(crate) mod round_trips;
 pub(crate) mod rules;
 pub(crate) mod slow_disk;
 pub(crate) mod timekeeper;
-pub(crate) mod watchers;

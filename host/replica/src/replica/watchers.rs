@@ -7,8 +7,8 @@ use hostd_protocol::{Failure, FailureCode};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
+use super::handle::Replica;
 use crate::raft::apply::quarantined;
-use crate::replica::Replica;
 
 /// For how many of the longest election timeouts a node may be without changes. Watches outlast a change of the leader,
 /// also if it takes several elections.
