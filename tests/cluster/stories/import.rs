@@ -250,7 +250,7 @@ fn an_interrupted_import_leaves_no_half_key_and_can_run_again() {
 
 #[test]
 fn elements_are_imported_up_to_the_size_of_a_value() {
-    if !is_installed("redis-server") {
+    if !has(&[Tool::REDIS_SERVER]) {
         return;
     }
     story_with(&["kv"], 1, |cluster| {

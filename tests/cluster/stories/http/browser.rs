@@ -21,7 +21,7 @@ const MIRROR: &str = "
         return seen;
     }";
 
-fn page(cluster: &Cluster, program: std::path::PathBuf) -> Result<Browser> {
+fn page(cluster: &Cluster) -> Result<Browser> {
     let mut browser = Browser::open(&format!("http://{}/", cluster.address(1)?))?;
     browser.run(MIRROR)?;
     Ok(browser)
