@@ -17,7 +17,7 @@ pub(crate) fn switch(text: &str) -> Result<bool, String> {
 
 /// Reads an election timeout; the default if there is none.
 pub(crate) fn election_timeout(text: Option<&str>) -> Result<Duration, String> {
-    let Some(text) = text.map(str::trim).filter(|text| !text.is_empty()) else {
+    let Some(text) = text.map(str::trim) else {
         return Ok(Timing::ELECTION_TIMEOUT);
     };
     let allowed = Timing::ELECTION_TIMEOUT..=Duration::from_mins(1);

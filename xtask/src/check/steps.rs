@@ -30,6 +30,7 @@ pub(super) const LONG: &[&Step] = &[
     &DOC,
     &DOCTESTS,
     &TOOLS,
+    &PLUGIN_CRATES,
     &SIM,
     &LINT,
 ];
@@ -240,6 +241,14 @@ const TOOLS: Step = Step {
         let programs = ["--bin=hostd-sim", "--bin=nemesis", "--bin=hostd-bench"];
         tests(build, &programs, &[])
     },
+};
+
+const PLUGIN_CRATES: Step = Step {
+    name: "plugin-crates",
+    what: "hostctl makes, builds, tests and checks a plugin outside of this checkout",
+    lane: Lane::Computing,
+    targets: &["--test=plugin"],
+    run: |build| tests(build, PLUGIN_CRATES.targets, &[]),
 };
 
 /// Always the same seeds, so that a run shows whether the code has changed for the worse. The limit is for machines that
