@@ -95,6 +95,8 @@ impl Service {
             if planted::active(Bug::RepeatRun) {
                 return None;
             }
+            // Probes are small, but may take what is left of the writes' time.
+            let deadline = deadline + hostd_replica::Replica::transfer_time(commands);
             let probes = probes(numbered, parts);
             let found = self.replica.write_run(&probes, true, deadline).await;
             ended = conclude(parts, found, lost);

@@ -78,7 +78,7 @@ impl Replica {
                 }
                 _ => commands,
             };
-            let deadline = deadline + transfer_time(commands.iter().map(payload_bytes).sum());
+            let deadline = deadline + Self::transfer_time(commands);
             let may_have_run = AtomicBool::new(false);
             let attempt = || async {
                 let ended = match self.other_leader()? {
@@ -104,6 +104,11 @@ impl Replica {
                 Err(failure) => vec![Err(failure); commands.len()],
             }
         })
+    }
+
+    /// The time that [`Replica::write_run`] adds to the deadline of these commands.
+    pub fn transfer_time(commands: &[Command]) -> Duration {
+        transfer_time(commands.iter().map(payload_bytes).sum())
     }
 
     /// Has the leader run commands.
