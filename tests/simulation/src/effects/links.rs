@@ -65,7 +65,8 @@ fn a_large_write_takes_about_the_time_of_its_bytes_under_the_same_leader() {
             };
             call("kv.set", &["large", &value], NODES - 1);
             assert!(call("kv.get", &["large"], 1) == Reply::Bytes(value.clone().into()));
-            scene.stays_calm(3_000);
+            limit_uplinks(&mut scene.world, None);
+            scene.stays_calm(4_000);
         });
     }
 }

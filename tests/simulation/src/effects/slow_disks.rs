@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use hostd_client::Watch;
+use hostd_client::{Watch, WatchItem};
 
 use super::{CALLERS, Scene, scene};
 use crate::net::node_address;
@@ -60,32 +60,35 @@ fn a_leader_with_a_slow_disk_hands_over_and_no_client_waits_for_it() {
 }
 
 #[test]
-fn a_watcher_leaves_a_follower_whose_disk_hangs() {
+fn a_watcher_gets_changes_although_its_followers_disk_hangs() {
     scene(4, |scene| {
         let follower = scene.follower();
         let address = node_address(follower).to_string();
         let dialing = scene.world.dialing().clone();
-        let at = Arc::new(Mutex::new(None));
-        let (seen_at, wanted) = (Arc::clone(&at), address.clone());
+        let changes = Arc::new(Mutex::new(0));
+        let counted = Arc::clone(&changes);
         scene.world.clients.spawn(async move {
             let client = dialing.connect(CALLERS + 2).await;
             // Watches go to the nodes in turn.
             let mut watcher = loop {
                 let mut watcher = client.watch(Watch::keys("key-").of("kv"));
                 watcher.next().await.unwrap();
-                if watcher.node() == Some(wanted.as_str()) {
+                if watcher.node() == Some(address.as_str()) {
                     break watcher;
                 }
             };
-            while watcher.next().await.is_ok() {
-                *seen_at.lock().unwrap() = watcher.node().map(str::to_owned);
+            while let Ok(item) = watcher.next().await {
+                *counted.lock().unwrap() += u64::from(matches!(item, WatchItem::Changed(_)));
             }
         });
         scene.pass(1_000);
-        assert_eq!(at.lock().unwrap().as_ref(), Some(&address));
+        assert!(*changes.lock().unwrap() > 0);
         scene.slow_disk(follower, 1_000 * STUCK_MS);
-        scene.pass(8_000);
-        assert_ne!(at.lock().unwrap().as_ref(), Some(&address));
+        // The node applies what others have on disk until a checkpoint needs its own. Then it turns watchers away.
+        scene.pass(20_000);
+        let before = *changes.lock().unwrap();
+        scene.pass(2_000);
+        assert!(*changes.lock().unwrap() > before);
     });
 }
 

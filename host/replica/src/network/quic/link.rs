@@ -241,7 +241,7 @@ impl Peer {
         let expected = expected.as_ref();
         let greet = |at| async move {
             let greeted = timeout(DIAL_TIMEOUT, self.greet(transport, id, at, expected)).await;
-            greeted.unwrap_or_else(|_| Err(unreachable(&format!("{at} does not answer"))))
+            greeted.unwrap_or_else(|_| Err(unreachable("it does not answer")))
         };
         hostd_quic::dial_any(found, greet).await.map_err(|errors| {
             // One address that refuses for good says nothing about the others.
