@@ -56,7 +56,10 @@ pub struct Doors {
 impl Doors {
     /// Opens UDP and TCP at `address`; port 0 means any port that is free for both. `require` says what RESP and HTTP
     /// clients must use.
-    #[expect(clippy::unused_async, reason = "it needs a runtime, and released callers await it")]
+    #[expect(
+        clippy::unused_async,
+        reason = "it needs a runtime, and released callers await it"
+    )]
     pub async fn bind(
         address: SocketAddr,
         credentials: &Credentials,

@@ -135,7 +135,6 @@ fn story(plan: &Plan, world: &mut World) -> Result<(), Violation> {
     }
     world.trace.say("the cluster has formed");
     world.invariants.formed();
-    let load = Load::start(plan, world);
     for event in &plan.events {
         let event = event.clone();
         world.later(event.at_ms, move |world| {
@@ -153,13 +152,18 @@ fn story(plan: &Plan, world: &mut World) -> Result<(), Violation> {
         });
     }
     let (leader, must_stay) = (world.invariants.leader, plan.is_harmless());
-    let is_lost = |world: &mut World| must_stay && world.invariants.leader != leader;
-    if world.run_until(plan.length_ms, is_lost)? {
-        return Err(Violation::new(
-            "stable leader",
-            "a healthy cluster has held an election",
-        ));
-    }
+    let pass = |world: &mut World, ms| {
+        if world.run_until(ms, |world| must_stay && world.invariants.leader != leader)? {
+            let text = "a healthy cluster has held an election";
+            return Err(Violation::new("stable leader", text));
+        }
+        Ok(())
+    };
+    // Answers to entries also keep a leader. So a healthy cluster is idle at first, and has only its heartbeats.
+    let idle_ms = if must_stay { plan.length_ms / 2 } else { 0 };
+    pass(world, idle_ms)?;
+    let load = Load::start(plan, world);
+    pass(world, plan.length_ms - idle_ms)?;
     world.heal();
     if !world.run_until(MEND_MS, World::all_well)? {
         return Err(Violation::new(

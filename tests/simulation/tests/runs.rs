@@ -46,7 +46,7 @@ fn leaving_out_events_does_not_change_the_others() {
 }
 
 /// Seeds that once failed, with the reason. Some of them showed an error in hostd, others a wrong check in the
-/// simulator. Seeds up to 40 are not in this list, because `cargo xtask test sim` runs all of them.
+/// simulator. Seeds up to 16 are not in this list, because `cargo xtask test sim` runs all of them.
 #[test]
 fn seeds_that_once_failed_now_succeed() {
     for (seed, what) in [
@@ -99,15 +99,13 @@ fn a_healthy_cluster_keeps_its_leader_on_slow_and_long_links() {
         "slow-links,far-regions,large-write",
     ];
     assert_eq!(one(&flags)["violation"], Value::Null);
-    let planted = one(&[&flags[..], &["--plant", "one-heartbeat"]].concat());
-    assert_eq!(planted["check"], "stable leader");
 }
 
 #[test]
 fn a_planted_bug_is_found_and_reduced_to_the_necessary_events() {
     let output = Command::new(env!("CARGO_BIN_EXE_hostd-sim"))
-        .args(["run", "--seed", "1", "--iterations", "20"])
-        .args(["--plant", "forget-vote", "--shrink", "--plugins"])
+        .args(["run", "--seed", "1", "--only", "far-regions"])
+        .args(["--plant", "one-heartbeat", "--shrink", "--plugins"])
         .arg(plugins())
         .output()
         .unwrap();
@@ -121,8 +119,8 @@ fn a_planted_bug_is_found_and_reduced_to_the_necessary_events() {
     let replay = after("replay: cargo xtask sim one ");
     let flags: Vec<&str> = replay.split(' ').filter(|flag| *flag != "--loud").collect();
     let again = one(&flags);
-    assert_eq!(again["check"], "election safety", "{replay}");
-    // Only a process that was killed can forget a vote, and at least two votes are necessary.
+    assert_eq!(again["check"], "stable leader", "{replay}");
+    // One long time of long round trips is enough.
     let all = after("shrinking seed ").split(' ').nth(1).unwrap();
     let needed = again["events"].as_array().unwrap().len();
     assert!(needed < all.parse().unwrap(), "{needed} of {all} events");

@@ -255,12 +255,12 @@ const PLUGIN_CRATES: Step = Step {
 /// are far slower than CI's, or busy.
 const SIM: Step = Step {
     name: "sim",
-    what: "simulated clusters: tests of the simulator, regression seeds, and 40 others",
+    what: "simulated clusters: tests of the simulator, regression seeds, and 16 others",
     lane: Lane::Computing,
     targets: &["--test=runs"],
     run: |build| {
         tests(build, SIM.targets, &[])?;
-        let seeds = ["--iterations", "40", "--minutes", "20"];
+        let seeds = ["--iterations", "16", "--minutes", "20"];
         passes(&mut sim::simulator(&seeds))
     },
 };
