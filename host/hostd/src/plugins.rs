@@ -140,7 +140,7 @@ async fn try_install(replica: &Replica, file: &PluginFile, rules_by: Instant) ->
     };
     // An earlier attempt may be in the log already, while the other nodes compile it. It is not logged again.
     let written = match current {
-        Ok(_) => replica.write(command, Instant::now() + ATTEMPT).await,
+        Ok(()) => replica.write(command, Instant::now() + ATTEMPT).await,
         Err(failure) => Err(failure),
     };
     let outcome = match written {

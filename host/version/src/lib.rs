@@ -146,7 +146,12 @@ mod tests {
                 "git checkout --detach HEAD~",
             ] {
                 let watched = Commit::of(&tree).unwrap().watched;
-                let read = || Vec::from_iter(watched.iter().map(|file| fs::read(file).ok()));
+                let read = || {
+                    watched
+                        .iter()
+                        .map(|file| fs::read(file).ok())
+                        .collect::<Vec<_>>()
+                };
                 let before = read();
                 run(&tree, change);
                 assert_ne!(read(), before, "{change}");

@@ -198,7 +198,7 @@ impl Triggers {
             }
         };
         let due = self.runner.index.triggers()?.0;
-        let ended = join_all(due.into_iter().map(|name| run(name))).await;
+        let ended = join_all(due.into_iter().map(run)).await;
         Ok(ended.into_iter().flatten().collect())
     }
 }

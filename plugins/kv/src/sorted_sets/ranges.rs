@@ -227,7 +227,7 @@ fn rank(view: &View, key: &[u8], member: &[u8]) -> Result<Option<(u64, u64)>> {
     let Some(set) = find(view, key)? else {
         return Ok(None);
     };
-    let Some(place) = set.place_of(view, &set.find_member(view, member), member) else {
+    let Some(place) = set.find_member(view, member).place(view, member) else {
         return Ok(None);
     };
     let before = set.rank(view, &place);

@@ -72,7 +72,7 @@ impl Scores {
             if set.head.count == 0 {
                 break;
             }
-            if let Some(place) = set.place_of(ctx, &set.find_member(ctx, &member), &member) {
+            if let Some(place) = set.find_member(ctx, &member).place(ctx, &member) {
                 set.remove_neighbours(ctx, &[place]);
             }
         }

@@ -88,6 +88,21 @@ impl Span {
     }
 }
 
+impl Found {
+    /// The place of the member, if it is there.
+    pub(crate) fn place(&self, view: &View, member: &[u8]) -> Option<Vec<u8>> {
+        let score = self.score?;
+        // A label is read when it is needed, because it can change whenever another member is added.
+        if is_long(member)
+            && let Some(row) = view.state().get(&self.key)
+            && row.len() > SCORE_BYTES
+        {
+            return Some(labelled(score, member, &row[SCORE_BYTES..]));
+        }
+        Some(place(score, member))
+    }
+}
+
 impl Elements {
     /// The score of a member.
     pub(crate) fn score(&self, view: &View, member: &[u8]) -> Option<f64> {
@@ -114,19 +129,6 @@ impl Elements {
         let scores = rows.map(|row| row.map(|row| stored_score(&row)));
         let found = keys.into_iter().zip(scores);
         found.map(|(key, score)| Found { key, score }).collect()
-    }
-
-    /// The place of a member, if it is there.
-    pub(crate) fn place_of(&self, view: &View, found: &Found, member: &[u8]) -> Option<Vec<u8>> {
-        let score = found.score?;
-        // A label is read when it is needed, because it can change whenever another member is added.
-        if is_long(member)
-            && let Some(row) = view.state().get(&found.key)
-            && row.len() > SCORE_BYTES
-        {
-            return Some(labelled(score, member, &row[SCORE_BYTES..]));
-        }
-        Some(place(score, member))
     }
 
     /// The member at a place.
@@ -264,7 +266,7 @@ impl Elements {
     /// Gives a member a score that it does not have.
     pub(crate) fn set_score(&mut self, ctx: &Context, found: Found, score: f64, member: &[u8]) {
         let members = self.members();
-        let old = self.place_of(ctx, &found, member);
+        let old = found.place(ctx, member);
         let mut key = found.key;
         let new = if is_long(member) {
             members.keep(ctx, &mut key, member);

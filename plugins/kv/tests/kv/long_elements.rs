@@ -278,7 +278,9 @@ fn colliding(count: u64) -> Vec<Vec<u8>> {
         let hash = (hash ^ word).wrapping_mul(0x0100_0000_01b3);
         hash ^ hash >> 29
     };
-    let before = [0; 200].into_iter().fold(0xcbf2_9ce4_8422_2325 ^ 1616, add);
+    let before = [0; 200]
+        .into_iter()
+        .fold(0xcbf2_9ce4_8422_2325 ^ 0x650, add);
     let member = |word: u64| {
         [
             &[0; 1600][..],

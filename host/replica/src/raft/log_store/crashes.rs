@@ -52,10 +52,10 @@ enum Power {
 
 /// The log's three files, on a computer that goes off after a number of writes and syncs.
 #[derive(Clone, Debug, Default)]
-struct Disk(Arc<Mutex<Files>>);
+struct Disk(Arc<Mutex<Computer>>);
 
 #[derive(Debug, Default)]
-struct Files {
+struct Computer {
     files: [File; 3],
     left: Option<u64>,
     /// The journal's next sync fails, and its writes count as done, as in Linux.
@@ -77,7 +77,7 @@ const MARK: usize = 2;
 struct Opened(Disk, usize);
 
 impl Disk {
-    fn lock(&self) -> MutexGuard<'_, Files> {
+    fn lock(&self) -> MutexGuard<'_, Computer> {
         self.0.lock().unwrap()
     }
 
@@ -136,7 +136,7 @@ impl Disk {
     }
 }
 
-impl Files {
+impl Computer {
     fn effect(&mut self) -> io::Result<()> {
         match &mut self.left {
             Some(0) => Err(io::Error::other("the computer is off")),
