@@ -11,8 +11,8 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::run::Outcome;
 
-/// A run takes seconds. One that takes longer than this hangs.
-const RUN_MAX: Duration = Duration::from_mins(5);
+/// A run takes up to a minute of processor time, and may get only a small share of it. One that takes longer than this hangs.
+const RUN_MAX: Duration = Duration::from_mins(20);
 
 /// Used instead of the name of a check if a run hung or crashed.
 pub(crate) const NO_CHECK: &str = "simulator";

@@ -77,14 +77,22 @@ fn a_watcher_gets_changes_although_its_followers_disk_hangs() {
                     break watcher;
                 }
             };
-            while let Ok(item) = watcher.next().await {
-                *counted.lock().unwrap() += u64::from(matches!(item, WatchItem::Changed(_)));
+            loop {
+                match watcher.next().await {
+                    Ok(WatchItem::Changed(_)) => *counted.lock().unwrap() += 1,
+                    Ok(_) => {}
+                    // The other nodes may not keep all changes that it has missed meanwhile.
+                    Err(error) => {
+                        assert_eq!(error.code(), "compacted");
+                        watcher = client.watch(Watch::keys("key-").of("kv"));
+                    }
+                }
             }
         });
         scene.pass(1_000);
         assert!(*changes.lock().unwrap() > 0);
         scene.slow_disk(follower, 1_000 * STUCK_MS);
-        // The node applies what others have on disk until a checkpoint needs its own. Then it turns watchers away.
+        // The node applies what others have on disk until it needs a snapshot. Then it turns watchers away.
         scene.pass(20_000);
         let before = *changes.lock().unwrap();
         scene.pass(2_000);
