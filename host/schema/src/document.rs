@@ -1,0 +1,281 @@
+//! The schema as a document. Its JSON is what a plugin exports, and what `hostctl plugin schema` prints.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+/// Everything that hostd knows about a plugin's commands and data.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Schema {
+    /// The plugin's name.
+    pub name: String,
+    /// Its version, for people.
+    pub version: String,
+    /// What it is for, in one line.
+    pub summary: String,
+    /// The version of its stored data. A migration changes it.
+    pub state_version: u32,
+    /// Whether the plugin exports a schema. Otherwise this one is derived from `describe`, and has only commands.
+    pub declared: bool,
+    /// Its commands.
+    pub commands: Vec<Command>,
+    /// Its tables.
+    pub tables: Vec<Table>,
+    /// Topics with typed payloads.
+    pub topics: Vec<Topic>,
+    /// Its kinds of jobs.
+    pub jobs: Vec<Job>,
+    /// The type as which it parses the ids of its timers; `None` if it has no handler for timers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub timer: Option<Type>,
+    /// What its migrations convert.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub conversions: Vec<Conversion>,
+    /// Named types, for [`Type::Ref`].
+    pub types: BTreeMap<String, Type>,
+}
+
+/// A command.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Command {
+    /// In lowercase.
+    pub name: String,
+    /// Whether it goes through the log.
+    pub writes: bool,
+    /// First line of the help.
+    pub summary: String,
+    /// The rest of the help.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub details: String,
+    /// Calls as one would type them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub examples: Vec<String>,
+    /// In the order of the description.
+    pub arguments: Vec<Argument>,
+    /// The type of its reply.
+    pub reply: Type,
+    /// The plugin's own codes with which it is known to reject calls.
+    pub rejections: Vec<String>,
+    /// Where its keys are, if [`Argument::key`] cannot say it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub keys: Vec<Keys>,
+    /// How Redis clients get its reply, if not as the reply's own type.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub redis_reply: Option<RedisReply>,
+    /// On what it blocks, if it does.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub blocks: Option<Blocking>,
+}
+
+/// An argument of a command.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Argument {
+    /// As in the usage line.
+    pub name: String,
+    /// The type of one value. [`Argument::kind`] says how many values there are.
+    #[serde(rename = "type")]
+    pub ty: Type,
+    /// How often and where it may stand.
+    pub kind: Kind,
+    /// Whether it names a key, for access rules.
+    #[serde(skip_serializing_if = "is_false")]
+    pub key: bool,
+    /// Whether logs and traces hide it.
+    #[serde(skip_serializing_if = "is_false")]
+    pub secret: bool,
+    /// The plugin parses it by a grammar of its own, so hostd passes it on as it is.
+    #[serde(skip_serializing_if = "is_false")]
+    pub unchecked: bool,
+}
+
+/// How often and where an argument may stand: see [`hostd_protocol::ArgumentKind`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Kind {
+    /// Exactly once.
+    #[default]
+    Required,
+    /// At most once.
+    Optional,
+    /// Once or more often. Several of these in a row alternate.
+    Repeated,
+    /// After this keyword, at most once.
+    Keyword(String),
+    /// This keyword alone, at most once.
+    Flag(String),
+}
+
+/// Where keys stand among the arguments of a call.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Keys {
+    /// The command can reach any key.
+    Any,
+}
+
+/// The Redis type of a reply.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RedisReply {
+    /// A set.
+    Set,
+}
+
+/// On what a command blocks.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Blocking {}
+
+/// A table.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Table {
+    /// Its rows are stored under this name.
+    pub name: String,
+    /// The type of its rows: a record.
+    pub row: Type,
+    /// The fields of the primary key.
+    pub key: Vec<String>,
+    /// Its secondary indexes.
+    pub indexes: Vec<Index>,
+    /// Whether clients may watch and read its rows without being admins.
+    pub watchable: bool,
+}
+
+/// A secondary index.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Index {
+    /// For people. The stored entries depend only on table, fields and `unique`.
+    pub name: String,
+    /// The fields by which it is sorted.
+    pub fields: Vec<String>,
+    /// Whether two rows may not have the same values. Rows in which one of the fields is absent do not count.
+    pub unique: bool,
+}
+
+/// A topic whose events have a type.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Topic {
+    /// Its events are published under this name, or under `name/anything`.
+    pub name: String,
+    /// The type of their payloads.
+    pub payload: Type,
+}
+
+/// A kind of jobs. Keys and states are packed: see [`Type::PackedRecord`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Job {
+    /// Its jobs are stored under this name.
+    pub name: String,
+    /// The type of their keys.
+    pub key: Type,
+    /// The type of their states.
+    pub state: Type,
+}
+
+/// A function of a migration that converts the rows of one table, or the states of one kind of jobs.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Conversion {
+    /// The state versions that it converts; empty for all from which the plugin migrates.
+    pub from: Vec<u32>,
+    /// The table, unless it converts jobs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub table: Option<String>,
+    /// The kind of jobs, unless it converts a table.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub job: Option<String>,
+    /// The type as which it reads the old rows or states.
+    pub old: Type,
+}
+
+/// The type of a value.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[expect(missing_docs, reason = "the numbers are named as in Rust")]
+pub enum Type {
+    /// Not declared.
+    #[default]
+    Any,
+    /// No value.
+    Unit,
+    Bool,
+    U8,
+    U16,
+    U32,
+    U64,
+    U128,
+    I8,
+    I16,
+    I32,
+    I64,
+    I128,
+    F32,
+    F64,
+    /// UTF-8.
+    Text,
+    Bytes,
+    /// Exactly so many bytes.
+    FixedBytes(u32),
+    /// A point on the cluster's clock, in nanoseconds. Callers see its date.
+    Time,
+    /// Nanoseconds.
+    Duration,
+    Option(Box<Type>),
+    List(Box<Type>),
+    Tuple(Vec<Type>),
+    /// The types of keys and values.
+    Map(Box<Type>, Box<Type>),
+    /// Its fields are stored by name.
+    Record(Vec<Field>),
+    /// Its variants are stored by name.
+    Enum(Vec<Variant>),
+    /// Its fields are stored by position, and numbers in a fixed width. It occurs only in jobs, and hostd does not decode it.
+    PackedRecord(Vec<Field>),
+    /// Its variants are stored by position: see [`Type::PackedRecord`].
+    PackedEnum(Vec<Variant>),
+    /// One of [`Schema::types`].
+    Ref(String),
+}
+
+/// A field of a record.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Field {
+    /// Its name.
+    pub name: String,
+    /// Its type. It can be absent if that is an option.
+    #[serde(rename = "type")]
+    pub ty: Type,
+    /// Whether watches, `hostctl data`, dry runs and logs leave it out.
+    #[serde(skip_serializing_if = "is_false")]
+    pub secret: bool,
+    /// For people.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub summary: String,
+}
+
+/// A variant of an enum.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Variant {
+    /// Its name.
+    pub name: String,
+    /// The type of its value, if it has one.
+    #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
+    pub ty: Option<Type>,
+}
+
+#[expect(
+    clippy::trivially_copy_pass_by_ref,
+    reason = "serde passes a reference"
+)]
+fn is_false(value: &bool) -> bool {
+    !value
+}
