@@ -11,13 +11,14 @@ use hostd_protocol::{
     ARGUMENTS_MAX, CommandDescription, FailedMigration, Limits, PluginDescription, Rejection,
     RejectionCode, TimeNs,
 };
+use hostd_schema::{Dates, Schema};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
 use crate::databases::Database;
 use crate::sandbox::{CompileError, Engine, Idle, Plugin, Spent};
 use crate::store::usage::{Usage, Usages};
-use crate::store::{Key, Layers, Table, decode_with, encode_with, space_prefix};
+use crate::store::{Key, Layers, Table, decode_with, encode_with, prefix_end, space_prefix};
 use crate::{Fault, uploads};
 
 /// A plugin's row in the state.
@@ -126,6 +127,17 @@ impl Target {
             .check_arity(arguments.len())
             .map_err(|reason| Rejection::new(RejectionCode::WrongArity, reason))
     }
+
+    /// Checks the types of arguments whose number is right. Returns them as the plugin takes them, if they differ.
+    pub(crate) fn typed_arguments(
+        &self,
+        arguments: &[ByteBuf],
+        dates: Dates,
+    ) -> Result<Option<Vec<ByteBuf>>, Rejection> {
+        let schema = self.installed.plugin.schema();
+        let command = &schema.commands[self.position];
+        schema.check_arguments(command, self.description(), arguments, dates)
+    }
 }
 
 impl Installed {
@@ -189,6 +201,29 @@ impl Record {
             return vec![self.first_database()];
         }
         self.databases.clone()
+    }
+
+    /// The key spaces of its databases.
+    pub(crate) fn spaces(&self) -> impl Iterator<Item = u32> + use<> {
+        self.databases().into_iter().map(|one| one.space)
+    }
+
+    /// Whether any of its databases has a key with this prefix.
+    pub(crate) fn has_rows(&self, layers: &Layers, prefix: &[u8]) -> Result<bool, Fault> {
+        for space in self.spaces() {
+            let start = [&space_prefix(space)[..], prefix].concat();
+            if layers.has_rows(&start, &prefix_end(&start))? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Whether a version can run on its state without a migration.
+    pub(crate) fn is_read_by(&self, next: &PluginDescription, usages: &Usages) -> bool {
+        next.state_version == self.state_version
+            || next.reads_state_versions.contains(&self.state_version)
+            || self.usage(usages).keys == 0
     }
 
     pub(crate) fn set_databases(&mut self, databases: Vec<Database>) {
@@ -460,6 +495,12 @@ impl Catalogue {
         self.plugins
             .values()
             .map(|installed| (installed.plugin.description(), installed.plugin.digest()))
+    }
+
+    /// The schema of a plugin that runs. Its name may have a database, and any case.
+    pub fn schema(&self, plugin: &str) -> Option<&Arc<Schema>> {
+        let name = database::split(plugin).0.to_ascii_lowercase();
+        Some(self.get(&name)?.plugin.schema())
     }
 
     /// The plugin that has a command, and the command's description.

@@ -15,9 +15,9 @@
 //! |---|---|
 //! | `fault`, `position`, `moment`, `dates`, `rules` | plain types |
 //! | `store` | the rows of the state, in memory and on disk |
-//! | `timers`, `sessions`, `uploads`, `policy`, `revoked`, `tokens` | parts of the state that need no plugin |
+//! | `timers`, `indexes`, `sessions`, `uploads`, `policy`, `revoked`, `tokens` | parts of the state that need no plugin |
 //! | `sandbox` | compiles plugins and runs their code |
-//! | `catalogue`, `migrations`, `removals`, `system`, `watched` | parts of the state that know plugins |
+//! | `catalogue`, `migrations`, `removals`, `system`, `watched`, `writers` | parts of the state that know plugins |
 //! | `state`, `view` | all parts together; the same for readers |
 //! | `audit`, `machine` | sums of the rows; applies log entries |
 //! | `rehearsal`, `restore` | uses of a machine that is not the node's own |
@@ -29,6 +29,7 @@ mod catalogue;
 mod databases;
 mod dates;
 mod fault;
+mod indexes;
 mod machine;
 mod migrations;
 mod moment;
@@ -49,6 +50,7 @@ mod tokens;
 mod uploads;
 mod view;
 mod watched;
+mod writers;
 
 pub use audit::{Audit, FoundRow, Names, Piece, Place, Rows, RowsAnswer, RowsQuestion, Sum};
 pub use catalogue::Catalogue;
@@ -60,7 +62,7 @@ pub use position::Position;
 pub use rehearsal::{Rehearsal, Rehearsals};
 pub use restore::{SnapshotSum, check_snapshot, restore};
 pub use rules::{
-    RULES_CERTIFICATES, RULES_DATABASES, RULES_DATES, RULES_POLICY, RULES_TOKENS,
+    RULES_CERTIFICATES, RULES_DATABASES, RULES_DATES, RULES_POLICY, RULES_SCHEMA, RULES_TOKENS,
     RULES_TRANSACTIONS,
 };
 pub use sandbox::{CompileError, Engine, Event, Inspection, Plugin, PluginError, Spent, is_name};

@@ -85,6 +85,8 @@ pub(crate) enum Phase {
     Copy,
     /// The new version changes the copy. The older one does not write.
     Steps,
+    /// New indexes are filled. It is the only phase of its migration, which has no new key spaces.
+    Indexes,
 }
 
 /// A migration with the code that it goes to.

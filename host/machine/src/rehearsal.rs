@@ -147,8 +147,15 @@ impl Rehearsal {
             let reason = record.failed.as_ref().map(|failed| failed.reason.clone());
             return Ok(Err(failed(reason.unwrap_or_default())));
         }
+        let keeps_space = before
+            .as_ref()
+            .zip(record)
+            .is_some_and(|(before, now)| before.record.space == now.space);
         Ok(Ok(match steps {
             0 => "takes over at once".into(),
+            steps if keeps_space => {
+                format!("takes over after its new indexes are filled in {steps} steps")
+            }
             steps => {
                 let layout = plugin.description().state_version;
                 let reads = |before: &Installed| {

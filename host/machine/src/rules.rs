@@ -55,6 +55,9 @@ pub const RULES_CERTIFICATES: u32 = 10;
 /// From these rules on, plugins can have databases, and import `caller` and `databases`.
 pub const RULES_DATABASES: u32 = 11;
 
+/// From these rules on, schemas count: arguments and upgrades are checked, and plugins can have tables.
+pub const RULES_SCHEMA: u32 = 12;
+
 /// The first rules by which a trap costs all fuel if the engine does not know how much was used.
 pub(crate) const RULES_TRAP_FUEL: u32 = 10;
 

@@ -17,7 +17,7 @@ use crate::store::usage::{self, Usage};
 use crate::store::{Base, Checkpoint, Layers, Old, Revision, Writes};
 use crate::system::System;
 use crate::timers::Front;
-use crate::{Fault, Position};
+use crate::{Fault, Position, indexes};
 
 /// Limit for the time that one command adds to the clock by which sessions and keys expire. If all nodes were off for
 /// an hour, the cluster must not forget at once what it remembers for ten minutes, because clients still repeat their
@@ -37,6 +37,8 @@ pub(crate) struct State {
     pub(crate) policy: Arc<Policy>,
     /// Migrations that are going on.
     pub(crate) migrations: Arc<Migrations>,
+    /// Whether entries of dropped indexes are still to be deleted.
+    pub(crate) has_sweeps: bool,
     pub(crate) timers: Front,
     /// When the first timer is due.
     pub(crate) next_timer: Option<TimeNs>,
@@ -100,6 +102,7 @@ impl State {
             migrations: Arc::new(migrations::load(engine, &layers)?),
             policy: Arc::new(System::policy(&layers)?),
             limits: Arc::new(limits),
+            has_sweeps: indexes::has_sweeps(&layers)?,
             timers: Front::default(),
             next_timer: None,
             layers: Lendable(Some(layers)),

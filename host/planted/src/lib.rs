@@ -63,6 +63,10 @@ pub enum Bug {
     ForgetOpen,
     /// Writes during a migration are missing in the new state.
     ForgetMirror,
+    /// A version that would misread stored rows is accepted.
+    AcceptMisread,
+    /// Writes while an index is filled get no entries in it.
+    ForgetEntries,
     /// A plugin's quota is not looked at.
     IgnoreQuota,
     /// After an activation, the instance of the old version continues to run.
@@ -184,6 +188,8 @@ impl Bug {
         (Bug::AckUnknown, "ack-unknown"),
         (Bug::ForgetOpen, "forget-open"),
         (Bug::ForgetMirror, "forget-mirror"),
+        (Bug::AcceptMisread, "accept-misread"),
+        (Bug::ForgetEntries, "forget-entries"),
         (Bug::IgnoreQuota, "ignore-quota"),
         (Bug::KeepInstance, "keep-instance"),
         (Bug::MigrateTwice, "migrate-twice"),

@@ -7,8 +7,10 @@
 #![forbid(unsafe_code)]
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
+mod compare;
 mod document;
 
+pub use compare::{Finding, Report, Severity, Upgrade};
 pub use document::{
     Argument, Blocking, Command, Conversion, Field, Index, Job, Keys, Kind, RedisReply, Schema,
     Table, Topic, Type, Variant,

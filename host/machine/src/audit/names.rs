@@ -120,6 +120,17 @@ impl Names {
             table if table == Table::Migration as u8 => {
                 place("migration", owner(&self.plugins, own).0, b"")
             }
+            table if table == Table::Writer as u8 => {
+                let (plugin, key) = owner(&self.plugins, own);
+                place("schema", plugin, key)
+            }
+            table if table == Table::Sweep as u8 => {
+                let (plugin, prefix) = owner(&self.spaces, own);
+                place("dropped index", plugin, &hex(prefix))
+            }
+            table if table == Table::KeptIndexes as u8 => {
+                place("indexes", owner(&self.plugins, own).0, b"")
+            }
             table if table == Table::Upload as u8 => place("upload", None, &hex(own)),
             table if table == Table::UploadPiece as u8 => place("upload piece", None, &hex(own)),
             _ => place("unknown", None, key),

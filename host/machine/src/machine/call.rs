@@ -10,6 +10,7 @@ use super::run::Origin;
 use super::{Called, Machine};
 use crate::catalogue::{Catalogue, Target};
 use crate::moment::Moment;
+use crate::rules::RULES_SCHEMA;
 use crate::sandbox::Event;
 use crate::sessions::{Admission, fingerprint};
 use crate::state::State;
@@ -104,6 +105,14 @@ impl Machine {
             Ok(admitted) => admitted,
             Err(rejection) => return Ok(Err(rejection)),
         };
+        let mut arguments = call.arguments;
+        if self.rules() >= RULES_SCHEMA {
+            match target.typed_arguments(&arguments, self.schema_dates(moment)) {
+                Ok(Some(encoded)) => arguments = encoded,
+                Ok(None) => {}
+                Err(rejection) => return Ok(Err(rejection)),
+            }
+        }
         let origin = Origin {
             step: 0,
             database,
@@ -115,7 +124,7 @@ impl Machine {
             &target.installed,
             target.description().access,
             events,
-            |instance, task| instance.call(task, &target.command, &call.arguments),
+            |instance, task| instance.call(task, &target.command, &arguments),
         )
     }
 }

@@ -4,16 +4,18 @@ use std::sync::Arc;
 
 use hostd_planted::{self as planted, Bug};
 use hostd_protocol::{Outcome, Rejection, RejectionCode};
+use hostd_schema::{Dates, Schema};
 
 use super::Machine;
 use super::run::Ran;
-use crate::Fault;
 use crate::catalogue::Installed;
 use crate::databases::Selection;
 use crate::moment::Moment;
+use crate::rules::RULES_SCHEMA;
 use crate::sandbox::Event;
 use crate::store::writes_bytes;
 use crate::system::Dropping;
+use crate::{Fault, writers};
 
 impl Machine {
     /// Takes in what guest code wrote and published. Over a limit nothing of it takes effect, and the outcome is a
@@ -32,10 +34,17 @@ impl Machine {
             mut writes,
             events: mut told,
         } = ran;
+        let dates = self.schema_dates(moment);
+        decode_payloads(installed.plugin.schema(), &mut told, dates);
         if writes.is_empty() && databases.is_none() {
-            self.collector.note(installed, &writes, &told, step > 0);
+            self.collector
+                .note(installed, &writes, &told, (step > 0, dates));
             events.append(&mut told);
             return Ok(outcome);
+        }
+        let shapes = installed.plugin.shapes();
+        if !shapes.is_empty() && self.rules() >= RULES_SCHEMA {
+            writers::note(&self.state.layers, installed.id, shapes, &mut writes)?;
         }
         let mut halted = None;
         // Otherwise a migration begins again.
@@ -66,7 +75,8 @@ impl Machine {
         if let Some(recorder) = &mut self.recorder {
             recorder.note(installed, &writes);
         }
-        self.collector.note(installed, &writes, &told, step > 0);
+        self.collector
+            .note(installed, &writes, &told, (step > 0, dates));
         let is_shown = |row_key: &[u8]| {
             let own = installed.own_key(row_key);
             own.is_some_and(|(_, key)| installed.plugin.watched().of(key).is_some())
@@ -114,6 +124,16 @@ impl Machine {
         }
         let replaced = self.state.catalogue.get(&installed.name);
         Arc::clone(replaced.expect("the record was just set"))
+    }
+}
+
+/// Subscribers get the payloads of typed topics as JSON. One that does not have its type is `null`, as a row is.
+fn decode_payloads(schema: &Schema, events: &mut [Event], dates: Dates) {
+    for event in events {
+        if let Some(topic) = schema.topic_of(&event.topic) {
+            let json = schema.value_json(&topic.payload, &event.payload, dates);
+            event.payload = json.unwrap_or_default().to_string().into_bytes().into();
+        }
     }
 }
 

@@ -12,6 +12,7 @@ use super::Machine;
 use super::run::{Code, Origin, Ran};
 use crate::Fault;
 use crate::catalogue::{Installed, Record};
+use crate::indexes::{self, Indexes};
 use crate::migrations::{Migration, Moving, Others, Phase, row_key};
 use crate::moment::Moment;
 use crate::sandbox::{Finished, GuestPair, Instance, Plugin, Task};
@@ -26,7 +27,7 @@ const STEP_BYTES: usize = 1 << 20;
 const DROP_ROWS: usize = 2_000;
 
 /// A key as the plugin knows it, and its value.
-type Pair = (Arc<[u8]>, Arc<[u8]>);
+pub(super) type Pair = (Arc<[u8]>, Arc<[u8]>);
 
 /// The rows of the new key space that an old pair becomes.
 type NewRows = Vec<(Key, Arc<[u8]>)>;
@@ -37,19 +38,18 @@ impl Machine {
         &mut self,
         moment: &Moment<'_>,
         record: &Record,
-        plugin: Arc<Plugin>,
+        (plugin, phase): (Arc<Plugin>, Phase),
         principal: String,
     ) {
-        let space = self.state.next_number();
-        let spaces = (1..record.databases().len()).map(|_| self.state.next_number());
+        let spaces = record.spaces().map(|present| match phase {
+            Phase::Indexes => present,
+            _ => self.state.next_number(),
+        });
+        let mut spaces: Vec<u32> = spaces.collect();
+        let space = spaces.remove(0);
         let others = Others {
-            spaces: spaces.collect(),
+            spaces,
             database: 0,
-        };
-        let phase = if plugin.description().migrates_by_key {
-            Phase::Keys
-        } else {
-            Phase::Copy
         };
         let row = Migration {
             to: plugin.digest(),
@@ -71,15 +71,34 @@ impl Machine {
         moment: &Moment<'_>,
         installed: &Installed,
     ) -> Result<(), Fault> {
-        if let Some(Moving { row, plugin }) = self.take_migration(moment, installed.id)? {
-            let dropping = &mut self.state.system.running.dropping;
-            dropping.extend(row.spaces().map(Dropping::new));
-            self.begin_migration(moment, &installed.record, plugin, row.principal);
+        if let Some(moving) = self.take_migration(moment, installed.id)? {
+            self.discard_migrated(moment, installed, &moving)?;
+            let Moving { row, plugin } = moving;
+            let phase = match row.phase {
+                Phase::Steps => Phase::Copy,
+                first => first,
+            };
+            self.begin_migration(moment, &installed.record, (plugin, phase), row.principal);
         }
         Ok(())
     }
 
-    fn put_migration(&mut self, moment: &Moment<'_>, id: u32, moving: Moving) {
+    /// Removes, in the background, what a migration has written.
+    fn discard_migrated(
+        &mut self,
+        moment: &Moment<'_>,
+        installed: &Installed,
+        moving: &Moving,
+    ) -> Result<(), Fault> {
+        if moving.row.phase == Phase::Indexes {
+            return self.abandon_filling(moment, installed, moving);
+        }
+        let dropping = &mut self.state.system.running.dropping;
+        dropping.extend(moving.row.spaces().map(Dropping::new));
+        Ok(())
+    }
+
+    pub(super) fn put_migration(&mut self, moment: &Moment<'_>, id: u32, moving: Moving) {
         self.state.layers.set(
             row_key(id),
             Some(moving.row.to_row().into()),
@@ -109,6 +128,7 @@ impl Machine {
             }
         }
         if self.state.layers.overlay_bytes() <= self.state.limits.overlay_bytes_max / 2 {
+            self.sweep_some(moment)?;
             self.drop_some(moment)?;
         }
         Ok(Ok(Reply::Ok))
@@ -124,6 +144,7 @@ impl Machine {
         let stepped = match moving.row.phase {
             Phase::Keys | Phase::Copy => self.pass_keys(moment, &installed, moving),
             Phase::Steps => self.step(moment, &installed, moving),
+            Phase::Indexes => self.fill_some(moment, &installed, &moving),
         };
         match stepped? {
             Ok(()) => Ok(()),
@@ -140,37 +161,55 @@ impl Machine {
     ) -> Result<Result<(), String>, Fault> {
         let database = moving.row.others.database;
         let space = moving.row.space_of(database).expect("it is being migrated");
+        let old_space = installed.databases[database].space;
         let rows = rows_after(
             &self.state.layers,
-            installed.databases[database].space,
+            old_space,
+            &[],
             moving.row.passed.as_deref(),
         )?;
+        let maintained = Indexes::of(installed.plugin.schema()).prefixes();
         let mut writes = Writes::new();
         let mut fuel = 0;
         let mut passed = 0;
         for (key, value) in &rows {
-            if moving.row.phase == Phase::Keys {
-                match self.translated(moment, installed, &moving, (space, key, value), &mut fuel)? {
-                    Ok(new) => {
-                        writes.extend(new.into_iter().map(|(key, value)| (key, Some(value))));
-                    }
-                    Err(reason) => return Ok(Err(reason)),
-                }
-            } else {
-                writes.insert(new_key(space, key), Some(Arc::clone(value)));
-            }
             passed += 1;
+            // Indexes are built anew from the new rows.
+            if indexes::is_entry(&self.state.layers, old_space, &maintained, key)? {
+                continue;
+            }
+            if moving.row.phase != Phase::Keys {
+                writes.insert(new_key(space, key), Some(Arc::clone(value)));
+                continue;
+            }
+            let added = match self.translated(
+                moment,
+                installed,
+                &moving,
+                (space, key, value),
+                &mut fuel,
+            )? {
+                Ok(new) => self.add_translated(&moving, new, &mut writes)?,
+                Err(reason) => Err(reason),
+            };
+            if added.is_err() {
+                return Ok(added);
+            }
             if fuel >= installed.limits.fuel_per_command {
                 break;
             }
         }
-        let end = passed == rows.len() && rows.len() < STEP_ROWS && bytes(&rows) < STEP_BYTES;
+        let end = passed == rows.len() && is_last_step(&rows);
         if let Some((key, _)) = passed.checked_sub(1).and_then(|last| rows.get(last)) {
             moving.row.passed = Some(key.to_vec());
             moving.row.keys += passed as u64;
         }
-        if let Err(reason) = self.write_new(moment, installed, &moving, writes)? {
-            return Ok(Err(reason));
+        let written = match self.with_entries(installed, &moving, writes)? {
+            Ok(writes) => self.write_new(moment, installed, &moving, writes)?,
+            Err(reason) => Err(reason),
+        };
+        if written.is_err() {
+            return Ok(written);
         }
         if !end {
             self.put_migration(moment, installed.id, moving);
@@ -178,7 +217,7 @@ impl Machine {
             (moving.row.others.database, moving.row.passed) = (database + 1, None);
             self.put_migration(moment, installed.id, moving);
         } else if moving.row.phase == Phase::Keys {
-            self.finish_migration(moment, installed)?;
+            return self.finish_migration(moment, installed);
         } else {
             (moving.row.phase, moving.row.others.database) = (Phase::Steps, 0);
             self.put_migration(moment, installed.id, moving);
@@ -211,7 +250,7 @@ impl Machine {
         }
         if next.is_none() {
             let Some(database) = self.next_with_keys(installed, &moving) else {
-                return self.finish_migration(moment, installed).map(Ok);
+                return self.finish_migration(moment, installed);
             };
             moving.row.others.database = database;
         }
@@ -292,8 +331,28 @@ impl Machine {
         Ok(Ok(rows.collect()))
     }
 
+    /// Adds translated rows to writes. A table's row must not take the place of another one, which would be lost.
+    fn add_translated(
+        &self,
+        moving: &Moving,
+        rows: NewRows,
+        writes: &mut Writes,
+    ) -> Result<Result<(), String>, Fault> {
+        let schema = moving.plugin.schema();
+        for (key, value) in rows {
+            if let Some((table, primary)) = schema.table_of(own_part(&key))
+                && self.state.layers.get_with(writes, &key)?.is_some()
+            {
+                let row = indexes::row_name(schema, table, primary);
+                return Ok(Err(format!("the migration gives two rows the key {row}")));
+            }
+            writes.insert(key, Some(value));
+        }
+        Ok(Ok(()))
+    }
+
     /// Writes the new version's rows to the new key space, within the plugin's quota.
-    fn write_new(
+    pub(super) fn write_new(
         &mut self,
         moment: &Moment<'_>,
         installed: &Installed,
@@ -329,7 +388,13 @@ impl Machine {
         if planted::active(Bug::ForgetMirror) {
             return Ok(Ok(mirrored));
         }
+        if moving.row.phase == Phase::Indexes {
+            return self.new_entries(installed, &moving, writes);
+        }
         let passed = (moving.row.others.database, moving.row.passed.as_deref());
+        let maintained = Indexes::of(installed.plugin.schema()).prefixes();
+        // Added last, because a row can get the key that another row of this command has had.
+        let mut table_rows = NewRows::new();
         let mut fuel = 0;
         for (key, write) in writes {
             let own = installed.own_key(key);
@@ -337,6 +402,10 @@ impl Machine {
             else {
                 continue;
             };
+            let old_space = installed.databases[database].space;
+            if indexes::is_entry(&self.state.layers, old_space, &maintained, own)? {
+                continue;
+            }
             let space = moving.row.space_of(database).expect("it is migrated");
             let own: Arc<[u8]> = own.into();
             if moving.row.phase == Phase::Copy {
@@ -346,19 +415,17 @@ impl Machine {
             let old = self.state.layers.get(key)?.map(|row| row.value);
             for (value, gone) in [(old, true), (write.clone(), false)] {
                 let Some(value) = value else { continue };
-                match self.translated(
-                    moment,
-                    installed,
-                    &moving,
-                    (space, &own, &value),
-                    &mut fuel,
-                )? {
-                    Ok(pairs) => mirrored.extend(
-                        pairs
-                            .into_iter()
-                            .map(|(key, value)| (key, (!gone).then_some(value))),
-                    ),
+                let old = (space, &own, &value);
+                let pairs = match self.translated(moment, installed, &moving, old, &mut fuel)? {
+                    Ok(pairs) => pairs,
                     Err(reason) => return Ok(Err(reason)),
+                };
+                for (key, value) in pairs {
+                    if !gone && moving.plugin.schema().table_of(own_part(&key)).is_some() {
+                        table_rows.push((key, value));
+                    } else {
+                        mirrored.insert(key, (!gone).then_some(value));
+                    }
                 }
             }
             if fuel > installed.limits.fuel_per_command {
@@ -366,27 +433,40 @@ impl Machine {
                 return Ok(Err(format!("fuel_exhausted: {reason}")));
             }
         }
-        Ok(Ok(mirrored))
+        match self.add_translated(&moving, table_rows, &mut mirrored)? {
+            Ok(()) => self.with_entries(installed, &moving, mirrored),
+            Err(reason) => Ok(Err(reason)),
+        }
     }
 
-    /// The state is migrated: the new version takes over.
-    fn finish_migration(
+    /// The state is migrated: the new version takes over. The error says why it cannot.
+    pub(super) fn finish_migration(
         &mut self,
         moment: &Moment<'_>,
         installed: &Installed,
-    ) -> Result<(), Fault> {
-        let Some(moving) = self.take_migration(moment, installed.id)? else {
-            return Ok(());
+    ) -> Result<Result<(), String>, Fault> {
+        let Some(moving) = self.state.migrations.get(&installed.id).cloned() else {
+            return Ok(Ok(()));
         };
+        let is_copied = moving.row.phase != Phase::Indexes;
+        // The old version may have written to a table that was empty when the migration began.
+        if let Some(reason) = self.misreads(&moving.plugin, is_copied)? {
+            return Ok(Err(reason));
+        }
+        self.take_migration(moment, installed.id)?;
         let mut record = installed.record.clone();
-        let old = installed.databases.iter().map(|one| one.space);
-        let dropping = &mut self.state.system.running.dropping;
-        dropping.extend(old.map(Dropping::new));
-        record.set_databases(moving.row.databases(&installed.databases));
+        if is_copied {
+            let dropping = &mut self.state.system.running.dropping;
+            dropping.extend(record.spaces().map(Dropping::new));
+            record.set_databases(moving.row.databases(&installed.databases));
+        }
+        let from = is_copied.then_some(record.state_version);
+        self.switch_schema(moment, &record, &moving.plugin, from)?;
         self.run_version(moment, record, moving.plugin, moving.row.principal)
+            .map(Ok)
     }
 
-    /// Removes the new key space. The old version stays.
+    /// Removes what the migration has written. The old version stays.
     pub(super) fn fail_migration(
         &mut self,
         moment: &Moment<'_>,
@@ -408,8 +488,7 @@ impl Machine {
                 "a migration failed"
             );
         }
-        let dropping = &mut self.state.system.running.dropping;
-        dropping.extend(moving.row.spaces().map(Dropping::new));
+        self.discard_migrated(moment, &installed, &moving)?;
         let mut record = installed.record.clone();
         record.failed = Some(FailedMigration {
             to: hex(&moving.row.to),
@@ -462,16 +541,18 @@ impl Machine {
     }
 }
 
-/// Pairs of the old key space after `passed`, as many as one step processes.
-fn rows_after(layers: &Layers, space: u32, passed: Option<&[u8]>) -> Result<Vec<Pair>, Fault> {
+/// Pairs of a key space whose keys begin with `within` and come after `passed`, as many as one step processes.
+pub(super) fn rows_after(
+    layers: &Layers,
+    space: u32,
+    within: &[u8],
+    passed: Option<&[u8]>,
+) -> Result<Vec<Pair>, Fault> {
     let prefix = space_prefix(space);
-    let mut start = prefix.to_vec();
-    if let Some(passed) = passed {
-        start.extend_from_slice(passed);
-        // The first possible key after it.
-        start.push(0);
-    }
-    let end = prefix_end(&prefix);
+    let first = [&prefix, within].concat();
+    let end = prefix_end(&first);
+    // With a zero byte, it is the first possible key after the one that was passed.
+    let start = passed.map_or(first, |passed| [&prefix, passed, &[0]].concat());
     let mut rows = Vec::new();
     let mut size = 0;
     for item in layers.rows(Span::new(&start, &end))? {
@@ -491,8 +572,13 @@ fn new_key(space: u32, key: &[u8]) -> Key {
     buffer.as_slice().into()
 }
 
-fn bytes(rows: &[Pair]) -> usize {
-    rows.iter()
-        .map(|(key, value)| key.len() + 5 + value.len())
-        .sum()
+/// A row's key as the plugin knows it.
+fn own_part(row_key: &[u8]) -> &[u8] {
+    &row_key[space_prefix(0).len()..]
+}
+
+/// Whether [`rows_after`] has ended for lack of rows.
+pub(super) fn is_last_step(rows: &[Pair]) -> bool {
+    let sizes = rows.iter().map(|(key, value)| key.len() + 5 + value.len());
+    rows.len() < STEP_ROWS && sizes.sum::<usize>() < STEP_BYTES
 }

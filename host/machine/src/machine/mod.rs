@@ -5,14 +5,14 @@
 //! | file | what happens there |
 //! |---|---|
 //! | `apply` | an entry is taken, if it is the next one |
-//! | `batch` | the commands of a batch run one after another, each with its own [`Moment`](crate::moment::Moment) |
+//! | `batch` | the commands of a batch run one after another, each with its own [`Moment`] |
 //! | `command` | a command is a call, or changes the cluster itself |
 //! | `call` | a call is checked: whether it ran before, its arguments, the access rules |
 //! | `run` | the plugin's code runs |
 //! | `commit` | what the code wrote is checked against limits and becomes part of the state |
 //!
 //! `wake` runs the handlers of due timers through the last two, `transaction` decides whether a group of calls runs,
-//! `plugins` and `migrate` change plugins and their states, and `checkpoint` hands the state to the disk and takes it
+//! `plugins`, `schemas` and `migrate` change plugins and their states, and `checkpoint` hands the state to the disk and takes it
 //! from there.
 //!
 //! It must not know: consensus, clients, what reads the state.
@@ -27,6 +27,7 @@ mod migrate;
 mod plugins;
 mod record;
 mod run;
+mod schemas;
 mod transaction;
 mod wake;
 
@@ -40,6 +41,7 @@ use redb::StorageBackend;
 pub use record::{CallRecord, Called, Change, Sink, Subject};
 
 use crate::audit::Audit;
+use crate::moment::Moment;
 use crate::sandbox::{Engine, Event, Instance};
 use crate::state::State;
 use crate::store::{Checkpoint, FlushJob, Held, Store};
@@ -210,6 +212,11 @@ impl Machine {
             Some(own) if planted::active(Bug::OwnRules) => own.rules,
             _ => self.state.system.engine().map_or(0, |engine| engine.rules),
         }
+    }
+
+    /// How times are shown to the callers of a command.
+    fn schema_dates(&self, moment: &Moment<'_>) -> hostd_schema::Dates {
+        hostd_schema::Dates(self.state.system.dates.correction_at(moment.now))
     }
 
     /// Who may do what.

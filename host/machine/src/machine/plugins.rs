@@ -8,8 +8,9 @@ use hostd_protocol::{Activated, Limits, Outcome, PluginChange, Rejection, Reject
 use super::Machine;
 use crate::catalogue::{Catalogue, Kept, Record};
 use crate::databases::Database;
+use crate::migrations::Phase;
 use crate::moment::Moment;
-use crate::rules::RULES_DATABASES;
+use crate::rules::{RULES_DATABASES, RULES_SCHEMA};
 use crate::sandbox::{CompileError, Engine, Plugin, PluginError};
 use crate::store::{Table, Writes};
 use crate::system::Dropping;
@@ -139,6 +140,11 @@ impl Machine {
     ) -> Result<Outcome, Fault> {
         let description = plugin.description();
         let name = description.name.clone();
+        if let Some(problem) = plugin.schema_problem()
+            && self.rules() >= RULES_SCHEMA
+        {
+            return refuse(RejectionCode::InvalidArgument, problem.kind().into());
+        }
         let Some(record) = self.state.catalogue.record(&name).cloned() else {
             if self.state.catalogue.records().count() as u64 >= self.state.limits.plugins_max {
                 let message = format!(
@@ -171,22 +177,22 @@ impl Machine {
             );
             return refuse(RejectionCode::Rejected("already_installed".into()), message);
         }
-        let present = record.state_version;
-        let reads = description.state_version == present
-            || description.reads_state_versions.contains(&present)
-            || record.usage(&self.state.system.running.usage).keys == 0;
-        if reads {
-            let what = if record.active.is_none() {
-                "installed"
-            } else if record.keeps(&digest) {
-                "rolled back"
-            } else {
-                "upgraded"
-            };
-            self.run_version(moment, record, Arc::clone(&plugin), principal)?;
-            return Ok(Ok(self.told(what, &plugin)));
-        }
-        if !description.migrates_state_versions.contains(&present) || record.active.is_none() {
+        self.replace_version(moment, principal, record, plugin)
+    }
+
+    /// Lets a version take over a state: at once, or after the migration that it needs.
+    fn replace_version(
+        &mut self,
+        moment: &Moment<'_>,
+        principal: String,
+        record: Record,
+        plugin: Arc<Plugin>,
+    ) -> Result<Outcome, Fault> {
+        let description = plugin.description();
+        let (name, present) = (&description.name, record.state_version);
+        let reads = record.is_read_by(description, &self.state.system.running.usage);
+        let migrates = description.migrates_state_versions.contains(&present);
+        if !(reads || migrates && record.active.is_some()) {
             let message = format!(
                 "the state of '{name}' has version {present}, which {name} {} can neither read nor migrate from; {}",
                 description.version,
@@ -194,7 +200,38 @@ impl Machine {
             );
             return refuse(RejectionCode::Rejected("state_version".into()), message);
         }
-        self.begin_migration(moment, &record, Arc::clone(&plugin), principal);
+        if let Some(reason) = self.misreads(&plugin, !reads)? {
+            return refuse(
+                RejectionCode::Rejected("incompatible_schema".into()),
+                reason,
+            );
+        }
+        let phase = match (reads, description.migrates_by_key) {
+            (false, true) => Phase::Keys,
+            (false, false) => Phase::Copy,
+            (true, _) if self.lacks_indexes(&record, &plugin)? => Phase::Indexes,
+            (true, _) => {
+                let what = match record.active {
+                    None => "installed",
+                    Some(_) if record.keeps(&plugin.digest()) => "rolled back",
+                    Some(_) => "upgraded",
+                };
+                self.switch_schema(moment, &record, &plugin, None)?;
+                self.run_version(moment, record, Arc::clone(&plugin), principal)?;
+                return Ok(Ok(self.told(what, &plugin)));
+            }
+        };
+        if record.active.is_none() {
+            let message = format!(
+                "this version of '{name}' has new indexes, which are filled only for a plugin that runs: install the \
+                 version that ran last, then upgrade"
+            );
+            return refuse(
+                RejectionCode::Rejected("incompatible_schema".into()),
+                message,
+            );
+        }
+        self.begin_migration(moment, &record, (Arc::clone(&plugin), phase), principal);
         self.engine.check_plugins(self.state.running_versions())?;
         Ok(Ok(self.told("migrating", &plugin)))
     }
@@ -310,14 +347,14 @@ impl Machine {
         record.active = None;
         record.failed = None;
         let mut writes = Writes::new();
+        self.remove_schema(&record, purge, &mut writes)?;
         let (key, row) = record.row(name);
         if purge {
             for kept in &record.kept {
                 writes.insert(Table::Component.key(&[&kept.digest]), None);
             }
-            let spaces = record.databases().into_iter().map(|one| one.space);
             let dropping = &mut self.state.system.running.dropping;
-            dropping.extend(spaces.map(Dropping::new));
+            dropping.extend(record.spaces().map(Dropping::new));
             writes.insert(key, None);
         } else {
             writes.insert(key, row);

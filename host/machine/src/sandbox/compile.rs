@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use hostd_protocol::database::DATABASES_MAX;
 use hostd_protocol::{PluginDescription, codec};
+use hostd_schema::Schema;
 use wasmtime::component::{Component, InstancePre, Lift};
 use wit_component::ComponentEncoder;
 
@@ -11,9 +12,9 @@ use super::errors::{own_failure, sorted};
 use super::host::HostState;
 use super::instance::{ask, describe};
 use super::types::WatchedPart;
-use super::{CompileError, Engine, Parts, Plugin, PluginError, compile_cost, imports, wasi};
+use super::{CompileError, Engine, Parts, Plugin, PluginError, Shape, compile_cost, imports, wasi};
 use crate::Fault;
-use crate::rules::RULES_DATABASES;
+use crate::rules::{RULES_DATABASES, RULES_SCHEMA};
 
 /// Limits for the code that runs while a plugin is checked, before it is part of a cluster.
 pub(super) const DESCRIBE_FUEL: u64 = 50_000_000;
@@ -82,11 +83,24 @@ impl Engine {
             .and_then(|linker| linker.instantiate_pre(&component))
             .map_err(|error| blamed(&error, PluginError::WrongTypes))?;
         let described = describe(self, &code, DESCRIBE_MEMORY_BYTES, DESCRIBE_FUEL);
-        let description = sorted(described)?
+        let mut description = sorted(described)?
             .map_err(|rejection| PluginError::Description(rejection.to_string()))?;
         first(description_problems(&description))?;
+        let component_type = component.component_type();
+        let has = |name| component_type.get_import(&self.wasmtime, name).is_some();
+        let is_typed = has(imports::typed::INTERFACE);
+        let (schema, schema_problem) = match self.schema(&code, &description, is_typed)? {
+            Ok(schema) => (schema, None),
+            Err(problem) if is_typed => return Err(problem.into()),
+            Err(problem) => {
+                let derived = Schema::new(&description, None).map_err(PluginError::Schema)?;
+                (derived, Some(problem))
+            }
+        };
+        mark_secrets(&mut description, &schema);
+        let schema = Arc::new(schema);
         let name = &description.name;
-        let watched = self.declared(&code, name, "watched", |parts: Vec<WatchedPart>| {
+        let watched: Parts = self.declared(&code, name, "watched", |parts: Vec<WatchedPart>| {
             Parts::new(parts.into_iter().map(Into::into).collect())
         })?;
         let database_count = self.declared(&code, name, "database-count", |count: u32| {
@@ -101,20 +115,49 @@ impl Engine {
                 names.truncate(COMMANDS_MAX);
                 Ok(names)
             })?;
-        let component_type = component.component_type();
-        let has = |name| component_type.get_import(&self.wasmtime, name).is_some();
         let asks_caller = has(imports::caller::INTERFACE);
         let is_extended = asks_caller || has(imports::databases::INTERFACE);
+        let rules_min = match (is_typed, is_extended) {
+            (true, _) => RULES_SCHEMA,
+            (false, true) => RULES_DATABASES,
+            (false, false) => 0,
+        };
         Ok(Plugin {
             digest,
             description,
-            watched: Arc::new(watched),
+            watched: Arc::new(watched.with_tables(&schema).map_err(PluginError::Schema)?),
+            shapes: Shape::all_of(&schema),
+            schema,
+            schema_problem,
             database_count: database_count.max(1),
             waiting,
             asks_caller,
-            rules_min: if is_extended { RULES_DATABASES } else { 0 },
+            rules_min,
             code,
         })
+    }
+
+    /// The schema that a plugin exports, or the one that follows from its description. `is_typed` says whether it has
+    /// the import by which a hostd without schemas refuses it.
+    fn schema(
+        &self,
+        code: &InstancePre<HostState>,
+        description: &PluginDescription,
+        is_typed: bool,
+    ) -> Result<Result<Schema, PluginError>, Fault> {
+        let exported = ask::<String>(self, code, "schema", (DESCRIBE_MEMORY_BYTES, DESCRIBE_FUEL));
+        let exported = sorted(exported)?.map_err(|rejection| rejection.to_string());
+        let schema = exported.and_then(|text| {
+            let schema = Schema::new(description, Some(&*text).filter(|text| !text.is_empty()))?;
+            if schema.needs_host() && !is_typed {
+                return Err(format!(
+                    "it has tables, topics or compound arguments, so the component must import {}",
+                    imports::typed::INTERFACE
+                ));
+            }
+            Ok(schema)
+        });
+        Ok(schema.map_err(PluginError::Schema))
     }
 
     /// What a plugin declares in an optional export. A declaration that cannot be used counts as none, and is no reason
@@ -132,6 +175,17 @@ impl Engine {
             tracing::warn!(%plugin, export, reason, "an export of the plugin cannot be used, and is ignored");
             U::default()
         }))
+    }
+}
+
+/// An argument with a secret field is secret as a whole, wherever calls are shown.
+fn mark_secrets(description: &mut PluginDescription, schema: &Schema) {
+    for command in &mut description.commands {
+        let typed = schema.command(&command.name).into_iter();
+        let typed = typed.flat_map(|typed| &typed.arguments);
+        for (argument, typed) in command.arguments.iter_mut().zip(typed) {
+            argument.secret |= typed.secret;
+        }
     }
 }
 

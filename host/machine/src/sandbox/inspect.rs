@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 
 use hostd_protocol::{PluginDescription, Rejection};
+use hostd_schema::Schema;
 use wasmtime::component::{Component, InstancePre, Linker};
 
 use super::compile::{DESCRIBE_FUEL, DESCRIBE_MEMORY_BYTES, description_problems, name_problems};
@@ -16,10 +17,12 @@ use crate::Fault;
 /// The result of inspecting a component.
 #[derive(Clone, Debug, Default)]
 pub struct Inspection {
-    /// Everything that is wrong with it. Empty if and only if [`Engine::compile`] accepts it.
+    /// Everything that is wrong with it. Empty if and only if a cluster accepts it.
     pub problems: Vec<PluginError>,
     /// Its description of itself, if it can be read.
     pub description: Option<PluginDescription>,
+    /// Its schema, if nothing is wrong.
+    pub schema: Option<Schema>,
 }
 
 impl Engine {
@@ -30,8 +33,10 @@ impl Engine {
     pub fn inspect(&self, component: &[u8]) -> Result<Inspection, Fault> {
         let first = match self.compile(component) {
             Ok(plugin) => {
+                let problem = plugin.schema_problem();
                 return Ok(Inspection {
-                    problems: Vec::new(),
+                    problems: problem.cloned().into_iter().collect(),
+                    schema: problem.is_none().then(|| Schema::clone(plugin.schema())),
                     description: Some(plugin.description().clone()),
                 });
             }

@@ -6,6 +6,7 @@
 //! | file | what it does |
 //! |---|---|
 //! | `compile`, `compile_cost`, `inspect` | make a [`Plugin`] of a component, or say what is wrong with it |
+//! | `parts`, `shapes` | what follows from its declarations: what watchers see, and how it stores rows |
 //! | `engine`, `compiled`, `kept` | wasmtime with the settings that all nodes share, and compiled code |
 //! | `instance`, `idle` | call a plugin; instances that wait for the next query |
 //! | `slots`, `address_space` | how many instances there can be, and which of them get a slot first |
@@ -32,6 +33,7 @@ mod parts;
 mod plugin;
 mod random;
 mod reply;
+mod shapes;
 mod slots;
 mod spent;
 mod types;
@@ -51,5 +53,6 @@ pub(crate) use parts::Parts;
 pub use plugin::{CompileError, Plugin, PluginError};
 pub(crate) use random::Generator;
 pub(crate) use reply::{ReplyRoom, busy};
+pub(crate) use shapes::Shape;
 pub(crate) use slots::Purpose;
 pub use spent::Spent;

@@ -1,11 +1,13 @@
 //! The parts of its state that a plugin shows to watchers, and how.
 //!
-//! A plugin declares them in its export `watched`. Everything here is computed from that declaration and the rows;
-//! nothing is stored in the state. But transactions use it to find the row for a key, and their outcome is replicated.
+//! A plugin declares them in its export `watched`, and as watchable tables in its schema. Everything here is computed
+//! from these declarations and the rows; nothing is stored in the state. But transactions use it to find the row for a key, and their outcome is replicated.
 //! So a change in how declarations are read needs new rules.
 
 use std::borrow::Cow;
 use std::sync::Arc;
+
+use hostd_schema::{Dates, Schema, Table};
 
 /// How many parts a plugin may declare, and how large the description of one may be.
 const PARTS_MAX: usize = 64;
@@ -22,7 +24,49 @@ pub(crate) struct Part {
     pub(crate) escaped: bool,
     /// Ends of values that are not shown. If there are none, the whole value is shown.
     pub(crate) tails: Vec<Tail>,
+    /// If it is a table, watchers see keys as text and rows as JSON.
+    pub(crate) rows: Option<Rows>,
 }
+
+/// A table of a schema. Its keys are shown without the correction of dates, so that a row always has the same name.
+#[derive(Clone, Debug)]
+pub(crate) struct Rows {
+    schema: Arc<Schema>,
+    table: usize,
+}
+
+impl Rows {
+    fn table(&self) -> &Table {
+        &self.schema.tables[self.table]
+    }
+
+    /// The beginning of all encoded keys whose text begins with `text`.
+    fn narrow(&self, text: &str) -> Option<Vec<u8>> {
+        let (table, dates) = (self.table(), Dates::default());
+        if table.key.len() == 1 {
+            let whole = self.schema.parse_key_text(table, text, dates)?;
+            // Only text sorts as it is shown. It begins with 02, and ends with 00.
+            return whole
+                .strip_suffix(&[0])
+                .filter(|open| open.starts_with(&[2]))
+                .map(<[u8]>::to_vec);
+        }
+        let (complete, _) = text.rsplit_once('/').filter(|_| !text.contains('%'))?;
+        let parts: Vec<_> = complete.split('/').map(str::to_owned).collect();
+        self.schema
+            .encode_key_parts(table, &table.key, &parts, dates)
+            .ok()
+    }
+}
+
+/// Watchers go on when a table gets another compatible schema.
+impl PartialEq for Rows {
+    fn eq(&self, other: &Self) -> bool {
+        self.table().key == other.table().key
+    }
+}
+
+impl Eq for Rows {}
 
 /// The hidden end of values that have a certain last byte.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,6 +123,26 @@ impl Parts {
         Ok(Self(parts))
     }
 
+    /// Adds the watchable tables of a schema.
+    pub(super) fn with_tables(mut self, schema: &Arc<Schema>) -> Result<Self, String> {
+        let watchable = schema
+            .tables
+            .iter()
+            .enumerate()
+            .filter(|(_, table)| table.watchable);
+        self.0.extend(watchable.map(|(number, table)| Part {
+            prefix: table.prefix(),
+            shown: format!("{}/", table.name).into_bytes(),
+            escaped: false,
+            tails: Vec::new(),
+            rows: Some(Rows {
+                schema: Arc::clone(schema),
+                table: number,
+            }),
+        }));
+        Self::new(self.0)
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -106,25 +170,25 @@ impl Part {
     /// The shown part of a key after the common prefix.
     fn rest<'a>(&self, key: &'a [u8]) -> Option<Cow<'a, [u8]>> {
         let rest = key.strip_prefix(self.prefix.as_slice())?;
-        if self.escaped {
-            unescape(rest)
-        } else {
-            Some(Cow::Borrowed(rest))
+        if let Some(rows) = &self.rows {
+            let text = rows.schema.key_text(rows.table(), rest, Dates::default())?;
+            return Some(text.into_bytes().into());
         }
+        // The keys of a map may be numbers or tuples, although it was declared for text. They are shown as they are.
+        let plain = if self.escaped { unescape(rest) } else { None };
+        Some(plain.unwrap_or(Cow::Borrowed(rest)))
     }
 
-    /// The value as watchers see it. It is shared if nothing is cut off.
-    pub(crate) fn show_value(&self, value: &Arc<[u8]>) -> Arc<[u8]> {
-        match self.tail(value) {
-            Some(tail) => value[..tail.shown(value)].into(),
-            None => Arc::clone(value),
+    /// The value as watchers see it. A row that does not have its table's type is `null`: its bytes may hold secrets.
+    pub(crate) fn show_value<'a>(&self, value: &'a [u8], dates: Dates) -> Cow<'a, [u8]> {
+        if let Some(rows) = &self.rows {
+            let row = rows.schema.value_json(&rows.table().row, value, dates);
+            return row.unwrap_or_default().to_string().into_bytes().into();
         }
-    }
-
-    /// Size of the value as watchers see it.
-    pub(crate) fn shown_value_bytes(&self, value: &[u8]) -> usize {
-        let tail = self.tail(value);
-        tail.map_or(value.len(), |tail| tail.shown(value))
+        let shown = self
+            .tail(value)
+            .map_or(value.len(), |tail| tail.shown(value));
+        Cow::Borrowed(&value[..shown])
     }
 
     fn tail(&self, value: &[u8]) -> Option<&Tail> {
@@ -134,7 +198,14 @@ impl Part {
 
     /// The key in the state that watchers see as `shown`; `None` if this part cannot have one.
     pub(crate) fn state_key(&self, shown: &[u8]) -> Option<Vec<u8>> {
-        shown.strip_prefix(self.shown.as_slice())?;
+        let rest = shown.strip_prefix(self.shown.as_slice())?;
+        if let Some(rows) = &self.rows {
+            let text = str::from_utf8(rest).ok()?;
+            let key = rows
+                .schema
+                .parse_key_text(rows.table(), text, Dates::default())?;
+            return Some([&self.prefix[..], &key].concat());
+        }
         let mut key = self.state_prefix(shown)?;
         if self.escaped {
             key.extend([0, 0]);
@@ -142,14 +213,18 @@ impl Part {
         Some(key)
     }
 
-    /// The prefix in the state of the keys that watchers see with `prefix`; `None` if this part cannot have any.
+    /// The prefix in the state of the keys that watchers see with `prefix`; `None` if this part cannot have any. In
+    /// a table, other keys can have it too.
     pub(crate) fn state_prefix(&self, prefix: &[u8]) -> Option<Vec<u8>> {
         if self.shown.starts_with(prefix) {
             return Some(self.prefix.clone());
         }
         let rest = prefix.strip_prefix(self.shown.as_slice())?;
         let mut state = self.prefix.clone();
-        if self.escaped {
+        if let Some(rows) = &self.rows {
+            let text = str::from_utf8(rest).ok();
+            state.extend(text.and_then(|text| rows.narrow(text)).unwrap_or_default());
+        } else if self.escaped {
             for byte in rest {
                 state.push(*byte);
                 if *byte == 0 {
@@ -189,6 +264,7 @@ mod tests {
             shown: shown.to_vec(),
             escaped,
             tails: tails.to_vec(),
+            rows: None,
         }
     }
 
@@ -201,9 +277,9 @@ mod tests {
         let map = part(b"\x03users\0\0", b"users/", true, &[]);
         let key = map.show_key(b"\x03users\0\0a\0\xFFb\0\0");
         assert_eq!(key.as_deref(), Some(&b"users/a\0b"[..]));
-        for malformed in [&b"a"[..], b"a\0", b"a\0b\0\0"] {
-            let key = [b"\x03users\0\0", malformed].concat();
-            assert_eq!(map.show_key(&key), None);
+        for not_text in [&7u64.to_be_bytes()[..], b"a\0", b"a\0\0b\0\0"] {
+            let key = [b"\x03users\0\0", not_text].concat();
+            assert_eq!(*map.show_key(&key).unwrap(), [b"users/", not_text].concat());
         }
         assert_eq!(map.state_prefix(b"us"), Some(b"\x03users\0\0".to_vec()));
         assert_eq!(
@@ -228,7 +304,7 @@ mod tests {
         };
         let tails = [tail(0, 3, false), tail(1, 5, false), tail(2, 3, true)];
         let part = part(b"r", b"", false, &tails);
-        let show = |value: &[u8]| part.show_value(&value.into()).to_vec();
+        let show = |value: &[u8]| part.show_value(value, Dates::default()).to_vec();
         assert_eq!(show(b"value..\0"), b"value");
         assert_eq!(show(b"value....\x01"), b"value");
         assert_eq!(show(b"valuemedia\x05..\x02"), b"value");

@@ -3,17 +3,22 @@
 use std::sync::Arc;
 
 use hostd_protocol::PluginDescription;
+use hostd_schema::Schema;
 use thiserror::Error;
 use wasmtime::component::InstancePre;
 
 use super::host::HostState;
-use super::{Parts, unsupported};
+use super::{Parts, Shape, unsupported};
 use crate::Fault;
 
 /// A validated and compiled component.
 pub struct Plugin {
     pub(super) digest: [u8; 32],
     pub(super) description: PluginDescription,
+    pub(super) schema: Arc<Schema>,
+    /// Why its export `schema` cannot be used. Older rules ignore the export, so the plugin still compiles.
+    pub(super) schema_problem: Option<PluginError>,
+    pub(super) shapes: Vec<Shape>,
     pub(super) watched: Arc<Parts>,
     pub(super) database_count: u32,
     /// The names of the commands that can wait.
@@ -60,6 +65,9 @@ pub enum PluginError {
     /// The component does not run, or its description is not valid.
     #[error("the plugin's description cannot be used: {0}")]
     Description(String),
+    /// Its schema is not valid.
+    #[error("the plugin's schema cannot be used: {0}")]
+    Schema(String),
     /// It needs more than any plugin can have.
     #[error("the component needs more than a plugin may have: {0}")]
     Resources(String),
@@ -92,6 +100,9 @@ impl PluginError {
                 "the component was made for another world"
             }
             PluginError::Description(_) => "the plugin's description cannot be used",
+            PluginError::Schema(_) => {
+                "the plugin's schema cannot be used; see hostctl plugin check FILE"
+            }
             PluginError::Resources(_) => "the component needs more than a plugin may have",
         }
     }
@@ -101,6 +112,21 @@ impl Plugin {
     /// BLAKE3 of the component.
     pub fn digest(&self) -> [u8; 32] {
         self.digest
+    }
+
+    /// The types of its commands and data.
+    pub fn schema(&self) -> &Arc<Schema> {
+        &self.schema
+    }
+
+    /// What is wrong with the schema that it exports. Clusters that read schemas refuse it then.
+    pub fn schema_problem(&self) -> Option<&PluginError> {
+        self.schema_problem.as_ref()
+    }
+
+    /// How it stores its tables and jobs.
+    pub(crate) fn shapes(&self) -> &[Shape] {
+        &self.shapes
     }
 
     /// Which parts of its state are shown to watchers.

@@ -160,6 +160,7 @@ impl From<WatchedPart> for Part {
             shown: part.shown,
             escaped: part.escaped,
             tails: part.tails.into_iter().map(Into::into).collect(),
+            rows: None,
         }
     }
 }

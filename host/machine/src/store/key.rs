@@ -134,6 +134,12 @@ pub(crate) enum Table {
     Upload = 9,
     /// Pieces of uploads, by digest and offset.
     UploadPiece = 10,
+    /// The shapes in which rows were written, by plugin, prefix of the rows and digest.
+    Writer = 12,
+    /// Indexes whose entries are being deleted, by key space and prefix.
+    Sweep = 13,
+    /// The complete indexes of a removed plugin, by plugin.
+    KeptIndexes = 14,
 }
 
 impl Table {

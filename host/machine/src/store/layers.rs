@@ -373,6 +373,15 @@ impl Layers {
         self.rows(Span::new(&start, &end))
     }
 
+    /// Whether there is a row from `start` on and before `end`.
+    pub(crate) fn has_rows(&self, start: &[u8], end: &[u8]) -> Result<bool, Fault> {
+        let span = Span {
+            keys_only: true,
+            ..Span::new(start, end)
+        };
+        Ok(self.rows(span)?.next().transpose()?.is_some())
+    }
+
     /// Makes a command's writes part of the state.
     pub(crate) fn merge(&mut self, writes: Writes, revision: Revision) -> Result<(), Fault> {
         let before = self.before(&writes)?;

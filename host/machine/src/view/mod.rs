@@ -25,6 +25,7 @@ use hostd_protocol::{
     Access, Command, CommandDescription, EngineIdentity, Limits, PluginDescription, PluginInfo,
     Policy, Rejection, TimeNs,
 };
+use hostd_schema::Report;
 use serde_bytes::ByteBuf;
 
 pub use present::{PresentCursor, PresentPage};
@@ -32,6 +33,7 @@ pub use query::{Budget, Query, QueryTime};
 
 use crate::catalogue::Catalogue;
 use crate::dates::Dates;
+use crate::indexes::Indexes;
 use crate::migrations::Migrations;
 use crate::policy::{self, Action};
 use crate::sandbox::{Engine, Plugin};
@@ -39,7 +41,7 @@ use crate::state::State;
 use crate::store::Layers;
 use crate::store::usage::Usages;
 use crate::system::System;
-use crate::{Fault, Position, uploads};
+use crate::{Fault, Position, uploads, writers};
 
 /// The state after some entry, frozen.
 pub struct View {
@@ -56,7 +58,7 @@ pub struct View {
     policy: Arc<Policy>,
     migrations: Arc<Migrations>,
     usage: Usages,
-    /// Whether rows of a removed state are still to be deleted.
+    /// Whether rows of a removed state or of a dropped index are still to be deleted.
     dropping: bool,
     cluster: Option<String>,
     founded: Option<TimeNs>,
@@ -123,7 +125,7 @@ impl View {
             policy: Arc::clone(&state.policy),
             migrations: Arc::clone(&state.migrations),
             usage: running.usage.clone(),
-            dropping: !running.dropping.is_empty(),
+            dropping: !running.dropping.is_empty() || state.has_sweeps,
             cluster: founding.as_ref().map(|founding| founding.cluster.clone()),
             founded: founding.as_ref().map(|founding| founding.time),
             runs: state.system.engine().cloned(),
@@ -151,6 +153,11 @@ impl View {
     /// all times, so what happened an hour ago is dated an hour ago even if dates were wrong then.
     pub fn date(&self, time: TimeNs) -> TimeNs {
         time.saturating_add_signed(self.dates.correction_at(self.time))
+    }
+
+    /// The same correction, for values that have a type.
+    pub fn schema_dates(&self) -> hostd_schema::Dates {
+        hostd_schema::Dates(self.dates.correction_at(self.time))
     }
 
     /// The cluster's identity, once it is founded.
@@ -183,16 +190,32 @@ impl View {
     pub fn check_address_space(&self, plugin: &Plugin) -> Result<(), Fault> {
         let next = plugin.description();
         let replaces = self.catalogue.get(&next.name).is_some_and(|installed| {
-            let present = installed.record.state_version;
-            // A version that has to migrate the state runs beside the present one.
-            next.state_version == present
-                || next.reads_state_versions.contains(&present)
-                || !next.migrates_state_versions.contains(&present)
-                || installed.record.usage(&self.usage).keys == 0
-                || self.migrations.contains_key(&installed.id)
+            let record = &installed.record;
+            let indexes = Indexes::of(installed.plugin.schema()).prefixes();
+            let has_new = !Indexes::of(plugin.schema())
+                .without(&indexes)
+                .tables()
+                .is_empty();
+            // A version that has to migrate the state, or to fill an index, runs beside the present one.
+            let runs_beside = if record.is_read_by(next, &self.usage) {
+                has_new
+            } else {
+                next.migrates_state_versions.contains(&record.state_version)
+            };
+            !runs_beside || self.migrations.contains_key(&installed.id)
         });
         let running = self.catalogue.installed().count() + self.migrations.len();
         self.engine.check_plugins(running + usize::from(!replaces))
+    }
+
+    /// What would change if this version took over now.
+    pub fn check_upgrade(&self, plugin: &Plugin) -> Result<Report, Fault> {
+        let next = plugin.description();
+        let migrates = self.catalogue.record(&next.name).is_some_and(|record| {
+            !record.is_read_by(next, &self.usage)
+                && next.migrates_state_versions.contains(&record.state_version)
+        });
+        writers::check(&self.layers, &self.catalogue, plugin, migrates)
     }
 
     /// Limits in force.

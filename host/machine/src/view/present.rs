@@ -1,5 +1,6 @@
 //! Reads the current state key by key, for watchers that start with it.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use hostd_protocol::PresentKey;
@@ -80,9 +81,17 @@ impl View {
             for item in self.layers.rows(Span::new(&start, &end))? {
                 let (row_key, row) = item?;
                 let state_key = &row_key[space.len()..];
-                if let Some(key) = part.show_key(state_key) {
-                    let value = part.show_value(&row.value);
-                    bytes += key.len() + value.len();
+                let key = part.show_key(state_key);
+                // Rows that are passed over count too, so that a page takes a bounded time.
+                bytes += key.as_ref().map_or(state_key.len(), |key| key.len());
+                if let Some(key) = key.filter(|key| key.starts_with(prefix)) {
+                    let value = match part.show_value(&row.value, self.schema_dates()) {
+                        Cow::Borrowed(all) if all.len() == row.value.len() => {
+                            Arc::clone(&row.value)
+                        }
+                        shown => shown.into(),
+                    };
+                    bytes += value.len();
                     keys.push(PresentKey {
                         plugin: Arc::clone(&installed.names[database]),
                         key: key.into(),

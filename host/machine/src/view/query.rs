@@ -172,6 +172,11 @@ impl View {
             let message = format!("'{}' is a write command", description.name);
             return refused(Rejection::new(RejectionCode::ReadOnly, message));
         }
+        let encoded = match target.typed_arguments(query.arguments, self.schema_dates()) {
+            Ok(encoded) => encoded,
+            Err(rejection) => return refused(rejection),
+        };
+        let arguments = encoded.as_deref().unwrap_or(query.arguments);
         let mut held = match self.instance(&target.installed, budget)? {
             Ok(held) => held,
             Err(rejection) => return refused(rejection),
@@ -201,7 +206,7 @@ impl View {
             },
             messages: Messages::Kept(Vec::new()),
         };
-        let finished = held.instance.call(task, &target.command, query.arguments);
+        let finished = held.instance.call(task, &target.command, arguments);
         target.installed.spent.add(&finished.outcome, finished.fuel);
         if !held.instance.poisoned && !self.recycle {
             target.installed.idle.put(held);

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use hostd_protocol::{ChangeEvent, Changed, Revision, codec, database};
+use hostd_schema::Dates;
 use serde_bytes::Bytes;
 
 use super::lazy::{BLOCK_BYTES, Block, LazyChanged, Written};
@@ -82,7 +83,7 @@ impl Collector {
         installed: &Installed,
         writes: &Writes,
         events: &[Event],
-        expired: bool,
+        (expired, dates): (bool, Dates),
     ) {
         let parts = installed.plugin.watched();
         if !parts.is_empty() {
@@ -97,10 +98,11 @@ impl Collector {
                     continue;
                 };
                 let key = Bytes::new(&key);
-                let written = match write {
+                let value = write.as_ref().map(|value| part.show_value(value, dates));
+                let written = match &value {
                     Some(value) => Written::Put {
                         key,
-                        value: Bytes::new(&value[..part.shown_value_bytes(value)]),
+                        value: Bytes::new(value),
                     },
                     None => Written::Delete { key, expired },
                 };

@@ -8,13 +8,14 @@ mod log;
 pub(super) mod random;
 mod state;
 mod timer;
+pub(super) mod typed;
 
 use wasmtime::component::Linker;
 
 use super::host::HostState;
 
 /// Every interface that a component may import.
-pub(super) const INTERFACES: [&str; 9] = [
+pub(super) const INTERFACES: [&str; 10] = [
     caller::INTERFACE,
     clock::INTERFACE,
     databases::INTERFACE,
@@ -23,6 +24,7 @@ pub(super) const INTERFACES: [&str; 9] = [
     random::INTERFACE,
     state::INTERFACE,
     timer::INTERFACE,
+    typed::INTERFACE,
     "hostd:plugin/types@0.1.0",
 ];
 
@@ -34,5 +36,6 @@ pub(super) fn add_all(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
     log::add(linker)?;
     random::add(linker)?;
     state::add(linker)?;
-    timer::add(linker)
+    timer::add(linker)?;
+    typed::add(linker)
 }

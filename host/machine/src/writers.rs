@@ -1,0 +1,140 @@
+//! Remembers in which shapes a plugin's rows were written, so that a version that would misread any of them is refused.
+//!
+//! A shape gets a row with the first write in it. The row stays until its table is empty or migrated.
+//!
+//! It must not know: how a version is activated, and what happens to one that is refused.
+
+use hostd_schema::{JOB_TAG, ROW_TAG, Report, SEQUENCE_TAG, Schema, Upgrade};
+
+use crate::Fault;
+use crate::catalogue::{Catalogue, Record};
+use crate::sandbox::{Plugin, Shape};
+use crate::store::{Key, Layers, Span, Table, Writes, prefix_end, space_prefix};
+
+fn row_key(plugin: u32, shape: &Shape) -> Key {
+    Table::Writer.key(&[&plugin.to_be_bytes(), &shape.prefix, &shape.digest])
+}
+
+/// Adds the rows for shapes in which a command is the first to write.
+pub(crate) fn note(
+    layers: &Layers,
+    plugin: u32,
+    shapes: &[Shape],
+    writes: &mut Writes,
+) -> Result<(), Fault> {
+    let mut written: Vec<&Shape> = Vec::new();
+    for (key, write) in &*writes {
+        let Some([table, _, _, _, _, own @ ..]) = write.as_ref().map(|_| &key[..]) else {
+            continue;
+        };
+        let is_noted = written
+            .last()
+            .is_some_and(|last| own.starts_with(&last.prefix));
+        if *table == Table::Data as u8 && matches!(own, [ROW_TAG | JOB_TAG, ..]) && !is_noted {
+            written.extend(shapes.iter().find(|shape| own.starts_with(&shape.prefix)));
+        }
+    }
+    for shape in written {
+        let key = row_key(plugin, shape);
+        if layers.revision(&key)?.is_none() {
+            writes.insert(key, Some(shape.json.clone()));
+        }
+    }
+    Ok(())
+}
+
+/// The shapes in which a plugin has written, with their rows' keys.
+fn all(layers: &Layers, plugin: u32) -> Result<Vec<(Key, Schema)>, Fault> {
+    let start = Table::Writer.key(&[&plugin.to_be_bytes()]);
+    let mut shapes = Vec::new();
+    for item in layers.rows(Span::new(&start, &prefix_end(&start)))? {
+        let (key, row) = item?;
+        let shape = serde_json::from_slice(&row.value);
+        shapes.push((key, shape.map_err(|_| Fault::Corrupt("schema row".into()))?));
+    }
+    Ok(shapes)
+}
+
+/// Whether rows of a shape's table, or its jobs, exist.
+fn is_in_use(layers: &Layers, record: &Record, shape: &Schema) -> Result<bool, Fault> {
+    Shape::prefix_of(shape).map_or(Ok(false), |prefix| record.has_rows(layers, &prefix))
+}
+
+/// Compares a version with the one that runs, and with all that have written rows that may still exist.
+pub(crate) fn check(
+    layers: &Layers,
+    catalogue: &Catalogue,
+    next: &Plugin,
+    migrates: bool,
+) -> Result<Report, Fault> {
+    let name = &next.description().name;
+    let Some(record) = catalogue.record(name) else {
+        return Ok(Report::default());
+    };
+    let mut writers = Vec::new();
+    for (_, shape) in all(layers, record.id)? {
+        if is_in_use(layers, record, &shape)? {
+            writers.push(shape);
+        }
+    }
+    let (mut has_timers, mut has_other_rows) = (false, false);
+    for database in record.databases() {
+        let timers = Table::TimerById.key(&[&database.timers.to_be_bytes()]);
+        has_timers |= has_outside(layers, &timers, JOB_TAG, JOB_TAG)?;
+        has_other_rows |=
+            has_outside(layers, &space_prefix(database.space), JOB_TAG, SEQUENCE_TAG)?;
+    }
+    let upgrade = Upgrade {
+        running: catalogue.schema(name).map(|schema| &**schema),
+        next: next.schema(),
+        writers: &writers,
+        state_version: record.state_version,
+        migrates,
+        has_timers,
+        has_other_rows: has_other_rows && !migrates,
+    };
+    Ok(upgrade.check())
+}
+
+/// Whether a key under a prefix goes on with another byte than those from `first` to `last`.
+fn has_outside(layers: &Layers, prefix: &[u8], first: u8, last: u8) -> Result<bool, Fault> {
+    let with = |byte: u8| [prefix, &[byte]].concat();
+    Ok(layers.has_rows(prefix, &with(first))?
+        || layers.has_rows(&with(last + 1), &prefix_end(prefix))?)
+}
+
+/// The changes of these rows when a version takes over. `record` has the key spaces on which it runs.
+pub(crate) fn take_over(
+    layers: &Layers,
+    record: &Record,
+    next: &Plugin,
+    migrated_from: Option<u32>,
+) -> Result<Writes, Fault> {
+    let is_converted = |shape: &Schema| {
+        let table = shape.tables.first().map(|table| &table.name);
+        let job = shape.jobs.first().map(|job| &job.name);
+        next.schema().conversions.iter().any(|one| {
+            (one.table.as_ref(), one.job.as_ref()) == (table, job)
+                && migrated_from.is_some_and(|version| one.converts(version))
+        })
+    };
+    let mut writes = Writes::new();
+    for (key, shape) in all(layers, record.id)? {
+        if is_converted(&shape) || !is_in_use(layers, record, &shape)? {
+            writes.insert(key, None);
+        }
+    }
+    // A migration may have written to any of them.
+    for shape in next.shapes().iter().filter(|_| migrated_from.is_some()) {
+        if record.has_rows(layers, &shape.prefix)? {
+            writes.insert(row_key(record.id, shape), Some(shape.json.clone()));
+        }
+    }
+    Ok(writes)
+}
+
+/// Removes the rows of a plugin whose state is purged.
+pub(crate) fn forget(layers: &Layers, plugin: u32, writes: &mut Writes) -> Result<(), Fault> {
+    writes.extend(all(layers, plugin)?.into_iter().map(|(key, _)| (key, None)));
+    Ok(())
+}

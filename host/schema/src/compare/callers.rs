@@ -1,0 +1,135 @@
+//! Finds the changes that break callers: of commands, topics and watchable tables.
+
+use super::difference::{Difference, Encoding, differences, without_option};
+use super::{Report, Severity};
+use crate::{Argument, Command, Kind, Schema, Type};
+
+const CHANGE_CALLERS: &str = "change the callers first";
+
+/// The running version and the next one.
+pub(super) struct Callers<'a> {
+    pub(super) old: &'a Schema,
+    pub(super) new: &'a Schema,
+    pub(super) report: &'a mut Report,
+}
+
+impl Callers<'_> {
+    pub(super) fn compare(&mut self) {
+        let (old, new) = (self.old, self.new);
+        for command in &old.commands {
+            match new.command(&command.name) {
+                Some(next) => self.command(command, next),
+                None => self.breaks(format!("command {}", command.name), "is removed"),
+            }
+        }
+        for command in &new.commands {
+            if old.command(&command.name).is_none() {
+                let place = format!("command {}", command.name);
+                self.report.add(Severity::Safe, place, "is new", "");
+            }
+        }
+        for topic in &old.topics {
+            let place = format!("topic {}", topic.name);
+            match new.topics.iter().find(|one| one.name == topic.name) {
+                Some(next) => self.output(&place, &topic.payload, &next.payload),
+                None => self.breaks(place, "is removed"),
+            }
+        }
+        for table in old.tables.iter().filter(|table| table.watchable) {
+            let place = format!("table {}", table.name);
+            match new.table(&table.name) {
+                Some(next) if next.watchable => self.output(&place, &table.row, &next.row),
+                Some(_) => self.breaks(place, "is not watchable any more"),
+                None => self.breaks(place, "is removed"),
+            }
+        }
+    }
+
+    fn breaks(&mut self, place: String, change: &str) {
+        self.report
+            .add(Severity::Breaks, place, change, CHANGE_CALLERS);
+    }
+
+    fn command(&mut self, old: &Command, new: &Command) {
+        let place = format!("command {}", old.name);
+        if new.writes && !old.writes {
+            self.breaks(place.clone(), "writes now, so it needs other access rules");
+        }
+        for (position, argument) in old.arguments.iter().enumerate() {
+            let place = format!("{place}, argument {}", argument.name);
+            let mut arguments = new.arguments.iter().enumerate();
+            match arguments.find(|(_, one)| one.name == argument.name) {
+                Some((now, _)) if now != position && is_positional(argument) => {
+                    self.breaks(place, "has another position");
+                }
+                Some((_, next)) => self.argument(place, argument, next),
+                None => self.breaks(place, "is removed"),
+            }
+        }
+        for argument in &new.arguments {
+            if old.arguments.iter().all(|one| one.name != argument.name) {
+                let place = format!("{place}, argument {}", argument.name);
+                if matches!(argument.kind, Kind::Required | Kind::Repeated) {
+                    self.breaks(place, &Difference::RequiredFieldAdded.describe());
+                } else {
+                    let change = Difference::OptionalFieldAdded.describe();
+                    self.report.add(Severity::Safe, place, &change, "");
+                }
+            }
+        }
+        self.output(&format!("{place}, reply"), &old.reply, &new.reply);
+    }
+
+    fn argument(&mut self, place: String, old: &Argument, new: &Argument) {
+        if old.kind != new.kind && (&old.kind, &new.kind) != (&Kind::Required, &Kind::Optional) {
+            return self.breaks(place, "is given in another way");
+        }
+        let found = differences((self.old, &old.ty), (self.new, &new.ty), Encoding::Tagged);
+        for (path, difference) in found {
+            let severity = match difference {
+                Difference::OptionalFieldAdded
+                | Difference::NowOptional
+                | Difference::VariantAdded(_)
+                | Difference::Widened { .. } => Severity::Safe,
+                Difference::Unknown => continue,
+                _ => Severity::Breaks,
+            };
+            self.note(severity, (&place, &path), &difference);
+        }
+    }
+
+    /// Compares what callers get.
+    fn output(&mut self, place: &str, old: &Type, new: &Type) {
+        let (was_optional, old) = without_option(self.old, old);
+        let (is_optional, new) = without_option(self.new, new);
+        if is_optional && !was_optional && *old != Type::Any {
+            self.note(Severity::Breaks, (place, ""), &Difference::NowOptional);
+        }
+        for (path, difference) in differences((self.old, old), (self.new, new), Encoding::Tagged) {
+            let severity = match &difference {
+                Difference::OptionalFieldAdded
+                | Difference::RequiredFieldAdded
+                | Difference::NowRequired
+                | Difference::VariantAdded(_)
+                | Difference::VariantRemoved(_) => Severity::Safe,
+                Difference::Unknown => continue,
+                // Also a wider number: callers may not have room for it, and 64 bits are a string in JSON.
+                _ => Severity::Breaks,
+            };
+            self.note(severity, (place, &path), &difference);
+        }
+    }
+
+    fn note(&mut self, severity: Severity, at: (&str, &str), difference: &Difference) {
+        let advice = if severity == Severity::Breaks {
+            CHANGE_CALLERS
+        } else {
+            ""
+        };
+        self.report.add_difference(severity, at, difference, advice);
+    }
+}
+
+fn is_positional(argument: &Argument) -> bool {
+    !matches!(argument.kind, Kind::Keyword(_) | Kind::Flag(_))
+}

@@ -1,0 +1,314 @@
+//! Finds where two types differ. Whether a difference matters depends on what the types are used for.
+
+use std::collections::BTreeSet;
+
+use crate::{Field, Schema, Type, Variant};
+
+/// Types are nested no deeper than this. Beyond it they count as unknown.
+const DEPTH_MAX: usize = 64;
+
+/// How a new type differs from an old one at some place.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Difference {
+    OptionalFieldAdded,
+    RequiredFieldAdded,
+    FieldRemoved,
+    NowOptional,
+    NowRequired,
+    VariantAdded(String),
+    VariantRemoved(String),
+    /// The new type has all values of the old one, in the same encoding.
+    Widened {
+        old: String,
+        new: String,
+    },
+    Retyped {
+        old: String,
+        new: String,
+    },
+    /// Fields or variants that are stored by position have other positions.
+    Moved {
+        old: String,
+        new: String,
+    },
+    /// One of the types is not declared.
+    Unknown,
+}
+
+impl Difference {
+    pub(super) fn describe(&self) -> String {
+        match self {
+            Self::OptionalFieldAdded => "is new, and optional".into(),
+            Self::RequiredFieldAdded => "is new, and not optional".into(),
+            Self::FieldRemoved => "is removed".into(),
+            Self::NowOptional => "is optional now".into(),
+            Self::NowRequired => "is not optional any more".into(),
+            Self::VariantAdded(name) => format!("has the new variant {name}"),
+            Self::VariantRemoved(name) => format!("lacks the variant {name}"),
+            Self::Widened { old, new } | Self::Retyped { old, new } => {
+                format!("changes from {old} to {new}")
+            }
+            Self::Moved { old, new } => {
+                format!("is stored by position, and changes from ({old}) to ({new})")
+            }
+            Self::Unknown => "has no declared type".into(),
+        }
+    }
+}
+
+/// How numbers and options are encoded at a place.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Encoding {
+    /// As in rows: numbers can be widened.
+    Tagged,
+    /// As in jobs: every change of a type changes the bytes.
+    Packed,
+}
+
+/// The differences between two types, each with the path of its field. The path of the type itself is empty.
+pub(super) fn differences(
+    (old_schema, old): (&Schema, &Type),
+    (new_schema, new): (&Schema, &Type),
+    encoding: Encoding,
+) -> Vec<(String, Difference)> {
+    let mut walk = Walk {
+        old: old_schema,
+        new: new_schema,
+        seen: BTreeSet::new(),
+        depth: 0,
+        found: Vec::new(),
+    };
+    walk.compare("", old, new, encoding);
+    walk.found
+}
+
+struct Walk<'a> {
+    old: &'a Schema,
+    new: &'a Schema,
+    /// Each pair of types is compared once, so recursive types end, and shared ones do not take exponential time.
+    seen: BTreeSet<(*const Type, *const Type, Encoding)>,
+    depth: usize,
+    found: Vec<(String, Difference)>,
+}
+
+impl<'a> Walk<'a> {
+    fn note(&mut self, path: &str, difference: Difference) {
+        self.found.push((path.to_owned(), difference));
+    }
+
+    fn compare(&mut self, path: &str, old: &'a Type, new: &'a Type, encoding: Encoding) {
+        let (old, new) = (self.old.resolve(old), self.new.resolve(new));
+        if self.depth == DEPTH_MAX {
+            self.note(path, Difference::Unknown);
+        } else if self.seen.insert((old, new, encoding)) {
+            self.depth += 1;
+            self.compare_resolved(path, old, new, encoding);
+            self.depth -= 1;
+        }
+    }
+
+    fn compare_resolved(&mut self, path: &str, old: &'a Type, new: &'a Type, encoding: Encoding) {
+        match (old, new) {
+            (Type::Any, _) | (_, Type::Any) => self.note(path, Difference::Unknown),
+            (Type::Option(old), Type::Option(new)) | (Type::List(old), Type::List(new)) => {
+                self.compare(path, old, new, encoding);
+            }
+            (Type::Map(old_key, old), Type::Map(new_key, new)) => {
+                self.compare(path, old_key, new_key, encoding);
+                self.compare(path, old, new, encoding);
+            }
+            (Type::Tuple(old), Type::Tuple(new)) if old.len() == new.len() => {
+                for (number, (old, new)) in old.iter().zip(new).enumerate() {
+                    self.compare(&join(path, &number.to_string()), old, new, encoding);
+                }
+            }
+            (Type::Record(old), Type::Record(new)) => self.fields(path, old, new),
+            (Type::Enum(old), Type::Enum(new)) => self.variants(path, old, new),
+            (Type::PackedRecord(old), Type::PackedRecord(new)) => {
+                self.packed_fields(path, old, new);
+            }
+            (Type::PackedEnum(old), Type::PackedEnum(new)) => self.packed_variants(path, old, new),
+            _ if old == new => {}
+            _ => {
+                let widens = encoding == Encoding::Tagged && widens(old, new);
+                let (old, new) = (name(old), name(new));
+                let difference = if widens {
+                    Difference::Widened { old, new }
+                } else {
+                    Difference::Retyped { old, new }
+                };
+                self.note(path, difference);
+            }
+        }
+    }
+
+    fn fields(&mut self, path: &str, old: &'a [Field], new: &'a [Field]) {
+        for field in new {
+            let path = join(path, &field.name);
+            let (is_optional, ty) = without_option(self.new, &field.ty);
+            let Some(before) = old.iter().find(|one| one.name == field.name) else {
+                let added = if is_optional {
+                    Difference::OptionalFieldAdded
+                } else {
+                    Difference::RequiredFieldAdded
+                };
+                self.note(&path, added);
+                continue;
+            };
+            let (was_optional, old_ty) = without_option(self.old, &before.ty);
+            match (was_optional, is_optional) {
+                (false, true) => self.note(&path, Difference::NowOptional),
+                (true, false) => self.note(&path, Difference::NowRequired),
+                _ => {}
+            }
+            self.compare(&path, old_ty, ty, Encoding::Tagged);
+        }
+        for field in old {
+            if new.iter().all(|one| one.name != field.name) {
+                self.note(&join(path, &field.name), Difference::FieldRemoved);
+            }
+        }
+    }
+
+    fn variants(&mut self, path: &str, old: &'a [Variant], new: &'a [Variant]) {
+        for variant in new {
+            match old.iter().find(|one| one.name == variant.name) {
+                Some(before) => self.variant(path, before, variant, Encoding::Tagged),
+                None => self.note(path, Difference::VariantAdded(variant.name.clone())),
+            }
+        }
+        for variant in old {
+            if new.iter().all(|one| one.name != variant.name) {
+                self.note(path, Difference::VariantRemoved(variant.name.clone()));
+            }
+        }
+    }
+
+    fn variant(&mut self, path: &str, old: &'a Variant, new: &'a Variant, encoding: Encoding) {
+        static UNIT: Type = Type::Unit;
+        let value = |variant: &'a Variant| variant.ty.as_ref().unwrap_or(&UNIT);
+        let path = join(path, &new.name);
+        if old.ty.is_some() || new.ty.is_some() {
+            self.compare(&path, value(old), value(new), encoding);
+        }
+    }
+
+    fn packed_fields(&mut self, path: &str, old: &'a [Field], new: &'a [Field]) {
+        let names = |fields: &'a [Field]| fields.iter().map(|one| &*one.name).collect::<Vec<_>>();
+        let (old_names, new_names) = (names(old), names(new));
+        if old.len() != new.len() || any_moved(&old_names, &new_names) {
+            return self.note(path, moved(&old_names, &new_names));
+        }
+        for (old, new) in old.iter().zip(new) {
+            self.compare(&join(path, &new.name), &old.ty, &new.ty, Encoding::Packed);
+        }
+    }
+
+    fn packed_variants(&mut self, path: &str, old: &'a [Variant], new: &'a [Variant]) {
+        let names = |all: &'a [Variant]| all.iter().map(|one| &*one.name).collect::<Vec<_>>();
+        let (old_names, new_names) = (names(old), names(new));
+        if old.len() > new.len() || any_moved(&old_names, &new_names) {
+            return self.note(path, moved(&old_names, &new_names));
+        }
+        for (old, new) in old.iter().zip(new) {
+            self.variant(path, old, new, Encoding::Packed);
+        }
+        for variant in &new[old.len()..] {
+            self.note(path, Difference::VariantAdded(variant.name.clone()));
+        }
+    }
+}
+
+/// Whether a name has another position than before. A new name at an old position is a renaming, which changes no bytes.
+fn any_moved(old: &[&str], new: &[&str]) -> bool {
+    let mut pairs = old.iter().zip(new);
+    pairs.any(|(before, now)| before != now && (new.contains(before) || old.contains(now)))
+}
+
+fn moved(old: &[&str], new: &[&str]) -> Difference {
+    Difference::Moved {
+        old: old.join(", "),
+        new: new.join(", "),
+    }
+}
+
+/// Whether a type is an option, and the type of its value.
+pub(super) fn without_option<'a>(schema: &'a Schema, ty: &'a Type) -> (bool, &'a Type) {
+    match schema.resolve(ty) {
+        Type::Option(inner) => (true, inner),
+        other => (false, other),
+    }
+}
+
+fn join(path: &str, name: &str) -> String {
+    if path.is_empty() {
+        name.to_owned()
+    } else {
+        format!("{path}.{name}")
+    }
+}
+
+/// The smallest and the largest value of an integer type that rows can have.
+fn range(ty: &Type) -> Option<(i128, i128)> {
+    Some(match ty {
+        Type::U8 => (0, u8::MAX.into()),
+        Type::U16 => (0, u16::MAX.into()),
+        Type::U32 => (0, u32::MAX.into()),
+        Type::U64 => (0, u64::MAX.into()),
+        Type::I8 => (i8::MIN.into(), i8::MAX.into()),
+        Type::I16 => (i16::MIN.into(), i16::MAX.into()),
+        Type::I32 => (i32::MIN.into(), i32::MAX.into()),
+        Type::I64 => (i64::MIN.into(), i64::MAX.into()),
+        _ => return None,
+    })
+}
+
+/// Text does not widen to bytes: their keys are encoded differently.
+fn widens(old: &Type, new: &Type) -> bool {
+    if let (Some(old), Some(new)) = (range(old), range(new)) {
+        return new.0 <= old.0 && old.1 <= new.1;
+    }
+    matches!(
+        (old, new),
+        (Type::F32, Type::F64) | (Type::FixedBytes(_), Type::Bytes)
+    )
+}
+
+/// A type's name for people.
+pub(super) fn name(ty: &Type) -> String {
+    let word = match ty {
+        Type::Any => "any",
+        Type::Unit => "nothing",
+        Type::Bool => "bool",
+        Type::U8 => "u8",
+        Type::U16 => "u16",
+        Type::U32 => "u32",
+        Type::U64 => "u64",
+        Type::U128 => "u128",
+        Type::I8 => "i8",
+        Type::I16 => "i16",
+        Type::I32 => "i32",
+        Type::I64 => "i64",
+        Type::I128 => "i128",
+        Type::F32 => "f32",
+        Type::F64 => "f64",
+        Type::Text => "text",
+        Type::Bytes => "bytes",
+        Type::Time => "time",
+        Type::Duration => "duration",
+        Type::Record(_) => "a record",
+        Type::Enum(_) => "an enum",
+        Type::PackedRecord(_) => "a record that is stored by position",
+        Type::PackedEnum(_) => "an enum that is stored by position",
+        Type::Ref(name) => name,
+        Type::FixedBytes(length) => return format!("{length} bytes"),
+        Type::Option(inner) => return format!("option<{}>", name(inner)),
+        Type::List(inner) => return format!("list<{}>", name(inner)),
+        Type::Map(key, value) => return format!("map<{}, {}>", name(key), name(value)),
+        Type::Tuple(parts) => {
+            let parts: Vec<_> = parts.iter().map(name).collect();
+            return format!("({})", parts.join(", "));
+        }
+    };
+    word.to_owned()
+}

@@ -1,0 +1,157 @@
+//! Schema compatibility: what an upgrade or a rollback would misread, and which callers it would break.
+
+mod callers;
+mod difference;
+mod stored;
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::Schema;
+use callers::Callers;
+use difference::Difference;
+
+/// A report has at most so many findings of each severity.
+const FINDINGS_MAX: usize = 200;
+
+/// A version that is to take over, and what it finds.
+#[derive(Clone, Copy, Debug)]
+pub struct Upgrade<'a> {
+    /// The version that runs; `None` if the plugin was removed and its state kept.
+    pub running: Option<&'a Schema>,
+    /// The version that is to take over.
+    pub next: &'a Schema,
+    /// The [stored parts](Schema::stored_parts) of all versions whose rows may still exist, each with its version.
+    pub writers: &'a [Schema],
+    /// The version of the stored data.
+    pub state_version: u32,
+    /// Whether the next version migrates them.
+    pub migrates: bool,
+    /// Whether timers are pending that belong to no job.
+    pub has_timers: bool,
+    /// Whether there are rows whose type no schema declares.
+    pub has_other_rows: bool,
+}
+
+/// What an upgrade changes, the worst first.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Report {
+    /// The changes.
+    pub findings: Vec<Finding>,
+}
+
+/// One change.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Finding {
+    /// What it means for the upgrade.
+    pub severity: Severity,
+    /// Such as `table orders, field status`.
+    pub place: String,
+    /// The rest of a sentence that begins with the place.
+    pub change: String,
+    /// What to do; may be empty.
+    pub advice: String,
+}
+
+/// What a change means for an upgrade.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Severity {
+    /// Stored data would be misread. The cluster refuses the upgrade.
+    Misreads,
+    /// Callers would fail, or data would be out of reach. The operator has to allow it.
+    Breaks,
+    /// It needs nothing.
+    Safe,
+    /// hostd cannot tell.
+    Unchecked,
+}
+
+impl Upgrade<'_> {
+    /// Compares the next version with the running one, and with all that have written rows.
+    pub fn check(&self) -> Report {
+        let mut report = Report::default();
+        for schema in self.running.into_iter().chain([self.next]) {
+            if !schema.declared {
+                let place = format!("version {}", schema.version);
+                let change = "declares no schema, so hostd cannot check its data or its callers";
+                report.add(Severity::Unchecked, place, change, "");
+            }
+        }
+        if self.next.declared {
+            self.compare_stored(&mut report);
+            if let Some(old) = self.running.filter(|running| running.declared) {
+                let (new, report) = (self.next, &mut report);
+                Callers { old, new, report }.compare();
+            }
+            if self.has_other_rows {
+                let place = "maps, cells, lists and plain keys".to_owned();
+                let change = "are named at run time, so hostd cannot check them";
+                let advice = "if their types have changed, the version needs a new state_version and a migration";
+                report.add(Severity::Unchecked, place, change, advice);
+            }
+        }
+        report.findings.sort_by_key(|finding| finding.severity);
+        report
+    }
+}
+
+impl Report {
+    /// Whether a finding has this severity.
+    pub fn has(&self, severity: Severity) -> bool {
+        self.of(severity).next().is_some()
+    }
+
+    /// The findings with this severity.
+    pub fn of(&self, severity: Severity) -> impl Iterator<Item = &Finding> {
+        let findings = self.findings.iter();
+        findings.filter(move |finding| finding.severity == severity)
+    }
+
+    /// A change that is found twice counts with the worse severity.
+    fn add(&mut self, severity: Severity, place: String, change: &str, advice: &str) {
+        if self.of(severity).count() == FINDINGS_MAX {
+            return;
+        }
+        let finding = Finding {
+            severity,
+            place,
+            change: change.to_owned(),
+            advice: advice.to_owned(),
+        };
+        let mut findings = self.findings.iter_mut();
+        match findings.find(|one| one.place == finding.place && one.change == change) {
+            Some(known) if severity < known.severity => *known = finding,
+            Some(_) => {}
+            None => self.findings.push(finding),
+        }
+    }
+
+    fn add_difference(
+        &mut self,
+        severity: Severity,
+        (place, path): (&str, &str),
+        difference: &Difference,
+        advice: &str,
+    ) {
+        let place = if path.is_empty() {
+            place.to_owned()
+        } else {
+            format!("{place}, field {path}")
+        };
+        self.add(severity, place, &difference.describe(), advice);
+    }
+}
+
+impl fmt::Display for Finding {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{} {}", self.place, self.change)?;
+        if !self.advice.is_empty() {
+            write!(formatter, "; {}", self.advice)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,325 @@
+//! Finds the changes that matter for what is stored: rows of tables, jobs and timers.
+
+use std::collections::BTreeMap;
+
+use super::difference::{Difference, Encoding, differences, name};
+use super::{Report, Severity, Upgrade};
+use crate::{Conversion, Field, Job, Schema, Table, Type, Variant};
+
+impl Upgrade<'_> {
+    pub(super) fn compare_stored(&self, report: &mut Report) {
+        for writer in self.writers {
+            for table in &writer.tables {
+                self.table(writer, table, report);
+            }
+            for job in &writer.jobs {
+                self.job(writer, job, report);
+            }
+        }
+        if let Some(running) = self.running.filter(|running| running.declared) {
+            self.additions(running, report);
+            self.timers(running, report);
+        }
+    }
+
+    /// The function of this upgrade's migration that gets a table's rows or a job's states.
+    fn conversion(&self, is_of: impl Fn(&Conversion) -> bool) -> Option<&Conversion> {
+        let mut conversions = self.next.conversions.iter();
+        conversions.find(|one| self.migrates && is_of(one) && one.converts(self.state_version))
+    }
+
+    fn table(&self, writer: &Schema, table: &Table, report: &mut Report) {
+        let place = format!("table {}", table.name);
+        let written = (writer, &table.row);
+        if let Some(conversion) = self.conversion(|one| one.table.as_ref() == Some(&table.name)) {
+            return self.converted(&place, written, conversion, Encoding::Tagged, report);
+        }
+        let running = self.running;
+        let running = running.and_then(|schema| Some((schema, &schema.table(&table.name)?.row)));
+        let Some(next) = self.next.table(&table.name) else {
+            if running.is_some() {
+                let advice = "its rows stay, but nothing can read them; delete them first, or keep the old name with \
+                              #[table(name = \"…\")]";
+                report.add(Severity::Breaks, place, "is removed", advice);
+            }
+            return;
+        };
+        let migration = self.migration_advice("table", &table.name);
+        if table.key != next.key {
+            let (old, new) = (table.key.join(", "), next.key.join(", "));
+            let change = format!("has the primary key ({new}) in place of ({old})");
+            report.add(Severity::Misreads, place.clone(), &change, &migration);
+        }
+        let types = Types {
+            written,
+            running,
+            next: &next.row,
+            encoding: Encoding::Tagged,
+        };
+        self.read(&place, &types, &migration, report);
+    }
+
+    fn job(&self, writer: &Schema, job: &Job, report: &mut Report) {
+        let place = format!("job {}", job.name);
+        let running = self.running;
+        let running = running.and_then(|schema| Some((schema, &schema.job(&job.name)?.state)));
+        let Some(next) = self.next.job(&job.name) else {
+            if running.is_some() {
+                let advice = "pending jobs would fail; let them end first, or keep the old name with #[step(name = \"…\")]";
+                report.add(Severity::Breaks, place, "is removed", advice);
+            }
+            return;
+        };
+        let conversion = self.conversion(|one| one.job.as_ref() == Some(&job.name));
+        // A migration of plain bytes can do anything with the keys.
+        if conversion.is_none_or(|conversion| conversion.old != Type::Any) {
+            let keys = Types {
+                written: (writer, &job.key),
+                running: None,
+                next: &next.key,
+                encoding: Encoding::Packed,
+            };
+            let advice = "let the pending jobs end first, or add a step with another name";
+            self.read(&format!("{place}, key"), &keys, advice, report);
+        }
+        let written = (writer, &job.state);
+        if let Some(conversion) = conversion {
+            return self.converted(&place, written, conversion, Encoding::Packed, report);
+        }
+        let states = Types {
+            written,
+            running,
+            next: &next.state,
+            encoding: Encoding::Packed,
+        };
+        let migration = self.migration_advice("job", &job.name);
+        self.read(&place, &states, &migration, report);
+    }
+
+    /// Checks that the next version reads what a version has written.
+    fn read(&self, place: &str, types: &Types<'_>, otherwise: &str, report: &mut Report) {
+        let next = (self.next, types.next);
+        let since_running = types.running;
+        let since_running = since_running.map(|running| differences(running, next, types.encoding));
+        for found in differences(types.written, next, types.encoding) {
+            let is_new = since_running.iter().flatten().any(|one| *one == found);
+            let (path, difference) = found;
+            let (severity, advice) = match misread(&difference) {
+                Some(first) => (Severity::Misreads, format!("{first}, or {otherwise}")),
+                None if difference == Difference::Unknown => (Severity::Unchecked, String::new()),
+                // An earlier upgrade has accepted it.
+                None if !is_new => continue,
+                None if difference == Difference::FieldRemoved => {
+                    let advice = "each row loses it when it is written again; to rename a field, keep its stored name \
+                                  with #[rename(\"…\")]";
+                    (Severity::Breaks, advice.to_owned())
+                }
+                None => (Severity::Safe, String::new()),
+            };
+            let advice = if severity == Severity::Misreads {
+                let version = &types.written.0.version;
+                format!("version {version} has stored it in the old way: {advice}")
+            } else {
+                advice
+            };
+            report.add_difference(severity, (place, &path), &difference, &advice);
+        }
+    }
+
+    /// Checks that a migration reads what a version has written.
+    fn converted(
+        &self,
+        place: &str,
+        written: (&Schema, &Type),
+        conversion: &Conversion,
+        encoding: Encoding,
+        report: &mut Report,
+    ) {
+        let change = "is converted by the migration";
+        report.add(Severity::Safe, place.to_owned(), change, "");
+        for (path, difference) in differences(written, (self.next, &conversion.old), encoding) {
+            if misread(&difference).is_some() {
+                let advice = format!(
+                    "the function with #[migrate_key] must take the type that version {} has stored",
+                    written.0.version
+                );
+                report.add_difference(Severity::Misreads, (place, &path), &difference, &advice);
+            } else if difference == Difference::Unknown {
+                report.add_difference(Severity::Unchecked, (place, &path), &difference, "");
+            }
+        }
+    }
+
+    fn migration_advice(&self, kind: &str, name: &str) -> String {
+        let function =
+            format!("add #[migrate_key({kind} = \"{name}\")] fn convert(old: Old) -> New");
+        if self.migrates {
+            return function;
+        }
+        let (present, next) = (self.state_version, self.state_version.saturating_add(1));
+        format!("set state_version = {next}, migrates = [{present}] in #[plugin] and {function}")
+    }
+
+    /// Lists new tables, and the indexes that come and go.
+    fn additions(&self, running: &Schema, report: &mut Report) {
+        for table in &self.next.tables {
+            let Some(before) = running.table(&table.name) else {
+                report.add(
+                    Severity::Safe,
+                    format!("table {}", table.name),
+                    "is new",
+                    "",
+                );
+                continue;
+            };
+            let changes = [
+                (table, before, "is new, and is filled while writes go on"),
+                (before, table, "is removed, and its entries are deleted"),
+            ];
+            for (having, lacking, change) in changes {
+                for index in &having.indexes {
+                    let mut others = lacking.indexes.iter();
+                    if !others.any(|one| one.fields == index.fields && one.unique == index.unique) {
+                        let place = format!("table {}, index {}", table.name, index.name);
+                        report.add(Severity::Safe, place, change, "");
+                    }
+                }
+            }
+        }
+    }
+
+    /// The id of a timer is text, which the handler parses.
+    fn timers(&self, running: &Schema, report: &mut Report) {
+        let Some(old) = running.timer.as_ref().filter(|_| self.has_timers) else {
+            return;
+        };
+        let place = "pending timers".to_owned();
+        let Some(new) = &self.next.timer else {
+            let advice = "keep the method with #[wake] until they have fired";
+            return report.add(Severity::Breaks, place, "have no handler any more", advice);
+        };
+        let (old_type, new_type) = (running.resolve(old), self.next.resolve(new));
+        let takes_all =
+            *new_type == Type::Bytes || (*new_type == Type::Text && *old_type != Type::Bytes);
+        let found = differences((running, old), (self.next, new), Encoding::Tagged);
+        let advice = format!(
+            "let the method with #[wake] take {} or bytes until they have fired",
+            name(old)
+        );
+        for (path, difference) in found {
+            if !takes_all && misread(&difference).is_some() {
+                let at = ("id of pending timers", &*path);
+                report.add_difference(Severity::Misreads, at, &difference, &advice);
+            }
+        }
+    }
+}
+
+/// One type in three versions of a plugin.
+struct Types<'a> {
+    written: (&'a Schema, &'a Type),
+    running: Option<(&'a Schema, &'a Type)>,
+    next: &'a Type,
+    encoding: Encoding,
+}
+
+/// If stored values cannot be read after this change: how to do without a migration.
+fn misread(difference: &Difference) -> Option<String> {
+    Some(match difference {
+        Difference::RequiredFieldAdded | Difference::NowRequired => "make it an Option".into(),
+        Difference::VariantRemoved(name) => format!("keep the variant {name}"),
+        Difference::Retyped { old, .. } => format!("keep {old}"),
+        Difference::Moved { .. } => "keep the order, with new variants at the end".into(),
+        _ => return None,
+    })
+}
+
+impl Conversion {
+    /// Whether it converts the state of this version.
+    pub fn converts(&self, state_version: u32) -> bool {
+        self.from.is_empty() || self.from.contains(&state_version)
+    }
+}
+
+impl Schema {
+    fn job(&self, name: &str) -> Option<&Job> {
+        self.jobs.iter().find(|job| job.name == name)
+    }
+
+    /// For each table and each kind of jobs, a schema that has only what is needed to read its rows, and no version. Two
+    /// versions that store it in the same way give the same one.
+    pub fn stored_parts(&self) -> Vec<Self> {
+        let tables = self.tables.iter().map(|table| {
+            let mut part = Self::default();
+            let table = Table {
+                name: table.name.clone(),
+                row: self.copy_type(&table.row, &mut part.types),
+                key: table.key.clone(),
+                ..Table::default()
+            };
+            part.tables.push(table);
+            part
+        });
+        let jobs = self.jobs.iter().map(|job| {
+            let mut part = Self::default();
+            let job = Job {
+                name: job.name.clone(),
+                key: self.copy_type(&job.key, &mut part.types),
+                state: self.copy_type(&job.state, &mut part.types),
+            };
+            part.jobs.push(job);
+            part
+        });
+        tables.chain(jobs).collect()
+    }
+
+    /// A type without its help texts. Adds the named types that it uses to `types`.
+    fn copy_type(&self, ty: &Type, types: &mut BTreeMap<String, Type>) -> Type {
+        let mut names = Vec::new();
+        let copy = without_help(ty, &mut names);
+        // A loop, because a chain of named types can be longer than the stack.
+        while let Some(name) = names.pop() {
+            if let Some(named) = self.types.get(name).filter(|_| !types.contains_key(name)) {
+                types.insert(name.to_owned(), without_help(named, &mut names));
+            }
+        }
+        copy
+    }
+}
+
+/// Adds the names that the type refers to.
+fn without_help<'a>(ty: &'a Type, names: &mut Vec<&'a str>) -> Type {
+    let mut copy = |ty: &'a Type| without_help(ty, names);
+    match ty {
+        Type::Option(inner) => Type::Option(Box::new(copy(inner))),
+        Type::List(inner) => Type::List(Box::new(copy(inner))),
+        Type::Map(key, value) => Type::Map(Box::new(copy(key)), Box::new(copy(value))),
+        Type::Tuple(parts) => Type::Tuple(parts.iter().map(copy).collect()),
+        Type::Record(fields) | Type::PackedRecord(fields) => {
+            let fields = fields.iter().map(|field| Field {
+                name: field.name.clone(),
+                ty: copy(&field.ty),
+                ..Field::default()
+            });
+            match ty {
+                Type::Record(_) => Type::Record(fields.collect()),
+                _ => Type::PackedRecord(fields.collect()),
+            }
+        }
+        Type::Enum(variants) | Type::PackedEnum(variants) => {
+            let variants = variants.iter().map(|variant| Variant {
+                name: variant.name.clone(),
+                ty: variant.ty.as_ref().map(&mut copy),
+            });
+            match ty {
+                Type::Enum(_) => Type::Enum(variants.collect()),
+                _ => Type::PackedEnum(variants.collect()),
+            }
+        }
+        Type::Ref(name) => {
+            names.push(name);
+            ty.clone()
+        }
+        _ => ty.clone(),
+    }
+}
