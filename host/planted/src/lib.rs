@@ -161,7 +161,7 @@ pub enum Bug {
 
 impl Bug {
     /// Every bug with its name on the command line.
-    pub const ALL: [(Bug, &'static str); 71] = [
+    pub const ALL: [(Bug, &'static str); 73] = [
         (Bug::AckBeforeFsync, "ack-before-fsync"),
         (Bug::SkipSync, "skip-sync"),
         (Bug::ReuseJournal, "reuse-journal"),
