@@ -164,6 +164,18 @@ impl CommandDescription {
         })
     }
 
+    /// For each argument of a call, the index in [`Self::arguments`] of the one whose value it is. `None` for keywords,
+    /// flags and what the description does not have.
+    pub fn indexes<A: AsRef<[u8]>>(&self, arguments: &[A]) -> impl Iterator<Item = Option<usize>> {
+        self.places(arguments).into_iter().map(|place| match place {
+            Place::Of(argument) => self
+                .arguments
+                .iter()
+                .position(|a| std::ptr::eq(a, argument)),
+            Place::Word | Place::Nowhere => None,
+        })
+    }
+
     /// What each argument of a call stands for.
     fn places<A: AsRef<[u8]>>(&self, arguments: &[A]) -> Vec<Place<'_>> {
         let keyword = |word: &A| {

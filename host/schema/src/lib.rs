@@ -7,9 +7,28 @@
 #![forbid(unsafe_code)]
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
+mod arguments;
+mod decode;
 mod document;
+mod encode;
+mod invalid;
+mod key;
+mod lookup;
+mod merge;
+mod named;
+mod reply;
+mod scalar;
+mod table;
+mod time;
+mod validate;
+mod value;
 
+pub use arguments::ABSENT;
 pub use document::{
     Argument, Blocking, Command, Conversion, Field, Index, Job, Keys, Kind, RedisReply, Schema,
     Table, Topic, Type, Variant,
 };
+pub use invalid::Invalid;
+pub use merge::SCHEMA_BYTES_MAX;
+pub use table::{INDEX_TAG, JOB_TAG, ROW_TAG};
+pub use time::Dates;

@@ -1,0 +1,82 @@
+//! Checks the arguments of a call against their types, before the guest gets them.
+
+use hostd_protocol::{CommandDescription, Rejection, RejectionCode};
+use serde_bytes::ByteBuf;
+
+use crate::value::Codec;
+use crate::{Argument, Command, Dates, Invalid, Kind, Schema, scalar};
+
+/// Stands in the place of an optional positional argument that is not given, so that a later one can be.
+pub const ABSENT: &[u8] = b"\xffhostd:absent\xff";
+
+impl Schema {
+    /// Checks the arguments of a call whose arity is right. Returns new arguments if the guest gets one of them in
+    /// another form: JSON in the value encoding, or a time with an offset in UTC.
+    ///
+    /// Unknown and repeated keywords are left to the guest.
+    pub fn check_arguments(
+        &self,
+        command: &Command,
+        description: &CommandDescription,
+        arguments: &[ByteBuf],
+        dates: Dates,
+    ) -> Result<Option<Vec<ByteBuf>>, Rejection> {
+        let declared = &command.arguments;
+        if declared.iter().all(|argument| argument.unchecked) {
+            return Ok(None);
+        }
+        let checked = if declared
+            .iter()
+            .all(|argument| argument.kind == Kind::Required)
+        {
+            self.check_each(declared.iter().map(Some), arguments, dates)
+        } else {
+            let places = description
+                .indexes(arguments)
+                .map(|index| declared.get(index?));
+            self.check_each(places, arguments, dates)
+        };
+        checked.map_err(|invalid| {
+            let message = format!("{invalid}; usage: {}", description.usage());
+            Rejection::new(RejectionCode::InvalidArgument, message)
+        })
+    }
+
+    fn check_each<'a>(
+        &'a self,
+        places: impl Iterator<Item = Option<&'a Argument>>,
+        arguments: &[ByteBuf],
+        dates: Dates,
+    ) -> Result<Option<Vec<ByteBuf>>, Invalid> {
+        // All arguments share one limit on steps.
+        let mut codec = Codec::new(self, dates);
+        let mut rewritten = None;
+        for (position, (place, bytes)) in places.zip(arguments).enumerate() {
+            let Some(argument) = place.filter(|argument| !argument.unchecked) else {
+                continue;
+            };
+            if argument.kind == Kind::Optional && bytes.as_slice() == ABSENT {
+                continue;
+            }
+            let checked = codec.check(argument, bytes);
+            if let Some(new) = checked.map_err(|error| error.within(&argument.name))? {
+                rewritten.get_or_insert_with(|| arguments.to_vec())[position] = new.into();
+            }
+        }
+        Ok(rewritten)
+    }
+}
+
+impl<'a> Codec<'a> {
+    /// Returns what the guest gets instead, if anything.
+    fn check(&mut self, argument: &'a Argument, bytes: &[u8]) -> Result<Option<Vec<u8>>, Invalid> {
+        let ty = self.schema.resolve(&argument.ty);
+        if !self.schema.is_compound(ty) {
+            return scalar::check_argument(ty, bytes);
+        }
+        let json = serde_json::from_slice(bytes).map_err(|_| Invalid::must_be("valid JSON"))?;
+        let mut encoded = Vec::new();
+        self.encode(ty, &json, 0, &mut encoded)?;
+        Ok(Some(encoded))
+    }
+}

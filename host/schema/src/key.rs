@@ -1,0 +1,109 @@
+//! The key encoding, which sorts as its values do: a subset of FoundationDB's tuple encoding. One part of a key is
+//! converted from and to the value encoding.
+
+use crate::scalar::{self, Scalar};
+use crate::value::{self, malformed};
+use crate::{Dates, Invalid, Type};
+
+/// An absent value. It sorts first.
+pub(crate) const NONE: u8 = 0x00;
+const BYTES: u8 = 0x01;
+const TEXT: u8 = 0x02;
+/// An integer with n bytes has the code `ZERO + n`, or `ZERO - n` if it is negative.
+const ZERO: u8 = 0x14;
+const FLOAT: u8 = 0x21;
+const FALSE: u8 = 0x26;
+const TRUE: u8 = 0x27;
+/// Follows a zero that does not end its string.
+const ESCAPE: u8 = 0xff;
+const SIGN: u64 = 1 << 63;
+
+/// Appends a part, given in the value encoding of a resolved scalar type.
+pub(crate) fn push(ty: &Type, value: &[u8], out: &mut Vec<u8>) -> Result<(), Invalid> {
+    match ty {
+        Type::Bool => out.push(if value::boolean(value)? { TRUE } else { FALSE }),
+        Type::Text => push_string(TEXT, value, out),
+        Type::Bytes | Type::FixedBytes(_) => push_string(BYTES, value, out),
+        Type::Enum(variants) => push_string(
+            TEXT,
+            value::variant(variants, value)?.0.name.as_bytes(),
+            out,
+        ),
+        Type::F32 | Type::F64 => {
+            let bits = value::float(value)?.to_bits();
+            out.push(FLOAT);
+            out.extend(if bits & SIGN == 0 { bits ^ SIGN } else { !bits }.to_be_bytes());
+        }
+        _ => push_integer(value::integer(ty, value)?, out),
+    }
+    Ok(())
+}
+
+fn push_string(code: u8, bytes: &[u8], out: &mut Vec<u8>) {
+    out.push(code);
+    for byte in bytes {
+        out.push(*byte);
+        if *byte == 0 {
+            out.push(ESCAPE);
+        }
+    }
+    out.push(0);
+}
+
+fn push_integer(number: i128, out: &mut Vec<u8>) {
+    let magnitude = number.unsigned_abs() as u64;
+    let length = 8 - (magnitude.leading_zeros() / 8) as u8;
+    let (code, digits) = if number < 0 {
+        (ZERO - length, !magnitude)
+    } else {
+        (ZERO + length, magnitude)
+    };
+    out.push(code);
+    out.extend(&digits.to_be_bytes()[usize::from(8 - length)..]);
+}
+
+/// Takes a part of a primary key off the front, and returns its value encoding.
+pub(crate) fn take(ty: &Type, key: &mut &[u8]) -> Result<Vec<u8>, Invalid> {
+    let mut value = Vec::new();
+    match (ty, *key.split_off_first().ok_or_else(malformed)?) {
+        (Type::Bool, code @ (FALSE | TRUE)) => Scalar::Bool(code == TRUE).encode(&mut value),
+        (Type::Text | Type::Enum(_), TEXT) | (Type::Bytes | Type::FixedBytes(_), BYTES) => {
+            let string = take_string(key).ok_or_else(malformed)?;
+            scalar::parse(ty, &string, Dates::default())?.encode(&mut value);
+        }
+        (_, code) => {
+            let in_range = |number: &i128| {
+                ty.stored_integers()
+                    .is_some_and(|range| range.contains(number))
+            };
+            let number = take_integer(code, key).filter(in_range);
+            Scalar::Integer(number.ok_or_else(malformed)?).encode(&mut value);
+        }
+    }
+    Ok(value)
+}
+
+fn take_string(key: &mut &[u8]) -> Option<Vec<u8>> {
+    let mut string = Vec::new();
+    loop {
+        let byte = *key.split_off_first()?;
+        if byte == 0 {
+            let Some(rest) = key.strip_prefix(&[ESCAPE]) else {
+                return Some(string);
+            };
+            *key = rest;
+        }
+        string.push(byte);
+    }
+}
+
+/// Accepts only the shortest form, so that two keys never have the same text.
+fn take_integer(code: u8, key: &mut &[u8]) -> Option<i128> {
+    let length = Some(code.abs_diff(ZERO)).filter(|length| *length <= 8)?;
+    let digits = key.split_off(..usize::from(length))?;
+    let (sign, flip) = if code < ZERO { (-1, 0xff) } else { (1, 0) };
+    let magnitude = digits
+        .iter()
+        .fold(0, |number, digit| number << 8 | i128::from(digit ^ flip));
+    (digits.first() != Some(&flip)).then_some(sign * magnitude)
+}

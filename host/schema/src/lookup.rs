@@ -1,0 +1,137 @@
+//! Finds commands, tables, topics and named types in a schema, and classifies types.
+
+use std::ops::RangeInclusive;
+
+use crate::value::DEPTH_MAX;
+use crate::{Argument, Command, Schema, Table, Topic, Type};
+
+impl Schema {
+    /// The command with this name, in any case.
+    pub fn command(&self, name: &str) -> Option<&Command> {
+        self.commands
+            .iter()
+            .find(|command| command.name.eq_ignore_ascii_case(name))
+    }
+
+    /// The table with this name.
+    pub fn table(&self, name: &str) -> Option<&Table> {
+        self.tables.iter().find(|table| table.name == name)
+    }
+
+    /// The typed topic of an event that was published under `name` or `name/anything`.
+    pub fn topic_of(&self, published: &str) -> Option<&Topic> {
+        let name = published
+            .split_once('/')
+            .map_or(published, |(name, _)| name);
+        self.topics.iter().find(|topic| topic.name == name)
+    }
+
+    /// Follows references. One that leads nowhere, which [`Schema::new`] refuses, gives [`Type::Any`].
+    pub fn resolve<'a>(&'a self, mut ty: &'a Type) -> &'a Type {
+        for _ in 0..=DEPTH_MAX {
+            let Type::Ref(name) = ty else { return ty };
+            let Some(named) = self.types.get(name) else {
+                break;
+            };
+            ty = named;
+        }
+        &Type::Any
+    }
+
+    /// Whether the plugin works only on a host that reads its schema: it has tables, topics or compound arguments.
+    pub fn needs_host(&self) -> bool {
+        let mut arguments = self.commands.iter().flat_map(|command| &command.arguments);
+        let is_encoded =
+            |argument: &Argument| !argument.unchecked && self.is_compound(&argument.ty);
+        !self.tables.is_empty() || !self.topics.is_empty() || arguments.any(is_encoded)
+    }
+
+    /// Whether an argument of this type is given as JSON: a record, list, tuple, map, or enum with values.
+    pub fn is_compound(&self, ty: &Type) -> bool {
+        match self.resolve(ty) {
+            Type::Record(_) | Type::List(_) | Type::Tuple(_) | Type::Map(..) => true,
+            ty @ Type::Enum(_) => !ty.is_plain_enum(),
+            _ => false,
+        }
+    }
+
+    /// The resolved type without its option, and whether it had one.
+    pub(crate) fn without_option<'a>(&'a self, ty: &'a Type) -> (&'a Type, bool) {
+        match self.resolve(ty) {
+            Type::Option(inner) => (self.resolve(inner), true),
+            ty => (ty, false),
+        }
+    }
+
+    /// Whether a map with such keys is an object in JSON.
+    pub(crate) fn is_object_key(&self, ty: &Type) -> bool {
+        let ty = self.resolve(ty);
+        *ty == Type::Text || ty.integers().is_some() || ty.is_plain_enum()
+    }
+}
+
+impl Type {
+    /// The range of an integer type of at most 64 bits.
+    pub(crate) fn integers(&self) -> Option<RangeInclusive<i128>> {
+        Some(match self {
+            Type::U8 => 0..=u8::MAX.into(),
+            Type::U16 => 0..=u16::MAX.into(),
+            Type::U32 => 0..=u32::MAX.into(),
+            Type::U64 => 0..=u64::MAX.into(),
+            Type::I8 => i8::MIN.into()..=i8::MAX.into(),
+            Type::I16 => i16::MIN.into()..=i16::MAX.into(),
+            Type::I32 => i32::MIN.into()..=i32::MAX.into(),
+            Type::I64 => i64::MIN.into()..=i64::MAX.into(),
+            _ => return None,
+        })
+    }
+
+    /// The range of a type that is stored as an integer.
+    pub(crate) fn stored_integers(&self) -> Option<RangeInclusive<i128>> {
+        match self {
+            Type::Time | Type::Duration => Type::U64.integers(),
+            _ => self.integers(),
+        }
+    }
+
+    /// Whether it is an enum without values.
+    pub(crate) fn is_plain_enum(&self) -> bool {
+        matches!(self, Type::Enum(variants) if variants.iter().all(|variant| variant.ty.is_none()))
+    }
+
+    /// Whether a resolved type can be a part of a key, and an argument in plain text.
+    pub(crate) fn is_scalar(&self) -> bool {
+        let is_simple = matches!(
+            self,
+            Type::Bool | Type::F32 | Type::F64 | Type::Text | Type::Bytes | Type::FixedBytes(_)
+        );
+        is_simple || self.stored_integers().is_some() || self.is_plain_enum()
+    }
+
+    /// The types directly inside this one. It does not follow references.
+    pub(crate) fn children(&self) -> Vec<&Type> {
+        match self {
+            Type::Option(inner) | Type::List(inner) => vec![inner],
+            Type::Tuple(items) => items.iter().collect(),
+            Type::Map(key, value) => vec![key, value],
+            Type::Record(fields) | Type::PackedRecord(fields) => {
+                fields.iter().map(|field| &field.ty).collect()
+            }
+            Type::Enum(variants) | Type::PackedEnum(variants) => variants
+                .iter()
+                .filter_map(|variant| variant.ty.as_ref())
+                .collect(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// This type and all that are written inside it. It does not follow references.
+    pub(crate) fn descendants(&self) -> impl Iterator<Item = &Type> {
+        let mut pending = vec![self];
+        std::iter::from_fn(move || {
+            let ty = pending.pop()?;
+            pending.extend(ty.children().into_iter().rev());
+            Some(ty)
+        })
+    }
+}

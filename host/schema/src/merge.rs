@@ -1,0 +1,173 @@
+//! Makes one schema of what a plugin's `describe` and `schema` exports return.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hostd_protocol::{Access, ArgumentKind, ArgumentType, CommandDescription, PluginDescription};
+
+use crate::{Argument, Command, Kind, Schema, Type};
+
+/// The largest schema that a plugin may export.
+pub const SCHEMA_BYTES_MAX: usize = 1 << 20;
+
+impl Schema {
+    /// Completes an exported schema from the description, and validates it. Its commands and their arguments are in the
+    /// order of the description.
+    ///
+    /// Without an export it cannot fail: all arguments are unchecked, and all replies are `any`.
+    pub fn new(description: &PluginDescription, exported: Option<&str>) -> Result<Schema, String> {
+        let mut schema = exported.map(parse).transpose()?.unwrap_or_default();
+        schema.declared = exported.is_some();
+        schema.merge(description)?;
+        if schema.declared {
+            schema.validate()?;
+            schema.mark_secret_arguments();
+        }
+        Ok(schema)
+    }
+
+    fn merge(&mut self, description: &PluginDescription) -> Result<(), String> {
+        agree("name", &mut self.name, description.name.clone())?;
+        agree(
+            "state_version",
+            &mut self.state_version,
+            description.state_version,
+        )?;
+        self.version.clone_from(&description.version);
+        self.summary.clone_from(&description.summary);
+        let mut exported = BTreeMap::new();
+        for command in self.commands.drain(..) {
+            if let Some(twin) = exported.insert(command.name.clone(), command) {
+                return Err(format!("there are two commands `{}`", twin.name));
+            }
+        }
+        for described in &description.commands {
+            let mut command = exported.remove(&described.name).unwrap_or_default();
+            command
+                .merge(described)
+                .map_err(|problem| format!("command `{}`: {problem}", described.name))?;
+            self.commands.push(command);
+        }
+        match exported.keys().next() {
+            Some(name) => Err(format!("command `{name}` is not in the description")),
+            None => Ok(()),
+        }
+    }
+
+    fn mark_secret_arguments(&mut self) {
+        let secret_types = types_with_secrets(&self.types);
+        for argument in self
+            .commands
+            .iter_mut()
+            .flat_map(|command| &mut command.arguments)
+        {
+            argument.secret |= argument.ty.descendants().any(|ty| match ty {
+                Type::Ref(name) => secret_types.contains(name.as_str()),
+                _ => has_secret_field(ty),
+            });
+        }
+    }
+}
+
+fn parse(exported: &str) -> Result<Schema, String> {
+    if exported.len() > SCHEMA_BYTES_MAX {
+        return Err("the schema is larger than 1 MiB".into());
+    }
+    serde_json::from_str(exported).map_err(|error| format!("the schema is malformed: {error}"))
+}
+
+/// Takes a property from the description. The schema may leave it out, but must not contradict it.
+fn agree<T: Default + PartialEq>(
+    property: &str,
+    exported: &mut T,
+    described: T,
+) -> Result<(), String> {
+    if *exported != T::default() && *exported != described {
+        return Err(format!("`{property}` differs from the description"));
+    }
+    *exported = described;
+    Ok(())
+}
+
+impl Command {
+    fn merge(&mut self, described: &CommandDescription) -> Result<(), String> {
+        agree(
+            "writes",
+            &mut self.writes,
+            described.access == Access::Write,
+        )?;
+        self.name.clone_from(&described.name);
+        self.summary.clone_from(&described.summary);
+        self.details.clone_from(&described.details);
+        self.examples.clone_from(&described.examples);
+        let count = described.arguments.len();
+        if self.arguments.is_empty() {
+            self.arguments.resize_with(count, Argument::default);
+        }
+        if self.arguments.len() != count {
+            let exported = self.arguments.len();
+            return Err(format!(
+                "the number of arguments is {exported}, but {count} in the description"
+            ));
+        }
+        for (argument, described) in self.arguments.iter_mut().zip(&described.arguments) {
+            argument
+                .merge(described)
+                .map_err(|problem| format!("argument `{}`: {problem}", described.name))?;
+        }
+        Ok(())
+    }
+}
+
+impl Argument {
+    fn merge(&mut self, described: &hostd_protocol::Argument) -> Result<(), String> {
+        let kind = match &described.kind {
+            ArgumentKind::Required => Kind::Required,
+            ArgumentKind::Optional => Kind::Optional,
+            ArgumentKind::Repeated => Kind::Repeated,
+            ArgumentKind::Keyword(keyword) => Kind::Keyword(keyword.clone()),
+            ArgumentKind::Flag(keyword) => Kind::Flag(keyword.clone()),
+        };
+        agree("name", &mut self.name, described.name.clone())?;
+        agree("kind", &mut self.kind, kind)?;
+        agree("key", &mut self.key, described.is_key)?;
+        self.secret |= described.secret;
+        if self.ty == Type::Any {
+            self.unchecked = true;
+            self.ty = match described.value {
+                ArgumentType::Integer => Type::I64,
+                ArgumentType::Double => Type::F64,
+                ArgumentType::Text => Type::Text,
+                ArgumentType::Bytes => Type::Bytes,
+            };
+        }
+        if matches!(self.kind, Kind::Flag(_)) {
+            self.ty = Type::Bool;
+        }
+        Ok(())
+    }
+}
+
+fn has_secret_field(ty: &Type) -> bool {
+    matches!(ty, Type::Record(fields) | Type::PackedRecord(fields) if fields.iter().any(|field| field.secret))
+}
+
+/// The named types that contain a secret field, at any depth. Each reference is followed once, backwards.
+fn types_with_secrets(types: &BTreeMap<String, Type>) -> BTreeSet<&str> {
+    let mut users: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    let mut pending = Vec::new();
+    for (name, named) in types {
+        for ty in named.descendants() {
+            match ty {
+                Type::Ref(used) => users.entry(used).or_default().push(name),
+                _ if has_secret_field(ty) => pending.push(name.as_str()),
+                _ => {}
+            }
+        }
+    }
+    let mut found = BTreeSet::new();
+    while let Some(name) = pending.pop() {
+        found.insert(name);
+        pending.extend(users.remove(name).unwrap_or_default());
+    }
+    found
+}

@@ -1,0 +1,180 @@
+//! Scalars as text: in arguments, in strings of JSON and in keys. The syntax of numbers and the texts of errors are those
+//! of `guest-sdk/src/arguments.rs`.
+
+use crate::value::{not_a_value, push_integer, tag};
+use crate::{Dates, Invalid, Type, Variant, time};
+
+/// A scalar that was read from text.
+#[derive(Clone, Copy)]
+pub(crate) enum Scalar<'a> {
+    Bool(bool),
+    /// Also a time or a duration.
+    Integer(i128),
+    Float(f64),
+    /// Also text.
+    Bytes(&'a [u8]),
+    /// The name of a variant without a value.
+    Variant(&'a str),
+}
+
+impl Scalar<'_> {
+    /// Appends its value encoding.
+    pub(crate) fn encode(self, out: &mut Vec<u8>) {
+        match self {
+            Scalar::Bool(value) => out.push(value.into()),
+            Scalar::Integer(number) => push_integer(number, out),
+            Scalar::Float(number) => out.extend(number.to_le_bytes()),
+            Scalar::Bytes(bytes) => out.extend(bytes),
+            Scalar::Variant(name) => out.extend(tag(name)),
+        }
+    }
+}
+
+/// Reads a scalar of a resolved type. It allocates only for an error. A time must be absolute, since there is no clock.
+pub(crate) fn parse<'a>(ty: &Type, bytes: &'a [u8], dates: Dates) -> Result<Scalar<'a>, Invalid> {
+    let text = || str::from_utf8(bytes).ok();
+    let scalar = match ty {
+        Type::Bool => match bytes {
+            b"true" | b"1" => Some(Scalar::Bool(true)),
+            b"false" | b"0" => Some(Scalar::Bool(false)),
+            _ => None,
+        },
+        Type::F32 | Type::F64 => text()
+            .and_then(parse_float)
+            .and_then(|number| fit_float(ty, number))
+            .map(Scalar::Float),
+        Type::Text => text().map(|_| Scalar::Bytes(bytes)),
+        Type::Bytes => Some(Scalar::Bytes(bytes)),
+        Type::FixedBytes(length) => {
+            (bytes.len() == *length as usize).then_some(Scalar::Bytes(bytes))
+        }
+        Type::Time => text()
+            .and_then(parse_date)
+            .map(|date| Scalar::Integer(dates.time_of(date).into())),
+        Type::Duration => {
+            let duration = text().and_then(time::parse_duration);
+            let nanos = duration.and_then(|duration| u64::try_from(duration.as_nanos()).ok());
+            nanos.map(|nanos| Scalar::Integer(nanos.into()))
+        }
+        Type::Enum(variants) => {
+            let is_known = |name: &&str| variants.iter().any(|v| v.name == *name && v.ty.is_none());
+            text().filter(is_known).map(Scalar::Variant)
+        }
+        _ => {
+            let number = parse_integer(bytes).ok_or_else(|| mismatch(ty))?;
+            return fit_integer(ty, number).map(Scalar::Integer);
+        }
+    };
+    scalar.ok_or_else(|| mismatch(ty))
+}
+
+/// The error for something that is not a scalar of this type.
+pub(crate) fn mismatch(ty: &Type) -> Invalid {
+    match ty {
+        Type::Bool => Invalid::must_be("true or false"),
+        Type::F32 | Type::F64 => Invalid::must_be("a number"),
+        Type::Text => Invalid::must_be("text in UTF-8"),
+        Type::FixedBytes(length) => Invalid::must_be(format_args!("{length} bytes long")),
+        Type::Time => Invalid::must_be("a time such as 2025-01-31T12:00:00Z"),
+        Type::Duration => Invalid::must_be("a duration, such as 90s or 7d"),
+        Type::Enum(variants) => one_of(variants),
+        _ if ty.integers().is_some() => Invalid::must_be("an integer in range"),
+        _ => not_a_value(),
+    }
+}
+
+fn one_of(variants: &[Variant]) -> Invalid {
+    const SHOWN_MAX: usize = 16;
+    let show = |variant: &Variant| match variant.ty {
+        None => variant.name.clone(),
+        Some(_) => format!("{{\"{}\": ...}}", variant.name),
+    };
+    let mut names: Vec<_> = variants.iter().take(SHOWN_MAX).map(show).collect();
+    if variants.len() > SHOWN_MAX {
+        names.push("...".into());
+    }
+    Invalid::must_be(format_args!("one of {}", names.join(", ")))
+}
+
+/// Reads a decimal number in its only form: no plus sign, no spaces, no leading zeros. It saturates far outside the
+/// range of every type.
+pub(crate) fn parse_integer(bytes: &[u8]) -> Option<i128> {
+    let (sign, digits) = match bytes {
+        b"0" => return Some(0),
+        [b'-', digits @ ..] => (-1, digits),
+        digits => (1, digits),
+    };
+    if !matches!(digits, [b'1'..=b'9', ..]) {
+        return None;
+    }
+    let magnitude = digits.iter().try_fold(0i128, |number, digit| {
+        let digit = char::from(*digit).to_digit(10)?;
+        Some((number * 10 + i128::from(digit)).min(1 << 80))
+    })?;
+    Some(sign * magnitude)
+}
+
+pub(crate) fn fit_integer(ty: &Type, number: i128) -> Result<i128, Invalid> {
+    match ty.integers() {
+        Some(range) if range.contains(&number) => Ok(number),
+        Some(range) if !matches!(ty, Type::I64 | Type::U64) => {
+            let (least, most) = range.into_inner();
+            Err(Invalid::must_be(format_args!(
+                "an integer from {least} to {most}"
+            )))
+        }
+        _ => Err(mismatch(ty)),
+    }
+}
+
+fn parse_float(text: &str) -> Option<f64> {
+    let number: f64 = text.parse().ok()?;
+    // Digits that are too large for a double are parsed as infinity, which the caller did not mean.
+    let has_digits = || text.bytes().any(|byte| byte.is_ascii_digit());
+    (number.is_finite() || (number.is_infinite() && !has_digits())).then_some(number)
+}
+
+/// Rounds a number to its type. `None` if it is too large for it.
+pub(crate) fn fit_float(ty: &Type, number: f64) -> Option<f64> {
+    let rounded = match ty {
+        Type::F32 => f64::from(number as f32),
+        _ => number,
+    };
+    (rounded.is_finite() == number.is_finite()).then_some(rounded)
+}
+
+/// Reads a date, or nanoseconds since the Unix epoch.
+fn parse_date(text: &str) -> Option<u64> {
+    match parse_integer(text.as_bytes()) {
+        Some(nanos) => u64::try_from(i64::try_from(nanos).ok()?).ok(),
+        None if time::has_offset(text) => time::parse_date(text),
+        None => time::parse_utc_date(text),
+    }
+}
+
+/// Checks a scalar argument of a resolved type. Returns what the guest gets instead, if anything.
+pub(crate) fn check_argument(ty: &Type, bytes: &[u8]) -> Result<Option<Vec<u8>>, Invalid> {
+    let text = || str::from_utf8(bytes).ok();
+    match ty {
+        Type::Time => text().ok_or_else(not_a_time).and_then(check_time),
+        // An argument may be longer than a duration that is stored.
+        Type::Duration => text()
+            .and_then(time::parse_duration)
+            .map(|_| None)
+            .ok_or_else(|| mismatch(ty)),
+        _ => parse(ty, bytes, Dates::default()).map(|_| None),
+    }
+}
+
+fn check_time(text: &str) -> Result<Option<Vec<u8>>, Invalid> {
+    if let Some(date) = parse_date(text) {
+        return Ok(time::has_offset(text).then(|| time::show_date(date).into_bytes()));
+    }
+    let span = text.strip_prefix('-').unwrap_or(text);
+    let is_relative = text == "now" || time::parse_duration(span).is_some();
+    is_relative.then_some(None).ok_or_else(not_a_time)
+}
+
+fn not_a_time() -> Invalid {
+    Invalid::must_be("a time: now, -5m, 2025-01-31T12:00:00Z, or nanoseconds since the Unix epoch")
+}

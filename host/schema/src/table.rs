@@ -1,0 +1,229 @@
+//! Where rows, index entries and jobs are in a plugin's state, and primary keys as text.
+
+use std::fmt::Write as _;
+
+use serde_json::Value;
+
+use crate::decode::plain_text;
+use crate::{Dates, Field, Index, Invalid, Job, Schema, Table, Type, key, scalar, value};
+
+/// The first byte of the state key of a job.
+pub const JOB_TAG: u8 = 5;
+/// The first byte of the state key of a row.
+pub const ROW_TAG: u8 = 6;
+/// The first byte of the state key of an index entry.
+pub const INDEX_TAG: u8 = 7;
+
+const END_OF_NAME: [u8; 2] = [0, 0];
+
+fn prefix(tag: u8, name: &str) -> Vec<u8> {
+    [&[tag], name.as_bytes(), &END_OF_NAME].concat()
+}
+
+impl Table {
+    /// What the state keys of its rows start with.
+    pub fn prefix(&self) -> Vec<u8> {
+        prefix(ROW_TAG, &self.name)
+    }
+
+    /// What the state keys of the entries of one of its indexes start with.
+    pub fn index_prefix(&self, index: &Index) -> [u8; 5] {
+        let unique = if index.unique { " unique" } else { "" };
+        let definition = format!("{}({}){unique}", self.name, index.fields.join(","));
+        let mut prefix = [INDEX_TAG; 5];
+        prefix[1..].copy_from_slice(&value::hash(&definition).to_be_bytes());
+        prefix
+    }
+}
+
+impl Job {
+    /// What the state keys of its jobs start with.
+    pub fn prefix(&self) -> Vec<u8> {
+        prefix(JOB_TAG, &self.name)
+    }
+}
+
+impl Schema {
+    /// The table of a row, and its encoded primary key.
+    pub fn table_of<'k>(&self, state_key: &'k [u8]) -> Option<(&Table, &'k [u8])> {
+        let rest = state_key.strip_prefix(&[ROW_TAG])?;
+        self.tables.iter().find_map(|table| {
+            let rest = rest.strip_prefix(table.name.as_bytes())?;
+            Some((table, rest.strip_prefix(&END_OF_NAME)?))
+        })
+    }
+
+    /// A primary key as text, such as `42` or `row-a/7`. If the key has several parts or is bytes, then `/`, `%` and
+    /// what is not UTF-8 are percent-encoded in each part.
+    pub fn key_text(&self, table: &Table, mut primary_key: &[u8], dates: Dates) -> Option<String> {
+        let mut parts = Vec::new();
+        for name in &table.key {
+            let (ty, _) = self.field_type(table, name).ok()?;
+            let value = key::take(ty, &mut primary_key).ok()?;
+            parts.push(if is_bytes(ty) {
+                escape(&value)
+            } else {
+                let text = plain_text(self.value_json(ty, &value, dates).ok()?);
+                if table.key.len() > 1 {
+                    escape(text.as_bytes())
+                } else {
+                    text
+                }
+            });
+        }
+        primary_key.is_empty().then(|| parts.join("/"))
+    }
+
+    /// The reverse of [`Schema::key_text`].
+    pub fn parse_key_text(&self, table: &Table, text: &str, dates: Dates) -> Option<Vec<u8>> {
+        let mut key = Vec::new();
+        for (ty, value) in self.key_values(table, text, dates)? {
+            key::push(ty, &value, &mut key).ok()?;
+        }
+        Some(key)
+    }
+
+    /// The fields in a [`Schema::key_text`] as typed JSON, such as `{"id":"42"}`.
+    pub fn key_json(&self, table: &Table, text: &str) -> Option<Value> {
+        // A date is read and shown again, so the correction does not matter.
+        let dates = Dates::default();
+        let fields = table.key.iter().zip(self.key_values(table, text, dates)?);
+        fields
+            .map(|(name, (ty, value))| {
+                Some((name.clone(), self.value_json(ty, &value, dates).ok()?))
+            })
+            .collect()
+    }
+
+    /// Encodes the leading `fields` of a primary key or an index, from values that a person typed. For an optional
+    /// field, `null` means that it is absent.
+    pub fn encode_key_parts(
+        &self,
+        table: &Table,
+        fields: &[String],
+        parts: &[String],
+        dates: Dates,
+    ) -> Result<Vec<u8>, Invalid> {
+        if parts.len() > fields.len() {
+            let fields = fields.join(", ");
+            return Err(Invalid::new(format!(
+                "has more parts than the key ({fields})"
+            )));
+        }
+        let mut key = Vec::new();
+        for (name, part) in fields.iter().zip(parts) {
+            let (ty, is_optional) = self.field_type(table, name)?;
+            if is_optional && part == "null" {
+                key.push(key::NONE);
+                continue;
+            }
+            encode_text(ty, part.as_bytes(), dates)
+                .and_then(|value| key::push(ty, &value, &mut key))
+                .map_err(|error| error.within(name))?;
+        }
+        Ok(key)
+    }
+
+    /// The whole state key of a row's entry in an index. The entry's value is the primary key.
+    pub fn index_key(
+        &self,
+        table: &Table,
+        index: &Index,
+        primary_key: &[u8],
+        row: &[u8],
+    ) -> Result<Vec<u8>, Invalid> {
+        let mut key = table.index_prefix(index).to_vec();
+        let mut is_unique = index.unique;
+        for name in &index.fields {
+            let (ty, is_optional) = self.field_type(table, name)?;
+            match value::field(row, name)? {
+                Some(value) => {
+                    key::push(ty, value, &mut key).map_err(|error| error.within(name))?
+                }
+                None if is_optional => {
+                    key.push(key::NONE);
+                    is_unique = false;
+                }
+                None => return Err(Invalid::missing(name)),
+            }
+        }
+        if !is_unique {
+            key.extend(primary_key);
+        }
+        Ok(key)
+    }
+
+    pub(crate) fn field<'a>(&'a self, table: &'a Table, name: &str) -> Option<&'a Field> {
+        let Type::Record(fields) = self.resolve(&table.row) else {
+            return None;
+        };
+        fields.iter().find(|field| field.name == name)
+    }
+
+    /// The resolved type of a field without its option, and whether it has one.
+    fn field_type<'a>(&'a self, table: &'a Table, name: &str) -> Result<(&'a Type, bool), Invalid> {
+        let field = self
+            .field(table, name)
+            .ok_or_else(|| Invalid::unknown(name, "field"))?;
+        Ok(self.without_option(&field.ty))
+    }
+
+    /// The type and the value encoding of each part of a [`Schema::key_text`].
+    fn key_values<'a>(
+        &'a self,
+        table: &'a Table,
+        text: &str,
+        dates: Dates,
+    ) -> Option<Vec<(&'a Type, Vec<u8>)>> {
+        let has_several = table.key.len() > 1;
+        let mut parts = text.split(|c| has_several && c == '/');
+        let mut values = Vec::new();
+        for name in &table.key {
+            let (ty, _) = self.field_type(table, name).ok()?;
+            let part = parts.next()?;
+            let part = if has_several || is_bytes(ty) {
+                unescape(part)?
+            } else {
+                part.into()
+            };
+            values.push((ty, encode_text(ty, &part, dates).ok()?));
+        }
+        parts.next().is_none().then_some(values)
+    }
+}
+
+fn is_bytes(ty: &Type) -> bool {
+    matches!(ty, Type::Bytes | Type::FixedBytes(_))
+}
+
+fn encode_text(ty: &Type, text: &[u8], dates: Dates) -> Result<Vec<u8>, Invalid> {
+    let mut value = Vec::new();
+    scalar::parse(ty, text, dates)?.encode(&mut value);
+    Ok(value)
+}
+
+fn escape(bytes: &[u8]) -> String {
+    let mut text = String::new();
+    for chunk in bytes.utf8_chunks() {
+        text.push_str(&chunk.valid().replace('%', "%25").replace('/', "%2F"));
+        for byte in chunk.invalid() {
+            // Writing to a string cannot fail.
+            let _ = write!(text, "%{byte:02X}");
+        }
+    }
+    text
+}
+
+fn unescape(text: &str) -> Option<Vec<u8>> {
+    let mut bytes = Vec::new();
+    let mut rest = text.bytes();
+    while let Some(byte) = rest.next() {
+        let mut digit = || char::from(rest.next()?).to_digit(16);
+        bytes.push(if byte == b'%' {
+            (digit()? * 16 + digit()?) as u8
+        } else {
+            byte
+        });
+    }
+    Some(bytes)
+}

@@ -1,0 +1,299 @@
+//! The rules that an exported schema must follow. The time they take is about linear in its size.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::value::{DEPTH_MAX, tag};
+use crate::{Argument, Command, Conversion, Field, Schema, Table, Type};
+
+/// The longest name of a table, index, topic, field or variant.
+const NAME_BYTES_MAX: usize = 128;
+/// The most fields of a record, variants of an enum, tables, and topics. They are searched one by one.
+const MEMBERS_MAX: usize = 1024;
+/// The most fields of a key or an index, and the most indexes of a table.
+const KEY_PARTS_MAX: usize = 64;
+
+type Checked = Result<(), String>;
+
+/// What a type is used for, which limits what it may contain.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Usage {
+    /// hostd reads or writes its value encoding.
+    Value,
+    /// hostd shows it as JSON.
+    Shown,
+    /// Only the plugin reads it.
+    Opaque,
+}
+
+struct Validator<'a> {
+    schema: &'a Schema,
+    /// The named types that were checked for a usage.
+    visited: BTreeSet<(Usage, &'a str)>,
+    /// The indexes so far, with their tables.
+    prefixes: BTreeMap<[u8; 5], (&'a str, &'a str)>,
+}
+
+impl Schema {
+    pub(crate) fn validate(&self) -> Checked {
+        let mut validator = Validator {
+            schema: self,
+            visited: BTreeSet::new(),
+            prefixes: BTreeMap::new(),
+        };
+        for (name, ty) in &self.types {
+            validator.well_formed(ty).map_err(at("type", name))?;
+        }
+        at_most(MEMBERS_MAX, "tables", self.tables.len())?;
+        at_most(MEMBERS_MAX, "topics", self.topics.len())?;
+        distinct("tables", self.tables.iter().map(|table| &table.name))?;
+        distinct("topics", self.topics.iter().map(|topic| &topic.name))?;
+        distinct("jobs", self.jobs.iter().map(|job| &job.name))?;
+        for command in &self.commands {
+            validator
+                .command(command)
+                .map_err(at("command", &command.name))?;
+        }
+        for table in &self.tables {
+            validator.table(table).map_err(at("table", &table.name))?;
+        }
+        for topic in &self.topics {
+            lowercase_name(&topic.name, "_-.")
+                .and_then(|()| validator.ty(&topic.payload, Usage::Value))
+                .map_err(at("topic", &topic.name))?;
+        }
+        for job in &self.jobs {
+            for ty in [&job.key, &job.state] {
+                validator
+                    .ty(ty, Usage::Opaque)
+                    .map_err(at("job", &job.name))?;
+            }
+        }
+        if let Some(ty) = &self.timer {
+            validator
+                .ty(ty, Usage::Opaque)
+                .map_err(|problem| format!("timer: {problem}"))?;
+        }
+        self.conversions
+            .iter()
+            .try_for_each(|conversion| validator.conversion(conversion))
+    }
+}
+
+impl<'a> Validator<'a> {
+    fn command(&mut self, command: &'a Command) -> Checked {
+        // A plugin with a grammar of its own may use a name twice.
+        let checked = command
+            .arguments
+            .iter()
+            .filter(|argument| !argument.unchecked);
+        let names: Vec<_> = checked.map(Argument::json_name).collect();
+        distinct("arguments", names.iter())?;
+        for argument in &command.arguments {
+            self.argument(argument)
+                .map_err(at("argument", &argument.name))?;
+        }
+        self.ty(&command.reply, Usage::Shown)
+            .map_err(|problem| format!("reply: {problem}"))
+    }
+
+    fn argument(&mut self, argument: &'a Argument) -> Checked {
+        if argument.unchecked {
+            return self.ty(&argument.ty, Usage::Shown);
+        }
+        self.ty(&argument.ty, Usage::Value)?;
+        if self.schema.resolve(&argument.ty).is_scalar() {
+            Ok(())
+        } else if !self.schema.is_compound(&argument.ty) {
+            Err("its type cannot be unit or an option; its kind says whether it is optional".into())
+        } else if argument.key {
+            Err("a key cannot have a compound type".into())
+        } else {
+            Ok(())
+        }
+    }
+
+    fn table(&mut self, table: &'a Table) -> Checked {
+        lowercase_name(&table.name, "_-")?;
+        self.ty(&table.row, Usage::Value)?;
+        if !matches!(self.schema.resolve(&table.row), Type::Record(_)) {
+            return Err("its rows must be records".into());
+        }
+        let key = self.key_fields(table, &table.key);
+        for field in key.map_err(|problem| format!("primary key: {problem}"))? {
+            let what = match self.schema.resolve(&field.ty) {
+                Type::Option(_) => "optional",
+                Type::F32 | Type::F64 => "a float",
+                _ if field.secret => "secret",
+                _ => continue,
+            };
+            return Err(format!(
+                "primary key: field `{}` cannot be {what}",
+                field.name
+            ));
+        }
+        at_most(KEY_PARTS_MAX, "indexes", table.indexes.len())?;
+        distinct("indexes", table.indexes.iter().map(|index| &index.name))?;
+        for index in &table.indexes {
+            any_name(&index.name)
+                .and_then(|()| self.key_fields(table, &index.fields))
+                .map_err(at("index", &index.name))?;
+            let prefix = table.index_prefix(index);
+            if let Some((other_table, other)) =
+                self.prefixes.insert(prefix, (&table.name, &index.name))
+            {
+                return Err(format!(
+                    "index `{}` has the same prefix as index `{other}` of table `{other_table}`; \
+                     remove one, or change its fields",
+                    index.name
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    fn key_fields(&self, table: &'a Table, names: &[String]) -> Result<Vec<&'a Field>, String> {
+        if names.is_empty() {
+            return Err("it has no fields".into());
+        }
+        at_most(KEY_PARTS_MAX, "fields", names.len())?;
+        distinct("fields", names.iter())?;
+        let field = |name: &String| match self.schema.field(table, name) {
+            None => Err(format!("the row has no field `{name}`")),
+            Some(field) if self.schema.without_option(&field.ty).0.is_scalar() => Ok(field),
+            Some(_) => Err(format!(
+                "field `{name}` has a type that cannot be part of a key"
+            )),
+        };
+        names.iter().map(field).collect()
+    }
+
+    fn conversion(&mut self, conversion: &'a Conversion) -> Checked {
+        let (place, name, usage) = match (&conversion.table, &conversion.job) {
+            (Some(table), None) => ("conversion of table", table, Usage::Value),
+            (None, Some(job)) => ("conversion of job", job, Usage::Opaque),
+            _ => return Err("a conversion must name either a table or a job".into()),
+        };
+        self.ty(&conversion.old, usage).map_err(at(place, name))
+    }
+
+    /// Checks a type, and whether the named types that it reaches suit its usage.
+    fn ty(&mut self, root: &'a Type, usage: Usage) -> Checked {
+        self.well_formed(root)?;
+        let mut pending = vec![(None, root)];
+        while let Some((name, outer)) = pending.pop() {
+            for ty in outer.descendants() {
+                if let Type::Ref(name) = ty
+                    && self.visited.insert((usage, name))
+                {
+                    pending.extend(self.schema.types.get(name).map(|named| (Some(name), named)));
+                }
+                self.suits(ty, usage).map_err(|problem| match name {
+                    Some(name) => at("type", name)(problem),
+                    None => problem,
+                })?;
+            }
+        }
+        Ok(())
+    }
+
+    fn suits(&self, ty: &Type, usage: Usage) -> Checked {
+        let what = match (ty, usage) {
+            (Type::Option(inner), Usage::Value | Usage::Shown)
+                if self.schema.without_option(inner).1 =>
+            {
+                return Err("an option cannot contain an option".into());
+            }
+            (Type::Any, Usage::Value) => "`any`",
+            (Type::U128 | Type::I128, Usage::Value) => "128-bit integers",
+            (Type::PackedRecord(_) | Type::PackedEnum(_), Usage::Value) => "packed types",
+            _ => return Ok(()),
+        };
+        Err(format!(
+            "rows, payloads and checked arguments cannot contain {what}"
+        ))
+    }
+
+    /// The rules for every type, whatever its usage.
+    fn well_formed(&self, root: &'a Type) -> Checked {
+        root.descendants().try_for_each(|ty| match ty {
+            Type::Ref(_) => self.reference(ty),
+            Type::Record(fields) => tags("fields", fields.iter().map(|field| &field.name)),
+            Type::Enum(variants) => tags("variants", variants.iter().map(|variant| &variant.name)),
+            Type::PackedRecord(fields) => {
+                distinct("fields", fields.iter().map(|field| &field.name))
+            }
+            Type::PackedEnum(variants) => {
+                distinct("variants", variants.iter().map(|variant| &variant.name))
+            }
+            _ => Ok(()),
+        })
+    }
+
+    fn reference(&self, mut ty: &'a Type) -> Checked {
+        for _ in 0..=DEPTH_MAX {
+            ty = match ty {
+                Type::Ref(name) => {
+                    let named = self.schema.types.get(name);
+                    named.ok_or_else(|| format!("there is no type `{name}`"))?
+                }
+                Type::Option(inner) => inner,
+                _ => return Ok(()),
+            };
+        }
+        Err(format!(
+            "references form a cycle without a container, or a chain of more than {DEPTH_MAX}"
+        ))
+    }
+}
+
+/// Puts the place before a problem.
+fn at(kind: &str, name: &str) -> impl Fn(String) -> String {
+    move |problem| format!("{kind} `{name}`: {problem}")
+}
+
+fn at_most(most: usize, what: &str, count: usize) -> Checked {
+    if count > most {
+        return Err(format!("there are more than {most} {what}"));
+    }
+    Ok(())
+}
+
+fn distinct<'n>(what: &str, mut names: impl Iterator<Item = &'n String>) -> Checked {
+    let mut seen = BTreeSet::new();
+    match names.find(|name| !seen.insert(*name)) {
+        Some(name) => Err(format!("there are two {what} `{name}`")),
+        None => Ok(()),
+    }
+}
+
+fn tags<'n>(what: &str, names: impl ExactSizeIterator<Item = &'n String> + Clone) -> Checked {
+    at_most(MEMBERS_MAX, what, names.len())?;
+    distinct(what, names.clone())?;
+    let mut seen = BTreeMap::new();
+    for name in names {
+        any_name(name).map_err(|problem| format!("{what}: {problem}"))?;
+        if let Some(other) = seen.insert(tag(name), name) {
+            return Err(format!(
+                "the {what} `{other}` and `{name}` have the same tag; rename one"
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn any_name(name: &str) -> Checked {
+    if name.is_empty() || name.len() > NAME_BYTES_MAX {
+        return Err(format!("a name must have 1 to {NAME_BYTES_MAX} bytes"));
+    }
+    Ok(())
+}
+
+fn lowercase_name(name: &str, signs: &str) -> Checked {
+    let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || signs.contains(c);
+    if !name.chars().all(is_allowed) {
+        return Err(format!(
+            "its name may contain only lowercase letters, digits and any of `{signs}`"
+        ));
+    }
+    any_name(name)
+}

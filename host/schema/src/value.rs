@@ -1,0 +1,179 @@
+//! The parts of the value encoding: integers, lengths, tags, and the limits of one conversion.
+
+use crate::{Dates, Invalid, Schema, Type, Variant};
+
+/// How deeply containers may be nested in a value.
+pub(crate) const DEPTH_MAX: usize = 32;
+
+/// The steps that one conversion may take. The size of the input is no bound: one byte can stand for a record with a
+/// thousand absent fields.
+const STEPS_MAX: usize = 1 << 25;
+/// The steps for one value. Looking at one field or variant in a search is one step.
+pub(crate) const VALUE_STEPS: usize = 32;
+
+/// What stands for the name of a field or variant.
+pub(crate) type Tag = [u8; 3];
+
+/// FNV-1a with 32 bits.
+pub(crate) fn hash(text: &str) -> u32 {
+    text.bytes().fold(0x811c_9dc5, |hash, byte| {
+        (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
+    })
+}
+
+pub(crate) fn tag(name: &str) -> Tag {
+    let [low, middle, high, _] = hash(name).to_le_bytes();
+    [low, middle, high]
+}
+
+/// One conversion between JSON and the value encoding.
+pub(crate) struct Codec<'a> {
+    pub(crate) schema: &'a Schema,
+    pub(crate) dates: Dates,
+    steps_left: usize,
+}
+
+impl<'a> Codec<'a> {
+    pub(crate) fn new(schema: &'a Schema, dates: Dates) -> Self {
+        Self {
+            schema,
+            dates,
+            steps_left: STEPS_MAX,
+        }
+    }
+
+    pub(crate) fn spend(&mut self, steps: usize) -> Result<(), Invalid> {
+        let left = self.steps_left.checked_sub(steps);
+        self.steps_left = left.ok_or_else(|| Invalid::new("is beyond the limit on items"))?;
+        Ok(())
+    }
+
+    /// Accounts for a value inside `depth` containers, and resolves its type.
+    pub(crate) fn enter(&mut self, ty: &'a Type, depth: usize) -> Result<&'a Type, Invalid> {
+        if depth > DEPTH_MAX {
+            return Err(Invalid::new("is nested too deeply"));
+        }
+        let ty = self.schema.resolve(ty);
+        self.spend(match ty {
+            Type::Record(fields) => VALUE_STEPS * (1 + fields.len()),
+            Type::Enum(variants) => VALUE_STEPS + variants.len(),
+            _ => VALUE_STEPS,
+        })?;
+        Ok(ty)
+    }
+}
+
+/// The error for stored bytes that are not a value of their type.
+pub(crate) fn malformed() -> Invalid {
+    Invalid::new("is not encoded as its type requires")
+}
+
+/// The error for `any`, packed and 128-bit types.
+pub(crate) fn not_a_value() -> Invalid {
+    Invalid::new("has a type that hostd cannot encode")
+}
+
+/// Two's complement, little-endian, in the fewest bytes.
+pub(crate) fn push_integer(number: i128, out: &mut Vec<u8>) {
+    if number != 0 {
+        let magnitude = if number < 0 { !number } else { number };
+        let bits_with_sign = 129 - magnitude.leading_zeros() as usize;
+        out.extend(&number.to_le_bytes()[..bits_with_sign.div_ceil(8)]);
+    }
+}
+
+/// Reads an integer, a time or a duration, and checks its range.
+pub(crate) fn integer(ty: &Type, bytes: &[u8]) -> Result<i128, Invalid> {
+    let range = ty.stored_integers().ok_or_else(not_a_value)?;
+    let is_negative = bytes.last().is_some_and(|last| *last >= 0x80);
+    let mut wide = [if is_negative { 0xff } else { 0 }; 16];
+    wide.get_mut(..bytes.len())
+        .ok_or_else(malformed)?
+        .copy_from_slice(bytes);
+    Some(i128::from_le_bytes(wide))
+        .filter(|number| range.contains(number))
+        .ok_or_else(malformed)
+}
+
+pub(crate) fn float(bytes: &[u8]) -> Result<f64, Invalid> {
+    bytes
+        .try_into()
+        .map(f64::from_le_bytes)
+        .map_err(|_| malformed())
+}
+
+pub(crate) fn boolean(bytes: &[u8]) -> Result<bool, Invalid> {
+    match bytes {
+        [0] => Ok(false),
+        [1] => Ok(true),
+        _ => Err(malformed()),
+    }
+}
+
+/// The variant of an enum, and the bytes of its value.
+pub(crate) fn variant<'t, 'b>(
+    variants: &'t [Variant],
+    bytes: &'b [u8],
+) -> Result<(&'t Variant, &'b [u8]), Invalid> {
+    let (stored, value) = bytes.split_first_chunk().ok_or_else(malformed)?;
+    let variant = variants
+        .iter()
+        .find(|variant| tag(&variant.name) == *stored);
+    match variant {
+        None => Err(Invalid::new("is a variant that the schema does not have")),
+        Some(Variant { ty: None, .. }) if !value.is_empty() => Err(malformed()),
+        Some(variant) => Ok((variant, value)),
+    }
+}
+
+/// Appends what `write` writes, with its length in LEB128 before it.
+pub(crate) fn push_child(
+    out: &mut Vec<u8>,
+    write: impl FnOnce(&mut Vec<u8>) -> Result<(), Invalid>,
+) -> Result<(), Invalid> {
+    let mut at = out.len();
+    out.push(0);
+    write(out)?;
+    let mut length = out.len() - at - 1;
+    while length >= 0x80 {
+        out.insert(at, length as u8 | 0x80);
+        at += 1;
+        length >>= 7;
+    }
+    out[at] = length as u8;
+    Ok(())
+}
+
+/// Takes a length and so many bytes off the front.
+pub(crate) fn take_child<'b>(bytes: &mut &'b [u8]) -> Result<&'b [u8], Invalid> {
+    let mut length = 0u64;
+    for shift in [0, 7, 14, 21, 28] {
+        let byte = *bytes.split_off_first().ok_or_else(malformed)?;
+        length |= u64::from(byte & 0x7f) << shift;
+        if byte < 0x80 {
+            let length = usize::try_from(length).map_err(|_| malformed())?;
+            return bytes.split_off(..length).ok_or_else(malformed);
+        }
+    }
+    Err(malformed())
+}
+
+/// Takes one field of a record off the front.
+pub(crate) fn take_field<'b>(bytes: &mut &'b [u8]) -> Result<(Tag, &'b [u8]), Invalid> {
+    let (tag, rest) = bytes.split_first_chunk().ok_or_else(malformed)?;
+    *bytes = rest;
+    Ok((*tag, take_child(bytes)?))
+}
+
+/// The value of one field of a record. If it occurs twice, the last one counts.
+pub(crate) fn field<'b>(mut record: &'b [u8], name: &str) -> Result<Option<&'b [u8]>, Invalid> {
+    let wanted = tag(name);
+    let mut found = None;
+    while !record.is_empty() {
+        let (tag, value) = take_field(&mut record)?;
+        if tag == wanted {
+            found = Some(value);
+        }
+    }
+    Ok(found)
+}
