@@ -164,6 +164,11 @@ impl Cluster {
     /// the whole log, one that was restarted at its last checkpoint, and one that began with a
     /// snapshot.
     pub(crate) fn others_agree(&mut self) {
+        self.others_agree_after("count snapshot 1");
+    }
+
+    /// The same, with the write that follows the snapshot.
+    pub(crate) fn others_agree_after(&mut self, write: &str) {
         self.checkpoint();
         let expected = self.rig.digest();
         let mut fresh = Rig::new();
@@ -178,7 +183,7 @@ impl Cluster {
             assert_eq!(node.digest(), expected, "restarted after {cut}");
         }
         let mut node = self.rig.clone_by_snapshot();
-        self.call("count snapshot 1").unwrap();
+        self.call(write).unwrap();
         node.follow(&self.log);
         self.checkpoint();
         node.follow(&self.log);

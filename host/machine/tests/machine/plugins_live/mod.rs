@@ -5,6 +5,7 @@ mod cluster;
 mod databases;
 mod migrations;
 mod quotas;
+mod schemas;
 mod time;
 mod uploads;
 mod versions;
