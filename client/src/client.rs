@@ -433,7 +433,7 @@ impl Client {
         let _ = timeout(FLUSH, self.inner.cluster.close()).await;
     }
 
-    async fn ask(&self, request: Request, plan: Plan) -> Result<Response, CallError> {
+    pub(crate) async fn ask(&self, request: Request, plan: Plan) -> Result<Response, CallError> {
         let deadline = Instant::now() + self.inner.timeout;
         self.ask_until(request, plan, deadline).await
     }

@@ -52,6 +52,7 @@ mod node;
 mod request;
 mod session;
 mod snapshots;
+mod timers;
 mod tree;
 mod watch;
 
@@ -67,6 +68,7 @@ pub use hostd_protocol::{
 pub use hostd_protocol::{
     Change, ChangeEvent, Changed, PresentKey, Start, Subject, Watch, WatchItem,
 };
+pub use hostd_protocol::{FailedTimer, FailedTimerPage, TimerAction, TimerChange};
 pub use snapshots::Snapshots;
 pub use tree::{Object, ObjectChange, Tree, TreeItem};
 pub use watch::Watcher;

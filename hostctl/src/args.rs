@@ -12,7 +12,7 @@ use hostd_protocol::{Consistency, DEFAULT_ADDRESS, NodeId};
 
 use crate::{
     bench, call, commands, follow, import, log, member, pki, plugin, policy, pull, snapshot,
-    status, store, token, user, watch,
+    status, store, timer, token, user, watch,
 };
 
 /// The command line of hostd: calls commands of plugins and manages the cluster.
@@ -197,6 +197,9 @@ Examples:
     /// Write man pages and shell completion, for a package
     #[command(hide = true)]
     InstallFiles(InstallFiles),
+    /// List, retry and drop timers and jobs that have failed
+    #[command(subcommand)]
+    Timer(timer::Command),
     /// Manage join tokens, with which new nodes get their certificates
     #[command(subcommand)]
     Token(token::Command),

@@ -36,6 +36,7 @@ mod status;
 mod stop;
 mod store;
 mod template;
+mod timer;
 mod token;
 mod user;
 mod verify;
@@ -69,6 +70,7 @@ pub fn run(version: &'static str) -> ExitCode {
         Command::InstallFiles(to) => {
             hostd_install::install_files(Arguments::command(), &to).map_err(Exit::Io)
         }
+        Command::Timer(command) => run_here(timer::run(&global, command)),
         Command::Token(command) => run_here(token::run(&global, command)),
         Command::Snapshot(command) => run_here(snapshot::run(&global, command)),
         Command::Store(store) => run_here(store::run(&global, store)),

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use hostd_machine::{RULES_CERTIFICATES, RULES_DATES};
+use hostd_machine::{RULES_CERTIFICATES, RULES_DATES, RULES_FAILED_TIMERS};
 use hostd_protocol::{
     CertificateWarning, ClockComparison, EngineIdentity, Failure, FailureCode, Health, NodeId,
     NodeStatus, Role, show_apart,
 };
 
 use crate::args::{Format, Global};
-use crate::connect;
 use crate::exit::Exit;
 use crate::output::{self, Page, Table};
+use crate::{connect, timer};
 
 /// Digits of a digest that people compare.
 const DIGEST_DIGITS: usize = 8;
@@ -94,13 +94,18 @@ pub(crate) async fn run(global: &Global, status: Status) -> Result<(), Exit> {
         }
         _ => Ok(BTreeMap::new()),
     };
+    let failed_timers = if rules >= RULES_FAILED_TIMERS {
+        client.failed_timer_counts().await.unwrap_or_default()
+    } else {
+        BTreeMap::new()
+    };
     client.close().await;
     // The status is useful without them.
     let (rows, clocks) = (rows?, clocks.unwrap_or_default());
     let certificates = certificates.unwrap_or_default();
     match global.output {
         Format::Json => output::json(&clocks.rows(&rows, &certificates))?,
-        Format::Text => text(&rows, &clocks, &certificates, status.wide)?,
+        Format::Text => text(&rows, &clocks, &certificates, &failed_timers, status.wide)?,
     }
     conclude(&rows)
 }
@@ -109,6 +114,7 @@ fn text(
     rows: &[NodeStatus],
     clocks: &ClockComparison,
     certificates: &BTreeMap<NodeId, Vec<CertificateWarning>>,
+    failed_timers: &BTreeMap<String, u64>,
     wide: bool,
 ) -> std::io::Result<()> {
     let mut page = Page::default();
@@ -121,6 +127,7 @@ fn text(
     let notes = wrong_clocks(clocks)
         .into_iter()
         .chain(problems(certificates))
+        .chain(timer::warnings(failed_timers))
         .chain(removed(rows))
         .chain(mixed_versions(rows))
         .chain(newer_rules(rows));

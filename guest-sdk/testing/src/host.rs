@@ -7,8 +7,8 @@ use hostd_machine::{
     Applied, Budget, CORRECTION_NS, Engine, Input, Machine, Plugin, Position, Query, QueryTime,
 };
 use hostd_protocol::{
-    Access, Batch, Command, Entry, Limits, Outcome, PluginChange, PluginInfo, Rejection,
-    RejectionCode, TimeNs, UPLOAD_CHUNK_BYTES,
+    Access, Batch, Command, Entry, FailedTimer, Limits, Outcome, PluginChange, PluginInfo,
+    Rejection, RejectionCode, TimeNs, TimerAction, TimerChange, UPLOAD_CHUNK_BYTES,
 };
 use parking_lot::Mutex;
 use serde_bytes::ByteBuf;
@@ -193,6 +193,46 @@ impl Host {
         self.machine().views().latest().next_timer()
     }
 
+    /// The timers and jobs whose handlers have failed, as `hostctl timer list` shows them.
+    pub fn failed_timers(&self) -> Vec<FailedTimer> {
+        let view = self.machine().views().latest();
+        let (mut timers, mut next) = (Vec::new(), Some(ByteBuf::new()));
+        while let Some(from) = next {
+            let page = view.failed_timers(None, &from, usize::MAX);
+            let page = page.expect("reading memory has no faults");
+            let page = page.expect("no plugin is named");
+            timers.extend(page.timers);
+            next = page.next;
+        }
+        timers
+    }
+
+    /// Makes all failed timers due again, as `hostctl timer retry --all` does, and returns their number. They fire with the
+    /// next [`Host::advance`].
+    pub fn retry_timers(&mut self) -> u64 {
+        let counts = self.machine().views().latest().failed_timer_counts();
+        for plugin in counts.keys() {
+            let change = TimerChange {
+                action: TimerAction::Retry,
+                plugin: plugin.clone(),
+                ids: None,
+            };
+            let principal = "test".into();
+            if let Err(rejection) = self.apply(Command::Timers { principal, change }) {
+                panic!("timers cannot be retried: {rejection}");
+            }
+        }
+        self.finish_retries();
+        counts.values().sum()
+    }
+
+    /// Many failed timers are retried in several steps.
+    fn finish_retries(&mut self) {
+        while self.machine().views().latest().sweeps_timers() {
+            drop(self.apply(Command::Work));
+        }
+    }
+
     /// Changes the random numbers from here on. Hosts with the same seeds and calls get the same numbers.
     pub fn reseed(&mut self, seed: u64) {
         self.seed = seed;
@@ -233,6 +273,7 @@ impl Host {
     pub fn upgrade(&mut self, component: &[u8]) -> Result<(), String> {
         self.begin_upgrade(component)?;
         while self.migrate_some()? {}
+        self.finish_retries();
         Ok(())
     }
 

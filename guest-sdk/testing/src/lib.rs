@@ -33,7 +33,7 @@ mod words;
 
 pub use component::component;
 pub use host::{Event, Host, engine};
-pub use hostd_protocol::{Limits, Outcome, Rejection, RejectionCode, Reply, show};
+pub use hostd_protocol::{FailedTimer, Limits, Outcome, Rejection, RejectionCode, Reply, show};
 pub use script::{Transcript, run_script, run_scripts, scripts_in};
 
 /// A [`Host`] with this crate's plugin, as `cargo test` sees the crate: built once in a process.

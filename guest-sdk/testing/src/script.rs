@@ -15,6 +15,8 @@ use crate::{Host, show, words};
 /// user would type it. Other lines are for the host:
 ///
 /// - `advance 1h30m`: time passes, timers fire;
+/// - `failed`: shows the timers and jobs whose handlers have failed;
+/// - `retry`: makes them due again, for the next `advance`;
 /// - `restart`: the node stops and starts again;
 /// - `events`: shows what was published since the last time.
 ///
@@ -133,6 +135,18 @@ impl Runner for Story {
                 self.host.call_as(identity);
                 String::new()
             }
+            "failed" => {
+                let timers = self.host.failed_timers().into_iter();
+                let lines: Vec<_> = timers
+                    .map(|timer| format!("{} {}: {}", timer.name(), timer.code, timer.message))
+                    .collect();
+                if lines.is_empty() {
+                    "no failed timers".into()
+                } else {
+                    lines.join("\n")
+                }
+            }
+            "retry" => format!("{} due again", self.host.retry_timers()),
             "restart" => {
                 self.host.restart();
                 String::new()
@@ -144,9 +158,10 @@ impl Runner for Story {
                 lines.collect::<Vec<_>>().join("\n")
             }
             other => {
-                return Err(
-                    format!("no `{other}`: advance, caller, restart, events, or `> call`").into(),
-                );
+                return Err(format!(
+                    "no `{other}`: advance, caller, restart, events, failed, retry, or `> call`"
+                )
+                .into());
             }
         };
         arguments.reject_next()?;

@@ -131,6 +131,7 @@ fn action(request: &Request) -> Action<'static> {
         | Request::Metrics
         | Request::Raft
         | Request::Clocks
+        | Request::FailedTimerCounts
         | Request::Certificates { .. } => Action::Observe,
         Request::Member(_)
         | Request::Plugin { .. }
@@ -140,6 +141,8 @@ fn action(request: &Request) -> Action<'static> {
         | Request::Policy
         | Request::ChangePolicy { .. }
         | Request::Revoked
+        | Request::FailedTimers { .. }
+        | Request::ChangeTimers(_)
         | Request::Snapshot(_)
         | Request::Token(_) => Action::Administer,
     }

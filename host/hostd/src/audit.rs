@@ -213,7 +213,10 @@ impl Called {
 /// The name of a request that is neither a call nor an administrator's.
 pub(crate) fn other(request: &Request) -> &'static str {
     match request {
-        Request::Status { .. } | Request::Clocks | Request::Certificates { .. } => "status",
+        Request::Status { .. }
+        | Request::Clocks
+        | Request::Certificates { .. }
+        | Request::FailedTimerCounts => "status",
         Request::Members => "member list",
         Request::Plugins => "plugin list",
         Request::Commands => "commands",
@@ -239,6 +242,8 @@ pub(crate) fn subject(request: &Request) -> Option<String> {
         Request::Verify { .. } => "verify".into(),
         Request::Policy => "policy show".into(),
         Request::Revoked => "pki revoked".into(),
+        Request::FailedTimers { .. } => "timer list".into(),
+        Request::ChangeTimers(change) => format!("timer {} {}", change.verb(), change.subject()),
         Request::Token(TokenRequest::List) => "token list".into(),
         Request::Token(TokenRequest::Change(change)) => match change {
             TokenChange::Create { id, .. } => format!("token create {id}"),
@@ -265,6 +270,7 @@ pub(crate) fn subject(request: &Request) -> Option<String> {
         | Request::Cluster
         | Request::Clocks
         | Request::Certificates { .. }
+        | Request::FailedTimerCounts
         | Request::Watch(_) => return None,
     })
 }

@@ -389,6 +389,21 @@ impl Catalogue {
         })
     }
 
+    /// The databases of an installed plugin, or the one that `name` selects, each with the number of its timers.
+    pub(crate) fn timer_numbers(&self, name: &str) -> Result<Vec<(u32, u32)>, Rejection> {
+        let (plugin, selected) = hostd_protocol::database::split(name);
+        let databases = self.get(plugin).map_or(&[][..], |one| &one.databases);
+        let numbers: Vec<_> = (0..)
+            .zip(databases.iter().map(|database| database.timers))
+            .filter(|(index, _)| selected.is_none_or(|selected| selected == *index))
+            .collect();
+        if numbers.is_empty() {
+            let message = format!("no installed plugin is named '{name}'");
+            return Err(Rejection::new(RejectionCode::NotFound, message));
+        }
+        Ok(numbers)
+    }
+
     /// The largest number of databases that any plugin has; at least 1.
     pub fn database_count(&self) -> u32 {
         let counts = self.installed().map(|one| one.database_count());

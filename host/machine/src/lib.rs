@@ -15,7 +15,7 @@
 //! |---|---|
 //! | `fault`, `position`, `moment`, `dates`, `rules` | plain types |
 //! | `store` | the rows of the state, in memory and on disk |
-//! | `timers`, `sessions`, `uploads`, `policy`, `revoked`, `tokens` | parts of the state that need no plugin |
+//! | `failed_timers`, `timers`, `sessions`, `uploads`, `policy`, `revoked`, `tokens` | parts of the state that need no plugin |
 //! | `sandbox` | compiles plugins and runs their code |
 //! | `catalogue`, `migrations`, `removals`, `system`, `watched` | parts of the state that know plugins |
 //! | `state`, `view` | all parts together; the same for readers |
@@ -28,6 +28,7 @@ mod audit;
 mod catalogue;
 mod databases;
 mod dates;
+mod failed_timers;
 mod fault;
 mod machine;
 mod migrations;
@@ -60,8 +61,8 @@ pub use position::Position;
 pub use rehearsal::{Rehearsal, Rehearsals};
 pub use restore::{SnapshotSum, check_snapshot, restore};
 pub use rules::{
-    RULES_CERTIFICATES, RULES_DATABASES, RULES_DATES, RULES_POLICY, RULES_TOKENS,
-    RULES_TRANSACTIONS,
+    RULES_CERTIFICATES, RULES_DATABASES, RULES_DATES, RULES_FAILED_TIMERS, RULES_POLICY,
+    RULES_TOKENS, RULES_TRANSACTIONS,
 };
 pub use sandbox::{CompileError, Engine, Event, Inspection, Plugin, PluginError, Spent, is_name};
 pub use store::{FlushJob, Flushed, Frozen, InstallError, SnapshotReader, keep_rows};

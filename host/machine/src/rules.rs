@@ -55,6 +55,9 @@ pub const RULES_CERTIFICATES: u32 = 10;
 /// From these rules on, plugins can have databases, and import `caller` and `databases`.
 pub const RULES_DATABASES: u32 = 11;
 
+/// From these rules on, a timer whose handler fails is kept, and can run again.
+pub const RULES_FAILED_TIMERS: u32 = hostd_protocol::timers::CLUSTER_VERSION;
+
 /// The first rules by which a trap costs all fuel if the engine does not know how much was used.
 pub(crate) const RULES_TRAP_FUEL: u32 = 10;
 

@@ -10,6 +10,7 @@ use hostd_protocol::{Limits, Policy, TimeNs};
 
 use crate::catalogue::Catalogue;
 use crate::databases::Database;
+use crate::failed_timers::Groups;
 use crate::migrations::{self, Migrations, Phase};
 use crate::sandbox::Engine;
 use crate::sessions::Sessions;
@@ -38,6 +39,8 @@ pub(crate) struct State {
     /// Migrations that are going on.
     pub(crate) migrations: Arc<Migrations>,
     pub(crate) timers: Front,
+    /// How many timers have failed.
+    pub(crate) failed: Groups,
     /// When the first timer is due.
     pub(crate) next_timer: Option<TimeNs>,
 }
@@ -101,6 +104,7 @@ impl State {
             policy: Arc::new(System::policy(&layers)?),
             limits: Arc::new(limits),
             timers: Front::default(),
+            failed: Groups::load(&layers)?,
             next_timer: None,
             layers: Lendable(Some(layers)),
             system,
@@ -177,7 +181,16 @@ impl State {
     ) -> Result<(), Fault> {
         self.system.running.usage.extend(counted.usage);
         self.timers.note(&writes);
+        if self.failed.note(&writes, &counted.old) {
+            self.failed.save(&mut self.layers, revision);
+        }
         self.layers.merge_over(&counted.old, writes, revision)
+    }
+
+    /// Makes writes of the machine itself part of the state. No quota applies to them.
+    pub(crate) fn write(&mut self, writes: Writes, revision: Revision) -> Result<(), Fault> {
+        let counted = self.count(&writes)?;
+        self.merge(writes, counted, revision)
     }
 
     /// Finds the first timer again, if an entry has changed it.

@@ -6,7 +6,8 @@ use hostd_planted::{self as planted, Bug};
 use hostd_protocol::TimeNs;
 
 use crate::Fault;
-use crate::store::{Key, Layers, Span, Table, Writes};
+use crate::failed_timers::{self, Failure};
+use crate::store::{Key, Layers, Span, Table, Writes, encode};
 
 /// A timer that is set.
 pub(crate) struct Timer {
@@ -23,20 +24,33 @@ fn by_id(plugin: u32, id: &[u8]) -> Key {
     Table::TimerById.key(&[&plugin.to_be_bytes(), id])
 }
 
-/// When a timer is due, if it is set.
+/// The row by id of a timer that has failed. That of any other has its time, and then its attempts if there were any.
+const FAILED: &[u8] = &[0xFF];
+
+fn time_in(row: &[u8]) -> Result<Option<TimeNs>, Fault> {
+    match row.first_chunk() {
+        Some(bytes) => Ok(Some(TimeNs::from_be_bytes(*bytes))),
+        None if row == FAILED => Ok(None),
+        None => Err(Fault::Corrupt("timer row".into())),
+    }
+}
+
+/// When a timer is due, if it is set and has not failed.
 pub(crate) fn due(
     layers: &Layers,
     writes: &Writes,
     plugin: u32,
     id: &[u8],
 ) -> Result<Option<TimeNs>, Fault> {
-    let Some(value) = layers.get_with(writes, &by_id(plugin, id))? else {
-        return Ok(None);
-    };
-    let bytes = value
-        .first_chunk()
-        .ok_or_else(|| Fault::Corrupt("timer row".into()))?;
-    Ok(Some(TimeNs::from_be_bytes(*bytes)))
+    let row = layers.get_with(writes, &by_id(plugin, id))?;
+    row.map_or(Ok(None), |row| time_in(&row))
+}
+
+/// How often the handler of a timer has failed since the plugin set it.
+pub(crate) fn attempts(layers: &Layers, timer: &Timer) -> Result<u32, Fault> {
+    let row = layers.get(&by_id(timer.plugin, &timer.id))?;
+    let bytes = row.and_then(|row| row.value.get(size_of::<TimeNs>()..)?.try_into().ok());
+    Ok(bytes.map_or(0, u32::from_be_bytes))
 }
 
 /// Sets or moves a timer.
@@ -53,21 +67,43 @@ pub(crate) fn set(
         return Ok(());
     }
     cancel(layers, writes, plugin, id)?;
-    writes.insert(by_time(at, plugin, id), Some([].into()));
-    writes.insert(by_id(plugin, id), Some(at.to_be_bytes().into()));
+    insert(writes, plugin, id, at, 0);
     Ok(())
 }
 
-/// Removes a timer, if it is set.
+/// Sets a timer that is not set.
+pub(crate) fn insert(writes: &mut Writes, plugin: u32, id: &[u8], at: TimeNs, attempts: u32) {
+    let time = at.to_be_bytes();
+    let row = match attempts {
+        0 => time.into(),
+        _ => [&time[..], &attempts.to_be_bytes()].concat().into(),
+    };
+    writes.insert(by_time(at, plugin, id), Some([].into()));
+    writes.insert(by_id(plugin, id), Some(row));
+}
+
+/// Keeps a timer that is not set as one that has failed.
+pub(crate) fn insert_failed(writes: &mut Writes, timer: &Timer, failure: &Failure) {
+    let details = failed_timers::key(timer.plugin, &timer.id);
+    writes.insert(details, Some(encode(failure).into()));
+    writes.insert(by_id(timer.plugin, &timer.id), Some(FAILED.into()));
+}
+
+/// Removes a timer, if it is set or has failed.
 pub(crate) fn cancel(
     layers: &Layers,
     writes: &mut Writes,
     plugin: u32,
     id: &[u8],
 ) -> Result<(), Fault> {
-    if let Some(at) = due(layers, writes, plugin, id)? {
-        writes.insert(by_time(at, plugin, id), None);
-        writes.insert(by_id(plugin, id), None);
+    let key = by_id(plugin, id);
+    if let Some(row) = layers.get_with(writes, &key)? {
+        let other = match time_in(&row)? {
+            Some(at) => by_time(at, plugin, id),
+            None => failed_timers::key(plugin, id),
+        };
+        writes.insert(other, None);
+        writes.insert(key, None);
     }
     Ok(())
 }

@@ -125,6 +125,8 @@ pub enum Bug {
     ResumeTooEarly,
     /// A timer that was moved to a later time still fires at the earlier one.
     TimersStay,
+    /// A timer whose handler fails is not kept.
+    LoseFailedTimers,
     /// A plugin that gives out fencing tokens, such as `lock`, forgets the last one.
     ForgetTokens,
     /// A plugin that merges writes, such as `orset`, forgets which ones it knows.
@@ -157,7 +159,7 @@ pub enum Bug {
 
 impl Bug {
     /// Every bug with its name on the command line.
-    pub const ALL: [(Bug, &'static str); 71] = [
+    pub const ALL: [(Bug, &'static str); 72] = [
         (Bug::AckBeforeFsync, "ack-before-fsync"),
         (Bug::SkipSync, "skip-sync"),
         (Bug::ReuseJournal, "reuse-journal"),
@@ -215,6 +217,7 @@ impl Bug {
         (Bug::FollowRepeats, "follow-repeats"),
         (Bug::ResumeTooEarly, "resume-too-early"),
         (Bug::TimersStay, "timers-stay"),
+        (Bug::LoseFailedTimers, "lose-failed-timers"),
         (Bug::ForgetTokens, "forget-tokens"),
         (Bug::ForgetMerged, "forget-merged"),
         (Bug::ForgetCommits, "forget-commits"),

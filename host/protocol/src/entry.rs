@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Limits, PluginChange, PolicyChange, Revision, TimeNs, TokenChange};
+use crate::{Limits, PluginChange, PolicyChange, Revision, TimeNs, TimerChange, TokenChange};
 
 /// One log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -144,6 +144,13 @@ pub enum Command {
         calls: u32,
         /// Keys that must not have changed, each after its database.
         seen: Vec<(u32, SeenKey)>,
+    },
+    /// Retries or drops failed timers. Its outcome is their number. Logged under rules 12 and later.
+    Timers {
+        /// Who asked.
+        principal: String,
+        /// What is changed.
+        change: TimerChange,
     },
 }
 

@@ -28,6 +28,7 @@ pub mod show;
 pub mod snapshot;
 pub mod status;
 pub mod text;
+pub mod timers;
 pub mod verify;
 pub mod watch;
 
@@ -61,6 +62,7 @@ pub use status::{
     CertificateWarning, ClockComparison, ClockInfo, Health, Member, NodeStatus, PluginStatus,
     RaftInfo, Role, StatusRow,
 };
+pub use timers::{FailedTimer, FailedTimerPage, TimerAction, TimerChange};
 pub use verify::{DifferenceKind, KeyDifference, Verdict, Verified, VerifiedNode};
 pub use watch::{Change, ChangeEvent, Changed, PresentKey, Start, Subject, Watch, WatchItem};
 

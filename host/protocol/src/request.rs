@@ -11,6 +11,7 @@ use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_bytes::ByteBuf;
 
+use crate::timers::{FailedTimerPage, TimerChange};
 use crate::{
     CertificateWarning, ClockComparison, ClockInfo, DryRun, Limits, LogPage, Member, NodeId,
     NodeStatus, Once, PluginChange, PluginDescription, PluginInfo, Policy, PolicyChange, RaftInfo,
@@ -123,6 +124,20 @@ pub enum Request {
         /// The members to ask. One that does not answer delays the others by a second.
         nodes: Vec<NodeId>,
     },
+    /// How many failed timers each plugin has on the answering node. Answered by [`Response::FailedTimerCounts`]. Nodes
+    /// that follow rules 12 or later know it, and the next two.
+    FailedTimerCounts,
+    /// Lists failed timers. Answered by [`Response::FailedTimers`].
+    FailedTimers {
+        /// Only those of this plugin, or of one [database](crate::database).
+        plugin: Option<String>,
+        /// Empty, or [`FailedTimerPage::next`] of the page before.
+        from: ByteBuf,
+        /// How many at most.
+        count: u32,
+    },
+    /// Retries or drops failed timers. Answered by [`Response::Reply`]: their number.
+    ChangeTimers(TimerChange),
 }
 
 /// A call of a plugin's command.
@@ -229,6 +244,10 @@ pub enum Response {
     Revoked(BTreeMap<String, u64>),
     /// What is wrong with certificates, by member. Those without such certificates are missing.
     Certificates(BTreeMap<NodeId, Vec<CertificateWarning>>),
+    /// The number of failed timers, by plugin.
+    FailedTimerCounts(BTreeMap<String, u64>),
+    /// Some failed timers.
+    FailedTimers(FailedTimerPage),
 }
 
 /// Reads a call's arguments, and stops if there are too many: an empty argument takes one byte on the wire, but 24 in

@@ -20,16 +20,30 @@ pub(crate) struct Show {
 pub(super) async fn run(global: &Global, show: Show) -> Result<(), Exit> {
     let client = connect::one_shot(global).await?;
     let plugin = find(&client, &show.name).await;
+    // An older cluster keeps none.
+    let counts = match &plugin {
+        Ok(plugin) if plugin.timers > 0 => client.failed_timer_counts().await.ok(),
+        _ => None,
+    };
+    let failed_timers = counts
+        .and_then(|mut all| all.remove(&show.name))
+        .unwrap_or(0);
     client.close().await;
     let plugin = plugin?;
     match global.output {
-        Format::Json => output::json(&of_plugin(&plugin))?,
-        Format::Text => page(&plugin).print()?,
+        Format::Json => {
+            let mut json = of_plugin(&plugin);
+            if failed_timers > 0 {
+                json["failed_timers"] = failed_timers.into();
+            }
+            output::json(&json)?;
+        }
+        Format::Text => page(&plugin, failed_timers).print()?,
     }
     Ok(())
 }
 
-fn page(plugin: &PluginInfo) -> Page {
+fn page(plugin: &PluginInfo, failed_timers: u64) -> Page {
     let mut page = Page::default();
     let mut line = |name: &str, value: &str| page.wrapped(&format!("{name:<12}"), value);
     if let Some(description) = &plugin.description {
@@ -77,6 +91,12 @@ fn page(plugin: &PluginInfo) -> Page {
             counted(plugin.timers, "timer")
         ),
     );
+    if failed_timers > 0 {
+        line(
+            "warning",
+            &crate::timer::warning(&plugin.name, failed_timers),
+        );
+    }
     for (name, value) in &plugin.limits {
         line("limit", &format!("{name}={value}"));
     }

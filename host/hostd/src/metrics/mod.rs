@@ -50,6 +50,7 @@ pub(crate) fn render(status: NodeStatus, sources: &Sources<'_>) -> String {
         usage: usage
             .map(|plugin| (plugin.name, plugin.keys, plugin.data_bytes))
             .collect(),
+        failed_timers: view.failed_timer_counts().into_iter().collect(),
         calls: calls.clone(),
         expiries: credentials.get().expiries().collect(),
         room,
@@ -74,6 +75,8 @@ struct Snapshot {
     spent: Vec<(String, u64, u64, u64)>,
     /// Name, keys, bytes.
     usage: Vec<(String, u64, u64)>,
+    /// By plugin.
+    failed_timers: Vec<(String, u64)>,
     calls: Calls,
     expiries: Vec<(CertificateKind, SystemTime)>,
     room: Option<Room>,
@@ -259,6 +262,13 @@ impl Snapshot {
             "plugin_keys",
             "Keys in the plugin's state",
             usage(|plugin| plugin.1),
+        )?;
+        page.gauges(
+            "plugin_failed_timers",
+            "Timers and jobs of the plugin whose handlers have failed",
+            self.failed_timers
+                .iter()
+                .map(|(plugin, count)| ([("plugin", plugin.as_str())], *count)),
         )?;
         page.gauges(
             "plugin_state_bytes",

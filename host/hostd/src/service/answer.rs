@@ -153,6 +153,15 @@ impl Service {
                     .await
                     .map(Response::Reply)
             }
+            Request::FailedTimerCounts => Ok(Response::FailedTimerCounts(
+                self.views.latest().failed_timer_counts(),
+            )),
+            Request::FailedTimers {
+                plugin,
+                from,
+                count,
+            } => self.failed_timers(plugin.as_deref(), &from, count).await,
+            Request::ChangeTimers(change) => self.change_timers(principal, change).await,
             Request::Token(request) => self.tokens(principal, request).await,
             Request::Snapshot(request) => crate::snapshots::answer(&self.replica, request).await,
             Request::Watch(_) => Err(failure(

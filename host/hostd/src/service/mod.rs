@@ -11,6 +11,7 @@ mod numbered;
 mod order;
 mod sessions;
 mod steps;
+mod timers;
 mod transaction;
 
 use std::sync::Arc;
@@ -222,6 +223,7 @@ fn is_about_this_node(request: &Request) -> bool {
             | Request::Clocks
             | Request::Cluster
             | Request::Certificates { .. }
+            | Request::FailedTimerCounts
     )
 }
 

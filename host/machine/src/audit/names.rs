@@ -113,6 +113,10 @@ impl Names {
                 let (plugin, id) = owner(&self.plugins, own);
                 place("timer", plugin, id)
             }
+            table if table == Table::FailedTimer as u8 => {
+                let (plugin, id) = owner(&self.plugins, own);
+                place("failed timer", plugin, id)
+            }
             table if table == Table::Data as u8 => {
                 let (plugin, key) = owner(&self.spaces, own);
                 place("data", plugin, key)

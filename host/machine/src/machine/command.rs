@@ -83,6 +83,9 @@ impl Machine {
                 let (layers, policy) = (&mut self.state.layers, &self.state.policy);
                 tokens::change(layers, policy, moment, &principal, change)
             }
+            Command::Timers { principal, change } => {
+                self.change_timers(moment, &principal, &change)
+            }
             Command::Dates { correction } => {
                 self.correct_dates(moment, correction);
                 Ok(Ok(Reply::Ok))

@@ -46,7 +46,7 @@ impl Machine {
             }
         }
         let overlay_bytes = self.state.layers.overlay_bytes() + writes_bytes(&writes);
-        // A timer's handler, whose timer would be lost, is let through; `wake` stops behind it.
+        // A timer's handler, which no client would repeat, is let through; `wake` stops behind it.
         if step == 0 && overlay_bytes > self.state.limits.overlay_bytes_max {
             return Ok(Err(overlay_is_full()));
         }

@@ -111,6 +111,7 @@ impl Machine {
         if self.state.layers.overlay_bytes() <= self.state.limits.overlay_bytes_max / 2 {
             self.drop_some(moment)?;
         }
+        self.sweep_timers(moment)?;
         Ok(Ok(Reply::Ok))
     }
 

@@ -11,7 +11,8 @@
 //! | `run` | the plugin's code runs |
 //! | `commit` | what the code wrote is checked against limits and becomes part of the state |
 //!
-//! `wake` runs the handlers of due timers through the last two, `transaction` decides whether a group of calls runs,
+//! `wake` runs the handlers of due timers through the last two, `retry` lets failed ones run again,
+//! `transaction` decides whether a group of calls runs,
 //! `plugins` and `migrate` change plugins and their states, and `checkpoint` hands the state to the disk and takes it
 //! from there.
 //!
@@ -26,6 +27,7 @@ mod commit;
 mod migrate;
 mod plugins;
 mod record;
+mod retry;
 mod run;
 mod transaction;
 mod wake;

@@ -214,6 +214,7 @@ impl Machine {
         record.active = Some(digest);
         record.failed = None;
         self.add_databases(&mut record, &plugin);
+        self.retry_failed_timers(moment, &record)?;
         record.kept.retain(|kept| kept.digest != digest);
         record.kept.push(Kept {
             digest,

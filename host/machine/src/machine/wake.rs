@@ -1,18 +1,26 @@
-//! Fires due timers.
+//! Fires due timers, and keeps those whose handlers fail.
 
-use hostd_protocol::{Access, Outcome, Reply, TimeNs};
+use hostd_planted::{self as planted, Bug};
+use hostd_protocol::{Access, Outcome, Rejection, RejectionCode, Reply, TimeNs};
 
 use super::run::Origin;
 use super::{Called, Machine};
 use crate::Fault;
 use crate::catalogue::Installed;
+use crate::failed_timers::Failure;
 use crate::moment::Moment;
+use crate::rules::RULES_FAILED_TIMERS;
 use crate::sandbox::Event;
 use crate::store::Writes;
 use crate::timers::{self, Timer};
 
 /// Delay of a timer that becomes due while its plugin's writes wait.
 const TIMER_WAIT_NS: TimeNs = 100_000_000;
+
+/// A handler that exceeds its plugin's quota runs again after this delay, which doubles each time, because other timers
+/// may free space. After so many attempts, a minute in all, its timer fails. Part of the rules.
+const NO_SPACE_WAIT_NS: TimeNs = 1_000_000_000;
+const NO_SPACE_ATTEMPTS: u32 = 7;
 
 impl Machine {
     /// Fires due timers, each as a command of its own: atomic, with a time and a generator of its
@@ -36,7 +44,8 @@ impl Machine {
             let waits = owner
                 .as_ref()
                 .is_some_and(|(installed, _)| self.state.writes_wait(installed.id));
-            self.remove_timer(moment, &timer, waits)?;
+            let attempts = timers::attempts(&self.state.layers, &timer)?;
+            self.remove_timer(moment, &timer, attempts, waits)?;
             let Some((installed, database)) = owner.filter(|_| !waits) else {
                 continue;
             };
@@ -51,7 +60,10 @@ impl Machine {
                 database,
                 principal: "",
             };
-            self.fire(&firing, origin, &installed, timer.id, events)?;
+            if let Err(rejection) = self.fire(&firing, origin, &installed, &timer.id, events)? {
+                let attempts = attempts.saturating_add(1);
+                self.keep_failed(&firing, &installed, &timer, attempts, &rejection)?;
+            }
         }
         Ok(Ok(Reply::Integer(i64::from(fired))))
     }
@@ -61,6 +73,7 @@ impl Machine {
         &mut self,
         moment: &Moment<'_>,
         timer: &Timer,
+        attempts: u32,
         waits: bool,
     ) -> Result<(), Fault> {
         let layers = &self.state.layers;
@@ -68,10 +81,33 @@ impl Machine {
         timers::cancel(layers, &mut removal, timer.plugin, &timer.id)?;
         if waits {
             let later = moment.now + TIMER_WAIT_NS;
-            timers::set(layers, &mut removal, timer.plugin, &timer.id, later)?;
+            timers::insert(&mut removal, timer.plugin, &timer.id, later, attempts);
         }
-        let counted = self.state.count(&removal)?;
-        self.state.merge(removal, counted, moment.revision)
+        self.state.write(removal, moment.revision)
+    }
+
+    /// Brings back a timer whose handler was rejected: for later, or as one that has failed.
+    fn keep_failed(
+        &mut self,
+        moment: &Moment<'_>,
+        installed: &Installed,
+        timer: &Timer,
+        attempts: u32,
+        rejection: &Rejection,
+    ) -> Result<(), Fault> {
+        if self.rules() < RULES_FAILED_TIMERS || planted::active(Bug::LoseFailedTimers) {
+            return Ok(());
+        }
+        let mut writes = Writes::new();
+        if rejection.code == RejectionCode::NoSpace && attempts < NO_SPACE_ATTEMPTS {
+            let later = moment.now + (NO_SPACE_WAIT_NS << (attempts - 1));
+            timers::insert(&mut writes, timer.plugin, &timer.id, later, attempts);
+        } else {
+            let version = &installed.plugin.description().version;
+            let failure = Failure::new((timer.due, moment.now), attempts, version, rejection);
+            timers::insert_failed(&mut writes, timer, &failure);
+        }
+        self.state.write(writes, moment.revision)
     }
 
     /// Runs the handler of a timer.
@@ -80,10 +116,10 @@ impl Machine {
         moment: &Moment<'_>,
         origin: Origin<'_>,
         installed: &Installed,
-        id: Vec<u8>,
+        id: &[u8],
         events: &mut Vec<Event>,
-    ) -> Result<(), Fault> {
-        let called = self.recorder.is_some().then(|| Called::Timer(id.clone()));
+    ) -> Result<Outcome, Fault> {
+        let called = self.recorder.is_some().then(|| Called::Timer(id.to_vec()));
         let fuel_before = self.state.system.running.fuel;
         let outcome = self.run(
             moment,
@@ -91,13 +127,13 @@ impl Machine {
             installed,
             Access::Write,
             events,
-            |instance, task| instance.wake(task, id),
+            |instance, task| instance.wake(task, id.to_vec()),
         )?;
         if let Some(called) = called {
             let came_to = (&outcome, self.state.system.running.fuel - fuel_before);
             self.record_call(moment, "", Some(installed), called, came_to);
         }
-        if let Err(rejection) = outcome
+        if let Err(rejection) = &outcome
             && !self.rehearses
         {
             // As a string, whose line breaks are escaped: the plugin chose the message.
@@ -108,6 +144,6 @@ impl Machine {
                 "a timer's handler was rejected"
             );
         }
-        Ok(())
+        Ok(outcome)
     }
 }

@@ -134,6 +134,8 @@ pub(crate) enum Table {
     Upload = 9,
     /// Pieces of uploads, by digest and offset.
     UploadPiece = 10,
+    /// Why timers have failed, by plugin and id.
+    FailedTimer = 11,
 }
 
 impl Table {

@@ -7,6 +7,7 @@
 //! | `plugins` | `hostctl plugin list` |
 //! | `present` | the keys that watchers begin with |
 //! | `rows` | join tokens, uploads, versions of keys |
+//! | `timers` | failed timers |
 //!
 //! It must not know: the machine, and where entries come from.
 
@@ -14,6 +15,7 @@ mod plugins;
 mod present;
 mod query;
 mod rows;
+mod timers;
 
 use std::fmt;
 use std::sync::Arc;
@@ -32,6 +34,7 @@ pub use query::{Budget, Query, QueryTime};
 
 use crate::catalogue::Catalogue;
 use crate::dates::Dates;
+use crate::failed_timers::Groups;
 use crate::migrations::Migrations;
 use crate::policy::{self, Action};
 use crate::sandbox::{Engine, Plugin};
@@ -50,6 +53,7 @@ pub struct View {
     time: TimeNs,
     dates: Dates,
     next_timer: Option<TimeNs>,
+    failed: Groups,
     layers: Layers,
     catalogue: Arc<Catalogue>,
     limits: Arc<Limits>,
@@ -117,6 +121,7 @@ impl View {
             time: running.time + ahead,
             dates: *dates,
             next_timer: state.next_timer,
+            failed: state.failed.clone(),
             layers: state.layers.snapshot(),
             catalogue: Arc::clone(&state.catalogue),
             limits: Arc::clone(&state.limits),
@@ -239,7 +244,7 @@ impl View {
 
     /// Whether there is work for [`hostd_protocol::Command::Work`].
     pub fn has_work(&self) -> bool {
-        self.dropping || !self.migrations.is_empty()
+        self.dropping || !self.migrations.is_empty() || self.sweeps_timers()
     }
 
     /// Every plugin with its versions, sorted by name.

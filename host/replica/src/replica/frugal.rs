@@ -115,6 +115,7 @@ fn brings_no_data(view: &View, command: &Command) -> bool {
                 | PolicyChange::RemoveUser { .. }
                 | PolicyChange::RevokeCertificates { .. }
         ),
+        Command::Timers { change, .. } => change.action == hostd_protocol::TimerAction::Drop,
         Command::Token { change, .. } => matches!(change, TokenChange::Revoke { .. }),
         Command::Call {
             plugin,

@@ -203,6 +203,10 @@ pub(super) fn logged(plugins: &Catalogue, command: Command) -> Logged {
             "transaction",
             transaction_words(calls, seen.len()),
         ),
+        Command::Timers { principal, change } => {
+            let detail = format!("{} {}", change.verb(), change.subject());
+            own(&principal, "timer", detail)
+        }
         Command::Token { principal, change } => {
             let (what, detail) = token_words(&change);
             own(&principal, what, detail)

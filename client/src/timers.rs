@@ -1,0 +1,68 @@
+//! Timers and jobs whose handlers have failed. A cluster before version 12 does not keep them: every method here then
+//! fails with [`FailureCode::Unsupported`].
+
+use std::collections::BTreeMap;
+
+use hostd_protocol::timers::CLUSTER_VERSION;
+use hostd_protocol::{
+    CallError, FailedTimerPage, Failure, FailureCode, Reply, Request, Response, TimerChange,
+};
+use serde_bytes::ByteBuf;
+
+use crate::client::Client;
+use crate::failure;
+use crate::request::Plan;
+
+impl Client {
+    /// The number of failed timers of each plugin, as the node that answers knows them. It needs no leader.
+    pub async fn failed_timer_counts(&self) -> Result<BTreeMap<String, u64>, CallError> {
+        let request = Request::FailedTimerCounts;
+        match self.ask_about_timers(request, Plan::READ).await? {
+            Response::FailedTimerCounts(counts) => Ok(counts),
+            _ => Err(failure::unexpected()),
+        }
+    }
+
+    /// At most `count` failed timers, of one plugin or of all. `from` is [`FailedTimerPage::next`] of the page before. A page
+    /// has 1 000 timers at most.
+    pub async fn failed_timers(
+        &self,
+        plugin: Option<&str>,
+        from: Option<ByteBuf>,
+        count: u32,
+    ) -> Result<FailedTimerPage, CallError> {
+        let request = Request::FailedTimers {
+            plugin: plugin.map(str::to_owned),
+            from: from.unwrap_or_default(),
+            count,
+        };
+        match self.ask_about_timers(request, Plan::READ).await? {
+            Response::FailedTimers(page) => Ok(page),
+            _ => Err(failure::unexpected()),
+        }
+    }
+
+    /// Retries or drops failed timers, and returns their number. It does not wait for their handlers.
+    pub async fn change_timers(&self, change: TimerChange) -> Result<u64, CallError> {
+        let request = Request::ChangeTimers(change);
+        match self.ask_about_timers(request, Plan::CHANGE).await? {
+            Response::Reply(Reply::Integer(count)) => Ok(count.unsigned_abs()),
+            _ => Err(failure::unexpected()),
+        }
+    }
+
+    /// Checks the cluster version first, because an older node would close the connection without an answer.
+    async fn ask_about_timers(&self, request: Request, plan: Plan) -> Result<Response, CallError> {
+        let status = self.ask(Request::Status { all: false }, Plan::READ).await?;
+        let Response::Status(nodes) = status else {
+            return Err(failure::unexpected());
+        };
+        let mut engines = nodes.iter().filter_map(|node| node.engine.as_ref());
+        if !engines.any(|engine| engine.rules >= CLUSTER_VERSION) {
+            let message = "a node of this cluster runs an older hostd that does not keep failed timers: upgrade it first; \
+                           `hostctl status` shows the versions";
+            return Err(Failure::new(FailureCode::Unsupported, message).into());
+        }
+        self.ask(request, plan).await
+    }
+}

@@ -1,0 +1,58 @@
+//! Requests about failed timers.
+
+use hostd_machine::RULES_FAILED_TIMERS;
+use hostd_protocol::timers::TIMERS_MAX;
+use hostd_protocol::{CallError, Command, FailureCode, Response, TimerChange};
+use tokio::time::Instant;
+
+use super::{Service, TIMEOUT_MAX, failure};
+
+impl Service {
+    pub(super) async fn failed_timers(
+        &self,
+        plugin: Option<&str>,
+        from: &[u8],
+        count: u32,
+    ) -> Result<Response, CallError> {
+        let deadline = Instant::now() + TIMEOUT_MAX / 6;
+        self.replica.read_barrier(deadline).await?;
+        let view = self.views.latest();
+        let page = view.failed_timers(plugin, from, count as usize);
+        let page = page.map_err(|fault| {
+            tracing::error!(%fault, "the failed timers cannot be read");
+            failure(
+                FailureCode::Fault,
+                "this node cannot read its data; ask another one",
+            )
+        })?;
+        Ok(Response::FailedTimers(page?))
+    }
+
+    pub(super) async fn change_timers(
+        &self,
+        principal: &str,
+        change: TimerChange,
+    ) -> Result<Response, CallError> {
+        let deadline = Instant::now() + TIMEOUT_MAX / 6;
+        // An older node could not read the log entry.
+        if self.rules(deadline).await? < RULES_FAILED_TIMERS {
+            return Err(failure(
+                FailureCode::Unsupported,
+                "a node of this cluster runs an older hostd that does not keep failed timers: upgrade it first; \
+                 `hostctl status` shows the versions",
+            ));
+        }
+        if change
+            .ids
+            .as_ref()
+            .is_some_and(|ids| ids.len() > TIMERS_MAX)
+        {
+            let message = format!("at most {TIMERS_MAX} timers can be named at once");
+            return Err(failure(FailureCode::InvalidArgument, &message));
+        }
+        let principal = principal.to_owned();
+        let command = Command::Timers { principal, change };
+        let reply = self.replica.write(command, deadline).await??;
+        Ok(Response::Reply(reply))
+    }
+}

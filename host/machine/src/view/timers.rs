@@ -1,0 +1,89 @@
+//! Lists and counts failed timers.
+
+use std::collections::BTreeMap;
+
+use hostd_protocol::timers::TIMERS_MAX;
+use hostd_protocol::{FailedTimer, FailedTimerPage, Rejection, database};
+
+use super::View;
+use crate::{Fault, failed_timers};
+
+/// Bytes of ids after which a page ends.
+const PAGE_ID_BYTES: usize = 1 << 20;
+
+impl View {
+    /// The number of failed timers of each installed plugin. It reads no rows.
+    pub fn failed_timer_counts(&self) -> BTreeMap<String, u64> {
+        let counts = self.catalogue.installed().map(|installed| {
+            let databases = installed.databases.iter();
+            let count = databases.map(|one| self.failed.count(one.timers)).sum();
+            (installed.name.to_string(), count)
+        });
+        counts.collect()
+    }
+
+    /// Whether failed timers are still to be retried or dropped by [`hostd_protocol::Command::Work`].
+    pub fn sweeps_timers(&self) -> bool {
+        let exists = |number| self.catalogue.by_timers(number).is_some();
+        self.failed.next_to_sweep(exists).is_some()
+    }
+
+    /// At most `count` failed timers of a plugin, of one of its databases, or of all plugins. `from` is empty, or
+    /// [`FailedTimerPage::next`] of the page before.
+    ///
+    /// # Errors
+    /// When the state cannot be read.
+    pub fn failed_timers(
+        &self,
+        plugin: Option<&str>,
+        from: &[u8],
+        count: usize,
+    ) -> Result<Result<FailedTimerPage, Rejection>, Fault> {
+        let names = match self.names_by_number(plugin) {
+            Ok(names) => names,
+            Err(rejection) => return Ok(Err(rejection)),
+        };
+        let (first, first_id) = from.split_first_chunk().unwrap_or((&[0; 4], &[]));
+        let first = u32::from_be_bytes(*first);
+        let (mut page, mut id_bytes) = (FailedTimerPage::default(), 0);
+        for (&number, name) in names.range(first..) {
+            let from = if number == first { first_id } else { &[] };
+            for item in failed_timers::list(&self.layers, number, from)? {
+                let (id, failure) = item?;
+                if page.timers.len() == count.clamp(1, TIMERS_MAX) || id_bytes >= PAGE_ID_BYTES {
+                    page.next = Some([&number.to_be_bytes()[..], &id].concat().into());
+                    return Ok(Ok(page));
+                }
+                id_bytes += id.len();
+                page.timers.push(FailedTimer {
+                    plugin: name.clone(),
+                    id: id.into(),
+                    due: self.date(failure.due),
+                    failed: self.date(failure.time),
+                    attempts: failure.attempts,
+                    version: failure.version,
+                    code: failure.code,
+                    message: failure.message,
+                });
+            }
+        }
+        Ok(Ok(page))
+    }
+
+    /// The names of the databases that have failed timers, by the numbers of their timers.
+    fn names_by_number(&self, plugin: Option<&str>) -> Result<BTreeMap<u32, String>, Rejection> {
+        let plugins = match plugin {
+            Some(plugin) => vec![plugin],
+            None => self.catalogue.installed().map(|one| &*one.name).collect(),
+        };
+        let mut names = BTreeMap::new();
+        for plugin in plugins {
+            for (index, number) in self.catalogue.timer_numbers(plugin)? {
+                if self.failed.count(number) > 0 {
+                    names.insert(number, database::name(database::split(plugin).0, index));
+                }
+            }
+        }
+        Ok(names)
+    }
+}

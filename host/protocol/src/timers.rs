@@ -1,0 +1,204 @@
+//! Timers and jobs whose handlers have failed: what is known of them, how an operator changes them, and their names.
+
+use std::fmt::Write as _;
+
+use serde::{Deserialize, Serialize};
+use serde_bytes::ByteBuf;
+
+use crate::TimeNs;
+
+/// The first cluster version that keeps failed timers. Older nodes do not know the requests about them.
+pub const CLUSTER_VERSION: u32 = 12;
+
+/// Timers that one change can name, and that one page lists.
+pub const TIMERS_MAX: usize = 1_000;
+
+/// How the name of a job's timer begins.
+pub const JOB_PREFIX: &str = "job:";
+
+/// The SDK's id of a job's timer is this byte, the job's name, two zeros, its key and a token.
+const JOB_TAG: u8 = 5;
+const JOB_TOKEN_BYTES: usize = 16;
+
+/// A timer whose handler trapped or was rejected. It does not fire until it is retried.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FailedTimer {
+    /// The plugin's name, perhaps with a [database](crate::database).
+    pub plugin: String,
+    /// The id that the plugin gave it.
+    pub id: ByteBuf,
+    /// The date on which it was due.
+    pub due: TimeNs,
+    /// The date of the last attempt.
+    pub failed: TimeNs,
+    /// How often its handler has run.
+    pub attempts: u32,
+    /// The version of the plugin that ran last.
+    pub version: String,
+    /// The code of the rejection: one of hostd, or the plugin's own.
+    pub code: String,
+    /// The start of the rejection's message.
+    pub message: String,
+}
+
+/// Some failed timers, sorted by id within each database.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FailedTimerPage {
+    /// The timers.
+    pub timers: Vec<FailedTimer>,
+    /// Where the next page begins; `None` on the last one.
+    pub next: Option<ByteBuf>,
+}
+
+/// Retries or drops failed timers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TimerChange {
+    /// What happens to them.
+    pub action: TimerAction,
+    /// The plugin's name, perhaps with a [database](crate::database).
+    pub plugin: String,
+    /// At most [`TIMERS_MAX`] ids; in database 0 unless `plugin` names another. If one has not failed, nothing changes.
+    /// `None` means all that have failed so far, in all databases unless `plugin` names one. Many are changed in the
+    /// background.
+    pub ids: Option<Vec<ByteBuf>>,
+}
+
+/// What happens to a failed timer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TimerAction {
+    /// It fires again.
+    Retry,
+    /// It is removed, and its handler never runs.
+    Drop,
+}
+
+impl TimerChange {
+    /// Its verb, as `hostctl timer` has it.
+    pub fn verb(&self) -> &'static str {
+        match self.action {
+            TimerAction::Retry => "retry",
+            TimerAction::Drop => "drop",
+        }
+    }
+
+    /// Which timers it changes, for logs. It has no ids, because they may be keys.
+    pub fn subject(&self) -> String {
+        match &self.ids {
+            Some(ids) => format!("{} ({} by id)", self.plugin, ids.len()),
+            None => format!("{} --all", self.plugin),
+        }
+    }
+}
+
+impl FailedTimer {
+    /// Its name for people: `job:NAME:KEY` for a job, else as [`show_id`].
+    pub fn name(&self) -> String {
+        job_name(&self.id).unwrap_or_else(|| show_id(&self.id))
+    }
+}
+
+/// An id as a word that needs no quotes in a shell: special bytes are percent-encoded, and the empty id is `%`.
+pub fn show_id(id: &[u8]) -> String {
+    let text = escaped(id);
+    if text.is_empty() {
+        "%".into()
+    } else if let Some(rest) = text.strip_prefix('-') {
+        format!("%2D{rest}")
+    } else if let Some(rest) = text.strip_prefix(JOB_PREFIX) {
+        format!("job%3A{rest}")
+    } else {
+        text
+    }
+}
+
+/// The reverse of [`show_id`]. `None` if a `%` is not followed by two hexadecimal digits.
+pub fn parse_id(text: &str) -> Option<Vec<u8>> {
+    if text == "%" {
+        return Some(Vec::new());
+    }
+    let mut bytes = text.bytes();
+    let mut id = Vec::new();
+    while let Some(byte) = bytes.next() {
+        let mut digit = || char::from(bytes.next()?).to_digit(16);
+        id.push(match byte {
+            b'%' => u8::try_from(digit()? * 16 + digit()?).ok()?,
+            plain => plain,
+        });
+    }
+    Some(id)
+}
+
+fn escaped(bytes: &[u8]) -> String {
+    let mut text = String::new();
+    for &byte in bytes {
+        if byte.is_ascii_alphanumeric() || b"-_./:@+,".contains(&byte) {
+            text.push(char::from(byte));
+        } else {
+            write!(text, "%{byte:02X}").expect("writing to a string does not fail");
+        }
+    }
+    text
+}
+
+fn job_name(id: &[u8]) -> Option<String> {
+    let (row, _) = id
+        .strip_prefix(&[JOB_TAG])?
+        .split_last_chunk::<JOB_TOKEN_BYTES>()?;
+    let end = row.windows(2).position(|pair| pair == [0, 0])?;
+    let name = escaped(&row[..end]);
+    Some(match &row[end + 2..] {
+        [] => format!("{JOB_PREFIX}{name}"),
+        key => format!("{JOB_PREFIX}{name}:{}", job_key(key)),
+    })
+}
+
+/// An encoded key does not say its type. Texts and 64-bit numbers are recognised by their form.
+fn job_key(key: &[u8]) -> String {
+    let text = str::from_utf8(key).ok();
+    let texts = text.and_then(|text| text.strip_suffix("\0\0"));
+    let parts: Vec<&str> = texts.iter().flat_map(|all| all.split("\0\0")).collect();
+    let is_text = |part: &&str| !part.is_empty() && !part.contains(char::is_control);
+    if !parts.is_empty() && parts.iter().all(is_text) {
+        let shown = |part: &&str| escaped(part.as_bytes()).replace(',', "%2C");
+        return parts.iter().map(shown).collect::<Vec<_>>().join(",");
+    }
+    match <[u8; 8]>::try_from(key) {
+        // A signed number has its sign flipped.
+        Ok(number @ [0 | 0x80, ..]) => (u64::from_be_bytes(number) & (u64::MAX >> 1)).to_string(),
+        _ => escaped(key),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shown_id_can_be_pasted_back() {
+        let ids: [(&[u8], &str); 6] = [
+            (b"hold/7", "hold/7"),
+            (b"", "%"),
+            (b"50% off", "50%25%20off"),
+            (b"\x00\xff", "%00%FF"),
+            (b"--all", "%2D-all"),
+            (b"job:x", "job%3Ax"),
+        ];
+        for (id, text) in ids {
+            assert_eq!(show_id(id), text);
+            assert_eq!(parse_id(text).as_deref(), Some(id));
+        }
+        assert_eq!(parse_id("a%4"), None);
+        assert_eq!(parse_id("%+1"), None);
+    }
+
+    #[test]
+    fn a_job_is_shown_by_its_name_and_key() {
+        let name = |key: &[u8]| job_name(&[b"\x05expire\0\0", key, &[9; 16]].concat()).unwrap();
+        assert_eq!(name(b""), "job:expire");
+        assert_eq!(name(b"row a\0\0"), "job:expire:row%20a");
+        assert_eq!(name(b"a\0\0b,c\0\0"), "job:expire:a,b%2Cc");
+        assert_eq!(name(&65_536_u64.to_be_bytes()), "job:expire:65536");
+        assert_eq!(name(&[1, 2]), "job:expire:%01%02");
+        assert_eq!(job_name(b"\x05short"), None);
+    }
+}

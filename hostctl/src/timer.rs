@@ -1,0 +1,222 @@
+//! `hostctl timer`: shows, retries and drops timers and jobs whose handlers have failed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, SystemTime};
+
+use hostd_client::Client;
+use hostd_protocol::timers::{JOB_PREFIX, TIMERS_MAX, parse_id, show_id};
+use hostd_protocol::{
+    FailedTimer, Rejection, RejectionCode, TimeNs, TimerAction, TimerChange, database,
+};
+use serde_json::{Value, json};
+
+use crate::args::{Format, Global};
+use crate::exit::Exit;
+use crate::output::{Page, Table};
+use crate::{connect, output};
+
+const COLUMNS: [&str; 7] = [
+    "PLUGIN",
+    "TIMER",
+    "DUE",
+    "FAILED",
+    ">ATTEMPTS",
+    "VERSION",
+    "ERROR",
+];
+
+#[derive(Debug, clap::Subcommand)]
+#[command(after_help = "\
+Examples:
+  hostctl timer list
+  hostctl timer retry seats --all
+  hostctl timer drop seats hold/17 job:expire:42
+
+A timer fails if its handler panics, returns an error or exceeds a limit. The handler has no effect then, and the timer \
+is kept. It runs again when you retry it, or when its plugin is upgraded or rolled back. It is gone once the plugin sets \
+or cancels it.")]
+pub(crate) enum Command {
+    /// List failed timers and jobs
+    #[command(after_help = "\
+A job is shown as job:NAME:KEY. Special bytes are shown as %XX. `retry` and `drop` take these names.
+
+The JSON is an array, one object per timer: plugin timer id due failed attempts version code message.")]
+    List {
+        /// Only those of this plugin, or of one database, such as kv@3
+        plugin: Option<String>,
+        /// How many at most
+        #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
+        limit: u32,
+    },
+    /// Run failed timers again
+    Retry(Selection),
+    /// Remove failed timers, so that their handlers never run
+    Drop(Selection),
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Selection {
+    /// The plugin, as `timer list` shows it
+    plugin: String,
+    /// The timers, as `timer list` shows them
+    #[arg(value_name = "TIMER", required_unless_present = "all")]
+    timers: Vec<String>,
+    /// All failed timers of the plugin
+    #[arg(long, conflicts_with = "timers")]
+    all: bool,
+}
+
+pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
+    let client = connect::one_shot(global).await?;
+    let done = match command {
+        Command::List { plugin, limit } => list(global, &client, plugin.as_deref(), limit).await,
+        Command::Retry(selection) => change(global, &client, TimerAction::Retry, selection).await,
+        Command::Drop(selection) => change(global, &client, TimerAction::Drop, selection).await,
+    };
+    client.close().await;
+    done
+}
+
+/// A line for each plugin that has failed timers, with the next command.
+pub(crate) fn warnings(counts: &BTreeMap<String, u64>) -> impl Iterator<Item = String> {
+    let failing = counts.iter().filter(|(_, count)| **count > 0);
+    failing.map(|(plugin, count)| format!("the plugin {plugin} has {}", warning(plugin, *count)))
+}
+
+/// The number of a plugin's failed timers, with the next command.
+pub(crate) fn warning(plugin: &str, count: u64) -> String {
+    format!("{}; see `hostctl timer list {plugin}`", counted(count))
+}
+
+fn counted(count: u64) -> String {
+    let plural = if count == 1 { "" } else { "s" };
+    format!("{count} failed timer{plural}")
+}
+
+async fn list(
+    global: &Global,
+    client: &Client,
+    plugin: Option<&str>,
+    limit: u32,
+) -> Result<(), Exit> {
+    let (mut timers, mut next) = (Vec::new(), None);
+    loop {
+        let left = limit - timers.len() as u32;
+        let page = client.failed_timers(plugin, next, left).await?;
+        timers.extend(page.timers);
+        next = page.next;
+        if next.is_none() || timers.len() >= limit as usize {
+            break;
+        }
+    }
+    match global.output {
+        Format::Json => output::json(&timers.iter().map(object).collect::<Vec<_>>())?,
+        Format::Text if timers.is_empty() => output::note("no timer has failed"),
+        Format::Text => {
+            // A name that is cut off could not be pasted back.
+            let mut page = Page::default();
+            page.whole_table(&Table::new(&COLUMNS, timers.iter().map(row).collect()));
+            page.print()?;
+        }
+    }
+    if next.is_some() {
+        output::note(&format!("these are the first {limit}; --limit shows more"));
+    }
+    Ok(())
+}
+
+fn row(timer: &FailedTimer) -> Vec<String> {
+    vec![
+        timer.plugin.clone(),
+        timer.name(),
+        date(timer.due),
+        date(timer.failed),
+        timer.attempts.to_string(),
+        timer.version.clone(),
+        format!("{}: {}", timer.code, timer.message),
+    ]
+}
+
+fn object(timer: &FailedTimer) -> Value {
+    json!({
+        "plugin": timer.plugin,
+        "timer": timer.name(),
+        "id": show_id(&timer.id),
+        "due": date(timer.due),
+        "failed": date(timer.failed),
+        "attempts": timer.attempts,
+        "version": timer.version,
+        "code": timer.code,
+        "message": timer.message,
+    })
+}
+
+fn date(time: TimeNs) -> String {
+    let time = SystemTime::UNIX_EPOCH + Duration::from_nanos(time);
+    humantime::format_rfc3339_seconds(time).to_string()
+}
+
+async fn change(
+    global: &Global,
+    client: &Client,
+    action: TimerAction,
+    selection: Selection,
+) -> Result<(), Exit> {
+    let plugin = selection.plugin;
+    let ids = if selection.all {
+        None
+    } else {
+        let ids = ids(client, &plugin, &selection.timers).await?;
+        Some(ids.into_iter().map(Into::into).collect())
+    };
+    let change = TimerChange {
+        action,
+        plugin: plugin.clone(),
+        ids,
+    };
+    let count = client.change_timers(change).await?;
+    match (global.output, action) {
+        (Format::Json, _) => output::json(&json!({"plugin": plugin, "timers": count}))?,
+        (Format::Text, _) if count == 0 => output::line(&format!("{plugin} has no failed timers"))?,
+        (Format::Text, TimerAction::Drop) => output::line(&format!("dropped {}", counted(count)))?,
+        (Format::Text, TimerAction::Retry) => output::line(&format!(
+            "retrying {}; `hostctl timer list {plugin}` shows those that fail again",
+            counted(count)
+        ))?,
+    }
+    Ok(())
+}
+
+/// The ids of timers by their names.
+async fn ids(client: &Client, plugin: &str, names: &[String]) -> Result<Vec<Vec<u8>>, Exit> {
+    let (mut ids, mut jobs) = (Vec::new(), BTreeSet::new());
+    for name in names {
+        if name.starts_with(JOB_PREFIX) {
+            jobs.insert(name.clone());
+        } else {
+            let invalid = || Exit::invalid(format!("{name} is no timer's name: write % as %25"));
+            ids.push(parse_id(name).ok_or_else(invalid)?);
+        }
+    }
+    // The id of a job's timer has a random token, which its name leaves out.
+    let (name, number) = database::split(plugin);
+    let database = database::name(name, number.unwrap_or(0));
+    let mut next = None;
+    while !jobs.is_empty() {
+        let page = client.failed_timers(Some(plugin), next, TIMERS_MAX as u32);
+        let page = page.await?;
+        for timer in page.timers {
+            if timer.plugin == database && jobs.remove(&timer.name()) {
+                ids.push(timer.id.into_vec());
+            }
+        }
+        next = page.next;
+        if let (None, Some(job)) = (&next, jobs.first()) {
+            let message =
+                format!("'{plugin}' has no failed timer {job}; see `hostctl timer list {name}`");
+            let rejection = Rejection::new(RejectionCode::NotFound, message);
+            return Err(Exit::Call(rejection.into()));
+        }
+    }
+    Ok(ids)
+}
