@@ -26,6 +26,7 @@ tests:
       - { series: 'hostd_command_calls_total{job="hostd", instance="a", plugin="kv", command="set"}', values: "0+600x600" }
       - { series: 'hostd_command_rejections_total{job="hostd", instance="a", plugin="kv", command="set", code="rejected"}', values: "0+300x600" }
       - { series: 'hostd_plugin_traps_total{job="hostd", instance="a", plugin="kv"}', values: "7x600" }
+      - { series: 'hostd_plugin_failed_timers{job="hostd", instance="a", plugin="kv"}', values: "0x600" }
     promql_expr_test:
       - expr: ALERTS
         eval_time: 10h
@@ -81,6 +82,7 @@ tests:
       - { series: 'hostd_command_calls_total{job="hostd", instance="a", plugin="kv", command="set"}', values: "0+600x1500" }
       - { series: 'hostd_command_rejections_total{job="hostd", instance="a", plugin="kv", command="set", code="timeout"}', values: "0+12x1500" }
       - { series: 'hostd_plugin_traps_total{job="hostd", instance="a", plugin="kv"}', values: "0+1x1500" }
+      - { series: 'hostd_plugin_failed_timers{job="hostd", instance="a", plugin="kv"}', values: "2x1500" }
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 25h
@@ -95,4 +97,5 @@ tests:
           - { labels: '{alertname="HostdSlowDisk"}', value: 1 }
           - { labels: '{alertname="HostdCallsFail"}', value: 1 }
           - { labels: '{alertname="HostdPluginTraps"}', value: 1 }
+          - { labels: '{alertname="HostdTimersFailed"}', value: 1 }
           - { labels: '{alertname="HostdMixedVersions"}', value: 1 }

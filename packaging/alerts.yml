@@ -130,6 +130,15 @@ groups:
           summary: Commands of the plugin {{ $labels.plugin }} crash on {{ $labels.instance }}
           description: Only these calls fail. Tell the plugin's author, or roll the plugin back.
 
+      - alert: HostdTimersFailed
+        expr: max by (job, plugin) (hostd_plugin_failed_timers{job="hostd"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Timers or jobs of the plugin {{ $labels.plugin }} have failed
+          description: Their work waits until they are retried. See hostctl timer list {{ $labels.plugin }}.
+
       - alert: HostdMixedVersions
         expr: count by (job) (count by (job, server_version) (hostd_server_version{job="hostd"})) > 1
         for: 1d

@@ -11,6 +11,9 @@ use crate::{Access, ReadWrite, Time};
 ///
 /// Timers are state: they survive restarts, and a command that is rejected sets none. Waiting costs nothing: when the
 /// timer is due, the cluster logs one entry, and every replica calls the method with `#[wake]`.
+///
+/// If that method fails, the host keeps the timer as failed, and [`Timer::due`] is `None`. It runs again when an
+/// operator retries it or another version of the plugin takes over, unless it was set or cancelled meanwhile.
 #[derive(Clone, Debug)]
 pub struct Timer<'ctx, Id, A = ReadWrite> {
     id: Id,

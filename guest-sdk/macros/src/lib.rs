@@ -156,8 +156,9 @@ pub fn wake(_: TokenStream, item: TokenStream) -> TokenStream {
 /// continue after restarts and upgrades, and under a new leader. Their timers never reach the method with
 /// [`macro@wake`], unless the plugin is replaced by a version without any `#[step]`.
 ///
-/// If a step returns an error, panics or runs out of fuel, it has no effect and is not repeated. The job's status is
-/// then `JobStatus::Failed`, with the state that this step got, until a command starts or cancels the job.
+/// If a step returns an error, panics or runs out of fuel, it has no effect. The job's status is then
+/// `JobStatus::Failed`, with the state that this step got, until a command starts or cancels the job. The step also runs
+/// again after `hostctl timer retry`, and when another version of the plugin takes over.
 #[proc_macro_attribute]
 pub fn step(_: TokenStream, item: TokenStream) -> TokenStream {
     misplaced("step", item)

@@ -1,7 +1,7 @@
 //! Work in steps. A job is a row with its state, and a timer for its next step.
 //!
-//! The host removes a timer before its handler runs, and drops all writes of a handler that fails. So a row without a
-//! timer is a job that has failed.
+//! The host removes a timer before its handler runs, and drops all writes of a handler that fails. A failed timer has
+//! no time. So a row whose timer is not due at any time is a job that has failed.
 //!
 //! The timer's id is the row's key and a random token, which is also in the row. So no id is reserved: a timer of the
 //! plugin is never taken for a step, also if a client chooses its id.
@@ -74,7 +74,8 @@ pub enum JobStatus<S> {
     /// Its next step gets this state.
     Running(S),
     /// The step that got this state had no effect: it returned an error, panicked or exceeded a limit such as fuel. The
-    /// node's log has the reason. The job stays so until it is started again or cancelled.
+    /// reason is in `hostctl timer list`. The job stays so until it is started again, cancelled or retried. An upgrade or a
+    /// rollback retries it.
     Failed(S),
 }
 

@@ -26,6 +26,7 @@ mod clock_and_chance;
 mod databases;
 mod develop;
 mod disk_full;
+mod failed_timers;
 mod features;
 mod formation;
 mod history;

@@ -167,6 +167,7 @@ const LATER: &[&dyn Fault] = &[
     &operations::LargeWrite,
     &faults::GarbledBlocks,
     &operations::SessionLimits,
+    &operations::FailedTimer,
 ];
 
 /// The events of each later kind are numbered from a multiple of this.

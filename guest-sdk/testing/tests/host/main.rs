@@ -82,13 +82,17 @@ fn timers_fire_when_they_are_due_and_not_before() {
 }
 
 #[test]
-fn a_handler_that_fails_loses_its_writes_and_its_timer() {
+fn a_handler_that_fails_loses_its_writes_and_can_be_retried() {
     for id in ["panic", "reject"] {
         let mut host = hostile();
         host.call("timer", &[id, "1"]).unwrap();
         host.call("timer", &["good", "2"]).unwrap();
         assert_eq!(host.advance(SECOND), 2, "{id}");
         assert_eq!(host.call("woken", &[]), Ok(Reply::Integer(1)), "{id}");
+        assert_eq!(host.failed_timers()[0].name(), id);
+        assert_eq!(host.retry_timers(), 1, "{id}");
+        assert_eq!(host.advance(SECOND), 1, "{id}");
+        assert_eq!(host.failed_timers()[0].attempts, 2, "{id}");
     }
 }
 

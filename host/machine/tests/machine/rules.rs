@@ -281,7 +281,7 @@ fn scans_see_all_layers_in_order() {
 }
 
 #[test]
-fn timers_fire_bounded_at_a_time_and_a_failing_handler_loses_its_timer() {
+fn timers_fire_bounded_at_a_time_and_a_failed_one_is_not_due_again() {
     let mut rig = rig_with(Limits {
         timers_per_wake: 10,
         ..Limits::default()

@@ -3,6 +3,7 @@
 mod checkpoint;
 mod demote;
 mod dry_run;
+mod failed_timer;
 mod free_space;
 mod hostd_upgrade;
 mod join;
@@ -30,6 +31,7 @@ mod verify;
 
 pub(crate) use checkpoint::Checkpoint;
 pub(crate) use dry_run::DryRun;
+pub(crate) use failed_timer::FailedTimer;
 pub(crate) use free_space::FreeSpace;
 pub(crate) use hostd_upgrade::{HostdUpgrade, begins_old};
 pub(crate) use large_write::LargeWrite;

@@ -3,6 +3,7 @@
 mod cluster;
 
 mod databases;
+mod failed_timers;
 mod migrations;
 mod quotas;
 mod time;
