@@ -1778,7 +1778,7 @@ pub trait Guest {
         arguments: _rt::Vec<_rt::Vec<u8>>,
     ) -> Result<Reply, Rejection>;
     /// Handles a timer of this plugin that is due. Atomic, as `apply` is. The host removes the timer before this
-    /// call; the plugin can set it again. A rejection or a trap drops the writes, but does not bring the timer back.
+    /// call; the plugin can set it again. A rejection or a trap drops the writes, and the timer is kept as failed.
     #[allow(async_fn_in_trait)]
     fn wake(id: _rt::Vec<u8>) -> Result<(), Rejection>;
     /// Converts a copy of an older version's state to this version's layout. `from-version` is the older state

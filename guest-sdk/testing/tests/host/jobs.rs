@@ -76,6 +76,22 @@ fn a_step_that_fails_has_no_effect_and_its_job_can_continue() {
 }
 
 #[test]
+fn a_failed_job_is_listed_by_its_key_and_continues_when_it_is_retried() {
+    let mut host = poll();
+    host.call("start", &["a", "4"]).unwrap();
+    host.call("fail", &["panic"]).unwrap();
+    assert_eq!(host.advance(SECOND), 1);
+    let name = host.failed_timers()[0].name();
+    assert!(name.starts_with("job:") && name.ends_with(":a"), "{name}");
+
+    host.call("fail", &["never"]).unwrap();
+    assert_eq!(host.retry_timers(), 1);
+    assert_eq!(status(&mut host, "a"), "Running(4) 0");
+    host.advance(SECOND);
+    assert_eq!(status(&mut host, "a"), "Idle 10");
+}
+
+#[test]
 fn timers_of_the_plugin_are_not_taken_for_steps() {
     let mut host = poll();
     host.call("start-ticks", &["3"]).unwrap();

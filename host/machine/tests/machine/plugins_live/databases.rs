@@ -52,6 +52,35 @@ fn wake_later(cluster: &mut Cluster) {
 }
 
 #[test]
+fn a_failed_timer_moves_with_its_database_and_ends_when_that_is_cleared() {
+    let limits = Limits {
+        keys_max: 1,
+        ..Limits::default()
+    };
+    let mut cluster = Cluster::with_limits(vec![tenants()], limits);
+    cluster.call("tenants@2.sign only").unwrap();
+    cluster.call("tenants@2.remind").unwrap();
+    // The handler exceeds the quota.
+    while let Some(due) = cluster.rig.machine.views().latest().next_timer() {
+        cluster.time = due;
+        cluster.one(Command::Wake).unwrap();
+    }
+    let failed = |cluster: &Cluster| -> Vec<String> {
+        let view = cluster.rig.machine.views().latest();
+        let page = view
+            .failed_timers(Some("tenants"), &[], 9)
+            .unwrap()
+            .unwrap();
+        page.timers.into_iter().map(|timer| timer.plugin).collect()
+    };
+    assert_eq!(failed(&cluster), ["tenants@2"]);
+    cluster.call("tenants.swap 1 2").unwrap();
+    assert_eq!(failed(&cluster), ["tenants@1"]);
+    cluster.call("tenants@1.clear").unwrap();
+    assert!(failed(&cluster).is_empty());
+}
+
+#[test]
 fn a_plugin_learns_who_calls_and_in_which_database() {
     let mut cluster = Cluster::new(vec![tenants()]);
     let query = Query {
