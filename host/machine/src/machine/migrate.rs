@@ -131,6 +131,7 @@ impl Machine {
             self.sweep_some(moment)?;
             self.drop_some(moment)?;
         }
+        self.sweep_timers(moment)?;
         Ok(Ok(Reply::Ok))
     }
 

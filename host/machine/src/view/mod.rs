@@ -7,6 +7,7 @@
 //! | `plugins` | `hostctl plugin list` |
 //! | `present` | the keys that watchers begin with |
 //! | `rows` | join tokens, uploads, versions of keys |
+//! | `timers` | failed timers |
 //!
 //! It must not know: the machine, and where entries come from.
 
@@ -14,6 +15,7 @@ mod plugins;
 mod present;
 mod query;
 mod rows;
+mod timers;
 
 use std::fmt;
 use std::sync::Arc;
@@ -33,6 +35,7 @@ pub use query::{Budget, Query, QueryTime};
 
 use crate::catalogue::Catalogue;
 use crate::dates::Dates;
+use crate::failed_timers::Groups;
 use crate::indexes::Indexes;
 use crate::migrations::Migrations;
 use crate::policy::{self, Action};
@@ -52,6 +55,7 @@ pub struct View {
     time: TimeNs,
     dates: Dates,
     next_timer: Option<TimeNs>,
+    failed: Groups,
     layers: Layers,
     catalogue: Arc<Catalogue>,
     limits: Arc<Limits>,
@@ -119,6 +123,7 @@ impl View {
             time: running.time + ahead,
             dates: *dates,
             next_timer: state.next_timer,
+            failed: state.failed.clone(),
             layers: state.layers.snapshot(),
             catalogue: Arc::clone(&state.catalogue),
             limits: Arc::clone(&state.limits),
@@ -262,7 +267,7 @@ impl View {
 
     /// Whether there is work for [`hostd_protocol::Command::Work`].
     pub fn has_work(&self) -> bool {
-        self.dropping || !self.migrations.is_empty()
+        self.dropping || !self.migrations.is_empty() || self.sweeps_timers()
     }
 
     /// Every plugin with its versions, sorted by name.
