@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::redis::{Blocking, Keys, Options, RedisReply, ScanFallback};
+
 /// Everything that hostd knows about a plugin's commands and data.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -58,6 +60,9 @@ pub struct Command {
     pub reply: Type,
     /// The plugin's own codes with which it is known to reject calls.
     pub rejections: Vec<String>,
+    /// Its options, if it parses them itself and `keys` or `blocks` refer to them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub options: Option<Options>,
     /// Where its keys are, if [`Argument::key`] cannot say it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub keys: Vec<Keys>,
@@ -67,6 +72,9 @@ pub struct Command {
     /// On what it blocks, if it does.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub blocks: Option<Blocking>,
+    /// How to read its reply in steps, if that can be too large for one call.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub scan: Option<ScanFallback>,
 }
 
 /// An argument of a command.
@@ -107,27 +115,6 @@ pub enum Kind {
     /// This keyword alone, at most once.
     Flag(String),
 }
-
-/// Where keys stand among the arguments of a call.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Keys {
-    /// The command can reach any key.
-    Any,
-}
-
-/// The Redis type of a reply.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum RedisReply {
-    /// A set.
-    Set,
-}
-
-/// On what a command blocks.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Blocking {}
 
 /// A table.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

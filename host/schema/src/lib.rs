@@ -8,8 +8,12 @@
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
 mod document;
+mod redis;
 
 pub use document::{
-    Argument, Blocking, Command, Conversion, Field, Index, Job, Keys, Kind, RedisReply, Schema,
-    Table, Topic, Type, Variant,
+    Argument, Command, Conversion, Field, Index, Job, Kind, Schema, Table, Topic, Type, Variant,
+};
+pub use redis::{
+    BlockedCall, Blocking, CallKeys, KeyRange, Keys, Latest, Locator, Options, Queue, RedisReply,
+    ReplyShape, ScanFallback, ScanItems, Source, Timeout, WaitQueue,
 };
