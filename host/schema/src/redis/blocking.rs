@@ -76,7 +76,7 @@ pub enum Queue {
     Group(Locator),
 }
 
-/// Which key served a call that blocked. The next client in its queue is woken; if it is unknown, that of every key.
+/// Which key served a call that blocked. Its other keys may still have something, so their next clients are woken.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Source {

@@ -53,7 +53,7 @@ impl Default for KeyRange {
 /// The keys of one call.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CallKeys<'a> {
-    /// The arguments that are keys.
+    /// The arguments that are keys. Access rules take a call without any for one that reaches all keys.
     pub named: Vec<&'a [u8]>,
     /// Whether the call may reach other keys too. That includes a call that does not fit the declaration: the plugin
     /// may read it differently, and access rules must not miss a key.
