@@ -89,7 +89,10 @@ impl Hashes {
     /// of more than 64 bytes.
     ///
     /// Cost grows with the number of fields, and the length of their values.
-    #[read(example = "hgetall user:1")]
+    #[read(
+        example = "hgetall user:1",
+        schema = r#""scan": {"call": "hscan {argument} {cursor} COUNT {count}", "items": "map"}"#
+    )]
     fn hgetall(view: &View, key: Key) -> Result<Map<Vec<u8>, Vec<u8>>> {
         let hash = Elements::find(view, &key, Kind::Hash)?;
         Ok(Map(hash.map_or_else(Vec::new, |hash| hash.fields(view))))
@@ -98,7 +101,10 @@ impl Hashes {
     /// All fields of a hash, in the order of HGETALL.
     ///
     /// Cost grows with the number of fields.
-    #[read(example = "hkeys user:1")]
+    #[read(
+        example = "hkeys user:1",
+        schema = r#""scan": {"call": "hscan {argument} {cursor} COUNT {count}", "items": "fields"}"#
+    )]
     fn hkeys(view: &View, key: Key) -> Result<Vec<Vec<u8>>> {
         Ok(match Elements::find(view, &key, Kind::Hash)? {
             None => Vec::new(),
@@ -115,7 +121,10 @@ impl Hashes {
     /// The values of all fields of a hash, in the order of HKEYS.
     ///
     /// Cost grows with the number of fields, and the length of their values.
-    #[read(example = "hvals user:1")]
+    #[read(
+        example = "hvals user:1",
+        schema = r#""scan": {"call": "hscan {argument} {cursor} COUNT {count}", "items": "values"}"#
+    )]
     fn hvals(view: &View, key: Key) -> Result<Vec<Vec<u8>>> {
         let mut values = Vec::new();
         match Elements::find(view, &key, Kind::Hash)? {
@@ -224,7 +233,8 @@ impl Hashes {
     /// Cost grows with the count, and not with the number of fields, unless a large part of them is drawn.
     #[write(
         example = "hrandfield user:1",
-        example = "hrandfield user:1 2 WITHVALUES"
+        example = "hrandfield user:1 2 WITHVALUES",
+        schema = r#""redis_reply": {"if_arguments": 3, "then": "pairs"}"#
     )]
     fn hrandfield(
         ctx: &Context,

@@ -71,7 +71,11 @@ impl Lists {
     /// With a count it removes up to so many elements from the left end, and replies with all of them.
     ///
     /// Cost grows with the removed elements, not with the list.
-    #[write(example = "lpop jobs", example = "lpop jobs 10")]
+    #[write(
+        example = "lpop jobs",
+        example = "lpop jobs 10",
+        schema = r#""redis_reply": {"if_arguments": 2, "then": "nullable_array"}"#
+    )]
     fn lpop(ctx: &Context, key: Key, count: Option<Integer>) -> Result<Reply> {
         pop(ctx, key, End::Left, count)
     }
@@ -82,7 +86,11 @@ impl Lists {
     /// first.
     ///
     /// Cost grows with the removed elements, not with the list.
-    #[write(example = "rpop jobs", example = "rpop jobs 10")]
+    #[write(
+        example = "rpop jobs",
+        example = "rpop jobs 10",
+        schema = r#""redis_reply": {"if_arguments": 2, "then": "nullable_array"}"#
+    )]
     fn rpop(ctx: &Context, key: Key, count: Option<Integer>) -> Result<Reply> {
         pop(ctx, key, End::Right, count)
     }

@@ -46,7 +46,10 @@ impl Queues {
     /// exists. The number of keys varies, so access rules take this command for one that uses all keys.
     ///
     /// Cost grows with the number of keys and with the removed elements.
-    #[write(example = "lmpop 2 urgent jobs LEFT COUNT 10")]
+    #[write(
+        example = "lmpop 2 urgent jobs LEFT COUNT 10",
+        schema = r#""keys": [{"numkeys": 0}], "redis_reply": "nullable_array""#
+    )]
     fn lmpop(
         ctx: &Context,
         numkeys: Integer,
@@ -63,7 +66,13 @@ impl Queues {
     /// with nil after that time. Only Redis clients wait; others get nil at once. Access rules take the time for a key.
     ///
     /// Cost grows with the number of keys and with the element.
-    #[write(example = "blpop urgent jobs 5")]
+    #[write(
+        example = "blpop urgent jobs 5",
+        schema = r#""keys": [{"range": {"last": -2}}],
+            "redis_reply": "nullable_array",
+            "blocks": {"timeout": {"seconds": -1}, "queue": {"shared": "list"},
+                "source": "reply", "ignores": ["WRONGTYPE"]}"#
+    )]
     fn blpop(ctx: &Context, keys: Vec<Key>) -> Result<Option<(Vec<u8>, Vec<u8>)>> {
         pop_one(ctx, "blpop", keys, End::Left)
     }
@@ -71,7 +80,13 @@ impl Queues {
     /// Removes the last element from the first of several lists that exists, and waits for one if there is none.
     ///
     /// Arguments, reply and cost are as with BLPOP.
-    #[write(example = "brpop urgent jobs 5")]
+    #[write(
+        example = "brpop urgent jobs 5",
+        schema = r#""keys": [{"range": {"last": -2}}],
+            "redis_reply": "nullable_array",
+            "blocks": {"timeout": {"seconds": -1}, "queue": {"shared": "list"},
+                "source": "reply", "ignores": ["WRONGTYPE"]}"#
+    )]
     fn brpop(ctx: &Context, keys: Vec<Key>) -> Result<Option<(Vec<u8>, Vec<u8>)>> {
         pop_one(ctx, "brpop", keys, End::Right)
     }
@@ -81,7 +96,11 @@ impl Queues {
     /// The timeout is in seconds; 0 waits forever. Only Redis clients wait; others get nil at once.
     ///
     /// Same cost as LMOVE.
-    #[write(example = "blmove jobs running LEFT RIGHT 5")]
+    #[write(
+        example = "blmove jobs running LEFT RIGHT 5",
+        schema = r#""blocks": {"timeout": {"seconds": -1}, "keys": [{"at": 0}],
+                "queue": {"shared": "list"}, "source": "first_key"}"#
+    )]
     fn blmove(
         ctx: &Context,
         source: Key,
@@ -100,7 +119,11 @@ impl Queues {
     /// The timeout is in seconds; 0 waits forever. Only Redis clients wait; others get nil at once.
     ///
     /// Same cost as LMOVE.
-    #[write(example = "brpoplpush jobs running 5")]
+    #[write(
+        example = "brpoplpush jobs running 5",
+        schema = r#""blocks": {"timeout": {"seconds": -1}, "keys": [{"at": 0}],
+                "queue": {"shared": "list"}, "source": "first_key"}"#
+    )]
     fn brpoplpush(
         ctx: &Context,
         source: Key,
@@ -115,7 +138,13 @@ impl Queues {
     ///
     /// The timeout is in seconds; 0 waits forever. Only Redis clients wait; others get nil at once. The other arguments,
     /// access rules and cost are as with LMPOP.
-    #[write(example = "blmpop 5 2 urgent jobs LEFT COUNT 10")]
+    #[write(
+        example = "blmpop 5 2 urgent jobs LEFT COUNT 10",
+        schema = r#""keys": [{"numkeys": 1}],
+            "redis_reply": "nullable_array",
+            "blocks": {"timeout": {"seconds": 0}, "queue": {"shared": "list"},
+                "source": "reply", "ignores": ["WRONGTYPE"]}"#
+    )]
     fn blmpop(
         ctx: &Context,
         timeout: Vec<u8>,

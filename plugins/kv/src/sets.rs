@@ -50,7 +50,11 @@ impl Sets {
     /// All members of a set, in no particular order. A few whole numbers are sorted.
     ///
     /// Cost grows with the number of members.
-    #[read(example = "smembers tags")]
+    #[read(
+        example = "smembers tags",
+        schema = r#""redis_reply": "set",
+            "scan": {"call": "sscan {argument} {cursor} COUNT {count}"}"#
+    )]
     fn smembers(view: &View, key: Key) -> Result<Vec<Vec<u8>>> {
         let set = Elements::find(view, &key, Kind::Set)?;
         Ok(set.map_or_else(Vec::new, |set| set.set_members(view)))
@@ -92,7 +96,11 @@ impl Sets {
     /// so many members, or of all if there are fewer.
     ///
     /// Cost grows with the count, and not with the number of members, unless a large part of them is drawn.
-    #[write(example = "spop tags", example = "spop tags 2")]
+    #[write(
+        example = "spop tags",
+        example = "spop tags 2",
+        schema = r#""redis_reply": {"if_arguments": 2, "then": "set"}"#
+    )]
     fn spop(ctx: &Context, key: Key, count: Option<Vec<u8>>) -> Result<Reply> {
         let is_one = count.is_none();
         let wanted = count.map_or(Ok(1), u64::parse);

@@ -28,7 +28,9 @@ impl Sorting {
     #[write(
         example = "sort numbers DESC",
         example = "sort users BY age_* GET # GET name_* LIMIT 0 10",
-        example = "sort names ALPHA STORE sorted"
+        example = "sort names ALPHA STORE sorted",
+        schema = r#""options": {"from": 1, "values": {"BY": 1, "GET": 1, "LIMIT": 2, "STORE": 1}},
+            "keys": [{"at": 0}, {"keyword": ["STORE"]}, {"patterns": ["BY", "GET"]}]"#
     )]
     fn sort(ctx: &Context, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         let (key, mut options) = Options::parse(arguments, true)?;
@@ -47,7 +49,12 @@ impl Sorting {
     /// Sorts as SORT does, without STORE, so that it can run where nothing may be written.
     ///
     /// Same cost as SORT.
-    #[read(name = "sort_ro", example = "sort_ro numbers DESC")]
+    #[read(
+        name = "sort_ro",
+        example = "sort_ro numbers DESC",
+        schema = r#""options": {"from": 1, "values": {"BY": 1, "GET": 1, "LIMIT": 2}},
+            "keys": [{"at": 0}, {"patterns": ["BY", "GET"]}]"#
+    )]
     fn sort_ro(view: &View, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         let (key, options) = Options::parse(arguments, false)?;
         Ok(reply(sorted(view, &key, &options)?))

@@ -25,13 +25,20 @@ impl Functions {
     /// as with EVAL. Variables of the library keep no values from one call to the next.
     ///
     /// Cost grows with the length of the library and with what the function does.
-    #[write(example = "fcall greet 1 visitors Ada")]
+    #[write(
+        example = "fcall greet 1 visitors Ada",
+        schema = r#""keys": [{"numkeys": 1}, "any"], "redis_reply": "status""#
+    )]
     fn fcall(ctx: &Context, function: String, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         call(Caller::Writer(ctx), ctx, &function, arguments)
     }
 
     /// Calls a function that has the flag no-writes, as FCALL does.
-    #[read(name = "fcall_ro", example = "fcall_ro count 1 visitors")]
+    #[read(
+        name = "fcall_ro",
+        example = "fcall_ro count 1 visitors",
+        schema = r#""keys": [{"numkeys": 1}, "any"], "redis_reply": "status""#
+    )]
     fn fcall_ro(view: &View, function: String, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         call(Caller::Reader(view), view, &function, arguments)
     }

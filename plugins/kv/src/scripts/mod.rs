@@ -37,7 +37,8 @@ impl Scripts {
     /// Cost grows with the length of the script and with what it does.
     #[write(
         example = "eval 'return redis.call(\"incrby\", KEYS[1], ARGV[1])' 1 visits 5",
-        example = "eval 'return {KEYS[1], ARGV[1]}' 1 key argument"
+        example = "eval 'return {KEYS[1], ARGV[1]}' 1 key argument",
+        schema = r#""keys": [{"numkeys": 1}, "any"], "redis_reply": "status""#
     )]
     fn eval(ctx: &Context, script: Vec<u8>, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         let input = Input::new(arguments)?;
@@ -51,7 +52,8 @@ impl Scripts {
     /// Runs a script that only reads, as EVAL does. The script is not kept.
     #[read(
         name = "eval_ro",
-        example = "eval_ro 'return redis.call(\"get\", KEYS[1])' 1 greeting"
+        example = "eval_ro 'return redis.call(\"get\", KEYS[1])' 1 greeting",
+        schema = r#""keys": [{"numkeys": 1}, "any"], "redis_reply": "status""#
     )]
     fn eval_ro(view: &View, script: Vec<u8>, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         let input = Input::new(arguments)?;
@@ -65,7 +67,10 @@ impl Scripts {
     /// Runs a kept script by the SHA-1 of its text, as EVAL does.
     ///
     /// Scripts are kept by EVAL and SCRIPT LOAD. Refused with NOSCRIPT if there is no such script.
-    #[write(example = "evalsha 1b936e3fe509bcbc9cd0664897bbe8fd0cac101b 0")]
+    #[write(
+        example = "evalsha 1b936e3fe509bcbc9cd0664897bbe8fd0cac101b 0",
+        schema = r#""keys": [{"numkeys": 1}, "any"], "redis_reply": "status""#
+    )]
     fn evalsha(ctx: &Context, sha1: Vec<u8>, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         let input = Input::new(arguments)?;
         run(
@@ -78,7 +83,8 @@ impl Scripts {
     /// Runs a kept script that only reads, as EVAL_RO does.
     #[read(
         name = "evalsha_ro",
-        example = "evalsha_ro 1b936e3fe509bcbc9cd0664897bbe8fd0cac101b 0"
+        example = "evalsha_ro 1b936e3fe509bcbc9cd0664897bbe8fd0cac101b 0",
+        schema = r#""keys": [{"numkeys": 1}, "any"], "redis_reply": "status""#
     )]
     fn evalsha_ro(view: &View, sha1: Vec<u8>, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         let input = Input::new(arguments)?;

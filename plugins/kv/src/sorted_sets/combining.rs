@@ -23,7 +23,10 @@ impl Combining {
     /// Members of sets have the score 1. The command needs the right to all keys.
     ///
     /// Cost grows with the number of members of all keys.
-    #[read(example = "zunion 2 monday tuesday WEIGHTS 1 2 WITHSCORES")]
+    #[read(
+        example = "zunion 2 monday tuesday WEIGHTS 1 2 WITHSCORES",
+        schema = r#""keys": [{"numkeys": 0}], "redis_reply": "scored_members""#
+    )]
     fn zunion(view: &View, numkeys: i64, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         combined(view, "zunion", Operation::Union, numkeys, arguments)
     }
@@ -33,7 +36,10 @@ impl Combining {
     /// Arguments are as in ZUNION.
     ///
     /// Cost grows with the number of members of the smallest one, and with the number of keys.
-    #[read(example = "zinter 2 monday tuesday AGGREGATE MAX WITHSCORES")]
+    #[read(
+        example = "zinter 2 monday tuesday AGGREGATE MAX WITHSCORES",
+        schema = r#""keys": [{"numkeys": 0}], "redis_reply": "scored_members""#
+    )]
     fn zinter(view: &View, numkeys: i64, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         combined(view, "zinter", Operation::Intersection, numkeys, arguments)
     }
@@ -43,7 +49,10 @@ impl Combining {
     /// Arguments are as in ZUNION, without WEIGHTS and AGGREGATE.
     ///
     /// Cost grows with the number of members of the first one, and with the number of keys.
-    #[read(example = "zdiff 2 monday tuesday WITHSCORES")]
+    #[read(
+        example = "zdiff 2 monday tuesday WITHSCORES",
+        schema = r#""keys": [{"numkeys": 0}], "redis_reply": "scored_members""#
+    )]
     fn zdiff(view: &View, numkeys: i64, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         combined(view, "zdiff", Operation::Difference, numkeys, arguments)
     }
@@ -53,7 +62,10 @@ impl Combining {
     /// LIMIT stops the count at a number; 0 stands for none. The command needs the right to all keys.
     ///
     /// Same cost as ZINTER.
-    #[read(example = "zintercard 2 monday tuesday LIMIT 10")]
+    #[read(
+        example = "zintercard 2 monday tuesday LIMIT 10",
+        schema = r#""keys": [{"numkeys": 0}]"#
+    )]
     fn zintercard(view: &View, numkeys: i64, arguments: Vec<Vec<u8>>) -> Result<usize> {
         let (sources, options) = sources(view, "zintercard", numkeys, arguments)?;
         let mut limit = 0;
@@ -77,7 +89,10 @@ impl Combining {
     /// It replaces whatever the key had.
     ///
     /// Same cost as ZUNION.
-    #[write(example = "zunionstore week 2 monday tuesday")]
+    #[write(
+        example = "zunionstore week 2 monday tuesday",
+        schema = r#""keys": [{"at": 0}, {"numkeys": 1}]"#
+    )]
     fn zunionstore(
         ctx: &Context,
         destination: Vec<u8>,
@@ -99,7 +114,10 @@ impl Combining {
     /// It replaces whatever the key had.
     ///
     /// Same cost as ZINTER.
-    #[write(example = "zinterstore both 2 monday tuesday")]
+    #[write(
+        example = "zinterstore both 2 monday tuesday",
+        schema = r#""keys": [{"at": 0}, {"numkeys": 1}]"#
+    )]
     fn zinterstore(
         ctx: &Context,
         destination: Vec<u8>,
@@ -121,7 +139,10 @@ impl Combining {
     /// It replaces whatever the key had.
     ///
     /// Same cost as ZDIFF.
-    #[write(example = "zdiffstore gone 2 monday tuesday")]
+    #[write(
+        example = "zdiffstore gone 2 monday tuesday",
+        schema = r#""keys": [{"at": 0}, {"numkeys": 1}]"#
+    )]
     fn zdiffstore(
         ctx: &Context,
         destination: Vec<u8>,

@@ -47,7 +47,10 @@ impl Places {
     /// The longitudes and latitudes of places, with nil for those that are not there.
     ///
     /// Cost grows with the number of places given.
-    #[read(example = "geopos towns Palermo Catania")]
+    #[read(
+        example = "geopos towns Palermo Catania",
+        schema = r#""redis_reply": "coordinates""#
+    )]
     fn geopos(view: &View, key: Key, members: Vec<Vec<u8>>) -> Result<Vec<Reply>> {
         let points = points(view, &key, &members)?.into_iter();
         Ok(points
@@ -97,7 +100,8 @@ impl Places {
     /// Cost grows with the number of places in and near the area.
     #[read(
         example = "geosearch towns FROMLONLAT 15 37 BYRADIUS 200 km ASC WITHDIST",
-        example = "geosearch towns FROMMEMBER Catania BYBOX 400 400 km COUNT 3"
+        example = "geosearch towns FROMMEMBER Catania BYBOX 400 400 km COUNT 3",
+        schema = r#""redis_reply": "coordinates""#
     )]
     fn geosearch(view: &View, key: Key, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         let search = Search::parse("GEOSEARCH", arguments)?;
@@ -132,7 +136,12 @@ impl Places {
     /// `STOREDIST key` store the places as GEOSEARCHSTORE does. So this command needs the right to write all keys.
     ///
     /// Same cost as GEOSEARCH.
-    #[write(example = "georadius towns 15 37 200 km ASC WITHDIST")]
+    #[write(
+        example = "georadius towns 15 37 200 km ASC WITHDIST",
+        schema = r#""options": {"from": 5, "values": {"STORE": 1, "STOREDIST": 1}},
+            "keys": [{"at": 0}, {"keyword": ["STORE", "STOREDIST"]}],
+            "redis_reply": "coordinates""#
+    )]
     fn georadius(ctx: &Context, key: Vec<u8>, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         let (search, destination) = Search::parse_circle("georadius", 2, arguments)?;
         search.reply_or_store(ctx, &key, destination)
@@ -141,14 +150,23 @@ impl Places {
     /// The places in a circle around a place: GEOSEARCH with FROMMEMBER and BYRADIUS.
     ///
     /// After the key follow the place, radius and unit. Otherwise as GEORADIUS.
-    #[write(example = "georadiusbymember towns Catania 200 km")]
+    #[write(
+        example = "georadiusbymember towns Catania 200 km",
+        schema = r#""options": {"from": 4, "values": {"STORE": 1, "STOREDIST": 1}},
+            "keys": [{"at": 0}, {"keyword": ["STORE", "STOREDIST"]}],
+            "redis_reply": "coordinates""#
+    )]
     fn georadiusbymember(ctx: &Context, key: Vec<u8>, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         let (search, destination) = Search::parse_circle("georadiusbymember", 1, arguments)?;
         search.reply_or_store(ctx, &key, destination)
     }
 
     /// As GEORADIUS without STORE and STOREDIST, so that it only reads.
-    #[read(name = "georadius_ro", example = "georadius_ro towns 15 37 200 km")]
+    #[read(
+        name = "georadius_ro",
+        example = "georadius_ro towns 15 37 200 km",
+        schema = r#""redis_reply": "coordinates""#
+    )]
     fn georadius_ro(view: &View, key: Key, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         match Search::parse_circle("georadius_ro", 2, arguments)? {
             (search, None) => search.reply_all(view, &key),
@@ -159,7 +177,8 @@ impl Places {
     /// As GEORADIUSBYMEMBER without STORE and STOREDIST, so that it only reads.
     #[read(
         name = "georadiusbymember_ro",
-        example = "georadiusbymember_ro towns Catania 200 km"
+        example = "georadiusbymember_ro towns Catania 200 km",
+        schema = r#""redis_reply": "coordinates""#
     )]
     fn georadiusbymember_ro(view: &View, key: Key, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         match Search::parse_circle("georadiusbymember_ro", 1, arguments)? {

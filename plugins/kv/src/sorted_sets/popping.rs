@@ -16,7 +16,11 @@ impl Popping {
     /// Takes one member, or as many as the count says.
     ///
     /// Cost grows with the number of removed members, and with the logarithm of all.
-    #[write(example = "zpopmin queue", example = "zpopmin queue 10")]
+    #[write(
+        example = "zpopmin queue",
+        example = "zpopmin queue 10",
+        schema = r#""redis_reply": {"if_arguments": 1, "then": "doubles", "else": "scored_members"}"#
+    )]
     fn zpopmin(ctx: &Context, key: Key, count: Option<Vec<u8>>) -> Result<Reply> {
         pop_one_key(ctx, key, End::Min, count)
     }
@@ -24,7 +28,11 @@ impl Popping {
     /// Removes the members with the highest scores, and replies with them and their scores.
     ///
     /// Same cost as ZPOPMIN.
-    #[write(example = "zpopmax queue", example = "zpopmax queue 10")]
+    #[write(
+        example = "zpopmax queue",
+        example = "zpopmax queue 10",
+        schema = r#""redis_reply": {"if_arguments": 1, "then": "doubles", "else": "scored_members"}"#
+    )]
     fn zpopmax(ctx: &Context, key: Key, count: Option<Vec<u8>>) -> Result<Reply> {
         pop_one_key(ctx, key, End::Max, count)
     }
@@ -36,7 +44,10 @@ impl Popping {
     /// the right to all keys.
     ///
     /// Cost grows with the number of keys and of removed members.
-    #[write(example = "zmpop 2 urgent normal MIN COUNT 10")]
+    #[write(
+        example = "zmpop 2 urgent normal MIN COUNT 10",
+        schema = r#""keys": [{"numkeys": 0}], "redis_reply": "nullable_doubles""#
+    )]
     fn zmpop(ctx: &Context, numkeys: Vec<u8>, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         pop_many(ctx, "zmpop", numkeys, arguments)
     }
@@ -46,7 +57,13 @@ impl Popping {
     /// The timeout is in seconds; 0 stands for no limit. Other callers get nil at once if there is nothing.
     ///
     /// Same cost as ZMPOP.
-    #[write(example = "bzmpop 5 2 urgent normal MIN")]
+    #[write(
+        example = "bzmpop 5 2 urgent normal MIN",
+        schema = r#""keys": [{"numkeys": 1}],
+            "redis_reply": "nullable_doubles",
+            "blocks": {"timeout": {"seconds": 0}, "queue": {"shared": "zset"},
+                "source": "reply", "ignores": ["WRONGTYPE"]}"#
+    )]
     fn bzmpop(
         ctx: &Context,
         timeout: Vec<u8>,
@@ -64,13 +81,25 @@ impl Popping {
     /// needs the right to all keys.
     ///
     /// Cost grows with the number of keys.
-    #[write(example = "bzpopmin urgent normal 5")]
+    #[write(
+        example = "bzpopmin urgent normal 5",
+        schema = r#""keys": [{"range": {"last": -2}}],
+            "redis_reply": "nullable_doubles",
+            "blocks": {"timeout": {"seconds": -1}, "queue": {"shared": "zset"},
+                "source": "reply", "ignores": ["WRONGTYPE"]}"#
+    )]
     fn bzpopmin(ctx: &Context, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         pop_first(ctx, "bzpopmin", arguments, End::Min)
     }
 
     /// Takes the member with the highest score, as BZPOPMIN does with the lowest.
-    #[write(example = "bzpopmax urgent normal 5")]
+    #[write(
+        example = "bzpopmax urgent normal 5",
+        schema = r#""keys": [{"range": {"last": -2}}],
+            "redis_reply": "nullable_doubles",
+            "blocks": {"timeout": {"seconds": -1}, "queue": {"shared": "zset"},
+                "source": "reply", "ignores": ["WRONGTYPE"]}"#
+    )]
     fn bzpopmax(ctx: &Context, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         pop_first(ctx, "bzpopmax", arguments, End::Max)
     }

@@ -25,7 +25,8 @@ impl Scores {
     /// Cost grows with the number of members given, and with the logarithm of those in the sorted set.
     #[write(
         example = "zadd board 100 ann 85 bob",
-        example = "zadd board GT CH 90 bob"
+        example = "zadd board GT CH 90 bob",
+        schema = r#""redis_reply": "doubles""#
     )]
     fn zadd(ctx: &Context, key: Key, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         if arguments.len() < 2 {
@@ -47,7 +48,10 @@ impl Scores {
     /// A member that is not there has the score 0.
     ///
     /// Cost grows with the logarithm of the number of members.
-    #[write(example = "zincrby board 5 bob")]
+    #[write(
+        example = "zincrby board 5 bob",
+        schema = r#""redis_reply": "doubles""#
+    )]
     fn zincrby(ctx: &Context, key: Key, increment: Vec<u8>, member: Vec<u8>) -> Result<Reply> {
         let score = score::parse(&increment).ok_or_else(errors::not_a_float)?;
         let options = AddOptions {
@@ -86,7 +90,7 @@ impl Scores {
     /// The score of a member, or nil if it is not there.
     ///
     /// The cost is small and does not depend on the number of members.
-    #[read(example = "zscore board bob")]
+    #[read(example = "zscore board bob", schema = r#""redis_reply": "doubles""#)]
     fn zscore(view: &View, key: Key, member: &[u8]) -> Result<Reply> {
         let score = find(view, &key)?.and_then(|set| set.score(view, member));
         Ok(score.map_or(Reply::Nil, score::reply))
@@ -95,7 +99,10 @@ impl Scores {
     /// The scores of several members, with nil for those that are not there.
     ///
     /// Cost grows with the number of members given.
-    #[read(example = "zmscore board ann bob")]
+    #[read(
+        example = "zmscore board ann bob",
+        schema = r#""redis_reply": "doubles""#
+    )]
     fn zmscore(view: &View, key: Key, members: Vec<Vec<u8>>) -> Result<Vec<Reply>> {
         let scores = match find(view, &key)? {
             Some(set) => set.members().get_many(view, &members),
@@ -124,7 +131,8 @@ impl Scores {
     /// Cost grows with the count.
     #[read(
         example = "zrandmember board",
-        example = "zrandmember board 3 WITHSCORES"
+        example = "zrandmember board 3 WITHSCORES",
+        schema = r#""redis_reply": "scored_members""#
     )]
     fn zrandmember(
         view: &View,

@@ -82,7 +82,8 @@ impl Streams {
     /// Cost grows with the size of the reply, not of the stream.
     #[read(
         example = "xrange orders - + COUNT 10",
-        example = "xrange orders 1526985054069 1526985055069"
+        example = "xrange orders 1526985054069 1526985055069",
+        schema = r#""redis_reply": "nullable_array""#
     )]
     fn xrange(
         view: &View,
@@ -99,7 +100,10 @@ impl Streams {
     /// As XRANGE, with the larger ID first.
     ///
     /// Same cost as XRANGE.
-    #[read(example = "xrevrange orders + - COUNT 1")]
+    #[read(
+        example = "xrevrange orders + - COUNT 1",
+        schema = r#""redis_reply": "nullable_array""#
+    )]
     fn xrevrange(
         view: &View,
         key: Key,
@@ -214,7 +218,12 @@ impl Streams {
     /// Cost grows with the number of keys and the size of the reply.
     #[read(
         example = "xread COUNT 10 STREAMS orders 0",
-        example = "xread STREAMS orders returns 1526985054069-0 0"
+        example = "xread STREAMS orders returns 1526985054069-0 0",
+        schema = r#""options": {"values": {"BLOCK": 1, "COUNT": 1}, "until": "STREAMS"},
+            "keys": [{"rest": 2}],
+            "redis_reply": "nullable_map",
+            "blocks": {"timeout": {"milliseconds": "BLOCK"}, "queue": "client", "ignores": ["WRONGTYPE"],
+                "latest": {"id": "$", "call": "xrevrange {key} + - COUNT 1", "if_empty": "0-0"}}"#
     )]
     fn xread(view: &View, arguments: Vec<Vec<u8>>) -> Result<Option<Vec<(Vec<u8>, Vec<Entry>)>>> {
         if arguments.len() < 3 {

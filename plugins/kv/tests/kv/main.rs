@@ -9,6 +9,7 @@ mod long_elements;
 mod members;
 mod model;
 mod queues;
+mod schema;
 
 #[test]
 fn scripts() {
