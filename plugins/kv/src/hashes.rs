@@ -91,7 +91,7 @@ impl Hashes {
     /// Cost grows with the number of fields, and the length of their values.
     #[read(
         example = "hgetall user:1",
-        schema = r#""scan": {"call": "hscan {argument} {cursor} COUNT {count}", "items": "map"}"#
+        schema = r#"{"scan": {"call": "hscan {argument} {cursor} COUNT {count}", "items": "map"}}"#
     )]
     fn hgetall(view: &View, key: Key) -> Result<Map<Vec<u8>, Vec<u8>>> {
         let hash = Elements::find(view, &key, Kind::Hash)?;
@@ -103,7 +103,7 @@ impl Hashes {
     /// Cost grows with the number of fields.
     #[read(
         example = "hkeys user:1",
-        schema = r#""scan": {"call": "hscan {argument} {cursor} COUNT {count}", "items": "fields"}"#
+        schema = r#"{"scan": {"call": "hscan {argument} {cursor} COUNT {count}", "items": "fields"}}"#
     )]
     fn hkeys(view: &View, key: Key) -> Result<Vec<Vec<u8>>> {
         Ok(match Elements::find(view, &key, Kind::Hash)? {
@@ -123,7 +123,7 @@ impl Hashes {
     /// Cost grows with the number of fields, and the length of their values.
     #[read(
         example = "hvals user:1",
-        schema = r#""scan": {"call": "hscan {argument} {cursor} COUNT {count}", "items": "values"}"#
+        schema = r#"{"scan": {"call": "hscan {argument} {cursor} COUNT {count}", "items": "values"}}"#
     )]
     fn hvals(view: &View, key: Key) -> Result<Vec<Vec<u8>>> {
         let mut values = Vec::new();
@@ -234,7 +234,7 @@ impl Hashes {
     #[write(
         example = "hrandfield user:1",
         example = "hrandfield user:1 2 WITHVALUES",
-        schema = r#""redis_reply": {"if_arguments": 3, "then": "pairs"}"#
+        schema = r#"{"redis_reply": {"if_arguments": 3, "then": "pairs"}}"#
     )]
     fn hrandfield(
         ctx: &Context,

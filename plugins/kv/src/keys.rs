@@ -54,7 +54,7 @@ impl Keys {
     /// The type of a key's value: `string`, `hash`, `list`, `set`, `zset` or `stream`; `none` if the key does not exist.
     ///
     /// Cost grows with the length of the value.
-    #[read(example = "type greeting", schema = r#""redis_reply": "status""#)]
+    #[read(example = "type greeting", schema = r#"{"redis_reply": "status"}"#)]
     fn r#type(view: &View, key: Key) -> &'static str {
         store::find(view, &key).map_or("none", |record| record.kind().name())
     }
@@ -89,7 +89,7 @@ impl Keys {
     /// Cost grows with the number of keys that begin as the pattern does before its first special byte.
     #[read(
         example = "keys user:*",
-        schema = r#""scan": {"call": "scan {cursor} MATCH {argument} COUNT {count}"}"#
+        schema = r#"{"scan": {"call": "scan {cursor} MATCH {argument} COUNT {count}"}}"#
     )]
     fn keys(view: &View, pattern: &[u8]) -> Vec<Vec<u8>> {
         let matching = Pattern::new(pattern);

@@ -74,7 +74,7 @@ impl Lists {
     #[write(
         example = "lpop jobs",
         example = "lpop jobs 10",
-        schema = r#""redis_reply": {"if_arguments": 2, "then": "nullable_array"}"#
+        schema = r#"{"redis_reply": {"if_arguments": 2, "then": "nullable_array"}}"#
     )]
     fn lpop(ctx: &Context, key: Key, count: Option<Integer>) -> Result<Reply> {
         pop(ctx, key, End::Left, count)
@@ -89,7 +89,7 @@ impl Lists {
     #[write(
         example = "rpop jobs",
         example = "rpop jobs 10",
-        schema = r#""redis_reply": {"if_arguments": 2, "then": "nullable_array"}"#
+        schema = r#"{"redis_reply": {"if_arguments": 2, "then": "nullable_array"}}"#
     )]
     fn rpop(ctx: &Context, key: Key, count: Option<Integer>) -> Result<Reply> {
         pop(ctx, key, End::Right, count)

@@ -48,7 +48,7 @@ impl Queues {
     /// Cost grows with the number of keys and with the removed elements.
     #[write(
         example = "lmpop 2 urgent jobs LEFT COUNT 10",
-        schema = r#""keys": [{"numkeys": 0}], "redis_reply": "nullable_array""#
+        schema = r#"{"keys": [{"numkeys": 0}], "redis_reply": "nullable_array"}"#
     )]
     fn lmpop(
         ctx: &Context,
@@ -68,10 +68,12 @@ impl Queues {
     /// Cost grows with the number of keys and with the element.
     #[write(
         example = "blpop urgent jobs 5",
-        schema = r#""keys": [{"range": {"last": -2}}],
+        schema = r#"{
+            "keys": [{"range": {"last": -2}}],
             "redis_reply": "nullable_array",
             "blocks": {"timeout": {"seconds": -1}, "queue": {"shared": "list"},
-                "source": "reply", "ignores": ["WRONGTYPE"]}"#
+                "source": "reply", "ignores": ["WRONGTYPE"]}
+        }"#
     )]
     fn blpop(ctx: &Context, keys: Vec<Key>) -> Result<Option<(Vec<u8>, Vec<u8>)>> {
         pop_one(ctx, "blpop", keys, End::Left)
@@ -82,10 +84,12 @@ impl Queues {
     /// Arguments, reply and cost are as with BLPOP.
     #[write(
         example = "brpop urgent jobs 5",
-        schema = r#""keys": [{"range": {"last": -2}}],
+        schema = r#"{
+            "keys": [{"range": {"last": -2}}],
             "redis_reply": "nullable_array",
             "blocks": {"timeout": {"seconds": -1}, "queue": {"shared": "list"},
-                "source": "reply", "ignores": ["WRONGTYPE"]}"#
+                "source": "reply", "ignores": ["WRONGTYPE"]}
+        }"#
     )]
     fn brpop(ctx: &Context, keys: Vec<Key>) -> Result<Option<(Vec<u8>, Vec<u8>)>> {
         pop_one(ctx, "brpop", keys, End::Right)
@@ -98,8 +102,10 @@ impl Queues {
     /// Same cost as LMOVE.
     #[write(
         example = "blmove jobs running LEFT RIGHT 5",
-        schema = r#""blocks": {"timeout": {"seconds": -1}, "keys": [{"at": 0}],
-                "queue": {"shared": "list"}, "source": "first_key"}"#
+        schema = r#"{
+            "blocks": {"timeout": {"seconds": -1}, "keys": [{"at": 0}],
+                "queue": {"shared": "list"}, "source": "first_key"}
+        }"#
     )]
     fn blmove(
         ctx: &Context,
@@ -121,8 +127,10 @@ impl Queues {
     /// Same cost as LMOVE.
     #[write(
         example = "brpoplpush jobs running 5",
-        schema = r#""blocks": {"timeout": {"seconds": -1}, "keys": [{"at": 0}],
-                "queue": {"shared": "list"}, "source": "first_key"}"#
+        schema = r#"{
+            "blocks": {"timeout": {"seconds": -1}, "keys": [{"at": 0}],
+                "queue": {"shared": "list"}, "source": "first_key"}
+        }"#
     )]
     fn brpoplpush(
         ctx: &Context,
@@ -140,10 +148,12 @@ impl Queues {
     /// access rules and cost are as with LMPOP.
     #[write(
         example = "blmpop 5 2 urgent jobs LEFT COUNT 10",
-        schema = r#""keys": [{"numkeys": 1}],
+        schema = r#"{
+            "keys": [{"numkeys": 1}],
             "redis_reply": "nullable_array",
             "blocks": {"timeout": {"seconds": 0}, "queue": {"shared": "list"},
-                "source": "reply", "ignores": ["WRONGTYPE"]}"#
+                "source": "reply", "ignores": ["WRONGTYPE"]}
+        }"#
     )]
     fn blmpop(
         ctx: &Context,

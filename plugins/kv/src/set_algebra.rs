@@ -20,7 +20,7 @@ impl SetAlgebra {
     /// The members that all of the sets have.
     ///
     /// Cost grows with the number of sets, and of members in the smallest one.
-    #[read(example = "sinter tags:1 tags:2", schema = r#""redis_reply": "set""#)]
+    #[read(example = "sinter tags:1 tags:2", schema = r#"{"redis_reply": "set"}"#)]
     fn sinter(view: &View, keys: Vec<Key>) -> Result<Vec<Vec<u8>>> {
         Ok(intersection(view, find(view, &keys)?, usize::MAX))
     }
@@ -44,7 +44,7 @@ impl SetAlgebra {
     /// Same cost as SINTER.
     #[read(
         example = "sintercard 2 tags:1 tags:2 LIMIT 10",
-        schema = r#""keys": [{"numkeys": 0}]"#
+        schema = r#"{"keys": [{"numkeys": 0}]}"#
     )]
     fn sintercard(view: &View, numkeys: &[u8], mut keys: Vec<Vec<u8>>) -> Result<usize> {
         let count = i64::parse(numkeys.to_vec()).ok().filter(|count| *count > 0);
@@ -61,7 +61,7 @@ impl SetAlgebra {
     /// The members that any of the sets has.
     ///
     /// Cost grows with the number of members in all sets.
-    #[read(example = "sunion tags:1 tags:2", schema = r#""redis_reply": "set""#)]
+    #[read(example = "sunion tags:1 tags:2", schema = r#"{"redis_reply": "set"}"#)]
     fn sunion(view: &View, keys: Vec<Key>) -> Result<Vec<Vec<u8>>> {
         let sets = find(view, &keys)?.into_iter().flatten();
         let mut members: Vec<_> = sets
@@ -87,7 +87,7 @@ impl SetAlgebra {
     /// The members of the first set that none of the others has.
     ///
     /// Cost grows with the number of sets, and of members in the first one.
-    #[read(example = "sdiff tags:1 tags:2", schema = r#""redis_reply": "set""#)]
+    #[read(example = "sdiff tags:1 tags:2", schema = r#"{"redis_reply": "set"}"#)]
     fn sdiff(view: &View, keys: Vec<Key>) -> Result<Vec<Vec<u8>>> {
         let mut sets = find(view, &keys)?.into_iter();
         let Some(Some(first)) = sets.next() else {

@@ -52,8 +52,10 @@ impl Sets {
     /// Cost grows with the number of members.
     #[read(
         example = "smembers tags",
-        schema = r#""redis_reply": "set",
-            "scan": {"call": "sscan {argument} {cursor} COUNT {count}"}"#
+        schema = r#"{
+            "redis_reply": "set",
+            "scan": {"call": "sscan {argument} {cursor} COUNT {count}"}
+        }"#
     )]
     fn smembers(view: &View, key: Key) -> Result<Vec<Vec<u8>>> {
         let set = Elements::find(view, &key, Kind::Set)?;
@@ -99,7 +101,7 @@ impl Sets {
     #[write(
         example = "spop tags",
         example = "spop tags 2",
-        schema = r#""redis_reply": {"if_arguments": 2, "then": "set"}"#
+        schema = r#"{"redis_reply": {"if_arguments": 2, "then": "set"}}"#
     )]
     fn spop(ctx: &Context, key: Key, count: Option<Vec<u8>>) -> Result<Reply> {
         let is_one = count.is_none();

@@ -29,8 +29,10 @@ impl Sorting {
         example = "sort numbers DESC",
         example = "sort users BY age_* GET # GET name_* LIMIT 0 10",
         example = "sort names ALPHA STORE sorted",
-        schema = r#""options": {"from": 1, "values": {"BY": 1, "GET": 1, "LIMIT": 2, "STORE": 1}},
-            "keys": [{"at": 0}, {"keyword": ["STORE"]}, {"patterns": ["BY", "GET"]}]"#
+        schema = r#"{
+            "options": {"from": 1, "values": {"BY": 1, "GET": 1, "LIMIT": 2, "STORE": 1}},
+            "keys": [{"at": 0}, {"keyword": ["STORE"]}, {"patterns": ["BY", "GET"]}]
+        }"#
     )]
     fn sort(ctx: &Context, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         let (key, mut options) = Options::parse(arguments, true)?;
@@ -52,8 +54,10 @@ impl Sorting {
     #[read(
         name = "sort_ro",
         example = "sort_ro numbers DESC",
-        schema = r#""options": {"from": 1, "values": {"BY": 1, "GET": 1, "LIMIT": 2}},
-            "keys": [{"at": 0}, {"patterns": ["BY", "GET"]}]"#
+        schema = r#"{
+            "options": {"from": 1, "values": {"BY": 1, "GET": 1, "LIMIT": 2}},
+            "keys": [{"at": 0}, {"patterns": ["BY", "GET"]}]
+        }"#
     )]
     fn sort_ro(view: &View, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         let (key, options) = Options::parse(arguments, false)?;

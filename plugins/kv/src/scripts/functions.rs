@@ -27,7 +27,7 @@ impl Functions {
     /// Cost grows with the length of the library and with what the function does.
     #[write(
         example = "fcall greet 1 visitors Ada",
-        schema = r#""keys": [{"numkeys": 1}, "any"], "redis_reply": "status""#
+        schema = r#"{"keys": [{"numkeys": 1}, "any"], "redis_reply": "status"}"#
     )]
     fn fcall(ctx: &Context, function: String, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         call(Caller::Writer(ctx), ctx, &function, arguments)
@@ -37,7 +37,7 @@ impl Functions {
     #[read(
         name = "fcall_ro",
         example = "fcall_ro count 1 visitors",
-        schema = r#""keys": [{"numkeys": 1}, "any"], "redis_reply": "status""#
+        schema = r#"{"keys": [{"numkeys": 1}, "any"], "redis_reply": "status"}"#
     )]
     fn fcall_ro(view: &View, function: String, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         call(Caller::Reader(view), view, &function, arguments)

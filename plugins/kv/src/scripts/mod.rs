@@ -38,7 +38,7 @@ impl Scripts {
     #[write(
         example = "eval 'return redis.call(\"incrby\", KEYS[1], ARGV[1])' 1 visits 5",
         example = "eval 'return {KEYS[1], ARGV[1]}' 1 key argument",
-        schema = r#""keys": [{"numkeys": 1}, "any"], "redis_reply": "status""#
+        schema = r#"{"keys": [{"numkeys": 1}, "any"], "redis_reply": "status"}"#
     )]
     fn eval(ctx: &Context, script: Vec<u8>, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         let input = Input::new(arguments)?;
@@ -53,7 +53,7 @@ impl Scripts {
     #[read(
         name = "eval_ro",
         example = "eval_ro 'return redis.call(\"get\", KEYS[1])' 1 greeting",
-        schema = r#""keys": [{"numkeys": 1}, "any"], "redis_reply": "status""#
+        schema = r#"{"keys": [{"numkeys": 1}, "any"], "redis_reply": "status"}"#
     )]
     fn eval_ro(view: &View, script: Vec<u8>, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         let input = Input::new(arguments)?;
@@ -69,7 +69,7 @@ impl Scripts {
     /// Scripts are kept by EVAL and SCRIPT LOAD. Refused with NOSCRIPT if there is no such script.
     #[write(
         example = "evalsha 1b936e3fe509bcbc9cd0664897bbe8fd0cac101b 0",
-        schema = r#""keys": [{"numkeys": 1}, "any"], "redis_reply": "status""#
+        schema = r#"{"keys": [{"numkeys": 1}, "any"], "redis_reply": "status"}"#
     )]
     fn evalsha(ctx: &Context, sha1: Vec<u8>, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         let input = Input::new(arguments)?;
@@ -84,7 +84,7 @@ impl Scripts {
     #[read(
         name = "evalsha_ro",
         example = "evalsha_ro 1b936e3fe509bcbc9cd0664897bbe8fd0cac101b 0",
-        schema = r#""keys": [{"numkeys": 1}, "any"], "redis_reply": "status""#
+        schema = r#"{"keys": [{"numkeys": 1}, "any"], "redis_reply": "status"}"#
     )]
     fn evalsha_ro(view: &View, sha1: Vec<u8>, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         let input = Input::new(arguments)?;

@@ -25,7 +25,7 @@ impl Combining {
     /// Cost grows with the number of members of all keys.
     #[read(
         example = "zunion 2 monday tuesday WEIGHTS 1 2 WITHSCORES",
-        schema = r#""keys": [{"numkeys": 0}], "redis_reply": "scored_members""#
+        schema = r#"{"keys": [{"numkeys": 0}], "redis_reply": "scored_members"}"#
     )]
     fn zunion(view: &View, numkeys: i64, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         combined(view, "zunion", Operation::Union, numkeys, arguments)
@@ -38,7 +38,7 @@ impl Combining {
     /// Cost grows with the number of members of the smallest one, and with the number of keys.
     #[read(
         example = "zinter 2 monday tuesday AGGREGATE MAX WITHSCORES",
-        schema = r#""keys": [{"numkeys": 0}], "redis_reply": "scored_members""#
+        schema = r#"{"keys": [{"numkeys": 0}], "redis_reply": "scored_members"}"#
     )]
     fn zinter(view: &View, numkeys: i64, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         combined(view, "zinter", Operation::Intersection, numkeys, arguments)
@@ -51,7 +51,7 @@ impl Combining {
     /// Cost grows with the number of members of the first one, and with the number of keys.
     #[read(
         example = "zdiff 2 monday tuesday WITHSCORES",
-        schema = r#""keys": [{"numkeys": 0}], "redis_reply": "scored_members""#
+        schema = r#"{"keys": [{"numkeys": 0}], "redis_reply": "scored_members"}"#
     )]
     fn zdiff(view: &View, numkeys: i64, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         combined(view, "zdiff", Operation::Difference, numkeys, arguments)
@@ -64,7 +64,7 @@ impl Combining {
     /// Same cost as ZINTER.
     #[read(
         example = "zintercard 2 monday tuesday LIMIT 10",
-        schema = r#""keys": [{"numkeys": 0}]"#
+        schema = r#"{"keys": [{"numkeys": 0}]}"#
     )]
     fn zintercard(view: &View, numkeys: i64, arguments: Vec<Vec<u8>>) -> Result<usize> {
         let (sources, options) = sources(view, "zintercard", numkeys, arguments)?;
@@ -91,7 +91,7 @@ impl Combining {
     /// Same cost as ZUNION.
     #[write(
         example = "zunionstore week 2 monday tuesday",
-        schema = r#""keys": [{"at": 0}, {"numkeys": 1}]"#
+        schema = r#"{"keys": [{"at": 0}, {"numkeys": 1}]}"#
     )]
     fn zunionstore(
         ctx: &Context,
@@ -116,7 +116,7 @@ impl Combining {
     /// Same cost as ZINTER.
     #[write(
         example = "zinterstore both 2 monday tuesday",
-        schema = r#""keys": [{"at": 0}, {"numkeys": 1}]"#
+        schema = r#"{"keys": [{"at": 0}, {"numkeys": 1}]}"#
     )]
     fn zinterstore(
         ctx: &Context,
@@ -141,7 +141,7 @@ impl Combining {
     /// Same cost as ZDIFF.
     #[write(
         example = "zdiffstore gone 2 monday tuesday",
-        schema = r#""keys": [{"at": 0}, {"numkeys": 1}]"#
+        schema = r#"{"keys": [{"at": 0}, {"numkeys": 1}]}"#
     )]
     fn zdiffstore(
         ctx: &Context,

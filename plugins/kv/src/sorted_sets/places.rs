@@ -49,7 +49,7 @@ impl Places {
     /// Cost grows with the number of places given.
     #[read(
         example = "geopos towns Palermo Catania",
-        schema = r#""redis_reply": "coordinates""#
+        schema = r#"{"redis_reply": "coordinates"}"#
     )]
     fn geopos(view: &View, key: Key, members: Vec<Vec<u8>>) -> Result<Vec<Reply>> {
         let points = points(view, &key, &members)?.into_iter();
@@ -101,7 +101,7 @@ impl Places {
     #[read(
         example = "geosearch towns FROMLONLAT 15 37 BYRADIUS 200 km ASC WITHDIST",
         example = "geosearch towns FROMMEMBER Catania BYBOX 400 400 km COUNT 3",
-        schema = r#""redis_reply": "coordinates""#
+        schema = r#"{"redis_reply": "coordinates"}"#
     )]
     fn geosearch(view: &View, key: Key, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         let search = Search::parse("GEOSEARCH", arguments)?;
@@ -138,9 +138,11 @@ impl Places {
     /// Same cost as GEOSEARCH.
     #[write(
         example = "georadius towns 15 37 200 km ASC WITHDIST",
-        schema = r#""options": {"from": 5, "values": {"STORE": 1, "STOREDIST": 1}},
+        schema = r#"{
+            "options": {"from": 5, "values": {"STORE": 1, "STOREDIST": 1}},
             "keys": [{"at": 0}, {"keyword": ["STORE", "STOREDIST"]}],
-            "redis_reply": "coordinates""#
+            "redis_reply": "coordinates"
+        }"#
     )]
     fn georadius(ctx: &Context, key: Vec<u8>, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         let (search, destination) = Search::parse_circle("georadius", 2, arguments)?;
@@ -152,9 +154,11 @@ impl Places {
     /// After the key follow the place, radius and unit. Otherwise as GEORADIUS.
     #[write(
         example = "georadiusbymember towns Catania 200 km",
-        schema = r#""options": {"from": 4, "values": {"STORE": 1, "STOREDIST": 1}},
+        schema = r#"{
+            "options": {"from": 4, "values": {"STORE": 1, "STOREDIST": 1}},
             "keys": [{"at": 0}, {"keyword": ["STORE", "STOREDIST"]}],
-            "redis_reply": "coordinates""#
+            "redis_reply": "coordinates"
+        }"#
     )]
     fn georadiusbymember(ctx: &Context, key: Vec<u8>, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         let (search, destination) = Search::parse_circle("georadiusbymember", 1, arguments)?;
@@ -165,7 +169,7 @@ impl Places {
     #[read(
         name = "georadius_ro",
         example = "georadius_ro towns 15 37 200 km",
-        schema = r#""redis_reply": "coordinates""#
+        schema = r#"{"redis_reply": "coordinates"}"#
     )]
     fn georadius_ro(view: &View, key: Key, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         match Search::parse_circle("georadius_ro", 2, arguments)? {
@@ -178,7 +182,7 @@ impl Places {
     #[read(
         name = "georadiusbymember_ro",
         example = "georadiusbymember_ro towns Catania 200 km",
-        schema = r#""redis_reply": "coordinates""#
+        schema = r#"{"redis_reply": "coordinates"}"#
     )]
     fn georadiusbymember_ro(view: &View, key: Key, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         match Search::parse_circle("georadiusbymember_ro", 1, arguments)? {

@@ -19,7 +19,7 @@ impl Popping {
     #[write(
         example = "zpopmin queue",
         example = "zpopmin queue 10",
-        schema = r#""redis_reply": {"if_arguments": 1, "then": "doubles", "else": "scored_members"}"#
+        schema = r#"{"redis_reply": {"if_arguments": 1, "then": "doubles", "else": "scored_members"}}"#
     )]
     fn zpopmin(ctx: &Context, key: Key, count: Option<Vec<u8>>) -> Result<Reply> {
         pop_one_key(ctx, key, End::Min, count)
@@ -31,7 +31,7 @@ impl Popping {
     #[write(
         example = "zpopmax queue",
         example = "zpopmax queue 10",
-        schema = r#""redis_reply": {"if_arguments": 1, "then": "doubles", "else": "scored_members"}"#
+        schema = r#"{"redis_reply": {"if_arguments": 1, "then": "doubles", "else": "scored_members"}}"#
     )]
     fn zpopmax(ctx: &Context, key: Key, count: Option<Vec<u8>>) -> Result<Reply> {
         pop_one_key(ctx, key, End::Max, count)
@@ -46,7 +46,7 @@ impl Popping {
     /// Cost grows with the number of keys and of removed members.
     #[write(
         example = "zmpop 2 urgent normal MIN COUNT 10",
-        schema = r#""keys": [{"numkeys": 0}], "redis_reply": "nullable_doubles""#
+        schema = r#"{"keys": [{"numkeys": 0}], "redis_reply": "nullable_doubles"}"#
     )]
     fn zmpop(ctx: &Context, numkeys: Vec<u8>, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         pop_many(ctx, "zmpop", numkeys, arguments)
@@ -59,10 +59,12 @@ impl Popping {
     /// Same cost as ZMPOP.
     #[write(
         example = "bzmpop 5 2 urgent normal MIN",
-        schema = r#""keys": [{"numkeys": 1}],
+        schema = r#"{
+            "keys": [{"numkeys": 1}],
             "redis_reply": "nullable_doubles",
             "blocks": {"timeout": {"seconds": 0}, "queue": {"shared": "zset"},
-                "source": "reply", "ignores": ["WRONGTYPE"]}"#
+                "source": "reply", "ignores": ["WRONGTYPE"]}
+        }"#
     )]
     fn bzmpop(
         ctx: &Context,
@@ -83,10 +85,12 @@ impl Popping {
     /// Cost grows with the number of keys.
     #[write(
         example = "bzpopmin urgent normal 5",
-        schema = r#""keys": [{"range": {"last": -2}}],
+        schema = r#"{
+            "keys": [{"range": {"last": -2}}],
             "redis_reply": "nullable_doubles",
             "blocks": {"timeout": {"seconds": -1}, "queue": {"shared": "zset"},
-                "source": "reply", "ignores": ["WRONGTYPE"]}"#
+                "source": "reply", "ignores": ["WRONGTYPE"]}
+        }"#
     )]
     fn bzpopmin(ctx: &Context, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         pop_first(ctx, "bzpopmin", arguments, End::Min)
@@ -95,10 +99,12 @@ impl Popping {
     /// Takes the member with the highest score, as BZPOPMIN does with the lowest.
     #[write(
         example = "bzpopmax urgent normal 5",
-        schema = r#""keys": [{"range": {"last": -2}}],
+        schema = r#"{
+            "keys": [{"range": {"last": -2}}],
             "redis_reply": "nullable_doubles",
             "blocks": {"timeout": {"seconds": -1}, "queue": {"shared": "zset"},
-                "source": "reply", "ignores": ["WRONGTYPE"]}"#
+                "source": "reply", "ignores": ["WRONGTYPE"]}
+        }"#
     )]
     fn bzpopmax(ctx: &Context, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         pop_first(ctx, "bzpopmax", arguments, End::Max)

@@ -24,7 +24,7 @@ impl Ranges {
     #[read(
         example = "zrange board 0 9 REV WITHSCORES",
         example = "zrange board (50 +inf BYSCORE LIMIT 0 10",
-        schema = r#""redis_reply": "scored_members""#
+        schema = r#"{"redis_reply": "scored_members"}"#
     )]
     fn zrange(view: &View, key: Key, range: Vec<Vec<u8>>) -> Result<Reply> {
         Request::parse("zrange", range, None, None, false)?.reply(view, &key)
@@ -54,7 +54,7 @@ impl Ranges {
     /// The members from one rank to another, from the end of the order: ZRANGE with REV.
     #[read(
         example = "zrevrange board 0 9 WITHSCORES",
-        schema = r#""redis_reply": "scored_members""#
+        schema = r#"{"redis_reply": "scored_members"}"#
     )]
     fn zrevrange(view: &View, key: Key, range: Vec<Vec<u8>>) -> Result<Reply> {
         Request::parse("zrevrange", range, Some(By::Rank), Some(true), false)?.reply(view, &key)
@@ -63,7 +63,7 @@ impl Ranges {
     /// The members with scores in a range: ZRANGE with BYSCORE.
     #[read(
         example = "zrangebyscore board 50 +inf LIMIT 0 10",
-        schema = r#""redis_reply": "scored_members""#
+        schema = r#"{"redis_reply": "scored_members"}"#
     )]
     fn zrangebyscore(view: &View, key: Key, range: Vec<Vec<u8>>) -> Result<Reply> {
         Request::parse("zrangebyscore", range, Some(By::Score), Some(false), false)?
@@ -73,7 +73,7 @@ impl Ranges {
     /// The members with scores in a range, from the highest to the lowest: ZRANGE with BYSCORE and REV.
     #[read(
         example = "zrevrangebyscore board +inf 50 LIMIT 0 10",
-        schema = r#""redis_reply": "scored_members""#
+        schema = r#"{"redis_reply": "scored_members"}"#
     )]
     fn zrevrangebyscore(view: &View, key: Key, range: Vec<Vec<u8>>) -> Result<Reply> {
         Request::parse(

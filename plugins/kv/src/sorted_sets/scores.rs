@@ -26,7 +26,7 @@ impl Scores {
     #[write(
         example = "zadd board 100 ann 85 bob",
         example = "zadd board GT CH 90 bob",
-        schema = r#""redis_reply": "doubles""#
+        schema = r#"{"redis_reply": "doubles"}"#
     )]
     fn zadd(ctx: &Context, key: Key, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         if arguments.len() < 2 {
@@ -50,7 +50,7 @@ impl Scores {
     /// Cost grows with the logarithm of the number of members.
     #[write(
         example = "zincrby board 5 bob",
-        schema = r#""redis_reply": "doubles""#
+        schema = r#"{"redis_reply": "doubles"}"#
     )]
     fn zincrby(ctx: &Context, key: Key, increment: Vec<u8>, member: Vec<u8>) -> Result<Reply> {
         let score = score::parse(&increment).ok_or_else(errors::not_a_float)?;
@@ -90,7 +90,7 @@ impl Scores {
     /// The score of a member, or nil if it is not there.
     ///
     /// The cost is small and does not depend on the number of members.
-    #[read(example = "zscore board bob", schema = r#""redis_reply": "doubles""#)]
+    #[read(example = "zscore board bob", schema = r#"{"redis_reply": "doubles"}"#)]
     fn zscore(view: &View, key: Key, member: &[u8]) -> Result<Reply> {
         let score = find(view, &key)?.and_then(|set| set.score(view, member));
         Ok(score.map_or(Reply::Nil, score::reply))
@@ -101,7 +101,7 @@ impl Scores {
     /// Cost grows with the number of members given.
     #[read(
         example = "zmscore board ann bob",
-        schema = r#""redis_reply": "doubles""#
+        schema = r#"{"redis_reply": "doubles"}"#
     )]
     fn zmscore(view: &View, key: Key, members: Vec<Vec<u8>>) -> Result<Vec<Reply>> {
         let scores = match find(view, &key)? {
@@ -132,7 +132,7 @@ impl Scores {
     #[read(
         example = "zrandmember board",
         example = "zrandmember board 3 WITHSCORES",
-        schema = r#""redis_reply": "scored_members""#
+        schema = r#"{"redis_reply": "scored_members"}"#
     )]
     fn zrandmember(
         view: &View,

@@ -83,7 +83,7 @@ impl Streams {
     #[read(
         example = "xrange orders - + COUNT 10",
         example = "xrange orders 1526985054069 1526985055069",
-        schema = r#""redis_reply": "nullable_array""#
+        schema = r#"{"redis_reply": "nullable_array"}"#
     )]
     fn xrange(
         view: &View,
@@ -102,7 +102,7 @@ impl Streams {
     /// Same cost as XRANGE.
     #[read(
         example = "xrevrange orders + - COUNT 1",
-        schema = r#""redis_reply": "nullable_array""#
+        schema = r#"{"redis_reply": "nullable_array"}"#
     )]
     fn xrevrange(
         view: &View,
@@ -219,11 +219,13 @@ impl Streams {
     #[read(
         example = "xread COUNT 10 STREAMS orders 0",
         example = "xread STREAMS orders returns 1526985054069-0 0",
-        schema = r#""options": {"values": {"BLOCK": 1, "COUNT": 1}, "until": "STREAMS"},
+        schema = r#"{
+            "options": {"values": {"BLOCK": 1, "COUNT": 1}, "until": "STREAMS"},
             "keys": [{"rest": 2}],
             "redis_reply": "nullable_map",
             "blocks": {"timeout": {"milliseconds": "BLOCK"}, "queue": "client", "ignores": ["WRONGTYPE"],
-                "latest": {"id": "$", "call": "xrevrange {key} + - COUNT 1", "if_empty": "0-0"}}"#
+                "latest": {"id": "$", "call": "xrevrange {key} + - COUNT 1", "if_empty": "0-0"}}
+        }"#
     )]
     fn xread(view: &View, arguments: Vec<Vec<u8>>) -> Result<Option<Vec<(Vec<u8>, Vec<Entry>)>>> {
         if arguments.len() < 3 {

@@ -132,11 +132,13 @@ impl Groups {
     /// Cost grows with the number of keys and of entries in the reply.
     #[write(
         example = "xreadgroup GROUP billing alice COUNT 1 STREAMS orders >",
-        schema = r#""options": {"values": {"BLOCK": 1, "COUNT": 1, "GROUP": 2}, "until": "STREAMS"},
+        schema = r#"{
+            "options": {"values": {"BLOCK": 1, "COUNT": 1, "GROUP": 2}, "until": "STREAMS"},
             "keys": [{"rest": 2}],
             "redis_reply": "nullable_map",
             "blocks": {"timeout": {"milliseconds": "BLOCK"}, "queue": {"group": "GROUP"},
-                "ignores": ["WRONGTYPE"], "if_deleted": "UNBLOCKED the stream key no longer exists"}"#
+                "ignores": ["WRONGTYPE"], "if_deleted": "UNBLOCKED the stream key no longer exists"}
+        }"#
     )]
     fn xreadgroup(
         ctx: &Context,
