@@ -6,9 +6,8 @@ use std::time::Duration;
 use hostd_protocol::CommandDescription;
 use serde::{Deserialize, Serialize};
 
-use super::options::Parsed;
-use super::{Keys, fill, index, keys, number};
-use crate::Command;
+use super::options::{Options, Parsed};
+use super::{Keys, fill, index, keys_of, number};
 
 /// The keyword of [`Timeout::Wait`].
 const WAIT: &str = "WAIT";
@@ -57,7 +56,7 @@ pub enum Timeout {
 pub enum Locator {
     /// By its position. The first argument has 0, and the last one also -1.
     Position(i32),
-    /// The value of one of the [options](Command::options).
+    /// The value of one of the [options](super::Options).
     Keyword(String),
 }
 
@@ -129,38 +128,39 @@ pub enum WaitQueue<'a> {
     Group(&'a [u8]),
 }
 
-impl Command {
-    /// How a call blocks while its reply is nil. `None` if it does not ask to, or if its arguments do not fit the
-    /// declaration: then it runs once, and the plugin says what is wrong.
-    pub fn blocking_of<'a, A: AsRef<[u8]>>(
+impl Blocking {
+    /// How a call blocks, given the command's key specifications and options.
+    pub(crate) fn of<'a, A: AsRef<[u8]>>(
         &'a self,
+        keys: &[Keys],
+        options: Option<&Options>,
         description: &CommandDescription,
         arguments: &'a [A],
     ) -> Option<BlockedCall<'a>> {
-        let blocks = self.blocks.as_ref()?;
-        let options = self.parse(arguments);
-        let locate = |locator: &Locator| locator.among(arguments, options.as_ref());
-        let timeout = match &blocks.timeout {
+        let parsed = options.and_then(|options| options.parse(arguments));
+        let locate = |locator: &Locator| locator.among(arguments, parsed.as_ref());
+        let timeout = match &self.timeout {
             Timeout::Wait => wait(description, arguments)?,
             Timeout::Seconds(locator) => seconds(locate(locator)?)?,
             Timeout::Milliseconds(locator) => Duration::from_millis(number(locate(locator)?)?),
         };
-        let queue = match &blocks.queue {
+        let queue = match &self.queue {
             Queue::Call => WaitQueue::Call,
             Queue::Client => WaitQueue::Client,
             Queue::Shared(name) => WaitQueue::Shared(name),
             Queue::Group(locator) => WaitQueue::Group(locate(locator)?),
         };
-        let found = if blocks.keys.is_empty() {
-            self.keys_of(description, arguments)
+        let keys = if self.keys.is_empty() {
+            keys
         } else {
-            keys::find(&blocks.keys, arguments, options.as_ref())
+            &self.keys
         };
+        let found = keys_of(keys, options, description, arguments);
         if found.any && found.named.is_empty() {
             return None;
         }
         let mut keys = found.named;
-        let latest = match &blocks.latest {
+        let latest = match &self.latest {
             Some(latest) => latest.among(arguments, &keys)?,
             None => Vec::new(),
         };

@@ -3,9 +3,8 @@
 use hostd_protocol::CommandDescription;
 use serde::{Deserialize, Serialize};
 
-use super::options::Parsed;
+use super::options::{Options, Parsed};
 use super::{ITEMS_MAX, index, number};
-use crate::Command;
 
 /// Where keys stand among the arguments of a call. The first argument has position 0, and the last one also -1.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,12 +18,12 @@ pub enum Keys {
     Range(KeyRange),
     /// The number of keys is at this position, and the keys follow it.
     Numkeys(u32),
-    /// The value of the last of these [options](Command::options), if there is one: `STORE key`.
+    /// The value of the last of these [options](super::Options), if there is one: `STORE key`.
     Keyword(Vec<String>),
-    /// The arguments after the [options](Command::options) are so many lists of one length, and the first has the keys:
+    /// The arguments after the [options](super::Options) are so many lists of one length, and the first has the keys:
     /// 2 for `STREAMS key key id id`.
     Rest(u32),
-    /// The command can reach any key if the value of one of these [options](Command::options) has a `*`.
+    /// The command can reach any key if the value of one of these [options](super::Options) has a `*`.
     Patterns(Vec<String>),
 }
 
@@ -60,28 +59,23 @@ pub struct CallKeys<'a> {
     pub any: bool,
 }
 
-impl Command {
-    /// The keys of a call: by [`Command::keys`], or else by the arguments that the description marks as keys.
-    pub fn keys_of<'a, A: AsRef<[u8]>>(
-        &self,
-        description: &CommandDescription,
-        arguments: &'a [A],
-    ) -> CallKeys<'a> {
-        if self.keys.is_empty() {
-            let named = description.keys(arguments);
-            return CallKeys { named, any: false };
-        }
-        find(&self.keys, arguments, self.parse(arguments).as_ref())
+/// The keys of a call by these specifications. Without any, they are the arguments that the description marks as keys.
+pub(crate) fn keys_of<'a, A: AsRef<[u8]>>(
+    specifications: &[Keys],
+    options: Option<&Options>,
+    description: &CommandDescription,
+    arguments: &'a [A],
+) -> CallKeys<'a> {
+    if specifications.is_empty() {
+        let named = description.keys(arguments);
+        return CallKeys { named, any: false };
     }
-
-    /// `None` if the command declares no options, or if the call does not fit them.
-    pub(super) fn parse<'a, A: AsRef<[u8]>>(&self, arguments: &'a [A]) -> Option<Parsed<'a, A>> {
-        self.options.as_ref()?.parse(arguments)
-    }
+    let options = options.and_then(|options| options.parse(arguments));
+    find(specifications, arguments, options.as_ref())
 }
 
 /// The keys of all specifications, in their order.
-pub(super) fn find<'a, A: AsRef<[u8]>>(
+fn find<'a, A: AsRef<[u8]>>(
     specifications: &[Keys],
     arguments: &'a [A],
     options: Option<&Parsed<'a, A>>,

@@ -8,16 +8,15 @@ mod blocking;
 mod keys;
 mod options;
 mod reply;
-#[cfg(test)]
-mod tests;
 
 pub use blocking::{BlockedCall, Blocking, Latest, Locator, Queue, Source, Timeout, WaitQueue};
+pub(crate) use keys::keys_of;
 pub use keys::{CallKeys, KeyRange, Keys};
 pub use options::Options;
 pub use reply::{RedisReply, ReplyShape, ScanFallback, ScanItems};
 
 /// The most items in a list of a declaration. Each one can cost a pass over a call's arguments, or a copy of one.
-const ITEMS_MAX: usize = 16;
+pub(crate) const ITEMS_MAX: usize = 16;
 
 /// The index for a position among `length` arguments. Negative positions count from the end.
 fn index(position: i32, length: usize) -> Option<usize> {

@@ -3,7 +3,6 @@
 use serde::{Deserialize, Serialize};
 
 use super::fill;
-use crate::Command;
 
 /// How Redis clients get a command's reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -78,16 +77,15 @@ pub enum ScanItems {
     Map,
 }
 
-impl Command {
-    /// The Redis type of the reply to a call.
-    pub fn reply_shape<A>(&self, arguments: &[A]) -> ReplyShape {
-        match self.redis_reply {
-            None => ReplyShape::Plain,
-            Some(RedisReply::Always(shape)) => shape,
-            Some(RedisReply::ByArity {
+impl RedisReply {
+    /// The shape for a call with so many arguments.
+    pub(crate) fn shape(self, arguments: usize) -> ReplyShape {
+        match self {
+            Self::Always(shape) => shape,
+            Self::ByArity {
                 if_arguments, then, ..
-            }) if u32::try_from(arguments.len()) == Ok(if_arguments) => then,
-            Some(RedisReply::ByArity { otherwise, .. }) => otherwise,
+            } if u32::try_from(arguments) == Ok(if_arguments) => then,
+            Self::ByArity { otherwise, .. } => otherwise,
         }
     }
 }

@@ -3,7 +3,7 @@ use std::time::Duration;
 use hostd_protocol::{Access, Argument, ArgumentKind, ArgumentType, CommandDescription};
 
 use super::*;
-use crate::Command;
+use crate::redis::{ITEMS_MAX, ScanFallback, WaitQueue};
 
 const STREAMS: &str =
     r#""options":{"values":{"BLOCK":1,"GROUP":2},"until":"STREAMS"},"keys":[{"rest":2}]"#;
@@ -116,8 +116,13 @@ fn long_declarations_are_not_followed() {
     let many = [r#"{"at":0}"#; 100].join(",");
     let found = keys(&format!(r#""keys":[{many}]"#), "a");
     assert_eq!(found, "a ".repeat(ITEMS_MAX) + "*");
-    assert_eq!(fill(&"{key} ".repeat(100), &[("{key}", b"a")]), None);
-    assert_eq!(fill(" ", &[]), None);
+    for call in [" ".into(), "{argument} ".repeat(100)] {
+        let scan = ScanFallback {
+            call,
+            ..ScanFallback::default()
+        };
+        assert_eq!(scan.step(&["a"], b"0", 1), None);
+    }
 }
 
 #[test]
