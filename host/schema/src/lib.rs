@@ -8,6 +8,7 @@
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
 mod arguments;
+mod call;
 mod compare;
 mod decode;
 mod document;
@@ -17,6 +18,7 @@ mod key;
 mod lookup;
 mod merge;
 mod named;
+mod redis;
 mod reply;
 mod scalar;
 mod table;
@@ -27,10 +29,13 @@ mod value;
 pub use arguments::ABSENT;
 pub use compare::{Finding, Report, Severity, Upgrade};
 pub use document::{
-    Argument, Blocking, Command, Conversion, Field, Index, Job, Keys, Kind, RedisReply, Schema,
-    Table, Topic, Type, Variant,
+    Argument, Command, Conversion, Field, Index, Job, Kind, Schema, Table, Topic, Type, Variant,
 };
 pub use invalid::Invalid;
 pub use merge::SCHEMA_BYTES_MAX;
+pub use redis::{
+    BlockedCall, Blocking, CallKeys, KeyRange, Keys, Latest, Locator, Options, Queue, RedisReply,
+    ReplyShape, ScanFallback, ScanItems, Source, Timeout, WaitQueue,
+};
 pub use table::{INDEX_TAG, JOB_TAG, ROW_TAG, SEQUENCE_TAG};
 pub use time::Dates;

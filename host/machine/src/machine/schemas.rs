@@ -226,7 +226,7 @@ impl Machine {
     }
 
     /// Deletes some entries of indexes that no version maintains.
-    pub(super) fn sweep_some(&mut self, moment: &Moment<'_>) -> Result<(), Fault> {
+    pub(super) fn sweep_indexes(&mut self, moment: &Moment<'_>) -> Result<(), Fault> {
         if !self.state.has_sweeps {
             return Ok(());
         }
