@@ -20,7 +20,7 @@ pub(crate) struct Malformed(pub(crate) String);
 const SHOWN_BYTES_MAX: usize = 128;
 
 /// Time limit of a call that does not set one.
-const TIMEOUT_MS: u32 = 10_000;
+pub(crate) const TIMEOUT_MS: u32 = 10_000;
 
 fn malformed(reason: impl Into<String>) -> Malformed {
     Malformed(reason.into())

@@ -10,6 +10,7 @@ use hostd_protocol::{
     Access, Call, CallError, CommandDescription, EnrollRequest, Enrolled, Failure, FailureCode,
     NodeId, Reply, Request, Response, Revision, SeenKey, Subject, Watch, WatchItem,
 };
+use hostd_schema::{Dates, Schema};
 
 use crate::answer;
 use crate::share::network;
@@ -214,6 +215,17 @@ pub trait Service: Clone + Send + Sync + 'static {
         look: impl FnOnce(Option<(&str, &CommandDescription)>) -> T,
     ) -> T {
         look(None)
+    }
+
+    /// The schema of a plugin, by its name in lowercase, as far as this node has applied the log. It checks no rights: the
+    /// gateway shows it only to a client whose [`Request::Commands`] or [`Request::Barrier`] is answered.
+    fn schema(&self, _plugin: &str) -> Option<Arc<Schema>> {
+        None
+    }
+
+    /// Converts the cluster's time to dates, for typed replies.
+    fn schema_dates(&self) -> Dates {
+        Dates::default()
     }
 
     /// Whether a plugin declares that a command can wait.

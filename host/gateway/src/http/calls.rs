@@ -15,7 +15,7 @@ use hyper::header::{ALLOW, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use super::admit::Slot;
 use super::refused::Refused;
 use super::router::other_method;
-use super::{answer, body};
+use super::{answer, body, named};
 use crate::context::Shared;
 use crate::parse::{self, CallQuery};
 use crate::similar::{known_plugins, similar};
@@ -51,6 +51,10 @@ pub(super) async fn call<S: Service>(
     let body = body::read(request.into_body(), &shared.limits, &slot).await?;
     match kind {
         _ if body.is_empty() => {}
+        BodyKind::Arguments if named::is_object(&body) => {
+            let reply = named::call(&shared, &caller, &slot, call, &body).await?;
+            return Ok(Json(reply).into_response());
+        }
         BodyKind::Arguments => call.arguments.append(&mut parse::arguments(&body)?),
         BodyKind::Bytes => call.arguments.push(body.to_vec().into()),
         BodyKind::Form => {
@@ -92,7 +96,7 @@ pub(super) async fn other<S: Service>(
 }
 
 /// Sends a call to the service. If the name is unknown, the error suggests a similar one.
-async fn ask<S: Service>(
+pub(super) async fn ask<S: Service>(
     shared: &Shared<S>,
     caller: &Caller,
     call: Call,
@@ -167,7 +171,7 @@ pub(super) fn once(headers: &HeaderMap) -> Result<Option<Once>, Refused> {
 
 /// How to read a body.
 enum BodyKind {
-    /// A JSON array.
+    /// A JSON array, or an object with named arguments.
     Arguments,
     /// The last argument.
     Bytes,

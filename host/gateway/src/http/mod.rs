@@ -19,10 +19,12 @@ mod keys;
 mod leftover;
 mod members;
 mod metrics;
+mod named;
 mod openapi;
 mod policy;
 mod refused;
 mod router;
+mod schemas;
 mod unreadable;
 mod watch;
 

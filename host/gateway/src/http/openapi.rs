@@ -1,191 +1,199 @@
-//! `/openapi.json`: describes the HTTP interface: the fixed routes, and a path for each command of each plugin.
+//! `/openapi.json`: describes the HTTP interface in OpenAPI 3.1: the fixed routes, and a typed operation for each command.
+//! Everything about a plugin comes from its schema.
+
+mod names;
+#[cfg(test)]
+mod tests;
+mod types;
 
 use std::sync::Arc;
 
-use axum::extract::{Extension, State};
+use axum::extract::{Extension, Request, State};
 use axum::response::Response;
-use hostd_protocol::{
-    Access, ArgumentKind, CommandDescription, PluginDescription, Request as Asked,
-    Response as Answer,
-};
+use hostd_schema::{Argument, Command, Kind, Schema, Type};
 use serde_json::{Map, Value, json};
 
-use super::answer;
+use self::names::Names;
+use self::types::Types;
+use super::named::json_name;
 use super::refused::Refused;
+use super::{answer, schemas};
 use crate::context::Shared;
-use crate::{Caller, Service};
+use crate::shown::word;
+use crate::{Caller, Service, parse};
 
 /// The document without plugins.
 const FIXED: &str = include_str!("openapi/fixed.json");
 
-/// `GET /openapi.json`.
+/// What the document of one plugin keeps of the fixed part.
+const KEPT: [(&str, &[&str]); 3] = [
+    ("/paths", &["/v1/watch/{plugin}"]),
+    ("/components/responses", &["Error"]),
+    ("/components/schemas", &["Error", "NonFiniteNumber"]),
+];
+
+/// `GET /openapi.json`, and `GET /openapi.json?plugin=NAME`.
 pub(super) async fn document<S: Service>(
     State(shared): State<Arc<Shared<S>>>,
     Extension(caller): Extension<Caller>,
+    request: Request,
 ) -> Result<Response, Refused> {
-    match shared.service.handle(&caller, Asked::Commands).await? {
-        Answer::Commands(plugins) => Ok(answer::document(&with(&plugins))),
-        _ => Err(Refused::misunderstood()),
-    }
+    // Other parameters are ignored: tools add some to get past caches.
+    let plugin = parse::pairs(request.uri().query()).find(|(name, _)| name == b"plugin");
+    let document = match plugin {
+        Some((_, name)) => of_plugin(schemas::one(&shared.service, &caller, &word(&name)).await?),
+        None => with(fixed(), &schemas::all(&shared.service, &caller).await?),
+    };
+    Ok(answer::document(&document))
 }
 
-fn with(plugins: &[PluginDescription]) -> Value {
-    let mut document: Value = serde_json::from_str(FIXED).expect("the fixed part is JSON");
-    for plugin in plugins {
-        let tag = json!({ "name": plugin.name, "description": plugin.summary });
-        if let Some(tags) = document["tags"].as_array_mut() {
-            tags.push(tag);
+fn fixed() -> Value {
+    serde_json::from_str(FIXED).expect("the fixed part is JSON")
+}
+
+/// The document for a client of one plugin.
+fn of_plugin(schema: Arc<Schema>) -> Value {
+    let mut document = fixed();
+    for (place, kept) in KEPT {
+        if let Some(Value::Object(members)) = document.pointer_mut(place) {
+            members.retain(|name, _| kept.contains(&name.as_str()));
         }
-        for command in &plugin.commands {
-            let path = format!("/v1/call/{}/{}", plugin.name, command.name);
-            document["paths"][path] = path_of(plugin, command);
-        }
+    }
+    if let Some(tags) = document["tags"].as_array_mut() {
+        tags.retain(|tag| tag["name"] == "cluster");
+    }
+    document["info"]["title"] = json!(schema.name);
+    document["info"]["summary"] = json!(schema.summary);
+    document["info"]["version"] = json!(schema.version);
+    with(document, &[schema])
+}
+
+/// Adds plugins to a document.
+fn with(mut document: Value, plugins: &[Arc<Schema>]) -> Value {
+    let taken = document["components"]["schemas"].as_object();
+    let mut components = Names::taken(taken.into_iter().flat_map(Map::keys));
+    let all_types = Types::of_all(plugins, &mut components);
+    let mut builder = Builder {
+        document: &mut document,
+        components,
+        operations: Names::default(),
+    };
+    for (plugin, types) in plugins.iter().zip(&all_types) {
+        builder.plugin(plugin, types);
     }
     document
 }
 
-fn path_of(plugin: &PluginDescription, command: &CommandDescription) -> Value {
-    let mut path = Map::new();
-    path.insert("post".into(), post(plugin, command));
-    if command.access == Access::Read {
-        path.insert("get".into(), get(plugin, command));
+struct Builder<'a> {
+    document: &'a mut Value,
+    components: Names,
+    operations: Names,
+}
+
+impl Builder<'_> {
+    fn plugin(&mut self, plugin: &Schema, types: &Types<'_>) {
+        if let Some(tags) = self.document["tags"].as_array_mut()
+            && !tags.iter().any(|tag| tag["name"] == plugin.name)
+        {
+            tags.push(json!({ "name": plugin.name, "description": plugin.summary }));
+        }
+        for (name, definition) in types.definitions() {
+            self.document["components"]["schemas"][name] = definition;
+        }
+        for command in &plugin.commands {
+            let path = format!("/v1/call/{}/{}", plugin.name, command.name);
+            let operation = self.operation(&plugin.name, command, types);
+            self.document["paths"][path] = json!({ "post": operation });
+        }
+        // OpenAPI 3.1 cannot describe the events of a stream, so no operation refers to these.
+        for table in plugin.tables.iter().filter(|table| table.watchable) {
+            let row = types.watched(&table.row);
+            self.component(&[&plugin.name, &table.name, "row"], row);
+        }
+        for topic in &plugin.topics {
+            let payload = types.watched(&topic.payload);
+            self.component(&[&plugin.name, &topic.name, "payload"], payload);
+        }
     }
-    Value::Object(path)
-}
 
-fn operation(plugin: &PluginDescription, command: &CommandDescription, method: &str) -> Value {
-    let mut description = format!("`{}`", command.usage());
-    if !command.details.is_empty() {
-        description.push_str("\n\n");
-        description.push_str(&command.details);
-    }
-    json!({
-        "operationId": format!("{}.{}.{method}", plugin.name, command.name),
-        "tags": [plugin.name],
-        "summary": command.summary,
-        "description": description,
-        "responses": {
-            "200": { "$ref": "#/components/responses/Reply" },
-            "default": { "$ref": "#/components/responses/Error" },
-        },
-    })
-}
-
-fn post(plugin: &PluginDescription, command: &CommandDescription) -> Value {
-    let mut operation = operation(plugin, command, "post");
-    operation["parameters"] = json!([
-        { "$ref": "#/components/parameters/read" },
-        { "$ref": "#/components/parameters/timeout" },
-        { "$ref": "#/components/parameters/idempotency" },
-    ]);
-    let (least, most) = counts(command);
-    operation["requestBody"] = json!({
-        "required": least > 0,
-        "content": { "application/json": { "schema": array(least, most) } },
-    });
-    operation
-}
-
-fn get(plugin: &PluginDescription, command: &CommandDescription) -> Value {
-    let mut operation = operation(plugin, command, "get");
-    let (least, most) = counts(command);
-    let mut schema = array(least, most);
-    schema["items"] = json!({ "type": "string" });
-    let mut parameters = json!([
-        { "$ref": "#/components/parameters/read" },
-        { "$ref": "#/components/parameters/timeout" },
-    ]);
-    if let (Some(list), true) = (parameters.as_array_mut(), most != Some(0)) {
-        list.push(json!({
-            "name": "arg", "in": "query", "required": least > 0, "explode": true,
-            "description": "The command's arguments, in order", "schema": schema,
-        }));
-    }
-    operation["parameters"] = parameters;
-    operation["responses"]["304"] =
-        json!({ "description": "Unchanged since the answer that If-None-Match names" });
-    operation
-}
-
-fn array(least: usize, most: Option<usize>) -> Value {
-    let mut schema = json!({
-        "type": "array",
-        "items": { "$ref": "#/components/schemas/Argument" },
-        "minItems": least,
-    });
-    if let Some(most) = most {
-        schema["maxItems"] = most.into();
-    }
-    schema
-}
-
-/// The least and the most arguments that a command takes.
-fn counts(command: &CommandDescription) -> (usize, Option<usize>) {
-    let mut least = 0;
-    let mut most = Some(0);
-    for argument in &command.arguments {
-        let (needs, takes) = match argument.kind {
-            ArgumentKind::Required => (1, Some(1)),
-            ArgumentKind::Optional | ArgumentKind::Flag(_) => (0, Some(1)),
-            ArgumentKind::Keyword(_) => (0, Some(2)),
-            ArgumentKind::Repeated => (1, None),
+    fn operation(&mut self, plugin: &str, command: &Command, types: &Types<'_>) -> Value {
+        let request = self.component(&[plugin, &command.name, "request"], request(command, types));
+        let rejection = match command.rejections.as_slice() {
+            [] => types::reference("Error"),
+            codes => self.component(&[plugin, &command.name, "rejection"], rejection(codes)),
         };
-        least += needs;
-        most = most.zip(takes).map(|(most, takes)| most + takes);
-    }
-    (least, most)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use hostd_protocol::{Argument, ArgumentType};
-
-    #[test]
-    fn each_command_has_a_path_with_its_methods() {
-        let argument = |kind| Argument {
-            name: "a".into(),
-            kind,
-            value: ArgumentType::Bytes,
-            is_key: false,
-            secret: false,
+        let mode = if command.writes {
+            "idempotency"
+        } else {
+            "read"
         };
-        let command = |name: &str, access, arguments| CommandDescription {
-            name: name.into(),
-            access,
-            arguments,
-            summary: "Does.".into(),
-            details: String::new(),
-            examples: Vec::new(),
-        };
-        let plugin = PluginDescription {
-            name: "kv".into(),
-            version: "1".into(),
-            summary: "Keys".into(),
-            state_version: 1,
-            reads_state_versions: Vec::new(),
-            migrates_state_versions: Vec::new(),
-            migrates_by_key: false,
-            commands: vec![
-                command("get", Access::Read, vec![argument(ArgumentKind::Required)]),
-                command(
-                    "mset",
-                    Access::Write,
-                    vec![
-                        argument(ArgumentKind::Repeated),
-                        argument(ArgumentKind::Repeated),
-                    ],
-                ),
+        let mut operation = json!({
+            "operationId": self.operations.take(names::snake(&[plugin, &command.name])),
+            "tags": [plugin],
+            "summary": command.summary,
+            "parameters": [
+                { "$ref": format!("#/components/parameters/{mode}") },
+                { "$ref": "#/components/parameters/timeout" },
             ],
-        };
-        let document = with(&[plugin]);
-        let get = &document["paths"]["/v1/call/kv/get"];
-        assert_eq!(get["get"]["parameters"][2]["schema"]["maxItems"], 1);
-        assert_eq!(get["post"]["operationId"], "kv.get.post");
-        let mset = &document["paths"]["/v1/call/kv/mset"];
-        assert!(mset.get("get").is_none());
-        let body = &mset["post"]["requestBody"]["content"]["application/json"]["schema"];
-        assert_eq!((&body["minItems"], body.get("maxItems")), (&json!(2), None));
-        assert!(document["paths"]["/livez"].is_object());
+            "requestBody": { "required": true, "content": content(&request) },
+            "responses": {
+                "200": { "description": "The reply", "content": content(&types.of(&command.reply)) },
+                "409": { "description": "The command was rejected", "content": content(&rejection) },
+                "default": { "$ref": "#/components/responses/Error" },
+            },
+        });
+        if !command.details.is_empty() {
+            operation["description"] = json!(command.details);
+        }
+        operation
     }
+
+    /// Adds a schema to the components, and returns a reference to it.
+    fn component(&mut self, words: &[&str], schema: Value) -> Value {
+        let name = self.components.take(names::pascal(words));
+        self.document["components"]["schemas"][&name] = schema;
+        types::reference(&name)
+    }
+}
+
+fn content(schema: &Value) -> Value {
+    json!({ "application/json": { "schema": schema } })
+}
+
+/// The object with a command's named arguments.
+fn request(command: &Command, types: &Types<'_>) -> Value {
+    let members = command.arguments.iter().map(|argument| {
+        let value = argument_value(argument, types);
+        let (schema, required) = match argument.kind {
+            Kind::Required => (value, true),
+            Kind::Repeated => (
+                json!({ "type": "array", "items": value, "minItems": 1 }),
+                true,
+            ),
+            Kind::Optional | Kind::Keyword(_) => (types::nullable(&value), false),
+            Kind::Flag(_) => (json!({ "type": "boolean" }), false),
+        };
+        (json_name(&argument.name), schema, required)
+    });
+    let mut request = types::object(members);
+    request["additionalProperties"] = false.into();
+    request
+}
+
+fn argument_value(argument: &Argument, types: &Types<'_>) -> Value {
+    if argument.key && *types.resolve(&argument.ty) == Type::Bytes {
+        return json!({ "type": "string" });
+    }
+    types.of(&argument.ty)
+}
+
+/// An error with the plugin's own codes. A plugin can compute further codes, so a client must accept any.
+fn rejection(codes: &[String]) -> Value {
+    let text = json!({ "type": "string" });
+    let code = json!({ "anyOf": [{ "type": "string", "enum": codes }, text] });
+    types::object([
+        ("code".to_owned(), text.clone(), true),
+        ("message".to_owned(), text, true),
+        ("plugin_code".to_owned(), code, false),
+    ])
 }

@@ -3,6 +3,7 @@
 use axum::Json;
 use axum::response::{IntoResponse, Response};
 use hostd_protocol::{CallError, FailureCode, Rejection, RejectionCode};
+use hostd_schema::Invalid;
 use hyper::StatusCode;
 use hyper::header::{HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
 use serde_json::{Value, json};
@@ -25,6 +26,8 @@ pub(super) struct Refused {
     pub(super) status: StatusCode,
     pub(super) code: String,
     pub(super) message: String,
+    /// The path of the named argument that is wrong, such as `order.seats[2]`.
+    pub(super) field: Option<String>,
     /// The plugin's own code.
     plugin_code: Option<String>,
     /// The client should try again: the answer has `Retry-After`.
@@ -41,6 +44,7 @@ impl Refused {
             status,
             code: code.to_owned(),
             message: message.into(),
+            field: None,
             plugin_code: None,
             retry: false,
         }
@@ -90,6 +94,16 @@ impl From<Malformed> for Refused {
     }
 }
 
+impl From<Invalid> for Refused {
+    fn from(invalid: Invalid) -> Self {
+        let refused = Self::invalid(invalid.to_string());
+        Self {
+            field: Some(invalid.path).filter(|path| !path.is_empty()),
+            ..refused
+        }
+    }
+}
+
 /// The HTTP status of an error code.
 fn status(code: &str) -> StatusCode {
     match code {
@@ -125,6 +139,7 @@ impl From<CallError> for Refused {
             status: status(&code),
             retry: error.is_retryable() || matches!(code.as_str(), "migrating" | "session_full"),
             message: error.message().to_owned(),
+            field: None,
             plugin_code,
             code,
         }
@@ -136,6 +151,9 @@ impl IntoResponse for Refused {
         let mut body = json!({ "code": self.code, "message": self.message });
         if let Some(own) = self.plugin_code {
             body["plugin_code"] = own.into();
+        }
+        if let Some(field) = self.field {
+            body["field"] = field.into();
         }
         let mut response = (self.status, Json(&body)).into_response();
         if self.retry {

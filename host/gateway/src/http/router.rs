@@ -12,7 +12,9 @@ use hyper::{Method, StatusCode};
 use super::admit::admit;
 use super::identity::identify;
 use super::refused::Refused;
-use super::{calls, cluster, dashboard, health, keys, members, metrics, openapi, policy, watch};
+use super::{
+    calls, cluster, dashboard, health, keys, members, metrics, openapi, policy, schemas, watch,
+};
 use crate::Service;
 use crate::context::Shared;
 
@@ -31,6 +33,7 @@ pub(super) fn router<S: Service>(shared: Arc<Shared<S>>) -> Router {
             "/v1/policy",
             get(policy::show::<S>).post(policy::change::<S>),
         )
+        .route("/v1/schema/{plugin}", get(schemas::show::<S>))
         .route("/v1/status", get(cluster::status::<S>))
         .route(
             "/keys/{*key}",

@@ -17,13 +17,15 @@ use axum::response::{IntoResponse, Response};
 use futures_util::StreamExt;
 use futures_util::stream::{iter, unfold};
 use hostd_protocol::{CallError, Failure, FailureCode, Revision, Start, Watch, WatchItem};
+use hostd_schema::Schema;
 use hyper::header::{ACCEPT, CACHE_CONTROL, CONNECTION, CONTENT_TYPE, HeaderName, HeaderValue};
-use serde_json::json;
+use serde_json::{Map, Value, json};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::admit::Endless;
 use super::connection::Connection;
+use super::named::schema_of;
 use super::refused::{Refused, Temporary};
 use crate::context::Shared;
 use crate::share::{Seat, Taken, Watching};
@@ -179,7 +181,8 @@ impl<S: Service> Events<S> {
         let bytes = item.as_ref().map_or(0, |item| 2 * size_bytes(item));
         self.telling = self.seat.take_soon(bytes).await;
         self.over = item.is_err();
-        Some(event(item, self.present))
+        let schema = |plugin: &str| schema_of(&self.shared.service, plugin);
+        Some(event(item, self.present, schema))
     }
 }
 
@@ -222,13 +225,24 @@ fn resumed(request: &Request) -> Result<Option<Start>, Refused> {
     Ok(Some(Start::From(revision(last.as_bytes())?.next())))
 }
 
-/// An item as an event, or as a comment where nothing happened.
-fn event(item: Result<WatchItem, CallError>, present: bool) -> String {
+/// An item as an event, or as a comment where nothing happened. `schema` finds a plugin's schema.
+fn event(
+    item: Result<WatchItem, CallError>,
+    present: bool,
+    schema: impl Fn(&str) -> Option<Arc<Schema>>,
+) -> String {
     let item = match item {
         Ok(item) => item,
         Err(error) => return error_event(&error, ""),
     };
-    let Event { name, id, data } = Event::of(&item, present);
+    let Event { name, id, mut data } = Event::of(&item, present);
+    // The changes, or the present keys.
+    let members = data.as_object_mut().into_iter().flat_map(Map::values_mut);
+    for line in members.filter_map(Value::as_array_mut).flatten() {
+        if let Some(schema) = line["plugin"].as_str().and_then(&schema) {
+            schema.type_change(line);
+        }
+    }
     let id = id_line(id);
     match item {
         // A comment with an id: clients remember the id, and show no event.
@@ -272,7 +286,7 @@ mod tests {
             revision,
             changes: vec![change(b"a"), change(b"b\n")],
         };
-        let text = event(Ok(WatchItem::Changed(changed)), false);
+        let text = event(Ok(WatchItem::Changed(changed)), false, |_| None);
         assert_eq!(
             text,
             "event: changed\nid: 7-0\ndata: {\"changes\":[\
@@ -280,11 +294,15 @@ mod tests {
              {\"key\":\"b\\n\",\"plugin\":\"kv\",\"revision\":\"7-0\",\"type\":\"delete\"}],\
              \"revision\":\"7-0\"}\n\n"
         );
-        let text = event(Ok(WatchItem::Progress(Revision::start_of(8))), false);
+        let text = event(
+            Ok(WatchItem::Progress(Revision::start_of(8))),
+            false,
+            |_| None,
+        );
         let id = text.lines().find_map(|line| line.strip_prefix("id: "));
         let next = id.unwrap().parse::<Revision>().unwrap().next();
         assert_eq!(next, Revision::start_of(8));
         let error = Failure::new(FailureCode::Compacted(revision), "gone");
-        assert!(event(Err(error.into()), false).contains("\"code\":\"compacted\""));
+        assert!(event(Err(error.into()), false, |_| None).contains("\"code\":\"compacted\""));
     }
 }

@@ -11,6 +11,7 @@ use hostd_protocol::{
     Access, Call, CallError, CommandDescription, EnrollRequest, Enrolled, Failure, FailureCode,
     Reply, Request, Response, Revision, SeenKey, Start, Subject, Watch, WatchItem,
 };
+use hostd_schema::{Dates, Schema};
 
 use super::{Service, failure};
 use crate::access::permit_monitor;
@@ -149,6 +150,14 @@ impl hostd_gateway::Service for Service {
         let chosen = self.redis_plugin.as_deref();
         let chosen = chosen.and_then(|plugin| described(Some(plugin)));
         look(chosen.or_else(|| described(None)))
+    }
+
+    fn schema(&self, plugin: &str) -> Option<Arc<Schema>> {
+        self.views.latest().catalogue().schema(plugin).cloned()
+    }
+
+    fn schema_dates(&self) -> Dates {
+        self.views.latest().schema_dates()
     }
 
     fn can_wait(&self, plugin: &str, command: &str) -> bool {

@@ -1,0 +1,94 @@
+//! Tests of the document, with a schema that has each kind of type.
+
+use super::*;
+
+fn shop() -> Arc<Schema> {
+    Arc::new(serde_json::from_str(include_str!("example.json")).unwrap())
+}
+
+/// Has a type `Order` too, and two commands whose names differ only in a separator.
+fn depot() -> Arc<Schema> {
+    let schema = json!({
+        "name": "depot",
+        "commands": [{ "name": "a-b", "reply": { "ref": "Order" } }, { "name": "a_b" }],
+        "types": { "Order": { "record": [{ "name": "weight", "type": "u8" }] } },
+    });
+    Arc::new(serde_json::from_value(schema).unwrap())
+}
+
+fn assert_resolves(document: &Value, part: &Value) {
+    if let Some(target) = part["$ref"].as_str() {
+        assert!(document.pointer(&target[1..]).is_some(), "{target}");
+    }
+    let members = part.as_object().into_iter().flat_map(Map::values);
+    for inner in members.chain(part.as_array().into_iter().flatten()) {
+        assert_resolves(document, inner);
+    }
+}
+
+/// To try a generator on these documents, set `OPENAPI_EXAMPLES` to a directory.
+#[test]
+fn every_reference_has_its_target() {
+    let all = with(fixed(), &[depot(), shop()]);
+    for (name, document) in [("all.json", all), ("shop.json", of_plugin(shop()))] {
+        assert_resolves(&document, &document);
+        if let Some(directory) = std::env::var_os("OPENAPI_EXAMPLES") {
+            let path = std::path::Path::new(&directory).join(name);
+            std::fs::write(path, document.to_string()).unwrap();
+        }
+    }
+}
+
+#[test]
+fn a_command_has_a_named_request_a_typed_reply_and_its_rejections() {
+    let document = of_plugin(shop());
+    let schemas = &document["components"]["schemas"];
+    let place = &document["paths"]["/v1/call/shop/place"]["post"];
+    let schema = |part: &Value| part["content"]["application/json"]["schema"].clone();
+    assert_eq!(place["operationId"], "shop_place");
+    let request = schema(&place["requestBody"]);
+    assert_eq!(request, types::reference("ShopPlaceRequest"));
+    let request = &schemas["ShopPlaceRequest"];
+    assert_eq!(request["required"], json!(["customer", "order"]));
+    let members = &request["properties"];
+    assert_eq!(members["customer"], json!({ "type": "string" }));
+    assert_eq!(members["order"], types::reference("Order"));
+    assert_eq!(members["gift"]["type"], "boolean");
+    assert!(members["hold_for"].is_object());
+    assert_eq!(schema(&place["responses"]["200"])["type"], "string");
+    let rejection = schema(&place["responses"]["409"]);
+    assert_eq!(rejection, types::reference("ShopPlaceRejection"));
+    let code = &schemas["ShopPlaceRejection"]["properties"]["plugin_code"];
+    assert_eq!(code["anyOf"][0]["enum"], json!(["sold_out", "duplicate"]));
+}
+
+#[test]
+fn components_describe_what_clients_see() {
+    let document = of_plugin(shop());
+    let schemas = &document["components"]["schemas"];
+    let order = &schemas["Order"]["properties"];
+    assert_eq!(order["created"]["format"], "date-time");
+    assert_eq!(order["seats"]["type"], "object");
+    assert_eq!(order["marks"]["type"], "array");
+    let required = schemas["Order"]["required"].as_array().unwrap();
+    assert!(required.contains(&json!("id")) && !required.contains(&json!("ticket")));
+    assert_eq!(schemas["Status"]["oneOf"][1]["required"], json!(["paid"]));
+    let row = &schemas["ShopOrdersRow"]["properties"];
+    assert!(row["id"].is_object() && row["card"].is_null());
+    assert!(schemas["Entry"].is_null(), "its table is not watchable");
+    assert!(document["paths"]["/livez"].is_null());
+}
+
+#[test]
+fn only_names_that_collide_get_a_prefix() {
+    let document = with(fixed(), &[depot(), shop()]);
+    let schemas = &document["components"]["schemas"];
+    for name in ["ShopOrder", "DepotOrder", "ShopNode", "Status", "PageOrder"] {
+        assert!(schemas[name].is_object(), "{name}");
+    }
+    assert!(schemas["Order"].is_null());
+    assert_eq!(schemas["Node"], fixed()["components"]["schemas"]["Node"]);
+    let id = |path: &str| &document["paths"][path]["post"]["operationId"];
+    assert_eq!(id("/v1/call/depot/a-b"), "depot_a_b");
+    assert_eq!(id("/v1/call/depot/a_b"), "depot_a_b2");
+}
