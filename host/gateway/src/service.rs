@@ -218,9 +218,15 @@ pub trait Service: Clone + Send + Sync + 'static {
     }
 
     /// The schema of a plugin, by its name in lowercase, as far as this node has applied the log. It checks no rights: the
-    /// gateway shows it only to a client whose [`Request::Commands`] or [`Request::Barrier`] is answered.
+    /// gateway shows it only to a client whose [`Request::Commands`] is answered.
     fn schema(&self, _plugin: &str) -> Option<Arc<Schema>> {
         None
+    }
+
+    /// Waits until this node has applied all writes that were acknowledged before, such as the upgrade of a plugin. Unlike
+    /// [`Request::Barrier`], it writes nothing to the log.
+    fn catch_up(&self, _timeout_ms: u32) -> impl Future<Output = Result<(), CallError>> + Send {
+        async { Ok(()) }
     }
 
     /// Converts the cluster's time to dates, for typed replies.

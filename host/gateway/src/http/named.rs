@@ -78,16 +78,17 @@ async fn positional<S: Service>(
         let arguments = schema.positional(command, &named);
         Some(arguments.map(|arguments| (schema, arguments)))
     };
-    // The command or an argument may be newer than this node's state, so the node catches up and looks again. Both
-    // requests need the right to list commands: a caller without it learns nothing about the schema.
-    let check = match convert() {
+    let is_known = match convert() {
         Some(Ok(converted)) => return Ok(converted),
-        Some(Err(_)) if call.consistency == Consistency::Stale => Asked::Commands,
-        _ => Asked::Barrier {
-            timeout_ms: call.timeout_ms,
-        },
+        Some(Err(_)) => true,
+        None => false,
     };
-    shared.service.handle(caller, check).await?;
+    // An error about arguments tells of the schema, so it needs the right to list commands.
+    shared.service.handle(caller, Asked::Commands).await?;
+    // The command or an argument may be newer than this node's state. A stale read must not need a leader to be refused.
+    if !is_known || call.consistency != Consistency::Stale {
+        shared.service.catch_up(call.timeout_ms).await?;
+    }
     match convert() {
         Some(converted) => Ok(converted?),
         None => Err(unknown(shared, caller, call).await),

@@ -51,10 +51,7 @@ pub(super) async fn one(
         return Ok(schema);
     }
     // The plugin may be newer than this node's state.
-    let timeout_ms = parse::TIMEOUT_MS;
-    service
-        .handle(caller, Asked::Barrier { timeout_ms })
-        .await?;
+    service.catch_up(parse::TIMEOUT_MS).await?;
     schema_of(service, plugin).ok_or_else(|| {
         let message = format!("no plugin is named '{}'", word(plugin.as_bytes()));
         Refused::new(StatusCode::NOT_FOUND, "not_found", message)

@@ -10,5 +10,6 @@ mod requests;
 mod resp;
 mod sizes;
 mod support;
+mod typed;
 mod waiting;
 mod watches;

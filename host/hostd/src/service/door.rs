@@ -12,8 +12,9 @@ use hostd_protocol::{
     Reply, Request, Response, Revision, SeenKey, Start, Subject, Watch, WatchItem,
 };
 use hostd_schema::{Dates, Schema};
+use tokio::time::Instant;
 
-use super::{Service, failure};
+use super::{Service, failure, patience};
 use crate::access::permit_monitor;
 use crate::audit::{self, Called};
 use crate::config::Redirect;
@@ -154,6 +155,12 @@ impl hostd_gateway::Service for Service {
 
     fn schema(&self, plugin: &str) -> Option<Arc<Schema>> {
         self.views.latest().catalogue().schema(plugin).cloned()
+    }
+
+    async fn catch_up(&self, timeout_ms: u32) -> Result<(), CallError> {
+        let deadline = Instant::now() + patience(timeout_ms);
+        self.replica.read_barrier(deadline).await?;
+        Ok(())
     }
 
     fn schema_dates(&self) -> Dates {

@@ -8,3 +8,4 @@ mod identity;
 mod keys;
 mod numbers;
 mod protocols;
+mod typed;
