@@ -22,6 +22,7 @@ mod table;
 mod time;
 mod validate;
 mod value;
+mod watch;
 
 pub use arguments::ABSENT;
 pub use document::{

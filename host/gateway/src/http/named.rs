@@ -51,7 +51,7 @@ pub(super) async fn call<S: Service>(
     }
     let (schema, arguments) = positional(shared, caller, &call, parse(body, slot)?).await?;
     call.arguments = arguments;
-    let name = call.command.to_ascii_lowercase();
+    let name = call.command.clone();
     let reply = match ask(shared, caller, call, Asked::Call).await {
         Ok(Answer::Reply(reply)) => reply,
         Ok(_) => return Err(Refused::misunderstood()),
@@ -74,7 +74,7 @@ async fn positional<S: Service>(
 ) -> Result<(Arc<Schema>, Vec<ByteBuf>), Refused> {
     let convert = || -> Option<Result<_, Invalid>> {
         let schema = schema_of(&shared.service, call.plugin.as_deref()?)?;
-        let command = schema.command(&call.command.to_ascii_lowercase())?;
+        let command = schema.command(&call.command)?;
         let arguments = schema.positional(command, &named);
         Some(arguments.map(|arguments| (schema, arguments)))
     };
@@ -116,18 +116,13 @@ fn with_field(mut refused: Refused, command: Option<&Command>) -> Refused {
         && let Some(command) = command
     {
         let (name, rest) = path.split_at(path.find(['.', '[']).unwrap_or(path.len()));
-        let name = json_name(name);
+        let name = name.replace('-', "_");
         let mut arguments = command.arguments.iter();
-        if arguments.any(|argument| json_name(&argument.name) == name) {
+        if arguments.any(|argument| argument.json_name() == name) {
             refused.field = Some(name + rest);
         }
     }
     refused
-}
-
-/// The member of a JSON object that holds an argument.
-pub(super) fn json_name(argument: &str) -> String {
-    argument.replace('-', "_")
 }
 
 /// Parses a body. The result can be a hundred times larger than its text, so its memory is counted first.

@@ -15,7 +15,6 @@ use serde_json::{Map, Value, json};
 
 use self::names::Names;
 use self::types::Types;
-use super::named::json_name;
 use super::refused::Refused;
 use super::{answer, schemas};
 use crate::context::Shared;
@@ -173,7 +172,7 @@ fn request(command: &Command, types: &Types<'_>) -> Value {
             Kind::Optional | Kind::Keyword(_) => (types::nullable(&value), false),
             Kind::Flag(_) => (json!({ "type": "boolean" }), false),
         };
-        (json_name(&argument.name), schema, required)
+        (argument.json_name(), schema, required)
     });
     let mut request = types::object(members);
     request["additionalProperties"] = false.into();
@@ -181,7 +180,10 @@ fn request(command: &Command, types: &Types<'_>) -> Value {
 }
 
 fn argument_value(argument: &Argument, types: &Types<'_>) -> Value {
-    if argument.key && *types.resolve(&argument.ty) == Type::Bytes {
+    // Keys, and words that the plugin parses itself, are plain text and not base64.
+    let ty = types.resolve(&argument.ty);
+    let is_bytes = matches!(ty, Type::Bytes | Type::FixedBytes(_) | Type::Any);
+    if is_bytes && (argument.key || argument.unchecked) {
         return json!({ "type": "string" });
     }
     types.of(&argument.ty)

@@ -52,6 +52,8 @@ fn a_command_has_a_named_request_a_typed_reply_and_its_rejections() {
     assert_eq!(request["required"], json!(["customer", "order"]));
     let members = &request["properties"];
     assert_eq!(members["customer"], json!({ "type": "string" }));
+    let word = &schemas["ShopRawRequest"]["properties"]["word"];
+    assert_eq!(*word, json!({ "type": "string" }));
     assert_eq!(members["order"], types::reference("Order"));
     assert_eq!(members["gift"]["type"], "boolean");
     assert!(members["hold_for"].is_object());
