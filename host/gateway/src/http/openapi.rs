@@ -28,7 +28,10 @@ const FIXED: &str = include_str!("openapi/fixed.json");
 const KEPT: [(&str, &[&str]); 3] = [
     ("/paths", &["/v1/watch/{plugin}"]),
     ("/components/responses", &["Error"]),
-    ("/components/schemas", &["Error", "NonFiniteNumber"]),
+    (
+        "/components/schemas",
+        &["Error", "NonFiniteNumber", "ReadConsistency"],
+    ),
 ];
 
 /// `GET /openapi.json`, and `GET /openapi.json?plugin=NAME`.
@@ -96,7 +99,7 @@ impl Builder<'_> {
         {
             tags.push(json!({ "name": plugin.name, "description": plugin.summary }));
         }
-        for (name, definition) in types.definitions() {
+        for (name, definition) in types.definitions(&mut self.components) {
             self.document["components"]["schemas"][name] = definition;
         }
         for command in &plugin.commands {

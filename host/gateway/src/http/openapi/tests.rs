@@ -74,7 +74,11 @@ fn components_describe_what_clients_see() {
     assert_eq!(order["marks"]["type"], "array");
     let required = schemas["Order"]["required"].as_array().unwrap();
     assert!(required.contains(&json!("id")) && !required.contains(&json!("ticket")));
-    assert_eq!(schemas["Status"]["oneOf"][1]["required"], json!(["paid"]));
+    assert_eq!(
+        schemas["Status"]["oneOf"][1],
+        types::reference("StatusPaid")
+    );
+    assert_eq!(schemas["StatusPaid"]["required"], json!(["paid"]));
     let row = &schemas["ShopOrdersRow"]["properties"];
     assert!(row["id"].is_object() && row["card"].is_null());
     assert!(schemas["Entry"].is_null(), "its table is not watchable");

@@ -42,11 +42,22 @@ impl<'a> Types<'a> {
         all.collect()
     }
 
-    /// The components with their names.
-    pub(super) fn definitions(&self) -> impl Iterator<Item = (&str, Value)> {
-        self.components.iter().filter_map(|(name, component)| {
-            Some((component.as_str(), self.of(self.schema.types.get(*name)?)))
-        })
+    /// The components with their names. Each variant with a value is one too, so that its class gets a telling name.
+    pub(super) fn definitions(&self, names: &mut Names) -> Vec<(String, Value)> {
+        let mut definitions = Vec::new();
+        for (name, component) in &self.components {
+            let definition = match &self.schema.types[*name] {
+                Type::Enum(variants) => self.variants(variants, |variant, form| {
+                    let name = names.take(pascal(&[component, variant]));
+                    let reference = reference(&name);
+                    definitions.push((name, form));
+                    reference
+                }),
+                other => self.of(other),
+            };
+            definitions.push((component.clone(), definition));
+        }
+        definitions
     }
 
     pub(super) fn resolve<'t>(&'t self, ty: &'t Type) -> &'t Type {
@@ -97,7 +108,7 @@ impl<'a> Types<'a> {
                 json!({ "type": "array", "items": self.tuple([&**key, &**value].into_iter()) })
             }
             Type::Record(fields) => self.record(fields.iter()),
-            Type::Enum(variants) => self.variants(variants),
+            Type::Enum(variants) => self.variants(variants, |_, form| form),
             Type::Ref(name) => {
                 let component = self.components.get(name.as_str());
                 component.map_or_else(|| json!({}), |component| reference(component))
@@ -126,7 +137,8 @@ impl<'a> Types<'a> {
         }))
     }
 
-    fn variants(&self, variants: &[Variant]) -> Value {
+    /// `place` gets the name and the object of each variant with a value, and returns what stands for it.
+    fn variants(&self, variants: &[Variant], mut place: impl FnMut(&str, Value) -> Value) -> Value {
         let plain = variants.iter().filter(|variant| variant.ty.is_none());
         let plain: Vec<_> = plain.map(|variant| &variant.name).collect();
         let mut forms = Vec::new();
@@ -137,7 +149,7 @@ impl<'a> Types<'a> {
             let value = self.of(variant.ty.as_ref()?);
             let mut form = object([(variant.name.clone(), value, true)]);
             form["additionalProperties"] = false.into();
-            Some(form)
+            Some(place(&variant.name, form))
         }));
         match forms.len() {
             0 => json!({ "not": {} }),
