@@ -161,8 +161,15 @@ impl<'a> Types<'a> {
     /// Whether a map with such keys is an object.
     fn is_member_name(&self, key: &Type) -> bool {
         match self.resolve(key) {
-            Type::Text | Type::U8 | Type::U16 | Type::U32 | Type::U64 => true,
-            Type::I8 | Type::I16 | Type::I32 | Type::I64 => true,
+            Type::Text
+            | Type::U8
+            | Type::U16
+            | Type::U32
+            | Type::U64
+            | Type::I8
+            | Type::I16
+            | Type::I32
+            | Type::I64 => true,
             Type::Enum(variants) => variants.iter().all(|variant| variant.ty.is_none()),
             _ => false,
         }
