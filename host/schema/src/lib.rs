@@ -19,6 +19,8 @@ mod named;
 mod reply;
 mod scalar;
 mod table;
+#[cfg(test)]
+mod tests;
 mod time;
 mod validate;
 mod value;

@@ -138,7 +138,7 @@ impl Schema {
             let (ty, is_optional) = self.field_type(table, name)?;
             match value::field(row, name)? {
                 Some(value) => {
-                    key::push(ty, value, &mut key).map_err(|error| error.within(name))?
+                    key::push(ty, value, &mut key).map_err(|error| error.within(name))?;
                 }
                 None if is_optional => {
                     key.push(key::NONE);

@@ -72,6 +72,7 @@ tests! {
     certificate
     arguments
     values
+    schema
     http
     glob
     snapshot

@@ -13,6 +13,7 @@ mod log_record;
 mod peers;
 mod protocol;
 mod resp;
+mod schema;
 mod script;
 mod snapshot;
 mod sniff;
@@ -55,6 +56,7 @@ pub const TARGETS: &[Target] = &[
     certificate::TARGET,
     arguments::TARGET,
     values::TARGET,
+    schema::TARGET,
     http::TARGET,
     glob::TARGET,
     snapshot::TARGET,

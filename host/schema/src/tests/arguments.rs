@@ -1,0 +1,205 @@
+//! Arguments by position and by name.
+
+use hostd_protocol::ArgumentKind::{self, Flag, Keyword, Optional, Repeated, Required};
+use hostd_protocol::CommandDescription;
+use serde_bytes::ByteBuf;
+use serde_json::{Value, json};
+
+use super::{UTC, description, record};
+use crate::{ABSENT, Schema};
+
+struct Run(Schema, CommandDescription);
+
+fn words(words: &[&[u8]]) -> Vec<ByteBuf> {
+    words.iter().map(|word| ByteBuf::from(*word)).collect()
+}
+
+impl Run {
+    fn new(arguments: &[(&str, ArgumentKind, Value)]) -> Self {
+        let kinds: Vec<_> = arguments
+            .iter()
+            .map(|(name, kind, _)| (*name, kind.clone()))
+            .collect();
+        let types: Value = arguments
+            .iter()
+            .map(|(.., ty)| json!({"type": ty}))
+            .collect();
+        let document = json!({"commands": [{"name": "run", "arguments": types}]});
+        let mut description = description(&kinds);
+        let schema = Schema::new(&description, Some(&document.to_string())).unwrap();
+        Self(schema, description.commands.remove(0))
+    }
+
+    fn check(&self, given: &[&[u8]]) -> Result<Option<Vec<ByteBuf>>, String> {
+        let checked = self
+            .0
+            .check_arguments(&self.0.commands[0], &self.1, &words(given), UTC);
+        checked.map_err(|rejection| rejection.message)
+    }
+
+    fn named(&self, named: Value) -> Result<Vec<ByteBuf>, String> {
+        let words = self
+            .0
+            .positional(&self.0.commands[0], named.as_object().unwrap());
+        words.map_err(|error| error.to_string())
+    }
+}
+
+#[test]
+fn scalars_have_the_syntax_of_the_sdk() {
+    let cases: [(Value, &[&str], &[&str]); 8] = [
+        (
+            json!("i64"),
+            &["0", "-9223372036854775808"],
+            &["", "-", "+1", "01", "-0", "1.0", "9223372036854775808"],
+        ),
+        (
+            json!("u64"),
+            &["18446744073709551615"],
+            &["-1", "18446744073709551616"],
+        ),
+        (json!("f64"), &["1e3", "-inf"], &["1e999", "nan"]),
+        (json!("bool"), &["true", "0"], &["yes"]),
+        (
+            json!("duration"),
+            &["1h30m", "1000y"],
+            &["", "5", "-5m", "18446744073709551615s 1000ms"],
+        ),
+        (
+            json!("time"),
+            &["now", "-5m", "5m", "1500", "2025-01-01 00:00:00"],
+            &["", "-1", "soon", "1960-01-01T00:00:00Z"],
+        ),
+        (json!({"enum": [{"name": "open"}]}), &["open"], &["paid"]),
+        (json!({"fixed_bytes": 2}), &["ab"], &["a"]),
+    ];
+    for (ty, valid, invalid) in cases {
+        let run = Run::new(&[("x", Required, ty)]);
+        for text in valid {
+            assert_eq!(run.check(&[text.as_bytes()]), Ok(None), "{text}");
+        }
+        for text in invalid {
+            assert!(run.check(&[text.as_bytes()]).is_err(), "{text}");
+        }
+    }
+}
+
+#[test]
+fn arguments_are_checked_wherever_they_stand() {
+    let run = Run::new(&[
+        ("count", Optional, json!("u8")),
+        ("at", Keyword("AT".into()), json!("time")),
+    ]);
+    let usage = "; usage: run [count] [AT at]";
+    assert_eq!(
+        run.check(&[b"256"]),
+        Err(format!("`count` must be an integer from 0 to 255{usage}"))
+    );
+    assert_eq!(
+        run.check(&[b"x"]),
+        Err(format!("`count` must be an integer in range{usage}"))
+    );
+    assert_eq!(run.check(&[ABSENT, b"at", b"now"]), Ok(None));
+    assert_eq!(
+        run.check(&[b"at", b"2025-01-31T14:00:00.5+02:00"]),
+        Ok(Some(words(&[b"at", b"2025-01-31T12:00:00.500000000Z"])))
+    );
+}
+
+#[test]
+fn compound_arguments_reach_the_guest_encoded() {
+    let run = Run::new(&[("n", Required, json!({"list": "u8"}))]);
+    assert!(run.0.needs_host());
+    assert_eq!(run.check(&[b"[0, 7]"]), Ok(Some(words(&[&[0, 1, 7]]))));
+    let run = Run::new(&[(
+        "order",
+        Required,
+        record(&[("seats", json!({"list": "text"}))]),
+    )]);
+    for (json, problem) in [
+        (
+            r#"{"seats": ["a", "b", 3]}"#,
+            "`order.seats[2]` must be text",
+        ),
+        (r#"{"seat": []}"#, "`order.seat` is not a known field"),
+        ("{}", "`order.seats` is missing"),
+        ("{", "`order` must be valid JSON"),
+    ] {
+        assert_eq!(
+            run.check(&[json.as_bytes()]),
+            Err(format!("{problem}; usage: run order"))
+        );
+    }
+}
+
+#[test]
+fn names_become_positions() {
+    let run = Run::new(&[
+        ("key", Required, json!("bytes")),
+        ("note", Optional, json!("text")),
+        ("raw-data", Optional, json!("bytes")),
+        ("ttl", Keyword("EX".into()), json!("u64")),
+        ("new", Flag("NX".into()), json!("any")),
+    ]);
+    assert_eq!(
+        run.named(json!({"key": "k", "raw_data": "YQ==", "ttl": 5, "new": true})),
+        Ok(words(&[b"k", ABSENT, b"a", b"EX", b"5", b"NX"]))
+    );
+    assert_eq!(
+        run.named(json!({"key": "k", "note": null, "new": false})),
+        Ok(words(&[b"k"]))
+    );
+    for (named, problem) in [
+        (json!({}), "`key` is missing"),
+        (json!({"kye": "k"}), "`kye` is not a known argument"),
+        (
+            json!({"key": "k", "note": "ex"}),
+            "`note` cannot be one of the command's keywords",
+        ),
+        (
+            json!({"key": "k", "ttl": 1.5}),
+            "`ttl` must be an integer in range",
+        ),
+        (
+            json!({"raw-data": "", "raw_data": ""}),
+            "`raw_data` is given twice",
+        ),
+    ] {
+        assert_eq!(run.named(named).unwrap_err(), problem);
+    }
+}
+
+#[test]
+fn repeated_arguments_alternate() {
+    let run = Run::new(&[("a", Repeated, json!("text")), ("b", Repeated, json!("i8"))]);
+    assert_eq!(
+        run.named(json!({"a": ["x", "y"], "b": [1, 2]})),
+        Ok(words(&[b"x", b"1", b"y", b"2"]))
+    );
+    assert_eq!(
+        run.named(json!({"a": ["x"], "b": [1, 2]})).unwrap_err(),
+        "`b` must have as many items as `a`"
+    );
+    assert_eq!(
+        run.named(json!({"a": []})).unwrap_err(),
+        "`a` must be an array with at least one item"
+    );
+    assert!(run.check(&[b"x", b"1", b"y", b"z"]).is_err());
+}
+
+#[test]
+fn a_plugin_without_a_schema_gets_its_arguments_as_they_are() {
+    let mut description = description(&[("a", Optional), ("b", Optional)]);
+    let run = Run(
+        Schema::new(&description, None).unwrap(),
+        description.commands.remove(0),
+    );
+    assert_eq!(
+        run.named(json!({"a": "x", "b": {"base64": "/w=="}})),
+        Ok(words(&[b"x", b"\xff"]))
+    );
+    assert_eq!(
+        run.named(json!({"b": 1})).unwrap_err(),
+        "`b` can only be given together with `a`"
+    );
+}

@@ -1,0 +1,146 @@
+//! Schemas, and the values, keys and arguments that they describe. An input is a document, a line break, and data.
+
+use hostd_protocol::{
+    Access, Argument, ArgumentKind, ArgumentType, CommandDescription, PluginDescription,
+};
+use hostd_schema::{Dates, Schema, Table, Type};
+use serde_bytes::ByteBuf;
+use serde_json::{Value, json};
+
+use super::Target;
+
+pub(super) const TARGET: Target = Target {
+    name: "schema",
+    what: "no schema, value, key or argument causes a panic, and what is accepted can be read back",
+    run,
+    seeds,
+    bytes_max: 4096,
+    inputs: 5_000,
+};
+
+const DATES: Dates = Dates(0);
+
+fn run(bytes: &[u8]) {
+    let mut halves = bytes.splitn(2, |byte| *byte == b'\n');
+    let document = String::from_utf8_lossy(halves.next().unwrap_or_default());
+    let data = halves.next().unwrap_or_default();
+    let description = description();
+    let Ok(schema) = Schema::new(&description, Some(&document)) else {
+        return;
+    };
+    let command = &schema.commands[0];
+    let ty = &command.arguments[0].ty;
+    drop(schema.value_json(ty, data, DATES));
+    let arguments = [ByteBuf::from(data)];
+    drop(schema.check_arguments(command, &description.commands[0], &arguments, DATES));
+    if let Ok(json) = serde_json::from_slice::<Value>(data) {
+        check_value(&schema, ty, &json);
+        let named = [("value".to_owned(), json)].into_iter().collect();
+        if let Ok(arguments) = schema.positional(command, &named) {
+            let checked =
+                schema.check_arguments(command, &description.commands[0], &arguments, DATES);
+            checked.expect("what is valid by name is valid by position");
+        }
+    }
+    for table in &schema.tables {
+        check_table(&schema, table, data);
+    }
+}
+
+fn check_value(schema: &Schema, ty: &Type, json: &Value) {
+    if let Ok(encoded) = schema.encode_json(ty, json, DATES) {
+        schema
+            .value_json(ty, &encoded, DATES)
+            .expect("what was encoded is decoded");
+    }
+}
+
+/// Takes the data as a row, as a primary key, and as the text of one.
+fn check_table(schema: &Schema, table: &Table, data: &[u8]) {
+    let is_row = schema.value_json(&table.row, data, DATES).is_ok();
+    for index in &table.indexes {
+        let entry = schema.index_key(table, index, b"", data);
+        // Secret fields are not decoded, so only a row without them is known to be valid.
+        let has_secrets = matches!(schema.resolve(&table.row), Type::Record(fields) if fields.iter().any(|field| field.secret));
+        assert!(
+            entry.is_ok() || !is_row || has_secrets,
+            "a row has no entry"
+        );
+    }
+    if let Some(text) = schema.key_text(table, data, DATES) {
+        assert_eq!(
+            schema.parse_key_text(table, &text, DATES).as_deref(),
+            Some(data)
+        );
+    }
+    if let Some(key) = schema.parse_key_text(table, &String::from_utf8_lossy(data), DATES) {
+        assert!(
+            schema.key_text(table, &key, DATES).is_some(),
+            "a key has no text"
+        );
+    }
+}
+
+fn description() -> PluginDescription {
+    PluginDescription {
+        name: "fuzz".into(),
+        version: String::new(),
+        summary: String::new(),
+        state_version: 1,
+        reads_state_versions: Vec::new(),
+        migrates_state_versions: Vec::new(),
+        migrates_by_key: false,
+        commands: vec![CommandDescription {
+            name: "run".into(),
+            access: Access::Write,
+            arguments: vec![Argument {
+                name: "value".into(),
+                kind: ArgumentKind::Required,
+                value: ArgumentType::Text,
+                is_key: false,
+                secret: false,
+            }],
+            summary: String::new(),
+            details: String::new(),
+            examples: Vec::new(),
+        }],
+    }
+}
+
+/// The test vectors of the encodings.
+fn seeds() -> Vec<Vec<u8>> {
+    let vectors = include_str!("../../../../host/schema/vectors.json");
+    let vectors: Value = serde_json::from_str(vectors).expect("the vectors are JSON");
+    let list = |name: &str| {
+        vectors[name]
+            .as_array()
+            .expect("the vectors have this list")
+    };
+    let mut seeds = Vec::new();
+    let mut add = |document: &Value, data: &[u8]| {
+        seeds.push([document.to_string().as_bytes(), b"\n", data].concat())
+    };
+    for vector in list("values") {
+        let commands = json!([{"name": "run", "arguments": [{"type": vector["type"]}]}]);
+        let mut document = json!({"commands": commands});
+        if vector["type"].get("ref").is_some() {
+            document["types"] = vectors["types"].clone();
+        }
+        add(&document, vector["json"].to_string().as_bytes());
+        add(&document, &unhex(&vector["hex"]));
+    }
+    for vector in list("tables") {
+        let document = json!({"tables": [vector["table"]], "types": vectors["types"]});
+        let prefix_bytes = vector["table"]["name"].as_str().map_or(0, str::len) + 3;
+        add(&document, &unhex(&vector["row_value"]));
+        add(&document, &unhex(&vector["row_key"])[prefix_bytes..]);
+        add(&document, b"row%2Fa/7");
+    }
+    seeds
+}
+
+fn unhex(json: &Value) -> Vec<u8> {
+    let digits = json.as_str().expect("hex is a string");
+    let byte = |at| u8::from_str_radix(&digits[at..at + 2], 16).expect("these are hex digits");
+    (0..digits.len()).step_by(2).map(byte).collect()
+}
