@@ -22,9 +22,12 @@ mod redis;
 mod reply;
 mod scalar;
 mod table;
+#[cfg(test)]
+mod tests;
 mod time;
 mod validate;
 mod value;
+mod watch;
 
 pub use arguments::ABSENT;
 pub use compare::{Finding, Report, Severity, Upgrade};

@@ -11,8 +11,10 @@ use hostd_protocol::{
     Access, Call, CallError, CommandDescription, EnrollRequest, Enrolled, Failure, FailureCode,
     Reply, Request, Response, Revision, SeenKey, Start, Subject, Watch, WatchItem,
 };
+use hostd_schema::{Dates, Schema};
+use tokio::time::Instant;
 
-use super::{Service, failure};
+use super::{Service, failure, patience};
 use crate::access::permit_monitor;
 use crate::audit::{self, Called};
 use crate::config::Redirect;
@@ -149,6 +151,20 @@ impl hostd_gateway::Service for Service {
         let chosen = self.redis_plugin.as_deref();
         let chosen = chosen.and_then(|plugin| described(Some(plugin)));
         look(chosen.or_else(|| described(None)))
+    }
+
+    fn schema(&self, plugin: &str) -> Option<Arc<Schema>> {
+        self.views.latest().catalogue().schema(plugin).cloned()
+    }
+
+    async fn catch_up(&self, timeout_ms: u32) -> Result<(), CallError> {
+        let deadline = Instant::now() + patience(timeout_ms);
+        self.replica.read_barrier(deadline).await?;
+        Ok(())
+    }
+
+    fn schema_dates(&self) -> Dates {
+        self.views.latest().schema_dates()
     }
 
     fn can_wait(&self, plugin: &str, command: &str) -> bool {
