@@ -19,6 +19,16 @@ pub(crate) const NODES_MAX: u64 = 24;
 /// The name in the certificate of all clients.
 pub(crate) const CLIENT: &str = "simulated-client";
 
+/// The versions of the plugin `orders`.
+#[derive(Clone)]
+pub(crate) struct Orders {
+    pub(crate) first: Arc<[u8]>,
+    /// It has two more indexes.
+    pub(crate) next: Arc<[u8]>,
+    /// It has another type for a field.
+    pub(crate) broken: Arc<[u8]>,
+}
+
 /// The shared data.
 #[derive(Clone)]
 pub(crate) struct Fixtures {
@@ -30,6 +40,8 @@ pub(crate) struct Fixtures {
     pub(crate) plugins: Vec<PluginFile>,
     /// Versions of the plugin that is upgraded, one for each layout.
     pub(crate) tallies: Vec<Arc<[u8]>>,
+    /// Versions of the plugin whose schema changes.
+    pub(crate) orders: Orders,
     /// The nodes' certificates, by number.
     pub(crate) nodes: BTreeMap<u64, Credentials>,
     /// The clients' certificate.
@@ -59,19 +71,23 @@ impl Fixtures {
                 missing.display()
             ));
         }
-        let tallies = ["tally", "tally-keys", "tally-steps"]
-            .iter()
-            .map(|name| {
-                let file = plugins.join(format!("{name}.wasm"));
-                let bytes = std::fs::read(&file).with_context(|| {
-                    format!(
-                        "{}; make it with: cargo xtask plugins --all",
-                        file.display()
-                    )
-                })?;
-                Ok(bytes.into())
-            })
-            .collect::<Result<_>>()?;
+        let read = |name: &str| -> Result<Arc<[u8]>> {
+            let file = plugins.join(format!("{name}.wasm"));
+            let advice = || {
+                format!(
+                    "{}; make it with: cargo xtask plugins --all",
+                    file.display()
+                )
+            };
+            Ok(std::fs::read(&file).with_context(advice)?.into())
+        };
+        let tallies = ["tally", "tally-keys", "tally-steps"].into_iter();
+        let tallies = tallies.map(read).collect::<Result<_>>()?;
+        let orders = Orders {
+            first: read("orders")?,
+            next: read("orders-next")?,
+            broken: read("orders-broken")?,
+        };
         // Each run has its own process. Without this, compiling would take much of its time.
         let compiled = std::env::current_exe()?.with_file_name("compiled");
         let engine = Arc::new(Engine::new()?.keep_compiled(compiled).with_all_imports());
@@ -86,6 +102,7 @@ impl Fixtures {
             engine,
             plugins,
             tallies,
+            orders,
             nodes,
             client,
             guest,

@@ -168,6 +168,7 @@ const LATER: &[&dyn Fault] = &[
     &faults::GarbledBlocks,
     &operations::SessionLimits,
     &operations::FailedTimer,
+    &operations::SchemaChange,
 ];
 
 /// The events of each later kind are numbered from a multiple of this.
