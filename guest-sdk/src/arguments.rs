@@ -11,6 +11,7 @@ use std::vec;
 
 pub use crate::bindings::hostd::plugin::types::ArgumentType;
 use crate::describe::CommandInfo;
+use crate::schema::{Type, Types};
 use crate::{Rejection, Result, Time};
 
 /// A type that an argument can have. A plugin can define its own types, so that the check of a value is in one place
@@ -40,10 +41,19 @@ pub trait Argument: Sized {
     const TYPE: ArgumentType;
     /// Whether it names a key of the plugin's state.
     const IS_KEY: bool = false;
+    /// Whether callers give it as JSON, and [`parse`](Self::parse) gets it in the encoding of values.
+    const IS_COMPOUND: bool = false;
 
     /// Reads an argument. The error says what it must be and completes the sentence "`name` must be". Do not quote
     /// the argument in it: it may be a secret.
     fn parse(bytes: Vec<u8>) -> Result<Self, &'static str>;
+
+    /// The argument's type, for the schema. hostd rejects calls whose argument is not of this type. With `None`, it
+    /// checks nothing, and callers see [`TYPE`](Self::TYPE).
+    fn argument_type(types: &mut Types) -> Option<Type> {
+        let _ = types;
+        None
+    }
 }
 
 /// An argument that names a key of the plugin's state, for access rules and watches. Any bytes.

@@ -97,6 +97,7 @@ mod plugin;
 mod random;
 mod rejection;
 mod replies;
+pub mod schema;
 pub mod state;
 mod timer;
 mod watched;

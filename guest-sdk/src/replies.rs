@@ -5,6 +5,7 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 
 use crate::bindings::hostd::plugin::types::Token;
+use crate::schema::{Type, Types};
 use crate::{Key, Rejection, Result, Time};
 
 /// A reply whose shape is not known from the command's type. Most commands return plain types.
@@ -47,6 +48,15 @@ pub enum Reply {
 pub trait IntoReply {
     /// Appends the reply's tokens.
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()>;
+
+    /// The reply's type, for the schema.
+    fn reply_type(types: &mut Types) -> Type
+    where
+        Self: Sized,
+    {
+        let _ = types;
+        Type::Any
+    }
 }
 
 /// A reply in the making: values in prefix order.

@@ -1,5 +1,6 @@
 //! Encodes keys so that their bytes sort as the keys do.
 
+use crate::schema::{Type, Types};
 use crate::{Key, Time};
 
 /// What can be looked up in a [`Map`](super::Map): a [`StateKey`], or a borrowed form of one
@@ -18,6 +19,12 @@ pub trait EncodeKey {
 pub trait StateKey: EncodeKey + Sized {
     /// Takes a key off the front of `input`; `None` when there is none.
     fn decode_key(input: &mut &[u8]) -> Option<Self>;
+
+    /// The key's type, for the schema.
+    fn key_type(types: &mut Types) -> Type {
+        let _ = types;
+        Type::Any
+    }
 }
 
 impl EncodeKey for [u8] {

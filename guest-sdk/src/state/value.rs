@@ -3,6 +3,7 @@
 use core::time::Duration;
 use std::borrow::Cow;
 
+use crate::schema::{Type, Types};
 use crate::{Key, Time};
 
 /// What can be stored: a [`StateValue`], or a borrowed form of one (`str` for `String`, `[u8]`
@@ -29,6 +30,12 @@ pub trait EncodeValue {
 pub trait StateValue: EncodeValue + Sized {
     /// Takes a value off the front of `input`; `None` when there is none.
     fn decode_value(input: &mut &[u8]) -> Option<Self>;
+
+    /// The value's type, for the schema.
+    fn stored_type(types: &mut Types) -> Type {
+        let _ = types;
+        Type::Any
+    }
 
     /// Reads a value that is not part of another one; `None` if the bytes are invalid.
     fn from_stored(bytes: Vec<u8>) -> Option<Self> {
