@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 /// `hostd-sdk`, `hostd-testing`, and all crates of this workspace that they depend on.
-const CRATES: [&str; 7] = [
+const CRATES: [&str; 8] = [
     "guest-sdk",
     "guest-sdk/build",
     "guest-sdk/macros",
@@ -13,6 +13,7 @@ const CRATES: [&str; 7] = [
     "host/machine",
     "host/planted",
     "host/protocol",
+    "host/schema",
 ];
 
 /// What is taken of each crate, if it exists.

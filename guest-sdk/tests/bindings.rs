@@ -40,7 +40,7 @@ fn plugin_world_is_current() {
         default_bindings_module: Some("::hostd_sdk::bindings".into()),
         ..Opts::default()
     };
-    check("plugin.rs", "../wit", "extended", options);
+    check("plugin.rs", "../wit", "typed-plugin", options);
 }
 
 #[test]

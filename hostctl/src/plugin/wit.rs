@@ -3,7 +3,7 @@
 use wit_parser::{Resolve, SourceMap, WorldId};
 
 /// Each file's name and its text.
-pub(super) const FILES: [(&str, &str); 10] = [
+pub(super) const FILES: [(&str, &str); 11] = [
     ("caller.wit", include_str!("../../../wit/caller.wit")),
     ("clock.wit", include_str!("../../../wit/clock.wit")),
     ("databases.wit", include_str!("../../../wit/databases.wit")),
@@ -12,11 +12,12 @@ pub(super) const FILES: [(&str, &str); 10] = [
     ("random.wit", include_str!("../../../wit/random.wit")),
     ("state.wit", include_str!("../../../wit/state.wit")),
     ("timer.wit", include_str!("../../../wit/timer.wit")),
+    ("typed.wit", include_str!("../../../wit/typed.wit")),
     ("types.wit", include_str!("../../../wit/types.wit")),
     ("world.wit", include_str!("../../../wit/world.wit")),
 ];
 
-/// The files, read, and one of their worlds: `plugin` or `extended`.
+/// The files, read, and one of their worlds: `plugin`, `extended` or `typed-plugin`.
 pub(super) fn parsed(world: &str) -> (Resolve, WorldId) {
     let mut sources = SourceMap::new();
     for (path, text) in FILES {

@@ -35,7 +35,7 @@ pub(super) fn run(global: &Global, arguments: World) -> Result<(), Exit> {
     for (name, text) in wit::FILES {
         write(format!("wit/{name}"), text.as_bytes())?;
     }
-    for world in ["plugin", "extended"] {
+    for world in ["plugin", "extended", "typed-plugin"] {
         for (name, content) in for_c(world)?.iter() {
             write(format!("c/{name}"), content)?;
         }

@@ -61,7 +61,7 @@ struct World {
 }
 
 fn hosts_world() -> World {
-    let (resolve, world) = wit::parsed("extended");
+    let (resolve, world) = wit::parsed("typed-plugin");
     World { resolve, world }
 }
 
@@ -229,6 +229,6 @@ mod tests {
             shown("wake", true),
             "func(id: list<u8>) -> result<_, rejection>"
         );
-        assert_eq!(world.imports().count(), 9);
+        assert_eq!(world.imports().count(), 10);
     }
 }
