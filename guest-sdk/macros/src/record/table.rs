@@ -1,0 +1,253 @@
+//! Reads `#[key]`, `#[table]` and `#[index]` of a struct, and implements `Row`.
+
+use proc_macro2::{Literal, TokenStream};
+use quote::{format_ident, quote, quote_spanned};
+use syn::ext::IdentExt as _;
+use syn::meta::ParseNestedMeta;
+use syn::punctuated::Punctuated;
+use syn::spanned::Spanned as _;
+use syn::{DeriveInput, Error, Ident, LitStr, Member, Result, Token, parenthesized, token};
+
+use super::shape::Field;
+use super::{fnv, last_name, snake_case};
+
+/// The first bytes of the keys of rows and of index entries, as `docs/schema.md` specifies them.
+const ROW_TAG: u8 = 6;
+const INDEX_TAG: u8 = 7;
+/// The SDK looks up tuples of up to so many fields.
+const MOST_KEY_FIELDS: usize = 6;
+
+struct Table<'fields> {
+    name: String,
+    is_watchable: bool,
+    key: Vec<&'fields Field>,
+    indexes: Vec<Index<'fields>>,
+}
+
+struct Index<'fields> {
+    ident: Ident,
+    fields: Vec<&'fields Field>,
+    is_unique: bool,
+    prefix: [u8; 5],
+}
+
+/// The implementation of `Row` and the constants of the indexes; nothing if the struct is not a table.
+pub(super) fn expand(input: &DeriveInput, fields: &[Field]) -> Result<TokenStream> {
+    let attributes = |name| {
+        let all = input.attrs.iter();
+        all.filter(move |one| one.path().is_ident(name))
+    };
+    let key: Vec<_> = fields.iter().filter(|field| field.is_key).collect();
+    if key.is_empty() {
+        let message = "a table needs a primary key: put #[key] on at least one field";
+        let stray = attributes("table").chain(attributes("index")).next();
+        return stray.map_or(Ok(quote!()), |one| Err(Error::new_spanned(one, message)));
+    }
+    if !input.generics.params.is_empty() {
+        let message = "a table cannot be generic: its rows are stored under one name";
+        return Err(Error::new_spanned(&input.generics, message));
+    }
+    check_key(&key)?;
+    let mut table = Table {
+        name: snake_case(&input.ident),
+        is_watchable: false,
+        key,
+        indexes: Vec::new(),
+    };
+    for attribute in attributes("table") {
+        attribute.parse_nested_meta(|meta| table.parse_option(&meta))?;
+    }
+    for attribute in attributes("index") {
+        attribute.parse_nested_meta(|meta| {
+            if meta.path.is_ident("unique") && meta.input.peek(token::Paren) {
+                meta.parse_nested_meta(|meta| table.parse_index(&meta, fields, true))
+            } else {
+                table.parse_index(&meta, fields, false)
+            }
+        })?;
+    }
+    Ok(table.expand(input))
+}
+
+/// Explains the usual mistakes. The trait `PrimaryKeyField` also finds those behind aliases and newtypes.
+fn check_key(key: &[&Field]) -> Result<()> {
+    for (place, field) in key.iter().enumerate() {
+        let problem = match last_name(&field.ty).as_deref() {
+            _ if field.is_secret => "be secret: messages, watches and tools show it",
+            _ if place == MOST_KEY_FIELDS => "have more than 6 fields",
+            Some("Option") => "be optional",
+            Some("f32" | "f64") => "be a float: equal numbers can have different bits",
+            _ => continue,
+        };
+        let message = format!("a primary key cannot {problem}");
+        return Err(Error::new_spanned(&field.member, message));
+    }
+    Ok(())
+}
+
+impl<'fields> Table<'fields> {
+    fn parse_option(&mut self, meta: &ParseNestedMeta) -> Result<()> {
+        if meta.path.is_ident("watchable") {
+            self.is_watchable = true;
+        } else if meta.path.is_ident("name") {
+            let literal: LitStr = meta.value()?.parse()?;
+            self.name = literal.value();
+            let fits = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_' | b'-');
+            if self.name.is_empty() || !self.name.bytes().all(fits) {
+                let message = "a table's name has lowercase letters, digits, `_` and `-`";
+                return Err(Error::new_spanned(literal, message));
+            }
+        } else {
+            return Err(meta.error("expected `name = \"…\"` or `watchable`"));
+        }
+        Ok(())
+    }
+
+    fn parse_index(
+        &mut self,
+        meta: &ParseNestedMeta,
+        all: &'fields [Field],
+        is_unique: bool,
+    ) -> Result<()> {
+        let expected = "expected `name = field`, `name = (field, …)`, or these in `unique(…)`";
+        let ident = meta.path.require_ident()?.clone();
+        let idents = field_list(meta).ok().filter(|idents| !idents.is_empty());
+        let idents = idents.ok_or_else(|| Error::new(ident.span(), expected))?;
+        let mut fields = Vec::new();
+        for (place, wanted) in idents.iter().enumerate() {
+            let member = Member::Named(wanted.clone());
+            let problem = match all.iter().find(|field| field.member == member) {
+                None => format!("this struct has no field `{wanted}`"),
+                Some(_) if idents[..place].contains(wanted) => {
+                    format!("the index has the field `{wanted}` already")
+                }
+                Some(field) => {
+                    fields.push(field);
+                    continue;
+                }
+            };
+            return Err(Error::new(wanted.span(), problem));
+        }
+        let names: Vec<_> = fields.iter().map(|field| field.name()).collect();
+        let suffix = if is_unique { " unique" } else { "" };
+        let identity = format!("{}({}){suffix}", self.name, names.join(","));
+        let [a, b, c, d] = fnv(&identity).to_be_bytes();
+        let prefix = [INDEX_TAG, a, b, c, d];
+        for other in &self.indexes {
+            if other.ident == ident {
+                return Err(Error::new(ident.span(), "two indexes have this name"));
+            }
+            if other.prefix == prefix {
+                let message = format!("the index `{}` has the same entries", other.ident);
+                return Err(Error::new(ident.span(), message));
+            }
+        }
+        self.indexes.push(Index {
+            ident,
+            fields,
+            is_unique,
+            prefix,
+        });
+        Ok(())
+    }
+
+    fn expand(&self, input: &DeriveInput) -> TokenStream {
+        let (ident, name, watchable) = (&input.ident, &self.name, self.is_watchable);
+        let prefix = Literal::byte_string(&[&[ROW_TAG], name.as_bytes(), &[0, 0]].concat());
+        let key_names = self.key.iter().map(|field| field.name());
+        let key_types = self.key.iter().map(|field| &field.ty);
+        let key_fields = nested_types(&self.key);
+        let key_writes = self.key.iter().map(|Field { member, ty, .. }| {
+            quote_spanned!(ty.span() => ::hostd_sdk::__private::write_primary::<#ty>(&self.#member, out);)
+        });
+        let infos = self.indexes.iter().map(Index::info);
+        let places = 0..self.indexes.len();
+        let index_writes = self.indexes.iter().map(Index::write);
+        let constants = self.indexes.iter().map(|index| index.constant(input));
+        quote! {
+            #[automatically_derived]
+            impl ::hostd_sdk::table::Row for #ident {
+                const TABLE: ::hostd_sdk::table::TableInfo = ::hostd_sdk::table::TableInfo {
+                    name: #name,
+                    key: &[#(#key_names),*],
+                    indexes: &[#(#infos),*],
+                    watchable: #watchable,
+                    row: <Self as ::hostd_sdk::Value>::value_type,
+                };
+                const PREFIX: &'static [u8] = #prefix;
+                #[allow(unused_parens, reason = "a key of one field is not a tuple")]
+                type Key = (#(#key_types),*);
+                type KeyFields = #key_fields;
+
+                fn write_primary_key(&self, out: &mut ::std::vec::Vec<u8>) {
+                    #(#key_writes)*
+                }
+
+                fn write_index_key(&self, index: usize, out: &mut ::std::vec::Vec<u8>) -> bool {
+                    match index {
+                        #(#places => #index_writes)*
+                        _ => ::core::unreachable!(),
+                    }
+                }
+            }
+
+            #[allow(dead_code, reason = "a unique index is of use without queries")]
+            impl #ident {
+                #(#constants)*
+            }
+        }
+    }
+}
+
+/// Reads `= field` or `= (field, …)`.
+fn field_list(meta: &ParseNestedMeta) -> Result<Vec<Ident>> {
+    let input = meta.value()?;
+    if !input.peek(token::Paren) {
+        return Ok(vec![input.parse()?]);
+    }
+    let content;
+    parenthesized!(content in input);
+    let idents = Punctuated::<Ident, Token![,]>::parse_terminated(&content)?;
+    Ok(idents.into_iter().collect())
+}
+
+/// `(A, (B, ()))`.
+fn nested_types(fields: &[&Field]) -> TokenStream {
+    let nest = |rest, Field { ty, .. }: &&Field| quote!((#ty, #rest));
+    fields.iter().rfold(quote!(()), nest)
+}
+
+impl Index<'_> {
+    fn info(&self) -> TokenStream {
+        let (name, unique) = (self.ident.unraw().to_string(), self.is_unique);
+        let fields = self.fields.iter().map(|field| field.name());
+        quote!(::hostd_sdk::table::IndexInfo { name: #name, fields: &[#(#fields),*], unique: #unique })
+    }
+
+    fn write(&self) -> TokenStream {
+        let prefix = self.prefix;
+        let members: Vec<_> = self.fields.iter().map(|field| &field.member).collect();
+        let types = self.fields.iter().map(
+            |Field { ty, .. }| quote_spanned!(ty.span() => <#ty as ::hostd_sdk::table::KeyField>),
+        );
+        let types: Vec<_> = types.collect();
+        quote!({
+            out.extend_from_slice(&[#(#prefix),*]);
+            #(#types::write_key(&self.#members, out);)*
+            !(#(#types::is_absent(&self.#members))||*)
+        })
+    }
+
+    fn constant(&self, input: &DeriveInput) -> TokenStream {
+        let name = self.ident.unraw().to_string().to_uppercase();
+        let name = format_ident!("{name}", span = self.ident.span());
+        let names: Vec<_> = self.fields.iter().map(|field| field.name()).collect();
+        let doc = format!("The index by `{}`.", names.join("`, `"));
+        let (visibility, prefix, types) = (&input.vis, self.prefix, nested_types(&self.fields));
+        quote! {
+            #[doc = #doc]
+            #visibility const #name: ::hostd_sdk::table::Index<Self, #types> =
+                ::hostd_sdk::table::Index::new([#(#prefix),*]);
+        }
+    }
+}

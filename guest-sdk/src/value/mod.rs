@@ -1,0 +1,90 @@
+//! Values with a declared type, which hostd can read too: rows, events of typed topics and compound arguments.
+//!
+//! `docs/schema.md` specifies the encoding. A value has no length of its own: what contains it puts one before it.
+
+mod containers;
+pub(crate) mod parts;
+mod scalars;
+
+use crate::Result;
+use crate::replies::ReplyBuffer;
+use crate::schema::{Type, Types};
+
+/// A type that a field of a record can have. [`#[derive(Record)]`](derive@crate::Record) implements it.
+///
+/// | Rust | schema |
+/// |---|---|
+/// | `()`, `bool`, `u8` to `u64`, `i8` to `i64`, `f32`, `f64` | the same |
+/// | `String` | text |
+/// | `Vec<u8>`, [`Key`](crate::Key), `[u8; N]` | bytes |
+/// | [`Time`](crate::Time), `Duration` | time, duration; up to 2⁶⁴ − 1 nanoseconds |
+/// | `Option`, `Vec`, tuples of 2 to 6, `BTreeMap` | option, list, tuple, map |
+/// | `Box<T>` | as `T` |
+#[diagnostic::on_unimplemented(
+    message = "a record cannot hold `{Self}`",
+    note = "use #[derive(Record)] on your own types; integers have at most 64 bits, and `usize` is not one of them"
+)]
+pub trait Value: Sized {
+    /// Its type in the schema.
+    fn value_type(types: &mut Types) -> Type;
+
+    /// Appends the encoding.
+    fn encode(&self, out: &mut Vec<u8>);
+
+    /// Reads a value from all of `bytes`; `None` if they are not one of this type.
+    fn decode(bytes: &[u8]) -> Option<Self>;
+
+    /// The encoding.
+    fn to_bytes(&self) -> Vec<u8> {
+        // Most records fit, and growing costs more fuel than unused room.
+        let mut out = Vec::with_capacity(128);
+        self.encode(&mut out);
+        out
+    }
+
+    /// Appends it to a reply. `IntoReply` cannot do this, because `u8` cannot implement it beside `Vec<u8>`.
+    #[doc(hidden)]
+    fn reply(self, out: &mut ReplyBuffer) -> Result<()>;
+
+    // `Option` overrides the methods for fields.
+
+    #[doc(hidden)]
+    fn encode_field(&self, tag: u32, out: &mut Vec<u8>) {
+        parts::write_tag(tag, out);
+        parts::write_child(self, out);
+    }
+
+    #[doc(hidden)]
+    fn decode_field(bytes: Option<&[u8]>) -> Option<Self> {
+        Self::decode(bytes?)
+    }
+
+    // `u8` overrides the methods for lists, so that `Vec<u8>` is bytes.
+
+    #[doc(hidden)]
+    fn list_type(types: &mut Types) -> Type {
+        Type::List(Box::new(Self::value_type(types)))
+    }
+
+    #[doc(hidden)]
+    fn encode_list(items: &[Self], out: &mut Vec<u8>) {
+        for item in items {
+            parts::write_child(item, out);
+        }
+    }
+
+    #[doc(hidden)]
+    fn decode_list(mut bytes: &[u8]) -> Option<Vec<Self>> {
+        let mut items = Vec::new();
+        while !bytes.is_empty() {
+            items.push(parts::read_child(&mut bytes)?);
+        }
+        Some(items)
+    }
+
+    #[doc(hidden)]
+    fn reply_list(items: Vec<Self>, out: &mut ReplyBuffer) -> Result<()> {
+        out.push_array(items.len());
+        items.into_iter().try_for_each(|item| item.reply(out))
+    }
+}

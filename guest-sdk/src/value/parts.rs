@@ -1,0 +1,80 @@
+//! Writes and reads the parts of a compound value. The expansion of `#[derive(Record)]` calls these functions.
+
+use super::Value;
+
+/// Appends a value with its length in front.
+pub fn write_child<T: Value>(value: &T, out: &mut Vec<u8>) {
+    // Most lengths take one byte, so the value is encoded in its place and seldom moved.
+    out.push(0);
+    let start = out.len();
+    value.encode(out);
+    match out.len() - start {
+        length @ ..0x80 => out[start - 1] = length as u8,
+        length => insert_long_length(length, start, out),
+    }
+}
+
+/// Writes a length in LEB128 before `start`, where there is room for its first byte.
+#[inline(never)]
+fn insert_long_length(length: usize, start: usize, out: &mut Vec<u8>) {
+    let more = (length.ilog2() / 7) as usize;
+    out.resize(out.len() + more, 0);
+    out.copy_within(start..start + length, start + more);
+    for (place, byte) in out[start - 1..start + more].iter_mut().enumerate() {
+        let continues = if place < more { 0x80 } else { 0 };
+        *byte = (length >> (7 * place)) as u8 & 0x7f | continues;
+    }
+}
+
+/// Takes a value with its length off the front of `input`.
+pub fn read_child<T: Value>(input: &mut &[u8]) -> Option<T> {
+    T::decode(take_child(input)?)
+}
+
+fn take_child<'bytes>(input: &mut &'bytes [u8]) -> Option<&'bytes [u8]> {
+    let mut length = 0u64;
+    for shift in [0, 7, 14, 21, 28] {
+        let byte = *input.split_off_first()?;
+        length |= u64::from(byte & 0x7f) << shift;
+        if byte < 0x80 {
+            return input.split_off(..usize::try_from(length).ok()?);
+        }
+    }
+    None
+}
+
+/// Appends the tag of a field or a variant.
+pub fn write_tag(tag: u32, out: &mut Vec<u8>) {
+    out.extend_from_slice(&tag.to_le_bytes()[..3]);
+}
+
+/// Takes the tag of a field or a variant off the front of `input`.
+pub fn read_tag(input: &mut &[u8]) -> Option<u32> {
+    let (&[a, b, c], rest) = input.split_first_chunk()?;
+    *input = rest;
+    Some(u32::from_le_bytes([a, b, c, 0]))
+}
+
+/// Finds the fields with these tags in a record, and skips the others.
+pub fn read_fields<'bytes>(
+    mut record: &'bytes [u8],
+    tags: &[u32],
+    found: &mut [Option<&'bytes [u8]>],
+) -> Option<()> {
+    let mut next = 0;
+    while !record.is_empty() {
+        let tag = read_tag(&mut record)?;
+        let value = take_child(&mut record)?;
+        // Fields are usually in the declared order.
+        let place = if tags.get(next) == Some(&tag) {
+            Some(next)
+        } else {
+            tags.iter().position(|known| *known == tag)
+        };
+        if let Some(place) = place {
+            found[place] = Some(value);
+            next = place + 1;
+        }
+    }
+    Some(())
+}
