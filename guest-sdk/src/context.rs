@@ -6,7 +6,8 @@ use core::time::Duration;
 
 use crate::bindings::hostd::plugin::caller;
 use crate::state::{Cell, Counter, List, Map, State, StateKey, StateValue};
-use crate::{Databases, Random, ReadOnly, Time, Timer, events};
+use crate::value::Value;
+use crate::{Databases, Random, ReadOnly, Time, Timer, Topic, TopicKind, events};
 
 /// The state that a read command sees, and its time. Neither changes while the command runs.
 ///
@@ -171,6 +172,11 @@ impl Context {
     /// The plugin's databases, to work on another one, or to empty or exchange them.
     pub fn databases(&self) -> Databases<'_> {
         Databases::new()
+    }
+
+    /// A topic whose events have a type. `#[plugin(topics = [sold: Sale])]` makes the constant `Self::SOLD` for it.
+    pub fn topic<T: Value>(&self, kind: TopicKind<T>) -> Topic<'_, T> {
+        Topic::new(kind)
     }
 
     /// Publishes an event to the subscribers of `topic`. They get it once the command has taken effect, and not at

@@ -2,6 +2,7 @@
 
 use crate::arguments::ArgumentType;
 use crate::bindings::hostd::plugin::types;
+use crate::schema::{DataInfo, Type, Types};
 
 /// A plugin's constants.
 #[derive(Debug)]
@@ -26,6 +27,8 @@ pub struct PluginInfo {
     pub databases: u32,
     /// Its commands, a table for each group.
     pub commands: &'static [&'static [CommandInfo]],
+    /// What it stores and publishes.
+    pub data: DataInfo,
 }
 
 /// A command's constants.
@@ -47,6 +50,12 @@ pub struct CommandInfo {
     pub examples: &'static [&'static str],
     /// `set key value [EX seconds]`.
     pub usage: &'static str,
+    /// The type of its reply.
+    pub reply: fn(&mut Types) -> Type,
+    /// The plugin's own codes with which it is known to reject calls.
+    pub rejects: &'static [&'static str],
+    /// Further members of its object in the schema, as JSON without the braces.
+    pub schema: &'static str,
 }
 
 /// An argument's constants.
@@ -62,6 +71,10 @@ pub struct ArgumentInfo {
     pub is_key: bool,
     /// Whether logs and traces hide its value.
     pub secret: bool,
+    /// Its type, if hostd can check it.
+    pub ty: fn(&mut Types) -> Option<Type>,
+    /// Whether hostd has to turn it from JSON into the encoding of values.
+    pub is_compound: bool,
 }
 
 /// How often and where an argument may stand.
@@ -91,6 +104,9 @@ impl CommandInfo {
             details: "",
             examples: &[],
             usage: "",
+            reply: |_| Type::Any,
+            rejects: &[],
+            schema: "",
         }
     }
 
@@ -133,6 +149,25 @@ impl ArgumentInfo {
 }
 
 impl PluginInfo {
+    /// Whether it works only with a host that reads its schema.
+    pub const fn needs_host(&self) -> bool {
+        let mut needs = !self.data.tables.is_empty() || !self.data.topics.is_empty();
+        let mut groups = self.commands;
+        while let [group, later @ ..] = groups {
+            let mut commands = *group;
+            while let [command, later @ ..] = commands {
+                let mut arguments = command.arguments;
+                while let [argument, later @ ..] = arguments {
+                    needs |= argument.is_compound;
+                    arguments = later;
+                }
+                commands = later;
+            }
+            groups = later;
+        }
+        needs
+    }
+
     pub(crate) fn describe(&self) -> types::Description {
         types::Description {
             name: self.name.to_owned(),

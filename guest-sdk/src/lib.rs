@@ -33,7 +33,8 @@
 //! | parameter | argument |
 //! |---|---|
 //! | `key: Key`, `#[key] name: String` | a key, for access rules |
-//! | `amount: i64`, `u64`, `u32`, `f64` | a number |
+//! | `amount: i64`, `u64`, `u8`, `f64` and so on | a number |
+//! | `paid: bool` | `true` or `false` |
 //! | `text: String`, `&str` | text in UTF-8 |
 //! | `value: Vec<u8>`, `&[u8]` | any bytes |
 //! | `age: Duration` | a duration, such as `90s` or `7d` |
@@ -41,13 +42,17 @@
 //! | `limit: Option<u32>` | may be left out |
 //! | `keys: Vec<Key>` | one or more |
 //! | `#[names("key", "value")] pairs: Vec<(Key, Vec<u8>)>` | one or more pairs |
+//! | `status: Status`, an enum without values with [`#[derive(Record)]`](derive@Record) | a variant's name |
+//! | `address: Address`, another record; a tuple; a `BTreeMap` | one argument with JSON |
+//! | `#[list] seats: Vec<String>` | one argument with a JSON array, which may be empty |
+//! | `Vec<T>` in an `Option`, or before another parameter | the same |
 //! | `#[keyword("EX")] seconds: Option<i64>` | `EX seconds`, anywhere after the others |
 //! | `#[flag("NX")] only_new: bool` | `NX`, anywhere after the others |
 //! | `#[secret] value: Vec<u8>` | the same, and logs and traces do not show its value |
 //! | your own type | see [`Argument`] |
 //!
 //! The reply is what the method returns: `()`, numbers, `bool`, text, bytes, `Option` (nil), `Vec`, tuples, maps,
-//! structs and enums with [`#[derive(IntoReply)]`](derive@IntoReply), [`Reply`], or a [`Result`] of those. An error
+//! [records](derive@Record), structs and enums with [`#[derive(IntoReply)]`](derive@IntoReply), [`Reply`], or a [`Result`] of those. An error
 //! is a [`Rejection`]. If a command returns one, or panics, nothing that it wrote takes effect.
 //!
 //! A plugin with many commands can spread them over several types, one in each file. Put [`macro@commands`] on these
@@ -56,14 +61,57 @@
 //! # State
 //!
 //! Do not keep data in variables: hostd can drop a plugin's memory after any command. Keep it in the state, through
-//! the context: a [counter](View::counter), a [cell](View::cell), a [map](View::map), a [list](View::list), or plain
-//! [keys and values](View::state).
+//! the context. Most data belongs in [tables](table): hostd knows their types, so it can show their rows, fill new
+//! indexes, and refuse an upgrade that would misread them.
+//!
+//! ```no_run
+//! use hostd_sdk::prelude::*;
+//!
+//! #[derive(Record)]
+//! #[index(by_customer = customer)]
+//! struct Order {
+//!     #[key]
+//!     id: u64,
+//!     customer: String,
+//!     seats: Vec<String>,
+//! }
+//!
+//! struct Shop;
+//!
+//! #[plugin(tables = [Order])]
+//! impl Shop {
+//!     /// Orders seats, and replies the order's number.
+//!     #[write]
+//!     fn order(ctx: &Context, customer: String, seats: Vec<String>) -> Result<u64> {
+//!         let orders = ctx.table::<Order>();
+//!         let id = orders.next_id();
+//!         orders.insert(&Order { id, customer, seats })?;
+//!         Ok(id)
+//!     }
+//!
+//!     /// Lists the first orders of a customer.
+//!     #[read]
+//!     fn orders(view: &View, customer: String) -> Vec<Order> {
+//!         let orders = view.table::<Order>();
+//!         orders.index(Order::BY_CUSTOMER).eq(&customer).limit(20).collect()
+//!     }
+//! }
+//! # fn main() {}
+//! ```
+//!
+//! There are also a [counter](View::counter), a [cell](View::cell), a [map](View::map), a [list](View::list), and plain
+//! [keys and values](View::state). To hostd these are only bytes.
+//!
+//! # Schema
+//!
+//! The macros derive the plugin's [schema] from the types of its commands, tables, topics and jobs. `hostctl plugin schema`
+//! prints it. A plugin with tables, typed topics or JSON arguments needs a cluster of version 12.
 //!
 //! # Time, random numbers, timers, events
 //!
 //! [`View::now`] and [`View::random`] give the command's own time and random numbers. [`Context::timer`] sets a
-//! timer, which calls the method with `#[wake]` when it is due. [`Context::publish`] sends an event to subscribers,
-//! and `#[plugin(watched = [Watched::map("users")])]` lets clients watch a part of the state. The macros [`error!`],
+//! timer, which calls the method with `#[wake]` when it is due. [`Context::topic`] and [`Context::publish`] send
+//! events to subscribers. `#[plugin(watched = [Watched::map("users")])]` lets clients watch a part of the state. The macros [`error!`],
 //! [`warn!`], [`info!`], [`debug!`] and [`trace!`] write to the node's log.
 //!
 //! # Work in steps
@@ -107,6 +155,7 @@ pub use arguments::{Argument, ArgumentType, Key};
 pub use clock::Time;
 pub use context::{Context, View};
 pub use databases::Databases;
+pub use events::{Topic, TopicKind};
 pub use hostd_sdk_macros::{
     IntoReply, StateValue, commands, migrate, migrate_key, plugin, read, step, wake, write,
 };
@@ -114,7 +163,7 @@ pub use memory::CommandMemory;
 pub use own::OwnCommand;
 pub use random::Random;
 pub use rejection::{Refusal, Rejection};
-pub use replies::{IntoReply, Map as ReplyMap, Reply};
+pub use replies::{IntoReply, Map as ReplyMap, Reply, ReplyBuffer};
 pub use timer::Timer;
 pub use watched::{Tail, Watched};
 
@@ -138,11 +187,19 @@ pub mod __private {
     pub use crate::arguments::{Arguments, Errors, is_keyword};
     pub use crate::bindings::export_plugin;
     pub use crate::describe::{
-        ArgumentInfo, CommandInfo, Kind, PluginInfo, is_plugin_name, names_are_unique,
+        ArgumentInfo, CommandInfo, PluginInfo, is_plugin_name, names_are_unique,
     };
     pub use crate::plugin::{
-        Commands, Migrated, MigratedKey, Plugin, Tokens, Unit, exported, finish, wake_id,
+        Commands, Migrated, MigratedKey, Plugin, Tokens, exported, finish, wake_id,
     };
     pub use crate::replies::{IntoReply, RawReply, ReplyBuffer};
     pub use crate::state::{EncodeValue, StateValue};
+
+    /// The macros import all of the names above, which hides a plugin's own types of these names. Names that a plugin is
+    /// likely to use are therefore here.
+    pub mod __sdk {
+        pub use crate::arguments::Compound;
+        pub use crate::describe::Kind;
+        pub use crate::plugin::Unit;
+    }
 }

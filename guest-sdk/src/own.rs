@@ -12,6 +12,10 @@ use crate::{Context, Reply, Result, View};
 /// effect together with all others. If it returns an error, what it has changed before stays, unless the calling command
 /// returns an error too.
 ///
+/// hostd does not see such a call, so it neither checks nor converts the arguments. Give a compound argument (a record,
+/// a list, a tuple, a map, an enum with values) as [`Value::to_bytes`](crate::value::Value::to_bytes) makes it, not as
+/// JSON. All others are text, as callers type them.
+///
 /// ```no_run
 /// use hostd_sdk::OwnCommand;
 /// use hostd_sdk::prelude::*;

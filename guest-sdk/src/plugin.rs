@@ -2,6 +2,7 @@
 
 use crate::arguments::{Argument, Arguments, Errors};
 use crate::bindings::Guest;
+use crate::bindings::hostd::plugin::typed;
 use crate::bindings::hostd::plugin::types::{Description, Token, WatchedPart};
 use crate::describe::{CommandInfo, PluginInfo};
 use crate::replies::ReplyBuffer;
@@ -84,6 +85,22 @@ impl<P: Plugin> Guest for P {
     fn describe() -> Description {
         start();
         P::INFO.describe()
+    }
+
+    fn schema() -> String {
+        start();
+        // A constant, so that other plugins do not refer to the import even without optimisation.
+        let require: Option<fn()> = const {
+            if cfg!(target_arch = "wasm32") && P::INFO.needs_host() {
+                Some(typed::require)
+            } else {
+                None
+            }
+        };
+        if let Some(require) = require {
+            require();
+        }
+        crate::schema::document(&P::INFO, P::ERRORS)
     }
 
     fn watched() -> Vec<WatchedPart> {

@@ -34,8 +34,8 @@ pub enum Reply {
 /// | type | reply |
 /// |---|---|
 /// | `()` | ok |
-/// | `i64`, `i32`, `u64`, `u32`, `u16`, `usize`, `bool` (1 or 0) | an integer |
-/// | `f64` | a double |
+/// | `i8` to `i64`, `u16` to `u64`, `usize`, `bool` (1 or 0) | an integer; above `i64::MAX`, its digits as text |
+/// | `f32`, `f64` | a double |
 /// | `String`, `&str` | text |
 /// | `Vec<u8>`, `&[u8]`, [`Key`] | bytes |
 /// | [`Time`] | its nanoseconds since the Unix epoch |
@@ -43,8 +43,32 @@ pub enum Reply {
 /// | `Option` | nil, or what is inside |
 /// | `Vec`, tuples | an array |
 /// | `BTreeMap`, [`ReplyMap`](crate::ReplyMap) | a map |
-/// | structs, enums with [`#[derive(IntoReply)]`](derive@crate::IntoReply) | a map of the fields, what the variant holds |
+/// | structs, enums with [`#[derive(IntoReply)]`](derive@crate::IntoReply) | a map of the fields, the variant's name or what it holds |
 /// | `Result` | what is inside, or a rejection |
+///
+/// A type of your own appends exactly one value to the [`ReplyBuffer`]:
+///
+/// ```
+/// use hostd_sdk::schema::{Type, Types};
+/// use hostd_sdk::{IntoReply, ReplyBuffer, Result};
+///
+/// struct Point {
+///     x: f64,
+///     y: f64,
+/// }
+///
+/// impl IntoReply for Point {
+///     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
+///         out.push_array(2);
+///         self.x.into_reply(out)?;
+///         self.y.into_reply(out)
+///     }
+///
+///     fn reply_type(_: &mut Types) -> Type {
+///         Type::Tuple(vec![Type::F64, Type::F64])
+///     }
+/// }
+/// ```
 pub trait IntoReply {
     /// Appends the reply's tokens.
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()>;
@@ -59,7 +83,7 @@ pub trait IntoReply {
     }
 }
 
-/// A reply in the making: values in prefix order.
+/// A reply in the making: values in prefix order. [`IntoReply::into_reply`] appends a value.
 #[derive(Debug)]
 pub struct ReplyBuffer(Vec<Token>);
 
@@ -77,12 +101,13 @@ impl ReplyBuffer {
         self.0.push(token);
     }
 
-    fn push_array(&mut self, length: usize) {
+    /// Begins an array. Exactly `length` values must follow.
+    pub fn push_array(&mut self, length: usize) {
         self.0.reserve(1 + length);
         self.push(Token::Array(length as u32));
     }
 
-    /// Begins a map of so many pairs.
+    /// Begins a map. Exactly `length` pairs must follow, each as its key and then its value.
     pub fn push_map(&mut self, length: usize) {
         self.0.reserve(1 + 2 * length);
         self.push(Token::Map(length as u32));
@@ -130,11 +155,19 @@ impl IntoReply for () {
         out.push(Token::Ok);
         Ok(())
     }
+
+    fn reply_type(_: &mut Types) -> Type {
+        Type::Unit
+    }
 }
 
 impl IntoReply for bool {
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
         i64::from(self).into_reply(out)
+    }
+
+    fn reply_type(_: &mut Types) -> Type {
+        Type::Bool
     }
 }
 
@@ -143,35 +176,62 @@ impl IntoReply for i64 {
         out.push(Token::Integer(self));
         Ok(())
     }
+
+    fn reply_type(_: &mut Types) -> Type {
+        Type::I64
+    }
 }
 
-macro_rules! other_integers {
-    ($($type:ty)*) => {$(
+macro_rules! smaller_numbers {
+    ($wide:ty, $($type:ty: $described:ident),*) => {$(
         impl IntoReply for $type {
             fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
-                match i64::try_from(self) {
-                    Ok(number) => number.into_reply(out),
-                    Err(_) => Err(too_large_an_integer()),
-                }
+                <$wide>::from(self).into_reply(out)
+            }
+
+            fn reply_type(_: &mut Types) -> Type {
+                Type::$described
             }
         }
     )*};
 }
 
-other_integers!(i32 u16 u32 u64 usize);
+// Not `u8`: a `Vec` of it is bytes.
+smaller_numbers!(i64, i8: I8, i16: I16, i32: I32, u16: U16, u32: U32);
+smaller_numbers!(f64, f32: F32);
 
-#[cold]
-fn too_large_an_integer() -> Rejection {
-    Rejection::new(
-        "out_of_range",
-        "the reply does not fit a signed 64-bit integer",
-    )
+impl IntoReply for u64 {
+    fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
+        match i64::try_from(self) {
+            Ok(number) => number.into_reply(out),
+            Err(_) => self.to_string().into_reply(out),
+        }
+    }
+
+    fn reply_type(_: &mut Types) -> Type {
+        Type::U64
+    }
+}
+
+impl IntoReply for usize {
+    fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
+        (self as u64).into_reply(out)
+    }
+
+    /// Plugins have 32-bit addresses.
+    fn reply_type(_: &mut Types) -> Type {
+        Type::U32
+    }
 }
 
 impl IntoReply for f64 {
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
         out.push(Token::Double(self));
         Ok(())
+    }
+
+    fn reply_type(_: &mut Types) -> Type {
+        Type::F64
     }
 }
 
@@ -180,11 +240,19 @@ impl IntoReply for String {
         out.push(Token::Text(self));
         Ok(())
     }
+
+    fn reply_type(_: &mut Types) -> Type {
+        Type::Text
+    }
 }
 
 impl IntoReply for &str {
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
         self.to_owned().into_reply(out)
+    }
+
+    fn reply_type(_: &mut Types) -> Type {
+        Type::Text
     }
 }
 
@@ -193,11 +261,19 @@ impl IntoReply for Vec<u8> {
         out.push(Token::Bytes(self));
         Ok(())
     }
+
+    fn reply_type(_: &mut Types) -> Type {
+        Type::Bytes
+    }
 }
 
 impl IntoReply for &[u8] {
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
         self.to_vec().into_reply(out)
+    }
+
+    fn reply_type(_: &mut Types) -> Type {
+        Type::Bytes
     }
 }
 
@@ -205,17 +281,29 @@ impl<const N: usize> IntoReply for [u8; N] {
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
         self.to_vec().into_reply(out)
     }
+
+    fn reply_type(_: &mut Types) -> Type {
+        Type::FixedBytes(N as u32)
+    }
 }
 
 impl IntoReply for Key {
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
         self.0.into_reply(out)
     }
+
+    fn reply_type(_: &mut Types) -> Type {
+        Type::Bytes
+    }
 }
 
 impl IntoReply for Time {
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
         self.as_nanos().into_reply(out)
+    }
+
+    fn reply_type(_: &mut Types) -> Type {
+        Type::Time
     }
 }
 
@@ -244,6 +332,10 @@ impl IntoReply for Duration {
         }
         text.into_reply(out)
     }
+
+    fn reply_type(_: &mut Types) -> Type {
+        Type::Duration
+    }
 }
 
 impl<T: IntoReply> IntoReply for Option<T> {
@@ -254,11 +346,27 @@ impl<T: IntoReply> IntoReply for Option<T> {
         out.push(Token::Nil);
         Ok(())
     }
+
+    fn reply_type(types: &mut Types) -> Type {
+        nil_or(T::reply_type(types))
+    }
+}
+
+/// A reply has only one nil, so an option of an option is one option.
+fn nil_or(ty: Type) -> Type {
+    match ty {
+        Type::Option(_) => ty,
+        _ => Type::Option(Box::new(ty)),
+    }
 }
 
 impl<T: IntoReply, E: Into<Rejection>> IntoReply for Result<T, E> {
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
         self.map_err(Into::into)?.into_reply(out)
+    }
+
+    fn reply_type(types: &mut Types) -> Type {
+        T::reply_type(types)
     }
 }
 
@@ -267,6 +375,10 @@ impl<T: IntoReply> IntoReply for Vec<T> {
         out.push_array(self.len());
         self.into_iter().try_for_each(|item| item.into_reply(out))
     }
+
+    fn reply_type(types: &mut Types) -> Type {
+        Type::List(Box::new(T::reply_type(types)))
+    }
 }
 
 impl<K: IntoReply, V: IntoReply> IntoReply for Map<K, V> {
@@ -274,12 +386,23 @@ impl<K: IntoReply, V: IntoReply> IntoReply for Map<K, V> {
         out.push_map(self.0.len());
         push_pairs(self.0, out)
     }
+
+    fn reply_type(types: &mut Types) -> Type {
+        Type::Map(
+            Box::new(K::reply_type(types)),
+            Box::new(V::reply_type(types)),
+        )
+    }
 }
 
 impl<K: IntoReply, V: IntoReply> IntoReply for BTreeMap<K, V> {
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
         out.push_map(self.len());
         push_pairs(self, out)
+    }
+
+    fn reply_type(types: &mut Types) -> Type {
+        Map::<K, V>::reply_type(types)
     }
 }
 
@@ -302,6 +425,10 @@ macro_rules! tuples {
                 out.push_array($length);
                 $($name.into_reply(out)?;)*
                 Ok(())
+            }
+
+            fn reply_type(types: &mut Types) -> Type {
+                Type::Tuple(vec![$($name::reply_type(types)),*])
             }
         }
     };
@@ -362,10 +489,9 @@ mod tests {
     }
 
     #[test]
-    fn numbers_outside_the_range_of_integers_are_rejected() {
-        let mut out = ReplyBuffer::new();
-        let error = u64::MAX.into_reply(&mut out).unwrap_err();
-        assert!(matches!(error, Rejection::Rejected(refusal) if refusal.code == "out_of_range"));
+    fn numbers_outside_the_range_of_integers_are_text() {
+        assert_eq!(tokens(u64::MAX >> 1), tokens(i64::MAX));
+        assert_eq!(tokens(1u64 << 63), tokens("9223372036854775808"));
     }
 
     #[test]

@@ -58,7 +58,8 @@ enum Place {
 }
 
 impl Watched {
-    /// The [`Map`](crate::state::Map) of this name, whose keys are text or bytes.
+    /// The [`Map`](crate::state::Map) of this name, whose keys are text or bytes. With other keys, watchers get the
+    /// encoded key, as from [`Watched::encoded_map`]. For decoded keys and rows, use a watchable [table](crate::table).
     pub const fn map(name: &'static str) -> Self {
         Self::at(Place::Map(name))
     }

@@ -10,6 +10,7 @@ use crate::help;
 use crate::methods::{Command, Handler, Methods};
 use crate::parameter::Parameter;
 use crate::plugin::Arguments;
+use crate::schema;
 use crate::step;
 
 /// Expands `#[plugin]`.
@@ -48,6 +49,8 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
     let databases = arguments.databases.as_ref();
     let databases = databases.map_or_else(|| quote!(1), |count| quote!(#count));
     let groups = &arguments.groups;
+    let data = schema::data(&arguments, &methods);
+    let declarations = schema::declarations(&arguments, owner);
     let wake = methods.wake.as_ref().map(|handler| wake(owner, handler));
     let (job_kinds, step) = (step::constants(&methods), step::step(&methods));
     let migrate = methods
@@ -58,6 +61,7 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
     Ok(quote! {
         #block
         #job_kinds
+        #declarations
 
         const _: () = {
             use ::hostd_sdk::__private::*;
@@ -75,6 +79,7 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
                     migrates_by_key: #by_key,
                     watched: &[#(#watched),*],
                     databases: #databases,
+                    data: #data,
                     commands: &[
                         <#owner as Commands>::COMMANDS,
                         #(<#groups as Commands>::COMMANDS),*
@@ -195,7 +200,7 @@ fn parse_block(item: TokenStream) -> Result<ItemImpl> {
 fn table(methods: &Methods) -> TokenStream {
     let owner = &methods.owner;
     let commands = &methods.commands;
-    let infos = commands.iter().map(info);
+    let infos = commands.iter().map(|command| info(owner, command));
     let runners = commands
         .iter()
         .enumerate()
@@ -246,19 +251,22 @@ fn table(methods: &Methods) -> TokenStream {
 }
 
 /// A command's constants.
-fn info(command: &Command) -> TokenStream {
+fn info(owner: &Ident, command: &Command) -> TokenStream {
     let Command {
         name,
         is_write,
         waits,
         help,
         examples,
+        rejects,
+        schema,
         parameters,
         ..
     } = command;
     let (summary, details) = (&help.summary, &help.details);
     let arguments = parameters.iter().flat_map(Parameter::describe);
     let usage = help::usage(name, parameters);
+    let reply = schema::reply(owner, command);
     quote! {
         CommandInfo {
             name: #name,
@@ -269,6 +277,9 @@ fn info(command: &Command) -> TokenStream {
             details: #details,
             examples: &[#(#examples),*],
             usage: #usage,
+            reply: #reply,
+            rejects: &[#(#rejects),*],
+            schema: #schema,
         }
     }
 }
@@ -328,9 +339,7 @@ fn runner(owner: &Ident, index: usize, command: &Command) -> TokenStream {
 fn wake(owner: &Ident, handler: &Handler) -> TokenStream {
     let method = &handler.method;
     let id = handler.parameters.iter().map(|parameter| {
-        let Parameter {
-            variable, element, ..
-        } = parameter;
+        let (variable, element) = (&parameter.variable, parameter.parsed_as());
         quote!(let #variable = wake_id::<#element>(id);)
     });
     let pass = handler.parameters.iter().map(Parameter::pass);
@@ -341,7 +350,7 @@ fn wake(owner: &Ident, handler: &Handler) -> TokenStream {
             id: ::std::vec::Vec<u8>,
         ) -> ::hostd_sdk::Result<()> {
             #(#id)*
-            Unit::into_outcome(#owner::#method(ctx, #(#pass),*))
+            __sdk::Unit::into_outcome(#owner::#method(ctx, #(#pass),*))
         }
     }
 }
@@ -496,6 +505,8 @@ mod tests {
         let with = |arguments| plugin(arguments, quote!(impl Plugin {}));
         assert!(with(quote!(name = "x", reads = [1, 2], state_version = 3)).is_ok());
         assert!(with(quote!(groups = [a::B, C], errors = "redis")).is_ok());
+        assert!(with(quote!(tables = [a::B], topics = [sold: Vec<Sale>, gone: u64])).is_ok());
+        assert!(with(quote!(topics = [sold])).is_err());
         assert!(with(quote!(errors = "loud")).is_err());
         assert!(with(quote!(nmae = "x")).is_err());
     }

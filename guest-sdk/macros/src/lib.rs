@@ -12,7 +12,9 @@ mod help;
 mod methods;
 mod parameter;
 mod plugin;
+mod rejections;
 mod reply;
+mod schema;
 mod step;
 mod value;
 
@@ -52,6 +54,10 @@ use syn::Error;
 /// - `version = "…"`: by default the package's version;
 /// - `summary = "…"`: what it is for; by default the `impl` block's doc comment, else the
 ///   package's description;
+/// - `tables = [Order, …]`: its tables, each a [`derive@Record`] with `#[key]` fields. Using a table that is not listed
+///   does not compile;
+/// - `topics = [sold: Sale, …]`: topics whose events have a type. Each becomes a constant, here `Self::SOLD`, for
+///   `Context::topic`;
 /// - `groups = [path::Type, …]`: further commands, each type with [`macro@commands`] on an `impl`
 ///   block;
 /// - `state_version = N`: the layout of the state that this code writes, by default 1. Change it
@@ -97,6 +103,11 @@ pub fn commands(arguments: TokenStream, item: TokenStream) -> TokenStream {
 /// named as the method is, with dashes for underscores, or by `name = "…"`. Any number of
 /// `example = "…"` show calls as one would type them. `waits` adds the argument `WAIT duration`: so long a Redis client
 /// waits while the command replies nil.
+///
+/// The schema lists the codes with which the command rejects calls. The macro finds the literals of
+/// `Rejection::new("…", …)` in the method, and in the methods of the same `impl` block that it calls. Name others with
+/// `rejects = ["sold_out"]`. `schema = r#"{"keys": ["any"]}"#` adds members to the command's object in the schema; with
+/// `waits`, they have to include `blocks`.
 #[proc_macro_attribute]
 pub fn write(_: TokenStream, item: TokenStream) -> TokenStream {
     misplaced("write", item)
@@ -107,14 +118,15 @@ pub fn write(_: TokenStream, item: TokenStream) -> TokenStream {
 /// Its first parameter is usually `view: &View`; the others are its arguments. The command is
 /// named as the method is, with dashes for underscores, or by `name = "…"`. Any number of
 /// `example = "…"` show calls as one would type them. `waits` adds the argument `WAIT duration`: so long a Redis client
-/// waits while the command replies nil.
+/// waits while the command replies nil. `rejects` and `schema` are as for [`macro@write`].
 #[proc_macro_attribute]
 pub fn read(_: TokenStream, item: TokenStream) -> TokenStream {
     misplaced("read", item)
 }
 
 /// Marks the method that is called when a timer is due:
-/// `fn wake(ctx: &Context, id: &[u8])`. It may return a `Result`; an error drops what it wrote.
+/// `fn wake(ctx: &Context, id: &[u8])`. It may return a `Result`; an error drops what it wrote. From cluster
+/// version 12 on, hostd keeps a timer whose handler failed, and an admin can run it again.
 #[proc_macro_attribute]
 pub fn wake(_: TokenStream, item: TokenStream) -> TokenStream {
     misplaced("wake", item)
@@ -239,6 +251,8 @@ pub fn state_value(item: TokenStream) -> TokenStream {
 }
 
 /// Allows a command to return a struct, as a map from field names to values, or an enum, as the value of its variant.
+///
+/// A variant without a value replies its name in `snake_case`, or ok if it is the only such variant.
 ///
 /// ```
 /// use hostd_sdk::prelude::*;

@@ -1,5 +1,7 @@
 //! Reads the methods of an `impl` block and finds commands, the timer handler and migrations.
 
+use std::collections::BTreeSet;
+
 use syn::spanned::Spanned as _;
 use syn::{
     Attribute, Error, FnArg, Ident, ImplItem, ImplItemFn, ItemImpl, LitStr, Path, Result, Type,
@@ -9,6 +11,8 @@ use syn::{
 use crate::conversion::Conversion;
 use crate::help::{self, Help};
 use crate::parameter::{self, Parameter};
+use crate::plugin;
+use crate::rejections::Rejections;
 use crate::step::Step;
 
 /// The content of an `impl` block.
@@ -34,6 +38,10 @@ pub(crate) struct Command {
     pub(crate) waits: bool,
     pub(crate) help: Help,
     pub(crate) examples: Vec<String>,
+    /// The plugin's own codes with which it is known to reject calls.
+    pub(crate) rejects: BTreeSet<String>,
+    /// Further members of its object in the schema, as JSON without the braces.
+    pub(crate) schema: String,
     /// Whether its first parameter is the context.
     pub(crate) takes_context: bool,
     pub(crate) parameters: Vec<Parameter>,
@@ -78,6 +86,10 @@ impl Methods {
                     None => errors = Some(error),
                 }
             }
+        }
+        let rejections = Rejections::find(block, &methods.owner);
+        for command in &mut methods.commands {
+            command.rejects.extend(rejections.of(&command.method));
         }
         match errors {
             Some(errors) => Err(errors),
@@ -154,6 +166,8 @@ impl Command {
         let mut name = parameter::display_name(&ident);
         let mut examples = Vec::new();
         let mut waits = false;
+        let mut rejects = BTreeSet::new();
+        let mut schema = None;
         if !matches!(attribute.meta, syn::Meta::Path(_)) {
             attribute.parse_nested_meta(|meta| {
                 if meta.path.is_ident("name") {
@@ -162,10 +176,15 @@ impl Command {
                     examples.push(meta.value()?.parse::<LitStr>()?.value());
                 } else if meta.path.is_ident("waits") {
                     waits = true;
+                } else if meta.path.is_ident("rejects") {
+                    rejects.extend(plugin::list(&meta)?.iter().map(LitStr::value));
+                } else if meta.path.is_ident("schema") {
+                    schema = Some(members(&meta.value()?.parse()?)?);
                 } else {
-                    return Err(
-                        meta.error("expected `name = \"...\"`, `example = \"...\"` or `waits`")
-                    );
+                    return Err(meta.error(
+                        "expected `name = \"...\"`, `example = \"...\"`, `rejects = [...]`, \
+                         `schema = \"...\"` or `waits`",
+                    ));
                 }
                 Ok(())
             })?;
@@ -197,7 +216,8 @@ impl Command {
                 parse_quote!(#[keyword("WAIT")] duration: Option<::core::time::Duration>);
             parameters.push(Parameter::parse(parameters.len(), &mut time)?);
         }
-        parameter::check_order(&parameters)?;
+        parameter::arrange(&mut parameters)?;
+        let blocks = if waits { r#""blocks":{}"# } else { "" };
         Ok(Self {
             method: ident,
             name,
@@ -205,6 +225,8 @@ impl Command {
             waits,
             help,
             examples,
+            rejects,
+            schema: schema.unwrap_or_else(|| blocks.to_owned()),
             takes_context,
             parameters,
         })
@@ -375,6 +397,17 @@ pub(crate) fn stored_parameters(method: &mut ImplItemFn, skip: usize) -> Result<
         FnArg::Typed(typed) => Ok(Type::clone(&typed.ty)),
     };
     method.sig.inputs.iter().skip(skip).map(stored).collect()
+}
+
+/// The members of a JSON object. hostd checks them when it reads the schema.
+fn members(literal: &LitStr) -> Result<String> {
+    let object = literal.value();
+    let members = object
+        .trim()
+        .strip_prefix('{')
+        .and_then(|rest| rest.strip_suffix('}'));
+    let members = members.ok_or_else(|| Error::new_spanned(literal, "expected a JSON object"))?;
+    Ok(members.trim().to_owned())
 }
 
 fn command_name(literal: &LitStr) -> Result<String> {

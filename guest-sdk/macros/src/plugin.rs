@@ -3,9 +3,9 @@
 use proc_macro2::TokenStream;
 use quote::quote;
 use syn::meta::ParseNestedMeta;
-use syn::parse::Parser as _;
+use syn::parse::{Parse, ParseStream, Parser as _};
 use syn::punctuated::Punctuated;
-use syn::{Error, Expr, ExprArray, LitInt, LitStr, Path, Result, Token, bracketed};
+use syn::{Error, Expr, ExprArray, Ident, LitInt, LitStr, Path, Result, Token, Type, bracketed};
 
 /// The arguments of `#[plugin]`, checked as far as their text goes.
 #[derive(Default)]
@@ -20,6 +20,34 @@ pub(crate) struct Arguments {
     pub(crate) watched: Vec<Expr>,
     pub(crate) databases: Option<Expr>,
     pub(crate) redis_errors: bool,
+    pub(crate) tables: Vec<Type>,
+    pub(crate) topics: Vec<Topic>,
+}
+
+/// `sold: Sale`.
+pub(crate) struct Topic {
+    pub(crate) name: Ident,
+    pub(crate) payload: Type,
+}
+
+impl Parse for Topic {
+    fn parse(input: ParseStream<'_>) -> Result<Self> {
+        let name = input.parse()?;
+        if input.parse::<Token![:]>().is_err() {
+            return Err(input.error("a topic has a name and a type, such as `sold: Sale`"));
+        }
+        let payload = input.parse()?;
+        Ok(Self { name, payload })
+    }
+}
+
+/// Reads `= [item, …]`.
+pub(crate) fn list<T: Parse>(meta: &ParseNestedMeta<'_>) -> Result<Vec<T>> {
+    let items;
+    let value = meta.value()?;
+    bracketed!(items in value);
+    let items = Punctuated::<T, Token![,]>::parse_terminated(&items)?;
+    Ok(items.into_iter().collect())
 }
 
 impl Arguments {
@@ -44,6 +72,10 @@ impl Arguments {
             let paths =
                 Punctuated::<Path, Token![,]>::parse_terminated_with(&list, Path::parse_mod_style)?;
             self.groups = paths.into_iter().collect();
+        } else if path.is_ident("tables") {
+            self.tables = list(meta)?;
+        } else if path.is_ident("topics") {
+            self.topics = list(meta)?;
         } else if path.is_ident("state_version") {
             self.state_version = Some(meta.value()?.parse()?);
         } else if path.is_ident("reads") {
@@ -71,7 +103,7 @@ impl Arguments {
             };
         } else {
             return Err(meta.error(
-                "expected name, version, summary, groups, state_version, reads, migrates, watched, databases or errors",
+                "expected name, version, summary, groups, tables, topics, state_version, reads, migrates, watched, databases or errors",
             ));
         }
         Ok(())

@@ -3,17 +3,27 @@
 use proc_macro2::TokenStream;
 use quote::quote;
 use syn::ext::IdentExt as _;
-use syn::{Data, DataEnum, DataStruct, DeriveInput, Error, Fields, FieldsNamed, Result};
+use syn::{Data, DataEnum, DataStruct, DeriveInput, Error, Fields, FieldsNamed, Result, Type};
+
+use crate::schema;
 
 pub(crate) fn derive(item: TokenStream) -> Result<TokenStream> {
     let input: DeriveInput = syn::parse2(item)?;
     let ident = &input.ident;
-    let body = match &input.data {
+    let name = ident.unraw().to_string();
+    let (body, described) = match &input.data {
         Data::Struct(DataStruct {
-            fields: Fields::Named(fields),
+            fields: all @ Fields::Named(fields),
             ..
-        }) => map_of(fields),
-        Data::Enum(data) => one_of(data)?,
+        }) => {
+            let described = schema::fields(all, reply_type);
+            let record = quote!(::hostd_sdk::schema::Type::Record(#described));
+            (
+                map_of(fields),
+                quote!(types.named::<Self>(#name, |types| #record)),
+            )
+        }
+        Data::Enum(data) => (one_of(data)?, enum_type(&name, data)),
         _ => {
             return Err(Error::new_spanned(
                 ident,
@@ -29,6 +39,11 @@ pub(crate) fn derive(item: TokenStream) -> Result<TokenStream> {
             impl #generics IntoReply for #ident #arguments #bounds {
                 fn into_reply(self, out: &mut ReplyBuffer) -> ::hostd_sdk::Result<()> {
                     #body
+                }
+
+                #[allow(unused_variables, reason = "it may have no fields")]
+                fn reply_type(types: &mut ::hostd_sdk::schema::Types) -> ::hostd_sdk::schema::Type {
+                    #described
                 }
             }
         };
@@ -51,11 +66,49 @@ fn map_of(fields: &FieldsNamed) -> TokenStream {
     }
 }
 
-/// The value that the variant has; `()` for one without a value.
+fn reply_type(ty: &Type) -> TokenStream {
+    quote!(<#ty as IntoReply>::reply_type(types))
+}
+
+fn enum_type(name: &str, data: &DataEnum) -> TokenStream {
+    let values: Vec<_> = data
+        .variants
+        .iter()
+        .flat_map(|variant| &variant.fields)
+        .collect();
+    match (data.variants.len(), values.as_slice()) {
+        (1, []) => quote!(::hostd_sdk::schema::Type::Unit),
+        (1, [value]) => reply_type(&value.ty),
+        (2.., []) => {
+            let names = data
+                .variants
+                .iter()
+                .map(|variant| schema::snake_case(&variant.ident));
+            quote! {
+                types.named::<Self>(#name, |_| ::hostd_sdk::schema::Type::Enum(::std::vec![
+                    #(::hostd_sdk::schema::Variant { name: #names, ty: ::core::option::Option::None }),*
+                ]))
+            }
+        }
+        // The reply does not say which variant a value belongs to.
+        _ => quote!(::hostd_sdk::schema::Type::Any),
+    }
+}
+
+/// The value that the variant has. One without a value replies its name, or `()` if it is the only such variant.
 fn one_of(data: &DataEnum) -> Result<TokenStream> {
+    let without_value = data
+        .variants
+        .iter()
+        .filter(|variant| variant.fields.is_empty());
+    let needs_names = without_value.count() > 1;
     let arms = data.variants.iter().map(|variant| {
         let name = &variant.ident;
         match &variant.fields {
+            Fields::Unit if needs_names => {
+                let text = schema::snake_case(name);
+                Ok(quote!(Self::#name => IntoReply::into_reply(#text, out)))
+            }
             Fields::Unit => Ok(quote!(Self::#name => IntoReply::into_reply((), out))),
             Fields::Unnamed(fields) if fields.unnamed.len() == 1 => {
                 Ok(quote!(Self::#name(value) => IntoReply::into_reply(value, out)))

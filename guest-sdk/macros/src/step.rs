@@ -96,6 +96,24 @@ pub(crate) fn constants(methods: &Methods) -> TokenStream {
     quote!(#(#constants)*)
 }
 
+/// The kinds of jobs, for the schema.
+pub(crate) fn describe(methods: &Methods) -> TokenStream {
+    let jobs = methods.steps.iter().map(|step| {
+        let Step {
+            name, key, state, ..
+        } = step;
+        let key = key.as_ref().map_or_else(|| quote!(()), |key| quote!(#key));
+        quote! {
+            ::hostd_sdk::schema::JobInfo {
+                name: #name,
+                key: <#key as ::hostd_sdk::state::StateKey>::key_type,
+                state: <#state as ::hostd_sdk::state::StateValue>::stored_type,
+            }
+        }
+    });
+    quote!(&[#(#jobs),*])
+}
+
 /// The override of `Plugin::step`, if the plugin has steps.
 pub(crate) fn step(methods: &Methods) -> Option<TokenStream> {
     if methods.steps.is_empty() {

@@ -2,7 +2,10 @@
 
 use proc_macro2::TokenStream;
 use quote::{format_ident, quote};
-use syn::{Data, DeriveInput, Error, Fields, Ident, Member, Result};
+use syn::ext::IdentExt as _;
+use syn::{Data, DeriveInput, Error, Fields, Ident, Member, Result, Type, Variant};
+
+use crate::schema;
 
 pub(crate) fn derive(item: TokenStream) -> Result<TokenStream> {
     let input: DeriveInput = syn::parse2(item)?;
@@ -13,7 +16,7 @@ pub(crate) fn derive(item: TokenStream) -> Result<TokenStream> {
             "a value in the state has one type: no generic parameters",
         ));
     }
-    let (encode, decode) = match &input.data {
+    let (encode, decode, described) = match &input.data {
         Data::Struct(data) => {
             let bindings = bindings(&data.fields);
             let pattern = pattern(&data.fields, &bindings);
@@ -24,6 +27,7 @@ pub(crate) fn derive(item: TokenStream) -> Result<TokenStream> {
                     #(EncodeValue::encode_value(#bindings, out);)*
                 },
                 quote!(::core::option::Option::Some(#decode)),
+                record_type(&data.fields),
             )
         }
         Data::Enum(data) => {
@@ -47,6 +51,7 @@ pub(crate) fn derive(item: TokenStream) -> Result<TokenStream> {
                 let value = decode(quote!(Self::#name), &variant.fields);
                 quote!(#number => ::core::option::Option::Some(#value),)
             });
+            let variants = data.variants.iter().map(variant_type);
             (
                 quote!(match self { #(#encode)* }),
                 quote! {
@@ -57,12 +62,16 @@ pub(crate) fn derive(item: TokenStream) -> Result<TokenStream> {
                         _ => ::core::option::Option::None,
                     }
                 },
+                quote!(::hostd_sdk::schema::Type::PackedEnum(
+                    ::std::vec![#(#variants),*]
+                )),
             )
         }
         Data::Union(_) => {
             return Err(Error::new_spanned(ident, "a union cannot be read back"));
         }
     };
+    let name = ident.unraw().to_string();
     Ok(quote! {
         const _: () = {
             use ::hostd_sdk::__private::{EncodeValue, StateValue};
@@ -77,9 +86,38 @@ pub(crate) fn derive(item: TokenStream) -> Result<TokenStream> {
                 fn decode_value(input: &mut &[u8]) -> ::core::option::Option<Self> {
                     #decode
                 }
+
+                #[allow(unused_variables, reason = "it may have no fields")]
+                fn stored_type(types: &mut ::hostd_sdk::schema::Types) -> ::hostd_sdk::schema::Type {
+                    types.named::<Self>(#name, |types| #described)
+                }
             }
         };
     })
+}
+
+fn stored_type(ty: &Type) -> TokenStream {
+    quote!(<#ty as StateValue>::stored_type(types))
+}
+
+fn record_type(fields: &Fields) -> TokenStream {
+    let fields = schema::fields(fields, stored_type);
+    quote!(::hostd_sdk::schema::Type::PackedRecord(#fields))
+}
+
+fn variant_type(variant: &Variant) -> TokenStream {
+    let name = schema::snake_case(&variant.ident);
+    let parts = variant.fields.iter().map(|field| stored_type(&field.ty));
+    let ty = match &variant.fields {
+        fields if fields.is_empty() => None,
+        Fields::Unnamed(fields) if fields.unnamed.len() == 1 => Some(quote!(#(#parts)*)),
+        Fields::Unnamed(_) => Some(quote!(::hostd_sdk::schema::Type::Tuple(
+            ::std::vec![#(#parts),*]
+        ))),
+        fields => Some(record_type(fields)),
+    };
+    let ty = ty.map_or_else(|| quote!(None), |ty| quote!(Some(#ty)));
+    quote!(::hostd_sdk::schema::Variant { name: #name, ty: ::core::option::Option::#ty })
 }
 
 /// A name for each field.

@@ -10,6 +10,31 @@ pub type Reply = hostd::plugin::types::Reply;
 pub type Rejection = hostd::plugin::types::Rejection;
 #[doc(hidden)]
 #[allow(non_snake_case, unused_unsafe)]
+pub unsafe fn _export_schema_cabi<T_: Guest>() -> *mut u8 {
+    unsafe {
+        #[cfg(target_arch = "wasm32")] _rt::run_ctors_once();
+        let result0 = { T_::schema() };
+        let ptr1 = (&raw mut _RET_AREA.0).cast::<u8>();
+        let vec2 = (result0.into_bytes()).into_boxed_slice();
+        let ptr2 = vec2.as_ptr().cast::<u8>();
+        let len2 = vec2.len();
+        ::core::mem::forget(vec2);
+        *ptr1.add(::core::mem::size_of::<*const u8>()).cast::<usize>() = len2;
+        *ptr1.add(0).cast::<*mut u8>() = ptr2.cast_mut();
+        ptr1
+    }
+}
+#[doc(hidden)]
+#[allow(non_snake_case)]
+pub unsafe fn __post_return_schema<T_: Guest>(arg0: *mut u8) {
+    unsafe {
+        let l0 = *arg0.add(0).cast::<*mut u8>();
+        let l1 = *arg0.add(::core::mem::size_of::<*const u8>()).cast::<usize>();
+        _rt::cabi_dealloc(l0, l1, 1);
+    }
+}
+#[doc(hidden)]
+#[allow(non_snake_case, unused_unsafe)]
 pub unsafe fn _export_database_count_cabi<T_: Guest>() -> i32 {
     unsafe {
         #[cfg(target_arch = "wasm32")] _rt::run_ctors_once();
@@ -1745,6 +1770,11 @@ pub unsafe fn __post_return_migrate_key<T_: Guest>(arg0: *mut u8) {
     }
 }
 pub trait Guest {
+    /// Returns the types of the plugin's commands and data as JSON: see docs/schema.md. It may leave out what `describe`
+    /// says. Commands are matched by name, and their arguments by position. It must not depend on state, time or random
+    /// numbers.
+    #[allow(async_fn_in_trait)]
+    fn schema() -> _rt::String;
     /// Returns how many databases the plugin has, from 1 to 64. Clients choose one with Redis's `SELECT`, or as
     /// `plugin@3`. Without this export there is only database 0.
     #[allow(async_fn_in_trait)]
@@ -1778,7 +1808,8 @@ pub trait Guest {
         arguments: _rt::Vec<_rt::Vec<u8>>,
     ) -> Result<Reply, Rejection>;
     /// Handles a timer of this plugin that is due. Atomic, as `apply` is. The host removes the timer before this
-    /// call; the plugin can set it again. A rejection or a trap drops the writes, but does not bring the timer back.
+    /// call; the plugin can set it again. A rejection or a trap drops the writes, and the timer is not due again.
+    /// From rules 12 on, the host keeps it as a failed timer, which an admin can run again.
     #[allow(async_fn_in_trait)]
     fn wake(id: _rt::Vec<u8>) -> Result<(), Rejection>;
     /// Converts a copy of an older version's state to this version's layout. `from-version` is the older state
@@ -1804,14 +1835,19 @@ pub trait Guest {
 }
 #[doc(hidden)]
 #[macro_export]
-macro_rules! __export_world_extended_cabi {
+macro_rules! __export_world_typed_plugin_cabi {
     ($ty:ident with_types_in $($path_to_types:tt)*) => {
-        const _ : () = { #[unsafe (export_name = "database-count")] unsafe extern "C" fn
-        export_database_count() -> i32 { unsafe { $($path_to_types)*::
-        _export_database_count_cabi::<$ty > () } } #[unsafe (export_name =
-        "waiting-commands")] unsafe extern "C" fn export_waiting_commands() -> * mut u8 {
-        unsafe { $($path_to_types)*:: _export_waiting_commands_cabi::<$ty > () } }
-        #[unsafe (export_name = "cabi_post_waiting-commands")] unsafe extern "C" fn
+        const _ : () = { #[unsafe (export_name = "schema")] unsafe extern "C" fn
+        export_schema() -> * mut u8 { unsafe { $($path_to_types)*::
+        _export_schema_cabi::<$ty > () } } #[unsafe (export_name = "cabi_post_schema")]
+        unsafe extern "C" fn _post_return_schema(arg0 : * mut u8,) { unsafe {
+        $($path_to_types)*:: __post_return_schema::<$ty > (arg0) } } #[unsafe
+        (export_name = "database-count")] unsafe extern "C" fn export_database_count() ->
+        i32 { unsafe { $($path_to_types)*:: _export_database_count_cabi::<$ty > () } }
+        #[unsafe (export_name = "waiting-commands")] unsafe extern "C" fn
+        export_waiting_commands() -> * mut u8 { unsafe { $($path_to_types)*::
+        _export_waiting_commands_cabi::<$ty > () } } #[unsafe (export_name =
+        "cabi_post_waiting-commands")] unsafe extern "C" fn
         _post_return_waiting_commands(arg0 : * mut u8,) { unsafe { $($path_to_types)*::
         __post_return_waiting_commands::<$ty > (arg0) } } #[unsafe (export_name =
         "describe")] unsafe extern "C" fn export_describe() -> * mut u8 { unsafe {
@@ -1852,7 +1888,7 @@ macro_rules! __export_world_extended_cabi {
     };
 }
 #[doc(hidden)]
-pub use __export_world_extended_cabi;
+pub use __export_world_typed_plugin_cabi;
 #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
 #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
 struct _RetArea(
@@ -1865,6 +1901,33 @@ static mut _RET_AREA: _RetArea = _RetArea(
 #[allow(dead_code, clippy::all)]
 pub mod hostd {
     pub mod plugin {
+        /// Marks a plugin that works only if the host reads its schema: one with tables, typed topics or compound arguments. A
+        /// hostd that knows no schemas does not have this interface, and so refuses the plugin. Other plugins should not import
+        /// it, so that they run there too.
+        #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
+        pub mod typed {
+            #[used]
+            #[doc(hidden)]
+            static __FORCE_SECTION_REF: fn() = super::super::super::__link_custom_section_describing_imports;
+            #[allow(unused_unsafe, clippy::all)]
+            /// Does nothing. Toolchains leave out imports that nothing calls, so call it in `schema`.
+            #[allow(async_fn_in_trait)]
+            pub fn require() -> () {
+                unsafe {
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "hostd:plugin/typed@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "require"]
+                        fn wit_import0();
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import0() {
+                        unreachable!()
+                    }
+                    wit_import0();
+                }
+            }
+        }
         /// Who calls a command.
         #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
         pub mod caller {
@@ -3284,124 +3347,126 @@ mod _rt {
 #[allow(unused_macros)]
 #[doc(hidden)]
 #[macro_export]
-macro_rules! __export_extended_impl {
+macro_rules! __export_typed_plugin_impl {
     ($ty:ident) => {
         ::hostd_sdk::bindings::export_plugin!($ty with_types_in::hostd_sdk::bindings);
     };
     ($ty:ident with_types_in $($path_to_types_root:tt)*) => {
-        $($path_to_types_root)*:: __export_world_extended_cabi!($ty with_types_in
+        $($path_to_types_root)*:: __export_world_typed_plugin_cabi!($ty with_types_in
         $($path_to_types_root)*); const _ : () = { #[rustfmt::skip] #[cfg(target_arch =
         "wasm32")] #[unsafe (link_section =
-        "component-type:wit-bindgen:0.60.0:hostd:plugin@0.1.0:extended:imports and exports")]
+        "component-type:wit-bindgen:0.60.0:hostd:plugin@0.1.0:typed-plugin:imports and exports")]
         #[doc(hidden)] #[allow(clippy::octal_escapes)] pub static
-        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 2132] = *
+        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 2205] = *
         b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xd5\x0f\x01A\x02\x01\
-A6\x01B\x02\x01@\0\0s\x04\0\x08identity\x01\0\x03\0\x19hostd:plugin/caller@0.1.0\
-\x05\0\x01B\x08\x01@\0\0y\x04\0\x08selected\x01\0\x01@\x01\x06numbery\x01\0\x04\0\
-\x06select\x01\x01\x01@\0\x01\0\x04\0\x05clear\x01\x02\x01@\x02\x03oney\x05other\
-y\x01\0\x04\0\x04swap\x01\x03\x03\0\x1chostd:plugin/databases@0.1.0\x05\x01\x01B\
-\x16\x01p}\x01k\0\x01r\x05\x05start\0\x03end\x01\x07reverse\x7f\x09keys-only\x7f\
-\x05limity\x04\0\x05range\x03\0\x02\x01@\x01\x03key\0\0\x01\x04\0\x03get\x01\x04\
-\x01p\0\x01p\x01\x01@\x01\x04keys\x05\0\x06\x04\0\x08get-many\x01\x07\x01@\x02\x03\
-key\0\x05value\0\x01\0\x04\0\x03put\x01\x08\x01@\x01\x03key\0\x01\0\x04\0\x06del\
-ete\x01\x09\x01o\x02\0\x01\x01p\x0a\x01@\x01\x06writes\x0b\x01\0\x04\0\x0bwrite-\
-batch\x01\x0c\x01@\x01\x05range\x03\0\0\x04\0\x04scan\x01\x0d\x01@\x01\x05range\x03\
-\0w\x04\0\x0cdelete-range\x01\x0e\x03\0\x18hostd:plugin/state@0.1.0\x05\x02\x01B\
-\x02\x01@\0\0w\x04\0\x03now\x01\0\x03\0\x18hostd:plugin/clock@0.1.0\x05\x03\x01B\
-\x05\x01@\0\0w\x04\0\x04next\x01\0\x01p}\x01@\x01\x06lengthy\0\x01\x04\0\x05byte\
-s\x01\x02\x03\0\x19hostd:plugin/random@0.1.0\x05\x04\x01B\x08\x01p}\x01@\x02\x02\
-id\0\x02atw\x01\0\x04\0\x03set\x01\x01\x01@\x01\x02id\0\x01\0\x04\0\x06cancel\x01\
-\x02\x01kw\x01@\x01\x02id\0\0\x03\x04\0\x03get\x01\x04\x03\0\x18hostd:plugin/tim\
-er@0.1.0\x05\x05\x01B\x03\x01p}\x01@\x02\x05topics\x07payload\0\x01\0\x04\0\x07p\
-ublish\x01\x01\x03\0\x19hostd:plugin/events@0.1.0\x05\x06\x01B\x04\x01m\x05\x05e\
-rror\x04warn\x04info\x05debug\x05trace\x04\0\x05level\x03\0\0\x01@\x02\x05level\x01\
-\x07messages\x01\0\x04\0\x05write\x01\x02\x03\0\x16hostd:plugin/log@0.1.0\x05\x07\
-\x01B\x1e\x01p}\x01q\x08\x03nil\0\0\x02ok\0\0\x07integer\x01x\0\x06double\x01u\0\
-\x04text\x01s\0\x05bytes\x01\0\0\x05array\x01y\0\x03map\x01y\0\x04\0\x05token\x03\
-\0\x01\x01p\x02\x04\0\x05reply\x03\0\x03\x01r\x02\x04codes\x07messages\x04\0\x07\
-refusal\x03\0\x05\x01q\x04\x09not-found\x01s\0\x10invalid-argument\x01s\0\x0bwro\
-ng-arity\x01s\0\x08rejected\x01\x06\0\x04\0\x09rejection\x03\0\x07\x01r\x03\x04l\
-ast}\x05bytesy\x07counted\x7f\x04\0\x04tail\x03\0\x09\x01p\x0a\x01r\x04\x06prefi\
-x\0\x05shown\0\x07escaped\x7f\x05tails\x0b\x04\0\x0cwatched-part\x03\0\x0c\x01m\x02\
-\x04read\x05write\x04\0\x06access\x03\0\x0e\x01q\x05\x08required\0\0\x08optional\
-\0\0\x08repeated\0\0\x07keyword\x01s\0\x04flag\x01s\0\x04\0\x0dargument-kind\x03\
-\0\x10\x01m\x04\x07integer\x06double\x04text\x05bytes\x04\0\x0dargument-type\x03\
-\0\x12\x01r\x05\x04names\x04kind\x11\x05value\x13\x06is-key\x7f\x06secret\x7f\x04\
-\0\x08argument\x03\0\x14\x01p\x15\x01ps\x01r\x06\x04names\x06access\x0f\x09argum\
-ents\x16\x07summarys\x07detailss\x08examples\x17\x04\0\x07command\x03\0\x18\x01p\
-y\x01p\x19\x01r\x08\x04names\x07versions\x07summarys\x0dstate-versiony\x14reads-\
-state-versions\x1a\x17migrates-state-versions\x1a\x0fmigrates-by-key\x7f\x08comm\
-ands\x1b\x04\0\x0bdescription\x03\0\x1c\x03\0\x18hostd:plugin/types@0.1.0\x05\x08\
-\x02\x03\0\x08\x0bdescription\x03\0\x0bdescription\x03\0\x09\x02\x03\0\x08\x0cwa\
-tched-part\x03\0\x0cwatched-part\x03\0\x0b\x02\x03\0\x08\x05reply\x03\0\x05reply\
-\x03\0\x0d\x02\x03\0\x08\x09rejection\x03\0\x09rejection\x03\0\x0f\x01@\0\0y\x04\
-\0\x0edatabase-count\x01\x11\x01ps\x01@\0\0\x12\x04\0\x10waiting-commands\x01\x13\
-\x01@\0\0\x0a\x04\0\x08describe\x01\x14\x01p\x0c\x01@\0\0\x15\x04\0\x07watched\x01\
-\x16\x01p}\x01p\x17\x01j\x01\x0e\x01\x10\x01@\x02\x07commands\x09arguments\x18\0\
-\x19\x04\0\x05apply\x01\x1a\x04\0\x05query\x01\x1a\x01j\0\x01\x10\x01@\x01\x02id\
-\x17\0\x1b\x04\0\x04wake\x01\x1c\x01k\x17\x01j\x01\x1d\x01\x10\x01@\x02\x0cfrom-\
-versiony\x06cursor\x17\0\x1e\x04\0\x07migrate\x01\x1f\x01o\x02\x17\x17\x01p\x20\x01\
-j\x01!\x01\x10\x01@\x03\x0cfrom-versiony\x03key\x17\x05value\x17\0\"\x04\0\x0bmi\
-grate-key\x01#\x04\0\x1bhostd:plugin/extended@0.1.0\x04\0\x0b\x0e\x01\0\x08exten\
-ded\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x070.254.2\x10\
-wit-bindgen-rust\x060.60.0";
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\x9a\x10\x01A\x02\x01\
+A:\x01B\x02\x01@\0\x01\0\x04\0\x07require\x01\0\x03\0\x18hostd:plugin/typed@0.1.\
+0\x05\0\x01B\x02\x01@\0\0s\x04\0\x08identity\x01\0\x03\0\x19hostd:plugin/caller@\
+0.1.0\x05\x01\x01B\x08\x01@\0\0y\x04\0\x08selected\x01\0\x01@\x01\x06numbery\x01\
+\0\x04\0\x06select\x01\x01\x01@\0\x01\0\x04\0\x05clear\x01\x02\x01@\x02\x03oney\x05\
+othery\x01\0\x04\0\x04swap\x01\x03\x03\0\x1chostd:plugin/databases@0.1.0\x05\x02\
+\x01B\x16\x01p}\x01k\0\x01r\x05\x05start\0\x03end\x01\x07reverse\x7f\x09keys-onl\
+y\x7f\x05limity\x04\0\x05range\x03\0\x02\x01@\x01\x03key\0\0\x01\x04\0\x03get\x01\
+\x04\x01p\0\x01p\x01\x01@\x01\x04keys\x05\0\x06\x04\0\x08get-many\x01\x07\x01@\x02\
+\x03key\0\x05value\0\x01\0\x04\0\x03put\x01\x08\x01@\x01\x03key\0\x01\0\x04\0\x06\
+delete\x01\x09\x01o\x02\0\x01\x01p\x0a\x01@\x01\x06writes\x0b\x01\0\x04\0\x0bwri\
+te-batch\x01\x0c\x01@\x01\x05range\x03\0\0\x04\0\x04scan\x01\x0d\x01@\x01\x05ran\
+ge\x03\0w\x04\0\x0cdelete-range\x01\x0e\x03\0\x18hostd:plugin/state@0.1.0\x05\x03\
+\x01B\x02\x01@\0\0w\x04\0\x03now\x01\0\x03\0\x18hostd:plugin/clock@0.1.0\x05\x04\
+\x01B\x05\x01@\0\0w\x04\0\x04next\x01\0\x01p}\x01@\x01\x06lengthy\0\x01\x04\0\x05\
+bytes\x01\x02\x03\0\x19hostd:plugin/random@0.1.0\x05\x05\x01B\x08\x01p}\x01@\x02\
+\x02id\0\x02atw\x01\0\x04\0\x03set\x01\x01\x01@\x01\x02id\0\x01\0\x04\0\x06cance\
+l\x01\x02\x01kw\x01@\x01\x02id\0\0\x03\x04\0\x03get\x01\x04\x03\0\x18hostd:plugi\
+n/timer@0.1.0\x05\x06\x01B\x03\x01p}\x01@\x02\x05topics\x07payload\0\x01\0\x04\0\
+\x07publish\x01\x01\x03\0\x19hostd:plugin/events@0.1.0\x05\x07\x01B\x04\x01m\x05\
+\x05error\x04warn\x04info\x05debug\x05trace\x04\0\x05level\x03\0\0\x01@\x02\x05l\
+evel\x01\x07messages\x01\0\x04\0\x05write\x01\x02\x03\0\x16hostd:plugin/log@0.1.\
+0\x05\x08\x01B\x1e\x01p}\x01q\x08\x03nil\0\0\x02ok\0\0\x07integer\x01x\0\x06doub\
+le\x01u\0\x04text\x01s\0\x05bytes\x01\0\0\x05array\x01y\0\x03map\x01y\0\x04\0\x05\
+token\x03\0\x01\x01p\x02\x04\0\x05reply\x03\0\x03\x01r\x02\x04codes\x07messages\x04\
+\0\x07refusal\x03\0\x05\x01q\x04\x09not-found\x01s\0\x10invalid-argument\x01s\0\x0b\
+wrong-arity\x01s\0\x08rejected\x01\x06\0\x04\0\x09rejection\x03\0\x07\x01r\x03\x04\
+last}\x05bytesy\x07counted\x7f\x04\0\x04tail\x03\0\x09\x01p\x0a\x01r\x04\x06pref\
+ix\0\x05shown\0\x07escaped\x7f\x05tails\x0b\x04\0\x0cwatched-part\x03\0\x0c\x01m\
+\x02\x04read\x05write\x04\0\x06access\x03\0\x0e\x01q\x05\x08required\0\0\x08opti\
+onal\0\0\x08repeated\0\0\x07keyword\x01s\0\x04flag\x01s\0\x04\0\x0dargument-kind\
+\x03\0\x10\x01m\x04\x07integer\x06double\x04text\x05bytes\x04\0\x0dargument-type\
+\x03\0\x12\x01r\x05\x04names\x04kind\x11\x05value\x13\x06is-key\x7f\x06secret\x7f\
+\x04\0\x08argument\x03\0\x14\x01p\x15\x01ps\x01r\x06\x04names\x06access\x0f\x09a\
+rguments\x16\x07summarys\x07detailss\x08examples\x17\x04\0\x07command\x03\0\x18\x01\
+py\x01p\x19\x01r\x08\x04names\x07versions\x07summarys\x0dstate-versiony\x14reads\
+-state-versions\x1a\x17migrates-state-versions\x1a\x0fmigrates-by-key\x7f\x08com\
+mands\x1b\x04\0\x0bdescription\x03\0\x1c\x03\0\x18hostd:plugin/types@0.1.0\x05\x09\
+\x02\x03\0\x09\x0bdescription\x03\0\x0bdescription\x03\0\x0a\x02\x03\0\x09\x0cwa\
+tched-part\x03\0\x0cwatched-part\x03\0\x0c\x02\x03\0\x09\x05reply\x03\0\x05reply\
+\x03\0\x0e\x02\x03\0\x09\x09rejection\x03\0\x09rejection\x03\0\x10\x01@\0\0s\x04\
+\0\x06schema\x01\x12\x01@\0\0y\x04\0\x0edatabase-count\x01\x13\x01ps\x01@\0\0\x14\
+\x04\0\x10waiting-commands\x01\x15\x01@\0\0\x0b\x04\0\x08describe\x01\x16\x01p\x0d\
+\x01@\0\0\x17\x04\0\x07watched\x01\x18\x01p}\x01p\x19\x01j\x01\x0f\x01\x11\x01@\x02\
+\x07commands\x09arguments\x1a\0\x1b\x04\0\x05apply\x01\x1c\x04\0\x05query\x01\x1c\
+\x01j\0\x01\x11\x01@\x01\x02id\x19\0\x1d\x04\0\x04wake\x01\x1e\x01k\x19\x01j\x01\
+\x1f\x01\x11\x01@\x02\x0cfrom-versiony\x06cursor\x19\0\x20\x04\0\x07migrate\x01!\
+\x01o\x02\x19\x19\x01p\"\x01j\x01#\x01\x11\x01@\x03\x0cfrom-versiony\x03key\x19\x05\
+value\x19\0$\x04\0\x0bmigrate-key\x01%\x04\0\x1fhostd:plugin/typed-plugin@0.1.0\x04\
+\0\x0b\x12\x01\0\x0ctyped-plugin\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\
+\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
         };
     };
 }
 #[doc(inline)]
-pub use __export_extended_impl as export_plugin;
+pub use __export_typed_plugin_impl as export_plugin;
 #[rustfmt::skip]
 #[cfg(target_arch = "wasm32")]
 #[unsafe(
-    link_section = "component-type:wit-bindgen:0.60.0:hostd:plugin@0.1.0:extended-with-all-of-its-exports-removed:encoded world"
+    link_section = "component-type:wit-bindgen:0.60.0:hostd:plugin@0.1.0:typed-plugin-with-all-of-its-exports-removed:encoded world"
 )]
 #[doc(hidden)]
 #[allow(clippy::octal_escapes)]
-pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 1916] = *b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xdd\x0d\x01A\x02\x01\
-A\x1a\x01B\x02\x01@\0\0s\x04\0\x08identity\x01\0\x03\0\x19hostd:plugin/caller@0.\
-1.0\x05\0\x01B\x08\x01@\0\0y\x04\0\x08selected\x01\0\x01@\x01\x06numbery\x01\0\x04\
-\0\x06select\x01\x01\x01@\0\x01\0\x04\0\x05clear\x01\x02\x01@\x02\x03oney\x05oth\
-ery\x01\0\x04\0\x04swap\x01\x03\x03\0\x1chostd:plugin/databases@0.1.0\x05\x01\x01\
-B\x16\x01p}\x01k\0\x01r\x05\x05start\0\x03end\x01\x07reverse\x7f\x09keys-only\x7f\
-\x05limity\x04\0\x05range\x03\0\x02\x01@\x01\x03key\0\0\x01\x04\0\x03get\x01\x04\
-\x01p\0\x01p\x01\x01@\x01\x04keys\x05\0\x06\x04\0\x08get-many\x01\x07\x01@\x02\x03\
-key\0\x05value\0\x01\0\x04\0\x03put\x01\x08\x01@\x01\x03key\0\x01\0\x04\0\x06del\
-ete\x01\x09\x01o\x02\0\x01\x01p\x0a\x01@\x01\x06writes\x0b\x01\0\x04\0\x0bwrite-\
-batch\x01\x0c\x01@\x01\x05range\x03\0\0\x04\0\x04scan\x01\x0d\x01@\x01\x05range\x03\
-\0w\x04\0\x0cdelete-range\x01\x0e\x03\0\x18hostd:plugin/state@0.1.0\x05\x02\x01B\
-\x02\x01@\0\0w\x04\0\x03now\x01\0\x03\0\x18hostd:plugin/clock@0.1.0\x05\x03\x01B\
-\x05\x01@\0\0w\x04\0\x04next\x01\0\x01p}\x01@\x01\x06lengthy\0\x01\x04\0\x05byte\
-s\x01\x02\x03\0\x19hostd:plugin/random@0.1.0\x05\x04\x01B\x08\x01p}\x01@\x02\x02\
-id\0\x02atw\x01\0\x04\0\x03set\x01\x01\x01@\x01\x02id\0\x01\0\x04\0\x06cancel\x01\
-\x02\x01kw\x01@\x01\x02id\0\0\x03\x04\0\x03get\x01\x04\x03\0\x18hostd:plugin/tim\
-er@0.1.0\x05\x05\x01B\x03\x01p}\x01@\x02\x05topics\x07payload\0\x01\0\x04\0\x07p\
-ublish\x01\x01\x03\0\x19hostd:plugin/events@0.1.0\x05\x06\x01B\x04\x01m\x05\x05e\
-rror\x04warn\x04info\x05debug\x05trace\x04\0\x05level\x03\0\0\x01@\x02\x05level\x01\
-\x07messages\x01\0\x04\0\x05write\x01\x02\x03\0\x16hostd:plugin/log@0.1.0\x05\x07\
-\x01B\x1e\x01p}\x01q\x08\x03nil\0\0\x02ok\0\0\x07integer\x01x\0\x06double\x01u\0\
-\x04text\x01s\0\x05bytes\x01\0\0\x05array\x01y\0\x03map\x01y\0\x04\0\x05token\x03\
-\0\x01\x01p\x02\x04\0\x05reply\x03\0\x03\x01r\x02\x04codes\x07messages\x04\0\x07\
-refusal\x03\0\x05\x01q\x04\x09not-found\x01s\0\x10invalid-argument\x01s\0\x0bwro\
-ng-arity\x01s\0\x08rejected\x01\x06\0\x04\0\x09rejection\x03\0\x07\x01r\x03\x04l\
-ast}\x05bytesy\x07counted\x7f\x04\0\x04tail\x03\0\x09\x01p\x0a\x01r\x04\x06prefi\
-x\0\x05shown\0\x07escaped\x7f\x05tails\x0b\x04\0\x0cwatched-part\x03\0\x0c\x01m\x02\
-\x04read\x05write\x04\0\x06access\x03\0\x0e\x01q\x05\x08required\0\0\x08optional\
-\0\0\x08repeated\0\0\x07keyword\x01s\0\x04flag\x01s\0\x04\0\x0dargument-kind\x03\
-\0\x10\x01m\x04\x07integer\x06double\x04text\x05bytes\x04\0\x0dargument-type\x03\
-\0\x12\x01r\x05\x04names\x04kind\x11\x05value\x13\x06is-key\x7f\x06secret\x7f\x04\
-\0\x08argument\x03\0\x14\x01p\x15\x01ps\x01r\x06\x04names\x06access\x0f\x09argum\
-ents\x16\x07summarys\x07detailss\x08examples\x17\x04\0\x07command\x03\0\x18\x01p\
-y\x01p\x19\x01r\x08\x04names\x07versions\x07summarys\x0dstate-versiony\x14reads-\
-state-versions\x1a\x17migrates-state-versions\x1a\x0fmigrates-by-key\x7f\x08comm\
-ands\x1b\x04\0\x0bdescription\x03\0\x1c\x03\0\x18hostd:plugin/types@0.1.0\x05\x08\
-\x02\x03\0\x08\x0bdescription\x03\0\x0bdescription\x03\0\x09\x02\x03\0\x08\x0cwa\
-tched-part\x03\0\x0cwatched-part\x03\0\x0b\x02\x03\0\x08\x05reply\x03\0\x05reply\
-\x03\0\x0d\x02\x03\0\x08\x09rejection\x03\0\x09rejection\x03\0\x0f\x04\0;hostd:p\
-lugin/extended-with-all-of-its-exports-removed@0.1.0\x04\0\x0b.\x01\0(extended-w\
-ith-all-of-its-exports-removed\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0d\
-wit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
+pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 1973] = *b"\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\x92\x0e\x01A\x02\x01\
+A\x1c\x01B\x02\x01@\0\x01\0\x04\0\x07require\x01\0\x03\0\x18hostd:plugin/typed@0\
+.1.0\x05\0\x01B\x02\x01@\0\0s\x04\0\x08identity\x01\0\x03\0\x19hostd:plugin/call\
+er@0.1.0\x05\x01\x01B\x08\x01@\0\0y\x04\0\x08selected\x01\0\x01@\x01\x06numbery\x01\
+\0\x04\0\x06select\x01\x01\x01@\0\x01\0\x04\0\x05clear\x01\x02\x01@\x02\x03oney\x05\
+othery\x01\0\x04\0\x04swap\x01\x03\x03\0\x1chostd:plugin/databases@0.1.0\x05\x02\
+\x01B\x16\x01p}\x01k\0\x01r\x05\x05start\0\x03end\x01\x07reverse\x7f\x09keys-onl\
+y\x7f\x05limity\x04\0\x05range\x03\0\x02\x01@\x01\x03key\0\0\x01\x04\0\x03get\x01\
+\x04\x01p\0\x01p\x01\x01@\x01\x04keys\x05\0\x06\x04\0\x08get-many\x01\x07\x01@\x02\
+\x03key\0\x05value\0\x01\0\x04\0\x03put\x01\x08\x01@\x01\x03key\0\x01\0\x04\0\x06\
+delete\x01\x09\x01o\x02\0\x01\x01p\x0a\x01@\x01\x06writes\x0b\x01\0\x04\0\x0bwri\
+te-batch\x01\x0c\x01@\x01\x05range\x03\0\0\x04\0\x04scan\x01\x0d\x01@\x01\x05ran\
+ge\x03\0w\x04\0\x0cdelete-range\x01\x0e\x03\0\x18hostd:plugin/state@0.1.0\x05\x03\
+\x01B\x02\x01@\0\0w\x04\0\x03now\x01\0\x03\0\x18hostd:plugin/clock@0.1.0\x05\x04\
+\x01B\x05\x01@\0\0w\x04\0\x04next\x01\0\x01p}\x01@\x01\x06lengthy\0\x01\x04\0\x05\
+bytes\x01\x02\x03\0\x19hostd:plugin/random@0.1.0\x05\x05\x01B\x08\x01p}\x01@\x02\
+\x02id\0\x02atw\x01\0\x04\0\x03set\x01\x01\x01@\x01\x02id\0\x01\0\x04\0\x06cance\
+l\x01\x02\x01kw\x01@\x01\x02id\0\0\x03\x04\0\x03get\x01\x04\x03\0\x18hostd:plugi\
+n/timer@0.1.0\x05\x06\x01B\x03\x01p}\x01@\x02\x05topics\x07payload\0\x01\0\x04\0\
+\x07publish\x01\x01\x03\0\x19hostd:plugin/events@0.1.0\x05\x07\x01B\x04\x01m\x05\
+\x05error\x04warn\x04info\x05debug\x05trace\x04\0\x05level\x03\0\0\x01@\x02\x05l\
+evel\x01\x07messages\x01\0\x04\0\x05write\x01\x02\x03\0\x16hostd:plugin/log@0.1.\
+0\x05\x08\x01B\x1e\x01p}\x01q\x08\x03nil\0\0\x02ok\0\0\x07integer\x01x\0\x06doub\
+le\x01u\0\x04text\x01s\0\x05bytes\x01\0\0\x05array\x01y\0\x03map\x01y\0\x04\0\x05\
+token\x03\0\x01\x01p\x02\x04\0\x05reply\x03\0\x03\x01r\x02\x04codes\x07messages\x04\
+\0\x07refusal\x03\0\x05\x01q\x04\x09not-found\x01s\0\x10invalid-argument\x01s\0\x0b\
+wrong-arity\x01s\0\x08rejected\x01\x06\0\x04\0\x09rejection\x03\0\x07\x01r\x03\x04\
+last}\x05bytesy\x07counted\x7f\x04\0\x04tail\x03\0\x09\x01p\x0a\x01r\x04\x06pref\
+ix\0\x05shown\0\x07escaped\x7f\x05tails\x0b\x04\0\x0cwatched-part\x03\0\x0c\x01m\
+\x02\x04read\x05write\x04\0\x06access\x03\0\x0e\x01q\x05\x08required\0\0\x08opti\
+onal\0\0\x08repeated\0\0\x07keyword\x01s\0\x04flag\x01s\0\x04\0\x0dargument-kind\
+\x03\0\x10\x01m\x04\x07integer\x06double\x04text\x05bytes\x04\0\x0dargument-type\
+\x03\0\x12\x01r\x05\x04names\x04kind\x11\x05value\x13\x06is-key\x7f\x06secret\x7f\
+\x04\0\x08argument\x03\0\x14\x01p\x15\x01ps\x01r\x06\x04names\x06access\x0f\x09a\
+rguments\x16\x07summarys\x07detailss\x08examples\x17\x04\0\x07command\x03\0\x18\x01\
+py\x01p\x19\x01r\x08\x04names\x07versions\x07summarys\x0dstate-versiony\x14reads\
+-state-versions\x1a\x17migrates-state-versions\x1a\x0fmigrates-by-key\x7f\x08com\
+mands\x1b\x04\0\x0bdescription\x03\0\x1c\x03\0\x18hostd:plugin/types@0.1.0\x05\x09\
+\x02\x03\0\x09\x0bdescription\x03\0\x0bdescription\x03\0\x0a\x02\x03\0\x09\x0cwa\
+tched-part\x03\0\x0cwatched-part\x03\0\x0c\x02\x03\0\x09\x05reply\x03\0\x05reply\
+\x03\0\x0e\x02\x03\0\x09\x09rejection\x03\0\x09rejection\x03\0\x10\x04\0?hostd:p\
+lugin/typed-plugin-with-all-of-its-exports-removed@0.1.0\x04\0\x0b2\x01\0,typed-\
+plugin-with-all-of-its-exports-removed\x03\0\0\0G\x09producers\x01\x0cprocessed-\
+by\x02\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
 #[inline(never)]
 #[doc(hidden)]
 pub fn __link_custom_section_describing_imports() {

@@ -3,6 +3,12 @@
 //! The macros derive it. Only a type that implements [`IntoReply`](crate::IntoReply), [`Argument`](crate::Argument) or a
 //! trait of the [state](crate::state) by hand has to describe itself; if it does not, its type is [`Type::Any`].
 
+mod document;
+mod info;
+mod json;
 mod types;
 
+pub(crate) use document::document;
+#[doc(hidden)]
+pub use info::{DataInfo, JobInfo, TopicInfo, any_argument, reply_type_of, timer_type};
 pub use types::{Field, Type, Types, Variant};

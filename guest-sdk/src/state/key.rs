@@ -62,6 +62,10 @@ impl StateKey for Vec<u8> {
             }
         }
     }
+
+    fn key_type(_: &mut Types) -> Type {
+        Type::Bytes
+    }
 }
 
 impl EncodeKey for str {
@@ -80,6 +84,10 @@ impl StateKey for String {
     fn decode_key(input: &mut &[u8]) -> Option<Self> {
         String::from_utf8(Vec::decode_key(input)?).ok()
     }
+
+    fn key_type(_: &mut Types) -> Type {
+        Type::Text
+    }
 }
 
 impl EncodeKey for Key {
@@ -92,6 +100,10 @@ impl StateKey for Key {
     fn decode_key(input: &mut &[u8]) -> Option<Self> {
         Vec::decode_key(input).map(Key)
     }
+
+    fn key_type(_: &mut Types) -> Type {
+        Type::Bytes
+    }
 }
 
 impl EncodeKey for () {
@@ -101,6 +113,10 @@ impl EncodeKey for () {
 impl StateKey for () {
     fn decode_key(_: &mut &[u8]) -> Option<Self> {
         Some(())
+    }
+
+    fn key_type(_: &mut Types) -> Type {
+        Type::Unit
     }
 }
 
@@ -118,6 +134,10 @@ impl StateKey for bool {
             _ => None,
         }
     }
+
+    fn key_type(_: &mut Types) -> Type {
+        Type::Bool
+    }
 }
 
 impl<const N: usize> EncodeKey for [u8; N] {
@@ -129,6 +149,10 @@ impl<const N: usize> EncodeKey for [u8; N] {
 impl<const N: usize> StateKey for [u8; N] {
     fn decode_key(input: &mut &[u8]) -> Option<Self> {
         take(input)
+    }
+
+    fn key_type(_: &mut Types) -> Type {
+        Type::FixedBytes(N as u32)
     }
 }
 
@@ -142,10 +166,14 @@ impl StateKey for Time {
     fn decode_key(input: &mut &[u8]) -> Option<Self> {
         u64::decode_key(input).map(Time::from_nanos)
     }
+
+    fn key_type(_: &mut Types) -> Type {
+        Type::Time
+    }
 }
 
 macro_rules! unsigned_keys {
-    ($($type:ty)*) => {$(
+    ($($type:ty: $described:ident),*) => {$(
         impl EncodeKey for $type {
             fn encode_key(&self, out: &mut Vec<u8>) {
                 out.extend_from_slice(&self.to_be_bytes());
@@ -156,14 +184,18 @@ macro_rules! unsigned_keys {
             fn decode_key(input: &mut &[u8]) -> Option<Self> {
                 take(input).map(<$type>::from_be_bytes)
             }
+
+            fn key_type(_: &mut Types) -> Type {
+                Type::$described
+            }
         }
     )*};
 }
 
-unsigned_keys!(u8 u16 u32 u64 u128);
+unsigned_keys!(u8: U8, u16: U16, u32: U32, u64: U64, u128: U128);
 
 macro_rules! signed_keys {
-    ($($type:ty)*) => {$(
+    ($($type:ty: $described:ident),*) => {$(
         impl EncodeKey for $type {
             fn encode_key(&self, out: &mut Vec<u8>) {
                 out.extend_from_slice(&(self ^ <$type>::MIN).to_be_bytes());
@@ -174,11 +206,15 @@ macro_rules! signed_keys {
             fn decode_key(input: &mut &[u8]) -> Option<Self> {
                 take(input).map(|bytes| <$type>::from_be_bytes(bytes) ^ <$type>::MIN)
             }
+
+            fn key_type(_: &mut Types) -> Type {
+                Type::$described
+            }
         }
     )*};
 }
 
-signed_keys!(i8 i16 i32 i64 i128);
+signed_keys!(i8: I8, i16: I16, i32: I32, i64: I64, i128: I128);
 
 macro_rules! tuple_keys {
     ($($name:ident)*) => {
@@ -193,6 +229,10 @@ macro_rules! tuple_keys {
         impl<$($name: StateKey),*> StateKey for ($($name,)*) {
             fn decode_key(input: &mut &[u8]) -> Option<Self> {
                 Some(($($name::decode_key(input)?,)*))
+            }
+
+            fn key_type(types: &mut Types) -> Type {
+                Type::Tuple(vec![$($name::key_type(types)),*])
             }
         }
     };

@@ -74,6 +74,10 @@ impl StateValue for Vec<u8> {
     fn from_stored(bytes: Vec<u8>) -> Option<Self> {
         Some(bytes)
     }
+
+    fn stored_type(_: &mut Types) -> Type {
+        Type::Bytes
+    }
 }
 
 impl EncodeValue for str {
@@ -104,6 +108,10 @@ impl StateValue for String {
     fn from_stored(bytes: Vec<u8>) -> Option<Self> {
         String::from_utf8(bytes).ok()
     }
+
+    fn stored_type(_: &mut Types) -> Type {
+        Type::Text
+    }
 }
 
 impl EncodeValue for Key {
@@ -124,6 +132,10 @@ impl StateValue for Key {
     fn from_stored(bytes: Vec<u8>) -> Option<Self> {
         Some(Key(bytes))
     }
+
+    fn stored_type(_: &mut Types) -> Type {
+        Type::Bytes
+    }
 }
 
 impl EncodeValue for () {
@@ -133,6 +145,10 @@ impl EncodeValue for () {
 impl StateValue for () {
     fn decode_value(_: &mut &[u8]) -> Option<Self> {
         Some(())
+    }
+
+    fn stored_type(_: &mut Types) -> Type {
+        Type::Unit
     }
 }
 
@@ -150,6 +166,10 @@ impl StateValue for bool {
             _ => None,
         }
     }
+
+    fn stored_type(_: &mut Types) -> Type {
+        Type::Bool
+    }
 }
 
 impl<const N: usize> EncodeValue for [u8; N] {
@@ -162,6 +182,10 @@ impl<const N: usize> StateValue for [u8; N] {
     fn decode_value(input: &mut &[u8]) -> Option<Self> {
         take(input)
     }
+
+    fn stored_type(_: &mut Types) -> Type {
+        Type::FixedBytes(N as u32)
+    }
 }
 
 impl EncodeValue for Time {
@@ -173,6 +197,10 @@ impl EncodeValue for Time {
 impl StateValue for Time {
     fn decode_value(input: &mut &[u8]) -> Option<Self> {
         u64::decode_value(input).map(Time::from_nanos)
+    }
+
+    fn stored_type(_: &mut Types) -> Type {
+        Type::Time
     }
 }
 
@@ -188,10 +216,14 @@ impl StateValue for Duration {
     fn decode_value(input: &mut &[u8]) -> Option<Self> {
         u64::decode_value(input).map(Duration::from_nanos)
     }
+
+    fn stored_type(_: &mut Types) -> Type {
+        Type::Duration
+    }
 }
 
 macro_rules! number_values {
-    ($($type:ty)*) => {$(
+    ($($type:ty: $described:ident),*) => {$(
         impl EncodeValue for $type {
             fn encode_value(&self, out: &mut Vec<u8>) {
                 out.extend_from_slice(&self.to_le_bytes());
@@ -202,12 +234,17 @@ macro_rules! number_values {
             fn decode_value(input: &mut &[u8]) -> Option<Self> {
                 take(input).map(<$type>::from_le_bytes)
             }
+
+            fn stored_type(_: &mut Types) -> Type {
+                Type::$described
+            }
         }
     )*};
 }
 
 // Not `u8`: a `Vec` of it is bytes.
-number_values!(u16 u32 u64 u128 i8 i16 i32 i64 i128 f32 f64);
+number_values!(u16: U16, u32: U32, u64: U64, u128: U128, f32: F32, f64: F64);
+number_values!(i8: I8, i16: I16, i32: I32, i64: I64, i128: I128);
 
 impl<T: EncodeValue> EncodeValue for Option<T> {
     fn encode_value(&self, out: &mut Vec<u8>) {
@@ -228,6 +265,10 @@ impl<T: StateValue> StateValue for Option<T> {
             [1] => T::decode_value(input).map(Some),
             _ => None,
         }
+    }
+
+    fn stored_type(types: &mut Types) -> Type {
+        Type::Option(Box::new(T::stored_type(types)))
     }
 }
 
@@ -250,6 +291,10 @@ impl<T: StateValue> StateValue for Vec<T> {
         }
         Some(items)
     }
+
+    fn stored_type(types: &mut Types) -> Type {
+        Type::List(Box::new(T::stored_type(types)))
+    }
 }
 
 macro_rules! tuple_values {
@@ -265,6 +310,10 @@ macro_rules! tuple_values {
         impl<$($name: StateValue),*> StateValue for ($($name,)*) {
             fn decode_value(input: &mut &[u8]) -> Option<Self> {
                 Some(($($name::decode_value(input)?,)*))
+            }
+
+            fn stored_type(types: &mut Types) -> Type {
+                Type::Tuple(vec![$($name::stored_type(types)),*])
             }
         }
     };

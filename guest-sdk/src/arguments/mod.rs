@@ -4,15 +4,20 @@
 //! The expansion of `#[plugin]` takes them off the front of [`Arguments`] one by one, without
 //! copying.
 
+mod types;
+
 use core::ops::Deref;
-use core::time::Duration;
-use std::time::SystemTime;
 use std::vec;
 
 pub use crate::bindings::hostd::plugin::types::ArgumentType;
 use crate::describe::CommandInfo;
 use crate::schema::{Type, Types};
-use crate::{Rejection, Result, Time};
+use crate::{Rejection, Result};
+pub use types::Compound;
+pub(crate) use types::parse_integer;
+
+/// Stands in the place of an optional argument that is left out, so that a later one can be given.
+const ABSENT: &[u8] = b"\xffhostd:absent\xff";
 
 /// A type that an argument can have. A plugin can define its own types, so that the check of a value is in one place
 /// and not in each command:
@@ -43,6 +48,9 @@ pub trait Argument: Sized {
     const IS_KEY: bool = false;
     /// Whether callers give it as JSON, and [`parse`](Self::parse) gets it in the encoding of values.
     const IS_COMPOUND: bool = false;
+    /// Whether it takes integers above `i64::MAX`, which Redis refuses.
+    #[doc(hidden)]
+    const IS_WIDER_THAN_REDIS: bool = false;
 
     /// Reads an argument. The error says what it must be and completes the sentence "`name` must be". Do not quote
     /// the argument in it: it may be a secret.
@@ -83,141 +91,6 @@ impl From<Key> for Vec<u8> {
 impl From<Vec<u8>> for Key {
     fn from(bytes: Vec<u8>) -> Self {
         Key(bytes)
-    }
-}
-
-impl Argument for Key {
-    const TYPE: ArgumentType = ArgumentType::Bytes;
-    const IS_KEY: bool = true;
-
-    fn parse(bytes: Vec<u8>) -> Result<Self, &'static str> {
-        Ok(Key(bytes))
-    }
-}
-
-impl Argument for Vec<u8> {
-    const TYPE: ArgumentType = ArgumentType::Bytes;
-
-    fn parse(bytes: Vec<u8>) -> Result<Self, &'static str> {
-        Ok(bytes)
-    }
-}
-
-impl Argument for String {
-    const TYPE: ArgumentType = ArgumentType::Text;
-
-    fn parse(bytes: Vec<u8>) -> Result<Self, &'static str> {
-        String::from_utf8(bytes).map_err(|_| "text in UTF-8")
-    }
-}
-
-/// The error text for integers.
-const INTEGER: &str = "an integer in range";
-
-impl Argument for i64 {
-    const TYPE: ArgumentType = ArgumentType::Integer;
-
-    fn parse(bytes: Vec<u8>) -> Result<Self, &'static str> {
-        parse_integer(&bytes).ok_or(INTEGER)
-    }
-}
-
-macro_rules! smaller_integers {
-    ($($type:ty)*) => {$(
-        impl Argument for $type {
-            const TYPE: ArgumentType = ArgumentType::Integer;
-
-            fn parse(bytes: Vec<u8>) -> Result<Self, &'static str> {
-                Self::try_from(i64::parse(bytes)?).map_err(|_| INTEGER)
-            }
-        }
-    )*};
-}
-
-// `u64` up to the largest `i64`: callers know one kind of integer.
-smaller_integers!(i32 u16 u32 u64 usize);
-
-impl Argument for f64 {
-    const TYPE: ArgumentType = ArgumentType::Double;
-
-    fn parse(bytes: Vec<u8>) -> Result<Self, &'static str> {
-        let text = core::str::from_utf8(&bytes).ok();
-        let number = text.and_then(|text| text.parse::<f64>().ok());
-        // Digits that are too large for a double are parsed as infinity, which the caller did not mean.
-        let has_digits = || bytes.iter().any(u8::is_ascii_digit);
-        let is_meant = |number: &f64| number.is_finite() || (number.is_infinite() && !has_digits());
-        number.filter(is_meant).ok_or("a number")
-    }
-}
-
-impl Argument for Duration {
-    const TYPE: ArgumentType = ArgumentType::Text;
-
-    fn parse(bytes: Vec<u8>) -> Result<Self, &'static str> {
-        let text = str::from_utf8(&bytes).ok();
-        let duration = text.and_then(|text| humantime::parse_duration(text).ok());
-        duration.ok_or("a duration, such as 90s or 7d")
-    }
-}
-
-/// A point in time: `now`, nanoseconds since the Unix epoch, a date with a time in UTC, or a
-/// duration from now on, with a minus sign for one that has passed.
-impl Argument for Time {
-    const TYPE: ArgumentType = ArgumentType::Text;
-
-    fn parse(bytes: Vec<u8>) -> Result<Self, &'static str> {
-        parse_time(&bytes)
-            .ok_or("a time: now, -5m, 2025-01-31T12:00:00Z, or nanoseconds since the Unix epoch")
-    }
-}
-
-fn parse_time(bytes: &[u8]) -> Option<Time> {
-    if bytes == b"now" {
-        return Some(Time::now());
-    }
-    if let Some(nanos) = parse_integer(bytes) {
-        let date = Duration::from_nanos(nanos.try_into().ok()?);
-        return Some(Time::of_date(date, Time::date_offset()));
-    }
-    let text = str::from_utf8(bytes).ok()?;
-    if let Some(ago) = text.strip_prefix('-') {
-        let ago = humantime::parse_duration(ago).ok()?;
-        return Some(Time::now() - ago);
-    }
-    if let Ok(ahead) = humantime::parse_duration(text) {
-        return Some(Time::now() + ahead);
-    }
-    let date = humantime::parse_rfc3339_weak(text).ok()?;
-    let since_epoch = date.duration_since(SystemTime::UNIX_EPOCH).ok()?;
-    Some(Time::of_date(since_epoch, Time::date_offset()))
-}
-
-/// Reads a decimal number in its only form: no plus sign, no spaces, no leading zeros. Redis's
-/// `string2ll` takes the same.
-pub(crate) fn parse_integer(bytes: &[u8]) -> Option<i64> {
-    let (negative, digits) = match bytes {
-        [b'-', digits @ ..] => (true, digits),
-        digits => (false, digits),
-    };
-    match digits {
-        [b'0'] if !negative => return Some(0),
-        [b'1'..=b'9', ..] => {}
-        _ => return None,
-    }
-    // Computed as a negative number, because the range has one more of them.
-    let mut number = 0i64;
-    for digit in digits {
-        if !digit.is_ascii_digit() {
-            return None;
-        }
-        number = number
-            .checked_mul(10)?
-            .checked_sub(i64::from(digit - b'0'))?;
-    }
-    if negative {
-        Some(number)
-    } else {
-        number.checked_neg()
     }
 }
 
@@ -272,6 +145,10 @@ impl Arguments {
         keywords: &[&str],
     ) -> Result<Option<T>> {
         match self.rest.as_slice().first() {
+            Some(next) if next == ABSENT => {
+                self.rest.next();
+                Ok(None)
+            }
             Some(next) if !keywords.iter().any(|keyword| is_keyword(next, keyword)) => {
                 self.required(name).map(Some)
             }
@@ -343,6 +220,10 @@ impl Arguments {
     }
 
     fn parse<T: Argument>(&self, bytes: Vec<u8>, name: &'static str) -> Result<T> {
+        if T::IS_WIDER_THAN_REDIS && self.errors == Errors::Redis && parse_integer(&bytes).is_none()
+        {
+            return Err(self.invalid(name, T::TYPE, ""));
+        }
         T::parse(bytes).map_err(|wanted| self.invalid(name, T::TYPE, wanted))
     }
 
@@ -453,68 +334,6 @@ mod tests {
     }
 
     #[test]
-    fn integers_have_one_form() {
-        for (text, number) in [
-            ("0", 0),
-            ("7", 7),
-            ("-12", -12),
-            ("9223372036854775807", i64::MAX),
-            ("-9223372036854775808", i64::MIN),
-        ] {
-            assert_eq!(i64::parse(text.into()).ok(), Some(number), "{text}");
-        }
-        for text in [
-            "",
-            "-",
-            "+1",
-            " 1",
-            "1 ",
-            "01",
-            "-0",
-            "1.0",
-            "0x1",
-            "abc",
-            "9223372036854775808",
-            "-9223372036854775809",
-            "99999999999999999999",
-        ] {
-            assert_eq!(i64::parse(text.into()).ok(), None, "{text}");
-        }
-        assert_eq!(u32::parse("4294967296".into()).ok(), None);
-        assert_eq!(u64::parse("-1".into()).ok(), None);
-        assert_eq!(u64::parse("5".into()).ok(), Some(5));
-    }
-
-    #[test]
-    fn doubles_are_numbers() {
-        assert_eq!(f64::parse("1e3".into()).ok(), Some(1000.0));
-        assert_eq!(f64::parse("-inf".into()).ok(), Some(f64::NEG_INFINITY));
-        assert_eq!(f64::parse("1e999".into()).ok(), None);
-        assert_eq!(f64::parse("nan".into()).ok(), None);
-        assert_eq!(f64::parse("one".into()).ok(), None);
-    }
-
-    #[test]
-    fn durations_and_times_have_units() {
-        let duration = |text: &str| Duration::parse(text.into()).ok();
-        assert_eq!(duration("1h30m"), Some(Duration::from_mins(90)));
-        assert_eq!(duration("1500ms"), Some(Duration::from_millis(1500)));
-        for text in ["", "5", "-5m", "soon"] {
-            assert_eq!(duration(text), None, "{text}");
-        }
-        // Times that depend on the present time are tested in the scripts of plugins, because they need a clock.
-        let time = |text: &str| Time::parse(text.into()).ok();
-        assert_eq!(time("1500"), Some(Time::from_nanos(1500)));
-        assert_eq!(
-            time("2025-01-01T00:00:00Z"),
-            Some(Time::from_secs(1_735_689_600))
-        );
-        for text in ["", "soon", "-1", "-soon", "1960-01-01T00:00:00Z"] {
-            assert_eq!(time(text), None, "{text}");
-        }
-    }
-
-    #[test]
     fn a_missing_argument_gets_the_usage_line() {
         let mut arguments = plain(&["k"]);
         let _: Key = arguments.required("key").unwrap();
@@ -537,6 +356,24 @@ mod tests {
         assert_eq!(
             plain(&["x"]).optional::<Key>("from", &["EX"]).unwrap(),
             Some(Key(b"x".to_vec()))
+        );
+    }
+
+    #[test]
+    fn an_absent_argument_makes_room_for_a_later_one() {
+        let mut input = Arguments::new(vec![ABSENT.to_vec(), b"7".to_vec()], Errors::Plain);
+        assert_eq!(input.optional::<Key>("from", &[]).unwrap(), None);
+        assert_eq!(input.optional::<i64>("count", &[]).unwrap(), Some(7));
+    }
+
+    #[test]
+    fn redis_has_no_integers_above_the_signed_ones() {
+        let take = |word, errors| arguments(&[word], errors).required::<u64>("n").ok();
+        assert_eq!(take("9223372036854775808", Errors::Plain), Some(1 << 63));
+        assert_eq!(take("9223372036854775808", Errors::Redis), None);
+        assert_eq!(
+            take("9223372036854775807", Errors::Redis),
+            Some(u64::MAX >> 1)
         );
     }
 

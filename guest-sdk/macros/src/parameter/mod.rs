@@ -1,7 +1,7 @@
 //! Reads a method's parameter as an argument of its command.
 
-use proc_macro2::{Span, TokenStream};
-use quote::{format_ident, quote, quote_spanned};
+use proc_macro2::{Span, TokenStream, TokenTree};
+use quote::{ToTokens as _, format_ident, quote, quote_spanned};
 use syn::punctuated::Punctuated;
 use syn::spanned::Spanned as _;
 use syn::{
@@ -17,7 +17,7 @@ pub(crate) struct Parameter {
     /// The name that callers see.
     pub(crate) name: String,
     pub(crate) shape: Shape,
-    /// The type that one argument is read as; that of `#[flag]` is `bool`.
+    /// The type of one argument; that of `#[flag]` is `bool`.
     pub(crate) element: Type,
     /// Whether the method takes it by reference.
     by_reference: ByReference,
@@ -57,11 +57,12 @@ enum ByReference {
     Inside,
 }
 
-/// `#[key]`, `#[secret]`, `#[keyword("EX")]`, `#[flag("NX")]`, `#[names("key", "value")]`.
+/// `#[key]`, `#[secret]`, `#[list]`, `#[keyword("EX")]`, `#[flag("NX")]`, `#[names("key", "value")]`.
 #[derive(Default)]
 struct Marks {
     key: Option<Span>,
     secret: Option<Span>,
+    list: Option<Span>,
     keyword: Option<LitStr>,
     flag: Option<LitStr>,
     names: Option<(Span, Vec<LitStr>)>,
@@ -109,9 +110,12 @@ impl Parameter {
             self.by_reference = ByReference::Whole;
             match reference.elem.as_ref() {
                 Type::Slice(slice) if !is_named(&slice.elem, "u8") => {
-                    self.read_items(&slice.elem)?;
+                    self.read_items(&slice.elem);
                 }
-                target => self.element = owned(target),
+                target => match items(target) {
+                    Some(item) => self.read_items(item),
+                    None => self.element = owned(target),
+                },
             }
         } else if let Some(inner) = generic_argument(ty, "Option") {
             self.shape = Shape::Optional;
@@ -125,43 +129,70 @@ impl Parameter {
             if generic_argument(&self.element, "Option").is_some() {
                 return Err(Error::new_spanned(ty, "one `Option` is enough"));
             }
-        } else if let Some(inner) = generic_argument(ty, "Vec").filter(|ty| !is_named(ty, "u8")) {
-            self.read_items(inner)?;
-        }
-        if is_items(&self.element) {
-            return Err(Error::new_spanned(
-                ty,
-                "arguments can be left out (`Option<T>`) or repeated (`Vec<T>`), not both: an \
-                 argument that may come zero or more times is no shape that callers know",
-            ));
-        }
-        if is_named(&self.element, "bool") {
-            // Only `#[flag]` allows this type, and replaces the shape.
-            self.shape = Shape::Flag(String::new());
+        } else if let Some(inner) = items(ty) {
+            self.read_items(inner);
         }
         Ok(())
     }
 
-    fn read_items(&mut self, item: &Type) -> Result<()> {
+    fn read_items(&mut self, item: &Type) {
         self.element = item.clone();
         self.shape = Shape::Repeated;
-        if let Type::Tuple(tuple) = item {
-            if !(2..=3).contains(&tuple.elems.len()) {
-                return Err(Error::new_spanned(
-                    tuple,
-                    "groups have two or three arguments",
-                ));
-            }
-            let part = |element: &Type| Part {
-                name: String::new(),
-                element: element.clone(),
-            };
-            self.shape = Shape::Groups(tuple.elems.iter().map(part).collect());
+    }
+
+    /// Makes one argument of a repeated one: a list of its items.
+    fn make_list(&mut self) {
+        let item = &self.element;
+        self.element = syn::parse_quote!(::std::vec::Vec<#item>);
+        self.shape = Shape::Required;
+    }
+
+    /// Whether the macro has to ask for the compound form. A record says so itself.
+    fn is_compound(&self) -> bool {
+        let element = &self.element;
+        let is_map = matches!(element, Type::Path(path) if path.path.segments.last()
+            .is_some_and(|last| last.ident == "BTreeMap"));
+        !matches!(self.shape, Shape::Groups(_))
+            && (items(element).is_some() || is_map || matches!(element, Type::Tuple(_)))
+    }
+
+    /// The type that implements `Argument` for it.
+    pub(crate) fn parsed_as(&self) -> TokenStream {
+        let element = &self.element;
+        if self.is_compound() {
+            quote_spanned!(self.span => ::hostd_sdk::__private::__sdk::Compound<#element>)
+        } else {
+            quote!(#element)
         }
-        Ok(())
     }
 
     fn read_marks(&mut self, marks: Marks) -> Result<()> {
+        match (marks.list, &self.shape, &self.element) {
+            (Some(_), Shape::Repeated, _) => self.make_list(),
+            (Some(span), _, element) if items(element).is_none() => {
+                return Err(Error::new(
+                    span,
+                    "#[list] is for a `Vec` of something other than bytes",
+                ));
+            }
+            (None, Shape::Repeated, Type::Tuple(tuple)) if marks.names.is_some() => {
+                if !(2..=3).contains(&tuple.elems.len()) {
+                    return Err(Error::new_spanned(
+                        tuple,
+                        "groups have two or three arguments",
+                    ));
+                }
+                let part = |element: &Type| Part {
+                    name: String::new(),
+                    element: element.clone(),
+                };
+                self.shape = Shape::Groups(tuple.elems.iter().map(part).collect());
+            }
+            _ => {}
+        }
+        if let (Some(_), Some(flag)) = (&marks.keyword, &marks.flag) {
+            return Err(Error::new_spanned(flag, "either a keyword or a flag"));
+        }
         if let Some(keyword) = &marks.keyword {
             if !matches!(self.shape, Shape::Optional) {
                 return Err(Error::new(
@@ -172,22 +203,13 @@ impl Parameter {
             self.shape = Shape::Keyword(keyword_text(keyword)?);
         }
         if let Some(keyword) = &marks.flag {
-            if !matches!(self.shape, Shape::Flag(_)) {
+            if !matches!(self.shape, Shape::Required) || !is_named(&self.element, "bool") {
                 return Err(Error::new(
                     self.span,
                     "a flag is there or not: its type is `bool`",
                 ));
             }
             self.shape = Shape::Flag(keyword_text(keyword)?);
-        }
-        if matches!(&self.shape, Shape::Flag(keyword) if keyword.is_empty()) {
-            return Err(Error::new(
-                self.span,
-                "a `bool` is given by a flag: add #[flag(\"NAME\")]",
-            ));
-        }
-        if let (Shape::Keyword(_), Some(flag)) = (&self.shape, &marks.flag) {
-            return Err(Error::new_spanned(flag, "either a keyword or a flag"));
         }
         if let (Shape::Flag(_), Some(span)) = (&self.shape, marks.secret) {
             return Err(Error::new(span, "a flag has no value that could be secret"));
@@ -238,7 +260,6 @@ impl Parameter {
     pub(crate) fn describe(&self) -> Vec<TokenStream> {
         let Self {
             name,
-            element,
             is_key,
             secret,
             ..
@@ -252,10 +273,12 @@ impl Parameter {
                 return vec![quote! {
                     ArgumentInfo {
                         name: #name,
-                        kind: Kind::Flag(#keyword),
+                        kind: __sdk::Kind::Flag(#keyword),
                         value: ArgumentType::Text,
                         is_key: false,
                         secret: false,
+                        ty: <bool as ::hostd_sdk::Argument>::argument_type,
+                        is_compound: false,
                     }
                 }];
             }
@@ -268,23 +291,25 @@ impl Parameter {
                             #secret && !<#element as ::hostd_sdk::Argument>::IS_KEY
                         };
                         let marks = (false, secret);
-                        describe_one(name, element, marks, quote!(Repeated), self.span)
+                        describe_one(name, &quote!(#element), marks, quote!(Repeated), self.span)
                     })
                     .collect();
             }
         };
         let marks = (*is_key, quote!(#secret));
-        vec![describe_one(name, element, marks, kind, self.span)]
+        vec![describe_one(
+            name,
+            &self.parsed_as(),
+            marks,
+            kind,
+            self.span,
+        )]
     }
 
     /// The code that takes it from the front of `input`.
     pub(crate) fn take(&self, keywords: &[&str]) -> TokenStream {
-        let Self {
-            variable,
-            name,
-            element,
-            ..
-        } = self;
+        let Self { variable, name, .. } = self;
+        let element = self.parsed_as();
         match &self.shape {
             Shape::Required => quote_spanned! { self.span =>
                 let #variable = input.required::<#element>(#name)?;
@@ -321,11 +346,19 @@ impl Parameter {
     /// The expression with which it is passed to the method.
     pub(crate) fn pass(&self) -> TokenStream {
         let variable = &self.variable;
+        let variable = match self.shape {
+            _ if !self.is_compound() => quote!(#variable),
+            Shape::Optional | Shape::Keyword(_) => quote!(__sdk::Compound::optional(#variable)),
+            Shape::Repeated => quote!(__sdk::Compound::repeated(#variable)),
+            _ => quote!(#variable.0),
+        };
         let element = &self.element;
         match self.by_reference {
             ByReference::No => quote!(#variable),
             ByReference::Whole => quote!(&#variable),
-            ByReference::Inside if is_named(element, "String") || is_bytes(element) => {
+            ByReference::Inside
+                if is_named(element, "String") || generic_argument(element, "Vec").is_some() =>
+            {
                 quote!(#variable.as_deref())
             }
             ByReference::Inside => quote!(#variable.as_ref()),
@@ -333,8 +366,36 @@ impl Parameter {
     }
 }
 
+/// Makes a list of each `Vec` that cannot be repeated because something follows it, and checks the result.
+pub(crate) fn arrange(parameters: &mut [Parameter]) -> Result<()> {
+    let count = parameters.len();
+    for (index, parameter) in parameters.iter_mut().enumerate() {
+        match (&parameter.shape, &parameter.element) {
+            (Shape::Repeated, _) if index + 1 < count => parameter.make_list(),
+            (Shape::Repeated, Type::Tuple(_)) => {
+                return Err(Error::new(
+                    parameter.span,
+                    "name the arguments that alternate, as in #[names(\"key\", \"value\")], or take \
+                     one JSON array with #[list]",
+                ));
+            }
+            _ => {}
+        }
+        if parameter.is_compound()
+            && (parameter.is_key || mentions_key(parameter.element.to_token_stream()))
+        {
+            return Err(Error::new(
+                parameter.span,
+                "access rules do not see keys inside a JSON argument: take keys one by one, or as \
+                 a `Vec` that is the last parameter",
+            ));
+        }
+    }
+    check_order(parameters)
+}
+
 /// Checks that a call with arguments in this order is unambiguous.
-pub(crate) fn check_order(parameters: &[Parameter]) -> Result<()> {
+fn check_order(parameters: &[Parameter]) -> Result<()> {
     let has_keywords = parameters.iter().any(|one| one.keyword().is_some());
     let mut optional = false;
     let mut repeated = false;
@@ -389,6 +450,9 @@ impl Marks {
             } else if path.is_ident("secret") {
                 attribute.meta.require_path_only()?;
                 marks.secret = Some(attribute.span());
+            } else if path.is_ident("list") {
+                attribute.meta.require_path_only()?;
+                marks.list = Some(attribute.span());
             } else if path.is_ident("keyword") {
                 marks.keyword = Some(attribute.parse_args()?);
             } else if path.is_ident("flag") {
@@ -408,7 +472,7 @@ impl Marks {
 
 fn describe_one(
     name: &str,
-    element: &Type,
+    element: &TokenStream,
     (is_key, secret): (bool, TokenStream),
     kind: TokenStream,
     span: Span,
@@ -417,10 +481,12 @@ fn describe_one(
     quote! {
         ArgumentInfo {
             name: #name,
-            kind: Kind::#kind,
+            kind: __sdk::Kind::#kind,
             value: #element::TYPE,
             is_key: #is_key || #element::IS_KEY,
             secret: #secret,
+            ty: #element::argument_type,
+            is_compound: #element::IS_COMPOUND,
         }
     }
 }
@@ -458,16 +524,17 @@ fn is_named(ty: &Type, name: &str) -> bool {
         .is_some_and(|last| last.ident == name && last.arguments.is_empty()))
 }
 
-fn is_bytes(ty: &Type) -> bool {
-    generic_argument(ty, "Vec").is_some_and(|item| is_named(item, "u8"))
+/// `T` of a `Vec<T>` that is not bytes.
+fn items(ty: &Type) -> Option<&Type> {
+    generic_argument(ty, "Vec").filter(|item| !is_named(item, "u8"))
 }
 
-/// Whether a type is a `Vec` or slice of something other than bytes.
-fn is_items(ty: &Type) -> bool {
-    match ty {
-        Type::Slice(_) => true,
-        ty => generic_argument(ty, "Vec").is_some_and(|item| !is_named(item, "u8")),
-    }
+fn mentions_key(tokens: TokenStream) -> bool {
+    tokens.into_iter().any(|token| match token {
+        TokenTree::Ident(ident) => ident == "Key",
+        TokenTree::Group(group) => mentions_key(group.stream()),
+        _ => false,
+    })
 }
 
 /// `T` of a `wrapper<T>`.
@@ -487,109 +554,4 @@ fn generic_argument<'ty>(ty: &'ty Type, wrapper: &str) -> Option<&'ty Type> {
 }
 
 #[cfg(test)]
-mod tests {
-    use syn::parse_quote;
-
-    use super::*;
-
-    fn parse(mut argument: FnArg) -> Result<Parameter> {
-        Parameter::parse(0, &mut argument)
-    }
-
-    fn usage(arguments: Vec<FnArg>) -> Result<String> {
-        let parameters = arguments
-            .into_iter()
-            .map(parse)
-            .collect::<Result<Vec<_>>>()?;
-        check_order(&parameters)?;
-        Ok(crate::help::usage("c", &parameters))
-    }
-
-    fn error(arguments: Vec<FnArg>) -> String {
-        usage(arguments).expect_err("it has a mistake").to_string()
-    }
-
-    #[test]
-    fn types_and_attributes_give_the_shape() {
-        let usage = usage(vec![
-            parse_quote!(key: Key),
-            parse_quote!(value: &[u8]),
-            parse_quote!(r#type: Option<&str>),
-            parse_quote!(#[keyword("EX")] in_seconds: Option<i64>),
-            parse_quote!(#[flag("NX")] only_new: bool),
-        ]);
-        assert_eq!(usage.unwrap(), "c key value [type] [EX in-seconds] [NX]");
-    }
-
-    #[test]
-    fn repeated_arguments() {
-        assert_eq!(
-            usage(vec![parse_quote!(keys: Vec<Key>)]).unwrap(),
-            "c keys [keys ...]"
-        );
-        assert_eq!(
-            usage(vec![parse_quote!(keys: &[Key])]).unwrap(),
-            "c keys [keys ...]"
-        );
-        assert_eq!(
-            usage(vec![
-                parse_quote!(#[names("key", "value")] pairs: Vec<(Key, Vec<u8>)>)
-            ])
-            .unwrap(),
-            "c key value [key value ...]"
-        );
-        assert_eq!(usage(vec![parse_quote!(b: Vec<u8>)]).unwrap(), "c b");
-    }
-
-    #[test]
-    fn parameters_are_passed_as_the_method_takes_them() {
-        let pass = |argument| parse(argument).unwrap().pass().to_string();
-        assert_eq!(pass(parse_quote!(a: String)), "argument_0");
-        assert_eq!(pass(parse_quote!(a: &str)), "& argument_0");
-        assert_eq!(pass(parse_quote!(a: &[Key])), "& argument_0");
-        assert_eq!(
-            pass(parse_quote!(a: Option<&str>)),
-            "argument_0 . as_deref ()"
-        );
-        assert_eq!(
-            pass(parse_quote!(a: Option<&[u8]>)),
-            "argument_0 . as_deref ()"
-        );
-        assert_eq!(
-            pass(parse_quote!(a: Option<&Key>)),
-            "argument_0 . as_ref ()"
-        );
-    }
-
-    #[test]
-    fn mistakes_are_explained() {
-        assert!(error(vec![parse_quote!(&self)]).contains("no `self`"));
-        assert!(error(vec![parse_quote!((a, b): (i64, i64))]).contains("plain name"));
-        assert!(error(vec![parse_quote!(nx: bool)]).contains("#[flag("));
-        assert!(error(vec![parse_quote!(#[flag("NX")] nx: i64)]).contains("`bool`"));
-        assert!(error(vec![parse_quote!(#[keyword("EX")] s: i64)]).contains("Option<T>"));
-        assert!(error(vec![parse_quote!(#[keyword("A B")] s: Option<i64>)]).contains("one word"));
-        assert!(error(vec![parse_quote!(pairs: Vec<(Key, i64)>)]).contains("#[names("));
-        assert!(
-            error(vec![parse_quote!(#[names("argument_0")] k: Key)]).contains("`Vec` of tuples")
-        );
-        assert!(error(vec![parse_quote!(x: Option<Vec<i64>>)]).contains("not both"));
-        assert!(error(vec![parse_quote!(x: Vec<Vec<i64>>)]).contains("not both"));
-        assert!(error(vec![parse_quote!(x: &mut i64)]).contains("&mut"));
-    }
-
-    #[test]
-    fn the_order_must_be_readable() {
-        let optional: FnArg = parse_quote!(a: Option<i64>);
-        let required: FnArg = parse_quote!(b: i64);
-        let repeated: FnArg = parse_quote!(c: Vec<i64>);
-        let flag: FnArg = parse_quote!(#[flag("D")] d: bool);
-        let check = |arguments: &[&FnArg]| error(arguments.iter().copied().cloned().collect());
-        assert!(check(&[&optional, &required]).contains("cannot follow"));
-        assert!(check(&[&repeated, &required]).contains("nothing can follow"));
-        assert!(check(&[&optional, &repeated]).contains("left out"));
-        assert!(check(&[&flag, &required]).contains("keywords and flags"));
-        assert!(check(&[&repeated, &flag]).contains("no keywords"));
-        assert!(check(&[&flag, &flag]).contains("another argument"));
-    }
-}
+mod tests;

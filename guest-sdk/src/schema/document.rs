@@ -1,0 +1,157 @@
+//! Writes the schema that a plugin exports. It leaves out what `describe` says.
+
+use super::json::Json;
+use super::{JobInfo, Type, Types};
+use crate::arguments::{ArgumentType, Errors};
+use crate::describe::{ArgumentInfo, CommandInfo, PluginInfo};
+use crate::table::TableInfo;
+
+/// The schema as JSON.
+#[expect(
+    clippy::inline_always,
+    reason = "the plugin is a constant of the caller, so the code for parts that it does not have is dropped"
+)]
+#[inline(always)]
+pub(crate) fn document(plugin: &PluginInfo, errors: Errors) -> String {
+    let (mut json, types) = (Json::default(), &mut Types::new());
+    let data = &plugin.data;
+    json.raw("{").key("commands").raw("[");
+    for group in plugin.commands {
+        for info in *group {
+            command(&mut json, types, info, errors, !data.tables.is_empty());
+        }
+    }
+    json.append("]");
+    if !data.tables.is_empty() {
+        json.key("tables")
+            .array(data.tables, |json, info| table(json, types, info));
+    }
+    if !data.topics.is_empty() {
+        json.key("topics").array(data.topics, |json, topic| {
+            json.named(topic.name)
+                .key("payload")
+                .ty(&(topic.payload)(types))
+                .append("}");
+        });
+    }
+    if !data.jobs.is_empty() {
+        json.key("jobs").array(data.jobs, |json, job| {
+            json.named(job.name).key("key").ty(&(job.key)(types));
+            json.key("state").ty(&(job.state)(types)).append("}");
+        });
+    }
+    if let Some(timer) = data.timer {
+        json.key("timer").ty(&timer(types));
+    }
+    if !plugin.migrates.is_empty() {
+        conversions(&mut json, types, plugin);
+    }
+    json.key("types").raw("{");
+    for named in &types.named {
+        json.key(&named.name).ty(&named.ty);
+    }
+    json.append("}}");
+    json.finish()
+}
+
+fn command(
+    json: &mut Json,
+    types: &mut Types,
+    info: &CommandInfo,
+    errors: Errors,
+    has_tables: bool,
+) {
+    json.named(info.name).key("arguments");
+    json.array(info.arguments, |json, info| {
+        argument(json, types, info, errors)
+    });
+    json.key("reply").ty(&(info.reply)(types));
+    json.key("rejections").raw("[");
+    for code in info.rejects {
+        json.text(code);
+    }
+    if has_tables && info.is_write && !info.rejects.contains(&"duplicate") {
+        json.text("duplicate");
+    }
+    json.append("]");
+    if !info.schema.is_empty() {
+        json.raw(info.schema);
+    }
+    json.append("}");
+}
+
+fn argument(json: &mut Json, types: &mut Types, info: &ArgumentInfo, errors: Errors) {
+    let declared = (info.ty)(types);
+    // hostd's errors do not have Redis's wording. But only hostd can read a compound argument.
+    let unchecked = declared.is_none() || (errors == Errors::Redis && !info.is_compound);
+    let ty = declared.unwrap_or(match info.value {
+        ArgumentType::Integer => Type::I64,
+        ArgumentType::Double => Type::F64,
+        ArgumentType::Text => Type::Text,
+        ArgumentType::Bytes => Type::Bytes,
+    });
+    json.raw("{")
+        .key("type")
+        .ty(&ty)
+        .flag("unchecked", unchecked)
+        .append("}");
+}
+
+fn table(json: &mut Json, types: &mut Types, table: &TableInfo) {
+    json.named(table.name).key("row").ty(&(table.row)(types));
+    json.key("key").texts(table.key);
+    json.key("indexes").array(table.indexes, |json, index| {
+        json.named(index.name).key("fields").texts(index.fields);
+        json.flag("unique", index.unique).append("}");
+    });
+    json.flag("watchable", table.watchable).append("}");
+}
+
+fn conversions(json: &mut Json, types: &mut Types, plugin: &PluginInfo) {
+    json.key("conversions").raw("[");
+    for info in plugin.data.conversions {
+        conversion(
+            json,
+            info.from,
+            [("table", info.table), ("job", info.job)],
+            &(info.old)(types),
+        );
+    }
+    if plugin.data.migrates_bytes {
+        for job in plugin.data.jobs {
+            let from = versions_without_conversion(plugin, job);
+            if !from.is_empty() {
+                conversion(
+                    json,
+                    &from,
+                    [("table", None), ("job", Some(job.name))],
+                    &Type::Any,
+                );
+            }
+        }
+    }
+    json.append("]");
+}
+
+/// The state versions for which no typed function converts these jobs.
+fn versions_without_conversion(plugin: &PluginInfo, job: &JobInfo) -> Vec<u32> {
+    let is_converted = |version: &u32| {
+        plugin.data.conversions.iter().any(|info| {
+            info.job == Some(job.name) && (info.from.is_empty() || info.from.contains(version))
+        })
+    };
+    let versions = plugin.migrates.iter().copied();
+    versions.filter(|version| !is_converted(version)).collect()
+}
+
+fn conversion(json: &mut Json, from: &[u32], subjects: [(&str, Option<&str>); 2], old: &Type) {
+    json.raw("{").key("from").array(from, |json, version| {
+        json.number(*version);
+    });
+    for (key, name) in subjects {
+        if let Some(name) = name {
+            json.key(key).text(name);
+        }
+    }
+    json.key("old").ty(old).append("}");
+}

@@ -1,0 +1,59 @@
+//! The constants that the macros write for the schema.
+
+use super::{Type, Types};
+use crate::state::ConversionInfo;
+use crate::table::TableInfo;
+use crate::{Argument, IntoReply};
+
+/// What a plugin stores and publishes.
+#[derive(Debug)]
+pub struct DataInfo {
+    /// Its tables.
+    pub tables: &'static [TableInfo],
+    /// Its topics with typed payloads.
+    pub topics: &'static [TopicInfo],
+    /// Its kinds of jobs.
+    pub jobs: &'static [JobInfo],
+    /// The type of its timers' ids, if it has a method with `#[wake]`.
+    pub timer: Option<fn(&mut Types) -> Type>,
+    /// Its typed conversions of tables and jobs.
+    pub conversions: &'static [ConversionInfo],
+    /// Whether it has a migration that works on bytes, and so may convert anything.
+    pub migrates_bytes: bool,
+}
+
+/// A topic with typed payloads.
+#[derive(Debug)]
+pub struct TopicInfo {
+    /// Its name.
+    pub name: &'static str,
+    /// The type of its payloads.
+    pub payload: fn(&mut Types) -> Type,
+}
+
+/// A kind of jobs.
+#[derive(Debug)]
+pub struct JobInfo {
+    /// The name under which they are stored.
+    pub name: &'static str,
+    /// The type of their keys.
+    pub key: fn(&mut Types) -> Type,
+    /// The type of their states.
+    pub state: fn(&mut Types) -> Type,
+}
+
+/// Describes what a closure returns, without calling it. This also works for types that cannot be named outside the
+/// method's signature, such as `impl IntoReply`.
+pub const fn reply_type_of<R: IntoReply>(_: impl FnOnce() -> R + Copy) -> fn(&mut Types) -> Type {
+    R::reply_type
+}
+
+/// An argument for the call in the closure of [`reply_type_of`].
+pub fn any_argument<T>() -> T {
+    unreachable!("the closure is there only for its type")
+}
+
+/// The type of timers' ids that are parsed as `T`.
+pub fn timer_type<T: Argument>(types: &mut Types) -> Type {
+    T::argument_type(types).unwrap_or(Type::Any)
+}
