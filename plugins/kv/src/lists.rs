@@ -289,6 +289,11 @@ impl Integer {
     }
 }
 
+/// Reads how many members to pop. Redis takes no count above `i64::MAX`.
+pub(crate) fn parse_count(bytes: Vec<u8>) -> Result<u64> {
+    Integer(i64::parse(bytes).ok()).at_least(0, errors::not_positive)
+}
+
 /// The event of a push.
 pub(crate) fn pushed(end: End) -> Event {
     match end {

@@ -95,8 +95,7 @@ impl Sets {
     #[write(example = "spop tags", example = "spop tags 2")]
     fn spop(ctx: &Context, key: Key, count: Option<Vec<u8>>) -> Result<Reply> {
         let is_one = count.is_none();
-        let wanted = count.map_or(Ok(1), u64::parse);
-        let wanted = wanted.map_err(|_| errors::not_positive())?;
+        let wanted = count.map_or(Ok(1), crate::lists::parse_count)?;
         let set = Collection::open_existing(ctx, key, Kind::Set)?;
         let mut drawn = Vec::new();
         if let Some(mut set) = set.filter(|_| wanted > 0) {

@@ -22,7 +22,11 @@ pub(crate) struct Seen(pub(crate) BTreeSet<Dot>);
 
 impl Dot {
     fn read(text: &str) -> Option<Self> {
-        let number = |text: &str| u64::parse(text.into()).ok().filter(|number| *number > 0);
+        let number = |text: &str| {
+            // Writers and their writes are counted in `i64`.
+            let number = i64::parse(text.into()).ok()?;
+            (number > 0).then_some(number.unsigned_abs())
+        };
         Some(match text.split_once('@') {
             Some((of_writer, writer)) => Self {
                 writer: number(writer)?,

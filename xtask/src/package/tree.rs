@@ -34,13 +34,14 @@ const FILES: [(&str, &str); 11] = [
 ];
 
 /// The SDK, and the real machine for its tests. Crates that hostctl 0.2.0 made depend on them by their installed path.
-const SDK: [&str; 7] = [
+const SDK: [&str; 8] = [
     "Cargo.toml",
     "Cargo.lock",
     "guest-sdk",
     "host/machine",
     "host/planted",
     "host/protocol",
+    "host/schema",
     "wit",
 ];
 

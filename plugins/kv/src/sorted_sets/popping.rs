@@ -103,8 +103,7 @@ fn pop(ctx: &Context, key: Key, end: End, count: u64) -> Result<Vec<Entry>> {
 }
 
 fn pop_one_key(ctx: &Context, key: Key, end: End, count: Option<Vec<u8>>) -> Result<Reply> {
-    let count = count.map_or(Ok(1), u64::parse);
-    let count = count.map_err(|_| errors::not_positive())?;
+    let count = count.map_or(Ok(1), crate::lists::parse_count)?;
     Ok(reply(pop(ctx, key, end, count)?, true))
 }
 
