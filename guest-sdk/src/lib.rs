@@ -147,7 +147,9 @@ mod rejection;
 mod replies;
 pub mod schema;
 pub mod state;
+pub mod table;
 mod timer;
+mod value;
 mod watched;
 
 pub use access::{Access, ReadOnly, ReadWrite};
@@ -156,6 +158,7 @@ pub use clock::Time;
 pub use context::{Context, View};
 pub use databases::Databases;
 pub use events::{Topic, TopicKind};
+pub use hostd_sdk_macros::Record;
 pub use hostd_sdk_macros::{
     IntoReply, StateValue, commands, migrate, migrate_key, plugin, read, step, wake, write,
 };
@@ -165,6 +168,7 @@ pub use random::Random;
 pub use rejection::{Refusal, Rejection};
 pub use replies::{IntoReply, Map as ReplyMap, Reply, ReplyBuffer};
 pub use timer::Timer;
+pub use value::Value;
 pub use watched::{Tail, Watched};
 
 /// A command's result.
@@ -172,6 +176,8 @@ pub type Result<T, E = Rejection> = core::result::Result<T, E>;
 
 /// The names that nearly every plugin uses.
 pub mod prelude {
+    pub use crate::Record;
+    pub use crate::table::{Cursor, Page};
     pub use crate::{
         Context, IntoReply, Key, Rejection, Reply, Result, StateValue, Tail, Time, View, Watched,
         commands, debug, error, info, migrate, migrate_key, plugin, read, step, trace, wake, warn,
@@ -193,7 +199,10 @@ pub mod __private {
         Commands, Migrated, MigratedKey, Plugin, Tokens, exported, finish, wake_id,
     };
     pub use crate::replies::{IntoReply, RawReply, ReplyBuffer};
+    pub use crate::state::{ConversionInfo, ConversionName};
     pub use crate::state::{EncodeValue, StateValue};
+    pub use crate::table::key::{write_primary, write_text};
+    pub use crate::value::parts::{read_child, read_fields, read_tag, write_child, write_tag};
 
     /// The macros import all of the names above, which hides a plugin's own types of these names. Names that a plugin is
     /// likely to use are therefore here.

@@ -11,7 +11,7 @@ use syn::{
 use crate::methods::{Methods, stored_parameters};
 
 /// The kinds of collections, as the attribute and the SDK's `Collection` name them.
-const KINDS: [&str; 5] = ["map", "cell", "counter", "list", "job"];
+const KINDS: [&str; 6] = ["map", "cell", "counter", "list", "table", "job"];
 
 /// A method that converts the values of one collection.
 pub(crate) struct Conversion {
@@ -23,11 +23,13 @@ pub(crate) struct Conversion {
     /// The layouts that it converts. Empty if the attribute names none.
     from: Vec<Expr>,
     takes_key: bool,
+    /// The type as which it reads old values.
+    old: Type,
 }
 
 impl Conversion {
     pub(crate) fn parse(method: &mut ImplItemFn, attribute: &Attribute) -> Result<Self> {
-        let expected = "expected one of `map`, `cell`, `counter`, `list` and `job` with a name, such as \
+        let expected = "expected one of `map`, `cell`, `counter`, `list`, `table` and `job` with a name, such as \
                         `map = \"users\"`, and optionally `from = 1`";
         let mut collection: Option<(Ident, Expr)> = None;
         let mut from = Vec::new();
@@ -47,9 +49,9 @@ impl Conversion {
         })?;
         let (kind, name) = collection.ok_or_else(|| Error::new_spanned(attribute, expected))?;
         let is_map = kind == "map";
-        let takes_key = match stored_parameters(method, 0)?.len() {
-            1 => false,
-            2 if is_map => true,
+        let (takes_key, old) = match stored_parameters(method, 0)?.as_slice() {
+            [old] => (false, old.clone()),
+            [_, old] if is_map => (true, old.clone()),
             _ => {
                 let with_key = if is_map { " or (key, old_value)" } else { "" };
                 let message = format!("this method takes (old_value){with_key}");
@@ -63,11 +65,41 @@ impl Conversion {
             name,
             from,
             takes_key,
+            old,
         })
     }
 
     fn converts(&self, version: &Expr) -> bool {
         self.from.is_empty() || self.from.contains(version)
+    }
+
+    /// Its `ConversionInfo`, if the schema has this kind of collection.
+    fn info(&self) -> Option<TokenStream> {
+        let Self {
+            name, from, old, ..
+        } = self;
+        let name = quote!(Some(::hostd_sdk::__private::ConversionName(#name).text()));
+        let (table, job, old) = if self.kind == "table" {
+            (
+                name,
+                quote!(None),
+                quote!(<#old as ::hostd_sdk::Value>::value_type),
+            )
+        } else if self.kind == "job" {
+            (
+                quote!(None),
+                name,
+                quote!(<#old as ::hostd_sdk::state::StateValue>::stored_type),
+            )
+        } else {
+            return None;
+        };
+        Some(quote!(::hostd_sdk::__private::ConversionInfo {
+            from: &[#(#from),*],
+            table: ::core::option::Option::#table,
+            job: ::core::option::Option::#job,
+            old: #old,
+        }))
     }
 
     /// Code that returns the new rows if the old one belongs to this method.
@@ -78,6 +110,7 @@ impl Conversion {
             name,
             from,
             takes_key,
+            ..
         } = self;
         let convert = if *takes_key {
             format_ident!("convert_entry", span = method.span())
@@ -196,6 +229,12 @@ fn check_versions(conversion: &Conversion, migrates: &[Expr]) -> Result<()> {
         )),
         None => Ok(()),
     }
+}
+
+/// An expression of the type `&'static [ConversionInfo]`, for the schema.
+pub(crate) fn describe(methods: &Methods) -> TokenStream {
+    let infos = methods.conversions.iter().filter_map(Conversion::info);
+    quote!(const { &[#(#infos),*] })
 }
 
 /// The override of `Plugin::migrate_key`, if the plugin migrates key by key. Rows of other collections go to the method

@@ -12,6 +12,7 @@ mod help;
 mod methods;
 mod parameter;
 mod plugin;
+mod record;
 mod rejections;
 mod reply;
 mod schema;
@@ -210,6 +211,9 @@ pub fn step(_: TokenStream, item: TokenStream) -> TokenStream {
 ///   or a counter at 0. A row that is not of these types fails the migration.
 /// - It returns the new value, or a `hostd_sdk::state::Change` to remove the value or change its key, or a `Result` of
 ///   these.
+/// - `table` names a table. The function takes any [`Record`](derive@Record) that can read the old rows, and returns a
+///   row of a table in `tables`, or `Change::Keep` of it, or `Change::Remove`. The new row is stored under its own
+///   primary key, and hostd builds the indexes. If its table has another name, the sequence of `next_id` moves there.
 /// - If `migrates` has several versions, `from = 1` or `from = [1, 2]` says which the function converts. Each function
 ///   converts directly to this version's layout.
 ///
@@ -266,6 +270,72 @@ pub fn state_value(item: TokenStream) -> TokenStream {
 #[proc_macro_derive(IntoReply)]
 pub fn into_reply(item: TokenStream) -> TokenStream {
     finish(reply::derive(item.into()))
+}
+
+/// Gives a struct or an enum a type that hostd knows. It can then be an argument, a reply, an event, a value in any
+/// collection and a field of another record. A struct with `#[key]` is also the row of a table.
+///
+/// ```
+/// use hostd_sdk::prelude::*;
+///
+/// #[derive(Record)]
+/// enum Status {
+///     Open,
+///     SoldOut,
+/// }
+///
+/// #[derive(Record)]
+/// #[table(name = "seats", watchable)]
+/// #[index(by_status = (status, price), unique(by_code = code))]
+/// struct Seat {
+///     #[key]
+///     row: String,
+///     #[key]
+///     number: u16,
+///     status: Status,
+///     /// In cents.
+///     #[rename("cost")]
+///     price: u32,
+///     #[secret]
+///     code: Option<String>,
+/// }
+/// ```
+///
+/// | attribute | meaning |
+/// |---|---|
+/// | `#[key]` | The field is part of the primary key, in the order of the struct. It cannot be optional, a float or secret. |
+/// | `#[table(name = "…")]` | The name under which rows are stored; by default the struct's, in snake case. |
+/// | `#[table(watchable)]` | Clients may watch and read the rows without being admins. |
+/// | `#[index(name = (a, b))]` | An index by these fields, with the constant `Self::NAME`. One field needs no parentheses. |
+/// | `#[index(unique(name = a))]` | No two rows have the same values, unless one of the values is `None`. |
+/// | `#[secret]` | Watches, `hostctl data`, dry runs and logs leave the field out. A command that returns the record does not. |
+/// | `#[rename("…")]` | The name of the field or variant in stored data, arguments and replies. |
+///
+/// Fields have the types that `hostd_sdk::Value` lists, and the first paragraph of their doc comments is in the schema.
+/// They are stored by name, and variants by their names in snake case. So it needs no migration to reorder them, to add
+/// a variant or an optional field, or to widen an integer. For other changes see [`macro@migrate_key`].
+///
+/// As an argument, an enum without values is its name, and a newtype such as `struct Id(u64)` is what it holds. These
+/// two can also be fields of keys and indexes. Any other record is one argument with JSON.
+///
+/// ```compile_fail,E0277
+/// # use hostd_sdk::prelude::*;
+/// #[derive(Record)]
+/// struct Price(f64);
+///
+/// #[derive(Record)]
+/// struct Offer { #[key] price: Price } // a float, also in a newtype
+/// ```
+///
+/// ```compile_fail,E0277
+/// # use hostd_sdk::prelude::*;
+/// #[derive(Record)]
+/// #[index(by_tags = tags)] // a list has no order
+/// struct Post { #[key] id: u64, tags: Vec<String> }
+/// ```
+#[proc_macro_derive(Record, attributes(table, index, key, secret, rename))]
+pub fn record(item: TokenStream) -> TokenStream {
+    finish(record::derive(item.into()))
 }
 
 fn finish(result: syn::Result<proc_macro2::TokenStream>) -> TokenStream {

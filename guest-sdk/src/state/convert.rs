@@ -6,7 +6,9 @@ use core::fmt;
 use super::job::TOKEN_BYTES;
 use super::{EncodeKey, EncodeValue, StateKey, StateValue, Tag, collection_key};
 use crate::plugin::Pair;
-use crate::{Rejection, Result};
+use crate::schema::{Type, Types};
+use crate::table::{Declared, KeyText, Row as _, row_key};
+use crate::{Rejection, Result, Value};
 
 /// What becomes of an old value, as the result of a function with [`#[migrate_key]`](macro@crate::migrate_key).
 ///
@@ -74,6 +76,47 @@ impl<T: Converted, E: Into<Rejection>> Converted for Result<T, E> {
     }
 }
 
+/// What the schema says about a function that converts the rows of a table or the states of jobs.
+#[derive(Clone, Copy, Debug)]
+pub struct ConversionInfo {
+    /// The state versions that it converts; empty for all.
+    pub from: &'static [u32],
+    /// The table, unless it converts jobs.
+    pub table: Option<&'static str>,
+    /// The kind of jobs, unless it converts a table.
+    pub job: Option<&'static str>,
+    /// The type as which it reads the old rows or states.
+    pub old: fn(&mut Types) -> Type,
+}
+
+/// The name in `#[migrate_key]`, which can be text or bytes. A constant cannot call the methods of a trait.
+#[derive(Clone, Copy, Debug)]
+pub struct ConversionName<T>(pub T);
+
+impl ConversionName<&'static str> {
+    /// The name.
+    pub const fn text(self) -> &'static str {
+        self.0
+    }
+}
+
+impl ConversionName<&'static [u8]> {
+    /// The name as text.
+    pub const fn text(self) -> &'static str {
+        match str::from_utf8(self.0) {
+            Ok(text) => text,
+            Err(_) => panic!("the names of tables and jobs are text"),
+        }
+    }
+}
+
+impl<const N: usize> ConversionName<&'static [u8; N]> {
+    /// The name as text.
+    pub const fn text(self) -> &'static str {
+        ConversionName(self.0.as_slice()).text()
+    }
+}
+
 /// A collection of an older layout. Each `convert_…` method takes a row that the collection [has](Self::has).
 #[derive(Debug)]
 pub struct Collection<'name> {
@@ -119,9 +162,39 @@ impl<'name> Collection<'name> {
         Self::new(Tag::Job, "job", name)
     }
 
+    /// The table with this name, with its sequence.
+    pub fn table(name: &'name [u8]) -> Self {
+        Self::new(Tag::Row, "table", name)
+    }
+
     /// Whether the row with this key belongs to the collection.
     pub fn has(&self, key: &[u8]) -> bool {
-        key.starts_with(&self.prefix)
+        key.starts_with(&self.prefix) || self.is_sequence(key)
+    }
+
+    fn is_sequence(&self, key: &[u8]) -> bool {
+        self.prefix[0] == Tag::Row as u8
+            && key.split_first() == Some((&(Tag::Sequence as u8), &self.prefix[1..]))
+    }
+
+    /// Converts a row of a table.
+    pub fn convert_table<V: Value, R: Converted<Key = SameKey, Value: Declared>>(
+        &self,
+        (key, value): Pair,
+        convert: impl FnOnce(V) -> R,
+    ) -> Result<Vec<Pair>> {
+        if self.is_sequence(&key) {
+            // Otherwise a renamed table would give out the ids of its rows again.
+            let name = R::Value::TABLE.name.as_bytes();
+            return Ok(vec![(collection_key(Tag::Sequence, name), value)]);
+        }
+        let old = V::decode(&value).ok_or_else(|| {
+            self.unreadable::<V>(&format!("row '{}'", KeyText(&key[self.prefix.len()..])))
+        })?;
+        Ok(match convert(old).into_change()? {
+            Change::Keep(new) => vec![(row_key(&new), new.to_bytes())],
+            Change::Remove => Vec::new(),
+        })
     }
 
     /// Converts an entry of a map by its key and its value.

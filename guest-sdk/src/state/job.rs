@@ -9,6 +9,7 @@
 use core::borrow::Borrow;
 use core::fmt;
 use core::marker::PhantomData;
+use core::time::Duration;
 
 use super::{
     EncodeKey, EncodeValue, KeyRange, State, StateKey, StateValue, Tag, collection_key, unreadable,
@@ -145,13 +146,30 @@ impl<S: StateValue> Job<'_, S, ReadWrite> {
     where
         S: Borrow<Q>,
     {
+        self.start_at(Time::EPOCH, state);
+    }
+
+    /// As [`Job::start`], but the first step runs when this much time has passed since this command.
+    pub fn start_after<Q: EncodeValue + ?Sized>(&self, delay: Duration, state: &Q)
+    where
+        S: Borrow<Q>,
+    {
+        self.start_at(Time::now() + delay, state);
+    }
+
+    /// As [`Job::start`], but the first step runs at this time, or after this command if the time has passed. Until then
+    /// the job counts as running, and starting it again replaces the time. Further steps follow without delay.
+    pub fn start_at<Q: EncodeValue + ?Sized>(&self, time: Time, state: &Q)
+    where
+        S: Borrow<Q>,
+    {
         let token = match self.stored() {
             Some((token, _)) => token,
             None => Random::new().bytes(TOKEN_BYTES),
         };
         self.state
             .put(&self.row, [&*token, &*state.to_stored()].concat());
-        self.schedule(&token);
+        self.timer(&token).set(time);
     }
 
     /// Makes the job idle, and returns whether it was running or had failed. What its steps have done stays.

@@ -18,9 +18,9 @@ mod scan;
 mod value;
 
 pub use cell::Cell;
-#[doc(hidden)]
-pub use convert::Collection;
 pub use convert::{Change, SameKey};
+#[doc(hidden)]
+pub use convert::{Collection, ConversionInfo, ConversionName};
 pub use counter::Counter;
 #[doc(hidden)]
 pub use job::DueJob;
@@ -47,6 +47,9 @@ enum Tag {
     Map = 3,
     List = 4,
     Job = 5,
+    Row = 6,
+    // 7 is for the entries of indexes, whose prefixes `#[derive(Record)]` computes.
+    Sequence = 8,
 }
 
 /// The key under which a collection of this name begins.

@@ -47,7 +47,7 @@ impl KeyRange {
     }
 
     /// The keys from `start`, inclusive, up to `end`, exclusive.
-    pub(super) fn between(start: Vec<u8>, end: Option<Vec<u8>>) -> Self {
+    pub(crate) fn between(start: Vec<u8>, end: Option<Vec<u8>>) -> Self {
         Self {
             start,
             end,

@@ -41,6 +41,11 @@ pub trait KeyField: Value {
 )]
 pub trait PrimaryKeyField: KeyField {}
 
+/// Appends a field of a primary key. It exists for its bound.
+pub fn write_primary<T: PrimaryKeyField>(field: &T, out: &mut Vec<u8>) {
+    field.write_key(out);
+}
+
 pub(super) fn write_bytes(bytes: &[u8], out: &mut Vec<u8>) {
     write_escaped(BYTES, bytes, out);
 }

@@ -314,7 +314,7 @@ mod tests {
             ("struct A { #[index] a: u8 }", "belongs on a struct"),
             ("struct A { #[rename = \"b\"] a: u8 }", "the stored name"),
             ("struct A { #[rename(\"b\")] a: u8, b: u8 }", "same tag"),
-            ("struct A { COLLIDE_A: u8, COLLIDE_B: u8 }", "same tag"),
+            ("struct A { aclcz: u8, akjxe: u8 }", "same tag"),
             ("enum A { B { #[key] a: u8 } }", "a named field of a struct"),
             ("enum A { AB, Ab }", "same tag"),
             ("enum A {}", "needs a variant"),
