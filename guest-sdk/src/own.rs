@@ -13,7 +13,7 @@ use crate::{Context, Reply, Result, View};
 /// returns an error too.
 ///
 /// hostd does not see such a call, so it neither checks nor converts the arguments. Give a compound argument (a record,
-/// a list, a tuple, a map, an enum with values) as [`Value::to_bytes`](crate::value::Value::to_bytes) makes it, not as
+/// a list, a tuple, a map, an enum with values) as [`Value::to_bytes`](crate::Value::to_bytes) makes it, not as
 /// JSON. All others are text, as callers type them.
 ///
 /// ```no_run

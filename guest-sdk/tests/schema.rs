@@ -1,10 +1,10 @@
 //! The schema that a plugin exports, and the arguments and replies that it describes.
 
 use hostd_sdk::__private::Plugin;
+use hostd_sdk::Value as _;
 use hostd_sdk::bindings::Guest;
 use hostd_sdk::bindings::hostd::plugin::types::Token;
 use hostd_sdk::prelude::*;
-use hostd_sdk::value::Value as _;
 use hostd_sdk::{Argument, ArgumentType};
 
 #[derive(Record)]

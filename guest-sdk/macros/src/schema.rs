@@ -21,7 +21,7 @@ pub(crate) fn data(arguments: &Arguments, methods: &Methods) -> TokenStream {
         quote! {
             ::hostd_sdk::schema::TopicInfo {
                 name: #name,
-                payload: <#payload as ::hostd_sdk::value::Value>::value_type,
+                payload: <#payload as ::hostd_sdk::Value>::value_type,
             }
         }
     });

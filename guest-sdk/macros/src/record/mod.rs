@@ -10,6 +10,7 @@ use shape::{Kind, Shape};
 use syn::ext::IdentExt as _;
 use syn::{Attribute, Data, DeriveInput, Error, Fields, Ident, Result, Type, parse_quote};
 
+use crate::schema::snake_case;
 /// The code that differs between structs and enums.
 struct Parts {
     /// Whether the schema has the type under its name.
@@ -265,23 +266,6 @@ fn refuse_others(attributes: &[Attribute], allowed: &[&str]) -> Result<()> {
 fn last_name(ty: &Type) -> Option<String> {
     let Type::Path(path) = ty else { return None };
     Some(path.path.segments.last()?.ident.to_string())
-}
-
-/// `sold_out` for `SoldOut`, `http_error` for `HTTPError`. Stored names depend on it, so it never changes.
-fn snake_case(ident: &Ident) -> String {
-    let letters: Vec<char> = ident.unraw().to_string().chars().collect();
-    let mut name = String::new();
-    for (place, letter) in letters.iter().enumerate() {
-        let begins_word = |before: &char| {
-            let goes_on = letters.get(place + 1).is_some_and(|c| c.is_lowercase());
-            *before != '_' && (!before.is_uppercase() || goes_on)
-        };
-        if letter.is_uppercase() && letters[..place].last().is_some_and(begins_word) {
-            name.push('_');
-        }
-        name.extend(letter.to_lowercase());
-    }
-    name
 }
 
 /// FNV-1a with 32 bits.
