@@ -95,7 +95,7 @@ impl Shop {
     /// Borrows.
     #[read(waits)]
     fn tag(tag: &str) -> Option<Tagged<'_, u64>> {
-        Some(Tagged { tag, value: 1 })
+        (!tag.is_empty()).then_some(Tagged { tag, value: 1 })
     }
 
     /// Replies variants.

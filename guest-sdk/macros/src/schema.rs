@@ -7,6 +7,7 @@ use syn::spanned::Spanned as _;
 use syn::{Fields, Ident, Member};
 
 use crate::methods::{Command, Methods};
+use crate::parameter::Parameter;
 use crate::plugin::{Arguments, Topic};
 use crate::{conversion, help, step};
 
@@ -30,7 +31,7 @@ pub(crate) fn data(arguments: &Arguments, methods: &Methods) -> TokenStream {
         || quote!(::core::option::Option::None),
         |handler| {
             let id = handler.parameters.first();
-            let id = id.map_or_else(|| quote!(::std::vec::Vec<u8>), |id| id.parsed_as());
+            let id = id.map_or_else(|| quote!(::std::vec::Vec<u8>), Parameter::parsed_as);
             quote!(::core::option::Option::Some(::hostd_sdk::schema::timer_type::<#id>))
         },
     );

@@ -63,7 +63,7 @@ fn command(
 ) {
     json.named(info.name).key("arguments");
     json.array(info.arguments, |json, info| {
-        argument(json, types, info, errors)
+        argument(json, types, info, errors);
     });
     json.key("reply").ty(&(info.reply)(types));
     json.key("rejections").raw("[");

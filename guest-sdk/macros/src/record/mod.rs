@@ -11,6 +11,7 @@ use syn::ext::IdentExt as _;
 use syn::{Attribute, Data, DeriveInput, Error, Fields, Ident, Result, Type, parse_quote};
 
 use crate::schema::snake_case;
+
 /// The code that differs between structs and enums.
 struct Parts {
     /// Whether the schema has the type under its name.
