@@ -86,6 +86,8 @@ pub(crate) mod key;
 mod lookup;
 mod page;
 mod query;
+#[cfg(test)]
+mod vectors;
 mod write;
 
 use core::fmt;

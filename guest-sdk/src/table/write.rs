@@ -18,11 +18,11 @@ pub(super) fn writes() -> u32 {
 pub(super) struct Keys {
     pub(super) row: Vec<u8>,
     /// One for each index.
-    entries: Vec<Entry>,
+    pub(super) entries: Vec<Entry>,
 }
 
-struct Entry {
-    key: Vec<u8>,
+pub(super) struct Entry {
+    pub(super) key: Vec<u8>,
     /// The key lacks the primary key, so another row with the same values would have it too.
     is_exclusive: bool,
 }
