@@ -98,6 +98,7 @@ mod random;
 mod rejection;
 mod replies;
 pub mod state;
+mod system_time;
 mod timer;
 mod watched;
 

@@ -205,6 +205,54 @@ fn a_new_plugin_builds_and_passes_its_tests() {
 }
 
 #[test]
+fn common_crates_work_in_a_plugin() {
+    let author = Author::new();
+    author.done(&["plugin", "new", "common"]);
+    let write = |file: &str, text: &str| {
+        let path = author.path("common").join(file);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(path, text).unwrap();
+    };
+    write("src/lib.rs", include_str!("plugin-crates/plugin.rs"));
+    let script = include_str!("plugin-crates/common.script");
+    write("tests/scripts/common.script", script);
+    let flags = "[target.wasm32-unknown-unknown]\nrustflags = ['--cfg', 'own_flag']";
+    write(".cargo/config.toml", flags);
+    let manifest = "common/Cargo.toml";
+    let dependencies = include_str!("plugin-crates/dependencies.toml");
+    let sdk = "guest-sdk\" }\n";
+    let with_serde = format!("guest-sdk\", features = [\"serde\"] }}\n{dependencies}");
+    author.edit(manifest, sdk, &with_serde);
+    // Optimising takes several times as long.
+    author.edit(manifest, "opt-level = 1", "opt-level = 0");
+    let build = [
+        "plugin",
+        "build",
+        "common",
+        "--debug",
+        "--out",
+        "common.wasm",
+    ];
+
+    author.done(&build);
+    author.done(&[
+        "plugin",
+        "test",
+        "common",
+        "common",
+        "--component",
+        "common.wasm",
+    ]);
+
+    // The build names a missing feature.
+    author.edit(manifest, ", \"rng-getrandom\"", "");
+    let said = author.hostctl(&build);
+    assert_eq!(said.code, 1);
+    let help = "\nhelp: in Cargo.toml, write uuid = ";
+    assert!(said.error.contains(help), "{}", said.error);
+}
+
+#[test]
 fn the_sdk_of_a_crate_is_replaced_by_that_of_hostctl() {
     const VERSION: &str = env!("CARGO_PKG_VERSION");
     let author = Author::new();

@@ -1,8 +1,12 @@
 //! Makes a component of a core module, and refuses modules that are not plugins.
 
+use std::fmt;
+
 use anyhow::{Context as _, Result, bail};
 use wasmparser::{ComponentImport, ComponentTypeRef, Parser, Payload};
 use wit_component::ComponentEncoder;
+
+use crate::getrandom;
 
 /// The only allowed imports of a plugin: those of the plugin world, and WASI in a crate with bindings for it.
 const IMPORTS: [&str; 2] = ["hostd:plugin/", "wasi:"];
@@ -10,17 +14,49 @@ const IMPORTS: [&str; 2] = ["hostd:plugin/", "wasi:"];
 /// What a plugin exports: the functions of `wit/world.wit`.
 const EXPORTS: [&str; 5] = ["describe", "apply", "query", "wake", "migrate"];
 
+/// The error for a module that uses wasm-bindgen.
+#[derive(Debug)]
+pub(crate) struct NeedsJavaScript;
+
+impl fmt::Display for NeedsJavaScript {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(
+            "a dependency calls JavaScript, which hostd does not have; turn off the feature that \
+             `cargo tree --target wasm32-unknown-unknown -e features -i wasm-bindgen` shows",
+        )
+    }
+}
+
 /// Turns a core module with wit-bindgen's metadata into a component.
 ///
 /// Fails when the module is no plugin: when it lacks an export of the plugin world, or imports
 /// what no host provides.
 pub fn componentize(module: &[u8]) -> Result<Vec<u8>> {
+    let imports = imports(module).context("the module cannot be made a component")?;
+    if imports.iter().any(|(from, _)| from.contains("wbindgen")) {
+        bail!(NeedsJavaScript);
+    }
     let component = ComponentEncoder::default()
         .module(module)
+        .and_then(|encoder| getrandom::adapt(encoder, &imports))
         .and_then(|encoder| encoder.validate(true).encode())
         .context("the module cannot be made a component")?;
     check_world(&component)?;
     Ok(component)
+}
+
+/// What a core module imports: the module and the name of each.
+fn imports(module: &[u8]) -> Result<Vec<(&str, &str)>> {
+    let mut imports = Vec::new();
+    for payload in Parser::new(0).parse_all(module) {
+        if let Payload::ImportSection(section) = payload? {
+            for import in section.into_imports() {
+                let import = import?;
+                imports.push((import.module, import.name));
+            }
+        }
+    }
+    Ok(imports)
 }
 
 /// Checks what the component exports and imports.
@@ -74,6 +110,12 @@ mod tests {
     fn the_error_for_a_module_without_exports_names_the_plugin_attribute() {
         let error = componentize(EMPTY_MODULE).unwrap_err();
         assert!(format!("{error:#}").contains("#[plugin]"), "{error:#}");
+    }
+
+    #[test]
+    fn a_module_that_imports_javascript_is_refused() {
+        let module = [EMPTY_MODULE, b"\x02\x10\x01\x0a__wbindgen\x01f\0\0"].concat();
+        assert!(componentize(&module).unwrap_err().is::<NeedsJavaScript>());
     }
 
     #[test]

@@ -18,6 +18,7 @@
 mod cargo;
 mod component;
 mod environment;
+mod getrandom;
 mod toolchain;
 
 use std::ffi::OsStr;
@@ -26,6 +27,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
 
+use cargo::advice::{self, Failure};
 pub use component::componentize;
 pub use toolchain::{Toolchain, find, install};
 
@@ -80,7 +82,8 @@ pub struct Plugin {
 /// Builds the crate at `manifest_dir` (the directory of its `Cargo.toml`) into a component.
 ///
 /// The crate is an ordinary library that uses `#[hostd_sdk::plugin]`; it needs no
-/// `crate-type`. With a `Cargo.lock`, exactly the locked versions are used.
+/// `crate-type`. With a `Cargo.lock`, exactly the locked versions are used. The `rustflags` of the crate's
+/// `.cargo/config.toml` apply; `RUSTFLAGS` does not.
 pub fn build(manifest_dir: impl AsRef<Path>, options: &Options) -> Result<Plugin> {
     let manifest_dir = manifest_dir.as_ref();
     let toolchain = match &options.toolchain {
@@ -88,8 +91,16 @@ pub fn build(manifest_dir: impl AsRef<Path>, options: &Options) -> Result<Plugin
         None => find(manifest_dir)?,
     };
     let package = cargo::locate(&toolchain, manifest_dir, options)?;
-    let module = cargo::compile(&toolchain, &package, options)?;
+    let module = cargo::compile(&toolchain, &package, options)
+        .map_err(|error| advice::add(error, Failure::Compiler, &toolchain, &package))?;
     let component = componentize(&module)
+        .map_err(|error| {
+            if error.is::<component::NeedsJavaScript>() {
+                advice::add(error, Failure::JavaScript, &toolchain, &package)
+            } else {
+                error
+            }
+        })
         .with_context(|| format!("package `{}` does not make a plugin", package.name))?;
     Ok(Plugin {
         name: package.name,

@@ -4,6 +4,7 @@ use core::borrow::Borrow;
 use core::fmt;
 use core::marker::PhantomData;
 
+use super::borrowed::stored;
 use super::{EncodeValue, State, StateValue, Tag, collection_key, unreadable};
 use crate::{Access, ReadWrite};
 
@@ -51,7 +52,7 @@ impl<T: StateValue> Cell<'_, T, ReadWrite> {
     where
         T: Borrow<Q>,
     {
-        self.state.put(&self.key, value.to_stored());
+        self.state.put(&self.key, stored::<T, Q>(value));
     }
 
     /// Removes the value and returns it.

@@ -10,6 +10,7 @@ use core::borrow::Borrow;
 use core::fmt;
 use core::marker::PhantomData;
 
+use super::borrowed::{check_key, stored};
 use super::{
     EncodeKey, EncodeValue, KeyRange, State, StateKey, StateValue, Tag, collection_key, unreadable,
 };
@@ -150,7 +151,7 @@ impl<S: StateValue> Job<'_, S, ReadWrite> {
             None => Random::new().bytes(TOKEN_BYTES),
         };
         self.state
-            .put(&self.row, [&*token, &*state.to_stored()].concat());
+            .put(&self.row, [&*token, &*stored::<S, Q>(state)].concat());
         self.schedule(&token);
     }
 
@@ -197,6 +198,7 @@ impl Context {
         S: StateValue,
         Q: EncodeKey + ?Sized,
     {
+        check_key::<K, Q>(key);
         kind.job(key)
     }
 }

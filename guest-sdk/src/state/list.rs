@@ -5,6 +5,7 @@ use core::fmt;
 use core::marker::PhantomData;
 use core::ops::{Bound, RangeBounds};
 
+use super::borrowed::stored;
 use super::scan::{KeyRange, Scan};
 use super::{EncodeKey as _, EncodeValue, State, StateValue, Tag, collection_key, unreadable};
 use crate::{Access, ReadWrite};
@@ -152,7 +153,7 @@ impl<T: StateValue> List<'_, T, ReadWrite> {
             end: ends.end + 1,
             ..ends
         };
-        self.write(grown, ends.end, Some(item.to_stored().as_ref()));
+        self.write(grown, ends.end, Some(stored::<T, Q>(item).as_ref()));
     }
 
     /// Adds an item at the front.
@@ -165,7 +166,7 @@ impl<T: StateValue> List<'_, T, ReadWrite> {
             first: ends.first - 1,
             ..ends
         };
-        self.write(grown, grown.first, Some(item.to_stored().as_ref()));
+        self.write(grown, grown.first, Some(stored::<T, Q>(item).as_ref()));
     }
 
     /// Replaces the item at `index`. False, and no change, when there is no such item.
@@ -176,7 +177,7 @@ impl<T: StateValue> List<'_, T, ReadWrite> {
         let Some(place) = self.ends().place(index) else {
             return false;
         };
-        self.state.put(self.item_key(place), item.to_stored());
+        self.state.put(self.item_key(place), stored::<T, Q>(item));
         true
     }
 

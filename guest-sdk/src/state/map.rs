@@ -5,6 +5,7 @@ use core::fmt;
 use core::marker::PhantomData;
 use core::ops::{Bound, RangeBounds};
 
+use super::borrowed::{check_key, stored};
 use super::scan::{KeyRange, Scan};
 use super::{EncodeKey, EncodeValue, State, StateKey, StateValue, Tag, collection_key, unreadable};
 use crate::{Access, ReadWrite};
@@ -156,7 +157,8 @@ impl<K: StateKey, V: StateValue> Map<'_, K, V, ReadWrite> {
         Q: EncodeKey + ?Sized,
         W: EncodeValue + ?Sized,
     {
-        self.state.put(self.key(key), value.to_stored());
+        check_key::<K, Q>(key);
+        self.state.put(self.key(key), stored::<V, W>(value));
     }
 
     /// Removes the value at `key`, if there is one.

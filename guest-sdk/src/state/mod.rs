@@ -6,6 +6,7 @@
 //! share keys. Tags are below [`PLAIN_KEYS_FROM`]. If a plugin also uses plain keys, they should
 //! begin with that byte or a higher one. Then they never collide with collections.
 
+mod borrowed;
 mod cell;
 mod convert;
 mod counter;
@@ -15,6 +16,8 @@ mod list;
 mod map;
 mod plain;
 mod scan;
+#[cfg(any(feature = "serde", test))]
+mod serde;
 mod value;
 
 pub use cell::Cell;
@@ -30,8 +33,8 @@ pub use list::{List, ListIter};
 pub use map::{Map, MapIter};
 pub use plain::State;
 pub use scan::{KeyRange, Scan};
-#[cfg(feature = "serde")]
-pub use value::Serde;
+#[cfg(any(feature = "serde", test))]
+pub use serde::{Json, Serde};
 pub use value::{EncodeValue, StateValue};
 
 /// The first byte that no collection's key starts with. Printable text is well above it.

@@ -277,31 +277,6 @@ impl<T: EncodeValue + ?Sized> EncodeValue for &T {
     }
 }
 
-/// Stores any type that serde knows, in postcard's encoding.
-///
-/// # Panics
-/// Storing panics when serde cannot serialize the value.
-#[cfg(feature = "serde")]
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Serde<T>(pub T);
-
-#[cfg(feature = "serde")]
-impl<T: serde::Serialize> EncodeValue for Serde<T> {
-    fn encode_value(&self, out: &mut Vec<u8>) {
-        let taken = core::mem::take(out);
-        *out = postcard::to_extend(&self.0, taken).expect("the value can be serialized");
-    }
-}
-
-#[cfg(feature = "serde")]
-impl<T: serde::Serialize + serde::de::DeserializeOwned> StateValue for Serde<T> {
-    fn decode_value(input: &mut &[u8]) -> Option<Self> {
-        let (value, rest) = postcard::take_from_bytes(input).ok()?;
-        *input = rest;
-        Some(Self(value))
-    }
-}
-
 /// A length in seven bits a byte, low bits first, the top bit set on all but the last.
 fn encode_length(mut length: usize, out: &mut Vec<u8>) {
     while length >= 0x80 {
@@ -387,12 +362,5 @@ mod tests {
         assert_eq!(<(u32, Vec<u8>)>::from_stored(vec![0, 0, 0, 0, 9]), None);
         assert_eq!(Vec::<u32>::from_stored(vec![0xff; 5]), None);
         assert_eq!(Vec::<()>::from_stored(vec![0xff; 6]), None);
-    }
-
-    #[cfg(feature = "serde")]
-    #[test]
-    fn serde_types_come_back() {
-        check(Serde(("text".to_string(), vec![1u16, 2])));
-        assert_eq!(Serde::<String>::from_stored(vec![9]), None);
     }
 }

@@ -1,5 +1,7 @@
 //! Runs cargo: where a package is, and its compilation to a WebAssembly module.
 
+pub(crate) mod advice;
+mod flags;
 mod turn;
 
 use std::path::{Path, PathBuf};
@@ -140,6 +142,8 @@ pub(crate) fn compile(
 
 /// Runs `cargo rustc` and returns the module's file.
 fn rustc(toolchain: &Toolchain, package: &Package, options: &Options) -> Result<PathBuf> {
+    let directory = package.manifest.parent().unwrap_or(&package.workspace);
+    let flags = flags::of(toolchain, directory)?;
     let mut command = toolchain.cargo(&package.workspace);
     command
         .arg("rustc")
@@ -154,10 +158,7 @@ fn rustc(toolchain: &Toolchain, package: &Package, options: &Options) -> Result<
         .args(["--message-format", "json-render-diagnostics"])
         .arg("--target-dir")
         .arg(&package.target_dir)
-        .env(
-            "CARGO_ENCODED_RUSTFLAGS",
-            rust_flags(toolchain).join("\x1f"),
-        );
+        .env("CARGO_ENCODED_RUSTFLAGS", flags.join("\x1f"));
     let profile = if options.release {
         command.arg("--release");
         "RELEASE"
@@ -208,21 +209,4 @@ fn run(mut command: Command, package: &Package, options: &Options) -> Result<Pat
                 .is_some_and(|extension| extension == "wasm")
         })
         .ok_or_else(|| anyhow!("package `{}` has no library", package.name))
-}
-
-/// Compiler flags: those of the toolchain, and replacements for directory names in panic messages. So the same source
-/// gives the same component on every machine.
-fn rust_flags(toolchain: &Toolchain) -> Vec<String> {
-    let mut flags: Vec<String> = toolchain
-        .rust_flags()
-        .iter()
-        .map(|flag| (*flag).to_owned())
-        .collect();
-    let home = std::env::var_os("CARGO_HOME")
-        .map(PathBuf::from)
-        .or_else(|| std::env::home_dir().map(|home| home.join(".cargo")));
-    if let Some(home) = home.as_deref().and_then(Path::to_str) {
-        flags.push(format!("--remap-path-prefix={home}=cargo"));
-    }
-    flags
 }
