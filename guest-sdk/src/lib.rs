@@ -148,6 +148,7 @@ mod replies;
 pub mod schema;
 pub mod state;
 pub mod table;
+mod system_time;
 mod timer;
 mod value;
 mod watched;

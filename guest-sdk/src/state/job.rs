@@ -11,6 +11,7 @@ use core::fmt;
 use core::marker::PhantomData;
 use core::time::Duration;
 
+use super::borrowed::{check_key, stored};
 use super::{
     EncodeKey, EncodeValue, KeyRange, State, StateKey, StateValue, Tag, collection_key, unreadable,
 };
@@ -169,7 +170,7 @@ impl<S: StateValue> Job<'_, S, ReadWrite> {
             None => Random::new().bytes(TOKEN_BYTES),
         };
         self.state
-            .put(&self.row, [&*token, &*state.to_stored()].concat());
+            .put(&self.row, [&*token, &*stored::<S, Q>(state)].concat());
         self.timer(&token).set(time);
     }
 
@@ -216,6 +217,7 @@ impl Context {
         S: StateValue,
         Q: EncodeKey + ?Sized,
     {
+        check_key::<K, Q>(key);
         kind.job(key)
     }
 }
