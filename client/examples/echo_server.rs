@@ -61,6 +61,9 @@ impl Service for Echo {
             | Request::Clocks
             | Request::Revoked
             | Request::Certificates { .. }
+            | Request::Schema { .. }
+            | Request::Rows(_)
+            | Request::CheckUpgrade { .. }
             | Request::Token(_)
             | Request::Watch(_) => {
                 Err(Failure::new(FailureCode::Unsupported, "this is no cluster").into())

@@ -1,4 +1,4 @@
-//! The client as programs use it. It must not know what is built on it: `watch`, `follow`, `tree`, `snapshots`.
+//! The client as programs use it. It must not know what is built on it: `watch`, `follow`, `tree`, `snapshots`, `schema`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -312,10 +312,7 @@ impl Client {
     /// Repeats the last logged calls of a plugin on a new version of it, on one node and without any effect. Waits
     /// for the compilation as [`Client::activate`] does.
     pub async fn dry_run(&self, component: Vec<u8>, last: u32) -> Result<DryRun, CallError> {
-        let bytes_max = FRAME_BYTES_MAX - ENVELOPE_BYTES;
-        if component.len() > bytes_max {
-            return Err(failure::component_too_large(component.len(), bytes_max));
-        }
+        check_component_size(&component)?;
         match self
             .ask_compiling(Request::DryRun { component, last }, Plan::READ, |_| {})
             .await?
@@ -433,13 +430,13 @@ impl Client {
         let _ = timeout(FLUSH, self.inner.cluster.close()).await;
     }
 
-    async fn ask(&self, request: Request, plan: Plan) -> Result<Response, CallError> {
+    pub(crate) async fn ask(&self, request: Request, plan: Plan) -> Result<Response, CallError> {
         let deadline = Instant::now() + self.inner.timeout;
         self.ask_until(request, plan, deadline).await
     }
 
     /// Repeats a request as long as the answer is that a plugin is still being compiled.
-    async fn ask_compiling(
+    pub(crate) async fn ask_compiling(
         &self,
         mut request: Request,
         plan: Plan,
@@ -568,6 +565,15 @@ impl Client {
             _ => Err(failure::unexpected()),
         }
     }
+}
+
+/// Refuses a component that does not fit into one request.
+pub(crate) fn check_component_size(component: &[u8]) -> Result<(), CallError> {
+    let bytes_max = FRAME_BYTES_MAX - ENVELOPE_BYTES;
+    if component.len() > bytes_max {
+        return Err(failure::component_too_large(component.len(), bytes_max));
+    }
+    Ok(())
 }
 
 /// What has happened to a plugin that was as `before`, and runs the version with this digest now.

@@ -50,6 +50,7 @@ mod lines;
 mod link;
 mod node;
 mod request;
+mod schema;
 mod session;
 mod snapshots;
 mod tree;
@@ -64,9 +65,11 @@ pub use hostd_protocol::{
     NodeStatus, PluginChange, PluginDescription, PluginInfo, PolicyChange, Rejection,
     RejectionCode, Reply, Revision, Rule,
 };
+pub use hostd_protocol::{Candidate, TablePage, TableQuery, UpgradeCheck};
 pub use hostd_protocol::{
     Change, ChangeEvent, Changed, PresentKey, Start, Subject, Watch, WatchItem,
 };
+pub use hostd_schema::{Finding, Report, Schema, Severity};
 pub use snapshots::Snapshots;
 pub use tree::{Object, ObjectChange, Tree, TreeItem};
 pub use watch::Watcher;

@@ -395,6 +395,7 @@ async fn first(pending: &mut Vec<(Arc<Node>, Pending)>) -> (Arc<Node>, Answer) {
 fn set_timeout(request: &mut Request, deadline: Instant) {
     let (Request::Call(Call { timeout_ms, .. })
     | Request::Plugin { timeout_ms, .. }
+    | Request::CheckUpgrade { timeout_ms, .. }
     | Request::Verify { timeout_ms }
     | Request::ChangePolicy { timeout_ms, .. }
     | Request::Snapshot(SnapshotRequest::Now { timeout_ms })) = request

@@ -11,7 +11,7 @@ use hostd_protocol::text::check_address;
 use hostd_protocol::{Consistency, DEFAULT_ADDRESS, NodeId};
 
 use crate::{
-    bench, call, commands, follow, import, log, member, pki, plugin, policy, pull, snapshot,
+    bench, call, commands, data, follow, import, log, member, pki, plugin, policy, pull, snapshot,
     status, store, token, user, watch,
 };
 
@@ -147,6 +147,8 @@ pub(crate) enum Command {
     Call(call::Call),
     /// List the commands of all plugins, or explain one
     Commands(commands::Arguments),
+    /// List the tables of a plugin, or print their rows
+    Data(data::Arguments),
     /// Show the members and their health
     Status(status::Status),
     /// Compare the states of all nodes, and show which keys differ

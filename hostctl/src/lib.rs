@@ -15,6 +15,7 @@ mod command_line;
 mod commands;
 mod completion;
 mod connect;
+mod data;
 mod exit;
 mod follow;
 mod import;
@@ -29,6 +30,7 @@ mod policy;
 mod pull;
 mod reply;
 mod revocation;
+mod schemas;
 #[cfg_attr(not(feature = "seal"), path = "unsealed.rs")]
 mod seal;
 mod snapshot;
@@ -54,6 +56,7 @@ pub fn run(version: &'static str) -> ExitCode {
     let done = match command {
         Command::Call(call) => run_here(call::run(&global, call)),
         Command::Commands(commands) => run_here(commands::run(&global, commands)),
+        Command::Data(data) => run_here(data::run(&global, data)),
         Command::Status(status) => run_here(status::run(&global, status)),
         Command::Verify => run_here(verify::run(&global)),
         Command::Watch(watch) => run_here(watch::run(&global, watch)),

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use hostd_protocol::{
     DifferenceKind, Failure, FailureCode, KeyDifference, Verdict, Verified, VerifiedNode,
+    show_bytes,
 };
 use serde_json::{Value, json};
 
 use crate::args::{Format, Global};
 use crate::connect;
 use crate::exit::Exit;
-use crate::log::bytes_words;
 use crate::output::{self, Page, Table};
 
 /// The shortest deadline: every node reads all of its data.
@@ -99,7 +99,7 @@ fn add_details(page: &mut Page, verified: &Verified) {
 }
 
 fn subject(difference: &KeyDifference) -> String {
-    let key = bytes_words(&difference.key);
+    let key = show_bytes(&difference.key);
     match &difference.plugin {
         Some(plugin) if difference.table == "data" => format!("{plugin} {key}"),
         Some(plugin) => format!("[{}] {plugin} {key}", difference.table),
@@ -193,7 +193,7 @@ fn node_json(node: &VerifiedNode) -> Value {
         "differences": node.differences.iter().map(|difference| json!({
             "table": difference.table,
             "plugin": difference.plugin,
-            "key": bytes_words(&difference.key),
+            "key": show_bytes(&difference.key),
             "kind": difference.kind,
             "here": difference.here,
             "there": difference.there,

@@ -4,14 +4,15 @@ use std::ffi::OsString;
 use std::io;
 use std::os::unix::ffi::OsStringExt;
 
-use hostd_client::{ChangeEvent, Revision, Start, Watch, WatchItem};
-use hostd_protocol::{json as as_json, show_bytes};
+use hostd_client::{Change, ChangeEvent, Client, Revision, Start, Watch, WatchItem};
+use hostd_protocol::{json as as_json, show_bytes, text};
 use serde_json::{Value, json};
 
 use crate::args::{Format, Global};
 use crate::connect;
 use crate::exit::Exit;
 use crate::output::{self, Page};
+use crate::schemas::Cache;
 use crate::stop::stopped;
 
 #[derive(Debug, clap::Args)]
@@ -26,6 +27,8 @@ Examples:
 Each line is one event: REVISION PLUGIN and then put KEY VALUE, delete KEY, expired KEY (a timer removed it), \
 present KEY VALUE, or publish TOPIC PAYLOAD. All changes of one command have the same revision. The command runs \
 until you stop it, also when nodes restart. To continue later, use --from with the revision after the last one.
+
+For a row of a table, KEY is TABLE/PRIMARY-KEY and VALUE is JSON, as is the PAYLOAD of a topic that has a type.
 
 Exit codes: 0 stopped; 8 (compacted) the nodes no longer keep the changes from --from on: begin again with \
 --present.")]
@@ -72,10 +75,13 @@ pub(crate) async fn run(global: &Global, arguments: Arguments) -> Result<(), Exi
     let stopped = stopped()?;
     tokio::pin!(stopped);
     let format = global.output;
+    let mut schemas = Cache::default();
     loop {
         let step = async {
             let item = watcher.next().await?;
-            output::aside(move || print(&item, format)).await?;
+            load_schemas(&mut schemas, &client, &item).await;
+            let schemas = schemas.clone();
+            output::aside(move || print(&item, &schemas, format)).await?;
             Ok::<_, Exit>(())
         };
         tokio::select! {
@@ -112,50 +118,103 @@ impl io::Write for Warning {
     }
 }
 
-/// Prints events as soon as they are there.
-fn print(item: &WatchItem, format: Format) -> io::Result<()> {
-    match format {
-        Format::Text => lines(item).print(),
-        Format::Json => documents(item).iter().try_for_each(output::json),
+/// Reads the schemas of the plugins whose events may be rows or have types.
+async fn load_schemas(schemas: &mut Cache, client: &Client, item: &WatchItem) {
+    match item {
+        WatchItem::Present(keys) => {
+            for key in keys.iter().filter(|key| table_name(&key.key).is_some()) {
+                schemas.refresh(client, &key.plugin).await;
+            }
+        }
+        WatchItem::Changed(changed) => {
+            for change in &changed.changes {
+                match &change.event {
+                    ChangeEvent::Renewed => schemas.forget(&change.plugin),
+                    ChangeEvent::Put { key, .. } | ChangeEvent::Delete { key, .. }
+                        if table_name(key).is_none() => {}
+                    _ => schemas.refresh(client, &change.plugin).await,
+                }
+            }
+        }
+        WatchItem::Begin(_) | WatchItem::Progress(_) | WatchItem::Synced(_) => {}
     }
 }
 
-fn documents(item: &WatchItem) -> Vec<Value> {
+/// The table of a key, if it has the form of a row's.
+fn table_name(key: &[u8]) -> Option<&str> {
+    let (name, _) = str::from_utf8(key).ok()?.split_once('/')?;
+    Some(name).filter(|name| !name.is_empty())
+}
+
+/// Prints events as soon as they are there.
+fn print(item: &WatchItem, schemas: &Cache, format: Format) -> io::Result<()> {
+    match format {
+        Format::Text => lines(item, schemas).print(),
+        Format::Json => documents(item, schemas).iter().try_for_each(output::json),
+    }
+}
+
+fn documents(item: &WatchItem, schemas: &Cache) -> Vec<Value> {
+    let typed = |plugin: &str, mut line: Value| {
+        if let Some(schema) = schemas.get(plugin) {
+            schema.type_change(&mut line);
+        }
+        line
+    };
     match item {
         WatchItem::Begin(_) | WatchItem::Progress(_) => Vec::new(),
         WatchItem::Synced(revision) => {
             vec![json!({ "revision": revision.to_string(), "type": "synced" })]
         }
-        WatchItem::Present(keys) => keys.iter().map(as_json::of_present).collect(),
+        WatchItem::Present(keys) => keys
+            .iter()
+            .map(|key| typed(&key.plugin, as_json::of_present(key)))
+            .collect(),
         WatchItem::Changed(changed) => {
             let changes = changed.changes.iter();
-            let document = |change| as_json::of_change(changed.revision, change);
+            let document = |change: &Change| {
+                typed(&change.plugin, as_json::of_change(changed.revision, change))
+            };
             changes.map(document).collect()
         }
     }
 }
 
-fn lines(item: &WatchItem) -> Page {
+fn lines(item: &WatchItem, schemas: &Cache) -> Page {
+    let is_row = |plugin: &str, key: &[u8]| {
+        let table = table_name(key).and_then(|name| schemas.get(plugin)?.table(name));
+        table.is_some_and(|table| table.watchable)
+    };
     let mut page = Page::default();
     match item {
         WatchItem::Begin(_) | WatchItem::Progress(_) | WatchItem::Synced(_) => {}
         WatchItem::Present(keys) => {
             for key in keys {
                 let event = (key.revision, &*key.plugin, "present");
-                page.line(&words(event, &[&key.key, &key.value]));
+                page.line(&with_value(
+                    event,
+                    &key.key,
+                    &key.value,
+                    is_row(&key.plugin, &key.key),
+                ));
             }
         }
         WatchItem::Changed(changed) => {
             for change in &changed.changes {
                 let event = |what| (changed.revision, &*change.plugin, what);
                 page.line(&match &change.event {
-                    ChangeEvent::Put { key, value } => words(event("put"), &[key, value]),
+                    ChangeEvent::Put { key, value } => {
+                        with_value(event("put"), key, value, is_row(&change.plugin, key))
+                    }
                     ChangeEvent::Delete { key, expired } => {
                         let what = if *expired { "expired" } else { "delete" };
                         words(event(what), &[key])
                     }
                     ChangeEvent::Published { topic, payload } => {
-                        words(event("publish"), &[topic.as_bytes(), payload])
+                        let schema = schemas.get(&change.plugin);
+                        let is_typed =
+                            schema.is_some_and(|schema| schema.topic_of(topic).is_some());
+                        with_value(event("publish"), topic.as_bytes(), payload, is_typed)
                     }
                     ChangeEvent::Renewed => words(event("renewed"), &[]),
                 });
@@ -165,6 +224,14 @@ fn lines(item: &WatchItem) -> Page {
     page
 }
 
+/// An event with a key or topic, and a value. JSON is the end of the line as it is, without a second level of quotation marks.
+fn with_value(event: (Revision, &str, &str), name: &[u8], value: &[u8], is_json: bool) -> String {
+    match str::from_utf8(value) {
+        Ok(json) if is_json => format!("{} {}", words(event, &[name]), text::json(json)),
+        _ => words(event, &[name, value]),
+    }
+}
+
 fn words((revision, plugin, what): (Revision, &str, &str), values: &[&[u8]]) -> String {
     let values = values.iter().map(|value| format!(" {}", show_bytes(value)));
     format!("{revision} {plugin} {what}{}", values.collect::<String>())
@@ -172,7 +239,7 @@ fn words((revision, plugin, what): (Revision, &str, &str), values: &[&[u8]]) -> 
 
 #[cfg(test)]
 mod tests {
-    use hostd_client::{Change, Changed};
+    use hostd_client::Changed;
 
     use super::*;
 
@@ -189,7 +256,7 @@ mod tests {
             revision: Revision::start_of(7),
             changes: vec![put(b"two words", b"a\nb"), put(b"a\r\x1b[31m", b"1")],
         };
-        let page = lines(&WatchItem::Changed(changed));
+        let page = lines(&WatchItem::Changed(changed), &Cache::default());
         let lines: Vec<_> = page.text().lines().collect();
         assert_eq!(lines[0], r#"7-0 kv put "two words" "a\nb""#);
         assert!(lines.len() == 2 && !lines[1].contains('\x1b'), "{lines:?}");

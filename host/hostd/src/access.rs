@@ -103,7 +103,7 @@ pub(crate) fn check_proof(policy: &Policy, caller: &Caller) -> Result<(), Failur
     Err(Failure::new(FailureCode::Unauthenticated, message))
 }
 
-/// Checks the access rules for a request. For calls, the rules are checked again with the arguments.
+/// Checks the access rules for a request. For calls and rows, the rules are checked again with the arguments or the table.
 pub(crate) fn permit(policy: &Policy, identity: &str, request: &Request) -> Result<(), Failure> {
     permit_action(policy, identity, action(request))
 }
@@ -125,6 +125,8 @@ fn action(request: &Request) -> Action<'static> {
         | Request::Barrier { .. }
         | Request::Clock
         | Request::Cluster
+        | Request::Schema { .. }
+        | Request::Rows(_)
         | Request::Watch(_) => Action::Enter,
         Request::Status { .. }
         | Request::Plugins
@@ -136,6 +138,7 @@ fn action(request: &Request) -> Action<'static> {
         | Request::Plugin { .. }
         | Request::Log { .. }
         | Request::DryRun { .. }
+        | Request::CheckUpgrade { .. }
         | Request::Verify { .. }
         | Request::Policy
         | Request::ChangePolicy { .. }

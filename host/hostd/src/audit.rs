@@ -217,6 +217,8 @@ pub(crate) fn other(request: &Request) -> &'static str {
         Request::Members => "member list",
         Request::Plugins => "plugin list",
         Request::Commands => "commands",
+        Request::Schema { .. } => "plugin schema",
+        Request::Rows(_) => "data",
         Request::Metrics => "metrics",
         Request::Raft | Request::Clock | Request::Cluster => "cluster",
         Request::OpenSession | Request::CloseSession { .. } => "session",
@@ -236,6 +238,7 @@ pub(crate) fn subject(request: &Request) -> Option<String> {
         Request::ChangePolicy { change, .. } => policy(change),
         Request::Log { .. } => "log show".into(),
         Request::DryRun { .. } => "plugin upgrade --dry-run".into(),
+        Request::CheckUpgrade { .. } => "plugin compatibility check".into(),
         Request::Verify { .. } => "verify".into(),
         Request::Policy => "policy show".into(),
         Request::Revoked => "pki revoked".into(),
@@ -265,6 +268,8 @@ pub(crate) fn subject(request: &Request) -> Option<String> {
         | Request::Cluster
         | Request::Clocks
         | Request::Certificates { .. }
+        | Request::Schema { .. }
+        | Request::Rows(_)
         | Request::Watch(_) => return None,
     })
 }

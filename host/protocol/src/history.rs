@@ -113,7 +113,7 @@ pub struct Difference {
 /// What the two versions wrote to one key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WriteDifference {
-    /// The key, or a timer's id.
+    /// The key, or a timer's id. For a row of a table it is `TABLE/KEY`, and the values are JSON without secret fields.
     pub key: ByteBuf,
     /// Whether it is a timer's.
     pub timer: bool,
@@ -130,9 +130,9 @@ pub enum Written {
     Nothing,
     /// It was removed.
     Removed,
-    /// This value; the first bytes of a long one.
+    /// This value.
     Value {
-        /// The value's beginning.
+        /// The value. Of a long one, the part in which the versions begin to differ, after `...` unless that is its beginning.
         start: ByteBuf,
         /// The value's length, in bytes.
         bytes: u64,

@@ -23,6 +23,7 @@ pub mod policy;
 pub mod reply;
 pub mod request;
 pub mod revision;
+pub mod schema;
 mod shared;
 pub mod show;
 pub mod snapshot;
@@ -52,6 +53,7 @@ pub use policy::{
 pub use reply::{REPLY_DEPTH_MAX, Reply};
 pub use request::{ARGUMENTS_MAX, Call, Consistency, MemberChange, Request, Response};
 pub use revision::{NoRevision, Revision};
+pub use schema::{Candidate, TablePage, TableQuery, UpgradeCheck};
 pub use show::{hex, show, show_apart, show_bytes};
 pub use snapshot::{
     NO_SUCH_SNAPSHOT, NOTHING_NEW_TO_SNAPSHOT, SNAPSHOT_IN_PROGRESS, SNAPSHOT_PIECE_BYTES_MAX,

@@ -6,15 +6,17 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::marker::PhantomData;
 
 use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_bytes::ByteBuf;
 
 use crate::{
-    CertificateWarning, ClockComparison, ClockInfo, DryRun, Limits, LogPage, Member, NodeId,
-    NodeStatus, Once, PluginChange, PluginDescription, PluginInfo, Policy, PolicyChange, RaftInfo,
-    Reply, SnapshotInfo, SnapshotRequest, TokenInfo, TokenRequest, Verified, Watch, WatchItem,
+    Candidate, CertificateWarning, ClockComparison, ClockInfo, DryRun, Limits, LogPage, Member,
+    NodeId, NodeStatus, Once, PluginChange, PluginDescription, PluginInfo, Policy, PolicyChange,
+    RaftInfo, Reply, SnapshotInfo, SnapshotRequest, TablePage, TableQuery, TokenInfo, TokenRequest,
+    UpgradeCheck, Verified, Watch, WatchItem,
 };
 
 /// Arguments that a call may have.
@@ -123,6 +125,23 @@ pub enum Request {
         /// The members to ask. One that does not answer delays the others by a second.
         nodes: Vec<NodeId>,
     },
+    /// The schema of a running plugin. Answered by [`Response::Schema`]. Nodes that follow rules 12 or later know it.
+    Schema {
+        /// The plugin's name.
+        plugin: String,
+        /// How fresh the answer must be.
+        consistency: Consistency,
+    },
+    /// Rows of a plugin's table. Answered by [`Response::Rows`]. Nodes that follow rules 12 or later know it.
+    Rows(Box<TableQuery>),
+    /// What activating a version of a plugin would change for callers and for stored data. Answered by
+    /// [`Response::UpgradeCheck`]. Nodes that follow rules 12 or later know it.
+    CheckUpgrade {
+        /// The version.
+        candidate: Candidate,
+        /// How long the node may take before it answers `timeout`, in milliseconds.
+        timeout_ms: u32,
+    },
 }
 
 /// A call of a plugin's command.
@@ -229,15 +248,23 @@ pub enum Response {
     Revoked(BTreeMap<String, u64>),
     /// What is wrong with certificates, by member. Those without such certificates are missing.
     Certificates(BTreeMap<NodeId, Vec<CertificateWarning>>),
+    /// A plugin's schema, as JSON.
+    Schema(String),
+    /// Rows of a table.
+    Rows(TablePage),
+    /// The result of checking a version of a plugin.
+    UpgradeCheck(Box<UpgradeCheck>),
 }
 
 /// Reads a call's arguments, and stops if there are too many: an empty argument takes one byte on the wire, but 24 in
 /// memory.
-fn arguments<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<ByteBuf>, D::Error> {
-    struct Bounded;
+pub(crate) fn arguments<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+    deserializer: D,
+) -> Result<Vec<T>, D::Error> {
+    struct Bounded<T>(PhantomData<T>);
 
-    impl<'de> Visitor<'de> for Bounded {
-        type Value = Vec<ByteBuf>;
+    impl<'de, T: Deserialize<'de>> Visitor<'de> for Bounded<T> {
+        type Value = Vec<T>;
 
         fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
             write!(formatter, "at most {ARGUMENTS_MAX} arguments")
@@ -255,7 +282,7 @@ fn arguments<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<ByteBuf>,
         }
     }
 
-    deserializer.deserialize_seq(Bounded)
+    deserializer.deserialize_seq(Bounded(PhantomData))
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use std::{sync::Arc, time::Duration};
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
-use hostd_machine::CompileError;
+use hostd_machine::{CompileError, Plugin};
 use hostd_protocol::{Failure, FailureCode, NodeId, STILL_COMPILING, hex};
 use tokio::time::{Instant, timeout_at};
 
@@ -152,11 +152,7 @@ impl Replica {
         deadline: Instant,
     ) -> Result<(), Refusal> {
         let prepared = async {
-            let job = match self.inner().prepared.find(&digest) {
-                Some(job) => job,
-                None => self.start_compiling(digest, self.arrived(&digest, deadline).await?)?,
-            };
-            let plugin = self.compiled(&digest, job, deadline).await?;
+            let plugin = self.compile_stored(digest, deadline).await?;
             let view = self.views().latest();
             if view.lacks_rules_for(&plugin) {
                 let message = format!(
@@ -180,6 +176,24 @@ impl Replica {
         let job = self.start_compiling(digest, component.into())?;
         let deadline = Instant::now() + REPORT_AFTER_WITH_COMPONENT;
         self.compiled(&digest, job, deadline).await.map(drop)
+    }
+
+    /// The version that [`Replica::prepare`] or [`Replica::compile`] has compiled on this node.
+    ///
+    /// # Errors
+    /// As [`Replica::prepare`].
+    pub async fn compiled_plugin(&self, digest: [u8; 32]) -> Result<Arc<Plugin>, Failure> {
+        self.compile_stored(digest, Instant::now() + REPORT_AFTER)
+            .await
+    }
+
+    /// Waits for the compilation of a component. If there is none, it begins one once the component has arrived.
+    async fn compile_stored(&self, digest: [u8; 32], deadline: Instant) -> Compiled {
+        let job = match self.inner().prepared.find(&digest) {
+            Some(job) => job,
+            None => self.start_compiling(digest, self.arrived(&digest, deadline).await?)?,
+        };
+        self.compiled(&digest, job, deadline).await
     }
 
     /// Waits until this node has applied the upload of a component.

@@ -7,7 +7,7 @@ use crate::args::Global;
 use crate::exit::Exit;
 use crate::run_here;
 
-pub(crate) use show::{bytes_words, call_words, outcome_json, outcome_words};
+pub(crate) use show::{call_words, outcome_json};
 
 #[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\

@@ -236,7 +236,7 @@ pub(crate) fn call_words(logged: &Logged) -> String {
 }
 
 /// The outcome of a call, on one line.
-pub(crate) fn outcome_words(outcome: &Outcome) -> String {
+fn outcome_words(outcome: &Outcome) -> String {
     let words = match outcome {
         Ok(reply) => of_reply(reply).to_string(),
         Err(rejection) => rejection.to_string(),
@@ -245,7 +245,7 @@ pub(crate) fn outcome_words(outcome: &Outcome) -> String {
 }
 
 /// A key or a value, with its end left out if it is long.
-pub(crate) fn bytes_words(bytes: &[u8]) -> String {
+fn bytes_words(bytes: &[u8]) -> String {
     shortened(&show_bytes(bytes), SHOWN_CHARS).into_owned()
 }
 

@@ -100,6 +100,15 @@ pub(crate) fn json<T: Serialize + ?Sized>(value: &T) -> io::Result<()> {
     write(format!("{}\n", text::json(&document)).as_bytes())
 }
 
+/// Prints one JSON document on several lines, for people.
+pub(crate) fn indented_json<T: Serialize + ?Sized>(value: &T) -> io::Result<()> {
+    let mut page = Page::default();
+    for line in serde_json::to_string_pretty(value)?.lines() {
+        page.line(&text::json(line));
+    }
+    page.print()
+}
+
 /// Prints values that already have their line breaks. Programs get their bytes unchanged; a terminal shows control
 /// characters instead of obeying them.
 pub(crate) fn values(bytes: &[u8]) -> io::Result<()> {

@@ -1,14 +1,15 @@
-//! `hostctl plugin install` and `hostctl plugin upgrade`: upload a component, wait until the nodes have compiled it, and
-//! activate it.
+//! `hostctl plugin install` and `hostctl plugin upgrade`: upload a component, wait until the nodes have compiled it, check
+//! its compatibility, and activate it.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use hostd_client::Client;
-use hostd_protocol::{Activated, PluginDescription, RejectionCode, hex};
+use hostd_protocol::{Activated, Candidate, PluginChange, PluginDescription, RejectionCode, hex};
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::{Map, Value, json};
 
+use super::compatibility::{Compatibility, Consent, note_unsupported};
 use super::progress::Progress;
 use super::{dry_run, find, patient, refusal};
 use crate::args::{Format, Global};
@@ -20,6 +21,8 @@ pub(crate) struct Install {
     /// The component, as `hostctl plugin build` makes it, or the name of one that comes with hostd, such as kv
     #[arg(value_name = "FILE|NAME")]
     file: PathBuf,
+    #[command(flatten)]
+    consent: Consent,
 }
 
 #[derive(Debug, clap::Args)]
@@ -28,12 +31,16 @@ Examples:
   hostctl plugin upgrade votes.wasm --dry-run --last 500
   hostctl plugin upgrade votes.wasm
 
-The plugin goes on answering during an upgrade. If the new version stores its state differently, the cluster migrates \
-the state in steps while the old version still answers; if that fails, the old version stays. After a migration there \
+First the cluster compares the schemas of the versions. A version that would misread stored data is refused. One that \
+would break callers is refused unless you add --allow-breaking. Then hostctl lists the changes and ends with 4.
+
+The plugin goes on answering during an upgrade. If the new version stores its state differently or has new indexes, \
+the cluster migrates the state in steps while the old version still answers; if that fails, the old version stays. After a migration there \
 is usually no rollback: take a snapshot first (`hostctl snapshot save`).
 
---dry-run changes nothing. One node repeats the last calls on both versions, and hostctl shows replies and writes that \
-differ. Exit codes of a dry run: 0 no differences; 4 some.")]
+--dry-run changes nothing. It lists the changes of the schema. Then one node repeats the last calls on both versions, \
+and hostctl shows replies and writes that differ. Exit codes of a dry run: 0 no differences; 4 some, or the upgrade would be \
+refused.")]
 pub(crate) struct Upgrade {
     /// The component, as `hostctl plugin build` makes it, or the name of one that comes with hostd, such as kv
     #[arg(value_name = "FILE|NAME")]
@@ -47,24 +54,53 @@ pub(crate) struct Upgrade {
     /// How many calls a dry run repeats
     #[arg(long, value_name = "N", default_value_t = 1_000, requires = "dry_run", value_parser = clap::value_parser!(u32).range(1..))]
     last: u32,
+    #[command(flatten)]
+    consent: Consent,
+}
+
+/// How a version is activated.
+#[derive(Clone, Copy)]
+pub(super) struct Activation {
+    /// It may take the place of a version that runs.
+    pub(super) replace: bool,
+    /// Do not wait for the end of a migration.
+    pub(super) no_wait: bool,
+    pub(super) consent: Consent,
 }
 
 pub(super) async fn install(global: &Global, install: Install) -> Result<(), Exit> {
-    file(global, install.file, false, false).await
+    let how = Activation {
+        replace: false,
+        no_wait: false,
+        consent: install.consent,
+    };
+    file(global, install.file, how).await
 }
 
 pub(super) async fn upgrade(global: &Global, upgrade: Upgrade) -> Result<(), Exit> {
     if upgrade.dry_run {
         let component = read(&upgrade.file)?;
-        return dry_run::run(global, &upgrade.file, component, upgrade.last).await;
+        return dry_run::run(
+            global,
+            &upgrade.file,
+            component,
+            upgrade.last,
+            upgrade.consent,
+        )
+        .await;
     }
-    file(global, upgrade.file, true, upgrade.no_wait).await
+    let how = Activation {
+        replace: true,
+        no_wait: upgrade.no_wait,
+        consent: upgrade.consent,
+    };
+    file(global, upgrade.file, how).await
 }
 
-async fn file(global: &Global, file: PathBuf, replace: bool, no_wait: bool) -> Result<(), Exit> {
+async fn file(global: &Global, file: PathBuf, how: Activation) -> Result<(), Exit> {
     let component = read(&file)?;
     let client = patient(global).await?;
-    if replace {
+    if how.replace {
         check_upgrade(&client, &component, &file).await?;
     }
     let bar = bar(component.len() as u64);
@@ -73,7 +109,7 @@ async fn file(global: &Global, file: PathBuf, replace: bool, no_wait: bool) -> R
         .await;
     bar.finish_and_clear();
     let done = match uploaded {
-        Ok(digest) => activate(global, &client, digest, replace, no_wait).await,
+        Ok(digest) => activate(global, &client, digest, how).await,
         Err(error) => Err(error.into()),
     };
     client.close().await;
@@ -132,25 +168,65 @@ fn can_use(plugin: &PluginDescription, state_version: u32) -> bool {
         || plugin.migrates_state_versions.contains(&state_version)
 }
 
-/// Activates a version that the cluster has, and prints the result.
+/// Checks a version that the cluster has, activates it, and prints the result.
 pub(super) async fn activate(
     global: &Global,
     client: &Client,
     digest: [u8; 32],
-    replace: bool,
-    no_wait: bool,
+    how: Activation,
 ) -> Result<(), Exit> {
+    let checked = if how.replace {
+        Compatibility::of(client, Candidate::Stored(digest)).await?
+    } else {
+        check_install(client, digest).await?
+    };
+    if let Some(checked) = &checked
+        && let Err(refused) = checked.verdict(how.consent)
+    {
+        // A kept version stays. If this fails, the upload is deleted once it is too old.
+        let _ = client
+            .change_plugins(PluginChange::Discard { digest })
+            .await;
+        // The refusal decides the exit code, even if nobody reads the output.
+        let _ = match global.output {
+            Format::Text => checked.page(false).print(),
+            Format::Json => output::json(&checked.refused_json()),
+        };
+        return Err(refused);
+    }
     let progress = Progress::start("the nodes compile the plugin");
     let activated = client
-        .activate(digest, replace, |report| progress.set(report))
+        .activate(digest, how.replace, |report| progress.set(report))
         .await;
     drop(progress);
     let mut told = activated?;
-    if told.result == "migrating" && !no_wait {
+    if told.result == "migrating" && !how.no_wait {
         follow(client, &told, digest).await?;
         told.result = "migrated".into();
     }
-    print(&told, global.output, digest)
+    match &checked {
+        Some(checked) if told.result != "unchanged" => {
+            if global.output == Format::Text {
+                // Scripts read the result from standard output.
+                output::notes(&checked.page(false).text().lines().collect::<Vec<_>>());
+            }
+            checked.note_unchecked();
+        }
+        None if how.replace => note_unsupported(),
+        _ => {}
+    }
+    print(&told, checked.as_ref(), global.output, digest)
+}
+
+/// Checks a version that is installed over the state of a removed plugin. Other installations have nothing to compare with.
+async fn check_install(client: &Client, digest: [u8; 32]) -> Result<Option<Compatibility>, Exit> {
+    let (mut removed, _) = client.plugins().await?;
+    removed.retain(|plugin| plugin.digest.is_none());
+    if removed.is_empty() {
+        return Ok(None);
+    }
+    let checked = Compatibility::of(client, Candidate::Stored(digest)).await?;
+    Ok(checked.filter(|checked| removed.iter().any(|plugin| plugin.name == checked.0.plugin)))
 }
 
 /// Waits for the end of a migration.
@@ -184,7 +260,12 @@ async fn follow(client: &Client, told: &Activated, digest: [u8; 32]) -> Result<(
 }
 
 /// Prints the result of an activation.
-fn print(activated: &Activated, format: Format, digest: [u8; 32]) -> Result<(), Exit> {
+fn print(
+    activated: &Activated,
+    checked: Option<&Compatibility>,
+    format: Format,
+    digest: [u8; 32],
+) -> Result<(), Exit> {
     let Activated {
         result,
         plugin,
@@ -198,6 +279,9 @@ fn print(activated: &Activated, format: Format, digest: [u8; 32]) -> Result<(), 
         }
         object.insert("digest".into(), json!(hex(&digest)));
         object.insert("shared".into(), json!(shared));
+        if let Some(checked) = checked.filter(|checked| checked.has_changes()) {
+            object.insert("findings".into(), checked.to_json());
+        }
         return Ok(output::json(&object)?);
     }
     let text = match result.as_str() {

@@ -2,21 +2,31 @@
 
 use std::path::Path;
 
-use hostd_protocol::{Difference, DryRun, WriteDifference, Written};
+use hostd_client::Client;
+use hostd_protocol::json::of_reply;
+use hostd_protocol::text::excerpts;
+use hostd_protocol::{
+    Candidate, Difference, DryRun, Outcome, WriteDifference, Written, show_bytes,
+};
 use serde_json::{Value, json};
 
+use super::compatibility::{Compatibility, Consent, note_unsupported};
 use super::progress::Progress;
 use super::{patient, refusal};
 use crate::args::{Format, Global};
 use crate::exit::Exit;
-use crate::log::{bytes_words, call_words, outcome_json, outcome_words};
+use crate::log::{call_words, outcome_json};
 use crate::output::{self, Page};
+
+/// Bytes that are shown of a reply or a value.
+const SHOWN_BYTES: usize = 60;
 
 pub(super) async fn run(
     global: &Global,
     file: &Path,
     component: Vec<u8>,
     last: u32,
+    consent: Consent,
 ) -> Result<(), Exit> {
     let component = hostd_machine::Plugin::component_bytes(&component).map_err(|error| {
         refusal(
@@ -25,15 +35,46 @@ pub(super) async fn run(
         )
     })?;
     let client = patient(global).await?;
+    let done = compare(&client, global.output, component, last, consent).await;
+    client.close().await;
+    done
+}
+
+async fn compare(
+    client: &Client,
+    format: Format,
+    component: Vec<u8>,
+    last: u32,
+    consent: Consent,
+) -> Result<(), Exit> {
+    let checked = Compatibility::of(client, Candidate::Component(component.clone())).await?;
+    if let Some(checked) = &checked {
+        match format {
+            Format::Text => checked.page(true).print()?,
+            Format::Json if checked.misreads() => output::json(&checked.refused_json())?,
+            Format::Json => {}
+        }
+        if checked.misreads() {
+            // Such a version cannot take over, so no call can be repeated on it.
+            return checked.verdict(consent);
+        }
+    }
     let progress =
         Progress::start("a node compiles the new version, and repeats the last calls on both");
     let run = client.dry_run(component, last).await;
     drop(progress);
-    client.close().await;
     let run = run?;
-    match global.output {
-        Format::Json => output::json(&object(&run))?,
-        Format::Text => page(&run).print()?,
+    let tables = checked
+        .as_ref()
+        .map_or(&[][..], |checked| &checked.0.tables);
+    match format {
+        Format::Json => output::json(&object(&run, checked.as_ref(), tables))?,
+        Format::Text => page(&run, tables).print()?,
+    }
+    match &checked {
+        Some(checked) => checked.verdict(consent)?,
+        None if run.differing == 0 => note_unsupported(),
+        None => {}
     }
     if run.differing == 0 {
         return Ok(());
@@ -44,7 +85,7 @@ pub(super) async fn run(
     )))
 }
 
-fn page(run: &DryRun) -> Page {
+fn page(run: &DryRun, tables: &[String]) -> Page {
     let DryRun {
         plugin,
         present,
@@ -76,7 +117,7 @@ fn page(run: &DryRun) -> Page {
         page.line("only replies are compared, because the versions store their state differently");
     }
     for difference in &run.differences {
-        add_difference(&mut page, difference);
+        add_difference(&mut page, difference, tables);
     }
     let shown = run.differences.len() as u64;
     if shown < run.differing {
@@ -103,7 +144,7 @@ fn change(present: u64, candidate: u64) -> String {
     format!(" ({change:+.1} %)")
 }
 
-fn add_difference(page: &mut Page, difference: &Difference) {
+fn add_difference(page: &mut Page, difference: &Difference, tables: &[String]) {
     let line = &difference.line;
     page.line("");
     page.line(&format!(
@@ -111,36 +152,106 @@ fn add_difference(page: &mut Page, difference: &Difference) {
         line.index,
         call_words(&line.logged)
     ));
-    let words = |outcome: &Option<_>| match outcome {
-        Some(outcome) => outcome_words(outcome),
-        None => "not called".to_owned(),
+    let mut add = |[present, candidate]: [String; 2], subject: Option<String>| {
+        if let Some(subject) = subject {
+            page.line(&format!("  {subject}"));
+        }
+        page.line(&format!("  - {present}"));
+        page.line(&format!("  + {candidate}"));
     };
     if line.outcome != difference.outcome {
-        page.line(&format!("  - {}", words(&line.outcome)));
-        page.line(&format!("  + {}", words(&difference.outcome)));
+        add(
+            outcome_words([line.outcome.as_ref(), difference.outcome.as_ref()]),
+            None,
+        );
     }
     for write in &difference.writes {
-        page.line(&format!("  {}", subject(write)));
-        page.line(&format!("  - {}", written(&write.present)));
-        page.line(&format!("  + {}", written(&write.candidate)));
+        let is_row = is_row(write, tables);
+        let what = match (write.timer, is_row) {
+            (true, _) => "timer",
+            (_, true) => "row",
+            _ => "key",
+        };
+        // Keys are shown whole, because the versions may have written keys that differ only at the end.
+        let subject = format!("{what} {}", show_bytes(&write.key));
+        let [present, candidate] = value_words(write, is_row);
+        add(
+            [
+                written(&write.present, present),
+                written(&write.candidate, candidate),
+            ],
+            Some(subject),
+        );
+    }
+    let differs_visibly = line.outcome != difference.outcome
+        || difference
+            .writes
+            .iter()
+            .any(|write| write.present != write.candidate);
+    if !differs_visibly {
+        page.line("  the difference is not shown, because it may contain a secret");
     }
 }
 
-fn subject(write: &WriteDifference) -> String {
-    let what = if write.timer { "timer" } else { "key" };
-    format!("{what} {}", bytes_words(&write.key))
+/// Whether the key is `TABLE/KEY`, perhaps after a database.
+fn is_row(write: &WriteDifference, tables: &[String]) -> bool {
+    let key = String::from_utf8_lossy(&write.key);
+    let in_database = key.strip_prefix('@').and_then(|key| key.split_once(' '));
+    let name = in_database.map_or(&*key, |(_, key)| key).split_once('/');
+    !write.timer && name.is_some_and(|(name, _)| tables.iter().any(|table| table == name))
 }
 
-fn written(written: &Written) -> String {
+/// Two values, cut to the place where they begin to differ.
+fn contrast(values: [&[u8]; 2], show: impl Fn(&[u8]) -> String) -> [String; 2] {
+    let ranges = excerpts(values, SHOWN_BYTES);
+    [0, 1].map(|side| {
+        let (value, range) = (values[side], ranges[side].clone());
+        let before = if range.start > 0 { "…" } else { "" };
+        let after = if range.end < value.len() { "…" } else { "" };
+        format!("{before}{}{after}", show(&value[range]))
+    })
+}
+
+fn as_text(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).into_owned()
+}
+
+fn outcome_words(outcomes: [Option<&Outcome>; 2]) -> [String; 2] {
+    let texts = outcomes.map(|outcome| match outcome {
+        Some(Ok(reply)) => of_reply(reply).to_string(),
+        Some(Err(rejection)) => rejection.to_string(),
+        None => "not called".to_owned(),
+    });
+    contrast(texts.each_ref().map(String::as_bytes), as_text)
+}
+
+/// The values that the versions wrote; empty for a version that wrote none.
+fn value_words(write: &WriteDifference, is_row: bool) -> [String; 2] {
+    let values = [&write.present, &write.candidate].map(|written| match written {
+        Written::Value { start, .. } => start.as_slice(),
+        Written::Nothing | Written::Removed => &[],
+    });
+    if is_row {
+        values.map(as_text)
+    } else {
+        contrast(values, show_bytes)
+    }
+}
+
+fn written(written: &Written, value: String) -> String {
     match written {
         Written::Nothing => "not written".into(),
         Written::Removed => "removed".into(),
-        Written::Value { start, bytes } if start.len() as u64 == *bytes => bytes_words(start),
-        Written::Value { start, bytes } => format!("{} ({bytes} bytes)", bytes_words(start)),
+        Written::Value { start, bytes } if start.len() as u64 == *bytes => value,
+        Written::Value { bytes, .. } => format!("{value} ({bytes} bytes)"),
     }
 }
 
-fn object(run: &DryRun) -> Value {
+fn object(run: &DryRun, checked: Option<&Compatibility>, tables: &[String]) -> Value {
+    let differences = run
+        .differences
+        .iter()
+        .map(|difference| difference_json(difference, tables));
     json!({
         "plugin": run.plugin,
         "present": run.present,
@@ -152,11 +263,12 @@ fn object(run: &DryRun) -> Value {
         "calls": run.calls,
         "differing": run.differing,
         "fuel": { "present": run.fuel_present, "candidate": run.fuel_candidate },
-        "differences": run.differences.iter().map(difference_json).collect::<Vec<_>>(),
+        "differences": differences.collect::<Vec<_>>(),
+        "findings": checked.map(Compatibility::to_json),
     })
 }
 
-fn difference_json(difference: &Difference) -> Value {
+fn difference_json(difference: &Difference, tables: &[String]) -> Value {
     let line = &difference.line;
     json!({
         "index": line.index,
@@ -167,21 +279,69 @@ fn difference_json(difference: &Difference) -> Value {
             "candidate": difference.outcome.as_ref().map(outcome_json),
         },
         "fuel": { "present": line.fuel, "candidate": difference.fuel },
-        "writes": difference.writes.iter().map(|write| json!({
-            "key": bytes_words(&write.key),
-            "timer": write.timer,
-            "present": written_json(&write.present),
-            "candidate": written_json(&write.candidate),
-        })).collect::<Vec<_>>(),
+        "writes": difference.writes.iter().map(|write| write_json(write, tables)).collect::<Vec<_>>(),
     })
 }
 
-fn written_json(written: &Written) -> Value {
-    match written {
+fn write_json(write: &WriteDifference, tables: &[String]) -> Value {
+    let is_row = is_row(write, tables);
+    let side = |written: &Written, value: &str| match written {
         Written::Nothing => json!({ "write": "none" }),
         Written::Removed => json!({ "write": "removed" }),
-        Written::Value { start, bytes } => {
-            json!({ "write": "value", "value": bytes_words(start), "bytes": bytes })
+        Written::Value { bytes, .. } => match serde_json::from_str(value) {
+            Ok(row @ Value::Object(_)) if is_row => json!({ "write": "row", "row": row }),
+            _ => json!({ "write": "value", "value": value, "bytes": bytes }),
+        },
+    };
+    let [present, candidate] = value_words(write, is_row);
+    json!({
+        "key": show_bytes(&write.key),
+        "timer": write.timer,
+        "present": side(&write.present, &present),
+        "candidate": side(&write.candidate, &candidate),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use hostd_protocol::Reply;
+
+    use super::*;
+
+    fn write(key: &str, values: [&str; 2]) -> WriteDifference {
+        let [present, candidate] = values.map(|value| Written::Value {
+            start: value.as_bytes().to_vec().into(),
+            bytes: value.len() as u64,
+        });
+        WriteDifference {
+            key: key.as_bytes().to_vec().into(),
+            timer: false,
+            present,
+            candidate,
         }
+    }
+
+    #[test]
+    fn long_values_and_replies_are_shown_where_they_differ() {
+        let values = ["old", "new"].map(|end| format!("{}{end}", "x".repeat(100)));
+        let context = "x".repeat(20);
+        assert_eq!(
+            value_words(&write("k", [&values[0], &values[1]]), false),
+            [format!("…{context}old"), format!("…{context}new")]
+        );
+        let [present, candidate] = values.map(|value| Ok(Reply::Text(value)));
+        assert_eq!(
+            outcome_words([Some(&present), Some(&candidate)]),
+            [format!("…{context}old\""), format!("…{context}new\"")]
+        );
+    }
+
+    #[test]
+    fn only_rows_of_tables_are_objects() {
+        let tables = ["orders".to_owned()];
+        let shown = |key| write_json(&write(key, [r#"{"total":1}"#, r#"{"total":2}"#]), &tables);
+        assert_eq!(shown("orders/7")["candidate"]["row"], json!({"total": 2}));
+        assert_eq!(shown("@3 orders/7")["present"]["row"], json!({"total": 1}));
+        assert_eq!(shown("other/7")["present"]["write"], "value");
     }
 }

@@ -3,6 +3,7 @@
 mod activate;
 mod build;
 mod check;
+mod compatibility;
 mod dry_run;
 mod forget;
 mod limits;
@@ -12,6 +13,7 @@ mod package;
 mod progress;
 mod remove;
 mod rollback;
+mod schema;
 mod sdk;
 mod show;
 mod test;
@@ -48,6 +50,8 @@ pub(crate) enum Command {
     List,
     /// Show a plugin of the cluster: its versions, state and limits
     Show(show::Show),
+    /// Print the types of a plugin's commands and data, as JSON
+    Schema(schema::Schema),
     /// Add a plugin to the cluster
     Install(activate::Install),
     /// Replace a plugin by another version while it runs
@@ -78,6 +82,7 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
     match command {
         Command::List => run_here(list::run(global)),
         Command::Show(show) => run_here(show::run(global, show)),
+        Command::Schema(schema) => schema::run(global, schema),
         Command::Install(install) => run_here(activate::install(global, install)),
         Command::Upgrade(upgrade) => run_here(activate::upgrade(global, upgrade)),
         Command::Rollback(rollback) => run_here(rollback::run(global, rollback)),

@@ -2,7 +2,9 @@
 
 use hostd_protocol::RejectionCode;
 
-use super::{activate, digest, find, patient, refusal, version_of};
+use super::activate::{Activation, activate};
+use super::compatibility::Consent;
+use super::{digest, find, patient, refusal, version_of};
 use crate::args::Global;
 use crate::exit::Exit;
 
@@ -13,13 +15,16 @@ Examples:
   hostctl plugin rollback votes --to 1.2.0   to another one
 
 The state stays as it is. So a version is refused that cannot read it, such as the one before a migration. The way \
-back is then a snapshot from before the upgrade (`hostctl snapshot`).")]
+back is then a snapshot from before the upgrade (`hostctl snapshot`). The version is checked as in an upgrade: \
+if it lacks a command that callers may use by now, it needs --allow-breaking.")]
 pub(crate) struct Rollback {
     /// Name of the plugin
     name: String,
     /// A version, or the first digits of its digest [default: the version that ran before]
     #[arg(long, value_name = "VERSION")]
     to: Option<String>,
+    #[command(flatten)]
+    consent: Consent,
 }
 
 pub(super) async fn run(global: &Global, rollback: Rollback) -> Result<(), Exit> {
@@ -38,7 +43,12 @@ pub(super) async fn run(global: &Global, rollback: Rollback) -> Result<(), Exit>
             })?;
             digest(&before.digest)?
         };
-        activate::activate(global, &client, target, true, false).await
+        let how = Activation {
+            replace: true,
+            no_wait: false,
+            consent: rollback.consent,
+        };
+        activate(global, &client, target, how).await
     }
     .await;
     client.close().await;

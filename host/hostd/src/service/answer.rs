@@ -180,6 +180,22 @@ impl Service {
             Request::Certificates { nodes } => Ok(Response::Certificates(
                 self.replica.certificate_warnings(&nodes).await,
             )),
+            Request::Schema {
+                plugin,
+                consistency,
+            } => self
+                .schema_text(&plugin, consistency)
+                .await
+                .map(Response::Schema),
+            Request::Rows(query) => self.table_page(caller, *query).await.map(Response::Rows),
+            Request::CheckUpgrade {
+                candidate,
+                timeout_ms,
+            } => {
+                let deadline = Instant::now() + patience(timeout_ms);
+                let check = self.check_upgrade(principal, candidate, deadline).await?;
+                Ok(Response::UpgradeCheck(Box::new(check)))
+            }
             Request::Cluster => {
                 let identity = self.replica.cluster().unwrap_or_default();
                 Ok(Response::Reply(Reply::Text(identity)))

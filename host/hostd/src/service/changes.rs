@@ -30,15 +30,8 @@ impl Service {
             // taken. Whole pieces that are refused would fill the log of every node.
             bytes.truncate(1);
         }
-        if let PluginChange::Activate { digest, .. } = &change
-            && let Err(failure) = self.replica.prepare(*digest, deadline).await
-        {
-            if failure.code != FailureCode::InvalidArgument {
-                return Err(failure.into());
-            }
-            self.discard(principal, *digest, deadline).await;
-            // A rejection, so that clients do not try again: the upload is gone.
-            return Err(Rejection::new(RejectionCode::InvalidArgument, failure.message).into());
+        if let PluginChange::Activate { digest, .. } = &change {
+            self.prepare(principal, *digest, deadline).await?;
         }
         let bytes = match &change {
             PluginChange::Upload { total, .. } => Some(*total),
@@ -54,6 +47,23 @@ impl Service {
         };
         let outcome = self.replica.write(command, deadline).await?;
         Ok(outcome.map_err(|refused| self.advised_change(bytes, refused))?)
+    }
+
+    /// Lets all nodes compile a version that was uploaded or is kept.
+    pub(super) async fn prepare(
+        &self,
+        principal: &str,
+        digest: [u8; 32],
+        deadline: Instant,
+    ) -> Result<(), CallError> {
+        match self.replica.prepare(digest, deadline).await {
+            Err(failure) if failure.code == FailureCode::InvalidArgument => {
+                self.discard(principal, digest, deadline).await;
+                // A rejection, so that clients do not try again: the upload is gone.
+                Err(Rejection::new(RejectionCode::InvalidArgument, failure.message).into())
+            }
+            prepared => Ok(prepared?),
+        }
     }
 
     /// Discards an upload that is not a plugin. If this fails, it takes one of the places for uploads until it is too old.

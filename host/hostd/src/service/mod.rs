@@ -11,6 +11,7 @@ mod numbered;
 mod order;
 mod sessions;
 mod steps;
+mod tables;
 mod transaction;
 
 use std::sync::Arc;

@@ -7,6 +7,7 @@
 //! | `plugins` | `hostctl plugin list` |
 //! | `present` | the keys that watchers begin with |
 //! | `rows` | join tokens, uploads, versions of keys |
+//! | `table` | `hostctl data`: the rows of a declared table |
 //!
 //! It must not know: the machine, and where entries come from.
 
@@ -14,6 +15,7 @@ mod plugins;
 mod present;
 mod query;
 mod rows;
+mod table;
 
 use std::fmt;
 use std::sync::Arc;

@@ -8,6 +8,7 @@
 
 mod address;
 mod decode;
+mod excerpt;
 mod json;
 mod size;
 
@@ -15,6 +16,7 @@ use std::borrow::Cow;
 
 pub use address::check_address;
 pub use decode::{NotText, decode};
+pub use excerpt::excerpts;
 pub use json::json;
 pub use size::size;
 

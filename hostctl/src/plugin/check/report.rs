@@ -6,6 +6,7 @@ use std::path::Path;
 use hostd_machine::{Engine, Fault, Plugin, PluginError};
 use hostd_protocol::json::of_command;
 use hostd_protocol::{Limits, PluginDescription};
+use hostd_schema::Schema;
 use serde_json::{Value, json};
 
 use super::advice::Problem;
@@ -21,6 +22,7 @@ pub(crate) struct Report {
     /// What the author should know about a file that nodes run.
     warnings: Vec<&'static str>,
     plugin: Option<Facts>,
+    schema: Option<Schema>,
 }
 
 /// The check itself failed.
@@ -48,6 +50,7 @@ impl Report {
             problems: Vec::new(),
             warnings: Vec::new(),
             plugin: None,
+            schema: None,
         };
         let component = match Plugin::component_bytes(file) {
             Ok(component) => component,
@@ -61,6 +64,7 @@ impl Report {
         report.warnings = Plugin::warnings(&component);
         let found = engine.inspect(&component).map_err(unable)?;
         report.take(found.problems, &component);
+        report.schema = found.schema;
         report.plugin = found.description.map(|description| Facts {
             description,
             digest: blake3::hash(&component).to_string(),
@@ -72,6 +76,11 @@ impl Report {
     /// The plugin's description, if it has a usable one.
     pub(super) fn into_description(self) -> Option<PluginDescription> {
         self.plugin.map(|plugin| plugin.description)
+    }
+
+    /// The plugin's schema, if it has a usable one.
+    pub(crate) fn into_schema(self) -> Option<Schema> {
+        self.schema
     }
 
     fn limit(&mut self, what: &str, content: &[u8], bytes_max: u64) {

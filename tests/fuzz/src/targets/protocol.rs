@@ -125,6 +125,16 @@ fn seeds() -> Vec<Vec<u8>> {
         Request::Clocks,
         Request::Revoked,
         Request::Certificates { nodes: vec![1, 2] },
+        Request::Rows(Box::new(hostd_protocol::TableQuery {
+            plugin: "orders".into(),
+            table: "orders".into(),
+            key: vec!["7".into()],
+            ..Default::default()
+        })),
+        Request::CheckUpgrade {
+            candidate: hostd_protocol::Candidate::Stored([7; 32]),
+            timeout_ms: 7,
+        },
         Request::Watch(Watch::keys("user:").of("kv").starting(Start::Present)),
         Request::Watch(Watch::topics("news").starting(Start::From(revision))),
     ];

@@ -2,22 +2,22 @@
 //! reports the differences.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 
-use hostd_machine::{CallRecord, Called, Catalogue, Change, Rehearsal, Subject};
+use hostd_machine::{CallRecord, Called, Catalogue, Rehearsal};
 use hostd_planted::{self as planted, Bug};
-use hostd_protocol::{Difference, DryRun, LogLine, Logged, WriteDifference, Written};
-use serde_bytes::ByteBuf;
+use hostd_protocol::json::of_reply;
+use hostd_protocol::{Difference, DryRun, LogLine, Logged, Outcome, Reply};
+use hostd_schema::Dates;
 
-use super::{
-    History, HistoryError, apply,
-    show::{call, shown_outcome, takes_secret},
-};
+use super::secrets::without_secret_fields;
+use super::show::{SHOWN_BYTES, call, shown_outcome, takes_secret};
+use super::writes::{self, Writes, around_difference};
+use super::{History, HistoryError, apply};
+use crate::types::LogEntry;
 
 /// The most differences that are reported. All are counted.
 const DIFFERENCES_MAX: usize = 100;
-/// The most changes that are reported for one call, and bytes for each value.
-const WRITES_MAX: usize = 20;
-const VALUE_BYTES: usize = 256;
 
 /// A call's place in the log: entry, command, and the timer where the command fires several.
 type Place = (u64, u32, Option<Vec<u8>>);
@@ -45,23 +45,19 @@ fn compare(history: &History, component: &[u8], last: usize) -> Result<DryRun, H
         .map_err(|rejection| HistoryError::Absent(rejection.message))?;
     let name = described.name.clone();
     let mut available = 0;
-    let mut calls: VecDeque<(CallRecord, LogLine)> = VecDeque::new();
+    let mut calls: VecDeque<Run> = VecDeque::new();
     history.play(&mut present, history.last, |_, entry, rehearsal| {
-        let plugins = rehearsal.catalogue();
-        let (_, records) = apply(rehearsal, entry)?;
-        for record in records {
-            if record.plugin.as_deref() == Some(&*name) {
-                available += 1;
-                let line = line(&plugins, entry.log_id.committed_leader_id().term, &record);
-                calls.push_back((record, line));
-                if calls.len() > last {
-                    calls.pop_front();
-                }
+        for run in Run::all_of(rehearsal, entry, &name)? {
+            available += 1;
+            calls.push_back(run);
+            if calls.len() > last {
+                calls.pop_front();
             }
         }
         Ok(true)
     })?;
     let plugins = present.catalogue();
+    let dates = present.view().schema_dates();
     let Some((running, layout)) = plugins.version(&name) else {
         return Err(HistoryError::Absent(format!(
             "no plugin named '{name}' runs; add it with `hostctl plugin install`"
@@ -78,18 +74,18 @@ fn compare(history: &History, component: &[u8], last: usize) -> Result<DryRun, H
         takes_over: String::new(),
         differing: 0,
         differences: Vec::new(),
-        fuel_present: calls.iter().map(|(record, _)| record.fuel).sum(),
+        fuel_present: calls.iter().map(|run| run.record.fuel).sum(),
         fuel_candidate: 0,
     };
     // An upgrade takes over the state as it is now.
     told.takes_over = take_over(&mut present, component, &name, &told.candidate)?;
     drop(present);
-    let Some((first, _)) = calls.front() else {
+    let Some(first) = calls.front() else {
         return Ok(told);
     };
 
     // To repeat the calls, the other version takes over the state as it was before the first of them.
-    let start = first.index + u64::from(planted::active(Bug::TryLate));
+    let start = first.record.index + u64::from(planted::active(Bug::TryLate));
     let mut candidate = history.rehearsals.begin(0)?;
     let now = candidate.position().map_or(0, |position| position.index);
     if now != checkpoint {
@@ -104,32 +100,31 @@ fn compare(history: &History, component: &[u8], last: usize) -> Result<DryRun, H
         },
     )?;
     take_over(&mut candidate, component, &name, &told.candidate)?;
-    let mut others: BTreeMap<Place, CallRecord> = BTreeMap::new();
-    let wanted: BTreeSet<Place> = calls.iter().map(|(record, _)| place(record)).collect();
+    let mut others: BTreeMap<Place, Run> = BTreeMap::new();
+    let wanted: BTreeSet<Place> = calls.iter().map(|run| place(&run.record)).collect();
     let mut strangers = Vec::new();
     history.play(&mut candidate, history.last, |_, entry, rehearsal| {
-        let plugins = rehearsal.catalogue();
-        let (_, records) = apply(rehearsal, entry)?;
-        for record in records {
-            if wanted.contains(&place(&record)) {
-                others.insert(place(&record), record);
-            } else if record.plugin.as_deref() == Some(&*name) && !before(&record, &calls) {
-                let term = entry.log_id.committed_leader_id().term;
-                strangers.push((line(&plugins, term, &record), record));
+        for run in Run::all_of(rehearsal, entry, &name)? {
+            let at = place(&run.record);
+            if wanted.contains(&at) {
+                others.insert(at, run);
+            } else if at >= place(&first.record) {
+                // Others come before the first call that is compared, in the same entry.
+                strangers.push(run);
             }
         }
         Ok(true)
     })?;
-    for (record, line) in calls {
-        let other = others.remove(&place(&record));
-        told.fuel_candidate += other.as_ref().map_or(0, |other| other.fuel);
-        if let Some(difference) = difference(&plugins, &record, line, other, told.same_layout) {
+    for run in &calls {
+        let other = others.get(&place(&run.record));
+        told.fuel_candidate += other.map_or(0, |other| other.record.fuel);
+        if let Some(difference) = difference(run, other, told.same_layout, dates) {
             note(&mut told, difference);
         }
     }
-    for (line, record) in strangers {
-        told.fuel_candidate += record.fuel;
-        note(&mut told, only_candidate(&plugins, line, record));
+    for run in strangers {
+        told.fuel_candidate += run.record.fuel;
+        note(&mut told, only_candidate(&run, dates));
     }
     Ok(told)
 }
@@ -147,13 +142,6 @@ fn take_over(
     })
 }
 
-/// Whether a call comes before the first that is compared, in the same entry.
-fn before(record: &CallRecord, calls: &VecDeque<(CallRecord, LogLine)>) -> bool {
-    calls
-        .front()
-        .is_none_or(|(first, _)| place(record) < place(first))
-}
-
 /// Adds a call with a different result.
 fn note(run: &mut DryRun, difference: Difference) {
     run.differing += 1;
@@ -162,124 +150,178 @@ fn note(run: &mut DryRun, difference: Difference) {
     }
 }
 
-fn line(plugins: &Catalogue, term: u64, record: &CallRecord) -> LogLine {
-    let plugin = record.plugin.as_deref();
-    let (logged, secret) = match &record.called {
-        Called::Command { name, arguments } => (
-            call(
-                plugins,
+/// A call as one version ran it.
+struct Run {
+    record: CallRecord,
+    term: u64,
+    /// The plugins at that time. They say how its rows are decoded, and what is secret.
+    plugins: Arc<Catalogue>,
+}
+
+impl Run {
+    /// Applies an entry, and returns its calls of one plugin.
+    fn all_of(
+        rehearsal: &mut Rehearsal,
+        entry: &LogEntry,
+        plugin: &str,
+    ) -> Result<Vec<Self>, HistoryError> {
+        let plugins = rehearsal.catalogue();
+        let (_, mut records) = apply(rehearsal, entry)?;
+        records.retain(|record| record.plugin.as_deref() == Some(plugin));
+        let runs = records.into_iter().map(|record| Self {
+            record,
+            term: entry.log_id.committed_leader_id().term,
+            plugins: Arc::clone(&plugins),
+        });
+        Ok(runs.collect())
+    }
+
+    fn line(&self, outcome: Option<Outcome>) -> LogLine {
+        let record = &self.record;
+        let logged = match &record.called {
+            Called::Command { name, arguments } => call(
+                &self.plugins,
                 record.principal.clone(),
-                plugin,
+                record.plugin.as_deref(),
                 name.clone(),
                 arguments.clone(),
             ),
-            takes_secret(plugins, plugin, name),
-        ),
-        Called::Timer(id) => (
-            Logged::Own {
+            Called::Timer(id) => Logged::Own {
                 principal: String::new(),
                 what: "timer".into(),
                 detail: String::from_utf8_lossy(id).into_owned(),
             },
-            false,
-        ),
-    };
-    LogLine {
-        index: record.index,
-        offset: record.offset,
-        term,
-        time: Some(record.time),
-        logged,
-        outcome: Some(shown_outcome(record.outcome.clone(), secret)),
-        fuel: Some(record.fuel),
+        };
+        LogLine {
+            index: record.index,
+            offset: record.offset,
+            term: self.term,
+            time: Some(record.time),
+            logged,
+            fuel: outcome.is_some().then_some(record.fuel),
+            outcome,
+        }
+    }
+
+    /// Whether the command has a secret argument, which its outcome and its writes may contain.
+    fn is_secret(&self) -> bool {
+        match &self.record.called {
+            Called::Command { name, .. } => {
+                takes_secret(&self.plugins, self.record.plugin.as_deref(), name)
+            }
+            Called::Timer(_) => false,
+        }
+    }
+
+    /// The outcome without secret fields.
+    fn outcome(&self) -> Outcome {
+        let outcome = self.record.outcome.clone();
+        match &self.record.called {
+            Called::Command { name, .. } => {
+                without_secret_fields(&self.plugins, self.record.plugin.as_deref(), name, outcome)
+            }
+            Called::Timer(_) => outcome,
+        }
+    }
+
+    fn writes(&self) -> Writes<'_> {
+        let plugin = self.record.plugin.as_deref();
+        Writes {
+            changes: &self.record.writes,
+            schema: plugin
+                .and_then(|plugin| self.plugins.schema(plugin))
+                .map(Arc::as_ref),
+        }
     }
 }
 
 /// The difference between a call and the same call on the other version, if there is one.
 fn difference(
-    plugins: &Catalogue,
-    present: &CallRecord,
-    line: LogLine,
-    candidate: Option<CallRecord>,
+    present: &Run,
+    candidate: Option<&Run>,
     same_layout: bool,
+    dates: Dates,
 ) -> Option<Difference> {
-    let alike = candidate.as_ref().is_some_and(|other| {
-        other.outcome == present.outcome && (!same_layout || other.writes == present.writes)
-    });
-    if alike {
+    let mut writes = if same_layout {
+        let other = candidate.map(Run::writes).unwrap_or_default();
+        writes::differences(present.writes(), other, dates)
+    } else {
+        Vec::new()
+    };
+    if writes.is_empty()
+        && candidate.is_some_and(|other| other.record.outcome == present.record.outcome)
+    {
         return None;
     }
-    let secret = is_secret(plugins, present);
-    let writes = match &candidate {
-        _ if secret || !same_layout => Vec::new(),
-        Some(other) => write_differences(&present.writes, &other.writes),
-        None => write_differences(&present.writes, &[]),
-    };
+    let secret = present.is_secret() || candidate.is_some_and(Run::is_secret);
+    if secret {
+        writes.clear();
+    }
+    let (own, other) = shown_outcomes(present.outcome(), candidate.map(Run::outcome), secret);
     Some(Difference {
-        line,
-        fuel: candidate.as_ref().map_or(0, |other| other.fuel),
-        outcome: candidate.map(|other| shown_outcome(other.outcome, secret)),
+        line: present.line(Some(own)),
+        fuel: candidate.map_or(0, |other| other.record.fuel),
+        outcome: other,
         writes,
     })
 }
 
+/// The outcomes of both versions. Of long replies that differ, it shows the part where they begin to differ.
+fn shown_outcomes(
+    present: Outcome,
+    candidate: Option<Outcome>,
+    secret: bool,
+) -> (Outcome, Option<Outcome>) {
+    if let (Ok(one), Some(Ok(other))) = (&present, &candidate)
+        && !secret
+        && one != other
+        && one.size_bytes().max(other.size_bytes()) > SHOWN_BYTES
+    {
+        let texts = [one, other].map(|reply| of_reply(reply).to_string());
+        let [first, second] = around_difference(texts.each_ref().map(String::as_bytes));
+        let shown = |part: &[u8], reply: &Reply| {
+            let part = String::from_utf8_lossy(part);
+            Ok(Reply::Text(format!(
+                "{part} ({} bytes)",
+                reply.size_bytes()
+            )))
+        };
+        return (shown(&first, one), Some(shown(&second, other)));
+    }
+    let shown = |outcome| shown_outcome(outcome, secret);
+    (shown(present), candidate.map(shown))
+}
+
 /// A call that only the new version has: a timer that the running version did not set.
-fn only_candidate(plugins: &Catalogue, mut line: LogLine, record: CallRecord) -> Difference {
-    line.outcome = None;
-    line.fuel = None;
-    let secret = is_secret(plugins, &record);
+fn only_candidate(run: &Run, dates: Dates) -> Difference {
+    let secret = run.is_secret();
     Difference {
-        line,
+        line: run.line(None),
         writes: if secret {
             Vec::new()
         } else {
-            write_differences(&[], &record.writes)
+            writes::differences(Writes::default(), run.writes(), dates)
         },
-        fuel: record.fuel,
-        outcome: Some(shown_outcome(record.outcome, secret)),
+        fuel: run.record.fuel,
+        outcome: Some(shown_outcome(run.outcome(), secret)),
     }
 }
 
-fn is_secret(plugins: &Catalogue, record: &CallRecord) -> bool {
-    match &record.called {
-        Called::Command { name, .. } => takes_secret(plugins, record.plugin.as_deref(), name),
-        Called::Timer(_) => false,
-    }
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-fn write_differences(present: &[Change], candidate: &[Change]) -> Vec<WriteDifference> {
-    let of = |changes: &[Change]| -> BTreeMap<(Subject, Vec<u8>), Written> {
-        changes
-            .iter()
-            .map(|change| ((change.subject, change.key.clone()), written(change)))
-            .collect()
-    };
-    let (present, candidate) = (of(present), of(candidate));
-    let mut keys: Vec<_> = present.keys().chain(candidate.keys()).collect();
-    keys.sort();
-    keys.dedup();
-    keys.into_iter()
-        .filter_map(|key| {
-            let get =
-                |map: &BTreeMap<_, Written>| map.get(key).cloned().unwrap_or(Written::Nothing);
-            let (one, other) = (get(&present), get(&candidate));
-            (one != other).then(|| WriteDifference {
-                key: ByteBuf::from(key.1.clone()),
-                timer: key.0 == Subject::Timer,
-                present: one,
-                candidate: other,
-            })
-        })
-        .take(WRITES_MAX)
-        .collect()
-}
-
-fn written(change: &Change) -> Written {
-    match &change.value {
-        None => Written::Removed,
-        Some(value) => Written::Value {
-            start: ByteBuf::from(value.get(..VALUE_BYTES).unwrap_or(value)),
-            bytes: value.len() as u64,
-        },
+    #[test]
+    fn long_replies_are_shown_where_they_differ() {
+        let reply = |middle| Ok(Reply::Text(format!("{0}{middle}{0}", "x".repeat(2_000))));
+        let shown = |secret| {
+            format!(
+                "{:?}",
+                shown_outcomes(reply("old"), Some(reply("new")), secret)
+            )
+        };
+        assert!(shown(false).contains("xoldx") && shown(false).contains("xnewx"));
+        assert!(shown(false).len() < 1_000);
+        assert!(!shown(true).contains("xx"));
     }
 }

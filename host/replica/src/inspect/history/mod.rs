@@ -4,7 +4,9 @@
 //! `show` and `dry_run` add what they do to [`History`].
 
 mod dry_run;
+mod secrets;
 mod show;
+mod writes;
 
 use std::{io, sync::Arc};
 

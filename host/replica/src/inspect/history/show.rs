@@ -7,13 +7,14 @@ use hostd_protocol::{
 };
 use serde_bytes::ByteBuf;
 
+use super::secrets::without_secret_fields;
 use super::{Content, History, HistoryError, apply, content};
 use crate::types::LogEntry;
 
 /// Bytes of lines from which a page ends.
 const PAGE_BYTES: usize = 8 << 20;
 /// Bytes of an argument, or of a reply, that are shown.
-const SHOWN_BYTES: usize = 1 << 10;
+pub(super) const SHOWN_BYTES: usize = 1 << 10;
 
 impl History {
     /// A page of the log: at most `count` lines, from the entry at `from` on, of `plugin` only if one
@@ -126,10 +127,14 @@ fn lines(
                 .map(|(offset, command)| {
                     let secret = holds_secret(plugins, &command);
                     let time = batch.time + offset as u64;
+                    let outcome = outcomes.next().map(|outcome| match &command {
+                        Command::Call {
+                            plugin, command, ..
+                        } => without_secret_fields(plugins, plugin.as_deref(), command, outcome),
+                        _ => outcome,
+                    });
                     LogLine {
-                        outcome: outcomes
-                            .next()
-                            .map(|outcome| shown_outcome(outcome, secret)),
+                        outcome: outcome.map(|outcome| shown_outcome(outcome, secret)),
                         fuel: fuel.next(),
                         ..line(offset as u32, Some(time), logged(plugins, command))
                     }

@@ -1,0 +1,70 @@
+//! Schemas of plugins, the rows of their tables, and checks of upgrades.
+//!
+//! Only nodes that follow rules 12 or later can answer; [`Client::status`] shows the rules. An older node closes the
+//! connection.
+
+use hostd_protocol::{
+    CallError, Candidate, Consistency, Request, Response, TablePage, TableQuery, UpgradeCheck,
+};
+use hostd_schema::{Report, Schema};
+
+use crate::client::check_component_size;
+use crate::request::Plan;
+use crate::{Client, failure};
+
+impl Client {
+    /// The schema of a running plugin. Needs nodes that follow rules 12 or later.
+    pub async fn schema(
+        &self,
+        plugin: &str,
+        consistency: Consistency,
+    ) -> Result<Schema, CallError> {
+        let request = Request::Schema {
+            plugin: plugin.to_owned(),
+            consistency,
+        };
+        // A client that may not ask for the rules tries this first. Repeating it would not help with an older node.
+        match self.ask(request, Plan::ONCE).await? {
+            Response::Schema(json) => {
+                serde_json::from_str(&json).map_err(|_| failure::unexpected())
+            }
+            _ => Err(failure::unexpected()),
+        }
+    }
+
+    /// A page of a table's rows. For the next page, set [`TableQuery::after`] to [`TablePage::next`]. Needs nodes that
+    /// follow rules 12 or later.
+    pub async fn rows(&self, query: TableQuery) -> Result<TablePage, CallError> {
+        match self.ask(Request::Rows(Box::new(query)), Plan::READ).await? {
+            Response::Rows(page) => Ok(page),
+            _ => Err(failure::unexpected()),
+        }
+    }
+
+    /// What would change for callers and for stored data if a version were activated. Waits for the compilation as
+    /// [`Client::activate`] does. Needs nodes that follow rules 12 or later.
+    pub async fn check_upgrade(
+        &self,
+        candidate: Candidate,
+        progress: impl FnMut(&str),
+    ) -> Result<UpgradeCheck<Report>, CallError> {
+        if let Candidate::Component(component) = &candidate {
+            check_component_size(component)?;
+        }
+        let request = Request::CheckUpgrade {
+            candidate,
+            timeout_ms: 0,
+        };
+        let Response::UpgradeCheck(check) =
+            self.ask_compiling(request, Plan::READ, progress).await?
+        else {
+            return Err(failure::unexpected());
+        };
+        Ok(UpgradeCheck {
+            report: serde_json::from_str(&check.report).map_err(|_| failure::unexpected())?,
+            plugin: check.plugin,
+            version: check.version,
+            tables: check.tables,
+        })
+    }
+}

@@ -1,0 +1,136 @@
+//! Requests that depend on a plugin's schema: the schema itself, the rows of its tables, and the check of an upgrade.
+
+use std::sync::Arc;
+
+use hostd_gateway::Caller;
+use hostd_machine::Fault;
+use hostd_protocol::{
+    CallError, Candidate, Consistency, FailureCode, RejectionCode, TablePage, TableQuery,
+    UpgradeCheck,
+};
+use serde::Serialize;
+use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::time::{Instant, timeout_at};
+
+use super::{Service, TIMEOUT_MAX, failure};
+
+impl Service {
+    /// The schema of a running plugin, as JSON.
+    pub(super) async fn schema_text(
+        &self,
+        plugin: &str,
+        consistency: Consistency,
+    ) -> Result<String, CallError> {
+        // An unknown plugin may be newer than this node's state.
+        let is_known = self.views.latest().schema_named(plugin).is_ok();
+        if consistency == Consistency::Linearizable || !is_known {
+            let deadline = Instant::now() + TIMEOUT_MAX / 6;
+            self.replica.read_barrier(deadline).await?;
+        }
+        json(self.views.latest().schema_named(plugin)?)
+    }
+
+    /// A page of a table's rows.
+    pub(super) async fn table_page(
+        &self,
+        caller: &Caller,
+        query: TableQuery,
+    ) -> Result<TablePage, CallError> {
+        use RejectionCode::{NotFound, PermissionDenied};
+        let deadline = Instant::now() + TIMEOUT_MAX / 6;
+        let query = Arc::new(query);
+        if query.consistency == Consistency::Stale {
+            match self.scan(caller, &query, deadline).await {
+                // The table, or the rule that allows reading it, may be newer than this node's state.
+                Err(CallError::Rejected(refused))
+                    if matches!(refused.code, NotFound | PermissionDenied) => {}
+                page => return page,
+            }
+        }
+        self.replica.read_barrier(deadline).await?;
+        self.scan(caller, &query, deadline).await
+    }
+
+    /// Reads a page as a long query, because even a page of one row can be megabytes from the disk.
+    async fn scan(
+        &self,
+        caller: &Caller,
+        query: &Arc<TableQuery>,
+        deadline: Instant,
+    ) -> Result<TablePage, CallError> {
+        if self.replica.quarantined() {
+            return Err(hostd_replica::quarantined().into());
+        }
+        let turn = timeout_at(deadline, self.long_queries.take(caller.network()));
+        let Ok(turn) = turn.await else {
+            return Err(failure(
+                FailureCode::Overloaded,
+                "too many long queries are waiting; try again in a moment",
+            ));
+        };
+        self.check_proof(caller)?;
+        let view = self.views.latest();
+        let (identity, query) = (Arc::clone(&caller.identity), Arc::clone(query));
+        let read = move || {
+            let _turn = turn;
+            Ok(view.table_page(&identity, &query).map_err(unreadable)??)
+        };
+        if Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
+            // A simulator has one thread and must not get others.
+            return read();
+        }
+        let read = tokio::task::spawn_blocking(read).await;
+        read.map_err(|_| failure(FailureCode::Fault, "the thread of the query has crashed"))?
+    }
+
+    /// Compares a version's schema with those of the running version and of the stored rows. While the version is
+    /// compiled, the error is [`STILL_COMPILING`](hostd_protocol::STILL_COMPILING).
+    pub(super) async fn check_upgrade(
+        &self,
+        principal: &str,
+        candidate: Candidate,
+        deadline: Instant,
+    ) -> Result<UpgradeCheck, CallError> {
+        let digest = match candidate {
+            Candidate::Stored(digest) => {
+                self.prepare(principal, digest, deadline).await?;
+                digest
+            }
+            Candidate::Component(component) => {
+                self.replica.compile(&component).await?;
+                *blake3::hash(&component).as_bytes()
+            }
+        };
+        let plugin = self.replica.compiled_plugin(digest).await?;
+        let view = self.views.latest();
+        let report = view.check_upgrade(&plugin).map_err(unreadable)?;
+        let next = plugin.schema();
+        let schemas = view
+            .catalogue()
+            .schema(&next.name)
+            .into_iter()
+            .chain([next]);
+        let tables = schemas.flat_map(|schema| &schema.tables);
+        let mut tables: Vec<String> = tables.map(|table| table.name.clone()).collect();
+        tables.sort();
+        tables.dedup();
+        Ok(UpgradeCheck {
+            plugin: next.name.clone(),
+            version: next.version.clone(),
+            tables,
+            report: json(&report)?,
+        })
+    }
+}
+
+fn json(document: &impl Serialize) -> Result<String, CallError> {
+    serde_json::to_string(document).map_err(|error| failure(FailureCode::Fault, &error.to_string()))
+}
+
+fn unreadable(fault: Fault) -> CallError {
+    tracing::error!(%fault, "the state cannot be read");
+    failure(
+        FailureCode::Fault,
+        "this node cannot read its data; ask another one",
+    )
+}

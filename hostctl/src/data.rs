@@ -1,0 +1,229 @@
+//! `hostctl data`: lists the tables of a plugin, and prints their rows.
+
+use std::io;
+
+use hostd_client::Client;
+use hostd_protocol::TableQuery;
+use hostd_protocol::text::one_line;
+use hostd_schema::{Index, Schema, Type};
+use serde_json::{Value, json};
+
+use crate::args::{Format, Global, Read};
+use crate::exit::Exit;
+use crate::output::{self, Page, Table};
+use crate::{connect, schemas};
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  hostctl data shop                            its tables and their indexes
+  hostctl data shop orders                     the first 100 rows
+  hostctl data shop orders --key 42            the row with this primary key
+  hostctl data shop orders --reverse --limit 5
+  hostctl data shop orders --index by_customer --key ada --from -1h
+
+Secret fields are never shown. A watchable table can be read by those who may watch the keys TABLE/. Other tables, and \
+indexes with a secret field, are for admins.
+
+The JSON is {\"rows\", \"next\"}; next is the cursor for --after, or null after the last row.")]
+pub(crate) struct Arguments {
+    /// Name of the plugin; PLUGIN@N for its database N
+    plugin: String,
+
+    /// The table whose rows to print [default: list the tables]
+    table: Option<String>,
+
+    /// Select and sort by this index instead of the primary key
+    #[arg(long, value_name = "NAME", requires = "table")]
+    index: Option<String>,
+
+    /// Only rows whose leading fields of the key or index have these values
+    #[arg(long = "key", value_name = "PART", num_args = 1.., allow_negative_numbers = true, requires = "table")]
+    parts: Vec<String>,
+
+    /// Only rows whose next field is at least this
+    #[arg(
+        long,
+        value_name = "VALUE",
+        allow_hyphen_values = true,
+        requires = "table"
+    )]
+    from: Option<String>,
+
+    /// Only rows whose next field is less than this
+    #[arg(
+        long,
+        value_name = "VALUE",
+        allow_hyphen_values = true,
+        requires = "table"
+    )]
+    to: Option<String>,
+
+    /// Begin with the last row
+    #[arg(long, requires = "table")]
+    reverse: bool,
+
+    /// The most rows to print
+    #[arg(long, value_name = "N", default_value_t = 100, requires = "table", value_parser = clap::value_parser!(u32).range(1..))]
+    limit: u32,
+
+    /// Continue where the same command has ended before
+    #[arg(long, value_name = "CURSOR", requires = "table")]
+    after: Option<String>,
+
+    /// How fresh the rows must be
+    #[arg(long, value_enum, value_name = "HOW", default_value = "linearizable")]
+    read: Read,
+}
+
+pub(crate) async fn run(global: &Global, arguments: Arguments) -> Result<(), Exit> {
+    let client = connect::one_shot(global).await?;
+    let done = show(&client, global.output, arguments).await;
+    client.close().await;
+    done
+}
+
+async fn show(client: &Client, format: Format, arguments: Arguments) -> Result<(), Exit> {
+    let consistency = arguments.read.into();
+    let schema = schemas::fetch(client, &arguments.plugin, consistency).await?;
+    let Some(table) = arguments.table else {
+        return Ok(print_tables(&schema, format)?);
+    };
+    let columns = columns(&schema, &table);
+    let query = TableQuery {
+        plugin: arguments.plugin,
+        table,
+        index: arguments.index,
+        key: arguments.parts,
+        from: arguments.from,
+        to: arguments.to,
+        reverse: arguments.reverse,
+        limit: arguments.limit,
+        after: arguments.after,
+        consistency,
+    };
+    let (rows, next) = read(client, query).await?;
+    match format {
+        Format::Json => output::json(&json!({ "rows": rows, "next": next }))?,
+        Format::Text if rows.is_empty() => output::note("no rows"),
+        Format::Text => rows_page(columns, &rows).print()?,
+    }
+    if let Some(next) = next {
+        output::note(&format!(
+            "there are more rows: repeat the command with --after {next}"
+        ));
+    }
+    Ok(())
+}
+
+/// Reads pages until there are as many rows as the query's limit. Returns them, and the cursor after them.
+async fn read(
+    client: &Client,
+    mut query: TableQuery,
+) -> Result<(Vec<Value>, Option<String>), Exit> {
+    let mut rows = Vec::new();
+    loop {
+        let page = client.rows(query.clone()).await?;
+        for row in &page.rows {
+            rows.push(serde_json::from_str(row).map_err(io::Error::from)?);
+            query.limit = query.limit.saturating_sub(1);
+        }
+        if page.next.is_none() || query.limit == 0 {
+            return Ok((rows, page.next));
+        }
+        query.after = page.next;
+    }
+}
+
+fn print_tables(schema: &Schema, format: Format) -> io::Result<()> {
+    if format == Format::Json {
+        let tables = schema.tables.iter().map(|table| {
+            json!({ "name": table.name, "key": table.key, "indexes": table.indexes, "watchable": table.watchable })
+        });
+        return output::json(&tables.collect::<Vec<_>>());
+    }
+    if schema.tables.is_empty() {
+        output::note(&format!(
+            "{} declares no tables; its commands read its data: `hostctl commands` lists them",
+            schema.name
+        ));
+        return Ok(());
+    }
+    let rows = schema.tables.iter().map(|table| {
+        let indexes: Vec<String> = table.indexes.iter().map(index_words).collect();
+        vec![
+            table.name.clone(),
+            table.key.join(", "),
+            if table.watchable { "yes" } else { "no" }.to_owned(),
+            if indexes.is_empty() {
+                "-".to_owned()
+            } else {
+                indexes.join(", ")
+            },
+        ]
+    });
+    output::table(&["TABLE", "KEY", "WATCHABLE", "INDEXES"], rows.collect())
+}
+
+fn index_words(index: &Index) -> String {
+    let unique = if index.unique { "unique " } else { "" };
+    format!("{unique}{}({})", index.name, index.fields.join(", "))
+}
+
+/// The fields of a table that are not secret, in their declared order.
+fn columns(schema: &Schema, table: &str) -> Vec<String> {
+    let row = schema.table(table).map(|table| schema.resolve(&table.row));
+    let Some(Type::Record(fields)) = row else {
+        return Vec::new();
+    };
+    let shown = fields.iter().filter(|field| !field.secret);
+    shown.map(|field| field.name.clone()).collect()
+}
+
+fn rows_page(mut columns: Vec<String>, rows: &[Value]) -> Page {
+    // The plugin may have been upgraded since its schema was read.
+    for name in rows
+        .iter()
+        .filter_map(Value::as_object)
+        .flat_map(|row| row.keys())
+    {
+        if !columns.contains(name) {
+            columns.push(name.clone());
+        }
+    }
+    // A table's header is static, and this is the last thing that the process does.
+    let header = |name: &String| &*String::leak(one_line(name).to_uppercase());
+    let header: Vec<&'static str> = columns.iter().map(header).collect();
+    let cells = |row: &Value| columns.iter().map(|name| cell(&row[name])).collect();
+    let mut page = Page::default();
+    page.whole_table(&Table::new(&header, rows.iter().map(cells).collect()));
+    page
+}
+
+fn cell(value: &Value) -> String {
+    match value {
+        Value::Null => "-".to_owned(),
+        Value::String(text) => text.clone(),
+        value => value.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_row_is_one_line_in_the_order_of_the_fields() {
+        let rows = [
+            json!({"id": "1", "customer": "a\nb\u{1b}[31m", "email": null, "seats": [7]}),
+            json!({"id": "2", "customer": "bob", "email": "b@c", "seats": []}),
+        ];
+        let columns = ["id", "customer", "email"].map(String::from).to_vec();
+        assert_eq!(
+            rows_page(columns, &rows).text(),
+            "ID  CUSTOMER        EMAIL  SEATS\n\
+             1   a\\nb\\u{1b}[31m  -      [7]\n\
+             2   bob             b@c    []\n"
+        );
+    }
+}

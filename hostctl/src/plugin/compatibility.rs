@@ -1,0 +1,200 @@
+//! Asks the cluster what a version of a plugin changes for callers and for stored data, and decides whether it may run.
+
+use hostd_client::Client;
+use hostd_protocol::{Candidate, RejectionCode, UpgradeCheck};
+use hostd_schema::{Finding, Report, Severity};
+use serde_json::{Value, json};
+
+use super::progress::Progress;
+use super::refusal;
+use crate::exit::Exit;
+use crate::output::{self, Page};
+use crate::schemas;
+
+/// The groups of findings with their headings, worst first.
+const GROUPS: [(Severity, &str); 4] = [
+    (
+        Severity::Misreads,
+        "changes that would misread stored data:",
+    ),
+    (Severity::Breaks, "changes that break callers:"),
+    (Severity::Safe, "compatible changes:"),
+    (Severity::Unchecked, "not checked:"),
+];
+
+/// The option of all commands that activate a version.
+#[derive(Clone, Copy, Debug, clap::Args)]
+pub(crate) struct Consent {
+    /// Go on although the version has changes that break callers
+    #[arg(long)]
+    allow_breaking: bool,
+}
+
+/// The result of a check.
+pub(super) struct Compatibility(pub(super) UpgradeCheck<Report>);
+
+impl Compatibility {
+    /// Checks a version. Returns `None` if the nodes are too old for that.
+    pub(super) async fn of(client: &Client, candidate: Candidate) -> Result<Option<Self>, Exit> {
+        if schemas::are_supported(client).await? == Some(false) {
+            return Ok(None);
+        }
+        let progress = Progress::start("the nodes compile the plugin");
+        let check = client.check_upgrade(candidate, |report| progress.set(report));
+        Ok(Some(Self(check.await?)))
+    }
+
+    /// Whether the cluster itself refuses the version.
+    pub(super) fn misreads(&self) -> bool {
+        self.0.report.has(Severity::Misreads)
+    }
+
+    /// An error if the version must not run.
+    pub(super) fn verdict(&self, consent: Consent) -> Result<(), Exit> {
+        let UpgradeCheck {
+            plugin,
+            version,
+            report,
+            ..
+        } = &self.0;
+        let (code, message) = if self.misreads() {
+            let message = format!(
+                "{plugin} {version} would misread stored data, so nothing was changed; follow the advice, and try the new \
+                 build with `hostctl plugin upgrade FILE --dry-run`"
+            );
+            ("incompatible_schema", message)
+        } else if report.has(Severity::Breaks) && !consent.allow_breaking {
+            let message = format!(
+                "{plugin} {version} would break callers, so nothing was changed; once they are ready for it, repeat the \
+                 command with --allow-breaking"
+            );
+            ("breaking_changes", message)
+        } else {
+            return Ok(());
+        };
+        Err(refusal(RejectionCode::Rejected(code.into()), message))
+    }
+
+    /// The findings in groups, each followed by an empty line.
+    pub(super) fn page(&self, with_unchecked: bool) -> Page {
+        let mut page = Page::default();
+        for (severity, heading) in GROUPS {
+            if !self.0.report.has(severity) || (severity == Severity::Unchecked && !with_unchecked)
+            {
+                continue;
+            }
+            page.line(heading);
+            for finding in self.findings(severity) {
+                page.line(&format!("  {}: {}", finding.place, finding.change));
+                if !finding.advice.is_empty() {
+                    page.wrapped("    to do: ", &finding.advice);
+                }
+            }
+            page.line("");
+        }
+        page
+    }
+
+    /// All findings, worst first.
+    pub(super) fn to_json(&self) -> Value {
+        let findings = GROUPS
+            .iter()
+            .flat_map(|(severity, _)| self.findings(*severity));
+        json!(findings.collect::<Vec<_>>())
+    }
+
+    /// The JSON of a command that ends with the refusal.
+    pub(super) fn refused_json(&self) -> Value {
+        json!({ "result": "refused", "plugin": self.0.plugin, "version": self.0.version, "findings": self.to_json() })
+    }
+
+    /// Whether the check has found changes, and not only things that it cannot check.
+    pub(super) fn has_changes(&self) -> bool {
+        let mut findings = self.0.report.findings.iter();
+        findings.any(|finding| finding.severity != Severity::Unchecked)
+    }
+
+    /// Says in one line what could not be checked.
+    pub(super) fn note_unchecked(&self) {
+        let mut unchecked = self.findings(Severity::Unchecked);
+        let Some(first) = unchecked.next() else {
+            return;
+        };
+        let more = match unchecked.count() {
+            0 => String::new(),
+            count => format!(", and {count} more"),
+        };
+        output::note(&format!(
+            "note: not checked for compatibility: {}{more}",
+            first.place
+        ));
+    }
+
+    fn findings(&self, severity: Severity) -> impl Iterator<Item = &Finding> {
+        let findings = self.0.report.findings.iter();
+        findings.filter(move |finding| finding.severity == severity)
+    }
+}
+
+/// Says that there was no check.
+pub(super) fn note_unsupported() {
+    output::note("note: not checked for compatibility, because a node runs an older hostd");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn found(severities: &[Severity]) -> Compatibility {
+        let findings = severities
+            .iter()
+            .enumerate()
+            .map(|(number, severity)| Finding {
+                severity: *severity,
+                place: format!("place {number}"),
+                change: "changed".into(),
+                advice: if *severity == Severity::Safe {
+                    ""
+                } else {
+                    "undo it"
+                }
+                .into(),
+            });
+        Compatibility(UpgradeCheck {
+            plugin: "orders".into(),
+            version: "2.0.0".into(),
+            tables: Vec::new(),
+            report: Report {
+                findings: findings.collect(),
+            },
+        })
+    }
+
+    #[test]
+    fn only_breaking_changes_can_be_allowed() {
+        let passes = |severity, allow_breaking| {
+            found(&[severity])
+                .verdict(Consent { allow_breaking })
+                .is_ok()
+        };
+        assert!(passes(Severity::Safe, false) && passes(Severity::Unchecked, false));
+        assert!(passes(Severity::Breaks, true) && !passes(Severity::Breaks, false));
+        assert!(!passes(Severity::Misreads, true));
+    }
+
+    #[test]
+    fn findings_are_grouped_with_the_worst_first() {
+        let found = found(&[Severity::Unchecked, Severity::Safe, Severity::Misreads]);
+        let expected = "\
+changes that would misread stored data:
+  place 2: changed
+    to do: undo it
+
+compatible changes:
+  place 1: changed
+
+";
+        assert_eq!(found.page(false).text(), expected);
+        assert!(found.page(true).text().contains("not checked:\n  place 0"));
+    }
+}

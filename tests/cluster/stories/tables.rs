@@ -1,0 +1,223 @@
+//! `hostctl data`, `hostctl plugin schema`, and watches of tables.
+
+use std::io::{BufRead as _, BufReader};
+use std::sync::mpsc::channel;
+
+use anyhow::{Context as _, Result, ensure};
+use cluster_tests::{Artifacts, Hostctl, PATIENCE};
+use serde_json::{Value, json};
+
+use crate::support::story_with;
+
+/// Places five orders with the totals 10 to 50, for ada and bob in turn. Returns their ids.
+fn place_orders(hostctl: &Hostctl) -> Result<Vec<String>> {
+    let orders = ["ada", "bob"]
+        .into_iter()
+        .cycle()
+        .zip(["10", "20", "30", "40", "50"]);
+    let place = |(customer, total)| hostctl.call(&["place", customer, total]);
+    orders.map(place).collect()
+}
+
+/// The totals of the orders that these options select, and the cursor after them.
+fn totals(hostctl: &Hostctl, options: &[&str]) -> Result<(Vec<u64>, Option<String>)> {
+    let page = hostctl.json(&[&["data", "orders", "orders"], options].concat())?;
+    let rows = page["rows"].as_array().context("no rows")?;
+    let totals = rows.iter().filter_map(|row| row["total"].as_u64());
+    Ok((totals.collect(), page["next"].as_str().map(str::to_owned)))
+}
+
+/// The first line of a watch that begins with the present rows.
+fn first_watched(hostctl: &Hostctl, format: &str) -> Result<String> {
+    let words = [
+        "-o",
+        format,
+        "watch",
+        "--plugin",
+        "orders",
+        "--present",
+        "orders/",
+    ];
+    let mut watch = hostctl.command(words).spawn()?;
+    let output = BufReader::new(watch.stdout.take().context("no output")?);
+    let (sender, first) = channel();
+    std::thread::spawn(move || sender.send(output.lines().next()));
+    let first = first.recv_timeout(PATIENCE);
+    watch.kill()?;
+    watch.wait()?;
+    Ok(first?.context("the watch ended")??)
+}
+
+#[test]
+fn rows_are_selected_by_key_index_and_cursor() {
+    story_with(&["orders"], 1, |cluster| {
+        let hostctl = cluster.hostctl();
+        let ids = place_orders(&hostctl)?;
+        let selects = |options: &[&str], expected: &[u64]| {
+            let found = totals(&hostctl, options)?;
+            ensure!(found == (expected.to_vec(), None), "{options:?}: {found:?}");
+            Ok(())
+        };
+        selects(&[], &[10, 20, 30, 40, 50])?;
+        selects(&["--read", "stale", "--limit", "5"], &[10, 20, 30, 40, 50])?;
+        selects(&["--key", &ids[1]], &[20])?;
+        selects(&["--from", &ids[1], "--to", &ids[3]], &[20, 30])?;
+        selects(&["--from", &ids[3], "--to", &ids[1]], &[])?;
+        selects(&["--from", &ids[3], "--reverse"], &[50, 40])?;
+        selects(&["--index", "by_customer"], &[10, 30, 50, 20, 40])?;
+        let of = |customer| ["--index", "by_customer", "--key", customer];
+        selects(&of("ad"), &[])?;
+        selects(&[&of("bob")[..], &["--from", "-1h"]].concat(), &[20, 40])?;
+        selects(&[&of("bob")[..], &["--to", "-1h"]].concat(), &[])?;
+
+        let (first, next) = totals(&hostctl, &["--limit", "2"])?;
+        let next = next.context("no cursor")?;
+        ensure!(first == [10, 20]);
+        selects(&["--after", &next], &[30, 40, 50])?;
+        let told = hostctl.run(["data", "orders", "orders", "--limit", "2"])?;
+        ensure!(
+            told.stderr.ends_with(&format!("--after {next}")),
+            "{told:?}"
+        );
+        let backwards = [&of("ada")[..], &["--reverse", "--limit", "2"]].concat();
+        let (first, last) = totals(&hostctl, &backwards)?;
+        ensure!(first == [50, 30]);
+        let last = last.context("no cursor")?;
+        selects(&[&backwards[..], &["--after", &last]].concat(), &[10])?;
+
+        for (words, exit, code) in [
+            (&["nothing"][..], 4, "not_found"),
+            (&["orders", "nothing"], 4, "not_found"),
+            (&["orders@1", "orders"], 4, "not_found"),
+            (&["orders", "orders", "--index", "nothing"], 4, "not_found"),
+            (&["orders", "orders", "--key", "one"], 3, "invalid_argument"),
+            (
+                &["orders", "orders", "--key", "1", "--from", "2"],
+                3,
+                "invalid_argument",
+            ),
+        ] {
+            let told = hostctl
+                .run([&["data"], words].concat())?
+                .refused(exit, code)?;
+            ensure!(told.contains("`hostctl "), "{told}");
+        }
+        let foreign = hostctl.run(["data", "orders", "orders", "--after", &last])?;
+        foreign.refused(3, "invalid_argument")?;
+        Ok(())
+    });
+}
+
+#[test]
+fn a_limit_beyond_one_page_is_read_in_several() {
+    story_with(&["orders"], 1, |cluster| {
+        let hostctl = cluster.hostctl();
+        // A page has 1 MiB.
+        let text = "x".repeat(100_000);
+        for _ in 0..13 {
+            hostctl.call(&["note", &text])?;
+        }
+        let page = hostctl.json(&["data", "orders", "notes", "--limit", "12"])?;
+        let rows = page["rows"].as_array().context("no rows")?;
+        ensure!(rows.len() == 12 && rows.windows(2).all(|pair| pair[0]["id"] != pair[1]["id"]));
+        let next = page["next"].as_str().context("no cursor")?;
+        let rest = hostctl.json(&["data", "orders", "notes", "--after", next])?;
+        ensure!(rest["rows"].as_array().map(Vec::len) == Some(1) && rest["next"].is_null());
+        Ok(())
+    });
+}
+
+#[test]
+fn rows_are_shown_without_secrets_and_control_characters() {
+    story_with(&["orders"], 1, |cluster| {
+        let hostctl = cluster.hostctl();
+        let id = hostctl.call(&["place", "eve\n\u{1b}[31m", "7"])?;
+        let text = hostctl.ok(["data", "orders", "orders"])?;
+        ensure!(
+            text.lines().count() == 2 && text.contains(r"eve\n\u{1b}[31m"),
+            "{text}"
+        );
+        ensure!(text.starts_with("ID") && !text.contains("CARD"), "{text}");
+        let page = hostctl.json(&["data", "orders", "orders"])?;
+        let row = &page["rows"][0];
+        ensure!(
+            row["id"] == id && row["status"] == "open" && row.get("card").is_none(),
+            "{row}"
+        );
+
+        let line: Value = serde_json::from_str(&first_watched(&hostctl, "json")?)?;
+        ensure!(
+            line["table"] == "orders" && line["row"]["total"] == 7,
+            "{line}"
+        );
+        ensure!(line["row"].get("card").is_none(), "{line}");
+        let line = first_watched(&hostctl, "text")?;
+        ensure!(
+            line.contains(&format!("present orders/{id} {{\"")),
+            "{line}"
+        );
+        Ok(())
+    });
+}
+
+#[test]
+fn only_watchable_tables_are_for_others_than_admins() {
+    story_with(&["orders"], 1, |cluster| {
+        let hostctl = cluster.hostctl();
+        place_orders(&hostctl)?;
+        for (name, path) in [("alice", "orders/"), ("alice", "notes/"), ("bob", "other/")] {
+            hostctl.ok(["policy", "allow", name, "read", path])?;
+        }
+        for name in ["alice", "bob"] {
+            hostctl.ok(["pki", "issue", name])?;
+        }
+        for how in ["linearizable", "stale"] {
+            let read = |who, table| {
+                hostctl.run(["--identity", who, "data", "orders", table, "--read", how])
+            };
+            ensure!(read("alice", "orders")?.ok()?.lines().count() == 6);
+            let told = read("alice", "notes")?.refused(5, "permission_denied")?;
+            ensure!(told.contains("not watchable"), "{told}");
+            read("bob", "orders")?.refused(5, "permission_denied")?;
+            read("admin", "notes")?.ok()?;
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_running_plugin_has_the_schema_of_its_file() {
+    story_with(&["orders"], 1, |cluster| {
+        let hostctl = cluster.hostctl();
+        let running = hostctl.ok(["plugin", "schema", "orders"])?;
+        let file = Artifacts::locate()?.plugin("orders")?;
+        ensure!(running == hostctl.ok(["plugin", "schema", &file.to_string_lossy()])?);
+        ensure!(running.lines().count() > 10, "{running}");
+        let schema: Value = serde_json::from_str(&running)?;
+        ensure!(
+            schema["name"] == "orders" && schema["declared"] == true,
+            "{schema}"
+        );
+        hostctl
+            .run(["plugin", "schema", "nothing"])?
+            .refused(4, "not_found")?;
+
+        let tables = hostctl.json(&["data", "orders"])?;
+        let index =
+            json!({"name": "by_customer", "fields": ["customer", "created"], "unique": false});
+        let orders =
+            json!({"name": "orders", "key": ["id"], "indexes": [index], "watchable": true});
+        ensure!(
+            tables
+                .as_array()
+                .is_some_and(|tables| tables.contains(&orders)),
+            "{tables}"
+        );
+        let text = hostctl.ok(["data", "orders"])?;
+        ensure!(
+            text.contains("by_customer(customer, created)") && text.contains("notes"),
+            "{text}"
+        );
+        Ok(())
+    });
+}
