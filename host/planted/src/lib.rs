@@ -63,6 +63,10 @@ pub enum Bug {
     ForgetOpen,
     /// Writes during a migration are missing in the new state.
     ForgetMirror,
+    /// A version that would misread stored rows is accepted.
+    AcceptMisread,
+    /// Writes while an index is filled get no entries in it.
+    ForgetEntries,
     /// A plugin's quota is not looked at.
     IgnoreQuota,
     /// After an activation, the instance of the old version continues to run.
@@ -157,7 +161,7 @@ pub enum Bug {
 
 impl Bug {
     /// Every bug with its name on the command line.
-    pub const ALL: [(Bug, &'static str); 71] = [
+    pub const ALL: [(Bug, &'static str); 73] = [
         (Bug::AckBeforeFsync, "ack-before-fsync"),
         (Bug::SkipSync, "skip-sync"),
         (Bug::ReuseJournal, "reuse-journal"),
@@ -184,6 +188,8 @@ impl Bug {
         (Bug::AckUnknown, "ack-unknown"),
         (Bug::ForgetOpen, "forget-open"),
         (Bug::ForgetMirror, "forget-mirror"),
+        (Bug::AcceptMisread, "accept-misread"),
+        (Bug::ForgetEntries, "forget-entries"),
         (Bug::IgnoreQuota, "ignore-quota"),
         (Bug::KeepInstance, "keep-instance"),
         (Bug::MigrateTwice, "migrate-twice"),
