@@ -23,6 +23,7 @@ mod table;
 mod time;
 mod validate;
 mod value;
+mod watch;
 
 pub use arguments::ABSENT;
 pub use compare::{Finding, Report, Severity, Upgrade};
