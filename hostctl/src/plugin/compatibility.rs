@@ -17,7 +17,7 @@ const GROUPS: [(Severity, &str); 4] = [
         Severity::Misreads,
         "changes that would misread stored data:",
     ),
-    (Severity::Breaks, "changes that break callers:"),
+    (Severity::Breaks, "breaking changes:"),
     (Severity::Safe, "compatible changes:"),
     (Severity::Unchecked, "not checked:"),
 ];
@@ -25,7 +25,7 @@ const GROUPS: [(Severity, &str); 4] = [
 /// The option of all commands that activate a version.
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub(crate) struct Consent {
-    /// Go on although the version has changes that break callers
+    /// Go on although the version has breaking changes
     #[arg(long)]
     allow_breaking: bool,
 }
@@ -65,7 +65,7 @@ impl Compatibility {
             ("incompatible_schema", message)
         } else if report.has(Severity::Breaks) && !consent.allow_breaking {
             let message = format!(
-                "{plugin} {version} would break callers, so nothing was changed; once they are ready for it, repeat the \
+                "{plugin} {version} has breaking changes, so nothing was changed; if you are ready for them, repeat the \
                  command with --allow-breaking"
             );
             ("breaking_changes", message)

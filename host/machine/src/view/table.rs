@@ -65,8 +65,7 @@ impl View {
     /// # Errors
     /// No such plugin runs.
     pub fn schema_named(&self, name: &str) -> Result<&Schema, Rejection> {
-        let plugin = database::split(name).0.to_ascii_lowercase();
-        let schema = self.catalogue.schema(&plugin).ok_or_else(|| {
+        let schema = self.catalogue.schema(name).ok_or_else(|| {
             let name = shortened(name, NAME_CHARS);
             not_found(format!(
                 "no plugin named '{name}' runs; `hostctl commands` lists those that do"
