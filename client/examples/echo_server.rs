@@ -64,6 +64,9 @@ impl Service for Echo {
             | Request::Schema { .. }
             | Request::Rows(_)
             | Request::CheckUpgrade { .. }
+            | Request::FailedTimerCounts
+            | Request::FailedTimers { .. }
+            | Request::ChangeTimers(_)
             | Request::Token(_)
             | Request::Watch(_) => {
                 Err(Failure::new(FailureCode::Unsupported, "this is no cluster").into())

@@ -53,6 +53,7 @@ mod request;
 mod schema;
 mod session;
 mod snapshots;
+mod timers;
 mod tree;
 mod watch;
 
@@ -69,6 +70,7 @@ pub use hostd_protocol::{Candidate, TablePage, TableQuery, UpgradeCheck};
 pub use hostd_protocol::{
     Change, ChangeEvent, Changed, PresentKey, Start, Subject, Watch, WatchItem,
 };
+pub use hostd_protocol::{FailedTimer, FailedTimerPage, TimerAction, TimerChange};
 pub use hostd_schema::{Finding, Report, Schema, Severity};
 pub use snapshots::Snapshots;
 pub use tree::{Object, ObjectChange, Tree, TreeItem};

@@ -133,6 +133,7 @@ fn action(request: &Request) -> Action<'static> {
         | Request::Metrics
         | Request::Raft
         | Request::Clocks
+        | Request::FailedTimerCounts
         | Request::Certificates { .. } => Action::Observe,
         Request::Member(_)
         | Request::Plugin { .. }
@@ -143,6 +144,8 @@ fn action(request: &Request) -> Action<'static> {
         | Request::Policy
         | Request::ChangePolicy { .. }
         | Request::Revoked
+        | Request::FailedTimers { .. }
+        | Request::ChangeTimers(_)
         | Request::Snapshot(_)
         | Request::Token(_) => Action::Administer,
     }

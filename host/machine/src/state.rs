@@ -10,6 +10,7 @@ use hostd_protocol::{Limits, Policy, TimeNs};
 
 use crate::catalogue::Catalogue;
 use crate::databases::Database;
+use crate::failed_timers::Groups;
 use crate::migrations::{self, Migrations, Phase};
 use crate::sandbox::Engine;
 use crate::sessions::Sessions;
@@ -40,6 +41,8 @@ pub(crate) struct State {
     /// Whether entries of dropped indexes are still to be deleted.
     pub(crate) has_sweeps: bool,
     pub(crate) timers: Front,
+    /// How many timers have failed.
+    pub(crate) failed: Groups,
     /// When the first timer is due.
     pub(crate) next_timer: Option<TimeNs>,
 }
@@ -104,6 +107,7 @@ impl State {
             limits: Arc::new(limits),
             has_sweeps: indexes::has_sweeps(&layers)?,
             timers: Front::default(),
+            failed: Groups::load(&layers)?,
             next_timer: None,
             layers: Lendable(Some(layers)),
             system,
@@ -180,7 +184,16 @@ impl State {
     ) -> Result<(), Fault> {
         self.system.running.usage.extend(counted.usage);
         self.timers.note(&writes);
+        if self.failed.note(&writes, &counted.old) {
+            self.failed.save(&mut self.layers, revision);
+        }
         self.layers.merge_over(&counted.old, writes, revision)
+    }
+
+    /// Makes writes of the machine itself part of the state. No quota applies to them.
+    pub(crate) fn write(&mut self, writes: Writes, revision: Revision) -> Result<(), Fault> {
+        let counted = self.count(&writes)?;
+        self.merge(writes, counted, revision)
     }
 
     /// Finds the first timer again, if an entry has changed it.

@@ -12,6 +12,7 @@ use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_bytes::ByteBuf;
 
+use crate::timers::{FailedTimerPage, TimerChange};
 use crate::{
     Candidate, CertificateWarning, ClockComparison, ClockInfo, DryRun, Limits, LogPage, Member,
     NodeId, NodeStatus, Once, PluginChange, PluginDescription, PluginInfo, Policy, PolicyChange,
@@ -125,6 +126,20 @@ pub enum Request {
         /// The members to ask. One that does not answer delays the others by a second.
         nodes: Vec<NodeId>,
     },
+    /// How many failed timers each plugin has on the answering node. Answered by [`Response::FailedTimerCounts`]. Nodes
+    /// that follow rules 12 or later know it, and the next two.
+    FailedTimerCounts,
+    /// Lists failed timers. Answered by [`Response::FailedTimers`].
+    FailedTimers {
+        /// Only those of this plugin, or of one [database](crate::database).
+        plugin: Option<String>,
+        /// Empty, or [`FailedTimerPage::next`] of the page before.
+        from: ByteBuf,
+        /// How many at most.
+        count: u32,
+    },
+    /// Retries or drops failed timers. Answered by [`Response::Reply`]: their number.
+    ChangeTimers(TimerChange),
     /// The schema of a running plugin. Answered by [`Response::Schema`]. Nodes that follow rules 12 or later know it.
     Schema {
         /// The plugin's name.
@@ -248,6 +263,10 @@ pub enum Response {
     Revoked(BTreeMap<String, u64>),
     /// What is wrong with certificates, by member. Those without such certificates are missing.
     Certificates(BTreeMap<NodeId, Vec<CertificateWarning>>),
+    /// The number of failed timers, by plugin.
+    FailedTimerCounts(BTreeMap<String, u64>),
+    /// Some failed timers.
+    FailedTimers(FailedTimerPage),
     /// A plugin's schema, as JSON.
     Schema(String),
     /// Rows of a table.

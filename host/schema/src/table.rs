@@ -9,6 +9,8 @@ use crate::{Dates, Field, Index, Invalid, Job, Schema, Table, Type, key, scalar,
 
 /// The first byte of the state key of a job.
 pub const JOB_TAG: u8 = 5;
+/// The first byte of the key of a table's last id.
+pub const SEQUENCE_TAG: u8 = 8;
 /// The first byte of the state key of a row.
 pub const ROW_TAG: u8 = 6;
 /// The first byte of the state key of an index entry.
@@ -138,7 +140,7 @@ impl Schema {
             let (ty, is_optional) = self.field_type(table, name)?;
             match value::field(row, name)? {
                 Some(value) => {
-                    key::push(ty, value, &mut key).map_err(|error| error.within(name))?
+                    key::push(ty, value, &mut key).map_err(|error| error.within(name))?;
                 }
                 None if is_optional => {
                     key.push(key::NONE);

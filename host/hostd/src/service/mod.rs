@@ -12,6 +12,7 @@ mod order;
 mod sessions;
 mod steps;
 mod tables;
+mod timers;
 mod transaction;
 
 use std::sync::Arc;
@@ -223,6 +224,7 @@ fn is_about_this_node(request: &Request) -> bool {
             | Request::Clocks
             | Request::Cluster
             | Request::Certificates { .. }
+            | Request::FailedTimerCounts
     )
 }
 

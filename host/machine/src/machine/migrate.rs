@@ -128,9 +128,10 @@ impl Machine {
             }
         }
         if self.state.layers.overlay_bytes() <= self.state.limits.overlay_bytes_max / 2 {
-            self.sweep_some(moment)?;
+            self.sweep_indexes(moment)?;
             self.drop_some(moment)?;
         }
+        self.sweep_timers(moment)?;
         Ok(Ok(Reply::Ok))
     }
 

@@ -11,9 +11,9 @@
 //! | `run` | the plugin's code runs |
 //! | `commit` | what the code wrote is checked against limits and becomes part of the state |
 //!
-//! `wake` runs the handlers of due timers through the last two, `transaction` decides whether a group of calls runs,
-//! `plugins`, `schemas` and `migrate` change plugins and their states, and `checkpoint` hands the state to the disk and takes it
-//! from there.
+//! `wake` runs the handlers of due timers through the last two, and `retry` lets failed ones run again. `transaction`
+//! decides whether a group of calls runs. `plugins`, `schemas` and `migrate` change plugins and their states, and
+//! `checkpoint` hands the state to the disk and takes it from there.
 //!
 //! It must not know: consensus, clients, what reads the state.
 
@@ -26,6 +26,7 @@ mod commit;
 mod migrate;
 mod plugins;
 mod record;
+mod retry;
 mod run;
 mod schemas;
 mod transaction;

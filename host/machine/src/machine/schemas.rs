@@ -226,7 +226,7 @@ impl Machine {
     }
 
     /// Deletes some entries of indexes that no version maintains.
-    pub(super) fn sweep_some(&mut self, moment: &Moment<'_>) -> Result<(), Fault> {
+    pub(super) fn sweep_indexes(&mut self, moment: &Moment<'_>) -> Result<(), Fault> {
         if !self.state.has_sweeps {
             return Ok(());
         }
@@ -236,8 +236,7 @@ impl Machine {
 
     fn put_schema_rows(&mut self, moment: &Moment<'_>, writes: Writes) -> Result<(), Fault> {
         if !writes.is_empty() {
-            let counted = self.state.count(&writes)?;
-            self.state.merge(writes, counted, moment.revision)?;
+            self.state.write(writes, moment.revision)?;
             self.state.has_sweeps = indexes::has_sweeps(&self.state.layers)?;
         }
         Ok(())

@@ -8,6 +8,7 @@
 //! | `present` | the keys that watchers begin with |
 //! | `rows` | join tokens, uploads, versions of keys |
 //! | `table` | `hostctl data`: the rows of a declared table |
+//! | `timers` | failed timers |
 //!
 //! It must not know: the machine, and where entries come from.
 
@@ -16,6 +17,7 @@ mod present;
 mod query;
 mod rows;
 mod table;
+mod timers;
 
 use std::fmt;
 use std::sync::Arc;
@@ -35,6 +37,7 @@ pub use query::{Budget, Query, QueryTime};
 
 use crate::catalogue::Catalogue;
 use crate::dates::Dates;
+use crate::failed_timers::Groups;
 use crate::indexes::Indexes;
 use crate::migrations::Migrations;
 use crate::policy::{self, Action};
@@ -54,6 +57,7 @@ pub struct View {
     time: TimeNs,
     dates: Dates,
     next_timer: Option<TimeNs>,
+    failed: Groups,
     layers: Layers,
     catalogue: Arc<Catalogue>,
     limits: Arc<Limits>,
@@ -121,6 +125,7 @@ impl View {
             time: running.time + ahead,
             dates: *dates,
             next_timer: state.next_timer,
+            failed: state.failed.clone(),
             layers: state.layers.snapshot(),
             catalogue: Arc::clone(&state.catalogue),
             limits: Arc::clone(&state.limits),
@@ -264,7 +269,7 @@ impl View {
 
     /// Whether there is work for [`hostd_protocol::Command::Work`].
     pub fn has_work(&self) -> bool {
-        self.dropping || !self.migrations.is_empty()
+        self.dropping || !self.migrations.is_empty() || self.sweeps_timers()
     }
 
     /// Every plugin with its versions, sorted by name.

@@ -3,8 +3,10 @@
 mod cluster;
 
 mod databases;
+mod failed_timers;
 mod migrations;
 mod quotas;
+mod schemas;
 mod time;
 mod uploads;
 mod versions;
