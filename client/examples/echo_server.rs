@@ -61,6 +61,9 @@ impl Service for Echo {
             | Request::Clocks
             | Request::Revoked
             | Request::Certificates { .. }
+            | Request::Schema { .. }
+            | Request::Rows(_)
+            | Request::CheckUpgrade { .. }
             | Request::FailedTimerCounts
             | Request::FailedTimers { .. }
             | Request::ChangeTimers(_)

@@ -7,6 +7,7 @@
 //! | `plugins` | `hostctl plugin list` |
 //! | `present` | the keys that watchers begin with |
 //! | `rows` | join tokens, uploads, versions of keys |
+//! | `table` | `hostctl data`: the rows of a declared table |
 //! | `timers` | failed timers |
 //!
 //! It must not know: the machine, and where entries come from.
@@ -15,6 +16,7 @@ mod plugins;
 mod present;
 mod query;
 mod rows;
+mod table;
 mod timers;
 
 use std::fmt;
