@@ -3,8 +3,7 @@
 //! Rust compiles calls of `std::time` and the like for plugins, too. They panic when they run, and the text of the panic
 //! names neither hostd nor a way out.
 
-const CLOCK: &str =
-    "std::time has no clock in a plugin; use ctx.now(), and ctx.date(ctx.now()) for the date";
+const CLOCK: &str = "std::time has no clock in a plugin; use ctx.now(), or ctx.system_time(ctx.now()) for chrono, time and uuid";
 const SYSTEM: &str = "std has no files, threads, processes or environment variables in a plugin; pass what it needs as \
                       arguments, or keep it in the state";
 
