@@ -118,7 +118,7 @@ fn seeds() -> Vec<Vec<u8>> {
     };
     let mut seeds = Vec::new();
     let mut add = |document: &Value, data: &[u8]| {
-        seeds.push([document.to_string().as_bytes(), b"\n", data].concat())
+        seeds.push([document.to_string().as_bytes(), b"\n", data].concat());
     };
     for vector in list("values") {
         let commands = json!([{"name": "run", "arguments": [{"type": vector["type"]}]}]);
