@@ -85,7 +85,7 @@ pub(super) fn revealing(schema: &Schema) -> Schema {
                 }
             }
             Type::Enum(variants) => {
-                pending.extend(variants.iter_mut().flat_map(|variant| &mut variant.ty))
+                pending.extend(variants.iter_mut().flat_map(|variant| &mut variant.ty));
             }
             _ => {}
         }
