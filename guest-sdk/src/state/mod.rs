@@ -6,6 +6,7 @@
 //! share keys. Tags are below [`PLAIN_KEYS_FROM`]. If a plugin also uses plain keys, they should
 //! begin with that byte or a higher one. Then they never collide with collections.
 
+mod borrowed;
 mod cell;
 mod convert;
 mod counter;
@@ -15,12 +16,14 @@ mod list;
 mod map;
 mod plain;
 mod scan;
+#[cfg(any(feature = "serde", test))]
+mod serde;
 mod value;
 
 pub use cell::Cell;
-#[doc(hidden)]
-pub use convert::Collection;
 pub use convert::{Change, SameKey};
+#[doc(hidden)]
+pub use convert::{Collection, ConversionInfo, ConversionName};
 pub use counter::Counter;
 #[doc(hidden)]
 pub use job::DueJob;
@@ -30,8 +33,8 @@ pub use list::{List, ListIter};
 pub use map::{Map, MapIter};
 pub use plain::State;
 pub use scan::{KeyRange, Scan};
-#[cfg(feature = "serde")]
-pub use value::Serde;
+#[cfg(any(feature = "serde", test))]
+pub use serde::{Json, Serde};
 pub use value::{EncodeValue, StateValue};
 
 /// The first byte that no collection's key starts with. Printable text is well above it.
@@ -47,6 +50,9 @@ enum Tag {
     Map = 3,
     List = 4,
     Job = 5,
+    Row = 6,
+    // 7 is for the entries of indexes, whose prefixes `#[derive(Record)]` computes.
+    Sequence = 8,
 }
 
 /// The key under which a collection of this name begins.

@@ -3,6 +3,7 @@
 use core::time::Duration;
 use std::borrow::Cow;
 
+use crate::schema::{Type, Types};
 use crate::{Key, Time};
 
 /// What can be stored: a [`StateValue`], or a borrowed form of one (`str` for `String`, `[u8]`
@@ -29,6 +30,12 @@ pub trait EncodeValue {
 pub trait StateValue: EncodeValue + Sized {
     /// Takes a value off the front of `input`; `None` when there is none.
     fn decode_value(input: &mut &[u8]) -> Option<Self>;
+
+    /// The value's type, for the schema.
+    fn stored_type(types: &mut Types) -> Type {
+        let _ = types;
+        Type::Any
+    }
 
     /// Reads a value that is not part of another one; `None` if the bytes are invalid.
     fn from_stored(bytes: Vec<u8>) -> Option<Self> {
@@ -67,6 +74,10 @@ impl StateValue for Vec<u8> {
     fn from_stored(bytes: Vec<u8>) -> Option<Self> {
         Some(bytes)
     }
+
+    fn stored_type(_: &mut Types) -> Type {
+        Type::Bytes
+    }
 }
 
 impl EncodeValue for str {
@@ -97,6 +108,10 @@ impl StateValue for String {
     fn from_stored(bytes: Vec<u8>) -> Option<Self> {
         String::from_utf8(bytes).ok()
     }
+
+    fn stored_type(_: &mut Types) -> Type {
+        Type::Text
+    }
 }
 
 impl EncodeValue for Key {
@@ -117,6 +132,10 @@ impl StateValue for Key {
     fn from_stored(bytes: Vec<u8>) -> Option<Self> {
         Some(Key(bytes))
     }
+
+    fn stored_type(_: &mut Types) -> Type {
+        Type::Bytes
+    }
 }
 
 impl EncodeValue for () {
@@ -126,6 +145,10 @@ impl EncodeValue for () {
 impl StateValue for () {
     fn decode_value(_: &mut &[u8]) -> Option<Self> {
         Some(())
+    }
+
+    fn stored_type(_: &mut Types) -> Type {
+        Type::Unit
     }
 }
 
@@ -143,6 +166,10 @@ impl StateValue for bool {
             _ => None,
         }
     }
+
+    fn stored_type(_: &mut Types) -> Type {
+        Type::Bool
+    }
 }
 
 impl<const N: usize> EncodeValue for [u8; N] {
@@ -155,6 +182,10 @@ impl<const N: usize> StateValue for [u8; N] {
     fn decode_value(input: &mut &[u8]) -> Option<Self> {
         take(input)
     }
+
+    fn stored_type(_: &mut Types) -> Type {
+        Type::FixedBytes(N as u32)
+    }
 }
 
 impl EncodeValue for Time {
@@ -166,6 +197,10 @@ impl EncodeValue for Time {
 impl StateValue for Time {
     fn decode_value(input: &mut &[u8]) -> Option<Self> {
         u64::decode_value(input).map(Time::from_nanos)
+    }
+
+    fn stored_type(_: &mut Types) -> Type {
+        Type::Time
     }
 }
 
@@ -181,10 +216,14 @@ impl StateValue for Duration {
     fn decode_value(input: &mut &[u8]) -> Option<Self> {
         u64::decode_value(input).map(Duration::from_nanos)
     }
+
+    fn stored_type(_: &mut Types) -> Type {
+        Type::Duration
+    }
 }
 
 macro_rules! number_values {
-    ($($type:ty)*) => {$(
+    ($($type:ty: $described:ident),*) => {$(
         impl EncodeValue for $type {
             fn encode_value(&self, out: &mut Vec<u8>) {
                 out.extend_from_slice(&self.to_le_bytes());
@@ -195,12 +234,17 @@ macro_rules! number_values {
             fn decode_value(input: &mut &[u8]) -> Option<Self> {
                 take(input).map(<$type>::from_le_bytes)
             }
+
+            fn stored_type(_: &mut Types) -> Type {
+                Type::$described
+            }
         }
     )*};
 }
 
 // Not `u8`: a `Vec` of it is bytes.
-number_values!(u16 u32 u64 u128 i8 i16 i32 i64 i128 f32 f64);
+number_values!(u16: U16, u32: U32, u64: U64, u128: U128, f32: F32, f64: F64);
+number_values!(i8: I8, i16: I16, i32: I32, i64: I64, i128: I128);
 
 impl<T: EncodeValue> EncodeValue for Option<T> {
     fn encode_value(&self, out: &mut Vec<u8>) {
@@ -221,6 +265,10 @@ impl<T: StateValue> StateValue for Option<T> {
             [1] => T::decode_value(input).map(Some),
             _ => None,
         }
+    }
+
+    fn stored_type(types: &mut Types) -> Type {
+        Type::Option(Box::new(T::stored_type(types)))
     }
 }
 
@@ -243,6 +291,10 @@ impl<T: StateValue> StateValue for Vec<T> {
         }
         Some(items)
     }
+
+    fn stored_type(types: &mut Types) -> Type {
+        Type::List(Box::new(T::stored_type(types)))
+    }
 }
 
 macro_rules! tuple_values {
@@ -259,6 +311,10 @@ macro_rules! tuple_values {
             fn decode_value(input: &mut &[u8]) -> Option<Self> {
                 Some(($($name::decode_value(input)?,)*))
             }
+
+            fn stored_type(types: &mut Types) -> Type {
+                Type::Tuple(vec![$($name::stored_type(types)),*])
+            }
         }
     };
 }
@@ -274,31 +330,6 @@ impl<T: EncodeValue + ?Sized> EncodeValue for &T {
 
     fn to_stored(&self) -> Cow<'_, [u8]> {
         (**self).to_stored()
-    }
-}
-
-/// Stores any type that serde knows, in postcard's encoding.
-///
-/// # Panics
-/// Storing panics when serde cannot serialize the value.
-#[cfg(feature = "serde")]
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Serde<T>(pub T);
-
-#[cfg(feature = "serde")]
-impl<T: serde::Serialize> EncodeValue for Serde<T> {
-    fn encode_value(&self, out: &mut Vec<u8>) {
-        let taken = core::mem::take(out);
-        *out = postcard::to_extend(&self.0, taken).expect("the value can be serialized");
-    }
-}
-
-#[cfg(feature = "serde")]
-impl<T: serde::Serialize + serde::de::DeserializeOwned> StateValue for Serde<T> {
-    fn decode_value(input: &mut &[u8]) -> Option<Self> {
-        let (value, rest) = postcard::take_from_bytes(input).ok()?;
-        *input = rest;
-        Some(Self(value))
     }
 }
 
@@ -387,12 +418,5 @@ mod tests {
         assert_eq!(<(u32, Vec<u8>)>::from_stored(vec![0, 0, 0, 0, 9]), None);
         assert_eq!(Vec::<u32>::from_stored(vec![0xff; 5]), None);
         assert_eq!(Vec::<()>::from_stored(vec![0xff; 6]), None);
-    }
-
-    #[cfg(feature = "serde")]
-    #[test]
-    fn serde_types_come_back() {
-        check(Serde(("text".to_string(), vec![1u16, 2])));
-        assert_eq!(Serde::<String>::from_stored(vec![9]), None);
     }
 }
