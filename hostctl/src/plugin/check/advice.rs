@@ -56,6 +56,10 @@ impl From<PluginError> for Problem {
             ),
             PluginError::WrongTypes(_) => return Self::wrong_type(message),
             PluginError::Description(what) => ("description", describe_better(what)),
+            PluginError::Schema(_) => (
+                "schema",
+                "change the declaration that the message names; docs/schema.md says what a schema may contain",
+            ),
             PluginError::Resources(what) if what.starts_with("compiling") => (
                 "compile_cost",
                 "build it optimised (`hostctl plugin build` without --debug); split a generated function \

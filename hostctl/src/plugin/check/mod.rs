@@ -26,7 +26,7 @@ Exit codes: 0 the file is a plugin; 2 it cannot be read; 3 it is not a plugin.
 
 The JSON is {\"ok\", \"file\", \"problems\": [{\"code\", \"message\", \"advice\"}], \"warnings\", \"plugin\"}; plugin \
 is null where the file has no usable description. Codes: empty, not_webassembly, invalid, core_module, \
-too_large, unknown_import, missing_export, wrong_type, description, resources.")]
+too_large, unknown_import, missing_export, wrong_type, description, schema, resources.")]
 pub(crate) struct Check {
     /// A component, or a core module that was built with hostd-sdk
     file: PathBuf,
