@@ -178,10 +178,10 @@ pub(crate) fn scalar_of<'j>(
             "-Infinity" => Some(Scalar::Float(f64::NEG_INFINITY)),
             _ => None,
         },
-        (Type::F32 | Type::F64, _) => json
-            .as_f64()
-            .and_then(|number| scalar::fit_float(ty, number))
-            .map(Scalar::Float),
+        (Type::F32 | Type::F64, _) => {
+            let number = json.as_f64().ok_or_else(|| mismatch(ty))?;
+            Some(Scalar::Float(scalar::fit_float(ty, number)?))
+        }
         (Type::Time, _) => {
             let date = json.as_str().and_then(time::parse_date);
             date.map(|date| Scalar::Integer(dates.time_of(date).into()))

@@ -39,10 +39,10 @@ pub(crate) fn parse<'a>(ty: &Type, bytes: &'a [u8], dates: Dates) -> Result<Scal
             b"false" | b"0" => Some(Scalar::Bool(false)),
             _ => None,
         },
-        Type::F32 | Type::F64 => text()
-            .and_then(parse_float)
-            .and_then(|number| fit_float(ty, number))
-            .map(Scalar::Float),
+        Type::F32 | Type::F64 => {
+            let number = text().and_then(parse_float).ok_or_else(|| mismatch(ty))?;
+            return fit_float(ty, number).map(Scalar::Float);
+        }
         Type::Text => text().map(|_| Scalar::Bytes(bytes)),
         Type::Bytes => Some(Scalar::Bytes(bytes)),
         Type::FixedBytes(length) => {
@@ -134,13 +134,15 @@ fn parse_float(text: &str) -> Option<f64> {
     (number.is_finite() || (number.is_infinite() && !has_digits())).then_some(number)
 }
 
-/// Rounds a number to its type. `None` if it is too large for it.
-pub(crate) fn fit_float(ty: &Type, number: f64) -> Option<f64> {
+/// Rounds a number to its type.
+pub(crate) fn fit_float(ty: &Type, number: f64) -> Result<f64, Invalid> {
     let rounded = match ty {
         Type::F32 => f64::from(number as f32),
         _ => number,
     };
-    (rounded.is_finite() == number.is_finite()).then_some(rounded)
+    (rounded.is_finite() == number.is_finite())
+        .then_some(rounded)
+        .ok_or_else(|| Invalid::must_be("a number in range"))
 }
 
 /// Reads a date, or nanoseconds since the Unix epoch.
