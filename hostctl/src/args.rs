@@ -235,7 +235,8 @@ fn default_pki() -> &'static str {
 
 /// Parses a duration.
 pub(crate) fn time(text: &str) -> Result<Duration, String> {
-    humantime::parse_duration(text).map_err(|_| "write a time such as 500ms, 10s or 1m".to_owned())
+    hostd_schema::parse_duration(text)
+        .ok_or_else(|| "write a time such as 500ms, 10s or 1m".to_owned())
 }
 
 /// Parses a node's number.

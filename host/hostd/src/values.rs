@@ -21,7 +21,7 @@ pub(crate) fn election_timeout(text: Option<&str>) -> Result<Duration, String> {
         return Ok(Timing::ELECTION_TIMEOUT);
     };
     let allowed = Timing::ELECTION_TIMEOUT..=Duration::from_mins(1);
-    let timeout = humantime::parse_duration(text).ok();
+    let timeout = hostd_schema::parse_duration(text);
     timeout
         .filter(|timeout| allowed.contains(timeout))
         .ok_or_else(|| format!("{text:?} is not a duration from 1s to 60s; write 2s or 1500ms"))

@@ -7,7 +7,9 @@
 #![forbid(unsafe_code)]
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
+mod call;
 pub mod codec;
+
 pub mod database;
 pub mod description;
 mod encoded;
@@ -33,6 +35,7 @@ pub mod timers;
 pub mod verify;
 pub mod watch;
 
+pub use call::{ARGUMENTS_MAX, Call, Consistency};
 pub use description::{
     Access, Argument, ArgumentKind, ArgumentType, CommandDescription, PluginDescription,
 };
@@ -52,7 +55,7 @@ pub use policy::{
     RulesFileError, check_identity, check_new_identity, read_rules,
 };
 pub use reply::{REPLY_DEPTH_MAX, Reply};
-pub use request::{ARGUMENTS_MAX, Call, Consistency, MemberChange, Request, Response};
+pub use request::{MemberChange, Request, Response};
 pub use revision::{NoRevision, Revision};
 pub use schema::{Candidate, TablePage, TableQuery, UpgradeCheck};
 pub use show::{hex, show, show_apart, show_bytes};

@@ -16,7 +16,7 @@ pub struct TableQuery {
     /// The index by which rows are selected and sorted; `None` for the primary key.
     pub index: Option<String>,
     /// The values of the leading fields, written as arguments of a call are.
-    #[serde(deserialize_with = "crate::request::arguments")]
+    #[serde(deserialize_with = "crate::call::arguments")]
     pub key: Vec<String>,
     /// The next field is at least this.
     pub from: Option<String>,

@@ -41,4 +41,4 @@ pub use redis::{
     ReplyShape, ScanFallback, ScanItems, Source, Timeout, WaitQueue,
 };
 pub use table::{INDEX_TAG, JOB_TAG, ROW_TAG, SEQUENCE_TAG};
-pub use time::Dates;
+pub use time::{Dates, parse_duration};

@@ -50,7 +50,7 @@ pub(crate) fn has_offset(text: &str) -> bool {
 /// Reads a duration such as `1h30m`.
 ///
 /// `humantime` panics if a sum of terms reaches exactly 2^64 seconds, so it gets one term at a time.
-pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
+pub fn parse_duration(text: &str) -> Option<Duration> {
     let mut sum = Duration::ZERO;
     let mut rest = text;
     loop {

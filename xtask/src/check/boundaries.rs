@@ -13,6 +13,8 @@ const RULES: &[(&str, &str)] = &[
     ("hostd-protocol", "tokio"),
     ("hostd-protocol", "openraft"),
     ("hostd-protocol", "wasmtime"),
+    ("hostd-schema", "tokio"),
+    ("hostd-schema", "wasmtime"),
     ("hostd-machine", "tokio"),
     ("hostd-machine", "openraft"),
     ("hostd-gateway", "openraft"),

@@ -211,7 +211,7 @@ impl Latest {
 
 fn wait<A: AsRef<[u8]>>(description: &CommandDescription, arguments: &[A]) -> Option<Duration> {
     let text = arguments.get(description.position_of(WAIT, arguments)?)?;
-    let timeout = humantime::parse_duration(str::from_utf8(text.as_ref()).ok()?).ok();
+    let timeout = crate::parse_duration(str::from_utf8(text.as_ref()).ok()?);
     timeout.filter(|timeout| !timeout.is_zero())
 }
 

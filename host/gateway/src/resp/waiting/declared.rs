@@ -33,7 +33,7 @@ impl Wait {
     ) -> Option<Self> {
         let arguments = &words[1..];
         let position = command.position_of(WAIT, arguments)?;
-        let timeout = humantime::parse_duration(str::from_utf8(&arguments[position]).ok()?).ok()?;
+        let timeout = hostd_schema::parse_duration(str::from_utf8(&arguments[position]).ok()?)?;
         // Calls that differ only in their times stand in one line.
         let mut call = words.to_vec();
         call[0] = format!("{plugin}.{}", command.name).into_bytes();
