@@ -5,15 +5,19 @@
 
 use hostd_sdk::prelude::*;
 
-/// Waiting jobs, by queue and number.
-const WAITING: &str = "waiting";
-/// Jobs that workers have taken, by their receipts.
-const TAKEN: &str = "taken";
-
-/// A queue, and a job's number.
-type Place = (String, u64);
-
-type Job = (Place, Vec<u8>);
+/// A job that is not finished.
+#[derive(Record)]
+#[table(name = "jobs")]
+#[index(by_queue = (queue, receipt), unique(by_receipt = receipt))]
+struct Job {
+    /// Jobs are given out in this order.
+    #[key]
+    id: u64,
+    queue: String,
+    /// Absent while the job waits for a worker.
+    receipt: Option<i64>,
+    body: Vec<u8>,
+}
 
 /// The reply of TAKE.
 #[derive(IntoReply)]
@@ -24,7 +28,7 @@ struct Taken {
 
 struct Queue;
 
-#[plugin]
+#[plugin(tables = [Job], state_version = 2, migrates = [1])]
 impl Queue {
     /// Puts a job into a queue.
     ///
@@ -32,10 +36,14 @@ impl Queue {
     ///
     /// Cost grows with the length of the job, not with the number of waiting jobs.
     #[write(example = "put mails 'to ada'")]
-    fn put(ctx: &Context, #[key] queue: String, job: Vec<u8>) {
+    fn put(ctx: &Context, #[key] queue: String, job: Vec<u8>) -> Result<()> {
         ctx.publish(&queue, "put");
-        let place = (queue, ctx.counter("jobs").add(1) as u64);
-        ctx.map::<Place, Vec<u8>>(WAITING).insert(&place, &job);
+        ctx.table::<Job>().insert(&Job {
+            id: ctx.counter("jobs").add(1) as u64,
+            queue,
+            receipt: None,
+            body: job,
+        })
     }
 
     /// Takes the first waiting job for this time, or replies nil if there is none.
@@ -44,16 +52,18 @@ impl Queue {
     ///
     /// Cost grows with the length of the job, not with the number of waiting jobs.
     #[write(waits, example = "take mails 5m", example = "take mails 5m WAIT 30s")]
-    fn take(ctx: &Context, #[key] queue: String, time: Duration) -> Option<Taken> {
-        let waiting = ctx.map::<Place, Vec<u8>>(WAITING);
-        let places = (queue.clone(), 0)..=(queue, u64::MAX);
-        let first: Job = waiting.range(places).limit(1).next()?;
-        waiting.remove(&first.0);
+    fn take(ctx: &Context, #[key] queue: &str, time: Duration) -> Result<Option<Taken>> {
+        let jobs = ctx.table::<Job>();
+        let waiting = jobs.index(Job::BY_QUEUE).eq(queue).eq(None);
+        let Some(mut first) = waiting.limit(1).next() else {
+            return Ok(None);
+        };
         let receipt = ctx.counter("receipts").add(1);
-        ctx.map::<i64, Job>(TAKEN).insert(&receipt, &first);
+        first.receipt = Some(receipt);
+        jobs.put(&first)?;
         ctx.timer(receipt.to_string()).set_after(time);
-        let job = first.1;
-        Some(Taken { receipt, job })
+        let job = first.body;
+        Ok(Some(Taken { receipt, job }))
     }
 
     /// Finishes a job.
@@ -63,25 +73,55 @@ impl Queue {
     /// Cost grows with the length of the job.
     #[write(example = "done mails 1")]
     fn done(ctx: &Context, #[key] queue: &str, receipt: i64) -> Result<()> {
-        match ctx.map::<i64, Job>(TAKEN).take(&receipt) {
-            Some(((name, _), _)) if name == queue => {
-                ctx.timer(receipt.to_string()).cancel();
-                Ok(())
-            }
-            // An error undoes the whole command, so the job is not removed.
-            _ => {
-                let message = format!("receipt {receipt} has no job of queue {queue}");
-                Err(Rejection::new("late", message))
-            }
-        }
+        let jobs = ctx.table::<Job>();
+        let job = jobs.index(Job::BY_RECEIPT).eq(receipt).next();
+        let Some(job) = job.filter(|job| job.queue == queue) else {
+            let message = format!("receipt {receipt} has no job of queue {queue}");
+            return Err(Rejection::new("late", message));
+        };
+        jobs.delete(job.id);
+        ctx.timer(receipt.to_string()).cancel();
+        Ok(())
     }
 
     /// A worker's time is up.
     #[wake]
-    fn give_back(ctx: &Context, receipt: i64) {
-        if let Some((place, job)) = ctx.map::<i64, Job>(TAKEN).take(&receipt) {
-            ctx.publish(&place.0, "put");
-            ctx.map::<Place, Vec<u8>>(WAITING).insert(&place, &job);
+    fn give_back(ctx: &Context, receipt: i64) -> Result<()> {
+        let jobs = ctx.table::<Job>();
+        if let Some(mut job) = jobs.index(Job::BY_RECEIPT).eq(receipt).next() {
+            job.receipt = None;
+            jobs.put(&job)?;
+            ctx.publish(&job.queue, "put");
         }
+        Ok(())
+    }
+
+    /// Moves some jobs from the two maps of layout 1 into the table. A copy of this recipe does not need it.
+    #[migrate]
+    fn from_maps(ctx: &Context, _from: u32, _cursor: &[u8]) -> Result<Option<Vec<u8>>> {
+        let waiting = ctx.map::<(String, u64), Vec<u8>>("waiting");
+        let taken = ctx.map::<i64, ((String, u64), Vec<u8>)>("taken");
+        // Fuel is paid by the byte, so a step ends after about 1 MiB.
+        let mut bytes = 0;
+        while bytes < 1 << 20 {
+            let (receipt, ((queue, id), body)) = if let Some(job) = waiting.first() {
+                waiting.remove(&job.0);
+                (None, job)
+            } else if let Some((receipt, job)) = taken.first() {
+                taken.remove(&receipt);
+                (Some(receipt), job)
+            } else {
+                return Ok(None);
+            };
+            // A small job counts as 4 KiB, for the calls that it takes.
+            bytes += body.len().max(4_096);
+            ctx.table::<Job>().insert(&Job {
+                id,
+                queue,
+                receipt,
+                body,
+            })?;
+        }
+        Ok(Some(b"more".to_vec()))
     }
 }
