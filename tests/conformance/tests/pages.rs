@@ -9,6 +9,8 @@
 //! - `^C` stops a command that would never end.
 //! - A block with the name of a file, such as `rust src/lib.rs`, is written to that file. If it is indented, it is
 //!   inserted before the last line of the file.
+//! - A block such as `diff src/lib.rs` changes that file. Its lines begin with `-`, `+` or a space, and `…` alone on a
+//!   line separates its hunks. The old lines of each hunk must be in the file exactly once.
 //! - Ports from 11001 on are replaced by free ones.
 //!
 //! A cluster needs a moment to accept a node. So commands that only show something (`LOOKS`) are repeated until they
@@ -64,6 +66,7 @@ fn follow(page: &str) -> Result<()> {
     for (line, step) in steps(&text) {
         let done = match &step {
             Step::Write { file, text } => shell.write(file, text),
+            Step::Change { file, diff } => shell.change(file, diff),
             Step::Type { command, .. }
                 if NOT_TYPED.contains(&command.split(' ').next().unwrap_or_default()) =>
             {

@@ -6,6 +6,8 @@ pub(super) enum Step {
     Type { command: String, shown: Vec<String> },
     /// Text for a file.
     Write { file: String, text: Vec<String> },
+    /// Changes of a file, for [`changed`].
+    Change { file: String, diff: Vec<String> },
 }
 
 /// The steps of a page, each with the number of its line.
@@ -23,9 +25,13 @@ pub(super) fn steps(page: &str) -> Vec<(usize, Step)> {
             }
         } else {
             let text = block.map(|(line, _)| line.to_owned()).collect();
-            if let Some((_language, file)) = kind.split_once(' ') {
+            if let Some((language, file)) = kind.split_once(' ') {
                 let file = file.to_owned();
-                steps.push((number, Step::Write { file, text }));
+                let step = match language {
+                    "diff" => Step::Change { file, diff: text },
+                    _ => Step::Write { file, text },
+                };
+                steps.push((number, step));
             }
         }
     }
@@ -43,6 +49,25 @@ fn read_console(steps: &mut Vec<(usize, Step)>, line: &str, number: usize) {
             _ => shown.push(line.to_owned()),
         }
     }
+}
+
+/// The lines of a file after a diff. The error is a hunk's old lines, if the file does not have them exactly once.
+pub(super) fn changed(mut lines: Vec<String>, diff: &[String]) -> Result<Vec<String>, String> {
+    for hunk in diff.split(|line| line == "…") {
+        let side = |sign: char| -> Vec<String> {
+            let own = hunk
+                .iter()
+                .filter_map(|line| line.strip_prefix([sign, ' ']));
+            own.map(str::to_owned).collect()
+        };
+        let old = side('-');
+        let mut places = (0..lines.len()).filter(|&place| lines[place..].starts_with(&old));
+        let (Some(place), None) = (places.next(), places.next()) else {
+            return Err(old.join("\n"));
+        };
+        lines.splice(place..place + old.len(), side('+'));
+    }
+    Ok(lines)
 }
 
 /// Whether the printed lines match the lines on a page.
@@ -72,6 +97,15 @@ fn line_matches(shown: &str, printed: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_diff_applies_only_where_its_place_is_certain() {
+        let lines = |text: &str| text.lines().map(str::to_owned).collect::<Vec<_>>();
+        let apply = |diff| changed(lines("a\nb\na\nc"), &lines(diff));
+        assert_eq!(apply(" b\n-a\n+x\n…\n c\n+"), Ok(lines("a\nb\nx\nc\n\n")));
+        assert_eq!(apply("-a\n+x"), Err("a".into()));
+        assert_eq!(apply("-z"), Err("z".into()));
+    }
 
     #[test]
     fn an_ellipsis_on_a_page_matches_any_text() {

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail, ensure};
 use cluster_tests::{Artifacts, PATIENCE, Signal, target_directory};
 
-use super::script::matches;
+use super::script::{changed, matches};
 
 /// The beginnings of commands that only show a state. They are repeated until their output is that of the page.
 const LOOKS: [&str; 2] = ["hostctl member list", "cat "];
@@ -157,6 +157,14 @@ impl Shell {
             self.compared = std::fs::read(&self.background)?.len();
         }
         Ok(())
+    }
+
+    /// Applies a diff to a file.
+    pub(super) fn change(&mut self, file: &str, diff: &[String]) -> Result<()> {
+        match changed(self.run(&format!("cat {file}"))?, diff) {
+            Ok(lines) => self.write(file, &lines),
+            Err(old) => bail!("{file} does not have these lines exactly once:\n{old}"),
+        }
     }
 
     /// Writes a file, or adds to it: indented text is inserted before the last line.
