@@ -68,3 +68,25 @@ pub(crate) fn arguments<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
 
     deserializer.deserialize_seq(Bounded(PhantomData))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::codec;
+
+    #[test]
+    fn a_call_with_too_many_arguments_is_not_decoded() {
+        let call = |count| Call {
+            plugin: None,
+            command: "echo".into(),
+            arguments: vec![ByteBuf::new(); count],
+            consistency: Consistency::default(),
+            once: None,
+            timeout_ms: 0,
+        };
+        let most = call(ARGUMENTS_MAX);
+        assert_eq!(codec::decode::<Call>(&codec::encode(&most)), Ok(most));
+        let bytes = codec::encode(&call(ARGUMENTS_MAX + 1));
+        assert!(codec::decode::<Call>(&bytes).is_err());
+    }
+}

@@ -11,7 +11,8 @@ fn wait_until_failed(cluster: &Cluster, count: usize) -> Result<()> {
     wait_for("the timers have failed", PATIENCE, || {
         let listed = cluster.hostctl().json(&["timer", "list"]);
         listed.is_ok_and(|timers| timers.as_array().is_some_and(|all| all.len() == count))
-    })
+    })?;
+    Ok(())
 }
 
 #[test]
