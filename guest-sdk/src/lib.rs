@@ -177,12 +177,10 @@ pub type Result<T, E = Rejection> = core::result::Result<T, E>;
 
 /// The names that nearly every plugin uses.
 pub mod prelude {
-    pub use crate::Record;
-    pub use crate::table::{Cursor, Page};
     pub use crate::{
-        Context, IntoReply, Key, Rejection, Reply, Result, StateValue, Tail, Time, View, Watched,
-        commands, debug, error, info, migrate, migrate_key, plugin, read, step, trace, wake, warn,
-        write,
+        Context, IntoReply, Key, Record, Rejection, Reply, Result, StateValue, Tail, Time, View,
+        Watched, commands, debug, error, info, migrate, migrate_key, plugin, read, step, trace,
+        wake, warn, write,
     };
     pub use core::time::Duration;
 }

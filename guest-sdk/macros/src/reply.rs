@@ -78,7 +78,11 @@ fn enum_type(name: &str, data: &DataEnum) -> TokenStream {
         .collect();
     match (data.variants.len(), values.as_slice()) {
         (1, []) => quote!(::hostd_sdk::schema::Type::Unit),
-        (1, [value]) => reply_type(&value.ty),
+        // Named, because the value may contain the enum.
+        (1, [value]) => {
+            let value = reply_type(&value.ty);
+            quote!(types.named::<Self>(#name, |types| #value))
+        }
         (2.., []) => {
             let names = data
                 .variants

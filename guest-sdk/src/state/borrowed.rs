@@ -1,13 +1,12 @@
-//! Checks writes of borrowed keys and values.
+//! Checks writes of borrowed values.
 //!
-//! `Borrow` lets a slice stand for an array, but the two are not stored alike: a slice can have another length, and
-//! as a key it is escaped.
+//! `Borrow` lets a slice stand for an array, but a slice can have another length.
 
 use core::any::type_name;
 use core::borrow::Borrow;
 use std::borrow::Cow;
 
-use super::{EncodeKey, EncodeValue, StateKey, StateValue};
+use super::{EncodeValue, StateValue};
 
 /// Whether `Q` may be a slice that stands for an array `T`. Known at compile time, so other types cost no fuel.
 const fn may_differ<T, Q: ?Sized>() -> bool {
@@ -27,28 +26,6 @@ where
     bytes
 }
 
-/// Panics if the key would not be read back as the same `K`.
-pub(super) fn check_key<K, Q>(key: &Q)
-where
-    K: StateKey + Borrow<Q>,
-    Q: EncodeKey + ?Sized,
-{
-    if !may_differ::<K, Q>() {
-        return;
-    }
-    let (mut written, mut again) = (Vec::new(), Vec::new());
-    key.encode_key(&mut written);
-    let mut input = written.as_slice();
-    if let Some(read) = K::decode_key(&mut input)
-        && input.is_empty()
-    {
-        read.borrow().encode_key(&mut again);
-    }
-    if again != written {
-        refuse::<K, Q>();
-    }
-}
-
 #[cold]
 fn refuse<T, Q: ?Sized>() -> ! {
     let (owned, borrowed) = (type_name::<T>(), type_name::<Q>());
@@ -61,15 +38,7 @@ mod tests {
 
     #[test]
     fn forms_that_are_read_back_pass() {
-        check_key::<[u8; 2], _>(&[1, 2]);
-        check_key::<Vec<u8>, [u8]>(&[1, 2]);
         assert_eq!(stored::<[u8; 2], [u8]>(&[1, 2]).as_ref(), [1, 2]);
-    }
-
-    #[test]
-    #[should_panic(expected = "pass a &[u8; 2]")]
-    fn a_slice_is_refused_as_the_key_of_an_array() {
-        check_key::<[u8; 2], [u8]>(&[1, 2]);
     }
 
     #[test]

@@ -11,7 +11,7 @@ use core::fmt;
 use core::marker::PhantomData;
 use core::time::Duration;
 
-use super::borrowed::{check_key, stored};
+use super::borrowed::stored;
 use super::{
     EncodeKey, EncodeValue, KeyRange, State, StateKey, StateValue, Tag, collection_key, unreadable,
 };
@@ -217,7 +217,6 @@ impl Context {
         S: StateValue,
         Q: EncodeKey + ?Sized,
     {
-        check_key::<K, Q>(key);
         kind.job(key)
     }
 }

@@ -5,7 +5,7 @@ use core::fmt;
 use core::marker::PhantomData;
 use core::ops::{Bound, RangeBounds};
 
-use super::borrowed::{check_key, stored};
+use super::borrowed::stored;
 use super::scan::{KeyRange, Scan};
 use super::{EncodeKey, EncodeValue, State, StateKey, StateValue, Tag, collection_key, unreadable};
 use crate::{Access, ReadWrite};
@@ -157,7 +157,6 @@ impl<K: StateKey, V: StateValue> Map<'_, K, V, ReadWrite> {
         Q: EncodeKey + ?Sized,
         W: EncodeValue + ?Sized,
     {
-        check_key::<K, Q>(key);
         self.state.put(self.key(key), stored::<V, W>(value));
     }
 

@@ -18,6 +18,9 @@ const MARK_LENGTHS: [usize; 5] = [10, 40, 160, 640, 2560];
 const MARK: u8 = 0xff;
 const MARK_END: u8 = 0;
 
+/// A larger value is read back, but not compared: that costs several times its encoding, and could use up the fuel.
+const COMPARED_BYTES_MAX: usize = 16 << 10;
+
 /// Stores any type that serde knows: in postcard's encoding, or as JSON if postcard cannot read the value back. That is
 /// so for `serde_json::Value`, `Decimal`, and the attributes `untagged`, `tag`, `flatten` and `skip_serializing_if`.
 ///
@@ -111,6 +114,9 @@ fn to_postcard<T: Serialize + DeserializeOwned>(value: &T) -> Option<Vec<u8>> {
     let (read, []) = postcard::take_from_bytes::<T>(&bytes).ok()? else {
         return None;
     };
+    if bytes.len() > COMPARED_BYTES_MAX {
+        return Some(bytes);
+    }
     // After a skipped field, postcard can read the rest as other fields without an error. JSON names the fields.
     let read = json_digest(&read);
     // A type may also normalize its values when it is read. Then it does so in every encoding.

@@ -2,6 +2,7 @@
 //!
 //! ```
 //! use hostd_sdk::prelude::*;
+//! use hostd_sdk::table::{Cursor, Page};
 //!
 //! #[derive(Record)]
 //! #[table(name = "orders")]

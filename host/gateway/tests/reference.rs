@@ -298,7 +298,7 @@ fn what_clients_may_take_is_as_the_table_says() {
             "a request",
             vec![
                 limits.request_bytes_max as u64 - gateway("limits", "ENVELOPE_BYTES"),
-                constant("host/protocol/src/request.rs", "ARGUMENTS_MAX"),
+                constant("host/protocol/src/call.rs", "ARGUMENTS_MAX"),
                 limits.skip_bytes_max as u64,
             ],
         ),

@@ -49,8 +49,30 @@ fn all(layers: &Layers, plugin: u32) -> Result<Vec<(Key, Schema)>, Fault> {
     let mut shapes = Vec::new();
     for item in layers.rows(Span::new(&start, &prefix_end(&start)))? {
         let (key, row) = item?;
-        let shape = serde_json::from_slice(&row.value);
-        shapes.push((key, shape.map_err(|_| Fault::Corrupt("schema row".into()))?));
+        shapes.push((key, decode(&row.value)?));
+    }
+    Ok(shapes)
+}
+
+fn decode(json: &[u8]) -> Result<Schema, Fault> {
+    serde_json::from_slice(json).map_err(|_| Fault::Corrupt("schema row".into()))
+}
+
+/// The shapes of the running version that have rows without a known writer: jobs from before there were schemas. That
+/// version reads them, so they count as its own.
+fn unnoted<'a>(
+    layers: &Layers,
+    record: &Record,
+    running: Option<&'a Plugin>,
+) -> Result<Vec<&'a Shape>, Fault> {
+    let mut shapes = Vec::new();
+    for shape in running.into_iter().flat_map(Plugin::shapes) {
+        let noted = Table::Writer.key(&[&record.id.to_be_bytes(), &shape.prefix]);
+        if !layers.has_rows(&noted, &prefix_end(&noted))?
+            && record.has_rows(layers, &shape.prefix)?
+        {
+            shapes.push(shape);
+        }
     }
     Ok(shapes)
 }
@@ -71,8 +93,13 @@ pub(crate) fn check(
     let Some(record) = catalogue.record(name) else {
         return Ok(Report::default());
     };
+    let mut rows = all(layers, record.id)?;
+    let running = catalogue.get(name).map(|running| &*running.plugin);
+    for shape in unnoted(layers, record, running)? {
+        rows.push((row_key(record.id, shape), decode(&shape.json)?));
+    }
     let mut writers = Vec::new();
-    for (_, shape) in all(layers, record.id)? {
+    for (_, shape) in rows {
         if is_in_use(layers, record, &shape)? {
             writers.push(shape);
         }

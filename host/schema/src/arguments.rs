@@ -3,8 +3,9 @@
 use hostd_protocol::{CommandDescription, Rejection, RejectionCode};
 use serde_bytes::ByteBuf;
 
+use crate::scalar::Scalar;
 use crate::value::Codec;
-use crate::{Argument, Command, Dates, Invalid, Kind, Schema, scalar};
+use crate::{Argument, Command, Dates, Invalid, Kind, Schema, Type, scalar};
 
 /// Stands in the place of an optional positional argument that is not given, so that a later one can be.
 pub const ABSENT: &[u8] = b"\xffhostd:absent\xff";
@@ -74,7 +75,11 @@ impl<'a> Codec<'a> {
         if !self.schema.is_compound(ty) {
             return scalar::check_argument(ty, bytes);
         }
-        let json = serde_json::from_slice(bytes).map_err(|_| Invalid::must_be("valid JSON"))?;
+        // A variant without a value is its plain name, also once the enum has got variants with values.
+        let json = match (ty, scalar::parse(ty, bytes, self.dates)) {
+            (Type::Enum(_), Ok(Scalar::Variant(name))) => name.into(),
+            _ => serde_json::from_slice(bytes).map_err(|_| Invalid::must_be("valid JSON"))?,
+        };
         let mut encoded = Vec::new();
         self.encode(ty, &json, 0, &mut encoded)?;
         Ok(Some(encoded))

@@ -10,7 +10,7 @@ use crate::{Dates, Field, Invalid, Schema, Type, time};
 impl Schema {
     /// The typed JSON of an encoded value, without its secret fields.
     pub fn value_json(&self, ty: &Type, bytes: &[u8], dates: Dates) -> Result<Value, Invalid> {
-        Codec::new(self, dates).decode(ty, bytes, 0)
+        Codec::for_bytes(self, dates, bytes.len()).decode(ty, bytes, 0)
     }
 }
 
@@ -101,7 +101,14 @@ impl<'a> Codec<'a> {
             let json = match slot {
                 None if !is_optional => return Err(Invalid::missing(&field.name)),
                 _ if field.secret => continue,
-                None => Value::Null,
+                None => {
+                    let bytes = field.name.len() + r#""":null,"#.len();
+                    let Some(left) = self.absent_bytes_left.checked_sub(bytes) else {
+                        continue;
+                    };
+                    self.absent_bytes_left = left;
+                    Value::Null
+                }
                 Some(bytes) => self
                     .decode(ty, bytes, depth + 1)
                     .map_err(|error| error.within(&field.name))?,

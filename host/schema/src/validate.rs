@@ -9,6 +9,8 @@ use crate::{Argument, Command, Conversion, Field, Schema, Table, Type};
 const NAME_BYTES_MAX: usize = 128;
 /// The most fields of a record, variants of an enum, tables, and topics. They are searched one by one.
 const MEMBERS_MAX: usize = 1024;
+/// The most bytes of all [stored parts](Schema::stored_parts), which the state keeps.
+const STORED_BYTES_MAX: usize = 4 << 20;
 /// The most fields of a key or an index, and the most indexes of a table.
 const KEY_PARTS_MAX: usize = 64;
 
@@ -75,19 +77,23 @@ impl Schema {
         }
         self.conversions
             .iter()
-            .try_for_each(|conversion| validator.conversion(conversion))
+            .try_for_each(|conversion| validator.conversion(conversion))?;
+        // Each part has a copy of the types that it shares with others.
+        let mut bytes = 0;
+        for part in self.stored_parts() {
+            bytes += serde_json::to_vec(&part).map_or(0, |json| json.len());
+            at_most(
+                STORED_BYTES_MAX,
+                "bytes in the types of all tables and jobs",
+                bytes,
+            )?;
+        }
+        Ok(())
     }
 }
 
 impl<'a> Validator<'a> {
     fn command(&mut self, command: &'a Command) -> Checked {
-        // A plugin with a grammar of its own may use a name twice.
-        let checked = command
-            .arguments
-            .iter()
-            .filter(|argument| !argument.unchecked);
-        let names: Vec<_> = checked.map(Argument::json_name).collect();
-        distinct("arguments", names.iter())?;
         for argument in &command.arguments {
             self.argument(argument)
                 .map_err(at("argument", &argument.name))?;

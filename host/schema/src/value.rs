@@ -31,6 +31,8 @@ pub(crate) struct Codec<'a> {
     pub(crate) schema: &'a Schema,
     pub(crate) dates: Dates,
     steps_left: usize,
+    /// How many bytes of JSON may still go into absent fields. Then they are left out, which means the same.
+    pub(crate) absent_bytes_left: usize,
 }
 
 impl<'a> Codec<'a> {
@@ -39,6 +41,17 @@ impl<'a> Codec<'a> {
             schema,
             dates,
             steps_left: STEPS_MAX,
+            absent_bytes_left: 0,
+        }
+    }
+
+    /// For a value of this size that a plugin has written. It pays fuel by the byte, so time and memory go by the byte too.
+    pub(crate) fn for_bytes(schema: &'a Schema, dates: Dates, bytes: usize) -> Self {
+        let steps = VALUE_STEPS.saturating_mul(bytes.saturating_mul(64).saturating_add(2_048));
+        Self {
+            steps_left: steps.min(STEPS_MAX),
+            absent_bytes_left: bytes.saturating_mul(16).saturating_add(4 << 10),
+            ..Self::new(schema, dates)
         }
     }
 

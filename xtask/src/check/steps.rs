@@ -212,14 +212,14 @@ const CLIPPY: Step = Step {
     },
 };
 
-/// With the features that clippy was given, so that no dependency is looked at again.
+/// Examples bring in the features that tests need, as clippy has them, so that no dependency is checked again.
 const DOC: Step = Step {
     name: "doc",
     what: "the documentation builds without warnings",
     lane: Lane::Computing,
     targets: &[],
     run: |build| {
-        let mut command = build.cargo("doc", &["--no-deps"]);
+        let mut command = build.cargo("doc", &["--no-deps", "--lib", "--examples"]);
         passes(command.env("RUSTDOCFLAGS", "-D warnings"))
     },
 };

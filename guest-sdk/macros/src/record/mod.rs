@@ -211,12 +211,23 @@ fn traits_from_value(input: &DeriveInput) -> TokenStream {
             ::hostd_sdk::__private::write_child(self, out);
         }
     };
+    // A newtype or a tuple struct has the schema of what it holds, which is stored otherwise when it stands alone.
+    let stored = match &input.data {
+        syn::Data::Struct(data) if !matches!(data.fields, syn::Fields::Named(_)) => quote! {
+            (types: &mut ::hostd_sdk::schema::Types) -> ::hostd_sdk::schema::Type {
+                let ty = <Self as ::hostd_sdk::Value>::value_type(types);
+                let field = ::hostd_sdk::schema::Field { name: "0", ty, secret: false, summary: "" };
+                ::hostd_sdk::schema::Type::Record(::std::vec![field])
+            }
+        },
+        _ => describe,
+    };
     let decode = quote! {
         fn decode_value(input: &mut &[u8]) -> ::core::option::Option<Self> {
             ::hostd_sdk::__private::read_child(input)
         }
 
-        fn stored_type #describe
+        fn stored_type #stored
     };
     TokenStream::from_iter([
         implement(input, quote!(IntoReply), None, reply),

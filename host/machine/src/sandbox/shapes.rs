@@ -17,7 +17,7 @@ pub(crate) struct Shape {
 impl Shape {
     pub(super) fn all_of(schema: &Schema) -> Vec<Self> {
         let json = |part: &Schema| serde_json::to_vec(part).expect("a schema is JSON");
-        let shapes = schema.stored_parts().into_iter().filter_map(|mut part| {
+        let shapes = schema.stored_parts().filter_map(|mut part| {
             let mut digest = [0; 16];
             digest.copy_from_slice(&blake3::hash(&json(&part)).as_bytes()[..16]);
             part.version.clone_from(&schema.version);

@@ -121,10 +121,10 @@ impl Callers<'_> {
     }
 
     fn note(&mut self, severity: Severity, at: (&str, &str), difference: &Difference) {
-        let advice = if severity == Severity::Breaks {
-            CHANGE_CALLERS
-        } else {
-            ""
+        let advice = match difference {
+            Difference::NoLongerSecret => "watches and logs would show it; keep #[secret]",
+            _ if severity == Severity::Breaks => CHANGE_CALLERS,
+            _ => "",
         };
         self.report.add_difference(severity, at, difference, advice);
     }

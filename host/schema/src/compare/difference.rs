@@ -15,6 +15,7 @@ pub(super) enum Difference {
     FieldRemoved,
     NowOptional,
     NowRequired,
+    NoLongerSecret,
     VariantAdded(String),
     VariantRemoved(String),
     /// The new type has all values of the old one, in the same encoding.
@@ -43,6 +44,7 @@ impl Difference {
             Self::FieldRemoved => "is removed".into(),
             Self::NowOptional => "is optional now".into(),
             Self::NowRequired => "is not optional any more".into(),
+            Self::NoLongerSecret => "is not secret any more".into(),
             Self::VariantAdded(name) => format!("has the new variant {name}"),
             Self::VariantRemoved(name) => format!("lacks the variant {name}"),
             Self::Widened { old, new } | Self::Retyped { old, new } => {
@@ -161,6 +163,9 @@ impl<'a> Walk<'a> {
                 (true, false) => self.note(&path, Difference::NowRequired),
                 _ => {}
             }
+            if before.secret && !field.secret {
+                self.note(&path, Difference::NoLongerSecret);
+            }
             self.compare(&path, old_ty, ty, Encoding::Tagged);
         }
         for field in old {
@@ -196,7 +201,7 @@ impl<'a> Walk<'a> {
     fn packed_fields(&mut self, path: &str, old: &'a [Field], new: &'a [Field]) {
         let names = |fields: &'a [Field]| fields.iter().map(|one| &*one.name).collect::<Vec<_>>();
         let (old_names, new_names) = (names(old), names(new));
-        if old.len() != new.len() || any_moved(&old_names, &new_names) {
+        if old_names != new_names {
             return self.note(path, moved(&old_names, &new_names));
         }
         for (old, new) in old.iter().zip(new) {
@@ -207,7 +212,8 @@ impl<'a> Walk<'a> {
     fn packed_variants(&mut self, path: &str, old: &'a [Variant], new: &'a [Variant]) {
         let names = |all: &'a [Variant]| all.iter().map(|one| &*one.name).collect::<Vec<_>>();
         let (old_names, new_names) = (names(old), names(new));
-        if old.len() > new.len() || any_moved(&old_names, &new_names) {
+        // A renamed variant cannot be told from another one in its place.
+        if !new_names.starts_with(&old_names) {
             return self.note(path, moved(&old_names, &new_names));
         }
         for (old, new) in old.iter().zip(new) {
@@ -217,12 +223,6 @@ impl<'a> Walk<'a> {
             self.note(path, Difference::VariantAdded(variant.name.clone()));
         }
     }
-}
-
-/// Whether a name has another position than before. A new name at an old position is a renaming, which changes no bytes.
-fn any_moved(old: &[&str], new: &[&str]) -> bool {
-    let mut pairs = old.iter().zip(new);
-    pairs.any(|(before, now)| before != now && (new.contains(before) || old.contains(now)))
 }
 
 fn moved(old: &[&str], new: &[&str]) -> Difference {

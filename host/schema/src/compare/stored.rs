@@ -201,7 +201,14 @@ impl Upgrade<'_> {
         let (old_type, new_type) = (running.resolve(old), self.next.resolve(new));
         let takes_all =
             *new_type == Type::Bytes || (*new_type == Type::Text && *old_type != Type::Bytes);
-        let found = differences((running, old), (self.next, new), Encoding::Tagged);
+        let mut found = differences((running, old), (self.next, new), Encoding::Tagged);
+        // An enum is its name only as long as no variant has a value.
+        if running.is_compound(old) != self.next.is_compound(new)
+            && matches!((old_type, new_type), (Type::Enum(_), Type::Enum(_)))
+        {
+            let (old, new) = (name(old), "an enum with another encoding".into());
+            found.push((String::new(), Difference::Retyped { old, new }));
+        }
         let advice = format!(
             "let the method with #[wake] take {} or bytes until they have fired",
             name(old)
@@ -229,7 +236,9 @@ fn misread(difference: &Difference) -> Option<String> {
         Difference::RequiredFieldAdded | Difference::NowRequired => "make it an Option".into(),
         Difference::VariantRemoved(name) => format!("keep the variant {name}"),
         Difference::Retyped { old, .. } => format!("keep {old}"),
-        Difference::Moved { .. } => "keep the order, with new variants at the end".into(),
+        Difference::Moved { .. } => {
+            "keep the names and their order, with new variants at the end".into()
+        }
         _ => return None,
     })
 }
@@ -248,7 +257,7 @@ impl Schema {
 
     /// For each table and each kind of jobs, a schema that has only what is needed to read its rows, and no version. Two
     /// versions that store it in the same way give the same one.
-    pub fn stored_parts(&self) -> Vec<Self> {
+    pub fn stored_parts(&self) -> impl Iterator<Item = Self> {
         let tables = self.tables.iter().map(|table| {
             let mut part = Self::default();
             let table = Table {
@@ -270,7 +279,7 @@ impl Schema {
             part.jobs.push(job);
             part
         });
-        tables.chain(jobs).collect()
+        tables.chain(jobs)
     }
 
     /// A type without its help texts. Adds the named types that it uses to `types`.

@@ -31,7 +31,7 @@ fn parts(writers: &[&Schema]) -> Vec<Schema> {
             version: writer.version.clone(),
             ..part
         };
-        writer.stored_parts().into_iter().map(versioned)
+        writer.stored_parts().map(versioned)
     });
     parts.collect()
 }
@@ -195,13 +195,14 @@ fn the_state_of_a_job_keeps_its_positions_and_widths() {
         ]
     );
     assert_eq!(
-        found(&old, &packed(&["open", "settled", "cancelled"])),
+        found(&old, &packed(&["open", "paid", "cancelled"])),
         ["Safe: job j has the new variant cancelled"]
     );
     assert_eq!(
         found(&job(json!("u32")), &job(json!("u64"))),
         ["Misreads: job j changes from u32 to u64"]
     );
+    assert!(found(&old, &packed(&["open", "cancelled"]))[0].starts_with("Misreads"));
     let opaque = job(json!("any"));
     assert_eq!(
         found(&opaque, &opaque),
@@ -225,6 +226,8 @@ fn ids_of_pending_timers_stay_readable() {
     let (text, number) = (wakes(json!("text")), wakes(json!("u64")));
     assert_eq!(found(&text, &number), [""; 0]);
     assert_eq!(with_timers(&number, &text), [""; 0]);
+    let with_value = wakes(json!({"enum": [{"name": "a"}, {"name": "b", "type": "u8"}]}));
+    assert!(with_timers(&wakes(variants("enum", &["a"])), &with_value)[0].starts_with("Misreads"));
     assert_eq!(
         with_timers(&text, &number),
         ["Misreads: id of pending timers changes from text to u64"]
@@ -276,6 +279,21 @@ fn what_cannot_be_checked_is_said_and_not_refused() {
         ..upgrade(&typed, &typed, &[])
     };
     assert!(lines(&with_maps)[0].starts_with("Unchecked: maps, cells"));
+}
+
+#[test]
+fn a_field_that_watchers_would_newly_see_needs_consent() {
+    let mut open = table("1", &[("card", json!("text"))]);
+    open.tables[0].watchable = true;
+    let mut secret = open.clone();
+    let Some(crate::Type::Record(fields)) = secret.types.get_mut("Row") else {
+        unreachable!()
+    };
+    fields[1].secret = true;
+    assert_eq!(
+        found(&secret, &open),
+        ["Breaks: table t, field card is not secret any more"]
+    );
 }
 
 #[test]
