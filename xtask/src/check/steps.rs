@@ -220,6 +220,7 @@ const DOC: Step = Step {
     targets: &[],
     run: |build| {
         let mut command = build.cargo("doc", &["--no-deps", "--lib", "--examples"]);
+        command.args(["--bin=xtask", "--bin=hostd-sim", "--bin=nemesis"]);
         passes(command.env("RUSTDOCFLAGS", "-D warnings"))
     },
 };
