@@ -37,6 +37,7 @@ mod idle;
 mod import;
 mod kills;
 mod large_migrations;
+mod large_tables;
 mod links;
 mod live_plugins;
 mod log;

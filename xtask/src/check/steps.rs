@@ -220,7 +220,9 @@ const DOC: Step = Step {
     targets: &[],
     run: |build| {
         let mut command = build.cargo("doc", &["--no-deps", "--lib", "--examples"]);
-        command.args(["--bin=xtask", "--bin=hostd-sim", "--bin=nemesis"]);
+        command.args(
+            ["xtask", "hostd-sim", "nemesis", "hostd-bench"].map(|name| format!("--bin={name}")),
+        );
         passes(command.env("RUSTDOCFLAGS", "-D warnings"))
     },
 };
