@@ -44,4 +44,6 @@ pub const EXPORTS: &[(&str, &str, &str)] = &[
     ("database-count", "", "i"),
     ("waiting-commands", "", "i"),
     ("cabi_post_waiting-commands", "i", ""),
+    ("schema", "", "i"),
+    ("cabi_post_schema", "i", ""),
 ];

@@ -96,7 +96,13 @@ fn an_event_source_is_told_of_a_gap_once_and_goes_on() {
         browser.run("var tenants = mirror('/v1/watch/tenants?topics=')")?;
         browser.wait("kv.keys.old == '1' && tenants.source.readyState == EventSource.OPEN")?;
 
-        file_ok(cluster, "upgrade", &fixture("tenants-moved")?)?;
+        let moved = fixture("tenants-moved")?;
+        hostctl.ok([
+            "plugin",
+            "upgrade",
+            "--allow-breaking",
+            &moved.to_string_lossy(),
+        ])?;
         browser.wait("tenants.codes.includes('compacted')")?;
         hostctl.call(&["swapdb", "0", "1"])?;
         hostctl.call(&["set", "new", "2"])?;

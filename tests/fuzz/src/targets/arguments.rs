@@ -81,7 +81,11 @@ fn run(bytes: &[u8]) {
             assert_eq!(count, 6);
             let text = |number: usize| std::str::from_utf8(&given[number]).expect("it is text");
             assert!(matches!(&reply[1], Token::Integer(number) if number.to_string() == text(0)));
-            assert!(matches!(&reply[2], Token::Integer(number) if number.to_string() == text(1)));
+            match &reply[2] {
+                Token::Integer(number) => assert_eq!(number.to_string(), text(1)),
+                Token::Text(digits) => assert!(digits == text(1) && digits.parse::<i64>().is_err()),
+                other => panic!("{other:?}"),
+            }
             assert!(matches!(&reply[3], Token::Integer(number) if number.to_string() == text(2)));
             assert!(matches!(&reply[5], Token::Double(number) if !number.is_nan()));
             assert!(matches!(&reply[6], Token::Text(word) if word == text(4)));

@@ -117,7 +117,9 @@ fn module(data: &[u8], describe: u32, apply: u32) -> Vec<u8> {
             allocate(&mut body);
         } else if *name == "describe" {
             body.instruction(&Instruction::I32Const(describe as i32));
-        } else if matches!(*name, "watched" | "waiting-commands") && describe == DESCRIPTION {
+        } else if matches!(*name, "watched" | "waiting-commands" | "schema")
+            && describe == DESCRIPTION
+        {
             body.instruction(&Instruction::I32Const(NOTHING as i32));
         } else if !results.is_empty() {
             body.instruction(&Instruction::I32Const(apply as i32));
