@@ -1,11 +1,12 @@
 //! `hostctl data`: lists the tables of a plugin, and prints their rows.
 
 use std::io;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use hostd_client::Client;
 use hostd_protocol::TableQuery;
 use hostd_protocol::text::one_line;
-use hostd_schema::{Index, Schema, Type};
+use hostd_schema::{Index, Schema, Type, parse_duration};
 use serde_json::{Value, json};
 
 use crate::args::{Format, Global, Read};
@@ -90,7 +91,7 @@ async fn show(client: &Client, format: Format, arguments: Arguments) -> Result<(
         return Ok(print_tables(&schema, format)?);
     };
     let columns = columns(&schema, &table);
-    let query = TableQuery {
+    let mut query = TableQuery {
         plugin: arguments.plugin,
         table,
         index: arguments.index,
@@ -102,6 +103,7 @@ async fn show(client: &Client, format: Format, arguments: Arguments) -> Result<(
         after: arguments.after,
         consistency,
     };
+    date_relative_times(&schema, &mut query, SystemTime::now());
     let (rows, next) = read(client, query).await?;
     match format {
         Format::Json => output::json(&json!({ "rows": rows, "next": next }))?,
@@ -114,6 +116,52 @@ async fn show(client: &Client, format: Format, arguments: Arguments) -> Result<(
         ));
     }
     Ok(())
+}
+
+/// Replaces times such as `now` and `-1h` by dates. This is done here, so that all pages have the same bounds.
+fn date_relative_times(schema: &Schema, query: &mut TableQuery, now: SystemTime) {
+    let Some(table) = schema.table(&query.table) else {
+        return;
+    };
+    let Type::Record(fields) = schema.resolve(&table.row) else {
+        return;
+    };
+    let mut indexes = table.indexes.iter();
+    let index = indexes.find(|index| Some(&index.name) == query.index.as_ref());
+    let sorted_by = index.map_or(&table.key, |index| &index.fields);
+    let is_time = |position: usize| {
+        let field = fields
+            .iter()
+            .find(|field| Some(&field.name) == sorted_by.get(position));
+        field.is_some_and(|field| match schema.resolve(&field.ty) {
+            Type::Option(inner) => *schema.resolve(inner) == Type::Time,
+            ty => *ty == Type::Time,
+        })
+    };
+    let next = query.key.len();
+    let bounds = query
+        .from
+        .iter_mut()
+        .chain(&mut query.to)
+        .map(|bound| (next, bound));
+    for (position, text) in query.key.iter_mut().enumerate().chain(bounds) {
+        if let Some(nanos) = relative_time(text, now).filter(|_| is_time(position)) {
+            *text = nanos.to_string();
+        }
+    }
+}
+
+/// Nanoseconds since the Unix epoch, if the text is `now` or a duration before or after it.
+fn relative_time(text: &str, now: SystemTime) -> Option<u128> {
+    let now = now.duration_since(UNIX_EPOCH).ok()?;
+    let time = match text.strip_prefix('-') {
+        Some(ago) => now.saturating_sub(parse_duration(ago)?),
+        None if text == "now" => now,
+        // It is a duration too, but means the epoch.
+        None if text == "0" => return None,
+        None => now.checked_add(parse_duration(text)?)?,
+    };
+    Some(time.as_nanos())
 }
 
 /// Reads pages until there are as many rows as the query's limit. Returns them, and the cursor after them.

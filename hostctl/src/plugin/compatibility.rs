@@ -131,8 +131,7 @@ impl Compatibility {
     }
 
     fn findings(&self, severity: Severity) -> impl Iterator<Item = &Finding> {
-        let findings = self.0.report.findings.iter();
-        findings.filter(move |finding| finding.severity == severity)
+        self.0.report.of(severity)
     }
 }
 

@@ -281,7 +281,8 @@ impl Cluster {
             .map(|row| row.applied)
             .max()
             .context("there are no members")?;
-        self.make_checkpoint_due()?;
+        // It makes a checkpoint. Its verdict does not count, because a member may still be catching up.
+        self.hostctl().timeout("30s").run(["verify"])?;
         self.wait_equal_digests(applied)
     }
 

@@ -246,7 +246,6 @@ fn bring_back(narrator: &Narrator, cluster: &mut Cluster, killed: u64) -> Result
         "hostctl -s {} call ticket     prints {ticket}",
         cluster.address(killed)?
     ));
-    narrator.say("40 MB of writes, so that a checkpoint is due now and not in half a minute");
     let (checkpoint, digest) = cluster.compare_digests()?;
     narrator.say(&format!(
         "The digest of the whole state at log index {checkpoint}:"
