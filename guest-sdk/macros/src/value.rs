@@ -92,6 +92,8 @@ pub(crate) fn derive(item: TokenStream) -> Result<TokenStream> {
                     types.named::<Self>(#name, |types| #described)
                 }
             }
+
+            ::hostd_sdk::__register_stored_type!(#ident, #name);
         };
     })
 }

@@ -1,7 +1,7 @@
 //! Writes the schema that a plugin exports. It leaves out what `describe` says.
 
 use super::json::Json;
-use super::{JobInfo, Type, Types};
+use super::{JobInfo, Type, Types, stored};
 use crate::arguments::{ArgumentType, Errors};
 use crate::describe::{ArgumentInfo, CommandInfo, PluginInfo};
 use crate::table::TableInfo;
@@ -46,6 +46,11 @@ pub(crate) fn document(plugin: &PluginInfo, errors: Errors) -> String {
     if !plugin.migrates.is_empty() {
         conversions(&mut json, types, plugin);
     }
+    json.key("stored").raw("{");
+    for (name, ty) in stored::all(types) {
+        json.key(&name).ty(&ty);
+    }
+    json.append("}");
     json.key("types").raw("{");
     for named in &types.named {
         json.key(&named.name).ty(&named.ty);

@@ -6,9 +6,12 @@
 mod document;
 mod info;
 mod json;
+mod stored;
 mod types;
 
 pub(crate) use document::document;
 #[doc(hidden)]
 pub use info::{DataInfo, JobInfo, TopicInfo, any_argument, reply_type_of, timer_type};
+#[doc(hidden)]
+pub use stored::StoredType;
 pub use types::{Field, Type, Types, Variant};

@@ -4,7 +4,9 @@
 //!
 //! It must not know: how a version is activated, and what happens to one that is refused.
 
-use hostd_schema::{JOB_TAG, ROW_TAG, Report, SEQUENCE_TAG, Schema, Upgrade};
+use hostd_schema::{
+    COUNTER_TAG, INDEX_TAG, JOB_TAG, ROW_TAG, Report, SEQUENCE_TAG, Schema, Upgrade,
+};
 
 use crate::Fault;
 use crate::catalogue::{Catalogue, Record};
@@ -107,9 +109,9 @@ pub(crate) fn check(
     let (mut has_timers, mut has_other_rows) = (false, false);
     for database in record.databases() {
         let timers = Table::TimerById.key(&[&database.timers.to_be_bytes()]);
-        has_timers |= has_outside(layers, &timers, JOB_TAG, JOB_TAG)?;
-        has_other_rows |=
-            has_outside(layers, &space_prefix(database.space), JOB_TAG, SEQUENCE_TAG)?;
+        has_timers |= has_outside(layers, &timers, &[JOB_TAG])?;
+        let declared = [COUNTER_TAG, JOB_TAG, ROW_TAG, INDEX_TAG, SEQUENCE_TAG];
+        has_other_rows |= has_outside(layers, &space_prefix(database.space), &declared)?;
     }
     let upgrade = Upgrade {
         running: catalogue.schema(name).map(|schema| &**schema),
@@ -123,11 +125,17 @@ pub(crate) fn check(
     Ok(upgrade.check())
 }
 
-/// Whether a key under a prefix goes on with another byte than those from `first` to `last`.
-fn has_outside(layers: &Layers, prefix: &[u8], first: u8, last: u8) -> Result<bool, Fault> {
-    let with = |byte: u8| [prefix, &[byte]].concat();
-    Ok(layers.has_rows(prefix, &with(first))?
-        || layers.has_rows(&with(last + 1), &prefix_end(prefix))?)
+/// Whether a key under a prefix goes on with another byte than these, which rise.
+fn has_outside(layers: &Layers, prefix: &[u8], tags: &[u8]) -> Result<bool, Fault> {
+    let mut start = prefix.to_vec();
+    for tag in tags {
+        let end = [prefix, &[*tag]].concat();
+        if start < end && layers.has_rows(&start, &end)? {
+            return Ok(true);
+        }
+        start = prefix_end(&end);
+    }
+    layers.has_rows(&start, &prefix_end(prefix))
 }
 
 /// The changes of these rows when a version takes over. `record` has the key spaces on which it runs.

@@ -34,6 +34,9 @@ pub struct Schema {
     /// What its migrations convert.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub conversions: Vec<Conversion>,
+    /// Packed types that collections without a declaration may hold, by a name that stays the same from version to version.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub stored: BTreeMap<String, Type>,
     /// Named types, for [`Type::Ref`].
     pub types: BTreeMap<String, Type>,
 }

@@ -40,5 +40,5 @@ pub use redis::{
     BlockedCall, Blocking, CallKeys, KeyRange, Keys, Latest, Locator, Options, Queue, RedisReply,
     ReplyShape, ScanFallback, ScanItems, Source, Timeout, WaitQueue,
 };
-pub use table::{INDEX_TAG, JOB_TAG, ROW_TAG, SEQUENCE_TAG};
+pub use table::{COUNTER_TAG, INDEX_TAG, JOB_TAG, ROW_TAG, SEQUENCE_TAG};
 pub use time::{Dates, parse_duration};

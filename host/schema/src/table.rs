@@ -7,6 +7,8 @@ use serde_json::Value;
 use crate::decode::plain_text;
 use crate::{Dates, Field, Index, Invalid, Job, Schema, Table, Type, key, scalar, value};
 
+/// The first byte of the state key of a counter.
+pub const COUNTER_TAG: u8 = 1;
 /// The first byte of the state key of a job.
 pub const JOB_TAG: u8 = 5;
 /// The first byte of the key of a table's last id.

@@ -70,6 +70,12 @@ impl Schema {
                     .map_err(at("job", &job.name))?;
             }
         }
+        at_most(MEMBERS_MAX, "stored types", self.stored.len())?;
+        for (name, ty) in &self.stored {
+            validator
+                .ty(ty, Usage::Opaque)
+                .map_err(at("stored type", name))?;
+        }
         if let Some(ty) = &self.timer {
             validator
                 .ty(ty, Usage::Opaque)

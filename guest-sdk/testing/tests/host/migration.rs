@@ -1,6 +1,8 @@
-//! Typed migration of keys, from the plugin `poll` to `poll-typed`.
+//! Migrations: from the plugin `poll` to `poll-typed`, and of the recipe `queue`.
 
-use hostd_testing::{Host, Reply};
+use std::time::Duration;
+
+use hostd_testing::{Host, Reply, component};
 
 use crate::{fixture, integers};
 
@@ -53,4 +55,33 @@ fn a_value_of_another_type_fails_the_migration_and_the_old_version_continues() {
     host.call("forget", &["1"]).unwrap();
     assert_eq!(host.upgrade(&fixture("poll-typed")), Ok(()));
     assert_eq!(host.call("pages", &[]), Ok(Reply::Integer(2)));
+}
+
+#[test]
+fn the_recipe_queue_keeps_the_jobs_of_its_first_layout() {
+    let mut host = Host::new(&fixture("queue-maps"));
+    host.set_checkpoints(false);
+    // More than one step moves.
+    for number in 0..300 {
+        host.call("put", &["mails", &number.to_string()]).unwrap();
+    }
+    for _ in 0..2 {
+        host.call("take", &["mails", "1m"]).unwrap();
+    }
+    let recipe = component(concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../plugins/recipes/queue"
+    ));
+    assert_eq!(host.upgrade(&recipe), Ok(()));
+    assert_eq!(host.call("done", &["mails", "1"]), Ok(Reply::Ok));
+    // The second job comes back to its place.
+    assert_eq!(host.advance(Duration::from_mins(2)), 1);
+    host.call("put", &["mails", "300"]).unwrap();
+    for number in 1..=300 {
+        let Ok(Reply::Map(taken)) = host.call("take", &["mails", "1m"]) else {
+            panic!("job {number} is lost");
+        };
+        assert_eq!(taken[1].1, Reply::Bytes(number.to_string().into()));
+    }
+    assert_eq!(host.call("take", &["mails", "1m"]), Ok(Reply::Nil));
 }

@@ -213,14 +213,17 @@ impl<'a> Walk<'a> {
         let names = |all: &'a [Variant]| all.iter().map(|one| &*one.name).collect::<Vec<_>>();
         let (old_names, new_names) = (names(old), names(new));
         // A renamed variant cannot be told from another one in its place.
-        if !new_names.starts_with(&old_names) {
+        if !new_names.starts_with(&old_names) && !old_names.starts_with(&new_names) {
             return self.note(path, moved(&old_names, &new_names));
         }
         for (old, new) in old.iter().zip(new) {
             self.variant(path, old, new, Encoding::Packed);
         }
-        for variant in &new[old.len()..] {
+        for variant in new.iter().skip(old.len()) {
             self.note(path, Difference::VariantAdded(variant.name.clone()));
+        }
+        for variant in old.iter().skip(new.len()) {
+            self.note(path, Difference::VariantRemoved(variant.name.clone()));
         }
     }
 }

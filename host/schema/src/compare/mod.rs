@@ -89,7 +89,7 @@ impl Upgrade<'_> {
             }
             if self.has_other_rows {
                 let place = "maps, cells, lists and plain keys".to_owned();
-                let change = "are named at run time, so hostd cannot check them";
+                let change = "are named at run time, so hostd cannot check which types they hold";
                 let advice = "if their types have changed, the version needs a new state_version and a migration";
                 report.add(Severity::Unchecked, place, change, advice);
             }

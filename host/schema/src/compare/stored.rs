@@ -19,6 +19,7 @@ impl Upgrade<'_> {
         if let Some(running) = self.running.filter(|running| running.declared) {
             self.additions(running, report);
             self.timers(running, report);
+            self.undeclared_collections(running, report);
         }
     }
 
@@ -184,6 +185,47 @@ impl Upgrade<'_> {
                         report.add(Severity::Safe, place, change, "");
                     }
                 }
+            }
+        }
+    }
+
+    /// Compares the types that maps, cells and lists may hold. hostd does not know whether they do, so the author can vouch
+    /// for a change with a new state version.
+    fn undeclared_collections(&self, running: &Schema, report: &mut Report) {
+        if !self.has_other_rows || self.next.state_version != self.state_version {
+            return;
+        }
+        let (present, next) = (self.state_version, self.state_version.saturating_add(1));
+        for (name, new) in &self.next.stored {
+            let Some(old) = running.stored.get(name) else {
+                continue;
+            };
+            for (path, difference) in
+                differences((running, old), (self.next, new), Encoding::Packed)
+            {
+                let Some(first) = misread(&difference) else {
+                    continue;
+                };
+                let (severity, advice) = match difference {
+                    // So it is in a rollback, whose code cannot be changed.
+                    Difference::VariantRemoved(_) => (
+                        Severity::Breaks,
+                        "stored values with this variant cannot be read".into(),
+                    ),
+                    _ => (
+                        Severity::Misreads,
+                        format!(
+                            "a map, cell or list may hold it: {first}, or set state_version = {next} in #[plugin], with \
+                             migrates = [{present}] and #[migrate_key], or with reads = [{present}] if none is stored"
+                        ),
+                    ),
+                };
+                report.add_difference(
+                    severity,
+                    (&format!("type {name}"), &path),
+                    &difference,
+                    &advice,
+                );
             }
         }
     }

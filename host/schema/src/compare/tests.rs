@@ -297,6 +297,40 @@ fn a_field_that_watchers_would_newly_see_needs_consent() {
 }
 
 #[test]
+fn a_type_that_maps_may_hold_changes_only_with_the_state_version() {
+    let status = |names: &[&str]| {
+        schema(
+            "1",
+            json!({"state_version": 1, "stored": {"Status": variants("packed_enum", names)}}),
+        )
+    };
+    let with_maps = |old: &Schema, new: &Schema| {
+        lines(&Upgrade {
+            has_other_rows: true,
+            ..upgrade(old, new, &[])
+        })
+        .remove(0)
+    };
+    let (old, mut new) = (
+        status(&["open", "paid"]),
+        status(&["open", "cancelled", "paid"]),
+    );
+    assert_eq!(
+        with_maps(&old, &new),
+        "Misreads: type Status is stored by position, and changes from (open, paid) to (open, cancelled, paid)"
+    );
+    assert_eq!(found(&old, &new), [""; 0]);
+    new.state_version = 2;
+    assert!(with_maps(&old, &new).starts_with("Unchecked"));
+    let longer = status(&["open", "paid", "cancelled"]);
+    assert!(with_maps(&old, &longer).starts_with("Unchecked"));
+    assert_eq!(
+        with_maps(&longer, &old),
+        "Breaks: type Status lacks the variant cancelled"
+    );
+}
+
+#[test]
 fn recursive_types_are_compared() {
     let tree = |leaf: &str| {
         table(
