@@ -46,11 +46,14 @@ pub(crate) fn document(plugin: &PluginInfo, errors: Errors) -> String {
     if !plugin.migrates.is_empty() {
         conversions(&mut json, types, plugin);
     }
-    json.key("stored").raw("{");
-    for (name, ty) in stored::all(types) {
-        json.key(&name).ty(&ty);
+    let stored: Vec<_> = stored::all(types).collect();
+    if !stored.is_empty() {
+        json.key("stored").raw("{");
+        for (name, ty) in &stored {
+            json.key(name).ty(ty);
+        }
+        json.append("}");
     }
-    json.append("}");
     json.key("types").raw("{");
     for named in &types.named {
         json.key(&named.name).ty(&named.ty);
