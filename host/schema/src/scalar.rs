@@ -50,6 +50,8 @@ pub(crate) fn parse<'a>(ty: &Type, bytes: &'a [u8], dates: Dates) -> Result<Scal
         }
         Type::Time => text()
             .and_then(parse_date)
+            // A later date must not be stored as the latest time.
+            .filter(|date| *date < u64::MAX || bytes == time::show_date(u64::MAX).as_bytes())
             .map(|date| Scalar::Integer(dates.time_of(date).into())),
         Type::Duration => {
             let duration = text().and_then(time::parse_duration);
@@ -75,7 +77,7 @@ pub(crate) fn mismatch(ty: &Type) -> Invalid {
         Type::F32 | Type::F64 => Invalid::must_be("a number"),
         Type::Text => Invalid::must_be("text in UTF-8"),
         Type::FixedBytes(length) => Invalid::must_be(format_args!("{length} bytes long")),
-        Type::Time => Invalid::must_be("a time such as 2025-01-31T12:00:00Z"),
+        Type::Time => Invalid::must_be("a time such as 2025-01-31T12:00:00Z, from 1970 to 2554"),
         Type::Duration => Invalid::must_be("a duration, such as 90s or 7d"),
         Type::Enum(variants) => one_of(variants),
         _ if ty.integers().is_some() => Invalid::must_be("an integer in range"),

@@ -138,6 +138,25 @@ fn readers_skip_unknown_and_secret_fields_and_need_required_ones() {
 }
 
 #[test]
+fn a_date_beyond_the_clock_is_not_stored_as_another() {
+    let encode =
+        |date: &str| Schema::default().encode_json(&ty(json!("time")), &json!(date), Dates(0));
+    assert!(encode("2554-07-21T23:34:33.709551615Z").is_ok());
+    for date in [
+        "9999-12-31T00:00:00Z",
+        "2555-01-01T00:00:00+01:00",
+        "1960-01-01T00:00:00Z",
+    ] {
+        assert!(
+            encode(date)
+                .unwrap_err()
+                .problem
+                .contains("from 1970 to 2554")
+        );
+    }
+}
+
+#[test]
 fn times_are_shown_and_read_as_dates() {
     let (schema, time, dates) = (Schema::default(), ty(json!("time")), Dates(5_000_000_000));
     let bytes = schema
