@@ -98,7 +98,7 @@ impl Sweep {
         Self { next, ..self }
     }
 
-    /// What happens to a timer. One that was dropped never runs, whatever is asked later.
+    /// What happens to a timer. A dropped one never runs, even after a later retry.
     pub(crate) fn action(&self, failure: &Failure) -> Option<TimerAction> {
         if failure.time < self.drop_before {
             return Some(TimerAction::Drop);

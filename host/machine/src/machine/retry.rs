@@ -90,10 +90,19 @@ impl Machine {
         ids: &[ByteBuf],
     ) -> Result<Outcome, Fault> {
         let layers = &self.state.layers;
+        let sweep = self
+            .state
+            .failed
+            .get(number)
+            .and_then(|group| group.sweep.as_ref());
+        let is_dropped = |failure: &Failure| {
+            sweep.is_some_and(|sweep| sweep.action(failure) == Some(TimerAction::Drop))
+        };
         let (mut writes, mut count) = (Writes::new(), 0);
         for id in ids {
             let key = failed_timers::key(number, id);
-            let Some(failure) = layers.value(&key)? else {
+            let failure: Option<Failure> = layers.value(&key)?;
+            let Some(failure) = failure.filter(|failure| !is_dropped(failure)) else {
                 let (plugin, _) = database::split(&change.plugin);
                 let message = format!(
                     "'{}' has no failed timer {}; see `hostctl timer list {plugin}`",

@@ -170,9 +170,11 @@ fn many_timers_are_retried_in_steps_and_once_each() {
 }
 
 #[test]
-fn an_upgrade_does_not_run_timers_that_are_being_dropped() {
+fn neither_a_retry_nor_an_upgrade_runs_timers_that_are_being_dropped() {
     let mut cluster = with_many_failed();
     act(&mut cluster, TimerAction::Drop, None).unwrap();
+    let last = format!("gated-{:03}", MANY - 1);
+    act(&mut cluster, TimerAction::Retry, Some(&[&last])).unwrap_err();
     cluster.upgrade(&next_version()).unwrap();
     cluster.work();
     assert_eq!(wake(&mut cluster), 0);
