@@ -183,7 +183,9 @@ pub(crate) fn scalar_of<'j>(
             Some(Scalar::Float(scalar::fit_float(ty, number)?))
         }
         (Type::Time, _) => {
-            let date = json.as_str().and_then(time::parse_date);
+            let date = json
+                .as_str()
+                .and_then(|text| time::exactly(text, time::parse_date));
             date.map(|date| Scalar::Integer(dates.time_of(date).into()))
         }
         (_, Value::String(text)) => return scalar::parse(ty, text.as_bytes(), dates),

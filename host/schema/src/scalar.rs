@@ -49,9 +49,7 @@ pub(crate) fn parse<'a>(ty: &Type, bytes: &'a [u8], dates: Dates) -> Result<Scal
             (bytes.len() == *length as usize).then_some(Scalar::Bytes(bytes))
         }
         Type::Time => text()
-            .and_then(parse_date)
-            // A later date must not be stored as the latest time.
-            .filter(|date| *date < u64::MAX || bytes == time::show_date(u64::MAX).as_bytes())
+            .and_then(|text| time::exactly(text, parse_date))
             .map(|date| Scalar::Integer(dates.time_of(date).into())),
         Type::Duration => {
             let duration = text().and_then(time::parse_duration);

@@ -42,6 +42,11 @@ pub(crate) fn parse_utc_date(text: &str) -> Option<u64> {
     Some(u64::try_from(nanos).unwrap_or(u64::MAX))
 }
 
+/// Reads a date that is to be stored: one after the latest time is refused, and does not become that time.
+pub(crate) fn exactly(text: &str, parse: fn(&str) -> Option<u64>) -> Option<u64> {
+    parse(text).filter(|date| *date < u64::MAX || text == show_date(u64::MAX))
+}
+
 /// Whether a date ends with an offset that [`parse_utc_date`] would refuse or, after decimals, ignore.
 pub(crate) fn has_offset(text: &str) -> bool {
     matches!(text.as_bytes(), [.., b'+' | b'-', _, _, b':', _, _]) && !text.ends_with("+00:00")
