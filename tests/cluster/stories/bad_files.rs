@@ -18,6 +18,8 @@ const NEEDLE: &str = "a-value-that-is-easily-found-in-a-file";
 fn prepare(cluster: &mut Cluster) -> Result<()> {
     cluster.grow_to(1)?;
     set_keys(cluster, 0..100)?;
+    // So much that the log is purged. A complete log would replace a lost state.
+    cluster.make_checkpoint_due()?;
     cluster.compare_digests()?;
     set_keys(cluster, 100..200)?;
     cluster.stop()
