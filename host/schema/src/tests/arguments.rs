@@ -203,3 +203,12 @@ fn a_plugin_without_a_schema_gets_its_arguments_as_they_are() {
         "`b` can only be given together with `a`"
     );
 }
+
+#[test]
+fn a_plain_name_stays_valid_when_an_enum_gets_a_variant_with_a_value() {
+    let status = json!({"enum": [{"name": "open"}, {"name": "paid", "type": "u8"}]});
+    let run = Run::new(&[("status", Required, status)]);
+    let as_json = run.check(&[br#""open""#]).unwrap();
+    assert_eq!(run.check(&[b"open"]), Ok(as_json));
+    assert!(run.check(&[b"lost"]).is_err());
+}

@@ -278,3 +278,16 @@ proptest! {
         prop_assert_eq!(crate::time::parse_duration(&text), humantime::parse_duration(&text).ok());
     }
 }
+
+#[test]
+fn absent_fields_do_not_make_json_outgrow_its_value() {
+    let name = "n".repeat(60);
+    let list = ty(json!({"list": record(&[(&name, json!({"option": "u8"}))])}));
+    // Each byte is an empty record, whose `null` would take 68 bytes.
+    let json = Schema::default()
+        .value_json(&list, &[0; 1_000], UTC)
+        .unwrap();
+    assert_eq!(items(&json).len(), 1_000);
+    assert_eq!(json[0], json!({name: null}));
+    assert_eq!(json[999], json!({}));
+}
