@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use hostd_client::Client;
-use hostd_machine::RULES_CERTIFICATES;
+use hostd_machine::VERSION_CERTIFICATES;
 use hostd_pki::{CertificateInfo, certificate_file};
 use hostd_protocol::{Failure, FailureCode, PolicyChange};
 use serde_json::{Value, json};
@@ -21,7 +21,7 @@ const WAIT_MAX: Duration = Duration::from_secs(5);
 pub(crate) async fn revoke(global: &Global, name: &str) -> Result<(), Exit> {
     let client = connect::one_shot(global).await?;
     let done = async {
-        check_rules(&client).await?;
+        check_cluster_version(&client).await?;
         let change = PolicyChange::RevokeCertificates {
             name: name.to_owned(),
         };
@@ -65,7 +65,7 @@ pub(crate) async fn revoke(global: &Global, name: &str) -> Result<(), Exit> {
 pub(crate) async fn accept(global: &Global, name: String) -> Result<(), Exit> {
     let client = connect::one_shot(global).await?;
     let done = async {
-        check_rules(&client).await?;
+        check_cluster_version(&client).await?;
         let change = PolicyChange::AcceptCertificates { name };
         Ok(client.change_policy(change).await.map(drop)?)
     }
@@ -78,7 +78,7 @@ pub(crate) async fn accept(global: &Global, name: String) -> Result<(), Exit> {
 pub(crate) async fn list(global: &Global) -> Result<(), Exit> {
     let client = connect::one_shot(global).await?;
     let revoked = async {
-        check_rules(&client).await?;
+        check_cluster_version(&client).await?;
         Ok::<BTreeMap<_, _>, Exit>(client.revoked().await?)
     }
     .await;
@@ -95,10 +95,10 @@ pub(crate) async fn list(global: &Global) -> Result<(), Exit> {
 }
 
 /// Refuses to ask a cluster in which a node runs an older hostd: that node would end the connection without an answer.
-async fn check_rules(client: &Client) -> Result<(), Exit> {
+async fn check_cluster_version(client: &Client) -> Result<(), Exit> {
     let nodes = client.status().await?;
     let mut engines = nodes.iter().filter_map(|node| node.engine.as_ref());
-    if engines.any(|engine| engine.rules >= RULES_CERTIFICATES) {
+    if engines.any(|engine| engine.rules >= VERSION_CERTIFICATES) {
         return Ok(());
     }
     let message = "a node of this cluster runs an older hostd that cannot revoke certificates: upgrade it first; `hostctl status` \

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use hostd_client::Client;
-use hostd_machine::RULES_SCHEMA;
+use hostd_machine::VERSION_SCHEMA;
 use hostd_protocol::{CallError, Consistency, Failure, FailureCode, NodeStatus, database};
 use hostd_schema::Schema;
 
@@ -44,7 +44,7 @@ impl Cache {
 pub(crate) async fn are_supported(client: &Client) -> Result<Option<bool>, CallError> {
     let follows = |node: &NodeStatus| {
         let engine = node.engine.as_ref();
-        engine.is_some_and(|engine| engine.rules >= RULES_SCHEMA)
+        engine.is_some_and(|engine| engine.rules >= VERSION_SCHEMA)
     };
     match client.node_status().await {
         Ok(node) if follows(&node) => Ok(Some(true)),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use hostd_machine::{RULES_CERTIFICATES, RULES_DATES, RULES_FAILED_TIMERS};
+use hostd_machine::{VERSION_CERTIFICATES, VERSION_DATES, VERSION_FAILED_TIMERS};
 use hostd_protocol::{
     CertificateWarning, ClockComparison, EngineIdentity, Failure, FailureCode, Health, NodeId,
     NodeStatus, Role, show_apart,
@@ -78,23 +78,23 @@ pub(crate) async fn run(global: &Global, status: Status) -> Result<(), Exit> {
     let client = connect::one_shot(global).await?;
     let rows = client.status().await;
     // Nodes of an older hostd do not know the other requests.
-    let rules = rows.as_ref().map_or(0, |rows| {
+    let cluster_version = rows.as_ref().map_or(0, |rows| {
         let engines = rows.iter().filter_map(|row| row.engine.as_ref());
         engines.map(|engine| engine.rules).max().unwrap_or(0)
     });
-    let clocks = if rules >= RULES_DATES {
+    let clocks = if cluster_version >= VERSION_DATES {
         client.clocks().await
     } else {
         Ok(ClockComparison::default())
     };
     let certificates = match &rows {
-        Ok(rows) if rules >= RULES_CERTIFICATES => {
+        Ok(rows) if cluster_version >= VERSION_CERTIFICATES => {
             let reachable = rows.iter().filter(|row| row.reachable).map(|row| row.id);
             client.certificate_warnings(reachable.collect()).await
         }
         _ => Ok(BTreeMap::new()),
     };
-    let failed_timers = if rules >= RULES_FAILED_TIMERS {
+    let failed_timers = if cluster_version >= VERSION_FAILED_TIMERS {
         client.failed_timer_counts().await.unwrap_or_default()
     } else {
         BTreeMap::new()
@@ -130,7 +130,7 @@ fn text(
         .chain(timer::warnings(failed_timers))
         .chain(removed(rows))
         .chain(mixed_versions(rows))
-        .chain(newer_rules(rows));
+        .chain(pending_upgrade(rows));
     for line in notes {
         page.wrapped("", &line);
     }
@@ -229,15 +229,15 @@ fn mixed_versions(rows: &[NodeStatus]) -> Option<String> {
 }
 
 /// The nodes that still run an older hostd during an upgrade. The cluster follows new rules once every member knows them.
-fn newer_rules(rows: &[NodeStatus]) -> Option<String> {
-    let rules = |engine: &EngineIdentity| engine.rules;
+fn pending_upgrade(rows: &[NodeStatus]) -> Option<String> {
+    let cluster_version = |engine: &EngineIdentity| engine.rules;
     let in_force = rows
         .iter()
-        .filter_map(|row| row.engine.as_ref().map(rules))
+        .filter_map(|row| row.engine.as_ref().map(cluster_version))
         .max()?;
     let newest = rows
         .iter()
-        .flat_map(|row| row.honours.iter().map(rules))
+        .flat_map(|row| row.honours.iter().map(cluster_version))
         .max()?;
     if newest <= in_force {
         return None;

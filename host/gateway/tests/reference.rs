@@ -439,8 +439,8 @@ fn versions_are_as_the_tables_say() {
             "{format}: no {line:?} in {file}"
         );
     }
-    let engine = read("host/machine/src/rules.rs");
-    let (_, honoured) = engine.split_once("const HONOURED").unwrap();
+    let engine = read("host/machine/src/cluster_version.rs");
+    let (_, honoured) = engine.split_once("const SUPPORTED").unwrap();
     let (honoured, _) = honoured.split_once("];").unwrap();
     let rules = honoured.lines().filter_map(|line| {
         let (_, rules) = line.trim().strip_suffix("),")?.split_once(", ")?;

@@ -65,7 +65,7 @@ impl Node {
         config.check_addresses(crate::data_dir::has_state(&config.data, config.node_id))?;
         let engine = Engine::new()?.keep_compiled(data_dir::compiled(&config.data));
         let engine = Arc::new(match config.rules_max {
-            Some(newest) => engine.up_to_rules(newest),
+            Some(newest) => engine.up_to_cluster_version(newest),
             None => engine,
         });
         let files = plugins::load_with_progress(&engine, &config.plugins).await?;

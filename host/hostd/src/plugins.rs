@@ -21,7 +21,7 @@ pub(crate) const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 const ATTEMPT: Duration = Duration::from_secs(5);
 
 /// How long a plugin waits for the newer rules that it needs. A cluster changes to them once its last node is upgraded.
-const RULES_WITHIN: Duration = Duration::from_secs(10);
+const VERSION_WITHIN: Duration = Duration::from_secs(10);
 
 /// A plugin file, validated and compiled before the node opens anything.
 #[derive(Clone)]
@@ -95,16 +95,16 @@ pub(crate) async fn load_with_progress(
 
 /// Installs the plugins that the cluster does not have. Waits until the cluster accepts writes.
 pub(crate) async fn install(replica: &Replica, files: Vec<PluginFile>) {
-    let rules_by = Instant::now() + RULES_WITHIN;
+    let version_by = Instant::now() + VERSION_WITHIN;
     for file in files {
-        while !try_install(replica, &file, rules_by).await {
+        while !try_install(replica, &file, version_by).await {
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
     }
 }
 
 /// Returns whether nothing is left to do: the plugin is installed, or the cluster refuses it.
-async fn try_install(replica: &Replica, file: &PluginFile, rules_by: Instant) -> bool {
+async fn try_install(replica: &Replica, file: &PluginFile, version_by: Instant) -> bool {
     let name = &file.plugin.description().name;
     let version = &file.plugin.description().version;
     let digest = file.plugin.digest();
@@ -121,14 +121,14 @@ async fn try_install(replica: &Replica, file: &PluginFile, rules_by: Instant) ->
         }
         return true;
     }
-    if view.lacks_rules_for(&file.plugin) {
-        let is_late = Instant::now() > rules_by;
+    if view.needs_newer_cluster_version(&file.plugin) {
+        let is_late = Instant::now() > version_by;
         if is_late {
             tracing::error!(
                 plugin = name,
                 "the plugin is not installed, because it needs rules {}: upgrade hostd on all nodes, then run: \
                  hostctl plugin install {}",
-                file.plugin.rules_min(),
+                file.plugin.cluster_version_min(),
                 file.path.display()
             );
         }

@@ -34,7 +34,7 @@ pub(crate) struct Record {
     /// Digest of the component that runs; `None` when the plugin was removed and its state kept.
     pub(crate) active: Option<[u8; 32]>,
     /// Versions whose components are kept, the one that was activated last at the end.
-    pub(crate) kept: Vec<Kept>,
+    pub(crate) kept: Vec<KeptVersion>,
     /// Limits that this plugin has for itself.
     pub(crate) limits: Vec<(String, u64)>,
     /// The last migration that failed, until the next change.
@@ -46,7 +46,7 @@ pub(crate) struct Record {
 
 /// A kept version.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Kept {
+pub(crate) struct KeptVersion {
     pub(crate) digest: [u8; 32],
     pub(crate) version: String,
     pub(crate) state_version: u32,

@@ -13,7 +13,7 @@
 //!
 //! | modules | what they are |
 //! |---|---|
-//! | `fault`, `position`, `moment`, `dates`, `rules` | plain types |
+//! | `fault`, `position`, `moment`, `dates`, `cluster_version` | plain types |
 //! | `store` | the rows of the state, in memory and on disk |
 //! | `failed_timers`, `timers`, `indexes`, `sessions`, `uploads`, `policy`, `revoked`, `tokens` | parts of the state that need no plugin |
 //! | `sandbox` | compiles plugins and runs their code |
@@ -26,6 +26,7 @@
 
 mod audit;
 mod catalogue;
+mod cluster_version;
 mod databases;
 mod dates;
 mod failed_timers;
@@ -40,7 +41,6 @@ mod rehearsal;
 mod removals;
 mod restore;
 mod revoked;
-mod rules;
 mod sandbox;
 mod sessions;
 mod state;
@@ -55,6 +55,9 @@ mod writers;
 
 pub use audit::{Audit, FoundRow, Names, Piece, Place, Rows, RowsAnswer, RowsQuestion, Sum};
 pub use catalogue::Catalogue;
+pub use cluster_version::{
+    VERSION_CERTIFICATES, VERSION_DATABASES, VERSION_DATES, VERSION_FAILED_TIMERS, VERSION_SCHEMA,
+};
 pub use dates::{CORRECTION_NS, Dates};
 pub use fault::{Fault, OpenError};
 pub use machine::{Applied, Durable, Input, Machine};
@@ -62,10 +65,6 @@ pub use machine::{CallRecord, Called, Change, Sink, Subject};
 pub use position::Position;
 pub use rehearsal::{Rehearsal, Rehearsals};
 pub use restore::{SnapshotSum, check_snapshot, restore};
-pub use rules::{
-    RULES_CERTIFICATES, RULES_DATABASES, RULES_DATES, RULES_FAILED_TIMERS, RULES_POLICY,
-    RULES_SCHEMA, RULES_TOKENS, RULES_TRANSACTIONS,
-};
 pub use sandbox::{CompileError, Engine, Event, Inspection, Plugin, PluginError, Spent, is_name};
 pub use store::{FlushJob, Flushed, Frozen, InstallError, SnapshotReader, keep_rows};
 pub use view::{Budget, PresentCursor, PresentPage, Query, QueryTime, View, Views};

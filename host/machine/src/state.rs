@@ -94,8 +94,8 @@ impl State {
         let system = System::load(&layers)?;
         let limits = system.limits();
         if let Some(asked) = system.engine() {
-            engine.honour(asked)?;
-            Engine::honour_limits(&limits)?;
+            engine.check_supported(asked)?;
+            Engine::check_limits(&limits)?;
         }
         let mut state = Self {
             position: checkpoint.position,

@@ -88,9 +88,9 @@ pub enum Bug {
     /// One node runs an activated version only from the next checkpoint on.
     ActivateLate,
     /// A node follows the newest rules that it knows instead of the cluster's.
-    OwnRules,
+    OwnClusterVersion,
     /// The cluster changes to newer rules although not every member can follow them.
-    RulesUnasked,
+    ClusterVersionUnasked,
     /// `hostctl verify` reports the nodes that are right as wrong.
     BlameTheRight,
     /// Access rules are checked when a call arrives, and not again when it is applied.
@@ -202,8 +202,8 @@ impl Bug {
         (Bug::IgnoreDivergence, "ignore-divergence"),
         (Bug::TryLate, "try-late"),
         (Bug::ActivateLate, "activate-late"),
-        (Bug::OwnRules, "own-rules"),
-        (Bug::RulesUnasked, "rules-unasked"),
+        (Bug::OwnClusterVersion, "own-rules"),
+        (Bug::ClusterVersionUnasked, "rules-unasked"),
         (Bug::BlameTheRight, "blame-the-right"),
         (Bug::RestoreForgetsTime, "restore-forgets-time"),
         (Bug::SurvivorWithoutLog, "survivor-without-log"),

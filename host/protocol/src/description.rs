@@ -67,13 +67,13 @@ pub struct Argument {
 
 /// The meaning of an argument of a call.
 #[derive(Clone, Copy)]
-enum Place<'a> {
+enum Role<'a> {
     /// The value of this one.
-    Of(&'a Argument),
+    ValueOf(&'a Argument),
     /// A keyword or flag.
     Word,
     /// Not in the description.
-    Nowhere,
+    Undeclared,
 }
 
 /// How often and where an argument may stand.
@@ -131,35 +131,35 @@ impl CommandDescription {
 
     /// For each argument of a call, whether its value is secret. If the command has secret arguments, two more cases
     /// count as secret: an argument that the description does not have, and all arguments if their number is wrong,
-    /// because a missing one moves the others to wrong places.
+    /// because a missing one moves the others to wrong positions.
     pub fn secrets<A: AsRef<[u8]>>(&self, arguments: &[A]) -> Vec<bool> {
         let any = self.arguments.iter().any(|argument| argument.secret);
         if any && self.check_arity(arguments.len()).is_err() {
             return vec![true; arguments.len()];
         }
-        let places = self.places(arguments).into_iter();
-        places
-            .map(|place| match place {
-                Place::Of(argument) => argument.secret,
-                Place::Word => false,
-                Place::Nowhere => any,
+        let roles = self.roles(arguments).into_iter();
+        roles
+            .map(|role| match role {
+                Role::ValueOf(argument) => argument.secret,
+                Role::Word => false,
+                Role::Undeclared => any,
             })
             .collect()
     }
 
     /// The arguments of a call that name keys of the plugin's state.
     pub fn keys<'a, A: AsRef<[u8]>>(&self, arguments: &'a [A]) -> Vec<&'a [u8]> {
-        let places = self.places(arguments).into_iter().zip(arguments);
-        places
-            .filter(|(place, _)| matches!(place, Place::Of(argument) if argument.is_key))
+        let roles = self.roles(arguments).into_iter().zip(arguments);
+        roles
+            .filter(|(role, _)| matches!(role, Role::ValueOf(argument) if argument.is_key))
             .map(|(_, argument)| argument.as_ref())
             .collect()
     }
 
     /// The position of a keyword's value among the arguments of a call, if it is given.
     pub fn position_of<A: AsRef<[u8]>>(&self, keyword: &str, arguments: &[A]) -> Option<usize> {
-        self.places(arguments).into_iter().position(|place| {
-            matches!(place, Place::Of(Argument { kind: ArgumentKind::Keyword(known), .. })
+        self.roles(arguments).into_iter().position(|role| {
+            matches!(role, Role::ValueOf(Argument { kind: ArgumentKind::Keyword(known), .. })
                 if known.eq_ignore_ascii_case(keyword))
         })
     }
@@ -167,54 +167,54 @@ impl CommandDescription {
     /// For each argument of a call, the index in [`Self::arguments`] of the one whose value it is. `None` for keywords,
     /// flags and what the description does not have.
     pub fn indexes<A: AsRef<[u8]>>(&self, arguments: &[A]) -> impl Iterator<Item = Option<usize>> {
-        self.places(arguments).into_iter().map(|place| match place {
-            Place::Of(argument) => self
+        self.roles(arguments).into_iter().map(|role| match role {
+            Role::ValueOf(argument) => self
                 .arguments
                 .iter()
                 .position(|a| std::ptr::eq(a, argument)),
-            Place::Word | Place::Nowhere => None,
+            Role::Word | Role::Undeclared => None,
         })
     }
 
     /// What each argument of a call stands for.
-    fn places<A: AsRef<[u8]>>(&self, arguments: &[A]) -> Vec<Place<'_>> {
+    fn roles<A: AsRef<[u8]>>(&self, arguments: &[A]) -> Vec<Role<'_>> {
         let keyword = |word: &A| {
             self.arguments.iter().find(|argument| {
                 matches!(&argument.kind, ArgumentKind::Keyword(known) | ArgumentKind::Flag(known)
                     if known.as_bytes().eq_ignore_ascii_case(word.as_ref()))
             })
         };
-        let mut places = Vec::with_capacity(arguments.len());
+        let mut roles = Vec::with_capacity(arguments.len());
         for argument in &self.arguments {
-            let next = arguments.get(places.len());
+            let next = arguments.get(roles.len());
             match argument.kind {
-                ArgumentKind::Required => places.push(Place::Of(argument)),
+                ArgumentKind::Required => roles.push(Role::ValueOf(argument)),
                 ArgumentKind::Optional if next.is_some_and(|word| keyword(word).is_none()) => {
-                    places.push(Place::Of(argument));
+                    roles.push(Role::ValueOf(argument));
                 }
                 _ => {}
             }
         }
-        places.truncate(arguments.len());
+        roles.truncate(arguments.len());
         let repeated = self
             .arguments
             .iter()
             .filter(|argument| argument.kind == ArgumentKind::Repeated);
-        let left = arguments.len() - places.len();
-        places.extend(repeated.cycle().take(left).map(Place::Of));
-        while let Some(word) = arguments.get(places.len()) {
+        let left = arguments.len() - roles.len();
+        roles.extend(repeated.cycle().take(left).map(Role::ValueOf));
+        while let Some(word) = arguments.get(roles.len()) {
             match keyword(word) {
                 Some(known) => {
-                    places.push(Place::Word);
+                    roles.push(Role::Word);
                     if !matches!(known.kind, ArgumentKind::Flag(_)) {
-                        places.push(Place::Of(known));
+                        roles.push(Role::ValueOf(known));
                     }
                 }
-                None => places.push(Place::Nowhere),
+                None => roles.push(Role::Undeclared),
             }
         }
-        places.truncate(arguments.len());
-        places
+        roles.truncate(arguments.len());
+        roles
     }
 
     /// Checks the number of arguments against the description, without looking at their types.

@@ -227,8 +227,8 @@ pub struct EngineIdentity {
     pub wasmtime: String,
     /// The target triple: the depth at which a stack overflows depends on compiled code.
     pub target: String,
-    /// The version of hostd's own rules: fuel of host calls, generator, state layout. It rises whenever any part of the
-    /// identity changes.
+    /// The cluster version, under its released name. It fixes the fuel of host calls, the random generator and the format
+    /// of the state, and rises whenever any part of the identity changes.
     pub rules: u32,
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::{BoxFuture, join_all};
-use hostd_machine::RULES_CERTIFICATES;
+use hostd_machine::VERSION_CERTIFICATES;
 use hostd_protocol::{CertificateWarning, NodeId};
 
 use crate::{
@@ -23,8 +23,8 @@ impl Replica {
         members.retain(|id, _| *id != own && nodes.contains(id));
         let is_asked = nodes.contains(&own);
         // Members of an older hostd do not know the question.
-        let rules = self.views().latest().runs().map_or(0, |runs| runs.rules);
-        if rules < RULES_CERTIFICATES {
+        let cluster_version = self.views().latest().runs().map_or(0, |runs| runs.rules);
+        if cluster_version < VERSION_CERTIFICATES {
             members.clear();
         }
         Box::pin(async move {

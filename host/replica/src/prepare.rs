@@ -154,10 +154,10 @@ impl Replica {
         let prepared = async {
             let plugin = self.compile_stored(digest, deadline).await?;
             let view = self.views().latest();
-            if view.lacks_rules_for(&plugin) {
+            if view.needs_newer_cluster_version(&plugin) {
                 let message = format!(
                     "this version needs rules {}, which the cluster follows once all its nodes are upgraded; see `hostctl status`",
-                    plugin.rules_min()
+                    plugin.cluster_version_min()
                 );
                 return Err(Failure::new(FailureCode::InvalidArgument, message));
             }

@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::support::{Load, Resp, reason, story};
 
 /// The rules of the old version: the last ones without databases, which today's kv needs.
-const OLD_RULES: u64 = 10;
+const OLD_VERSION: u64 = 10;
 
 /// The newest rules that a node knows.
 fn newest(cluster: &Cluster) -> Result<u64> {
@@ -42,12 +42,12 @@ fn as_old(launch: &mut Launch, old: u64) {
 }
 
 #[test]
-fn a_cluster_is_upgraded_node_by_node_and_then_follows_newer_rules() {
+fn a_cluster_is_upgraded_node_by_node_and_then_follows_newer_cluster_versions() {
     story(0, |cluster| {
         // A temporary node shows which rules this hostd knows.
         let launch = cluster.launch(9)?;
         cluster.start(launch)?;
-        let (old, new) = (OLD_RULES, newest(cluster)?);
+        let (old, new) = (OLD_VERSION, newest(cluster)?);
         cluster.node(9)?.stop(PATIENCE)?;
         cluster.forget(9);
 

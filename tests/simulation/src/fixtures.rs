@@ -94,7 +94,7 @@ impl Fixtures {
         let plugins = hostd::load_plugins(&engine, &files)?;
         let (nodes, client, guest) = certificates(directory)?;
         let older = match engine.honours() {
-            [.., before, _] => engine.up_to_rules(before.rules),
+            [.., before, _] => engine.up_to_cluster_version(before.rules),
             _ => return Err(anyhow!("there are no older rules to upgrade from")),
         };
         Ok(Self {

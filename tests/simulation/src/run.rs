@@ -192,7 +192,7 @@ fn story(plan: &Plan, world: &mut World) -> Result<(), Violation> {
             "no request is answered although all faults have ended",
         ));
     }
-    if !world.run_until(RAISE_MS, World::follows_newest_rules)? {
+    if !world.run_until(RAISE_MS, World::has_newest_cluster_version)? {
         return Err(Violation::new(
             "rules",
             "all nodes are upgraded, but the cluster still follows the old rules",

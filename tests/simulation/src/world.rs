@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hostd::Formation;
-use hostd_machine::RULES_DATES;
+use hostd_machine::VERSION_DATES;
 use hostd_replica::CheckpointPolicy;
 
 use crate::chance::Chance;
@@ -279,7 +279,7 @@ impl World {
     }
 
     /// Whether the newest rules are in force, unless an old hostd still runs.
-    pub(crate) fn follows_newest_rules(&mut self) -> bool {
+    pub(crate) fn has_newest_cluster_version(&mut self) -> bool {
         let newest = self.fixtures.engine.honours().last();
         self.nodes.values().any(SimNode::runs_older)
             || newest.is_some_and(|newest| u64::from(newest.rules) == self.rules)
@@ -533,7 +533,7 @@ impl World {
                     self.counters.add("rules raised", 1);
                 }
                 self.rules = observation.number("rules");
-                if self.rules >= u64::from(RULES_DATES) {
+                if self.rules >= u64::from(VERSION_DATES) {
                     // Under older rules, the leader cannot be asked for the time.
                     self.clock_shared_ms = self.now_ms() + CLOCK_SHARING_MS;
                 }

@@ -1,6 +1,6 @@
 //! Changes of the cluster itself: plugins, rules, join tokens, sessions.
 
-use hostd_machine::RULES_CERTIFICATES;
+use hostd_machine::VERSION_CERTIFICATES;
 use hostd_protocol::{
     CallError, Command, Failure, FailureCode, Grant, PluginChange, PolicyChange, Rejection,
     RejectionCode, Reply, Response, Rule, TokenChange, TokenRequest,
@@ -89,7 +89,7 @@ impl Service {
     }
 
     /// The version of the machine's rules. A new node may have to wait for the log before it knows it.
-    pub(crate) async fn rules(&self, deadline: Instant) -> Result<u32, Failure> {
+    pub(crate) async fn cluster_version(&self, deadline: Instant) -> Result<u32, Failure> {
         if self.views.latest().runs().is_none() {
             self.replica.read_barrier(deadline).await?;
         }
@@ -103,7 +103,9 @@ impl Service {
         change: PolicyChange,
         deadline: Instant,
     ) -> Result<Reply, CallError> {
-        if change.is_about_certificates() && self.rules(deadline).await? < RULES_CERTIFICATES {
+        if change.is_about_certificates()
+            && self.cluster_version(deadline).await? < VERSION_CERTIFICATES
+        {
             return Err(failure(
                 FailureCode::Unsupported,
                 "a node of this cluster runs an older hostd that cannot revoke certificates: upgrade it first; `hostctl status` \

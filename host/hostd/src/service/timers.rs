@@ -1,6 +1,6 @@
 //! Requests about failed timers.
 
-use hostd_machine::RULES_FAILED_TIMERS;
+use hostd_machine::VERSION_FAILED_TIMERS;
 use hostd_protocol::timers::TIMERS_MAX;
 use hostd_protocol::{CallError, Command, FailureCode, Response, TimerChange};
 use tokio::time::Instant;
@@ -35,7 +35,7 @@ impl Service {
     ) -> Result<Response, CallError> {
         let deadline = Instant::now() + TIMEOUT_MAX / 6;
         // An older node could not read the log entry.
-        if self.rules(deadline).await? < RULES_FAILED_TIMERS {
+        if self.cluster_version(deadline).await? < VERSION_FAILED_TIMERS {
             return Err(failure(
                 FailureCode::Unsupported,
                 "a node of this cluster runs an older hostd that does not keep failed timers: upgrade it first; \

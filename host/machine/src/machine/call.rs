@@ -9,8 +9,8 @@ use serde_bytes::ByteBuf;
 use super::run::Origin;
 use super::{Called, Machine};
 use crate::catalogue::{Catalogue, Target};
+use crate::cluster_version::VERSION_SCHEMA;
 use crate::moment::Moment;
-use crate::rules::RULES_SCHEMA;
 use crate::sandbox::Event;
 use crate::sessions::{Admission, fingerprint};
 use crate::state::State;
@@ -106,7 +106,7 @@ impl Machine {
             Err(rejection) => return Ok(Err(rejection)),
         };
         let mut arguments = call.arguments;
-        if self.rules() >= RULES_SCHEMA {
+        if self.cluster_version() >= VERSION_SCHEMA {
             match target.typed_arguments(&arguments, self.schema_dates(moment)) {
                 Ok(Some(encoded)) => arguments = encoded,
                 Ok(None) => {}

@@ -8,9 +8,9 @@ use hostd_protocol::{
 
 use super::Machine;
 use super::call::Call;
+use crate::cluster_version::{VERSION_CERTIFICATES, VERSION_DATES};
 use crate::moment::Moment;
 use crate::policy::{self, Action};
-use crate::rules::{RULES_CERTIFICATES, RULES_DATES};
 use crate::sandbox::{Engine, Event};
 use crate::system::{Founding, System};
 use crate::{Fault, tokens};
@@ -116,8 +116,8 @@ impl Machine {
         if self.state.system.founding.is_some() {
             return Ok(Ok(Reply::Ok));
         }
-        self.engine.honour(&engine)?;
-        Engine::honour_limits(&limits)?;
+        self.engine.check_supported(&engine)?;
+        Engine::check_limits(&limits)?;
         let founding = Founding {
             cluster,
             engine,
@@ -142,7 +142,7 @@ impl Machine {
             .engine()
             .is_some_and(|runs| engine.rules > runs.rules);
         if newer {
-            self.engine.honour(&engine)?;
+            self.engine.check_supported(&engine)?;
             self.instances.clear();
             let layers = &mut self.state.layers;
             self.state
@@ -159,7 +159,7 @@ impl Machine {
         principal: &str,
         change: PolicyChange,
     ) -> Outcome {
-        if change.is_about_certificates() && self.rules() < RULES_CERTIFICATES {
+        if change.is_about_certificates() && self.cluster_version() < VERSION_CERTIFICATES {
             return Err(Rejection::new(
                 RejectionCode::InvalidArgument,
                 "a node of this cluster runs a hostd that cannot revoke certificates; upgrade it first",
@@ -180,7 +180,7 @@ impl Machine {
     }
 
     fn correct_dates(&mut self, moment: &Moment<'_>, correction: i64) {
-        if self.rules() >= RULES_DATES {
+        if self.cluster_version() >= VERSION_DATES {
             let mut dates = self.state.system.dates;
             dates.correct(correction, moment.now);
             let (layers, revision) = (&mut self.state.layers, moment.revision);

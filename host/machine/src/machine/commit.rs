@@ -9,9 +9,9 @@ use hostd_schema::{Dates, Schema};
 use super::Machine;
 use super::run::Ran;
 use crate::catalogue::Installed;
+use crate::cluster_version::VERSION_SCHEMA;
 use crate::databases::Selection;
 use crate::moment::Moment;
-use crate::rules::RULES_SCHEMA;
 use crate::sandbox::Event;
 use crate::store::writes_bytes;
 use crate::system::Dropping;
@@ -43,7 +43,7 @@ impl Machine {
             return Ok(outcome);
         }
         let shapes = installed.plugin.shapes();
-        if !shapes.is_empty() && self.rules() >= RULES_SCHEMA {
+        if !shapes.is_empty() && self.cluster_version() >= VERSION_SCHEMA {
             writers::note(&self.state.layers, installed.id, shapes, &mut writes)?;
         }
         let mut halted = None;

@@ -208,9 +208,9 @@ impl Machine {
     }
 
     /// The version of the rules that commands run by; 0 before the founding.
-    pub fn rules(&self) -> u32 {
+    pub fn cluster_version(&self) -> u32 {
         match self.engine.honours().last() {
-            Some(own) if planted::active(Bug::OwnRules) => own.rules,
+            Some(own) if planted::active(Bug::OwnClusterVersion) => own.rules,
             _ => self.state.system.engine().map_or(0, |engine| engine.rules),
         }
     }

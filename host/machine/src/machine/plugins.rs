@@ -6,11 +6,11 @@ use hostd_planted::{self as planted, Bug};
 use hostd_protocol::{Activated, Limits, Outcome, PluginChange, Rejection, RejectionCode, Reply};
 
 use super::Machine;
-use crate::catalogue::{Catalogue, Kept, Record};
+use crate::catalogue::{Catalogue, KeptVersion, Record};
+use crate::cluster_version::{VERSION_DATABASES, VERSION_SCHEMA};
 use crate::databases::Database;
 use crate::migrations::Phase;
 use crate::moment::Moment;
-use crate::rules::{RULES_DATABASES, RULES_SCHEMA};
 use crate::sandbox::{CompileError, Engine, Plugin, PluginError};
 use crate::store::{Table, Writes};
 use crate::system::Dropping;
@@ -111,7 +111,7 @@ impl Machine {
 
     fn compiled(&self, bytes: &[u8]) -> Result<Result<Arc<Plugin>, Rejection>, Fault> {
         match self.engine.compile(bytes) {
-            Ok(plugin) if self.engine.accepts(&plugin, self.rules()) => Ok(Ok(plugin)),
+            Ok(plugin) if self.engine.accepts(&plugin, self.cluster_version()) => Ok(Ok(plugin)),
             Ok(_) => Ok(Err(Rejection::new(
                 RejectionCode::InvalidArgument,
                 PluginError::UNKNOWN_IMPORT,
@@ -141,7 +141,7 @@ impl Machine {
         let description = plugin.description();
         let name = description.name.clone();
         if let Some(problem) = plugin.schema_problem()
-            && self.rules() >= RULES_SCHEMA
+            && self.cluster_version() >= VERSION_SCHEMA
         {
             return refuse(RejectionCode::InvalidArgument, problem.kind().into());
         }
@@ -253,7 +253,7 @@ impl Machine {
         self.add_databases(&mut record, &plugin);
         self.retry_failed_timers(moment, &record)?;
         record.kept.retain(|kept| kept.digest != digest);
-        record.kept.push(Kept {
+        record.kept.push(KeptVersion {
             digest,
             version: description.version.clone(),
             state_version: description.state_version,
@@ -288,7 +288,7 @@ impl Machine {
     pub(super) fn add_databases(&mut self, record: &mut Record, plugin: &Plugin) -> bool {
         let mut databases = record.databases();
         let count = plugin.database_count() as usize;
-        if self.rules() < RULES_DATABASES || databases.len() >= count {
+        if self.cluster_version() < VERSION_DATABASES || databases.len() >= count {
             return false;
         }
         databases.resize_with(count, || Database::new(self.state.next_number()));
@@ -420,7 +420,7 @@ impl Machine {
                 }
             }
             // The bounds of limits are what every node can do, so that none is stopped by this.
-            Engine::honour_limits(&limits)?;
+            Engine::check_limits(&limits)?;
             let layers = &mut self.state.layers;
             self.state
                 .system

@@ -9,10 +9,10 @@ use serde_bytes::ByteBuf;
 use super::Machine;
 use super::commit::overlay_is_full;
 use crate::catalogue::Record;
+use crate::cluster_version::VERSION_FAILED_TIMERS;
 use crate::failed_timers::{self, Failure, Sweep};
 use crate::moment::Moment;
 use crate::policy::{self, Action};
-use crate::rules::RULES_FAILED_TIMERS;
 use crate::store::{Layers, Writes, writes_bytes};
 use crate::{Fault, timers};
 
@@ -68,7 +68,7 @@ impl Machine {
     ) -> Result<Vec<u32>, Rejection> {
         policy::judge(&self.state.policy, principal, Action::Administer)?;
         let invalid = |message| Err(Rejection::new(RejectionCode::InvalidArgument, message));
-        if self.rules() < RULES_FAILED_TIMERS {
+        if self.cluster_version() < VERSION_FAILED_TIMERS {
             return invalid("this cluster does not keep failed timers yet".to_owned());
         }
         if change

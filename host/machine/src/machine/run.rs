@@ -87,7 +87,7 @@ impl Machine {
         if fuel_max == 0 {
             return Ok(Err(out_of_fuel()));
         }
-        let rules = self.rules();
+        let cluster_version = self.cluster_version();
         let reply_room = self.reply_room(limits);
         let (space, origin) = (code.databases[0].space, code.origin);
         let instance = match self.instances.entry(space) {
@@ -123,7 +123,7 @@ impl Machine {
             layers: self.state.layers.lend(),
             limits: Arc::clone(limits),
             fuel_max,
-            rules,
+            cluster_version,
             reply_room,
             messages: if self.rehearses {
                 Messages::Dropped

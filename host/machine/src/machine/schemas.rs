@@ -10,10 +10,10 @@ use hostd_schema::Severity;
 use super::Machine;
 use super::migrate::{is_last_step, rows_after};
 use crate::catalogue::{Installed, Record};
+use crate::cluster_version::VERSION_SCHEMA;
 use crate::indexes::{self, Indexes, Prefix};
 use crate::migrations::Moving;
 use crate::moment::Moment;
-use crate::rules::RULES_SCHEMA;
 use crate::sandbox::Plugin;
 use crate::store::{Key, Writes, space_prefix};
 use crate::{Fault, writers};
@@ -24,7 +24,7 @@ const NAMED_MAX: usize = 3;
 impl Machine {
     /// Why a version would misread stored rows, if it would.
     pub(super) fn misreads(&self, next: &Plugin, migrates: bool) -> Result<Option<String>, Fault> {
-        if self.rules() < RULES_SCHEMA || planted::active(Bug::AcceptMisread) {
+        if self.cluster_version() < VERSION_SCHEMA || planted::active(Bug::AcceptMisread) {
             return Ok(None);
         }
         let report = writers::check(&self.state.layers, &self.state.catalogue, next, migrates)?;
@@ -195,7 +195,7 @@ impl Machine {
         next: &Plugin,
         migrated_from: Option<u32>,
     ) -> Result<(), Fault> {
-        if self.rules() < RULES_SCHEMA {
+        if self.cluster_version() < VERSION_SCHEMA {
             return Ok(());
         }
         let layers = &self.state.layers;

@@ -9,10 +9,10 @@ use hostd_protocol::{Access, Command, Outcome, Rejection, RejectionCode, Reply, 
 use super::Machine;
 use super::commit::overlay_is_full;
 use crate::Fault;
+use crate::cluster_version::VERSION_WHOLE_TRANSACTIONS;
 use crate::databases::Database;
 use crate::moment::Moment;
 use crate::policy::{self, Action};
-use crate::rules::RULES_WHOLE_TRANSACTIONS;
 use crate::sandbox::{Event, busy};
 use crate::state::State;
 use crate::store::space_prefix;
@@ -54,7 +54,7 @@ impl Machine {
             Command::Call { once, .. } => once.as_ref(),
             _ => None,
         });
-        if self.rules() >= RULES_WHOLE_TRANSACTIONS
+        if self.cluster_version() >= VERSION_WHOLE_TRANSACTIONS
             && !planted::active(Bug::CutTransaction)
             && self
                 .state

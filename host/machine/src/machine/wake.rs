@@ -7,9 +7,9 @@ use super::run::Origin;
 use super::{Called, Machine};
 use crate::Fault;
 use crate::catalogue::Installed;
+use crate::cluster_version::VERSION_FAILED_TIMERS;
 use crate::failed_timers::Failure;
 use crate::moment::Moment;
-use crate::rules::RULES_FAILED_TIMERS;
 use crate::sandbox::Event;
 use crate::store::Writes;
 use crate::timers::{self, Timer};
@@ -95,7 +95,8 @@ impl Machine {
         attempts: u32,
         rejection: &Rejection,
     ) -> Result<(), Fault> {
-        if self.rules() < RULES_FAILED_TIMERS || planted::active(Bug::LoseFailedTimers) {
+        if self.cluster_version() < VERSION_FAILED_TIMERS || planted::active(Bug::LoseFailedTimers)
+        {
             return Ok(());
         }
         let mut writes = Writes::new();

@@ -14,7 +14,7 @@ use super::instance::{ask, describe};
 use super::types::WatchedPart;
 use super::{CompileError, Engine, Parts, Plugin, PluginError, Shape, compile_cost, imports, wasi};
 use crate::Fault;
-use crate::rules::{RULES_DATABASES, RULES_SCHEMA};
+use crate::cluster_version::{VERSION_DATABASES, VERSION_SCHEMA};
 
 /// Limits for the code that runs while a plugin is checked, before it is part of a cluster.
 pub(super) const DESCRIBE_FUEL: u64 = 50_000_000;
@@ -117,9 +117,9 @@ impl Engine {
             })?;
         let asks_caller = has(imports::caller::INTERFACE);
         let is_extended = asks_caller || has(imports::databases::INTERFACE);
-        let rules_min = match (is_typed, is_extended) {
-            (true, _) => RULES_SCHEMA,
-            (false, true) => RULES_DATABASES,
+        let cluster_version_min = match (is_typed, is_extended) {
+            (true, _) => VERSION_SCHEMA,
+            (false, true) => VERSION_DATABASES,
             (false, false) => 0,
         };
         Ok(Plugin {
@@ -132,7 +132,7 @@ impl Engine {
             database_count: database_count.max(1),
             waiting,
             asks_caller,
-            rules_min,
+            cluster_version_min,
             code,
         })
     }

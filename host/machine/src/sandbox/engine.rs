@@ -14,7 +14,7 @@ use super::kept::Kept;
 use super::slots::{QUERY_INSTANCES_MAX, Slots};
 use super::{Plugin, address_space, imports};
 use crate::Fault;
-use crate::rules::honoured;
+use crate::cluster_version::supported;
 
 /// Native stack that plugins may use. The thread that runs them must have far more.
 const WASM_STACK_BYTES: usize = 512 << 10;
@@ -47,7 +47,7 @@ pub struct Engine {
     pub(super) wasmtime: wasmtime::Engine,
     pub(super) linker: Linker<HostState>,
     /// Oldest first.
-    honours: Arc<[EngineIdentity]>,
+    supported: Arc<[EngineIdentity]>,
     /// Whether plugins are accepted under rules that do not have their imports.
     accepts_all_imports: bool,
     /// Whether it only loads a snapshot for a restore, which can be of any target.
@@ -67,7 +67,7 @@ impl Engine {
         Ok(Self {
             wasmtime,
             linker,
-            honours: honoured(TARGET).collect(),
+            supported: supported(TARGET).collect(),
             accepts_all_imports: false,
             restores: false,
             compiled: Arc::default(),
@@ -96,21 +96,30 @@ impl Engine {
 
     /// The newest rules that this hostd can follow.
     pub fn identity() -> EngineIdentity {
-        honoured(TARGET).next_back().expect("the list is not empty")
+        supported(TARGET)
+            .next_back()
+            .expect("the list is not empty")
     }
 
     /// The same engine without newer rules, like that of an earlier hostd. Tests of upgrades use it. It always keeps
     /// the oldest rules.
     #[must_use]
-    pub fn up_to_rules(&self, newest: u32) -> Self {
-        let oldest = self.honours[0].rules;
-        let honours = self.honours.iter().cloned();
+    pub fn up_to_cluster_version(&self, newest: u32) -> Self {
+        let oldest = self.supported[0].rules;
+        let supported = self.supported.iter().cloned();
         Self {
-            honours: honours
+            supported: supported
                 .filter(|known| known.rules <= newest.max(oldest))
                 .collect(),
             ..self.clone()
         }
+    }
+
+    /// The released name of [`Engine::up_to_cluster_version`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn up_to_rules(&self, newest: u32) -> Self {
+        self.up_to_cluster_version(newest)
     }
 
     /// The same engine, but it accepts a plugin under rules that do not have its imports. No older hostd does, so all
@@ -127,7 +136,7 @@ impl Engine {
     #[must_use]
     pub fn with_target_name(&self, target: &'static str) -> Self {
         Self {
-            honours: honoured(target).collect(),
+            supported: supported(target).collect(),
             ..self.clone()
         }
     }
@@ -143,25 +152,25 @@ impl Engine {
     /// An identity with the target of this engine.
     pub(crate) fn with_own_target(&self, identity: &EngineIdentity) -> EngineIdentity {
         EngineIdentity {
-            target: self.honours[0].target.clone(),
+            target: self.supported[0].target.clone(),
             ..identity.clone()
         }
     }
 
     /// Whether a plugin can be installed under these rules.
-    pub(crate) fn accepts(&self, plugin: &Plugin, rules: u32) -> bool {
-        self.accepts_all_imports || plugin.rules_min() <= rules
+    pub(crate) fn accepts(&self, plugin: &Plugin, cluster_version: u32) -> bool {
+        self.accepts_all_imports || plugin.cluster_version_min() <= cluster_version
     }
 
     /// The rules that this engine can follow, oldest first.
     pub fn honours(&self) -> &[EngineIdentity] {
-        &self.honours
+        &self.supported
     }
 
     /// Refuses an identity that this engine cannot follow, and says how it differs.
-    pub(crate) fn honour(&self, asked: &EngineIdentity) -> Result<(), Fault> {
+    pub(crate) fn check_supported(&self, asked: &EngineIdentity) -> Result<(), Fault> {
         if self.restores {
-            if self.honours.contains(&self.with_own_target(asked)) {
+            if self.supported.contains(&self.with_own_target(asked)) {
                 return Ok(());
             }
             return Err(Fault::Engine(format!(
@@ -169,7 +178,7 @@ impl Engine {
                  made it; `hostctl snapshot check -o json` shows which"
             )));
         }
-        Self::mismatch(asked, &self.honours, "this hostd")
+        Self::mismatch(asked, &self.supported, "this hostd")
             .map_or(Ok(()), |why| Err(Fault::Engine(why)))
     }
 
@@ -195,7 +204,7 @@ impl Engine {
     }
 
     /// Refuses limits that this hostd cannot enforce, and says how they differ.
-    pub(crate) fn honour_limits(limits: &Limits) -> Result<(), Fault> {
+    pub(crate) fn check_limits(limits: &Limits) -> Result<(), Fault> {
         if limits.memory_bytes_max > POOL_MEMORY_BYTES || limits.plugins_max > PLUGINS_MAX.into() {
             return Err(Fault::Engine(format!(
                 "the cluster's limits are {} bytes of memory for a plugin and {} plugins; this hostd can do \
@@ -273,7 +282,7 @@ mod tests {
     fn an_engine_that_differs_in_anything_is_refused() {
         let engine = Engine::new().unwrap();
         let own = Engine::identity();
-        engine.honour(&own).unwrap();
+        engine.check_supported(&own).unwrap();
         let others = [
             EngineIdentity {
                 wasmtime: "1.0.0".into(),
@@ -289,7 +298,7 @@ mod tests {
             },
         ];
         for other in others {
-            let fault = engine.honour(&other).unwrap_err();
+            let fault = engine.check_supported(&other).unwrap_err();
             assert!(fault.to_string().contains(&other.to_string()), "{fault}");
         }
     }
@@ -299,19 +308,19 @@ mod tests {
         let engine = Engine::new().unwrap().for_restore();
         let mut other = Engine::identity();
         other.target = "riscv64gc-unknown-linux-gnu".into();
-        engine.honour(&other).unwrap();
+        engine.check_supported(&other).unwrap();
         other.rules += 1;
-        let fault = engine.honour(&other).unwrap_err().to_string();
+        let fault = engine.check_supported(&other).unwrap_err().to_string();
         assert!(fault.contains("Restore it with the version"), "{fault}");
     }
 
     #[test]
-    fn every_rule_is_honoured_up_to_the_newest_one_known() {
+    fn every_cluster_version_is_supported_up_to_the_newest_one_known() {
         let engine = Engine::new().unwrap();
-        let rules = |engine: &Engine| -> Vec<u32> {
+        let versions = |engine: &Engine| -> Vec<u32> {
             engine.honours().iter().map(|known| known.rules).collect()
         };
-        let all = rules(&engine);
+        let all = versions(&engine);
         assert!(all.is_sorted_by(|one, next| one < next), "{all:?}");
         // If you update wasmtime: check that it computes the same as the version before, and add a line.
         let newest = engine.honours().last().unwrap();
@@ -319,10 +328,13 @@ mod tests {
         let [.., before, newest] = engine.honours() else {
             panic!("no upgrade without two")
         };
-        let earlier = engine.up_to_rules(before.rules);
-        assert_eq!(rules(&earlier), all[..all.len() - 1]);
-        earlier.honour(before).unwrap();
-        assert!(matches!(earlier.honour(newest), Err(Fault::Engine(_))));
-        assert_eq!(rules(&engine.up_to_rules(0)), all[..1]);
+        let earlier = engine.up_to_cluster_version(before.rules);
+        assert_eq!(versions(&earlier), all[..all.len() - 1]);
+        earlier.check_supported(before).unwrap();
+        assert!(matches!(
+            earlier.check_supported(newest),
+            Err(Fault::Engine(_))
+        ));
+        assert_eq!(versions(&engine.up_to_cluster_version(0)), all[..1]);
     }
 }

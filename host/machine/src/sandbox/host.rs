@@ -69,7 +69,7 @@ pub(crate) struct Task {
     pub(crate) limits: Arc<Limits>,
     pub(crate) fuel_max: u64,
     /// The rules by which its fuel is counted.
-    pub(crate) rules: u32,
+    pub(crate) cluster_version: u32,
     pub(crate) reply_room: ReplyRoom,
     pub(crate) messages: Messages,
 }

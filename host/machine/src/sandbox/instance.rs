@@ -15,8 +15,8 @@ use super::slots::{Purpose, Slot};
 use super::types::{Description, Refused, Token};
 use super::{Engine, Plugin, reply};
 use crate::Fault;
+use crate::cluster_version::VERSION_TRAP_FUEL;
 use crate::databases::Selection;
-use crate::rules::RULES_TRAP_FUEL;
 use crate::store::{Layers, Writes};
 
 /// Bytes that may be copied out of a guest for one call, so that a list whose items all point at
@@ -178,7 +178,7 @@ impl Instance {
         handed: usize,
         call: impl FnOnce(&mut Store<HostState>) -> wasmtime::Result<Outcome>,
     ) -> Finished {
-        let (fuel_max, rules) = (task.fuel_max, task.rules);
+        let (fuel_max, cluster_version) = (task.fuel_max, task.cluster_version);
         let scope = &mut self.store.data_mut().scope;
         scope.output.begin(std::mem::take(&mut task.messages));
         scope.task = Some(task);
@@ -188,7 +188,7 @@ impl Instance {
             .expect("the engine consumes fuel");
         let result = call(&mut self.store);
         let left = match &result {
-            Err(error) if rules >= RULES_TRAP_FUEL && loses_fuel(error) => 0,
+            Err(error) if cluster_version >= VERSION_TRAP_FUEL && loses_fuel(error) => 0,
             _ => self.store.get_fuel().expect("the engine consumes fuel"),
         };
         let fuel = fuel_max - left;

@@ -25,7 +25,7 @@ pub struct Plugin {
     pub(super) waiting: Vec<String>,
     /// Whether it imports `caller`.
     pub(super) asks_caller: bool,
-    pub(super) rules_min: u32,
+    pub(super) cluster_version_min: u32,
     pub(super) code: InstancePre<HostState>,
 }
 
@@ -150,8 +150,15 @@ impl Plugin {
     }
 
     /// The oldest rules that have all of its imports.
+    pub fn cluster_version_min(&self) -> u32 {
+        self.cluster_version_min
+    }
+
+    /// The released name of [`Plugin::cluster_version_min`].
+    #[doc(hidden)]
+    #[must_use]
     pub fn rules_min(&self) -> u32 {
-        self.rules_min
+        self.cluster_version_min
     }
 
     /// The plugin's description of itself.

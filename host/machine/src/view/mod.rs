@@ -188,7 +188,7 @@ impl View {
     }
 
     /// Whether a plugin would be refused, because it needs newer rules than those in force.
-    pub fn lacks_rules_for(&self, plugin: &Plugin) -> bool {
+    pub fn needs_newer_cluster_version(&self, plugin: &Plugin) -> bool {
         self.runs()
             .is_some_and(|runs| !self.engine.accepts(plugin, runs.rules))
     }

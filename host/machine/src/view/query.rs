@@ -199,7 +199,7 @@ impl View {
                 Budget::Full => limits.fuel_per_command.saturating_mul(FULL_TIMES),
             },
             // No other node runs this query, so it need not follow the rules in force.
-            rules: u32::MAX,
+            cluster_version: u32::MAX,
             reply_room: ReplyRoom {
                 bytes_max: limits.reply_bytes_max as usize,
                 grows: false,

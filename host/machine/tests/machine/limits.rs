@@ -59,7 +59,7 @@ fn growing_past_the_plugins_own_maximum_is_a_trap() {
 }
 
 #[test]
-fn limits_that_this_build_cannot_honour_are_a_fault() {
+fn limits_that_this_build_does_not_support_are_a_fault() {
     let limits = [
         Limits {
             memory_bytes_max: 2 << 30,

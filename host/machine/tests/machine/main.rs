@@ -5,6 +5,7 @@
 
 mod common;
 mod compile_cost;
+mod determinism;
 mod faults;
 mod inspect;
 mod limits;
@@ -13,7 +14,6 @@ mod policy;
 mod rehearsals;
 mod replicas;
 mod revoked;
-mod rules;
 mod tokens;
 mod transactions;
 mod watched;

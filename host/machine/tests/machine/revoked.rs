@@ -74,10 +74,10 @@ fn only_an_admin_revokes() {
 
 /// A node of an older hostd would not refuse the certificate.
 #[test]
-fn older_rules_revoke_nothing() {
-    let older = std::sync::Arc::new(engine().up_to_rules(9));
+fn older_cluster_versions_revoke_nothing() {
+    let older = std::sync::Arc::new(engine().up_to_cluster_version(9));
     let mut rig = Rig::with_engine(older, Disk::default());
-    rig.follow(&Log::founded(Vec::new()).with_rules(9));
+    rig.follow(&Log::founded(Vec::new()).with_cluster_version(9));
     let outcome = rig.command(10 * S, revoke("root", "alice"));
     assert_eq!(*code(&outcome), RejectionCode::InvalidArgument);
     assert!(!refuses(&rig, 0));

@@ -283,7 +283,7 @@ fn a_transaction_begins_with_room_for_what_it_writes() {
 #[test]
 fn a_session_lets_all_calls_of_a_transaction_run_or_none() {
     // The rules, the session's window, whether the first number is used up, and how many of the two calls run.
-    for (rules, session_window, is_used, expected) in [
+    for (cluster_version, session_window, is_used, expected) in [
         (12, 2, false, 2),
         (12, 1, false, 0),
         (12, 2, true, 0),
@@ -294,7 +294,10 @@ fn a_session_lets_all_calls_of_a_transaction_run_or_none() {
             ..Limits::default()
         };
         let mut rig = Rig::new();
-        rig.follow(&Log::with_limits(vec![component("plugins/kv")], limits).with_rules(rules));
+        rig.follow(
+            &Log::with_limits(vec![component("plugins/kv")], limits)
+                .with_cluster_version(cluster_version),
+        );
         let principal = "test".to_owned();
         let session = integer(&rig.command(2_000_000, Command::OpenSession { principal })) as u64;
         if is_used {

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use hostd_machine::{RULES_DATES, View};
+use hostd_machine::{VERSION_DATES, View};
 use hostd_planted::{self as planted, Bug};
 use hostd_protocol::{ClockComparison, Command, NodeId, TimeNs, show_apart};
 use tokio::time::{sleep, timeout};
@@ -98,7 +98,7 @@ impl Keeper {
         let correction = view.dates().correction();
         let voters = replica.voters();
         let off = majority_off(&ahead, &voters, correction);
-        let can_correct = rules(&view) >= RULES_DATES;
+        let can_correct = cluster_version(&view) >= VERSION_DATES;
         let is_small = off.unwrap_or(0).unsigned_abs() <= STEERED_MAX_NS;
         clock.steer(if is_small || !can_correct {
             off.unwrap_or(0)
@@ -124,7 +124,7 @@ impl Keeper {
         let clock = &replica.inner().clock;
         let applied = view.time();
         // Members of an older hostd cannot be asked.
-        if rules(view) < RULES_DATES {
+        if cluster_version(view) < VERSION_DATES {
             return Some(clock.wall().max(applied));
         }
         let uptime = clock.uptime();
@@ -160,7 +160,7 @@ impl Keeper {
         let clock = &replica.inner().clock;
         (self.unknown_since, self.off) = (None, None);
         let view = replica.views().latest();
-        if rules(&view) < RULES_DATES {
+        if cluster_version(&view) < VERSION_DATES {
             // The leader may be of an older hostd, which cannot be asked. A new node does not know yet.
             if clock.now().is_none() && view.runs().is_some() {
                 clock.begin(clock.wall().max(view.time()));
@@ -194,7 +194,7 @@ impl Keeper {
     }
 }
 
-fn rules(view: &View) -> u32 {
+fn cluster_version(view: &View) -> u32 {
     view.runs().map_or(0, |runs| runs.rules)
 }
 

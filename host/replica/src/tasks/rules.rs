@@ -100,6 +100,7 @@ async fn next(replica: &Replica) -> Option<EngineIdentity> {
     let members = replica.status(true).await;
     newer.into_iter().find(|engine| {
         let mut members = members.iter();
-        members.all(|member| member.honours.contains(engine)) || planted::active(Bug::RulesUnasked)
+        members.all(|member| member.honours.contains(engine))
+            || planted::active(Bug::ClusterVersionUnasked)
     })
 }

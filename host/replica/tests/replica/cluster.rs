@@ -381,7 +381,7 @@ async fn members_are_added_promoted_demoted_and_removed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_does_not_know_the_rules_cannot_join() {
+async fn a_node_that_does_not_know_the_cluster_version_cannot_join() {
     let cluster = Cluster::new();
     let first = cluster.start(1).await;
     first.form(Formation::Alone).await.unwrap();
@@ -390,7 +390,7 @@ async fn a_node_that_does_not_know_the_rules_cannot_join() {
     let directory = directory_of(cluster.root.path(), 2);
     let settings = config(2, &address(2), &directory);
     let transport = Arc::new(cluster.hub.transport(2, &address(2)));
-    let older = Arc::new(engine().up_to_rules(newest - 1));
+    let older = Arc::new(engine().up_to_cluster_version(newest - 1));
     let second = open_as(older, settings, &directory, transport)
         .await
         .unwrap();

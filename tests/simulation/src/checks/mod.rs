@@ -6,12 +6,12 @@
 mod agreement;
 mod checkpoints;
 mod clock;
+mod cluster_version;
 mod divergence;
 mod durability;
 mod elections;
 mod log_matching;
 mod members;
-mod rules;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -101,7 +101,7 @@ impl Invariants {
                 Box::new(checkpoints::Checkpoints::default()),
                 Box::new(divergence::Divergence::default()),
                 Box::new(members::Members::default()),
-                Box::new(rules::Rules::default()),
+                Box::new(cluster_version::ClusterVersion::default()),
             ],
             leader: None,
             progress: BTreeMap::new(),

@@ -169,7 +169,7 @@ impl Log {
     }
 
     /// The same log of a cluster that was founded with older rules.
-    pub fn with_rules(mut self, rules: u32) -> Self {
+    pub fn with_cluster_version(mut self, cluster_version: u32) -> Self {
         let Entry::Batch(batch) = &mut self.0[0] else {
             panic!("a log begins with a batch")
         };
@@ -178,7 +178,7 @@ impl Log {
         };
         let known = self::engine();
         let mut known = known.honours().iter();
-        let older = known.find(|known| known.rules == rules);
+        let older = known.find(|known| known.rules == cluster_version);
         *engine = older.expect("rules that are honoured").clone();
         self
     }

@@ -336,9 +336,9 @@ fn every_database_is_migrated_with_the_writes_meanwhile() {
 }
 
 #[test]
-fn older_rules_have_no_databases_and_refuse_the_imports() {
-    let older = Arc::new(engine().up_to_rules(10));
-    let log = Log::founded(vec![tally(), tenants()]).with_rules(10);
+fn older_cluster_versions_have_no_databases_and_refuse_the_imports() {
+    let older = Arc::new(engine().up_to_cluster_version(10));
+    let log = Log::founded(vec![tally(), tenants()]).with_cluster_version(10);
     for mut rig in [Rig::with_engine(older, Disk::default()), Rig::new()] {
         let refused = rig.follow(&log)[0].0[2].clone().unwrap_err();
         assert_eq!(

@@ -75,7 +75,7 @@ fn a_read_waits_for_the_log_only_if_its_reply_depends_on_the_time() {
 }
 
 #[test]
-fn dates_are_corrected_equally_on_every_node_and_not_under_older_rules() {
+fn dates_are_corrected_equally_on_every_node_and_not_under_older_cluster_versions() {
     const HOUR: i64 = 3_600_000_000_000;
     let mut cluster = Cluster::new(vec![kv(), tally()]);
     let ahead = |rig: &Rig| {
@@ -95,9 +95,9 @@ fn dates_are_corrected_equally_on_every_node_and_not_under_older_rules() {
     assert_eq!(left, 4_000 - 3_600 - 140);
     cluster.others_agree();
 
-    let older = Arc::new(engine().up_to_rules(8));
+    let older = Arc::new(engine().up_to_cluster_version(8));
     let mut rig = Rig::with_engine(older, Disk::default());
-    rig.follow(&Log::founded(Vec::new()).with_rules(8));
+    rig.follow(&Log::founded(Vec::new()).with_cluster_version(8));
     rig.command(10, Command::Dates { correction: HOUR })
         .unwrap();
     assert_eq!(rig.machine.views().latest().dates().correction(), 0);

@@ -197,7 +197,11 @@ impl Applier {
     ) -> Result<(Applied, Vec<Arc<View>>), ApplyFault> {
         let mut applied = self.machine.apply(position, input)?;
         self.changed.append(&mut applied.changed);
-        observe::applied(position, self.machine.time(), self.machine.rules());
+        observe::applied(
+            position,
+            self.machine.time(),
+            self.machine.cluster_version(),
+        );
         if applied.diverged {
             tracing::error!(
                 index = position.index,

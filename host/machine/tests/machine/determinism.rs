@@ -359,19 +359,19 @@ fn a_trap_that_loses_the_fuel_count_costs_all_fuel() {
     }
 
     let mut rig = Rig::new();
-    rig.follow(&founded().with_rules(9));
+    rig.follow(&founded().with_cluster_version(9));
     let used = rig.apply(&batch_of("spin-out-of-bounds 50000")).fuel[0];
     assert!(used < 50_000, "older rules stay as they are: {used}");
 }
 
 /// A cluster that an older hostd founded changes to newer rules with a log entry, and not before.
 #[test]
-fn newer_rules_apply_from_a_log_entry_on_and_are_never_undone() {
+fn newer_cluster_versions_apply_from_a_log_entry_on_and_are_never_undone() {
     let engine = crate::common::engine();
     // The cost of a trap differs between these two versions of the rules.
     let before = engine.honours().iter().find(|known| known.rules == 9);
     let (before, newest) = (before.unwrap(), engine.honours().last().unwrap());
-    let older = Arc::new(engine.up_to_rules(before.rules));
+    let older = Arc::new(engine.up_to_cluster_version(before.rules));
     let change = |engine: &EngineIdentity| Command::Engine {
         engine: engine.clone(),
     };
@@ -405,12 +405,12 @@ fn newer_rules_apply_from_a_log_entry_on_and_are_never_undone() {
     let all = Limits::default().fuel_per_command;
     assert!(cost(&mut new, 4_000_000) < all);
     new.command(5_000_000, change(newest)).unwrap();
-    assert_eq!(new.machine.rules(), newest.rules);
+    assert_eq!(new.machine.cluster_version(), newest.rules);
     assert_eq!(cost(&mut new, 7_000_000), all);
     // A late entry with older rules, and a repeated one, change nothing.
     new.command(8_000_000, change(before)).unwrap();
     new.command(8_000_001, change(newest)).unwrap();
-    assert_eq!(new.machine.rules(), newest.rules);
+    assert_eq!(new.machine.cluster_version(), newest.rules);
 
     // A build that does not know the rules fails when it applies the entry, and when it opens a state with them.
     cost(&mut old, 4_000_000);
@@ -438,7 +438,7 @@ fn newer_rules_apply_from_a_log_entry_on_and_are_never_undone() {
         again.contains(&format!("rules {}", newest.rules)),
         "{again}"
     );
-    assert_eq!(Rig::on(disk).machine.rules(), newest.rules);
+    assert_eq!(Rig::on(disk).machine.cluster_version(), newest.rules);
 }
 
 fn batch_of_at(time: u64, command: Command) -> Entry {

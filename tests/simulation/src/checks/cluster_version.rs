@@ -13,12 +13,12 @@ struct Seen {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Rules {
+pub(super) struct ClusterVersion {
     /// By version.
     seen: BTreeMap<u64, Seen>,
 }
 
-impl Invariant for Rules {
+impl Invariant for ClusterVersion {
     fn name(&self) -> &'static str {
         "rules"
     }
@@ -27,22 +27,22 @@ impl Invariant for Rules {
         if observation.what != "applied" {
             return Ok(());
         }
-        let (index, rules) = (observation.number("index"), observation.number("rules"));
-        let seen = self.seen.entry(rules).or_insert(Seen {
+        let (index, cluster_version) = (observation.number("index"), observation.number("rules"));
+        let seen = self.seen.entry(cluster_version).or_insert(Seen {
             first: index,
             last: index,
         });
         seen.first = seen.first.min(index);
         seen.last = seen.last.max(index);
-        let older = self.seen.range(..rules).next_back();
-        let newer = self.seen.range(rules + 1..).next();
+        let older = self.seen.range(..cluster_version).next_back();
+        let newer = self.seen.range(cluster_version + 1..).next();
         let apart = older.is_none_or(|(_, older)| older.last < index)
             && newer.is_none_or(|(_, newer)| index < newer.first);
         if apart {
             Ok(())
         } else {
             Err(format!(
-                "node {} has rules {rules} in force after entry {index}, but another node differs: \
+                "node {} has cluster version {cluster_version} in force after entry {index}, but another node differs: \
                  {:?}",
                 observation.node, self.seen
             ))

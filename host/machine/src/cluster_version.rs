@@ -1,0 +1,58 @@
+//! The cluster versions that this hostd supports.
+//!
+//! It must not know: what a version changes. Code that depends on it compares the version in force with a constant here.
+
+use hostd_protocol::EngineIdentity;
+
+/// The supported cluster versions, oldest first. A cluster version fixes everything on which results, fuel and the
+/// state depend: the fuel of host calls, the random generator, the format of the state, the cost of a component, texts
+/// that sessions keep. Nodes with different versions in force would diverge. Each version names the wasmtime with which
+/// it was released; the present one computes the same results and fuel, except for commands that overflow their stack
+/// before version 10.
+///
+/// A new cluster starts with the last one. After a rolling upgrade, a cluster moves to it once all members support it.
+const SUPPORTED: &[(&str, u32)] = &[
+    // The oldest from which a cluster can be upgraded node by node.
+    ("48.0.8", 8),
+    // Dates can be corrected (`Command::Dates`).
+    ("48.0.8", 9),
+    // A trap after which the engine does not know the used fuel costs all of the command's fuel; clients' certificates
+    // can be revoked.
+    ("48.0.11", 10),
+    // Plugins can have databases, and learn who calls.
+    ("48.0.11", 11),
+    // Not released yet: all changes after hostd 0.2.0 share this version.
+    ("48.0.12", 12),
+];
+
+/// [`SUPPORTED`] for a target of the compiler.
+pub(crate) fn supported(target: &'static str) -> impl DoubleEndedIterator<Item = EngineIdentity> {
+    SUPPORTED
+        .iter()
+        .map(move |(wasmtime, version)| EngineIdentity {
+            wasmtime: (*wasmtime).into(),
+            target: target.into(),
+            rules: *version,
+        })
+}
+
+/// From this version on, dates can be corrected, and all members can ask the leader for the cluster's time.
+pub const VERSION_DATES: u32 = 9;
+
+/// From this version on, clients' certificates can be revoked, and members tell each other which of theirs need an operator.
+pub const VERSION_CERTIFICATES: u32 = 10;
+
+/// From this version on, plugins can have databases, and import `caller` and `databases`.
+pub const VERSION_DATABASES: u32 = 11;
+
+/// From this version on, schemas count: arguments and upgrades are checked, and plugins can have tables.
+pub const VERSION_SCHEMA: u32 = 12;
+
+/// From this version on, a timer whose handler fails is kept, and can run again.
+pub const VERSION_FAILED_TIMERS: u32 = hostd_protocol::timers::CLUSTER_VERSION;
+
+/// The first version in which a trap costs all fuel if the engine does not know how much was used.
+pub(crate) const VERSION_TRAP_FUEL: u32 = 10;
+
+/// From this version on, a transaction begins only if its session lets all of its calls run.
+pub(crate) const VERSION_WHOLE_TRANSACTIONS: u32 = 12;
