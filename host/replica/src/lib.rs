@@ -1,7 +1,7 @@
 //! Replicates hostd's machine: the log and its disk, the peers and their network, and Raft
 //! (openraft) in between.
 //!
-//! One write passes through here in this order: [`Replica::write`] routes it to the leader, `propose` makes it part of
+//! One write passes through here in this order: [`Replica::propose`] routes it to the leader, `proposer` makes it part of
 //! an entry, `raft::log_store` keeps it in memory and makes it durable together with all other waiting writes;
 //! `network` carries it to the followers, who do the same; once a majority has it on disk, `raft::state_machine` hands it
 //! to `raft::apply`, whose thread owns the machine, and the outcome goes back the way the call came.
@@ -15,10 +15,10 @@
 //! tasks                                         what runs beside the requests
 //! membership   prepare   enroll   certificates  what the members do together
 //! replica                                       the parts, and the requests of this node's clients
-//! propose                                       calls become entries
+//! proposer                                      calls become entries
 //! raft                                          what openraft needs: log, state machine, lease
 //! clock                                         the cluster's time
-//! config   messages   observe                   settings, and what nodes and simulators are told
+//! config   messages   refusal   observe         settings, and what nodes and simulators are told
 //! files   measure   pace   types   watch        use nothing of this crate
 //! ```
 //!
@@ -43,8 +43,9 @@ mod observe;
 mod open;
 mod pace;
 mod prepare;
-mod propose;
+mod proposer;
 mod raft;
+mod refusal;
 mod replica;
 mod tasks;
 pub mod types;

@@ -260,7 +260,7 @@ pub enum Tell {
     /// The same: some row cannot be read, or fails its checksum.
     Damaged(String),
     /// To several writes: the result of each.
-    Outcomes(Vec<Result<Outcome, Refusal>>),
+    Outcomes(Outcomes),
     /// To a new node's request.
     Enrolled(Box<Enrolled>),
     /// The answer to `Ask::Clock`.
@@ -273,6 +273,9 @@ pub enum Tell {
     /// The answer to `Ask::Certificates`.
     Certificates(Vec<CertificateWarning>),
 }
+
+/// The results of commands, in their order.
+pub(crate) type Outcomes = Vec<Result<Outcome, Refusal>>;
 
 /// Why a question has no answer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

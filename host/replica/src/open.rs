@@ -25,7 +25,7 @@ use crate::{
     measure::Measures,
     membership,
     network::{Core, Factory, PeerService, Transport, quic::QuicTransport},
-    propose::{Proposer, Stamp},
+    proposer::{Proposer, Stamp},
     raft::{
         Raft,
         apply::ApplyHandle,
@@ -37,7 +37,7 @@ use crate::{
         state_machine::StateMachine,
     },
     replica::{
-        Audits, Heard, Hooks, Leadership, Prepared, Replica, ReplicaInner, Rounds, Shortage,
+        Audits, Heard, Hooks, Leadership, LowDisk, Prepared, Replica, ReplicaInner, Rounds,
         watch_faults, watch_leadership, watchers,
     },
     tasks,
@@ -189,7 +189,7 @@ impl Replica {
             proposer,
             clock,
             changing: tokio::sync::Mutex::new(()),
-            shortage: Shortage::default(),
+            low_disk: LowDisk::default(),
             prepared: Prepared::default(),
             rehearsals,
             audits,

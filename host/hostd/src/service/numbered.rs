@@ -46,7 +46,8 @@ impl Service {
         {
             return ended;
         }
-        self.replica.write_in_order(commands, deadline).await
+        let repeatable = matches!(commands, [Command::Call { once: Some(_), .. }]);
+        self.replica.propose(commands, repeatable, deadline).await
     }
 
     /// The client of a run, and what each command is. `None` if the run cannot be numbered, or is already.
@@ -88,7 +89,7 @@ impl Service {
             Err(failure) => return Some(vec![Err(failure); commands.len()]),
         };
         let numbered = number(commands, parts, session.begin_run());
-        let mut ended = self.replica.write_run(&numbered, false, deadline).await;
+        let mut ended = self.replica.propose(&numbered, false, deadline).await;
         if let Some(Err(lost)) = ended.first()
             && lost.code == FailureCode::Timeout
         {
@@ -98,7 +99,7 @@ impl Service {
             // Probes are small, but may take what is left of the writes' time.
             let deadline = deadline + hostd_replica::Replica::transfer_time(commands);
             let probes = probes(numbered, parts);
-            let found = self.replica.write_run(&probes, true, deadline).await;
+            let found = self.replica.propose(&probes, true, deadline).await;
             ended = conclude(parts, found, lost);
             let has_run = matches!(ended.first(), Some(first @ Ok(_)) if !waits(first));
             tracing::debug!(has_run, "writes without an answer were probed");
@@ -133,7 +134,7 @@ impl Service {
             principal: principal.to_owned(),
         }];
         // A second session does no harm.
-        match self.replica.write_run(&open, true, deadline).await.pop() {
+        match self.replica.propose(&open, true, deadline).await.pop() {
             Some(Ok(Ok(Reply::Integer(number)))) => Ok(Some(Session::new(number as u64, room))),
             Some(Err(failure)) if failure.code == FailureCode::Timeout => Err(Failure::new(
                 FailureCode::NoLeader,

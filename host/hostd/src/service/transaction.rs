@@ -81,7 +81,8 @@ impl Service {
         let (first, calls) = if planted::active(Bug::SplitTransaction) {
             let mut ended = Vec::with_capacity(commands.len());
             for call in commands.iter().skip(1).map(slice::from_ref) {
-                ended.extend(self.replica.write_in_order(call, deadline).await);
+                let repeatable = matches!(call, [Command::Call { once: Some(_), .. }]);
+                ended.extend(self.replica.propose(call, repeatable, deadline).await);
             }
             (Some(Ok(Ok(Reply::Ok))), ended.into_iter())
         } else {

@@ -111,7 +111,7 @@ impl Replica {
             // to any node: the new leader would hand leadership on.
             let repeatable = change != MemberChange::Transfer(None);
             let led_by = self.inner().leadership.borrow().leader.clone();
-            let changed = self.attempts(deadline, repeatable, attempt).await;
+            let changed = self.retry(deadline, repeatable).run(attempt).await;
             match changed {
                 // This node may hear of the new leader before the old one answers.
                 Err(failure)

@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::{
     messages::Refusal,
-    propose::{no_quorum, refusal, stopped},
+    refusal::{no_quorum, refusal, stopped},
     replica::Replica,
     types::Node,
 };

@@ -10,7 +10,7 @@ use super::{
     members::{best_voter, in_sync, invalid, is_voter, known},
     propose::LOOK,
 };
-use crate::{messages::Refusal, propose::stopped, replica::Replica};
+use crate::{messages::Refusal, refusal::stopped, replica::Replica};
 
 impl Replica {
     /// Hands leadership to another voter, if this node has it, and waits until another leads or

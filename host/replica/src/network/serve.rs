@@ -6,11 +6,7 @@ use hostd_protocol::{Failure, FailureCode, NodeId, Outcome, Reply};
 use tokio::time::Instant;
 
 use super::{ANSWER_BYTES_MAX, Ask, Meeting, Refusal, Tell};
-use crate::{
-    membership,
-    propose::stopped,
-    replica::{Outcomes, Replica},
-};
+use crate::{membership, messages::Outcomes, refusal::stopped, replica::Replica};
 
 /// Replies that are sent together, by their approximate size in memory.
 const OUTCOMES_BYTES_MAX: usize = ANSWER_BYTES_MAX - (16 << 20);
@@ -64,12 +60,12 @@ impl Replica {
                 )))
             }
             Ask::Write { command, within } => {
-                let outcomes = self.run_here(&[*command], until(within)).await?;
+                let outcomes = self.propose_as_leader(&[*command], until(within)).await?;
                 let outcome = outcomes.into_iter().next().ok_or_else(stopped)??;
                 Ok(Tell::Outcome(outcome))
             }
             Ask::Writes { commands, within } => {
-                let outcomes = self.run_here(&commands, until(within)).await?;
+                let outcomes = self.propose_as_leader(&commands, until(within)).await?;
                 Ok(Tell::Outcomes(fitting(outcomes, OUTCOMES_BYTES_MAX)))
             }
             Ask::ReadIndex => {

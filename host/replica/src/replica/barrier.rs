@@ -16,8 +16,8 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use super::{handle::Replica, leader::misunderstood};
 use crate::{
     messages::{Ask, Refusal, Tell},
-    propose::{NO_LEADER, no_quorum, not_leader, stopped},
     raft::{apply::quarantined, read_index::Message},
+    refusal::{NO_LEADER, no_quorum, not_leader, stopped},
     types::term_and_index,
 };
 
@@ -39,7 +39,8 @@ impl Replica {
     fn catch_up(&self, deadline: Instant) -> BoxFuture<'_, Result<(), Failure>> {
         Box::pin(async move {
             let index = self
-                .attempts(deadline, true, || self.read_index_once(deadline))
+                .retry(deadline, true)
+                .run(|| self.read_index_once(deadline))
                 .await?;
             if planted::active(Bug::ReadBeforeApply) {
                 return Ok(());

@@ -6,7 +6,7 @@ use std::{
 };
 
 use hostd_machine::Views;
-use hostd_protocol::{EngineIdentity, Failure, NodeId, Watch};
+use hostd_protocol::{EngineIdentity, Failure, FailureCode, NodeId, Watch};
 use openraft::{ServerState, async_runtime::WatchReceiver, metrics::RaftServerMetrics};
 use tokio::sync::watch;
 
@@ -106,6 +106,20 @@ impl Replica {
     /// and does not lead.
     pub fn quarantined(&self) -> bool {
         *self.inner.progress.diverged.borrow()
+    }
+
+    /// The error for a write that low-disk mode refuses.
+    pub(crate) fn no_space(&self) -> Failure {
+        Failure::new(
+            FailureCode::NoSpace,
+            format!(
+                "the disk of node {}, which leads, is almost full; nothing was started. Only commands that free space are \
+                 accepted, such as DEL, and those that take access away. Make room in the file system of {}: other writes \
+                 then go on by themselves",
+                self.id(),
+                self.inner.config.state_file.display()
+            ),
+        )
     }
 
     /// Reads what Raft knows now: role, vote, leader, and the newest membership, committed or not.

@@ -10,20 +10,21 @@ use std::{
 };
 
 use futures_util::future::BoxFuture;
-use hostd_machine::{Rehearsals, View, Views};
-use hostd_protocol::{
-    CertificateWarning, Command, EnrollRequest, Enrolled, Failure, NodeId, Outcome,
-};
+use hostd_machine::{Rehearsals, Views};
+use hostd_protocol::{CertificateWarning, EnrollRequest, Enrolled, Failure, NodeId};
 use parking_lot::Mutex;
-use tokio::{sync::watch, task::JoinSet, time::Instant};
+use tokio::{sync::watch, task::JoinSet};
 
-use super::{audits::Audits, heard::Heard, prepared::Prepared, rounds::Rounds, shortage::Shortage};
+use super::{
+    audits::Audits, heard::Heard, low_disk::LowDisk, pipeline::Reader, prepared::Prepared,
+    rounds::Rounds,
+};
 use crate::{
     clock::ClusterClock,
     config::ReplicaConfig,
     measure::Measures,
     messages::{Ask, Destination, Refusal, Tell},
-    propose::Proposer,
+    proposer::Proposer,
     raft::{
         Raft,
         apply::{ApplyHandle, Progress},
@@ -71,7 +72,7 @@ pub(crate) struct ReplicaInner {
     pub(crate) proposer: Proposer,
     pub(crate) clock: Arc<ClusterClock>,
     pub(crate) changing: tokio::sync::Mutex<()>,
-    pub(crate) shortage: Shortage,
+    pub(crate) low_disk: LowDisk,
     pub(crate) prepared: Prepared,
     pub(crate) rehearsals: Rehearsals,
     pub(crate) audits: Audits,
@@ -137,13 +138,6 @@ impl fmt::Debug for Replica {
             .finish_non_exhaustive()
     }
 }
-
-/// Answers reads in their order, each on its view, until a deadline. The node decides how queries share its threads.
-pub type Reader = Arc<
-    dyn Fn(Vec<(Arc<View>, Command)>, Instant) -> BoxFuture<'static, Vec<Result<Outcome, Failure>>>
-        + Send
-        + Sync,
->;
 
 /// Answers requests of new nodes that other nodes pass on. A node that cannot answer returns `unsupported`. The
 /// function gets the replica as an argument, because keeping one would prevent it from being dropped.

@@ -1,7 +1,10 @@
 //! Sets the functions of the node that a replica calls for what this crate must not know: queries of plugins, the
 //! cluster's authority, and certificates.
 
-use super::handle::{CertificateWarner, Enroller, Reader, Replica};
+use super::{
+    handle::{CertificateWarner, Enroller, Replica},
+    pipeline::Reader,
+};
 
 // The first function of each kind counts. A second one would be the same node's.
 impl Replica {

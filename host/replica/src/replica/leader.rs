@@ -3,7 +3,7 @@
 //!
 //! This module must not know what is requested.
 
-use std::{future::Future, sync::atomic::Ordering, time::Duration};
+use std::{sync::atomic::Ordering, time::Duration};
 
 use hostd_planted::{self as planted, Bug};
 use hostd_protocol::{Failure, FailureCode, NodeId};
@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::handle::{Leadership, Replica};
 use crate::{
     messages::{Ask, Destination, Refusal, Tell},
-    propose::{NO_LEADER, no_quorum},
+    refusal::{NO_LEADER, no_quorum},
     types::{Node, Vote},
 };
 
@@ -21,6 +21,56 @@ use crate::{
 const ATTEMPT_PAUSE: Duration = Duration::from_millis(25);
 /// The least time that an attempt must have.
 const ATTEMPT_MIN: Duration = Duration::from_millis(50);
+
+/// Decides whether a request for the leader gets another attempt.
+pub(crate) struct Retry<'a> {
+    replica: &'a Replica,
+    deadline: Instant,
+    repeatable: bool,
+    /// An attempt of unknown outcome. A later attempt that certainly did nothing does not make it certain.
+    unknown: Option<Failure>,
+}
+
+impl Retry<'_> {
+    /// Waits until the next attempt is due. Returns the request's error if there must be none.
+    pub(crate) async fn back_off(&mut self, refusal: Refusal) -> Result<(), Failure> {
+        let is_transient = matches!(
+            refusal.failure.code,
+            FailureCode::NoLeader | FailureCode::NoQuorum
+        ) || (self.repeatable && refusal.failure.code == FailureCode::Timeout);
+        // An attempt without enough time for an answer would only turn a certain refusal into an unknown outcome.
+        let in_time = || Instant::now() + ATTEMPT_MIN < self.deadline;
+        let again = is_transient && (refusal.untouched || self.repeatable) && in_time();
+        if again {
+            let mut leadership = self.replica.leadership();
+            leadership.mark_unchanged();
+            // A new leader ends the pause.
+            drop(tokio::time::timeout(ATTEMPT_PAUSE, leadership.changed()).await);
+        }
+        if !refusal.untouched && !planted::active(Bug::ForgetOpen) {
+            self.unknown = Some(refusal.failure.clone());
+        }
+        if again && in_time() {
+            return Ok(());
+        }
+        let failure = self.unknown.take().unwrap_or(refusal.failure);
+        Err(self.replica.with_leader(failure))
+    }
+
+    /// Repeats an attempt until it succeeds, cannot succeed, or the time is over.
+    pub(crate) async fn run<T, F>(mut self, mut attempt: impl FnMut() -> F) -> Result<T, Failure>
+    where
+        F: Future<Output = Result<T, Refusal>>,
+    {
+        loop {
+            let refusal = match attempt().await {
+                Ok(value) => return Ok(value),
+                Err(refusal) => refusal,
+            };
+            self.back_off(refusal).await?;
+        }
+    }
+}
 
 impl Replica {
     /// Asks the leader, if that is another node.
@@ -35,44 +85,13 @@ impl Replica {
         }
     }
 
-    /// Repeats an attempt until it succeeds, cannot succeed, or the time is over.
-    pub(crate) async fn attempts<T, F, A>(
-        &self,
-        deadline: Instant,
-        repeatable: bool,
-        mut attempt: A,
-    ) -> Result<T, Failure>
-    where
-        F: Future<Output = Result<T, Refusal>>,
-        A: FnMut() -> F,
-    {
-        let patience = deadline.min(Instant::now() + self.inner.config.unavailable_after);
-        // An attempt of unknown outcome. A later attempt that certainly did nothing does not make it certain.
-        let mut open = None;
-        loop {
-            let refusal = match attempt().await {
-                Ok(value) => return Ok(value),
-                Err(refusal) => refusal,
-            };
-            let passing = matches!(
-                refusal.failure.code,
-                FailureCode::NoLeader | FailureCode::NoQuorum
-            ) || (repeatable && refusal.failure.code == FailureCode::Timeout);
-            // An attempt without enough time for an answer would only turn a certain refusal into an unknown outcome.
-            let in_time = || Instant::now() + ATTEMPT_MIN < patience;
-            let again = passing && (refusal.untouched || repeatable) && in_time();
-            if again {
-                let mut leadership = self.leadership();
-                leadership.mark_unchanged();
-                // A new leader ends the pause.
-                drop(tokio::time::timeout(ATTEMPT_PAUSE, leadership.changed()).await);
-            }
-            if !refusal.untouched && !planted::active(Bug::ForgetOpen) {
-                open = Some(refusal.failure.clone());
-            }
-            if !again || !in_time() {
-                return Err(self.with_leader(open.unwrap_or(refusal.failure)));
-            }
+    /// Begins the attempts at a request. If it is `repeatable`, an attempt of unknown outcome is repeated too.
+    pub(crate) fn retry(&self, deadline: Instant, repeatable: bool) -> Retry<'_> {
+        Retry {
+            replica: self,
+            deadline: deadline.min(Instant::now() + self.inner.config.unavailable_after),
+            repeatable,
+            unknown: None,
         }
     }
 

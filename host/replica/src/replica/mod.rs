@@ -6,21 +6,19 @@
 mod audits;
 mod barrier;
 mod facts;
-mod frugal;
 mod handle;
 mod heard;
 mod hooks;
 mod leader;
 mod leadership;
+mod low_disk;
+mod pipeline;
 mod prepared;
-mod reads;
+mod propose;
 mod rounds;
-mod shortage;
 mod status;
 pub(crate) mod watchers;
-mod writes;
 
-pub use self::handle::{CertificateWarner, Enroller, Leadership, Reader, Replica};
 pub(crate) use self::{
     audits::Audits,
     facts::ASK_TIMEOUT,
@@ -28,8 +26,11 @@ pub(crate) use self::{
     heard::Heard,
     leader::{misunderstood, remaining},
     leadership::{watch_faults, watch_leadership},
+    low_disk::LowDisk,
     prepared::{Compiled, Job, Prepared},
-    reads::Outcomes,
     rounds::Rounds,
-    shortage::Shortage,
+};
+pub use self::{
+    handle::{CertificateWarner, Enroller, Leadership, Replica},
+    pipeline::Reader,
 };

@@ -6,7 +6,7 @@ use std::{future::Future, sync::Arc};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use crate::{messages::Refusal, propose::stopped};
+use crate::{messages::Refusal, refusal::stopped};
 
 /// Asks one question in shared rounds.
 pub(crate) struct Rounds<T> {

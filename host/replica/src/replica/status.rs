@@ -16,7 +16,7 @@ use crate::{
     files::JOURNAL_FILE,
     measure::Measures,
     messages::{Ask, Destination, Tell},
-    propose::no_quorum,
+    refusal::no_quorum,
     types::{Node, Standing, term_and_index},
 };
 
@@ -45,7 +45,7 @@ impl Replica {
             Health::Quarantined
         } else if self.committed_index().saturating_sub(self.applied_index()) > LAGGING_ENTRIES {
             Health::Lagging
-        } else if self.inner.shortage.is_on() {
+        } else if self.inner.low_disk.is_on() {
             Health::NoSpace
         } else {
             Health::Ok

@@ -219,11 +219,11 @@ async fn correct_dates(replica: &Replica, correction: i64, off: i64) {
         show_apart(off.saturating_neg())
     );
     let command = Command::Dates { correction };
-    let Ok(mut proposed) = replica.inner().proposer.propose(&command) else {
+    let Ok(mut proposed) = replica.inner().proposer.enqueue(&[&command], Vec::new()) else {
         return;
     };
     // If this fails, the next comparison finds the dates wrong again.
-    drop(timeout(ANSWER_TIMEOUT, proposed.answer()).await);
+    drop(timeout(ANSWER_TIMEOUT, proposed.applied()).await);
 }
 
 /// The members whose clocks were reported as wrong, with the difference at that time.

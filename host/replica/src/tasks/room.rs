@@ -1,5 +1,5 @@
 //! Room on the disk. A leader whose disk is almost full hands over to a voter that has room. If there is none, clients can
-//! only free space and take access away ([`crate::replica::frugal`]). So there is still room for what keeps the cluster
+//! only free space and take access away ([`crate::replica::LowDisk`]). So there is still room for what keeps the cluster
 //! going: elections, membership, and the checkpoints that let the log be purged.
 
 use std::time::Duration;
@@ -40,13 +40,13 @@ impl Room {
 pub(crate) async fn watch(replica: Replica, measure: MeasureRoom) {
     let mut handed_over: Option<Instant> = None;
     loop {
-        let shortage = &replica.inner().shortage;
-        let was_short = shortage.is_on();
+        let low_disk = &replica.inner().low_disk;
+        let was_short = low_disk.is_on();
         // If it cannot be measured, the disk does not count as full.
         let room = measure();
         let short = room.is_some_and(|room| room.is_short(was_short));
         if short != was_short {
-            shortage.set(short);
+            low_disk.set(short);
             let free_bytes = room.map_or(0, |room| room.free_bytes);
             if short {
                 tracing::error!(

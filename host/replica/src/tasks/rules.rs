@@ -73,9 +73,9 @@ async fn raise(replica: &Replica, known: (u64, Option<u64>)) -> Result<(), Refus
     let mut proposed = replica
         .inner()
         .proposer
-        .propose(&Command::Engine { engine })?;
+        .enqueue(&[&Command::Engine { engine }], Vec::new())?;
     // Changes of the membership wait for this one, but not if a majority cannot be reached.
-    match timeout(ANSWER_TIMEOUT, proposed.answer()).await {
+    match timeout(ANSWER_TIMEOUT, proposed.applied()).await {
         Ok(answer) => drop(answer?),
         Err(_) => return Ok(()),
     }

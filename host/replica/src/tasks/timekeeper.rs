@@ -123,8 +123,8 @@ async fn found(replica: &Replica) -> Result<(), Refusal> {
         engine,
         limits: founding.limits,
     };
-    let mut proposed = inner.proposer.propose(&command)?;
-    drop(proposed.answer().await?);
+    let mut proposed = inner.proposer.enqueue(&[&command], Vec::new())?;
+    drop(proposed.applied().await?);
     Ok(())
 }
 
@@ -162,8 +162,8 @@ async fn wake(replica: &Replica) -> Result<Duration, Refusal> {
     if due > now {
         return Ok(Duration::from_nanos(due - now));
     }
-    let mut proposed = inner.proposer.propose(&Command::Wake)?;
-    drop(proposed.answer().await?);
+    let mut proposed = inner.proposer.enqueue(&[&Command::Wake], Vec::new())?;
+    drop(proposed.applied().await?);
     // More timers may be due than one `Wake` fires.
     Ok(REST)
 }
@@ -174,8 +174,8 @@ async fn work(replica: &Replica) -> Result<Duration, Refusal> {
     if !inner.views.latest().has_work() {
         return Ok(LOOK);
     }
-    let mut proposed = inner.proposer.propose(&Command::Work)?;
-    drop(proposed.answer().await?);
+    let mut proposed = inner.proposer.enqueue(&[&Command::Work], Vec::new())?;
+    drop(proposed.applied().await?);
     Ok(REST)
 }
 
@@ -195,7 +195,7 @@ impl Replica {
                     }
                 }
             };
-            self.attempts(deadline, true, attempt).await
+            self.retry(deadline, true).run(attempt).await
         })
     }
 
@@ -211,7 +211,7 @@ fn awaits_room(replica: &Replica) -> bool {
     let inner = replica.inner();
     let durable = inner.progress.durable.borrow().position;
     let durable = durable.map_or(0, |position| position.index);
-    inner.shortage.is_on() && *inner.progress.checkpoint.borrow() > durable
+    inner.low_disk.is_on() && *inner.progress.checkpoint.borrow() > durable
 }
 
 /// Logs a checkpoint and waits until it is applied here.

@@ -11,7 +11,7 @@ use hostd_protocol::{
 use tokio::time::{Instant, timeout_at};
 
 use super::{error::SnapshotError, kept::Kept};
-use crate::{propose::stopped, raft::apply::quarantined, replica::Replica};
+use crate::{raft::apply::quarantined, refusal::stopped, replica::Replica};
 
 impl Replica {
     /// Takes a snapshot of everything that is acknowledged now, and keeps its file here. The cluster
@@ -24,7 +24,7 @@ impl Replica {
     pub fn take_snapshot(&self, deadline: Instant) -> BoxFuture<'_, Result<SnapshotInfo, Failure>> {
         Box::pin(async move {
             let _one = self.one_snapshot()?;
-            if self.inner().shortage.is_on() {
+            if self.inner().low_disk.is_on() {
                 return Err(self.no_space());
             }
             let newest = self.kept_snapshots()?.into_iter().next_back();

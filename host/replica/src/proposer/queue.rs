@@ -6,15 +6,15 @@ use hostd_machine::View;
 use hostd_protocol::{EncodedCommands, Outcome};
 use tokio::sync::oneshot;
 
-use super::returning::Returning;
+use super::linger::Linger;
 use crate::{config::ProposeLimits, messages::Refusal};
 
 /// The result of one proposal.
-pub(crate) type Answer = Result<Ended, Refusal>;
+pub(crate) type ProposalResult = Result<Completed, Refusal>;
 
 /// A proposal that was applied here.
 #[derive(Debug, Default)]
-pub(crate) struct Ended {
+pub(crate) struct Completed {
     /// One for each command, in their order.
     pub(crate) outcomes: Vec<Outcome>,
     /// The views that were requested.
@@ -25,7 +25,7 @@ pub(crate) struct Ended {
 pub(super) struct Queue {
     /// Set once this node knows the cluster's time. Nothing is proposed before.
     pub(super) is_open: bool,
-    pub(super) waiting: VecDeque<Waiting>,
+    pub(super) waiting: VecDeque<Queued>,
     /// Calls in `waiting`, and their bytes.
     pub(super) calls: usize,
     pub(super) bytes: usize,
@@ -33,26 +33,26 @@ pub(super) struct Queue {
     /// Calls that wait or are under way.
     pub(super) pending: usize,
     /// Complete batches that were not passed to Raft yet.
-    pub(super) outgoing: VecDeque<Vec<Waiting>>,
+    pub(super) outgoing: VecDeque<Vec<Queued>>,
     /// A thread is passing them to Raft. Two threads at once could change the order.
     pub(super) submitting: bool,
     /// A task is about to propose the waiting calls.
     pub(super) gathering: bool,
     /// Clients for which the next entry waits.
-    pub(super) returning: Returning,
+    pub(super) linger: Linger,
     /// A task waits until these clients have called again, or are late.
-    pub(super) is_watched: bool,
+    pub(super) has_linger_timer: bool,
     /// Number of the last proposal.
     pub(super) proposals: u64,
 }
 
 /// Calls that are logged together in one entry.
-pub(super) struct Waiting {
+pub(super) struct Queued {
     pub(super) number: u64,
     pub(super) commands: EncodedCommands,
     /// After how many of them a view is needed, in rising order.
     pub(super) after: Vec<u32>,
-    pub(super) answer: oneshot::Sender<Answer>,
+    pub(super) answer: oneshot::Sender<ProposalResult>,
 }
 
 impl Queue {
@@ -62,7 +62,7 @@ impl Queue {
         commands: EncodedCommands,
         after: Vec<u32>,
         limits: &ProposeLimits,
-    ) -> Option<(u64, oneshot::Receiver<Answer>)> {
+    ) -> Option<(u64, oneshot::Receiver<ProposalResult>)> {
         let bytes = commands.size_bytes();
         if self.calls >= limits.waiting_max
             || (self.bytes > 0 && self.bytes + bytes > limits.waiting_bytes_max)
@@ -74,7 +74,7 @@ impl Queue {
         self.calls += commands.count();
         self.pending += commands.count();
         self.bytes += bytes;
-        self.waiting.push_back(Waiting {
+        self.waiting.push_back(Queued {
             number: self.proposals,
             commands,
             after,
@@ -84,7 +84,7 @@ impl Queue {
     }
 
     /// The position of a proposal in the queue. Numbers rise along the queue.
-    pub(super) fn place(&self, number: u64) -> Option<usize> {
+    pub(super) fn position(&self, number: u64) -> Option<usize> {
         self.waiting
             .binary_search_by_key(&number, |waiting| waiting.number)
             .ok()
@@ -138,7 +138,7 @@ mod tests {
     fn calls(
         queue: &mut Queue,
         count: usize,
-        callers: &mut Vec<oneshot::Receiver<Answer>>,
+        callers: &mut Vec<oneshot::Receiver<ProposalResult>>,
     ) -> usize {
         let limits = ProposeLimits::default();
         for _ in 0..count {

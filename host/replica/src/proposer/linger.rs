@@ -17,7 +17,7 @@ const WAIT_MAX: Duration = Duration::from_millis(5);
 
 /// Counts the clients that call again.
 #[derive(Debug)]
-pub(super) struct Returning {
+pub(super) struct Linger {
     /// The present wait: for so many proposals, and until when.
     wait: Option<(usize, Instant)>,
     /// The number of following entries that do not wait.
@@ -26,7 +26,7 @@ pub(super) struct Returning {
     rests_next: u32,
 }
 
-impl Default for Returning {
+impl Default for Linger {
     fn default() -> Self {
         Self {
             wait: None,
@@ -36,7 +36,7 @@ impl Default for Returning {
     }
 }
 
-impl Returning {
+impl Linger {
     /// The only entry under way has ended. It `took` so long and answered so many proposals, and so many others are
     /// waiting. Returns whether the next entry is to wait.
     pub(super) fn begin(
@@ -62,7 +62,7 @@ impl Returning {
     }
 
     /// A proposal has come. Returns whether the next entry still waits for others.
-    pub(super) fn come(&mut self) -> bool {
+    pub(super) fn arrive(&mut self) -> bool {
         let Some((count, _)) = &mut self.wait else {
             return false;
         };
@@ -95,35 +95,35 @@ mod tests {
 
     #[test]
     fn an_entry_waits_until_most_have_come_back() {
-        let mut returning = Returning::default();
+        let mut linger = Linger::default();
         let now = Instant::now();
-        assert!(!returning.come(), "nobody was answered");
-        assert!(returning.begin(8, 4, TOOK, now));
-        assert_eq!(returning.until(), Some(now + TOOK / 2));
-        let waits: Vec<_> = (0..7).map(|_| returning.come()).collect();
+        assert!(!linger.arrive(), "nobody was answered");
+        assert!(linger.begin(8, 4, TOOK, now));
+        assert_eq!(linger.until(), Some(now + TOOK / 2));
+        let waits: Vec<_> = (0..7).map(|_| linger.arrive()).collect();
         assert_eq!(waits, [true, true, true, true, true, false, false]);
-        assert!(returning.begin(1, 0, TOOK, now));
-        assert!(!returning.come(), "one client never waits for others");
-        assert!(!returning.begin(2, 5, TOOK, now), "too few for so many");
-        assert!(returning.begin(2, 0, TOOK * 1_000, now));
-        assert_eq!(returning.until(), Some(now + WAIT_MAX));
+        assert!(linger.begin(1, 0, TOOK, now));
+        assert!(!linger.arrive(), "one client never waits for others");
+        assert!(!linger.begin(2, 5, TOOK, now), "too few for so many");
+        assert!(linger.begin(2, 0, TOOK * 1_000, now));
+        assert_eq!(linger.until(), Some(now + WAIT_MAX));
     }
 
     #[test]
     fn after_useless_waits_more_and_more_entries_do_not_wait() {
-        let mut returning = Returning::default();
+        let mut linger = Linger::default();
         let now = Instant::now();
         let mut rests = || {
-            returning.give_up();
+            linger.give_up();
             (0..=REST_MAX)
-                .take_while(|_| !returning.begin(2, 0, TOOK, now))
+                .take_while(|_| !linger.begin(2, 0, TOOK, now))
                 .count()
         };
         assert_eq!([rests(), rests(), rests()], [16, 32, 64]);
         assert_eq!((0..9).map(|_| rests()).max(), Some(REST_MAX as usize));
-        returning.come();
-        returning.come();
-        returning.give_up();
-        assert_eq!(returning.rests, REST_MIN);
+        linger.arrive();
+        linger.arrive();
+        linger.give_up();
+        assert_eq!(linger.rests, REST_MIN);
     }
 }

@@ -1,4 +1,4 @@
-//! Errors for callers whose commands Raft refuses.
+//! Errors for callers whose commands Raft refuses. It must not know what the commands are.
 
 use hostd_protocol::{Failure, FailureCode, NodeId};
 use openraft::errors::{ClientWriteError, ForwardReason, ForwardToLeader};

@@ -3,13 +3,12 @@
 //! If no entry is under way, a call is proposed as soon as the calls that arrived together with it were read. Otherwise
 //! calls wait until an entry ends, or until as many wait as are under way. Then they are proposed as one entry. So
 //! under load there are larger entries instead of more of them. When the last entry has ended, waiting calls also wait
-//! for the clients that it answered, if those usually call again at once ([`returning`]).
+//! for the clients that it answered, if those usually call again at once ([`linger`]).
 //!
 //! This module must not know what a call means, or who waits for its outcome.
 
+mod linger;
 mod queue;
-mod refusal;
-mod returning;
 
 use std::sync::{
     Arc,
@@ -27,9 +26,8 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
-pub(crate) use queue::Ended;
-use queue::{Answer, Queue, Waiting};
-pub(crate) use refusal::{NO_LEADER, no_quorum, not_leader, refusal, stopped};
+pub(crate) use queue::Completed;
+use queue::{ProposalResult, Queue, Queued};
 
 use crate::{
     clock::ClusterClock,
@@ -37,6 +35,7 @@ use crate::{
     measure::Measures,
     messages::Refusal,
     raft::{Raft, midway::Midway},
+    refusal::{refusal, stopped},
     types::{Callback, Payload, TypeConfig},
 };
 
@@ -73,14 +72,14 @@ struct Shared {
 struct Waiter {
     outcomes: usize,
     views: usize,
-    answer: oneshot::Sender<Answer>,
+    answer: oneshot::Sender<ProposalResult>,
 }
 
 /// A proposal in the queue or under way.
-pub(crate) struct Proposed {
+pub(crate) struct Proposal {
     proposer: Proposer,
     number: u64,
-    answer: oneshot::Receiver<Answer>,
+    answer: oneshot::Receiver<ProposalResult>,
 }
 
 impl Proposer {
@@ -102,26 +101,21 @@ impl Proposer {
         }))
     }
 
-    /// Queues a command, and proposes it at once if possible.
-    pub(crate) fn propose(&self, command: &Command) -> Result<Proposed, Refusal> {
-        self.propose_all(&[command], Vec::new())
-    }
-
-    /// The same for commands, at least one, that are logged in this order and with nothing between them. The answer
-    /// also has the views `after` so many of them, in rising order.
-    pub(crate) fn propose_all(
+    /// Queues commands, at least one, to be logged in this order and with nothing between them. They are proposed at
+    /// once if possible. The result also has the views `after` so many of them, in rising order.
+    pub(crate) fn enqueue(
         &self,
         commands: &[&Command],
         after: Vec<u32>,
-    ) -> Result<Proposed, Refusal> {
+    ) -> Result<Proposal, Refusal> {
         let count = commands.len();
         let commands = EncodedCommands::new(commands);
         let pushed = {
             let mut queue = self.0.queue.lock();
             let pushed = queue.push(commands, after, &self.0.limits);
             if queue.in_flight == 0 {
-                if queue.returning.come() {
-                    self.0.watch_returning(&mut queue);
+                if queue.linger.arrive() {
+                    self.0.start_linger_timer(&mut queue);
                 } else {
                     self.0.gather(&mut queue);
                 }
@@ -138,7 +132,7 @@ impl Proposer {
                 "too many commands are waiting to be logged; try again in a moment",
             )));
         };
-        Ok(Proposed {
+        Ok(Proposal {
             proposer: self.clone(),
             number,
             answer,
@@ -183,23 +177,23 @@ impl Proposer {
     }
 }
 
-impl Proposed {
+impl Proposal {
     /// Waits for the outcomes.
-    pub(crate) async fn answer(&mut self) -> Answer {
+    pub(crate) async fn applied(&mut self) -> ProposalResult {
         (&mut self.answer).await.unwrap_or_else(|_| Err(stopped()))
     }
 
     /// Whether it is still in the queue.
     pub(crate) fn is_waiting(&self) -> bool {
         let queue = self.proposer.0.queue.lock();
-        queue.place(self.number).is_some()
+        queue.position(self.number).is_some()
     }
 
     /// Cancels it. Returns whether it is certain that it was not proposed and never will be.
     pub(crate) fn withdraw(&mut self) -> bool {
         let mut queue = self.proposer.0.queue.lock();
-        let place = queue.place(self.number);
-        let Some(removed) = place.and_then(|place| queue.waiting.remove(place)) else {
+        let position = queue.position(self.number);
+        let Some(removed) = position.and_then(|position| queue.waiting.remove(position)) else {
             return false;
         };
         queue.bytes -= removed.commands.size_bytes();
@@ -249,7 +243,7 @@ impl Shared {
         }
     }
 
-    fn submit(self: &Arc<Self>, batch: Vec<Waiting>) {
+    fn submit(self: &Arc<Self>, batch: Vec<Queued>) {
         let begun = Instant::now();
         let mut seed = [0; 16];
         (self.stamp.entropy)(&mut seed);
@@ -300,14 +294,14 @@ impl Shared {
     }
 
     /// Proposes the waiting calls if the clients that it waits for do not call again in time.
-    fn watch_returning(self: &Arc<Self>, queue: &mut Queue) {
-        if queue.is_watched {
+    fn start_linger_timer(self: &Arc<Self>, queue: &mut Queue) {
+        if queue.has_linger_timer {
             return;
         }
-        queue.is_watched = true;
+        queue.has_linger_timer = true;
         let shared = Arc::clone(self);
         self.runtime.spawn(async move {
-            while let Some(until) = shared.give_up_returning() {
+            while let Some(until) = shared.expire_linger() {
                 sleep_until(until).await;
             }
             shared.submit_all();
@@ -315,15 +309,15 @@ impl Shared {
     }
 
     /// Returns until when the next entry still waits, if it does.
-    fn give_up_returning(&self) -> Option<Instant> {
+    fn expire_linger(&self) -> Option<Instant> {
         let mut queue = self.queue.lock();
-        let until = queue.returning.until();
+        let until = queue.linger.until();
         if until.is_some_and(|until| until > Instant::now()) {
             return until;
         }
-        queue.is_watched = false;
+        queue.has_linger_timer = false;
         if until.is_some() {
-            queue.returning.give_up();
+            queue.linger.give_up();
             queue.next_batch(&self.limits);
         }
         None
@@ -336,9 +330,9 @@ impl Shared {
             queue.in_flight -= 1;
             queue.pending -= calls;
             let (waiting, now) = (queue.waiting.len(), Instant::now());
-            if queue.in_flight == 0 && queue.returning.begin(answered, waiting, now - begun, now) {
+            if queue.in_flight == 0 && queue.linger.begin(answered, waiting, now - begun, now) {
                 if waiting > 0 {
-                    self.watch_returning(&mut queue);
+                    self.start_linger_timer(&mut queue);
                 }
                 return;
             }
@@ -363,7 +357,7 @@ fn answer_all(
             let mut outcomes = outcomes.into_iter();
             let mut views = views.into_iter();
             for waiter in waiters {
-                let own = Ended {
+                let own = Completed {
                     outcomes: outcomes.by_ref().take(waiter.outcomes).collect(),
                     views: views.by_ref().take(waiter.views).collect(),
                 };

@@ -1,79 +1,94 @@
-//! Writes while the leader's disk is almost full: only commands that free space or take access away are accepted.
+//! Low-disk mode: while the leader's disk is almost full, it accepts only commands that free space or revoke access.
 //!
 //! This is decided here, before a command is logged; logged commands are applied equally on every node. A plugin does
 //! not say what its commands do to the size of its state. So a call is accepted if it brings no data, which means that
 //! all its required arguments are keys and numbers: `DEL key`, `FLUSHALL`, `EXPIRE key 60`. The change of size is
 //! measured when it is applied. A command that made the state larger, as `INCR` of a new key does, is refused from then
-//! on until there is room.
+//! on until the mode ends.
 
-use std::sync::Arc;
+use std::{
+    collections::BTreeSet,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
 
 use hostd_machine::View;
 use hostd_planted::{self as planted, Bug};
 use hostd_protocol::{
-    ArgumentKind, ArgumentType, Command, CommandDescription, Failure, FailureCode, PluginChange,
-    PolicyChange, TokenChange,
+    ArgumentKind, ArgumentType, Command, CommandDescription, PluginChange, PolicyChange,
+    TokenChange,
 };
-use tokio::time::Instant;
+use parking_lot::Mutex;
 
-use super::{handle::Replica, shortage::Name};
-use crate::{messages::Refusal, propose::Ended};
+use super::pipeline::Writes;
+use crate::proposer::Completed;
 
-impl Replica {
-    /// Logs commands as [`Replica::write_observed`] does, if they take no more room than they free.
-    pub(super) async fn write_frugally(
-        &self,
-        commands: &[&Command],
-        after: Vec<u32>,
-        deadline: Instant,
-    ) -> Result<Ended, Refusal> {
-        let shortage = &self.inner.shortage;
-        let names: Vec<_> = commands.iter().copied().map(name).collect();
-        let admitted = {
-            let (view, growing) = (self.views().latest(), shortage.growing.lock());
-            let mut named = commands.iter().zip(&names);
-            named.all(|(command, name)| {
-                let grows = name.as_ref().is_some_and(|name| growing.contains(name));
-                !grows && brings_no_data(&view, command)
-            })
-        };
-        if !admitted || planted::active(Bug::RefuseFreeing) {
-            return Err(Refusal::untouched(self.no_space()));
+/// A plugin, if the caller names one, and its command, in lowercase.
+type Name = (Option<String>, String);
+
+/// Whether the mode is on, and what it has learnt since.
+#[derive(Debug, Default)]
+pub(crate) struct LowDisk {
+    is_on: AtomicBool,
+    /// Commands that have made the state larger.
+    growing: Mutex<BTreeSet<Name>>,
+}
+
+/// What [`LowDisk::record_growth`] needs to know of admitted writes.
+pub(super) struct GrowthCheck {
+    names: Vec<Option<Name>>,
+    /// The views that the pipeline itself asked for.
+    views_after: Vec<u32>,
+}
+
+impl LowDisk {
+    pub(crate) fn is_on(&self) -> bool {
+        self.is_on.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set(&self, is_on: bool) {
+        self.is_on.store(is_on, Ordering::Relaxed);
+        if !is_on {
+            self.growing.lock().clear();
         }
-        // It changes nothing that would not change anyway. The state after it is the one with which the others are
-        // compared.
-        let commands = [&[&Command::Wake], commands].concat();
-        let every = (1..=commands.len() as u32).collect();
-        let mut ended = self.log_observed(&commands, every, deadline).await?;
-        drop(ended.outcomes.remove(0));
+    }
+
+    /// Decides whether writes may be proposed; `None` if one of them may grow the state. Admitted writes are changed
+    /// so that the state can be measured before and after each.
+    pub(super) fn admit(&self, view: &View, writes: &mut Writes<'_>) -> Option<GrowthCheck> {
+        let names: Vec<_> = writes.commands.iter().copied().map(name).collect();
+        let growing = self.growing.lock();
+        let admitted = writes.commands.iter().zip(&names).all(|(command, name)| {
+            let grows = name.as_ref().is_some_and(|name| growing.contains(name));
+            !grows && brings_no_data(view, command)
+        });
+        if !admitted || planted::active(Bug::RefuseFreeing) {
+            return None;
+        }
+        // `Wake` changes nothing that would not change anyway. The view after it is the baseline.
+        writes.commands.insert(0, &Command::Wake);
+        let every = (1..=writes.commands.len() as u32).collect();
+        let views_after = std::mem::replace(&mut writes.views_after, every);
+        Some(GrowthCheck { names, views_after })
+    }
+
+    /// Remembers the commands that grew the state, and removes from the result what [`LowDisk::admit`] has added.
+    pub(super) fn record_growth(&self, check: GrowthCheck, applied: &mut Completed) {
+        drop(applied.outcomes.remove(0));
         let grows = |states: &[Arc<View>]| match states {
             [before, .., after] => size(after) > size(before),
             _ => false,
         };
-        if grows(&ended.views) {
-            let calls = names.into_iter().zip(ended.views.windows(2));
+        if grows(&applied.views) {
+            let calls = check.names.into_iter().zip(applied.views.windows(2));
             let grew = calls.filter_map(|(name, states)| name.filter(|_| grows(states)));
-            shortage.growing.lock().extend(grew);
+            self.growing.lock().extend(grew);
         }
-        let wanted = after
-            .iter()
-            .map_while(|after| ended.views.get(*after as usize));
-        ended.views = wanted.map(Arc::clone).collect();
-        Ok(ended)
-    }
-
-    /// The error for a write for which there is no room.
-    pub(crate) fn no_space(&self) -> Failure {
-        Failure::new(
-            FailureCode::NoSpace,
-            format!(
-                "the disk of node {}, which leads, is almost full; nothing was started. Only commands that free space are \
-                 accepted, such as DEL, and those that take access away. Make room in the file system of {}: other writes \
-                 then go on by themselves",
-                self.id(),
-                self.inner.config.state_file.display()
-            ),
-        )
+        let wanted = check.views_after.iter();
+        let wanted = wanted.map_while(|after| applied.views.get(*after as usize));
+        applied.views = wanted.map(Arc::clone).collect();
     }
 }
 
