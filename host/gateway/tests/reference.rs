@@ -399,7 +399,7 @@ fn what_clients_may_take_is_as_the_table_says() {
             ],
         ),
     ];
-    let rows = table("## What clients may take");
+    let rows = table("## Limits of clients");
     assert_eq!(rows.len(), expected.len());
     let rows: BTreeMap<_, _> = rows
         .into_values()
@@ -448,5 +448,5 @@ fn versions_are_as_the_tables_say() {
     });
     let rules: BTreeSet<_> = rules.collect();
     assert!(!rules.is_empty());
-    assert_eq!(rules, table("### Rules").into_keys().collect());
+    assert_eq!(rules, table("### Cluster versions").into_keys().collect());
 }

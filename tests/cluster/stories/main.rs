@@ -27,7 +27,6 @@ mod databases;
 mod develop;
 mod disk_full;
 mod failed_timers;
-mod features;
 mod formation;
 mod history;
 mod hostd_upgrades;

@@ -37,7 +37,6 @@ pub(super) const LONG: &[&Step] = &[
 
 /// Parts of the names of the stories in the short suite. They need no tools. All other stories are in the long suite.
 const SHORT_STORIES: &[&str] = &[
-    "features::",
     "formation::",
     "http::exchanges::",
     "links::",
