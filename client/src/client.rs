@@ -18,11 +18,11 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::catalogue::{Catalogue, Table};
 use crate::cluster::{Cluster, NoRoute};
-use crate::director::Director;
 use crate::failure;
-use crate::lines::Lines;
+use crate::leader_discovery::LeaderDiscovery;
 use crate::request::{Outcome, Plan, send};
 use crate::session::{Sessions, Ticket};
+use crate::watch_connections::WatchConnections;
 
 /// The most bytes that the arguments of a call may have together. A cluster's own limit, `arguments_bytes_max`, is 16 MiB
 /// unless it was changed, and never higher than this.
@@ -53,8 +53,8 @@ pub(crate) struct Inner {
     pub(crate) timeout: Duration,
     one_shot: bool,
     /// For watches.
-    pub(crate) lines: Lines,
-    _director: Director,
+    pub(crate) watch_connections: WatchConnections,
+    _leader_discovery: LeaderDiscovery,
 }
 
 /// Options of a call.
@@ -84,8 +84,8 @@ impl Client {
                 catalogue: Catalogue::default(),
                 timeout,
                 one_shot,
-                lines: Lines::default(),
-                _director: Director::start(cluster.clone()),
+                watch_connections: WatchConnections::default(),
+                _leader_discovery: LeaderDiscovery::start(cluster.clone()),
                 cluster: cluster.clone(),
             }),
         };

@@ -33,7 +33,7 @@
 //!
 //! The layers, of which each uses only the ones after it: `client` (the interface) → `session`, `catalogue` → `request` (one
 //! request until its deadline, with retries) → `cluster` (chooses a node) → `node` (connects to one address) → `link` (the
-//! requests of all callers on one connection). On top of `client` are `watch`, which has its own connections (`lines`), and
+//! requests of all callers on one connection). On top of `client` are `watch`, which has its own connections (`watch_connections`), and
 //! with it `follow` and `tree`.
 
 #![forbid(unsafe_code)]
@@ -43,10 +43,9 @@ mod builder;
 mod catalogue;
 mod client;
 mod cluster;
-mod director;
 mod failure;
 mod follow;
-mod lines;
+mod leader_discovery;
 mod link;
 mod node;
 mod request;
@@ -56,6 +55,7 @@ mod snapshots;
 mod timers;
 mod tree;
 mod watch;
+mod watch_connections;
 
 pub use builder::Builder;
 pub use client::{ARGUMENTS_BYTES_MAX, CallOptions, Client};

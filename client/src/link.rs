@@ -16,7 +16,7 @@ const LAST_WORDS: Duration = Duration::from_millis(100);
 pub(crate) type Pending = hostd_quic::Pending<Result<Response, CallError>>;
 
 /// The result of a request: the node's answer, or why there will be none.
-pub(crate) type Answer = Result<Result<Response, CallError>, Ended>;
+pub(crate) type Completion = Result<Result<Response, CallError>, Ended>;
 
 /// A connection that carries requests. It is closed when this is dropped.
 #[derive(Debug)]

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::cluster::{Cluster, NoRoute, Route};
 use crate::failure;
-use crate::link::{Answer, Pending};
+use crate::link::{Completion, Pending};
 use crate::node::Node;
 
 /// The longest time after which another node is asked as well.
@@ -250,7 +250,11 @@ impl Attempts<'_> {
     }
 
     /// Decides whether an answer is final; `None` if the request goes on.
-    fn judge(&mut self, node: &Arc<Node>, answer: Answer) -> Option<Result<Response, CallError>> {
+    fn judge(
+        &mut self,
+        node: &Arc<Node>,
+        answer: Completion,
+    ) -> Option<Result<Response, CallError>> {
         match answer {
             Ok(Ok(response)) => Some(Ok(response)),
             Ok(Err(error)) => self.judge_error(node, error),
@@ -378,7 +382,7 @@ fn is_certain(error: &CallError) -> bool {
 }
 
 /// Waits for the first of several answers. Returns it with its node, and removes both from the list.
-async fn first(pending: &mut Vec<(Arc<Node>, Pending)>) -> (Arc<Node>, Answer) {
+async fn first(pending: &mut Vec<(Arc<Node>, Pending)>) -> (Arc<Node>, Completion) {
     poll_fn(|context| {
         for position in 0..pending.len() {
             if let Poll::Ready(answer) = Pin::new(&mut pending[position].1).poll(context) {

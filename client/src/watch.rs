@@ -17,8 +17,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::client::Client;
 use crate::failure;
-use crate::lines::Line;
 use crate::node::Node;
+use crate::watch_connections::WatchConnection;
 
 /// How long a node may take to begin a watch.
 const BEGIN_WITHIN: Duration = Duration::from_secs(5);
@@ -56,7 +56,7 @@ struct Live {
     frames: FrameChunks,
     recv: RecvStream,
     _send: SendStream,
-    line: Arc<Line>,
+    connection: Arc<WatchConnection>,
     node: Arc<Node>,
     /// The first item. It was read already to find out whether the watch begins.
     first: Option<WatchItem>,
@@ -251,12 +251,12 @@ impl Watcher {
             Ended::Credentials(why) => Trouble::Final(failure::credentials(node.address(), why)),
             ended => Trouble::Passing(no_watch(node, ended.message())),
         };
-        let line = self
+        let connection = self
             .client
             .inner
-            .lines
+            .watch_connections
             .take(&cluster.dialer, node.address());
-        let line = line.await.map_err(|ended| unreachable(&ended))?;
+        let connection = connection.await.map_err(|ended| unreachable(&ended))?;
         let mut watch = self.watch.clone();
         if let Some(resume) = self.resume {
             watch.start = Start::From(resume);
@@ -267,14 +267,14 @@ impl Watcher {
             let lost = |error: &dyn std::fmt::Display| {
                 Trouble::Passing(no_watch(node, &error.to_string()))
             };
-            let (mut send, recv) = line.0.open_bi().await.map_err(|error| lost(&error))?;
+            let (mut send, recv) = connection.0.open_bi().await.map_err(|error| lost(&error))?;
             let sent = send.write_all(&bytes).await;
             sent.map_err(|error| lost(&error))?;
             let mut live = Live {
                 frames: FrameChunks::new(FRAME_BYTES_MAX),
                 recv,
                 _send: send,
-                line: Arc::clone(&line),
+                connection: Arc::clone(&connection),
                 node: Arc::clone(node),
                 first: None,
             };
@@ -298,7 +298,7 @@ impl Live {
         let frame = match self.frames.next(&mut self.recv).await {
             Ok(frame) => frame,
             Err(error) => {
-                let closed = self.line.0.close_reason();
+                let closed = self.connection.0.close_reason();
                 let why = closed.map_or(error.to_string(), |error| error.to_string());
                 return Err(Trouble::Passing(no_watch(&self.node, &why)));
             }

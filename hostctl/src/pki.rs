@@ -2,7 +2,8 @@
 //! (`revocation`).
 
 use hostd_pki::{
-    Authority, CA_FILE, CertificateInfo, Existing, PkiError, ServerNames, Subject, key_file, show,
+    CA_FILE, CertificateAuthority, CertificateInfo, Existing, PkiError, ServerNames, Subject,
+    key_file, show,
 };
 use hostd_protocol::NodeId;
 
@@ -71,7 +72,7 @@ if its key was stolen, replace the authority (`hostctl pki rotate`).")]
 pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
     match command {
         Command::Init => {
-            Authority::init(&global.pki).map_err(Exit::Pki)?;
+            CertificateAuthority::init(&global.pki).map_err(Exit::Pki)?;
             list(global)
         }
         Command::Issue {
@@ -91,9 +92,9 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
         }
         Command::Rotate { finish } => {
             let replaced = if finish {
-                Authority::finish_rotation(&global.pki)
+                CertificateAuthority::finish_rotation(&global.pki)
             } else {
-                Authority::rotate(&global.pki)
+                CertificateAuthority::rotate(&global.pki)
             };
             replaced.map_err(Exit::Pki)?;
             list(global)
@@ -130,7 +131,8 @@ fn issue(
         Existing::Refuse
     };
     let issued = || -> Result<CertificateInfo, PkiError> {
-        let file = Authority::open(&global.pki)?.issue_with_names(subject, names, existing)?;
+        let file =
+            CertificateAuthority::open(&global.pki)?.issue_with_names(subject, names, existing)?;
         CertificateInfo::read(&file)
     };
     let info = issued().map_err(Exit::Pki)?;

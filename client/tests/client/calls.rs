@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use hostd_client::{CallOptions, Consistency, Credentials, MemberChange, Reply};
-use hostd_pki::Authority;
+use hostd_pki::CertificateAuthority;
 use tempfile::TempDir;
 
 use crate::support::{WITHIN, World, eventually, integer};
@@ -181,7 +181,7 @@ async fn members_status_and_changes() {
 async fn a_refused_certificate_is_reported_at_once() {
     let world = World::new(1).await;
     let elsewhere = TempDir::new().unwrap();
-    Authority::init(elsewhere.path()).unwrap();
+    CertificateAuthority::init(elsewhere.path()).unwrap();
     let path = |file: &str| elsewhere.path().join(file);
     // First neither side accepts the other's certificate. Then only the server refuses the
     // client's.

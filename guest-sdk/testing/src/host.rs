@@ -82,7 +82,7 @@ impl Host {
             fuel: 0,
             has_checkpoints: true,
         };
-        let founding = Command::Found {
+        let founding = Command::Bootstrap {
             cluster: "test".into(),
             engine: Engine::identity(),
             limits,

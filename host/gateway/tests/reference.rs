@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures_util::stream::{Pending, pending};
 use hostd_gateway::{Caller, Doors, Gateway, Limits as ClientLimits, Require, Service};
-use hostd_pki::{Authority, Credentials};
+use hostd_pki::{CertificateAuthority, Credentials};
 use hostd_protocol::codec::decode_prefix;
 use hostd_protocol::{
     CallError, Failure, FailureCode, Limits, Rejection, RejectionCode, Request, Response, Watch,
@@ -105,7 +105,7 @@ async fn answer(address: SocketAddr, request: String) -> String {
 #[tokio::test]
 async fn errors_are_answered_as_the_table_says() {
     let pki = TempDir::new().unwrap();
-    let authority = Authority::init(pki.path()).unwrap();
+    let authority = CertificateAuthority::init(pki.path()).unwrap();
     authority.issue_node(1).unwrap();
     let credentials = Credentials::from_dir_node(pki.path(), 1).unwrap();
     let any = "127.0.0.1:0".parse().unwrap();
@@ -289,7 +289,7 @@ fn what_clients_may_take_is_as_the_table_says() {
         (
             "old values that these reads need",
             vec![constant(
-                "host/machine/src/machine/batch.rs",
+                "host/machine/src/machine/apply.rs",
                 "KEPT_BYTES_MAX",
             )],
         ),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use hostd_gateway::Doors;
-use hostd_machine::{Engine, Fault, Machine, OpenError, keep_rows};
+use hostd_machine::{Engine, Fault, Machine, OpenError, set_row_cache_bytes};
 use hostd_pki::{Credentials, CurrentCredentials, Identity};
 use hostd_protocol::TimeNs;
 use hostd_replica::{
@@ -77,7 +77,7 @@ impl Ground {
         let backend = once_free(|| open_database(&state_file, config.sync, STATE_GROWTH_BYTES))
             .await
             .map_err(|error| damaged(OpenError::Storage(error.to_string())))?;
-        keep_rows(memory::for_rows());
+        set_row_cache_bytes(memory::for_rows());
         let machine = Machine::open_compacted(engine, backend).map_err(damaged)?;
         let log = once_free(|| LogDisk::open(data.path(), config.sync))
             .await

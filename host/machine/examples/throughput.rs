@@ -118,7 +118,7 @@ fn main() -> ExitCode {
     // A node saves changes for watchers with each checkpoint, so this does too.
     let past = bench.machine.keep_past(64 << 20);
     drop(past.expect("no fault"));
-    let found = Command::Found {
+    let found = Command::Bootstrap {
         cluster: "c".into(),
         engine: Engine::identity(),
         limits: Limits::default(),

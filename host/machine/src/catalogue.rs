@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
 use crate::databases::Database;
-use crate::sandbox::{CompileError, Engine, Idle, Plugin, Spent};
+use crate::sandbox::{CompileError, Engine, InstancePool, Plugin, UsageMetrics};
 use crate::store::usage::{Usage, Usages};
 use crate::store::{Key, Layers, Table, decode_with, encode_with, prefix_end, space_prefix};
 use crate::{Fault, uploads};
@@ -70,9 +70,9 @@ pub(crate) struct Installed {
     /// The cluster's limits with the plugin's own.
     pub(crate) limits: Arc<Limits>,
     /// Idle instances for queries.
-    pub(crate) idle: Arc<Idle>,
+    pub(crate) instance_pool: Arc<InstancePool>,
     /// All versions of the plugin count together.
-    pub(crate) spent: Arc<Spent>,
+    pub(crate) usage_metrics: Arc<UsageMetrics>,
 }
 
 /// All plugins. Shared by the machine and every view; replaced when it changes.
@@ -305,7 +305,8 @@ impl Catalogue {
     pub(crate) fn put(&mut self, record: Record, plugin: Arc<Plugin>, limits: &Limits) {
         let name: Arc<str> = plugin.description().name.as_str().into();
         let before = self.plugins.get(&name);
-        let spent = before.map_or_else(Arc::default, |before| Arc::clone(&before.spent));
+        let usage_metrics =
+            before.map_or_else(Arc::default, |before| Arc::clone(&before.usage_metrics));
         let limits = record.limits(limits);
         // Each exchange of databases comes here, and there are few instances for all views together.
         let is_same = |before: &&Arc<Installed>| {
@@ -313,7 +314,7 @@ impl Catalogue {
         };
         let idle = before
             .filter(is_same)
-            .map(|before| Arc::clone(&before.idle));
+            .map(|before| Arc::clone(&before.instance_pool));
         self.take(&name);
         let databases = record.databases();
         let names = (0..databases.len() as u32).map(|number| database::name(&name, number).into());
@@ -325,8 +326,8 @@ impl Catalogue {
             limits: Arc::new(limits),
             record,
             plugin,
-            idle: idle.unwrap_or_default(),
-            spent,
+            instance_pool: idle.unwrap_or_default(),
+            usage_metrics,
         });
         for (position, command) in installed.plugin.description().commands.iter().enumerate() {
             let command: Arc<str> = command.name.as_str().into();
@@ -500,9 +501,9 @@ impl Catalogue {
     }
 
     /// What each plugin's code has used on this node, sorted by name.
-    pub fn spent(&self) -> impl Iterator<Item = (&str, &Spent)> {
+    pub fn usage_metrics(&self) -> impl Iterator<Item = (&str, &UsageMetrics)> {
         self.installed()
-            .map(|installed| (&*installed.name, &*installed.spent))
+            .map(|installed| (&*installed.name, &*installed.usage_metrics))
     }
 
     /// Name, description and digest of every plugin, sorted by name.

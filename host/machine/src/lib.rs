@@ -19,12 +19,11 @@
 //! | `sandbox` | compiles plugins and runs their code |
 //! | `catalogue`, `migrations`, `removals`, `system`, `watched`, `writers` | parts of the state that know plugins |
 //! | `state`, `view` | all parts together; the same for readers |
-//! | `audit`, `machine` | sums of the rows; applies log entries |
-//! | `rehearsal`, `restore` | uses of a machine that is not the node's own |
+//! | `verification`, `machine` | sums of the rows; applies log entries |
+//! | `replay`, `restore` | uses of a machine that is not the node's own |
 
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
-mod audit;
 mod catalogue;
 mod cluster_version;
 mod databases;
@@ -37,8 +36,8 @@ mod migrations;
 mod moment;
 pub mod policy;
 mod position;
-mod rehearsal;
 mod removals;
+mod replay;
 mod restore;
 mod revoked;
 mod sandbox;
@@ -49,11 +48,11 @@ mod system;
 mod timers;
 mod tokens;
 mod uploads;
+mod verification;
 mod view;
 mod watched;
 mod writers;
 
-pub use audit::{Audit, FoundRow, Names, Piece, Place, Rows, RowsAnswer, RowsQuestion, Sum};
 pub use catalogue::Catalogue;
 pub use cluster_version::{
     VERSION_CERTIFICATES, VERSION_DATABASES, VERSION_DATES, VERSION_FAILED_TIMERS, VERSION_SCHEMA,
@@ -63,11 +62,16 @@ pub use fault::{Fault, OpenError};
 pub use machine::{Applied, Durable, Input, Machine};
 pub use machine::{CallRecord, Called, Change, Sink, Subject};
 pub use position::Position;
-pub use rehearsal::{Rehearsal, Rehearsals};
+pub use replay::{Replay, ReplaySource};
 pub use restore::{SnapshotSum, check_snapshot, restore};
-pub use sandbox::{CompileError, Engine, Event, Inspection, Plugin, PluginError, Spent, is_name};
-pub use store::{FlushJob, Flushed, Frozen, InstallError, SnapshotReader, keep_rows};
-pub use view::{Budget, PresentCursor, PresentPage, Query, QueryTime, View, Views};
+pub use sandbox::{
+    CompileError, Engine, Event, Inspection, Plugin, PluginError, UsageMetrics, is_name,
+};
+pub use store::{FlushJob, Flushed, Frozen, InstallError, SnapshotReader, set_row_cache_bytes};
+pub use verification::{
+    FoundRow, Names, Piece, RowLocation, Rows, RowsAnswer, RowsQuestion, Sum, Verifier,
+};
+pub use view::{Budget, InitialSnapshotCursor, InitialSnapshotPage, Query, QueryTime, View, Views};
 pub use watched::{LazyChanged, Past};
 
 pub use hostd_protocol::Revision;

@@ -11,7 +11,7 @@ use redb::StorageBackend;
 use crate::machine::Machine;
 use crate::sandbox::Engine;
 use crate::store::{InstallError, Row, StateDigest, Table, read_rows};
-use crate::system::{ENGINE, FOUNDING, MEMBERSHIP};
+use crate::system::{BOOTSTRAP, ENGINE, MEMBERSHIP};
 use crate::{Fault, OpenError, Position};
 
 /// Sums of the rows of a snapshot.
@@ -79,7 +79,7 @@ pub fn restore(
 /// state restored from it.
 fn is_of_the_cluster(key: &[u8]) -> bool {
     let system = |name: &[u8]| Table::System.key(&[name]);
-    [ENGINE, FOUNDING, MEMBERSHIP]
+    [ENGINE, BOOTSTRAP, MEMBERSHIP]
         .iter()
         .any(|name| *system(name) == *key)
 }

@@ -15,7 +15,7 @@ use crate::store::{Key, Layers, Revision, Table};
 
 /// What the cluster's first command fixed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Founding {
+pub(crate) struct Bootstrap {
     pub(crate) cluster: String,
     pub(crate) engine: EngineIdentity,
     pub(crate) limits: Limits,
@@ -63,7 +63,7 @@ impl Dropping {
 
 /// The machine's own values.
 pub(crate) struct System {
-    pub(crate) founding: Option<Arc<Founding>>,
+    pub(crate) bootstrap: Option<Arc<Bootstrap>>,
     pub(crate) running: Running,
     pub(crate) membership: Option<Vec<u8>>,
     /// The limits in force: the founding's until they are changed.
@@ -77,7 +77,7 @@ pub(crate) struct System {
 const DATES: &[u8] = b"dates";
 pub(crate) const ENGINE: &[u8] = b"engine";
 const LIMITS: &[u8] = b"limits";
-pub(crate) const FOUNDING: &[u8] = b"founding";
+pub(crate) const BOOTSTRAP: &[u8] = b"founding";
 const POLICY: &[u8] = b"policy";
 const REMOVALS: &[u8] = b"removals";
 const REVOKED: &[u8] = b"revoked";
@@ -90,13 +90,13 @@ fn key(name: &[u8]) -> Key {
 
 impl System {
     pub(crate) fn load(layers: &Layers) -> Result<Self, Fault> {
-        let founding: Option<Founding> = layers.value(&key(FOUNDING))?;
+        let bootstrap: Option<Bootstrap> = layers.value(&key(BOOTSTRAP))?;
         let changed: Option<EngineIdentity> = layers.value(&key(ENGINE))?;
-        let founded = founding.as_ref().map(|founding| founding.engine.clone());
+        let bootstrapped = bootstrap.as_ref().map(|bootstrap| bootstrap.engine.clone());
         Ok(Self {
             dates: layers.value(&key(DATES))?.unwrap_or_default(),
-            engine: changed.or(founded).map(Arc::new),
-            founding: founding.map(Arc::new),
+            engine: changed.or(bootstrapped).map(Arc::new),
+            bootstrap: bootstrap.map(Arc::new),
             running: layers.value(&key(RUNNING))?.unwrap_or_default(),
             membership: layers.get(&key(MEMBERSHIP))?.map(|row| row.value.to_vec()),
             limits: layers.value(&key(LIMITS))?,
@@ -104,15 +104,20 @@ impl System {
         })
     }
 
-    pub(crate) fn found(&mut self, founding: Founding, layers: &mut Layers, revision: Revision) {
-        self.engine = Some(Arc::new(founding.engine.clone()));
-        self.rename(founding, layers, revision);
+    pub(crate) fn bootstrap(
+        &mut self,
+        bootstrap: Bootstrap,
+        layers: &mut Layers,
+        revision: Revision,
+    ) {
+        self.engine = Some(Arc::new(bootstrap.engine.clone()));
+        self.rename(bootstrap, layers, revision);
     }
 
     /// Replaces the founding values. The engine in force stays.
-    pub(crate) fn rename(&mut self, founding: Founding, layers: &mut Layers, revision: Revision) {
-        layers.set_value(key(FOUNDING), &founding, revision);
-        self.founding = Some(Arc::new(founding));
+    pub(crate) fn rename(&mut self, bootstrap: Bootstrap, layers: &mut Layers, revision: Revision) {
+        layers.set_value(key(BOOTSTRAP), &bootstrap, revision);
+        self.bootstrap = Some(Arc::new(bootstrap));
     }
 
     pub(crate) fn set_membership(&mut self, bytes: &[u8], layers: &mut Layers, revision: Revision) {
@@ -175,10 +180,10 @@ impl System {
 
     /// The limits in force; the defaults before the founding.
     pub(crate) fn limits(&self) -> Limits {
-        let founding = self.founding.as_ref();
+        let bootstrap = self.bootstrap.as_ref();
         self.limits
             .clone()
-            .or_else(|| founding.map(|founding| founding.limits.clone()))
+            .or_else(|| bootstrap.map(|bootstrap| bootstrap.limits.clone()))
             .unwrap_or_default()
     }
 }

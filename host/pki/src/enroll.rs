@@ -20,13 +20,13 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::TLS13;
 use rustls::{ClientConfig, ServerConfig};
 
-use crate::authority::{CERTIFICATE_MODE, KEY_MODE, random};
+use crate::ca::{CERTIFICATE_MODE, KEY_MODE, random};
 use crate::credentials::is_for_key_in;
 use crate::files::node_stem;
 use crate::verifier::{NodeVerifier, Trusted};
 use crate::{
-    Authority, CA_FILE, Credentials, PkiError, ServerNames, certificate_file, files, key_file,
-    sha256, verifier,
+    CA_FILE, CertificateAuthority, Credentials, PkiError, ServerNames, certificate_file, files,
+    key_file, sha256, verifier,
 };
 
 /// Lengths of the random parts.
@@ -235,7 +235,7 @@ impl Enrollment {
     }
 }
 
-impl Authority {
+impl CertificateAuthority {
     /// Signs a certificate for a new node, for the key of its request. The caller gives it out after
     /// [`keep_issued`](Self::keep_issued).
     ///

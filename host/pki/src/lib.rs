@@ -40,7 +40,7 @@
 #![forbid(unsafe_code)]
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
-mod authority;
+mod ca;
 mod credentials;
 mod current;
 mod enroll;
@@ -55,7 +55,7 @@ mod rotation;
 mod tls;
 mod verifier;
 
-pub use authority::{Authority, Existing, Subject, check_clock, provision};
+pub use ca::{CertificateAuthority, Existing, Subject, check_clock, provision};
 pub use credentials::{CertificateKind, Credentials};
 pub use current::CurrentCredentials;
 pub use enroll::{Enrollment, JoinToken, proof_digest};

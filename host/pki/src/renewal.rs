@@ -14,13 +14,13 @@ use rustls::pki_types::pem::PemObject;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::prelude::FromDer;
 
-use crate::authority::CERTIFICATE_MODE;
+use crate::ca::CERTIFICATE_MODE;
 use crate::credentials::{certificates, is_for_key_in};
 use crate::current::verify_node;
 use crate::files::node_stem;
 use crate::{
-    Authority, CA_FILE, Credentials, Identity, PkiError, ServerNames, certificate_file, files,
-    key_file,
+    CA_FILE, CertificateAuthority, Credentials, Identity, PkiError, ServerNames, certificate_file,
+    files, key_file,
 };
 
 /// Whether a request is for the renewal of a certificate. It names no token then, and has the certificate in place of a signing
@@ -71,7 +71,7 @@ impl Credentials {
     }
 }
 
-impl Authority {
+impl CertificateAuthority {
     /// Signs a new certificate in place of one that this authority, or the one before it, has signed. It has the same key and
     /// identity, and the names of both the old one and the request.
     ///

@@ -11,12 +11,12 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::{CertificateError, Error, RootCertStore};
 
-use crate::authority::{CERTIFICATE_MODE, KEY_MODE, self_signed};
+use crate::ca::{CERTIFICATE_MODE, KEY_MODE, self_signed};
 use crate::credentials::{certificates, issue_arguments_of_file};
 use crate::info::certificate_files;
-use crate::{Authority, CA_FILE, CA_KEY_FILE, PkiError, files, verifier};
+use crate::{CA_FILE, CA_KEY_FILE, CertificateAuthority, PkiError, files, verifier};
 
-impl Authority {
+impl CertificateAuthority {
     /// Makes a new authority for the same cluster, which issues all certificates from now on. `ca.pem` holds both.
     ///
     /// # Errors

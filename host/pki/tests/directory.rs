@@ -6,8 +6,8 @@ use std::path::Path;
 use std::sync::{Arc, Barrier};
 
 use hostd_pki::{
-    ADMIN, Authority, Credentials, Existing, Identity, PkiError, ServerNames, Subject, provision,
-    show,
+    ADMIN, CertificateAuthority, Credentials, Existing, Identity, PkiError, ServerNames, Subject,
+    provision, show,
 };
 use tempfile::TempDir;
 
@@ -99,7 +99,7 @@ fn provisioning_again_changes_nothing() {
 #[test]
 fn a_certificate_that_lacks_a_name_is_renewed_and_keeps_those_it_has() {
     let dir = TempDir::new().unwrap();
-    let authority = Authority::init(dir.path()).unwrap();
+    let authority = CertificateAuthority::init(dir.path()).unwrap();
     let extra = ServerNames::default().with_host("by-hand.example");
     authority
         .issue_with_names(&Subject::Node(1), &extra, Existing::Refuse)
@@ -118,7 +118,7 @@ fn a_certificate_that_lacks_a_name_is_renewed_and_keeps_those_it_has() {
 #[test]
 fn identities_are_read_back() {
     let dir = TempDir::new().unwrap();
-    let authority = Authority::init(dir.path()).unwrap();
+    let authority = CertificateAuthority::init(dir.path()).unwrap();
     authority.issue_node(3).unwrap();
     authority.issue_client("alice@example.org").unwrap();
     let cluster = authority.cluster().to_owned();
@@ -153,9 +153,9 @@ fn identities_are_read_back() {
 #[test]
 fn an_existing_certificate_is_replaced_only_on_request() {
     let dir = TempDir::new().unwrap();
-    let authority = Authority::init(dir.path()).unwrap();
+    let authority = CertificateAuthority::init(dir.path()).unwrap();
     assert!(matches!(
-        Authority::init(dir.path()),
+        CertificateAuthority::init(dir.path()),
         Err(PkiError::Exists { .. })
     ));
     let file = authority.issue_node(1).unwrap();
@@ -173,7 +173,7 @@ fn an_existing_certificate_is_replaced_only_on_request() {
 #[test]
 fn names_that_would_hit_other_files_are_refused() {
     let dir = TempDir::new().unwrap();
-    let authority = Authority::init(dir.path()).unwrap();
+    let authority = CertificateAuthority::init(dir.path()).unwrap();
     for name in [
         "", "ca", "node-1", "../x", "a/b", ".hidden", "-o", "bob-key", "a b", "é",
     ] {
@@ -199,7 +199,7 @@ fn errors_name_the_file_and_what_to_do() {
     let no_ca = message(Credentials::from_dir_client(&dir, ADMIN).unwrap_err());
     assert!(no_ca.contains("ca.pem") && no_ca.contains("hostctl pki init"));
 
-    Authority::init(&dir).unwrap();
+    CertificateAuthority::init(&dir).unwrap();
     let no_node = message(Credentials::from_dir_node(&dir, 9).unwrap_err());
     assert!(no_node.contains("node-9.pem") && no_node.contains("pki issue --node 9"));
     let no_client = message(Credentials::from_dir_client(&dir, "bob").unwrap_err());
@@ -219,7 +219,7 @@ fn errors_name_the_file_and_what_to_do() {
 fn a_copied_certificate_needs_no_authority_key() {
     let home = TempDir::new().unwrap();
     let away = TempDir::new().unwrap();
-    let authority = Authority::init(home.path()).unwrap();
+    let authority = CertificateAuthority::init(home.path()).unwrap();
     authority.issue_node(4).unwrap();
     for file in ["ca.pem", "node-4.pem", "node-4-key.pem"] {
         fs::copy(home.path().join(file), away.path().join(file)).unwrap();
@@ -231,7 +231,7 @@ fn a_copied_certificate_needs_no_authority_key() {
 #[test]
 fn a_key_of_another_certificate_is_refused() {
     let dir = TempDir::new().unwrap();
-    let authority = Authority::init(dir.path()).unwrap();
+    let authority = CertificateAuthority::init(dir.path()).unwrap();
     authority.issue_node(1).unwrap();
     authority.issue_node(2).unwrap();
     fs::copy(
@@ -267,7 +267,7 @@ fn copy_node(home: &Path, id: u64) -> TempDir {
 #[test]
 fn a_node_without_the_authoritys_key_gets_its_certificate_renewed() {
     let home = TempDir::new().unwrap();
-    let authority = Authority::init(home.path()).unwrap();
+    let authority = CertificateAuthority::init(home.path()).unwrap();
     authority.issue_node(4).unwrap();
     let away = copy_node(home.path(), 4);
     let credentials = Credentials::from_dir_node(away.path(), 4).unwrap();
@@ -291,7 +291,7 @@ fn a_node_without_the_authoritys_key_gets_its_certificate_renewed() {
     forged.node = 5;
     assert!(authority.renew(&forged).is_err());
     let other = TempDir::new().unwrap();
-    let stranger = Authority::init(other.path()).unwrap();
+    let stranger = CertificateAuthority::init(other.path()).unwrap();
     stranger.issue_node(4).unwrap();
     assert!(stranger.renew(&request).is_err());
     let theirs = Credentials::from_dir_node(other.path(), 4).unwrap();
@@ -310,7 +310,7 @@ fn a_node_without_the_authoritys_key_gets_its_certificate_renewed() {
 #[test]
 fn a_renewal_leaves_a_new_pair_of_files_alone() {
     let home = TempDir::new().unwrap();
-    let authority = Authority::init(home.path()).unwrap();
+    let authority = CertificateAuthority::init(home.path()).unwrap();
     authority.issue_node(4).unwrap();
     let away = copy_node(home.path(), 4);
     let old = Credentials::from_dir_node(away.path(), 4).unwrap();
@@ -345,7 +345,10 @@ fn a_renewal_leaves_a_new_pair_of_files_alone() {
 #[test]
 fn mistaken_files_are_refused_with_the_cause() {
     let dir = TempDir::new().unwrap();
-    Authority::init(dir.path()).unwrap().issue_node(1).unwrap();
+    CertificateAuthority::init(dir.path())
+        .unwrap()
+        .issue_node(1)
+        .unwrap();
     let (certificate, key) = (
         dir.path().join("node-1.pem"),
         dir.path().join("node-1-key.pem"),

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use hostd_pki::{Authority, Credentials, Identity, PkiError, ServerNames};
+use hostd_pki::{CertificateAuthority, Credentials, Identity, PkiError, ServerNames};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     SanType,
@@ -62,7 +62,7 @@ struct Pki {
 impl Pki {
     fn new() -> Self {
         let dir = TempDir::new().unwrap();
-        let authority = Authority::init(dir.path()).unwrap();
+        let authority = CertificateAuthority::init(dir.path()).unwrap();
         for id in 1..=2 {
             authority.issue_node(id).unwrap();
         }

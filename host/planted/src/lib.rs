@@ -94,7 +94,7 @@ pub enum Bug {
     /// `hostctl verify` reports the nodes that are right as wrong.
     BlameTheRight,
     /// Access rules are checked when a call arrives, and not again when it is applied.
-    PolicyAtTheDoor,
+    PolicyOnlyInFrontend,
     /// A rule for a path covers every key that begins with it.
     PrefixRules,
     /// A restored cluster starts with another time.
@@ -207,7 +207,7 @@ impl Bug {
         (Bug::BlameTheRight, "blame-the-right"),
         (Bug::RestoreForgetsTime, "restore-forgets-time"),
         (Bug::SurvivorWithoutLog, "survivor-without-log"),
-        (Bug::PolicyAtTheDoor, "policy-at-the-door"),
+        (Bug::PolicyOnlyInFrontend, "policy-at-the-door"),
         (Bug::PrefixRules, "prefix-rules"),
         (Bug::WatchSkipsAfterRestart, "watch-skips-after-restart"),
         (Bug::WatchRepeats, "watch-repeats"),

@@ -45,7 +45,7 @@ pub struct Batch {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
     /// The cluster's first command: fixes what every replica must agree on.
-    Found {
+    Bootstrap {
         /// The cluster's random identity, in hexadecimal.
         cluster: String,
         /// The engine that every replica must have.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hostd_pki::{Authority, Credentials};
+use hostd_pki::{CertificateAuthority, Credentials};
 use hostd_protocol::codec::decode;
 use hostd_quic::{Ended, FrameStream, Mux, MuxConfig, Profile, connect};
 use quinn::{Connection, Endpoint};
@@ -21,7 +21,7 @@ struct Pair {
 impl Pair {
     async fn new() -> Self {
         let pki = TempDir::new().unwrap();
-        let authority = Authority::init(pki.path()).unwrap();
+        let authority = CertificateAuthority::init(pki.path()).unwrap();
         authority.issue_node(1).unwrap();
         let node = Credentials::from_dir_node(pki.path(), 1).unwrap();
         let admin = Credentials::from_dir_client(pki.path(), "admin").unwrap();

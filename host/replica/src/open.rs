@@ -120,8 +120,8 @@ impl Replica {
         let hub = Hub::new(past, Revision::start_of(next), config.watch_bytes);
         let hub = Arc::new(hub);
         let views = machine.views();
-        let rehearsals = machine.rehearsals();
-        let audits = Audits::new(machine.audit());
+        let rehearsals = machine.replay_source();
+        let audits = Audits::new(machine.verifier());
         let (apply, progress) = ApplyHandle::start(
             machine,
             &config.mode,

@@ -27,7 +27,7 @@ const LINE_BYTES_MAX: u64 = 64 << 10;
 const DEPTH_MAX: usize = 16;
 
 /// Redis's answer to one command.
-pub(super) type Answer = Result<Reply, Refusal>;
+pub(super) type RedisResult = Result<Reply, Refusal>;
 
 /// Why a command has no reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -188,14 +188,14 @@ pub(super) struct Connection {
 
 impl Connection {
     /// Sends one command.
-    pub(super) async fn ask(&mut self, words: &[&[u8]]) -> Result<Answer, Exit> {
+    pub(super) async fn ask(&mut self, words: &[&[u8]]) -> Result<RedisResult, Exit> {
         let mut pipeline = Pipeline::default();
         pipeline.add(words);
         Ok(self.ask_all(&pipeline).await?.remove(0))
     }
 
     /// Sends several commands, and returns an answer for each.
-    pub(super) async fn ask_all(&mut self, pipeline: &Pipeline) -> Result<Vec<Answer>, Exit> {
+    pub(super) async fn ask_all(&mut self, pipeline: &Pipeline) -> Result<Vec<RedisResult>, Exit> {
         let answers = self.exchange(pipeline).await;
         answers.map_err(|error| {
             Exit::Failed(format!(
@@ -205,7 +205,7 @@ impl Connection {
         })
     }
 
-    async fn exchange(&mut self, pipeline: &Pipeline) -> io::Result<Vec<Answer>> {
+    async fn exchange(&mut self, pipeline: &Pipeline) -> io::Result<Vec<RedisResult>> {
         within(self.patience, async {
             self.socket.write_all(&pipeline.bytes).await?;
             self.socket.flush().await?;
@@ -226,7 +226,7 @@ async fn within<T>(time: Duration, work: impl Future<Output = io::Result<T>>) ->
 }
 
 /// Reads one reply of RESP2, and takes its size from `room` if it fits.
-async fn read(from: &mut (impl AsyncBufRead + Unpin), room: &mut usize) -> io::Result<Answer> {
+async fn read(from: &mut (impl AsyncBufRead + Unpin), room: &mut usize) -> io::Result<RedisResult> {
     // The unfinished arrays: their items so far, and how many are missing.
     let mut open: Vec<(Vec<Reply>, usize)> = Vec::new();
     let mut size = 0_usize;

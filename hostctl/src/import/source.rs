@@ -2,7 +2,7 @@
 
 use hostd_protocol::Reply;
 
-use super::connection::{Answer, Connection, Pipeline, Refusal};
+use super::connection::{Connection, Pipeline, RedisResult, Refusal};
 use super::replies;
 use super::report::Trouble;
 use super::value::{Element, Id, Kind, Life, Weight, Word};
@@ -76,7 +76,7 @@ pub(super) async fn describe(
         }
     }
     // If Redis refuses to tell a length, reading the key shows the reason.
-    let number = |answer: Answer| usize::try_from(replies::integer(&answer.ok()?)?).ok();
+    let number = |answer: RedisResult| usize::try_from(replies::integer(&answer.ok()?)?).ok();
     let mut sizes = redis.ask_all(&sizes).await?.into_iter().map(number);
     let keys = known.into_iter().map(|(name, kind)| {
         let length = sizes.next().flatten();
@@ -197,7 +197,7 @@ impl<'a> Pages<'a> {
         self.take(reply).map(Some).ok_or_else(Trouble::unexpected)
     }
 
-    async fn ask(&self, redis: &mut Connection, from: &[u8]) -> Result<Answer, Exit> {
+    async fn ask(&self, redis: &mut Connection, from: &[u8]) -> Result<RedisResult, Exit> {
         let name = &self.key.name;
         let count = self.count.to_string().into_bytes();
         let end = (self.read + self.count - 1).to_string().into_bytes();

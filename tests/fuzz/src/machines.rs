@@ -78,7 +78,7 @@ impl Rig {
         plugins: &[&str],
     ) -> Self {
         let disk = made.get_or_init(|| {
-            let mut commands = vec![Command::Found {
+            let mut commands = vec![Command::Bootstrap {
                 cluster: "fuzz".into(),
                 engine: Engine::identity(),
                 limits: limits(),

@@ -15,7 +15,7 @@ use std::time::Duration;
 use futures_util::stream::Pending;
 use hostd_client::{Builder, Client, Credentials};
 use hostd_gateway::{Caller, Doors, Gateway, Limits, Service};
-use hostd_pki::Authority;
+use hostd_pki::CertificateAuthority;
 use hostd_protocol::{
     Access, Call, CallError, CommandDescription, EngineIdentity, Failure, FailureCode, Health,
     LogLine, LogPage, Logged, Member, NodeId, NodeStatus, Once, Outcome, PluginDescription,
@@ -65,7 +65,7 @@ pub struct Seen {
 impl World {
     pub async fn new(count: u64) -> Self {
         let pki = TempDir::new().unwrap();
-        let authority = Authority::init(pki.path()).unwrap();
+        let authority = CertificateAuthority::init(pki.path()).unwrap();
         let cluster = Arc::new(FakeCluster::default());
         let mut nodes = Vec::new();
         for id in 1..=count {

@@ -5,7 +5,7 @@ use std::net::UdpSocket;
 use std::time::Duration;
 
 use hostd_gateway::{Doors, Limits};
-use hostd_pki::{Authority, Credentials};
+use hostd_pki::{CertificateAuthority, Credentials};
 use hostd_protocol::{Request, Response};
 use hostd_quic::{Close, Ended};
 use quinn::ConnectionError;
@@ -104,7 +104,7 @@ async fn strangers_are_refused_in_the_handshake() {
     let mut world = World::new(Limits::default()).await;
     // Of another authority, both the one they believe and the one that signed them.
     let elsewhere = TempDir::new().unwrap();
-    let authority = Authority::init(elsewhere.path()).unwrap();
+    let authority = CertificateAuthority::init(elsewhere.path()).unwrap();
     authority.issue_node(2).unwrap();
     let foreign = Credentials::from_dir_client(elsewhere.path(), "admin").unwrap();
     let ended = refusal(&world, foreign.client_config().unwrap()).await;

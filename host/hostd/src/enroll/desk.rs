@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hostd_pki::{Authority, PkiError, is_renewal, proof_digest};
+use hostd_pki::{CertificateAuthority, PkiError, is_renewal, proof_digest};
 use hostd_protocol::{
     Command, EnrollRequest, Enrolled, Failure, FailureCode, Rejection, TokenChange,
 };
@@ -106,7 +106,7 @@ impl Desk {
             ));
         }
         // Everything that can fail comes before the token is used up.
-        let authority = Authority::open(&directory).map_err(|error| refused(&error))?;
+        let authority = CertificateAuthority::open(&directory).map_err(|error| refused(&error))?;
         let enrolled = authority.sign(&request).map_err(|error| refused(&error))?;
         let change = TokenChange::Use {
             id: request.id.clone(),
@@ -140,7 +140,7 @@ impl Desk {
                 format!("node {node} is not a member of the cluster"),
             ));
         }
-        let authority = Authority::open(&directory).map_err(|error| refused(&error))?;
+        let authority = CertificateAuthority::open(&directory).map_err(|error| refused(&error))?;
         let renewed = authority.renew(&request).map_err(|error| refused(&error))?;
         authority
             .keep_issued(node, &renewed)

@@ -39,7 +39,7 @@ pub(crate) fn render(status: NodeStatus, sources: &Sources<'_>) -> String {
         room,
     } = sources;
     let mut registry = Registry::with_prefix("hostd");
-    let plugins = view.catalogue().spent();
+    let plugins = view.catalogue().usage_metrics();
     let spent =
         plugins.map(|(name, spent)| (name.to_owned(), spent.runs(), spent.traps(), spent.fuel()));
     let usage = view.plugins().into_iter();

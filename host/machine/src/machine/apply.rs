@@ -1,11 +1,37 @@
-//! Takes the entries of the log. State changes only here.
+//! Applies the log: an entry, then each command of its batch. The state changes only from here.
+//!
+//! `apply` → `apply_batch` → `apply_command`. A call of a plugin goes on in `call`; the other commands change the
+//! cluster itself.
+
+use std::sync::Arc;
 
 use hostd_planted::{self as planted, Bug};
 use hostd_protocol::entry::CheckpointDigest;
-use hostd_protocol::{Entry, Revision};
+use hostd_protocol::{
+    Batch, Command, EngineIdentity, Entry, Limits, Outcome, Policy, PolicyChange, Rejection,
+    RejectionCode, Reply, Revision,
+};
 
-use super::{Applied, Input, Machine};
-use crate::{Fault, Position};
+use super::call::Call;
+use super::{Applied, Input, Machine, transaction};
+use crate::cluster_version::{VERSION_CERTIFICATES, VERSION_DATES};
+use crate::moment::Moment;
+use crate::policy::{self, Action};
+use crate::sandbox::{Engine, Event, ReplyBudget};
+use crate::system::{Bootstrap, System};
+use crate::{Fault, Position, tokens};
+
+/// Limit for all replies of one batch together, and the size up to which a reply is always accepted. Part of the
+/// cluster version.
+const BATCH_REPLY_BYTES_MAX: usize = 64 << 20;
+const SMALL_REPLY_BYTES: usize = 4 << 10;
+
+/// Limit for replaced values that views keep. Over it, no view is made in the middle of a batch: each append to a
+/// large value writes the whole value again.
+const KEPT_BYTES_MAX: usize = 64 << 20;
+
+/// Commands whose rows are fetched from memory together.
+const FETCHED_TOGETHER: usize = 32;
 
 impl Machine {
     /// Applies the entry at `position`, which must follow the one before.
@@ -35,7 +61,7 @@ impl Machine {
             Input::Entry(Entry::Batch(batch)) => {
                 self.apply_batch(position, batch, &[], &mut applied)?;
             }
-            Input::Observed(batch, after) => {
+            Input::WithSnapshots(batch, after) => {
                 self.apply_batch(position, batch, after, &mut applied)?;
             }
             Input::Entry(Entry::Checkpoint { time, previous }) => {
@@ -52,6 +78,257 @@ impl Machine {
         Ok(applied)
     }
 
+    /// Runs the commands of a batch. Takes a mid-batch snapshot after each number of commands in `snapshot_after`.
+    fn apply_batch(
+        &mut self,
+        position: Position,
+        batch: Batch,
+        mut snapshot_after: &[u32],
+        applied: &mut Applied,
+    ) -> Result<(), Fault> {
+        self.batch_reply_bytes = 0;
+        applied.outcomes.reserve(batch.commands.len());
+        applied.fuel.reserve(batch.commands.len());
+        let mut commands = batch.commands.into_iter();
+        // The plugins as watchers know them.
+        let mut plugins = Arc::clone(&self.state.catalogue);
+        // The number of calls left of a transaction that did not begin, and of one that did.
+        let (mut calls_to_skip, mut calls_to_run) = (0, 0);
+        let mut offset = 0;
+        while let Some(command) = commands.next() {
+            if (offset as usize).is_multiple_of(FETCHED_TOGETHER) {
+                self.fetch_rows(commands.as_slice());
+            }
+            let moment = Moment {
+                revision: Revision {
+                    index: position.index,
+                    position: offset,
+                },
+                now: self.state.advance(batch.time + u64::from(offset)),
+                seed: &batch.seed,
+            };
+            let fuel_before = self.state.system.running.fuel;
+            let outcome = if calls_to_skip > 0 {
+                calls_to_skip -= 1;
+                transaction::not_begun()
+            } else {
+                if calls_to_run == 0 {
+                    self.transaction_fuel = None;
+                } else {
+                    calls_to_run -= 1;
+                }
+                let begins = transaction::calls(&command);
+                let following = commands.as_slice();
+                let outcome =
+                    self.apply_command(&moment, command, following, &mut applied.events)?;
+                match begins {
+                    0 => {}
+                    calls if outcome == Ok(Reply::Ok) => calls_to_run = calls,
+                    calls => calls_to_skip = calls,
+                }
+                outcome
+            };
+            if !Arc::ptr_eq(&plugins, &self.state.catalogue) {
+                let before = std::mem::replace(&mut plugins, Arc::clone(&self.state.catalogue));
+                if self.collector.note_plugins(&before, &plugins) {
+                    self.state.system.removals.note_all(position.index);
+                }
+            }
+            self.collector.end_command(moment.revision);
+            self.batch_reply_bytes += outcome.as_ref().map_or(0, Reply::size_bytes);
+            applied.outcomes.push(outcome);
+            applied
+                .fuel
+                .push(self.state.system.running.fuel - fuel_before);
+            offset += 1;
+            if let [after, rest @ ..] = snapshot_after
+                && *after == offset
+            {
+                let fits = self.state.layers.kept_bytes() < KEPT_BYTES_MAX;
+                if fits {
+                    applied.views.push(Arc::new(self.view()));
+                }
+                snapshot_after = if fits { rest } else { &[] };
+            }
+        }
+        applied.changed = self.collector.end_entry();
+        Ok(())
+    }
+
+    /// Runs a command. `following` has the commands after it in its batch.
+    fn apply_command(
+        &mut self,
+        moment: &Moment<'_>,
+        command: Command,
+        following: &[Command],
+        events: &mut Vec<Event>,
+    ) -> Result<Outcome, Fault> {
+        match command {
+            Command::Call {
+                principal,
+                plugin,
+                command,
+                arguments,
+                once,
+            } => {
+                let call = Call {
+                    principal: &principal,
+                    plugin: plugin.as_deref(),
+                    command: &command,
+                    arguments,
+                };
+                self.call(moment, call, once.as_ref(), events)
+            }
+            Command::Transaction {
+                principal,
+                calls,
+                seen,
+            } => {
+                let seen: Vec<_> = seen.into_iter().map(|key| (0, key)).collect();
+                self.begin_transaction(moment, (&principal, calls, &seen), following, events)
+            }
+            Command::TransactionOfDatabases {
+                principal,
+                calls,
+                seen,
+            } => self.begin_transaction(moment, (&principal, calls, &seen), following, events),
+            Command::Wake => self.wake(moment, events),
+            Command::OpenSession { principal } => Ok(self.open_session(&principal)),
+            Command::CloseSession { principal, session } => {
+                self.state.sessions.close(session, &principal);
+                Ok(Ok(Reply::Ok))
+            }
+            Command::Bootstrap {
+                cluster,
+                engine,
+                limits,
+            } => self.bootstrap(moment, cluster, engine, limits),
+            Command::Engine { engine } => self.change_engine(moment, engine),
+            Command::Install {
+                principal,
+                component,
+            } => self.install_at_once(moment, principal, &component),
+            Command::Plugin { principal, change } => {
+                match policy::judge(&self.state.policy, &principal, Action::Administer) {
+                    Ok(()) => self.change_plugins(moment, principal, change),
+                    Err(denied) => Ok(Err(denied)),
+                }
+            }
+            Command::Work => self.work(moment),
+            Command::Policy { principal, change } => {
+                Ok(self.change_policy(moment, &principal, change))
+            }
+            Command::Token { principal, change } => {
+                let (layers, policy) = (&mut self.state.layers, &self.state.policy);
+                tokens::change(layers, policy, moment, &principal, change)
+            }
+            Command::Timers { principal, change } => {
+                self.change_timers(moment, &principal, &change)
+            }
+            Command::Dates { correction } => {
+                self.correct_dates(moment, correction);
+                Ok(Ok(Reply::Ok))
+            }
+        }
+    }
+
+    fn open_session(&mut self, principal: &str) -> Outcome {
+        policy::judge(&self.state.policy, principal, Action::Enter)?;
+        let number = self.state.system.running.next_session + 1;
+        self.state.system.running.next_session = number;
+        let steady = self.state.system.running.steady;
+        self.state
+            .sessions
+            .open(number, principal, steady, &self.state.limits);
+        Ok(Reply::Integer(number as i64))
+    }
+
+    /// Fixes what every replica must agree on. Only the first founding counts: two nodes may have tried to found the
+    /// cluster at the same time.
+    fn bootstrap(
+        &mut self,
+        moment: &Moment<'_>,
+        cluster: String,
+        engine: EngineIdentity,
+        limits: Limits,
+    ) -> Result<Outcome, Fault> {
+        if self.state.system.bootstrap.is_some() {
+            return Ok(Ok(Reply::Ok));
+        }
+        self.engine.check_supported(&engine)?;
+        Engine::check_limits(&limits)?;
+        let bootstrap = Bootstrap {
+            cluster,
+            engine,
+            limits: limits.clone(),
+            time: moment.now,
+        };
+        let layers = &mut self.state.layers;
+        self.state
+            .system
+            .bootstrap(bootstrap, layers, moment.revision);
+        self.state.limits = Arc::new(limits);
+        Ok(Ok(Reply::Ok))
+    }
+
+    /// Changes to newer rules. Two leaders may have asked for it.
+    fn change_engine(
+        &mut self,
+        moment: &Moment<'_>,
+        engine: EngineIdentity,
+    ) -> Result<Outcome, Fault> {
+        let newer = self
+            .state
+            .system
+            .engine()
+            .is_some_and(|runs| engine.rules > runs.rules);
+        if newer {
+            self.engine.check_supported(&engine)?;
+            self.instances.clear();
+            let layers = &mut self.state.layers;
+            self.state
+                .system
+                .set_engine(engine, layers, moment.revision);
+            self.add_all_databases(moment);
+        }
+        Ok(Ok(Reply::Ok))
+    }
+
+    fn change_policy(
+        &mut self,
+        moment: &Moment<'_>,
+        principal: &str,
+        change: PolicyChange,
+    ) -> Outcome {
+        if change.is_about_certificates() && self.cluster_version() < VERSION_CERTIFICATES {
+            return Err(Rejection::new(
+                RejectionCode::InvalidArgument,
+                "a node of this cluster runs a hostd that cannot revoke certificates; upgrade it first",
+            ));
+        }
+        let before = &self.state.policy;
+        policy::judge(before, principal, Action::Administer)?;
+        let mut policy = Policy::clone(before);
+        let correction = self.state.system.dates.correction_at(moment.now);
+        let date = moment.now.saturating_add_signed(correction);
+        let changed = policy::change(&mut policy, principal, change, date)?;
+        if policy != **before {
+            System::set_policy(&policy, before, &mut self.state.layers, moment.revision);
+            self.state.policy = Arc::new(policy);
+        }
+        let lines = changed.iter().map(|line| Reply::Text(line.to_string()));
+        Ok(Reply::Array(lines.collect()))
+    }
+
+    fn correct_dates(&mut self, moment: &Moment<'_>, correction: i64) {
+        if self.cluster_version() >= VERSION_DATES {
+            let mut dates = self.state.system.dates;
+            dates.correct(correction, moment.now);
+            let (layers, revision) = (&mut self.state.layers, moment.revision);
+            self.state.system.set_dates(dates, layers, revision);
+        }
+    }
+
     /// Whether the leader's state at this node's last durable checkpoint differs.
     fn differs(&self, previous: Option<&CheckpointDigest>) -> bool {
         let durable = self.durable();
@@ -61,5 +338,41 @@ impl Machine {
                 .is_some_and(|position| position.index == previous.index)
                 && durable.digest != previous.digest
         })
+    }
+
+    /// Brings the rows that the next commands probably need into the processor's cache.
+    fn fetch_rows(&self, next: &[Command]) {
+        let next = next.iter().take(FETCHED_TOGETHER);
+        let keys = next.filter_map(|command| match command {
+            Command::Call {
+                plugin,
+                command,
+                arguments,
+                ..
+            } => Some((plugin.as_deref(), command.as_str(), &arguments.first()?[..])),
+            _ => None,
+        });
+        self.state
+            .layers
+            .prefetch(&self.state.catalogue.likely_rows(keys));
+    }
+
+    /// The size that the next reply may have. All replies of a batch are in memory at the same
+    /// time, so once they are large, only small ones are taken.
+    pub(super) fn reply_budget(&self, limits: &Limits) -> ReplyBudget {
+        let left = BATCH_REPLY_BYTES_MAX.saturating_sub(self.batch_reply_bytes);
+        let alone = limits.reply_bytes_max as usize;
+        let bytes_max = alone.min(left.max(SMALL_REPLY_BYTES));
+        // A call of a transaction cannot be retried alone.
+        let may_come_again = self.transaction_fuel.is_none();
+        ReplyBudget {
+            bytes_max,
+            grows: may_come_again && bytes_max < alone,
+        }
+    }
+
+    /// Whether the replies of the running batch leave a transaction less than half of what they may have.
+    pub(super) fn has_large_replies(&self) -> bool {
+        self.batch_reply_bytes > BATCH_REPLY_BYTES_MAX / 2
     }
 }

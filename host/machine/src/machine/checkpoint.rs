@@ -8,7 +8,7 @@ use hostd_protocol::Revision;
 use super::{Durable, Machine};
 use crate::state::State;
 use crate::store::{Checkpoint, FlushJob, Flushed, Frozen, InstallError, SnapshotReader};
-use crate::system::Founding;
+use crate::system::Bootstrap;
 use crate::{Fault, Position, watched};
 
 impl Durable {
@@ -55,7 +55,7 @@ impl Machine {
         let layers = &mut self.state.layers;
         layers.base = Arc::new(base);
         let frozen = Frozen(layers.frozen.take());
-        self.held.add(Arc::clone(&layers.base), checkpoint);
+        self.retained.add(Arc::clone(&layers.base), checkpoint);
         self.durable = Durable::new(&checkpoint, self.frozen_membership.take());
         frozen
     }
@@ -98,8 +98,8 @@ impl Machine {
     /// Replaces the state by one that was received.
     fn take_over(&mut self, mut state: State, checkpoint: &Checkpoint) -> Result<(), Fault> {
         state.layers.base = self.store.base()?.into();
-        self.held
-            .begin_anew(Arc::clone(&state.layers.base), *checkpoint);
+        self.retained
+            .reset_to(Arc::clone(&state.layers.base), *checkpoint);
         self.durable = Durable::new(checkpoint, state.system.membership.clone());
         self.state = state;
         self.instances.clear();
@@ -120,20 +120,20 @@ impl Machine {
         membership: &[u8],
     ) -> Result<(), Fault> {
         let State { system, layers, .. } = &mut self.state;
-        let founding = system.founding.as_deref().cloned();
-        let founding = founding.ok_or_else(|| {
+        let bootstrap = system.bootstrap.as_deref().cloned();
+        let bootstrap = bootstrap.ok_or_else(|| {
             Fault::Corrupt("the state is of a cluster that was not founded".into())
         })?;
-        let founding = Founding {
+        let bootstrap = Bootstrap {
             cluster: cluster.to_owned(),
-            ..founding
+            ..bootstrap
         };
         let revision = Revision::start_of(position.index);
         if planted::active(Bug::RestoreForgetsTime) {
             system.running.time = 0;
             system.save(layers, revision);
         }
-        system.rename(founding, layers, revision);
+        system.rename(bootstrap, layers, revision);
         if let Some(runs) = system.engine().cloned() {
             let own = self.engine.with_own_target(&runs);
             if own != *runs {
@@ -165,14 +165,14 @@ mod tests {
             let mut layers = Layers::new(store.base().unwrap().into());
             let mut engine = Engine::identity();
             engine.rules += rules;
-            let founding = Founding {
+            let bootstrap = Bootstrap {
                 cluster: "test".into(),
                 engine,
                 limits: Limits::default(),
                 time: 1,
             };
             let mut system = System::load(&layers).unwrap();
-            system.found(founding, &mut layers, Revision::default());
+            system.bootstrap(bootstrap, &mut layers, Revision::default());
             let position = Position { term: 1, index: 1 };
             let digest = StateDigest::default().to_bytes();
             let job = FlushJob::new(&store, &mut layers, position, &digest, None);

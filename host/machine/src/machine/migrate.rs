@@ -9,7 +9,7 @@ use hostd_planted::{self as planted, Bug};
 use hostd_protocol::{Access, FailedMigration, Outcome, Rejection, Reply, hex};
 
 use super::Machine;
-use super::run::{Code, Origin, Ran};
+use super::call::{Code, Origin, Ran};
 use crate::Fault;
 use crate::catalogue::{Installed, Record};
 use crate::indexes::{self, Indexes};
@@ -289,7 +289,7 @@ impl Machine {
             plugin: &moving.plugin,
             migrating: true,
         };
-        self.guest(moment, installed, code, access, call)
+        self.run_guest(moment, installed, code, access, call)
     }
 
     /// Converts a pair of the old layout to rows of a new key space.
@@ -481,7 +481,7 @@ impl Machine {
             return Ok(());
         };
         let version = moving.plugin.description().version.clone();
-        if !self.rehearses {
+        if !self.is_replay {
             tracing::warn!(
                 plugin = &*installed.name,
                 version,

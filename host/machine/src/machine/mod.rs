@@ -1,33 +1,25 @@
 //! The state machine: one log entry in, its outcomes out.
 //!
-//! A write passes these files in this order:
+//! A write passes two files:
 //!
 //! | file | what happens there |
 //! |---|---|
-//! | `apply` | an entry is taken, if it is the next one |
-//! | `batch` | the commands of a batch run one after another, each with its own [`Moment`] |
-//! | `command` | a command is a call, or changes the cluster itself |
-//! | `call` | a call is checked: whether it ran before, its arguments, the access rules |
-//! | `run` | the plugin's code runs |
-//! | `commit` | what the code wrote is checked against limits and becomes part of the state |
+//! | `apply` | the next entry is taken, and the commands of its batch run in order, each with its own [`Moment`] |
+//! | `call` | a call is checked, the plugin's code runs, and its write set is committed unless it exceeds a limit |
 //!
-//! `wake` runs the handlers of due timers through the last two, and `retry` lets failed ones run again. `transaction`
+//! `wake` runs the handlers of due timers through `call`, and `retry` lets failed ones run again. `transaction`
 //! decides whether a group of calls runs. `plugins`, `schemas` and `migrate` change plugins and their states, and
 //! `checkpoint` hands the state to the disk and takes it from there.
 //!
 //! It must not know: consensus, clients, what reads the state.
 
 mod apply;
-mod batch;
 mod call;
 mod checkpoint;
-mod command;
-mod commit;
 mod migrate;
 mod plugins;
 mod record;
 mod retry;
-mod run;
 mod schemas;
 mod transaction;
 mod wake;
@@ -41,11 +33,11 @@ use redb::StorageBackend;
 
 pub use record::{CallRecord, Called, Change, Sink, Subject};
 
-use crate::audit::Audit;
 use crate::moment::Moment;
 use crate::sandbox::{Engine, Event, Instance};
 use crate::state::State;
-use crate::store::{Checkpoint, FlushJob, Held, Store};
+use crate::store::{Checkpoint, FlushJob, RetainedCheckpoints, Store};
+use crate::verification::Verifier;
 use crate::view::{View, Views};
 use crate::watched::{self, Collector, LazyChanged, Past};
 use crate::{Fault, OpenError, Position};
@@ -58,7 +50,7 @@ pub enum Input<'a> {
     Entry(Entry),
     /// A batch that this node proposed, with the numbers of commands after which it wants a view of the state, in
     /// rising order. The batch has the same effect as without them.
-    Observed(Batch, &'a [u32]),
+    WithSnapshots(Batch, &'a [u32]),
     /// The cluster's members, opaque to the machine. They are part of the state, so that snapshots contain them.
     Membership(&'a [u8]),
     /// An empty entry: the first one of a new leader.
@@ -80,7 +72,7 @@ pub struct Applied {
     pub flush: Option<FlushJob>,
     /// This node's state at the previous checkpoint differs from the leader's.
     pub diverged: bool,
-    /// The views in the middle of the batch that [`Input::Observed`] asks for. The last ones are missing if views
+    /// The views in the middle of the batch that [`Input::WithSnapshots`] asks for. The last ones are missing if views
     /// already keep too many replaced values in memory.
     pub views: Vec<Arc<View>>,
 }
@@ -106,19 +98,19 @@ pub struct Machine {
     /// Size of the replies of the batch that is being applied.
     batch_reply_bytes: usize,
     /// Fuel that the remaining calls of the running transaction can use together.
-    fuel_together: Option<u64>,
+    transaction_fuel: Option<u64>,
     durable: Durable,
     /// Members at the checkpoint that is being written.
     frozen_membership: Option<Vec<u8>>,
     views: Views,
     /// Checkpoints from which log entries can be played again.
-    pub(crate) held: Arc<Held>,
+    pub(crate) retained: Arc<RetainedCheckpoints>,
     /// Receives a record of each call, for `hostd dev` and `hostctl log show`.
     recorder: Option<Recorder>,
     /// What commands change, for watchers.
     collector: Collector,
     /// It only plays entries again that were applied before, so nothing is logged a second time.
-    pub(crate) rehearses: bool,
+    pub(crate) is_replay: bool,
 }
 
 impl std::fmt::Debug for Machine {
@@ -170,18 +162,21 @@ impl Machine {
     ) -> Self {
         Self {
             views: Views::new(View::new(&engine, &state, false)),
-            held: Arc::new(Held::from(Arc::clone(&state.layers.base), *checkpoint)),
+            retained: Arc::new(RetainedCheckpoints::from(
+                Arc::clone(&state.layers.base),
+                *checkpoint,
+            )),
             durable: Durable::new(checkpoint, state.system.membership.clone()),
             engine,
             store,
             state,
             instances: BTreeMap::new(),
             batch_reply_bytes: 0,
-            fuel_together: None,
+            transaction_fuel: None,
             frozen_membership: None,
             recorder: None,
             collector: Collector::default(),
-            rehearses: false,
+            is_replay: false,
         }
     }
 
@@ -256,7 +251,7 @@ impl Machine {
     }
 
     /// Where the rows on this machine's disk can be read.
-    pub fn audit(&self) -> Audit {
-        Audit::new(&self.store)
+    pub fn verifier(&self) -> Verifier {
+        Verifier::new(&self.store)
     }
 }

@@ -118,7 +118,7 @@ impl Machine {
             ))),
             Err(CompileError::Fault(fault)) => Err(fault),
             Err(CompileError::Plugin(error)) => {
-                if !self.rehearses {
+                if !self.is_replay {
                     // As a string, whose line breaks are escaped: it may quote the component.
                     tracing::warn!(error = error.to_string(), "a plugin was refused");
                 }

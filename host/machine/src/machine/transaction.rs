@@ -7,7 +7,7 @@ use hostd_planted::{self as planted, Bug};
 use hostd_protocol::{Access, Command, Outcome, Rejection, RejectionCode, Reply, SeenKey};
 
 use super::Machine;
-use super::commit::overlay_is_full;
+use super::call::overlay_is_full;
 use crate::Fault;
 use crate::cluster_version::VERSION_WHOLE_TRANSACTIONS;
 use crate::databases::Database;
@@ -22,15 +22,15 @@ use crate::store::space_prefix;
 const FUEL_TIMES: u64 = 10;
 
 impl Machine {
-    /// Decides whether the next `calls` commands run. `behind` has all commands after this one.
+    /// Decides whether the next `calls` commands run. `following` has all commands after this one.
     pub(super) fn begin_transaction(
         &mut self,
         moment: &Moment<'_>,
         (principal, calls, seen): (&str, u32, &[(u32, SeenKey)]),
-        behind: &[Command],
+        following: &[Command],
         events: &mut Vec<Event>,
     ) -> Result<Outcome, Fault> {
-        let Some(behind) = behind.get(..calls as usize) else {
+        let Some(following) = following.get(..calls as usize) else {
             return Ok(not_begun());
         };
         if self.has_large_replies() {
@@ -45,12 +45,12 @@ impl Machine {
                 return Ok(Err(denied));
             }
         }
-        for command in behind {
+        for command in following {
             if let Err(rejection) = may_run(&self.state, command) {
                 return Ok(Err(rejection));
             }
         }
-        let numbers = behind.iter().filter_map(|command| match command {
+        let numbers = following.iter().filter_map(|command| match command {
             Command::Call { once, .. } => once.as_ref(),
             _ => None,
         });
@@ -80,7 +80,7 @@ impl Machine {
             }
         }
         let fuel = self.state.limits.fuel_per_command;
-        self.fuel_together = Some(fuel.saturating_mul(FUEL_TIMES));
+        self.transaction_fuel = Some(fuel.saturating_mul(FUEL_TIMES));
         Ok(Ok(Reply::Ok))
     }
 

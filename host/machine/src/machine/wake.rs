@@ -3,7 +3,7 @@
 use hostd_planted::{self as planted, Bug};
 use hostd_protocol::{Access, Outcome, Rejection, RejectionCode, Reply, TimeNs};
 
-use super::run::Origin;
+use super::call::Origin;
 use super::{Called, Machine};
 use crate::Fault;
 use crate::catalogue::Installed;
@@ -135,7 +135,7 @@ impl Machine {
             self.record_call(moment, "", Some(installed), called, came_to);
         }
         if let Err(rejection) = &outcome
-            && !self.rehearses
+            && !self.is_replay
         {
             // As a string, whose line breaks are escaped: the plugin chose the message.
             let rejection = rejection.to_string();

@@ -8,11 +8,11 @@ use parking_lot::Mutex;
 use super::{CompileError, Plugin};
 
 /// A plugin, as long as it is in use. The thread that compiles it holds the lock.
-type Place = Arc<Mutex<Weak<Plugin>>>;
+type CompileSlot = Arc<Mutex<Weak<Plugin>>>;
 
 /// Plugins by the digest of their component.
 #[derive(Default)]
-pub(super) struct Compiled(Mutex<HashMap<[u8; 32], Place>>);
+pub(super) struct Compiled(Mutex<HashMap<[u8; 32], CompileSlot>>);
 
 impl Compiled {
     /// The plugin with this digest. If another thread compiles it, this waits for it.
@@ -21,19 +21,18 @@ impl Compiled {
         digest: [u8; 32],
         compile: impl FnOnce() -> Result<Plugin, CompileError>,
     ) -> Result<Arc<Plugin>, CompileError> {
-        let place = {
-            let mut places = self.0.lock();
+        let slot = {
+            let mut slots = self.0.lock();
             // Keeps those that a thread compiles or waits for, and those in use.
-            places
-                .retain(|_, place| Arc::strong_count(place) > 1 || place.lock().strong_count() > 0);
-            Arc::clone(places.entry(digest).or_default())
+            slots.retain(|_, slot| Arc::strong_count(slot) > 1 || slot.lock().strong_count() > 0);
+            Arc::clone(slots.entry(digest).or_default())
         };
-        let mut place = place.lock();
-        if let Some(plugin) = place.upgrade() {
+        let mut slot = slot.lock();
+        if let Some(plugin) = slot.upgrade() {
             return Ok(plugin);
         }
         let plugin = Arc::new(compile()?);
-        *place = Arc::downgrade(&plugin);
+        *slot = Arc::downgrade(&plugin);
         Ok(plugin)
     }
 }

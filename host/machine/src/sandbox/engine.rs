@@ -7,10 +7,10 @@ use hostd_protocol::{EngineIdentity, Limits};
 use wasmtime::component::{Component, Linker};
 use wasmtime::{Config, InstanceAllocationStrategy, PoolingAllocationConfig};
 
+use super::code_cache::CodeCache;
 use super::compiled::Compiled;
 use super::errors::own_failure;
 use super::host::HostState;
-use super::kept::Kept;
 use super::slots::{QUERY_INSTANCES_MAX, Slots};
 use super::{Plugin, address_space, imports};
 use crate::Fault;
@@ -54,7 +54,7 @@ pub struct Engine {
     restores: bool,
     pub(super) compiled: Arc<Compiled>,
     /// Where compiled code is kept over restarts.
-    kept: Option<Arc<Kept>>,
+    code_cache: Option<Arc<CodeCache>>,
     pub(super) slots: Arc<Slots>,
 }
 
@@ -71,7 +71,7 @@ impl Engine {
             accepts_all_imports: false,
             restores: false,
             compiled: Arc::default(),
-            kept: None,
+            code_cache: None,
             slots: Arc::new(Slots::new(instances)),
         })
     }
@@ -81,15 +81,15 @@ impl Engine {
     #[must_use]
     pub fn keep_compiled(self, directory: PathBuf) -> Self {
         Self {
-            kept: Some(Arc::new(Kept::new(directory))),
+            code_cache: Some(Arc::new(CodeCache::new(directory))),
             ..self
         }
     }
 
     /// Compiles a valid component, or reads what was compiled before.
     pub(super) fn component(&self, binary: &[u8]) -> wasmtime::Result<Component> {
-        match &self.kept {
-            Some(kept) => kept.component(&self.wasmtime, binary),
+        match &self.code_cache {
+            Some(code_cache) => code_cache.component(&self.wasmtime, binary),
             None => Component::from_binary(&self.wasmtime, binary),
         }
     }

@@ -8,7 +8,7 @@ use wasmtime::{ResourceLimiter, StoreContextMut};
 use super::errors::{out_of_fuel, out_of_memory, trapped};
 use super::output::{Level, Messages, Output};
 use super::random::Generator;
-use super::reply::ReplyRoom;
+use super::reply::ReplyBudget;
 use crate::Fault;
 use crate::databases::Selection;
 use crate::dates::Dates;
@@ -70,7 +70,7 @@ pub(crate) struct Task {
     pub(crate) fuel_max: u64,
     /// The rules by which its fuel is counted.
     pub(crate) cluster_version: u32,
-    pub(crate) reply_room: ReplyRoom,
+    pub(crate) reply_budget: ReplyBudget,
     pub(crate) messages: Messages,
 }
 

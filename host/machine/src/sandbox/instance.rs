@@ -108,12 +108,12 @@ impl Instance {
             Access::Write => self.apply,
             Access::Read => self.query,
         };
-        let reply_room = task.reply_room;
+        let reply_budget = task.reply_budget;
         let handed = arguments.iter().map(|argument| argument.len()).sum();
         let arguments: Vec<&[u8]> = arguments.iter().map(|argument| &argument[..]).collect();
         self.run(task, handed, |store| {
             match function.call(store, (command, &arguments))? {
-                (Ok(tokens),) => Ok(reply::assemble(tokens, reply_room)),
+                (Ok(tokens),) => Ok(reply::assemble(tokens, reply_budget)),
                 (Err(refused),) => Ok(Err(refused.into())),
             }
         })

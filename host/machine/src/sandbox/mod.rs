@@ -7,8 +7,8 @@
 //! |---|---|
 //! | `compile`, `compile_cost`, `inspect` | make a [`Plugin`] of a component, or say what is wrong with it |
 //! | `parts`, `shapes` | what follows from its declarations: what watchers see, and how it stores rows |
-//! | `engine`, `compiled`, `kept` | wasmtime with the settings that all nodes share, and compiled code |
-//! | `instance`, `idle` | call a plugin; instances that wait for the next query |
+//! | `engine`, `compiled`, `code_cache` | wasmtime with the settings that all nodes share, and compiled code |
+//! | `instance`, `instance_pool` | call a plugin; instances that wait for the next query |
 //! | `slots`, `address_space` | how many instances there can be, and which of them get a slot first |
 //! | `host` | what one command works on, and its fuel |
 //! | `imports`, `wasi` | the functions that a plugin can call |
@@ -17,17 +17,17 @@
 //! It must not know: the log, sessions, access rules, which plugins a cluster has.
 
 mod address_space;
+mod code_cache;
 mod compile;
 mod compile_cost;
 mod compiled;
 mod engine;
 mod errors;
 mod host;
-mod idle;
 mod imports;
 mod inspect;
 mod instance;
-mod kept;
+mod instance_pool;
 mod output;
 mod parts;
 mod plugin;
@@ -35,9 +35,9 @@ mod random;
 mod reply;
 mod shapes;
 mod slots;
-mod spent;
 mod types;
 mod unsupported;
+mod usage_metrics;
 mod wasi;
 
 pub use compile::is_name;
@@ -45,14 +45,14 @@ pub use engine::Engine;
 pub(crate) use errors::out_of_fuel;
 pub use host::Event;
 pub(crate) use host::{CommandTime, Task};
-pub(crate) use idle::{Idle, QueryInstance};
 pub use inspect::Inspection;
 pub(crate) use instance::{Finished, GuestPair, Instance};
+pub(crate) use instance_pool::{InstancePool, QueryInstance};
 pub(crate) use output::{Message, Messages};
 pub(crate) use parts::Parts;
 pub use plugin::{CompileError, Plugin, PluginError};
 pub(crate) use random::Generator;
-pub(crate) use reply::{ReplyRoom, busy};
+pub(crate) use reply::{ReplyBudget, busy};
 pub(crate) use shapes::Shape;
 pub(crate) use slots::Purpose;
-pub use spent::Spent;
+pub use usage_metrics::UsageMetrics;

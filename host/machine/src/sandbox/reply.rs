@@ -6,7 +6,7 @@ use super::types::Token;
 
 /// The size that a reply may have.
 #[derive(Clone, Copy)]
-pub(crate) struct ReplyRoom {
+pub(crate) struct ReplyBudget {
     pub(crate) bytes_max: usize,
     /// Whether a retry may have more room, because other commands of the same entry have large replies.
     pub(crate) grows: bool,
@@ -25,13 +25,13 @@ pub(crate) fn busy() -> Rejection {
 /// # Errors
 /// A list that is not exactly one value, too deep or too large is the plugin's fault and rejected, identically on
 /// every replica.
-pub(super) fn assemble(tokens: Vec<Token>, room: ReplyRoom) -> Outcome {
+pub(super) fn assemble(tokens: Vec<Token>, room: ReplyBudget) -> Outcome {
     let mut tokens = tokens.into_iter();
     let reply = value(&mut tokens, 0)?;
     if tokens.next().is_some() {
         return Err(malformed());
     }
-    let ReplyRoom { bytes_max, grows } = room;
+    let ReplyBudget { bytes_max, grows } = room;
     if reply.size_bytes() > bytes_max {
         if grows {
             return Err(busy());
@@ -78,8 +78,8 @@ fn malformed() -> Rejection {
 mod tests {
     use super::*;
 
-    fn room(bytes_max: usize) -> ReplyRoom {
-        ReplyRoom {
+    fn room(bytes_max: usize) -> ReplyBudget {
+        ReplyBudget {
             bytes_max,
             grows: false,
         }
@@ -122,7 +122,7 @@ mod tests {
             (false, RejectionCode::TooLarge),
             (true, RejectionCode::Busy),
         ] {
-            let room = ReplyRoom { grows, ..room(50) };
+            let room = ReplyBudget { grows, ..room(50) };
             let large = assemble(vec![Token::Bytes(vec![0; 100])], room);
             assert_eq!(large.unwrap_err().code, code);
         }

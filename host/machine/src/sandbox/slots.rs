@@ -9,7 +9,6 @@ use std::sync::{Arc, Weak};
 use parking_lot::{Condvar, Mutex};
 
 use super::address_space;
-use super::idle::Idle;
 use crate::Fault;
 
 /// Instances for queries, running and idle.
@@ -28,6 +27,12 @@ pub(crate) enum Purpose {
     Query,
 }
 
+/// An owner of idle instances, which gives their slots back on demand.
+pub(super) trait Evict: Send + Sync {
+    /// Drops one idle instance. Returns whether there was one.
+    fn evict(&self) -> bool;
+}
+
 /// The slots of an engine.
 pub(super) struct Slots {
     total: u32,
@@ -36,7 +41,7 @@ pub(super) struct Slots {
     /// Whether a thread waits. Each query reads it, without the lock.
     is_wanted: AtomicBool,
     /// Where idle instances may be.
-    idle: Mutex<Vec<Weak<Idle>>>,
+    pools: Mutex<Vec<Weak<dyn Evict>>>,
 }
 
 #[derive(Default)]
@@ -106,7 +111,7 @@ impl Slots {
             usage: Mutex::default(),
             changed: Condvar::new(),
             is_wanted: AtomicBool::new(false),
-            idle: Mutex::default(),
+            pools: Mutex::default(),
         }
     }
 
@@ -182,19 +187,19 @@ impl Slots {
         }
     }
 
-    /// Notes that idle instances may be in this list.
-    pub(super) fn register(&self, idle: &Arc<Idle>) {
-        let idle = Arc::downgrade(idle);
-        let mut all = self.idle.lock();
-        all.retain(|known| known.strong_count() > 0 && !known.ptr_eq(&idle));
-        all.push(idle);
+    /// Notes that idle instances may be in this pool.
+    pub(super) fn register(&self, pool: &Arc<impl Evict + 'static>) {
+        let pool = Arc::downgrade(pool) as Weak<dyn Evict>;
+        let mut all = self.pools.lock();
+        all.retain(|known| known.strong_count() > 0 && !known.ptr_eq(&pool));
+        all.push(pool);
     }
 
     /// Drops an idle instance of any plugin. Returns whether there was one.
     fn drop_idle(&self) -> bool {
-        let all = self.idle.lock().clone();
+        let all = self.pools.lock().clone();
         all.iter()
-            .any(|idle| idle.upgrade().is_some_and(|idle| idle.pop().is_some()))
+            .any(|pool| pool.upgrade().is_some_and(|pool| pool.evict()))
     }
 
     fn change(&self, change: impl FnOnce(&mut Usage)) {

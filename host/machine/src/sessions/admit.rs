@@ -2,7 +2,7 @@
 
 use hostd_protocol::{Limits, ONCE_KEY_BYTES_MAX, Once, Rejection, RejectionCode, TimeNs};
 
-use super::{Admission, Fingerprint, OnceKey, Place, Ran, Sessions};
+use super::{Admission, Fingerprint, OnceKey, Ran, RequestId, Sessions};
 
 impl Sessions {
     /// Decides whether a command runs.
@@ -32,7 +32,7 @@ impl Sessions {
 
     fn admit_session(
         &mut self,
-        (number, sequence): Place,
+        (number, sequence): RequestId,
         acknowledged: u64,
         principal: &str,
         now: TimeNs,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use hostd_protocol::{Limits, Once, Outcome, RejectionCode, TimeNs};
 
-use super::{Fingerprint, Holder, OnceKey, Place, Ran, Session, Sessions};
+use super::{Fingerprint, Holder, OnceKey, Ran, RequestId, Session, Sessions};
 
 impl Sessions {
     /// Keeps the outcome of an admitted command.
@@ -71,12 +71,12 @@ impl Sessions {
             };
             self.kept_bytes -= bytes;
             match holder {
-                Holder::Session(place) => {
-                    let (number, sequence) = place;
+                Holder::Session(request_id) => {
+                    let (number, sequence) = request_id;
                     let session = self.open.get_mut(&number);
                     if let Some(ran) = session.and_then(|held| held.ran.get_mut(&sequence)) {
                         ran.outcome = None;
-                        self.dirty_ran.insert(place);
+                        self.dirty_ran.insert(request_id);
                     }
                 }
                 Holder::Key(key) => {
@@ -174,19 +174,19 @@ impl Sessions {
     }
 
     /// Forgets a command that its session no longer lists.
-    fn forget(&mut self, place: Place, ran: &Ran) {
+    fn forget(&mut self, request_id: RequestId, ran: &Ran) {
         self.release(ran);
-        mark_removed(&mut self.dirty_ran, place, ran);
+        mark_removed(&mut self.dirty_ran, request_id, ran);
     }
 }
 
 /// Marks the row of a forgotten command for removal. If no checkpoint has a row for it, there is nothing to remove. So
 /// a client that acknowledges its replies costs a checkpoint almost nothing.
-fn mark_removed<T: Ord>(dirty: &mut BTreeSet<T>, place: T, ran: &Ran) {
+fn mark_removed<T: Ord>(dirty: &mut BTreeSet<T>, request_id: T, ran: &Ran) {
     if ran.saved {
-        dirty.insert(place);
+        dirty.insert(request_id);
     } else {
-        dirty.remove(&place);
+        dirty.remove(&request_id);
     }
 }
 

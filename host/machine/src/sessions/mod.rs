@@ -62,7 +62,7 @@ pub(crate) fn fingerprint(command: &str, arguments: &[ByteBuf]) -> Fingerprint {
 }
 
 /// A command of a session: the session's number and the command's sequence.
-type Place = (u64, u64);
+type RequestId = (u64, u64);
 
 /// An idempotency key with its principal.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -74,7 +74,7 @@ struct OnceKey {
 /// What an outcome is kept for.
 #[derive(Clone, Debug)]
 enum Holder {
-    Session(Place),
+    Session(RequestId),
     Key(Arc<OnceKey>),
 }
 
@@ -101,7 +101,7 @@ pub(crate) struct Sessions {
     /// What has changed since the last checkpoint. New commands are not in `dirty_ran`: most are acknowledged before the
     /// next checkpoint, which finds the others in their sessions.
     dirty: BTreeSet<u64>,
-    dirty_ran: BTreeSet<Place>,
+    dirty_ran: BTreeSet<RequestId>,
     dirty_keys: BTreeSet<Arc<OnceKey>>,
 }
 

@@ -10,7 +10,7 @@ use parking_lot::RwLock;
 
 use super::Key;
 use super::key::Sought;
-use super::versions::{Change, Held, Readers, Versions};
+use super::versions::{Change, Readers, VersionGuard, Versions};
 
 /// Changes by key. A [`Changes::snapshot`] stays as it is while further changes are made.
 ///
@@ -21,7 +21,7 @@ use super::versions::{Change, Held, Readers, Versions};
 pub(crate) struct Changes {
     table: Arc<RwLock<Table>>,
     /// The version that a snapshot reads. `None` for the writer, which reads the newest.
-    version: Option<Held>,
+    version: Option<VersionGuard>,
     /// Size of all changes, by [`change_bytes`].
     bytes: u64,
 }
@@ -202,7 +202,7 @@ impl Table {
     }
 
     /// Keeps the present version readable, and starts the next one.
-    fn hold(&mut self) -> Held {
+    fn hold(&mut self) -> VersionGuard {
         self.readers.tidy(self.number);
         self.tidy();
         let held = self.readers.hold(self.number);

@@ -9,7 +9,7 @@ use redb::ReadOnlyTable;
 use super::changes::{Changes, change_bytes};
 use super::key::Sought;
 use super::merge::{LayerRow, Merge, Source};
-use super::recent::Recent;
+use super::row_cache::RowCache;
 use super::versions::Change;
 use super::{Key, Revision, Row, Table};
 use crate::Fault;
@@ -22,8 +22,8 @@ pub(crate) type Writes = BTreeMap<Key, Option<Arc<[u8]>>>;
 pub(crate) struct Base {
     rows: ReadOnlyTable<&'static [u8], &'static [u8]>,
     /// Recently used rows, in memory.
-    recent: Arc<Recent>,
-    /// The checkpoint's number in `recent`.
+    row_cache: Arc<RowCache>,
+    /// The checkpoint's number in `row_cache`.
     number: u32,
 }
 
@@ -31,7 +31,7 @@ impl Base {
     pub(crate) fn new(rows: ReadOnlyTable<&'static [u8], &'static [u8]>) -> Self {
         Self {
             rows,
-            recent: Arc::default(),
+            row_cache: Arc::default(),
             number: 0,
         }
     }
@@ -43,10 +43,10 @@ impl Base {
         changes: &[(Key, Change)],
     ) -> Self {
         let number = self.number + 1;
-        self.recent.update(number, changes);
+        self.row_cache.update(number, changes);
         Self {
             rows,
-            recent: Arc::clone(&self.recent),
+            row_cache: Arc::clone(&self.row_cache),
             number,
         }
     }
@@ -60,14 +60,14 @@ impl Base {
     }
 
     fn get(&self, key: Sought<'_>) -> Result<Option<Row>, Fault> {
-        if let Some(row) = self.recent.get(key, self.number, Clone::clone) {
+        if let Some(row) = self.row_cache.get(key, self.number, Clone::clone) {
             return Ok(row);
         }
         let row = match self.rows.get(key.key)? {
             Some(bytes) => Some(Row::decode(key.key, bytes.value())?.0),
             None => None,
         };
-        self.recent.add(key, self.number, row.clone());
+        self.row_cache.add(key, self.number, row.clone());
         Ok(row)
     }
 
@@ -80,11 +80,11 @@ impl Base {
         look_stored: impl FnOnce(&[u8]) -> Option<T>,
     ) -> Result<Option<T>, Fault> {
         let look = |row: &Change| row.as_ref().map(look);
-        if let Some(seen) = self.recent.get(key, self.number, look) {
+        if let Some(seen) = self.row_cache.get(key, self.number, look) {
             return Ok(seen);
         }
         let Some(bytes) = self.rows.get(key.key)? else {
-            self.recent.add(key, self.number, None);
+            self.row_cache.add(key, self.number, None);
             return Ok(None);
         };
         Ok(look_stored(bytes.value()))
@@ -249,7 +249,7 @@ impl Layers {
     pub(crate) fn prefetch(&self, keys: &[Key]) {
         let mut keys: Vec<_> = keys.iter().map(|key| Sought::new(key)).collect();
         self.active.prefetch(&mut keys);
-        self.base.recent.prefetch(&keys);
+        self.base.row_cache.prefetch(&keys);
     }
 
     /// The row at `key`.

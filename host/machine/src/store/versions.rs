@@ -16,7 +16,7 @@ fn value_bytes(change: Option<&Change>) -> usize {
 
 /// A version that a view reads.
 #[derive(Clone, Debug)]
-pub(super) struct Held {
+pub(super) struct VersionGuard {
     pub(super) number: u64,
     /// [`Readers`] has a weak reference to it.
     _alive: Arc<()>,
@@ -39,10 +39,10 @@ pub(super) struct Readers {
 
 impl Readers {
     /// Adds a version, which must be the newest.
-    pub(super) fn hold(&mut self, number: u64) -> Held {
+    pub(super) fn hold(&mut self, number: u64) -> VersionGuard {
         let alive = Arc::default();
         self.held.push_back((number, Arc::downgrade(&alive)));
-        Held {
+        VersionGuard {
             number,
             _alive: alive,
         }

@@ -12,8 +12,8 @@
 //!
 //! It must not know: the machine, and where entries come from.
 
+mod initial_snapshot;
 mod plugins;
-mod present;
 mod query;
 mod rows;
 mod table;
@@ -32,7 +32,7 @@ use hostd_protocol::{
 use hostd_schema::Report;
 use serde_bytes::ByteBuf;
 
-pub use present::{PresentCursor, PresentPage};
+pub use initial_snapshot::{InitialSnapshotCursor, InitialSnapshotPage};
 pub use query::{Budget, Query, QueryTime};
 
 use crate::catalogue::Catalogue;
@@ -67,7 +67,7 @@ pub struct View {
     /// Whether rows of a removed state or of a dropped index are still to be deleted.
     dropping: bool,
     cluster: Option<String>,
-    founded: Option<TimeNs>,
+    bootstrapped: Option<TimeNs>,
     /// The engine in force.
     runs: Option<Arc<EngineIdentity>>,
     /// Instances live for one query only.
@@ -108,7 +108,7 @@ impl View {
     /// The state as it is now. With `recycle`, instances live for one query only.
     pub(crate) fn new(engine: &Arc<Engine>, state: &State, recycle: bool) -> Self {
         let System {
-            founding,
+            bootstrap,
             running,
             dates,
             ..
@@ -133,8 +133,10 @@ impl View {
             migrations: Arc::clone(&state.migrations),
             usage: running.usage.clone(),
             dropping: !running.dropping.is_empty() || state.has_sweeps,
-            cluster: founding.as_ref().map(|founding| founding.cluster.clone()),
-            founded: founding.as_ref().map(|founding| founding.time),
+            cluster: bootstrap
+                .as_ref()
+                .map(|bootstrap| bootstrap.cluster.clone()),
+            bootstrapped: bootstrap.as_ref().map(|bootstrap| bootstrap.time),
             runs: state.system.engine().cloned(),
             recycle,
             queries: AtomicU64::new(0),
@@ -173,8 +175,8 @@ impl View {
     }
 
     /// Time of the cluster's first command.
-    pub fn founded(&self) -> Option<TimeNs> {
-        self.founded
+    pub fn bootstrapped(&self) -> Option<TimeNs> {
+        self.bootstrapped
     }
 
     /// The engine in force, once the cluster is founded.

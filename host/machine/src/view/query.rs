@@ -11,7 +11,7 @@ use super::View;
 use crate::Fault;
 use crate::catalogue::Installed;
 use crate::databases::Selection;
-use crate::sandbox::{CommandTime, Generator, Message, Messages, QueryInstance, ReplyRoom, Task};
+use crate::sandbox::{CommandTime, Generator, Message, Messages, QueryInstance, ReplyBudget, Task};
 
 /// A query may use this many times the fuel of a command. The log waits for commands, but not for queries.
 const FULL_TIMES: u64 = 10;
@@ -200,16 +200,19 @@ impl View {
             },
             // No other node runs this query, so it need not follow the rules in force.
             cluster_version: u32::MAX,
-            reply_room: ReplyRoom {
+            reply_budget: ReplyBudget {
                 bytes_max: limits.reply_bytes_max as usize,
                 grows: false,
             },
             messages: Messages::Kept(Vec::new()),
         };
         let finished = held.instance.call(task, &target.command, arguments);
-        target.installed.spent.add(&finished.outcome, finished.fuel);
+        target
+            .installed
+            .usage_metrics
+            .add(&finished.outcome, finished.fuel);
         if !held.instance.poisoned && !self.recycle {
-            target.installed.idle.put(held);
+            target.installed.instance_pool.put(held);
         }
         Ok(Ran {
             outcome: finished.outcome?,
@@ -224,14 +227,14 @@ impl View {
         installed: &Installed,
         budget: Budget,
     ) -> Result<Result<QueryInstance, Rejection>, Fault> {
-        if let Some(idle) = installed.idle.take(self.checkpoint) {
+        if let Some(idle) = installed.instance_pool.take(self.checkpoint) {
             return Ok(Ok(idle));
         }
         let limits = (
             installed.limits.memory_bytes_max,
             installed.limits.fuel_per_command,
         );
-        let plugin = (&*installed.plugin, &installed.idle);
+        let plugin = (&*installed.plugin, &installed.instance_pool);
         let may_wait = budget == Budget::Full;
         QueryInstance::new(&self.engine, plugin, limits, self.checkpoint, may_wait)
     }

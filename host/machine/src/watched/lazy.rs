@@ -34,7 +34,7 @@ impl Written<'_> {
 #[derive(Clone, Debug)]
 pub struct LazyChanged {
     block: Arc<Mutex<Form>>,
-    place: Place,
+    source: Source,
 }
 
 #[derive(Debug)]
@@ -46,7 +46,7 @@ enum Form {
 
 /// A command in a block. Blocks are far smaller than 4 GiB.
 #[derive(Clone, Debug)]
-struct Place {
+struct Source {
     revision: Revision,
     /// Approximate memory of the decoded changes.
     size_bytes: u32,
@@ -58,7 +58,7 @@ struct Place {
 #[derive(Default)]
 pub(super) struct Block {
     encoded: Vec<u8>,
-    places: Vec<Place>,
+    sources: Vec<Source>,
 }
 
 /// Size from which no command is added to a block. It stays in memory until its last command is dropped.
@@ -76,10 +76,10 @@ impl Block {
         let start = self.encoded.len() as u32;
         self.encoded = codec::append(&(revision, count), std::mem::take(&mut self.encoded));
         self.encoded.extend_from_slice(changes);
-        self.places.push(Place {
+        self.sources.push(Source {
             revision,
             size_bytes: size_bytes as u32,
-            number: self.places.len() as u32,
+            number: self.sources.len() as u32,
             encoded: start..self.encoded.len() as u32,
         });
     }
@@ -90,18 +90,18 @@ impl Block {
 
     /// Moves its commands to `changed`, and begins the next block.
     pub(super) fn close(&mut self, changed: &mut Vec<LazyChanged>) {
-        if self.places.is_empty() {
+        if self.sources.is_empty() {
             return;
         }
-        let head = codec::encode(&self.places.len());
+        let head = codec::encode(&self.sources.len());
         let encoded = [&head[..], &self.encoded].concat().into();
         let block = Arc::new(Mutex::new(Form::Encoded(encoded)));
         let head = head.len() as u32;
-        changed.extend(self.places.drain(..).map(|place| LazyChanged {
+        changed.extend(self.sources.drain(..).map(|source| LazyChanged {
             block: Arc::clone(&block),
-            place: Place {
-                encoded: head + place.encoded.start..head + place.encoded.end,
-                ..place
+            source: Source {
+                encoded: head + source.encoded.start..head + source.encoded.end,
+                ..source
             },
         }));
         self.encoded.clear();
@@ -112,12 +112,12 @@ impl Block {
 impl LazyChanged {
     /// The revision of the command.
     pub fn revision(&self) -> Revision {
-        self.place.revision
+        self.source.revision
     }
 
     /// Approximate memory of the changes as watchers see them.
     pub fn size_bytes(&self) -> usize {
-        self.place.size_bytes as usize
+        self.source.size_bytes as usize
     }
 
     /// The changes for a watcher. They stay decoded, for the next one.
@@ -125,7 +125,7 @@ impl LazyChanged {
         let mut form = self.block.lock();
         loop {
             match &*form {
-                Form::Decoded(all) => return Arc::clone(&all[self.place.number as usize]),
+                Form::Decoded(all) => return Arc::clone(&all[self.source.number as usize]),
                 Form::Encoded(bytes) => {
                     let all: Vec<Changed> = codec::decode(bytes).expect("`Block` has encoded it");
                     *form = Form::Decoded(all.into_iter().map(Arc::new).collect());
@@ -136,9 +136,9 @@ impl LazyChanged {
 
     /// Adds the encoding of the changes to a buffer.
     pub(super) fn encode(&self, mut buffer: Vec<u8>) -> Vec<u8> {
-        let Place {
+        let Source {
             number, encoded, ..
-        } = &self.place;
+        } = &self.source;
         match &*self.block.lock() {
             Form::Decoded(all) => codec::append(&*all[*number as usize], buffer),
             Form::Encoded(bytes) => {
@@ -152,7 +152,7 @@ impl LazyChanged {
 impl From<Arc<Changed>> for LazyChanged {
     fn from(changed: Arc<Changed>) -> Self {
         Self {
-            place: Place {
+            source: Source {
                 revision: changed.revision,
                 size_bytes: changed.size_bytes() as u32,
                 number: 0,

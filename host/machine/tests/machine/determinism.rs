@@ -34,7 +34,7 @@ fn time_strictly_rises_even_when_the_leaders_clock_falls() {
 
 #[test]
 fn each_command_of_a_batch_has_a_time_and_numbers_of_its_own() {
-    let mut log = Log::founded(vec![hostile()]);
+    let mut log = Log::bootstrapped(vec![hostile()]);
     log.calls(5_000_000, &["draw", "draw"]);
     let mut rig = Rig::new();
     let seen = rig.follow(&log);
@@ -311,7 +311,7 @@ fn a_timer_never_fires_early_and_a_moved_one_once() {
 #[test]
 fn only_the_first_founding_counts_and_another_engine_is_refused() {
     let mut rig = rig();
-    let found = |cluster: &str, wasmtime: &str| Command::Found {
+    let found = |cluster: &str, wasmtime: &str| Command::Bootstrap {
         cluster: cluster.into(),
         engine: hostd_protocol::EngineIdentity {
             wasmtime: wasmtime.into(),
@@ -342,9 +342,9 @@ fn a_trap_that_loses_the_fuel_count_costs_all_fuel() {
         fuel_per_command: 2_000_000,
         ..Limits::default()
     };
-    let founded = || Log::with_limits(vec![hostile()], limits.clone());
+    let bootstrapped = || Log::with_limits(vec![hostile()], limits.clone());
     let mut rig = Rig::new();
-    rig.follow(&founded());
+    rig.follow(&bootstrapped());
     for line in [
         "spin-out-of-bounds 50000",
         "recurse-forever",
@@ -359,7 +359,7 @@ fn a_trap_that_loses_the_fuel_count_costs_all_fuel() {
     }
 
     let mut rig = Rig::new();
-    rig.follow(&founded().with_cluster_version(9));
+    rig.follow(&bootstrapped().with_cluster_version(9));
     let used = rig.apply(&batch_of("spin-out-of-bounds 50000")).fuel[0];
     assert!(used < 50_000, "older rules stay as they are: {used}");
 }
@@ -375,11 +375,11 @@ fn newer_cluster_versions_apply_from_a_log_entry_on_and_are_never_undone() {
     let change = |engine: &EngineIdentity| Command::Engine {
         engine: engine.clone(),
     };
-    let mut log = Log::founded(vec![hostile()]);
+    let mut log = Log::bootstrapped(vec![hostile()]);
     let Entry::Batch(batch) = &mut log.0[0] else {
         unreachable!()
     };
-    let Command::Found {
+    let Command::Bootstrap {
         engine: founder, ..
     } = &mut batch.commands[0]
     else {

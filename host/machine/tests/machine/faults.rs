@@ -12,7 +12,7 @@ const CHECKPOINT: Entry = Entry::Checkpoint {
 /// A machine whose state is larger than its cache.
 fn large() -> Rig {
     let mut rig = Rig::new();
-    rig.follow(&Log::founded(vec![hostile()]));
+    rig.follow(&Log::bootstrapped(vec![hostile()]));
     let value = "v".repeat(6_000_000);
     for key in 0..10u64 {
         rig.call(key, &format!("put {key} {value}")).unwrap();
@@ -60,7 +60,7 @@ fn a_query_on_a_disk_that_cannot_be_read_is_a_fault() {
 #[test]
 fn the_next_start_frees_the_space_of_deleted_values() {
     let mut rig = Rig::new();
-    rig.follow(&Log::founded(vec![hostile()]));
+    rig.follow(&Log::bootstrapped(vec![hostile()]));
     let value = "v".repeat(7_000_000);
     for key in 0..12u64 {
         rig.call(key, &format!("put {key} {value}")).unwrap();
@@ -87,7 +87,7 @@ fn the_next_start_frees_the_space_of_deleted_values() {
 #[test]
 fn a_snapshot_has_the_state_of_the_checkpoint_that_it_names() {
     let mut rig = Rig::new();
-    rig.follow(&Log::founded(vec![hostile()]));
+    rig.follow(&Log::bootstrapped(vec![hostile()]));
     rig.call(1, "put a 1").unwrap();
     let digest = rig.checkpoint(2);
     rig.call(3, "put a 2").unwrap();
@@ -108,7 +108,7 @@ fn a_snapshot_has_the_state_of_the_checkpoint_that_it_names() {
 #[test]
 fn a_crash_during_a_checkpoint_leaves_this_one_or_the_one_before() {
     let mut rig = Rig::new();
-    let mut log = Log::founded(vec![hostile()]);
+    let mut log = Log::bootstrapped(vec![hostile()]);
     log.calls(1, &["fill 300", "put a 1"]).checkpoint(2);
     rig.follow(&log);
     rig.call(3, "empty").unwrap();

@@ -51,7 +51,7 @@ fn with_declared_maximum(pages_more: u64) -> Vec<u8> {
 #[test]
 fn growing_past_the_plugins_own_maximum_is_a_trap() {
     let mut rig = Rig::new();
-    rig.follow(&Log::founded(vec![with_declared_maximum(20)]));
+    rig.follow(&Log::bootstrapped(vec![with_declared_maximum(20)]));
     rig.call(1, "hoard 1000000").unwrap();
     let outcome = rig.call(2, "hoard 1000000");
     assert_eq!(code(&outcome), &RejectionCode::Trapped);
@@ -99,7 +99,7 @@ fn log_commands_get_instances_before_queries_and_a_full_pool_is_a_fault() {
     let _compiled = engine.compile(&hostile()).unwrap();
     let rig = |components| {
         let mut rig = Rig::with_engine(Arc::clone(&engine), Disk::default());
-        rig.follow(&Log::founded(components));
+        rig.follow(&Log::bootstrapped(components));
         rig
     };
     // The pool has 324 slots, and idle instances for queries take 64 of them.
@@ -195,7 +195,7 @@ fn each_row_of_a_range_costs_fuel_in_memory_and_on_disk() {
 
 #[test]
 fn a_range_costs_the_same_before_and_after_its_flush() {
-    let mut log = Log::founded(vec![hostile()]);
+    let mut log = Log::bootstrapped(vec![hostile()]);
     log.calls(1, &["fill 100"]).checkpoint(2);
     log.calls(3, &["empty", "fill 50", "walk"]);
     let later = |time| {

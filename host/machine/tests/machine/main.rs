@@ -11,7 +11,7 @@ mod inspect;
 mod limits;
 mod plugins_live;
 mod policy;
-mod rehearsals;
+mod replay;
 mod replicas;
 mod revoked;
 mod tokens;

@@ -7,7 +7,7 @@ use hostd_protocol::{
 
 fn rig() -> Rig {
     let mut rig = Rig::new();
-    rig.follow(&Log::founded(vec![hostile()]));
+    rig.follow(&Log::bootstrapped(vec![hostile()]));
     rig
 }
 

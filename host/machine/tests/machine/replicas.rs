@@ -337,7 +337,7 @@ fn a_snapshot_that_is_not_whole_changes_nothing() {
         .collect();
     let position = source.machine.durable().position.unwrap();
     let mut target = Rig::new();
-    let mut log = Log::founded(vec![hostile()]);
+    let mut log = Log::bootstrapped(vec![hostile()]);
     log.calls(5, &["put mine 1"]).checkpoint(6);
     target.follow(&log);
     let before = target.digest();
@@ -387,7 +387,7 @@ fn a_snapshot_that_is_not_whole_changes_nothing() {
 
 #[test]
 fn a_retry_gets_the_first_outcome_over_restart_and_snapshot() {
-    let mut log = Log::founded(vec![hostile()]);
+    let mut log = Log::bootstrapped(vec![hostile()]);
     log.batch(
         1_000,
         vec![Command::OpenSession {
@@ -445,7 +445,7 @@ fn sessions_expire_by_replicated_time_and_say_so() {
 #[test]
 fn an_idempotency_key_works_once_for_each_principal() {
     let mut rig = Rig::new();
-    rig.follow(&Log::founded(vec![hostile()]));
+    rig.follow(&Log::bootstrapped(vec![hostile()]));
     let order = |principal: &str| keyed("count", principal, Once::Key("order-7".into()));
     let values: Vec<Outcome> = ["ann", "ann", "bob", "ann"]
         .iter()
@@ -458,7 +458,7 @@ fn an_idempotency_key_works_once_for_each_principal() {
 #[test]
 fn setting_a_clock_forward_forgets_no_idempotency_key() {
     let mut rig = Rig::new();
-    rig.follow(&Log::founded(vec![hostile()]));
+    rig.follow(&Log::bootstrapped(vec![hostile()]));
     let order = || keyed("count", "ann", Once::Key("order-7".into()));
     let hour = 3_600_000_000_000;
     let first = rig.command(1, order());
@@ -470,7 +470,7 @@ fn setting_a_clock_forward_forgets_no_idempotency_key() {
 #[test]
 fn a_leader_with_another_digest_is_noticed() {
     let mut rig = Rig::new();
-    rig.follow(&Log::founded(vec![hostile()]));
+    rig.follow(&Log::bootstrapped(vec![hostile()]));
     let own = rig.checkpoint(5);
     let with = |digest| Entry::Checkpoint {
         time: 6,
@@ -519,7 +519,7 @@ fn a_damaged_file_is_refused_or_harmless() {
 #[test]
 fn an_idempotency_key_is_good_for_one_command() {
     let mut rig = Rig::new();
-    rig.follow(&Log::founded(vec![hostile()]));
+    rig.follow(&Log::bootstrapped(vec![hostile()]));
     let call = |command: &str| keyed(command, "ann", Once::Key("order-7".into()));
     let first = rig.command(1, call("count"));
     for _ in 0..2 {
@@ -547,7 +547,7 @@ fn views_between_commands_change_nothing() {
             term: 1,
             index: rig.next_index(),
         };
-        let input = Input::Observed(batch.clone(), &after);
+        let input = Input::WithSnapshots(batch.clone(), &after);
         let applied = rig.machine.apply(position, input).expect("no fault");
         assert_eq!(applied.views.len(), after.len());
         rig.machine.publish();

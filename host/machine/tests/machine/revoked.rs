@@ -7,7 +7,7 @@ const S: u64 = 1_000_000_000;
 
 fn rig() -> Rig {
     let mut rig = Rig::new();
-    rig.follow(&Log::founded(Vec::new()));
+    rig.follow(&Log::bootstrapped(Vec::new()));
     rig
 }
 
@@ -77,7 +77,7 @@ fn only_an_admin_revokes() {
 fn older_cluster_versions_revoke_nothing() {
     let older = std::sync::Arc::new(engine().up_to_cluster_version(9));
     let mut rig = Rig::with_engine(older, Disk::default());
-    rig.follow(&Log::founded(Vec::new()).with_cluster_version(9));
+    rig.follow(&Log::bootstrapped(Vec::new()).with_cluster_version(9));
     let outcome = rig.command(10 * S, revoke("root", "alice"));
     assert_eq!(*code(&outcome), RejectionCode::InvalidArgument);
     assert!(!refuses(&rig, 0));

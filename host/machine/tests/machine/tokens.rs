@@ -7,7 +7,7 @@ const SECOND_NS: u64 = 1_000_000_000;
 
 fn rig() -> Rig {
     let mut rig = Rig::new();
-    rig.follow(&Log::founded(Vec::new()));
+    rig.follow(&Log::bootstrapped(Vec::new()));
     rig
 }
 

@@ -8,7 +8,7 @@ use hostd_protocol::{
 
 fn rig() -> Rig {
     let mut rig = Rig::new();
-    rig.follow(&Log::founded(vec![component("plugins/kv"), hostile()]));
+    rig.follow(&Log::bootstrapped(vec![component("plugins/kv"), hostile()]));
     rig
 }
 
@@ -126,7 +126,7 @@ fn a_key_past_its_deadline_has_changed() {
 #[test]
 fn a_key_that_was_created_and_removed_is_noticed_after_a_restart() {
     let mut rig = Rig::new();
-    rig.follow(&Log::founded(vec![component("plugins/kv")]));
+    rig.follow(&Log::bootstrapped(vec![component("plugins/kv")]));
     let seen = see(&rig, "lock");
     rig.call(2_000_000, "kv.set lock b").unwrap();
     rig.call(3_000_000, "kv.del lock").unwrap();
@@ -175,7 +175,7 @@ fn a_client_without_read_access_does_not_learn_whether_a_key_changed() {
 #[test]
 fn a_key_that_no_plugin_shows_cannot_be_watched() {
     let mut rig = Rig::new();
-    rig.follow(&Log::founded(vec![hostile()]));
+    rig.follow(&Log::bootstrapped(vec![hostile()]));
     assert_eq!(rig.machine.views().latest().see(0, b"a").unwrap(), None);
 }
 

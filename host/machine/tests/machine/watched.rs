@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use crate::common::{Disk, Log, Rig, call, call_once, component, hostile, integer};
-use hostd_machine::{Applied, Past, PresentCursor};
+use hostd_machine::{Applied, InitialSnapshotCursor, Past};
 use hostd_protocol::{
     Batch, Change, ChangeEvent, Changed, Command, Entry, PluginChange, Revision, show_bytes,
 };
@@ -19,7 +19,7 @@ fn kv() -> Vec<u8> {
 fn rig() -> (Rig, Past) {
     let mut rig = Rig::new();
     let past = rig.machine.keep_past(PAST_BYTES).unwrap();
-    rig.follow(&Log::founded(vec![kv(), hostile()]));
+    rig.follow(&Log::bootstrapped(vec![kv(), hostile()]));
     (rig, past)
 }
 
@@ -138,7 +138,7 @@ fn rejected_and_repeated_commands_are_not_reported() {
 #[test]
 fn replicas_report_the_same_changes() {
     let log = {
-        let mut log = Log::founded(vec![kv(), hostile()]);
+        let mut log = Log::bootstrapped(vec![kv(), hostile()]);
         log.calls(2_000_000, &["kv.mset x 1 y 2", "hostile.draw", "kv.del y"]);
         log.checkpoint(3_000_000);
         log.calls(4_000_000, &["kv.append x 5", "hostile.publish 1 1"]);
@@ -203,12 +203,12 @@ fn present_keys_are_read_in_pages_with_their_revisions() {
     );
     let view = rig.machine.views().latest();
     let all = |plugin, prefix: &str, bytes_max| {
-        let mut cursor = Some(PresentCursor::default());
+        let mut cursor = Some(InitialSnapshotCursor::default());
         let mut told = Vec::new();
         let mut pages = 0;
         while let Some(at) = cursor {
             let page = view
-                .present((plugin, Some(0)), prefix.as_bytes(), &at, bytes_max)
+                .initial_snapshot((plugin, Some(0)), prefix.as_bytes(), &at, bytes_max)
                 .unwrap();
             for key in page.keys {
                 let (name, value) = (show_bytes(&key.key), show_bytes(&key.value));

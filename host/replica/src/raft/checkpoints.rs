@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hostd_machine::Rehearsals;
+use hostd_machine::ReplaySource;
 use hostd_planted::{self as planted, Bug};
 use openraft::async_runtime::WatchReceiver;
 
@@ -15,7 +15,7 @@ const NOTICE_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) async fn follow(
     raft: Raft,
     log: LogStore,
-    rehearsals: Rehearsals,
+    rehearsals: ReplaySource,
     mut durable: tokio::sync::watch::Receiver<hostd_machine::Durable>,
 ) {
     loop {

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use hostd_machine::{Audit, Rows};
+use hostd_machine::{Rows, Verifier};
 use parking_lot::Mutex;
 use tokio::time::{Duration, Instant};
 
@@ -18,7 +18,7 @@ type Held = BTreeMap<u64, (Arc<Rows>, Instant)>;
 
 /// State of a replica for comparisons.
 pub(crate) struct Audits {
-    pub(crate) audit: Audit,
+    pub(crate) audit: Verifier,
     /// This node runs one comparison at a time.
     pub(crate) comparing: tokio::sync::Mutex<()>,
     /// One question at a time, because each may read all rows.
@@ -27,7 +27,7 @@ pub(crate) struct Audits {
 }
 
 impl Audits {
-    pub(crate) fn new(audit: Audit) -> Self {
+    pub(crate) fn new(audit: Verifier) -> Self {
         Self {
             audit,
             comparing: tokio::sync::Mutex::default(),

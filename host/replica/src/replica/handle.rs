@@ -10,7 +10,7 @@ use std::{
 };
 
 use futures_util::future::BoxFuture;
-use hostd_machine::{Rehearsals, Views};
+use hostd_machine::{ReplaySource, Views};
 use hostd_protocol::{CertificateWarning, EnrollRequest, Enrolled, Failure, NodeId};
 use parking_lot::Mutex;
 use tokio::{sync::watch, task::JoinSet};
@@ -74,7 +74,7 @@ pub(crate) struct ReplicaInner {
     pub(crate) changing: tokio::sync::Mutex<()>,
     pub(crate) low_disk: LowDisk,
     pub(crate) prepared: Prepared,
-    pub(crate) rehearsals: Rehearsals,
+    pub(crate) rehearsals: ReplaySource,
     pub(crate) audits: Audits,
     pub(crate) hooks: Hooks,
     /// One snapshot is taken at a time.

@@ -245,7 +245,7 @@ impl Replica {
     pub fn clock_info(&self) -> ClockInfo {
         let view = self.views().latest();
         ClockInfo {
-            founded: view.founded().map(|time| view.date(time)),
+            founded: view.bootstrapped().map(|time| view.date(time)),
             last: view.date(view.time()),
             wall: self.date(),
         }

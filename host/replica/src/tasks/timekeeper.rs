@@ -118,7 +118,7 @@ async fn found(replica: &Replica) -> Result<(), Refusal> {
     let engine = honours.iter().rev().find(all_can).or(honours.first());
     let engine = engine.expect("an engine honours at least one").clone();
     tracing::info!(cluster = founding.cluster, "founding the cluster");
-    let command = Command::Found {
+    let command = Command::Bootstrap {
         cluster: founding.cluster,
         engine,
         limits: founding.limits,

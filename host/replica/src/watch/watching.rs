@@ -8,7 +8,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures_util::Stream;
-use hostd_machine::{PresentCursor, View, Views};
+use hostd_machine::{InitialSnapshotCursor, View, Views};
 use hostd_protocol::{Failure, FailureCode, Revision, Start, Subject, Watch, WatchItem};
 use tokio::time::{Instant, Sleep, sleep_until};
 
@@ -46,7 +46,7 @@ struct Present {
     /// `None` for all of them.
     database: Option<u32>,
     prefix: Vec<u8>,
-    cursor: PresentCursor,
+    cursor: InitialSnapshotCursor,
     until: Instant,
 }
 
@@ -92,7 +92,7 @@ impl Watching {
                     plugin: watch.scope().0.map(str::to_owned),
                     database: watch.scope().1,
                     prefix: prefix.to_vec(),
-                    cursor: PresentCursor::default(),
+                    cursor: InitialSnapshotCursor::default(),
                     until: Instant::now() + PRESENT_WITHIN,
                 };
                 (Some(Revision::start_of(next)), Some(present))
@@ -201,13 +201,13 @@ impl Present {
                 ),
             ));
         }
-        if self.cursor == PresentCursor::END {
+        if self.cursor == InitialSnapshotCursor::END {
             return Ok(None);
         }
         let plugin = self.plugin.as_deref();
         let page = self
             .view
-            .present(
+            .initial_snapshot(
                 (plugin, self.database),
                 &self.prefix,
                 &self.cursor,
@@ -220,7 +220,7 @@ impl Present {
                     "this node cannot read its state; ask another node",
                 )
             })?;
-        self.cursor = page.next.unwrap_or(PresentCursor::END);
+        self.cursor = page.next.unwrap_or(InitialSnapshotCursor::END);
         Ok((!page.keys.is_empty()).then_some(WatchItem::Present(page.keys)))
     }
 }

@@ -38,7 +38,7 @@ fn seeds() -> Vec<Vec<u8>> {
         once,
     };
     let commands = vec![
-        Command::Found {
+        Command::Bootstrap {
             cluster: "c0ffee".into(),
             engine: EngineIdentity {
                 wasmtime: "48".into(),

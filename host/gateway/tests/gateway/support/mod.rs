@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures_util::stream::{self, BoxStream, StreamExt};
 use hostd_gateway::{Caller, Doors, Gateway, Limits, Require, Service};
-use hostd_pki::{Authority, Credentials};
+use hostd_pki::{CertificateAuthority, Credentials};
 use hostd_protocol::codec::{decode, encode_frame};
 use hostd_protocol::{
     Call, CallError, Change, ChangeEvent, Changed, Consistency, Failure, FailureCode, NodeId,
@@ -35,7 +35,7 @@ pub struct World {
 /// Certificates of a new cluster, its identity, and the open port of its first node.
 pub async fn open(require: Require) -> (TempDir, String, Doors) {
     let pki = TempDir::new().unwrap();
-    let authority = Authority::init(pki.path()).unwrap();
+    let authority = CertificateAuthority::init(pki.path()).unwrap();
     authority.issue_node(1).unwrap();
     authority.issue_node(2).unwrap();
     let credentials = Credentials::from_dir_node(pki.path(), 1).unwrap();

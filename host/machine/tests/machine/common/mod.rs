@@ -149,12 +149,12 @@ pub struct Log(pub Vec<Entry>);
 
 impl Log {
     /// A founded cluster with these plugins.
-    pub fn founded(components: Vec<Vec<u8>>) -> Self {
+    pub fn bootstrapped(components: Vec<Vec<u8>>) -> Self {
         Self::with_limits(components, Limits::default())
     }
 
     pub fn with_limits(components: Vec<Vec<u8>>, limits: Limits) -> Self {
-        let mut commands = vec![Command::Found {
+        let mut commands = vec![Command::Bootstrap {
             cluster: "test".into(),
             engine: Engine::identity(),
             limits,
@@ -173,7 +173,7 @@ impl Log {
         let Entry::Batch(batch) = &mut self.0[0] else {
             panic!("a log begins with a batch")
         };
-        let Command::Found { engine, .. } = &mut batch.commands[0] else {
+        let Command::Bootstrap { engine, .. } = &mut batch.commands[0] else {
             panic!("a log begins with the founding")
         };
         let known = self::engine();

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use hostd_machine::{Budget, Engine, PresentCursor, Query, QueryTime};
+use hostd_machine::{Budget, Engine, InitialSnapshotCursor, Query, QueryTime};
 use hostd_protocol::{
     ChangeEvent, Command, Limits, Once, Outcome, PluginChange, RejectionCode, Reply, show,
 };
@@ -100,7 +100,12 @@ fn a_plugin_learns_who_calls_and_in_which_database() {
     );
     let all = |database| {
         let view = cluster.rig.machine.views().latest();
-        let page = view.present((None, database), b"", &PresentCursor::default(), 1_000);
+        let page = view.initial_snapshot(
+            (None, database),
+            b"",
+            &InitialSnapshotCursor::default(),
+            1_000,
+        );
         let keys = page.unwrap().keys.into_iter();
         keys.map(|key| key.plugin.to_string()).collect::<Vec<_>>()
     };
@@ -338,7 +343,7 @@ fn every_database_is_migrated_with_the_writes_meanwhile() {
 #[test]
 fn older_cluster_versions_have_no_databases_and_refuse_the_imports() {
     let older = Arc::new(engine().up_to_cluster_version(10));
-    let log = Log::founded(vec![tally(), tenants()]).with_cluster_version(10);
+    let log = Log::bootstrapped(vec![tally(), tenants()]).with_cluster_version(10);
     for mut rig in [Rig::with_engine(older, Disk::default()), Rig::new()] {
         let refused = rig.follow(&log)[0].0[2].clone().unwrap_err();
         assert_eq!(

@@ -94,7 +94,7 @@ fn a_timer_that_traps_is_rejected_or_has_no_fuel_is_kept_over_a_restart() {
 #[test]
 fn older_cluster_versions_keep_no_failed_timer() {
     let mut rig = Rig::new();
-    rig.follow(&Log::founded(vec![hostile()]).with_cluster_version(11));
+    rig.follow(&Log::bootstrapped(vec![hostile()]).with_cluster_version(11));
     rig.call(2_000_000, "timer panic 0").unwrap();
     assert_eq!(integer(&rig.command(3_000_000, Command::Wake)), 1);
     assert_eq!(failed(&rig), []);

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use hostd_machine::{Plugin, PresentCursor};
+use hostd_machine::{InitialSnapshotCursor, Plugin};
 use hostd_protocol::{ChangeEvent, Command, PluginChange, PluginInfo, RejectionCode, Reply};
 use hostd_schema::Severity;
 use serde_json::{Value, json};
@@ -97,7 +97,7 @@ fn arguments_are_checked_and_errors_name_the_field() {
 
 #[test]
 fn older_cluster_versions_refuse_tables_as_an_older_hostd_does() {
-    let log = Log::founded(vec![file("orders").to_vec(), tally()]).with_cluster_version(11);
+    let log = Log::bootstrapped(vec![file("orders").to_vec(), tally()]).with_cluster_version(11);
     let outcomes = Rig::new().follow(&log).remove(0).0;
     assert_eq!(code(&outcomes[1]), &RejectionCode::InvalidArgument);
     assert_eq!(result(&outcomes[2]), "installed");
@@ -135,7 +135,12 @@ fn watchers_get_keys_as_text_and_rows_as_json_without_secrets() {
 
     let view = cluster.rig.machine.views().latest();
     let present = |prefix: &[u8]| {
-        let page = view.present((None, None), prefix, &PresentCursor::default(), 1 << 20);
+        let page = view.initial_snapshot(
+            (None, None),
+            prefix,
+            &InitialSnapshotCursor::default(),
+            1 << 20,
+        );
         let keys = page.unwrap().keys.into_iter();
         keys.map(|one| one.key.escape_ascii().to_string())
             .collect::<Vec<_>>()

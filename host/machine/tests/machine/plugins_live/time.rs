@@ -97,7 +97,7 @@ fn dates_are_corrected_equally_on_every_node_and_not_under_older_cluster_version
 
     let older = Arc::new(engine().up_to_cluster_version(8));
     let mut rig = Rig::with_engine(older, Disk::default());
-    rig.follow(&Log::founded(Vec::new()).with_cluster_version(8));
+    rig.follow(&Log::bootstrapped(Vec::new()).with_cluster_version(8));
     rig.command(10, Command::Dates { correction: HOUR })
         .unwrap();
     assert_eq!(rig.machine.views().latest().dates().correction(), 0);

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use hostd_machine::{CallRecord, Called, Catalogue, Rehearsal};
+use hostd_machine::{CallRecord, Called, Catalogue, Replay};
 use hostd_planted::{self as planted, Bug};
 use hostd_protocol::json::of_reply;
 use hostd_protocol::{Difference, DryRun, LogLine, Logged, Outcome, Reply};
@@ -131,7 +131,7 @@ fn compare(history: &History, component: &[u8], last: usize) -> Result<DryRun, H
 
 /// Lets the other version take over the state of a rehearsal. Returns a text that says what was done.
 fn take_over(
-    rehearsal: &mut Rehearsal,
+    rehearsal: &mut Replay,
     component: &[u8],
     name: &str,
     version: &str,
@@ -161,7 +161,7 @@ struct Run {
 impl Run {
     /// Applies an entry, and returns its calls of one plugin.
     fn all_of(
-        rehearsal: &mut Rehearsal,
+        rehearsal: &mut Replay,
         entry: &LogEntry,
         plugin: &str,
     ) -> Result<Vec<Self>, HistoryError> {

@@ -11,7 +11,7 @@ mod writes;
 use std::{io, sync::Arc};
 
 use hostd_machine::{
-    Engine, Fault, Input, Machine, OpenError, Position, Rehearsal, Rehearsals, View,
+    Engine, Fault, Input, Machine, OpenError, Position, Replay, ReplaySource, View,
 };
 use hostd_protocol::{Entry, Failure, FailureCode, NodeId, codec};
 use openraft::EntryPayload;
@@ -33,7 +33,7 @@ const ATTEMPTS: u32 = 3;
 
 /// A log, and checkpoints from which it can be replayed.
 pub struct History {
-    rehearsals: Rehearsals,
+    rehearsals: ReplaySource,
     reader: LogReader,
     /// Index of the last entry that counts.
     last: u64,
@@ -95,7 +95,7 @@ impl History {
         let database = Arc::new(LogDatabase::look(log, node)?);
         let reader = LogReader::open(&database, GROUP, READ_BYTES)?;
         Ok(Self {
-            rehearsals: machine.rehearsals(),
+            rehearsals: machine.replay_source(),
             last: reader.last_index(),
             reader,
             machine: Some(machine),
@@ -165,9 +165,9 @@ impl History {
     /// Visits the entries that the rehearsal has not applied, up to `until`. Ends early if `visit` returns `false`.
     fn play(
         &self,
-        rehearsal: &mut Rehearsal,
+        rehearsal: &mut Replay,
         until: u64,
-        mut visit: impl FnMut(&Self, &LogEntry, &mut Rehearsal) -> Result<bool, HistoryError>,
+        mut visit: impl FnMut(&Self, &LogEntry, &mut Replay) -> Result<bool, HistoryError>,
     ) -> Result<(), HistoryError> {
         let start = match rehearsal.position() {
             Some(position) => position.index + 1,
@@ -244,7 +244,7 @@ fn no_files() -> HistoryError {
 
 /// Applies an entry to a copy of the machine.
 fn apply(
-    rehearsal: &mut Rehearsal,
+    rehearsal: &mut Replay,
     entry: &LogEntry,
 ) -> Result<(hostd_machine::Applied, Vec<hostd_machine::CallRecord>), HistoryError> {
     let position: Position = position(&entry.log_id);

@@ -162,7 +162,7 @@ pub(super) fn logged(plugins: &Catalogue, command: Command) -> Logged {
             arguments,
             ..
         } => call(plugins, principal, plugin.as_deref(), command, arguments),
-        Command::Found { cluster, .. } => own("", "found", format!("cluster {cluster}")),
+        Command::Bootstrap { cluster, .. } => own("", "found", format!("cluster {cluster}")),
         Command::Install {
             principal,
             component,

@@ -18,7 +18,7 @@ fn state(principals: impl IntoIterator<Item = String>) -> hostd_machine::Rows {
     static ENGINE: OnceLock<Arc<Engine>> = OnceLock::new();
     let engine = Arc::clone(ENGINE.get_or_init(|| Arc::new(Engine::new().unwrap())));
     let mut machine = Machine::open(engine, InMemoryBackend::new()).unwrap();
-    let mut commands = vec![Command::Found {
+    let mut commands = vec![Command::Bootstrap {
         cluster: "test".into(),
         engine: Engine::identity(),
         limits: Limits::default(),
@@ -41,7 +41,7 @@ fn state(principals: impl IntoIterator<Item = String>) -> hostd_machine::Rows {
             machine.flushed(flush.run().unwrap());
         }
     }
-    let rows = machine.audit().latest().unwrap();
+    let rows = machine.verifier().latest().unwrap();
     // Rows cannot be read once the database is closed.
     std::mem::forget(machine);
     rows

@@ -178,7 +178,8 @@ impl Applier {
     fn apply_batch(&mut self, position: Position, batch: Batch) -> Result<Applied, ApplyFault> {
         let seed = batch.seed;
         let after = self.midway.wanted(&seed);
-        let (applied, views) = self.apply_observed(position, Input::Observed(batch, &after))?;
+        let (applied, views) =
+            self.apply_observed(position, Input::WithSnapshots(batch, &after))?;
         if !views.is_empty() {
             self.midway.keep(&seed, views);
         }

@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use hostd_pki::{Authority, Credentials, Identity};
+use hostd_pki::{CertificateAuthority, Credentials, Identity};
 use hostd_protocol::NodeId;
 use hostd_quic::Profile;
 use hostd_replica::QuicTransport;
@@ -32,7 +32,7 @@ pub fn wire(pki: &Path, id: NodeId) -> Wire {
 }
 
 pub fn wire_at(pki: &Path, id: NodeId, address: &str) -> Wire {
-    let authority = Authority::open_or_init(pki).unwrap();
+    let authority = CertificateAuthority::open_or_init(pki).unwrap();
     // A node that is started again has its certificate already.
     let issued = authority.issue_node(id);
     let credentials = match Credentials::from_dir_node(pki, id) {

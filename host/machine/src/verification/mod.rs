@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use crate::store::{Base, Checkpoint, Revision, Row, StateDigest, Store};
 use crate::{Fault, Position};
 
-pub use names::{Names, Place};
+pub use names::{Names, RowLocation};
 
 /// Pieces of one answer. With keys of the largest size that limits allow they fit a frame.
 const PIECES_MAX: usize = 64;
@@ -28,7 +28,7 @@ const PAGE_BYTES: usize = 1 << 20;
 
 /// Where the rows on disk can be read. Cloning is cheap.
 #[derive(Clone)]
-pub struct Audit {
+pub struct Verifier {
     store: Store,
 }
 
@@ -122,7 +122,7 @@ pub struct FoundRow {
     pub value: [u8; 32],
 }
 
-impl Audit {
+impl Verifier {
     pub(crate) fn new(store: &Store) -> Self {
         Self {
             store: store.clone(),

@@ -1,10 +1,11 @@
-//! Instances for queries. There is a limited number of them for all plugins of a node, and some wait for the next query.
+//! Pools a plugin's idle instances for the next query. All plugins of a node share one limit on them, in `slots`.
 
 use std::sync::Arc;
 
 use hostd_protocol::Rejection;
 use parking_lot::Mutex;
 
+use super::slots::Evict;
 use super::{Engine, Instance, Plugin, Purpose, out_of_fuel};
 use crate::Fault;
 
@@ -21,11 +22,11 @@ pub(crate) struct QueryInstance {
 }
 
 impl QueryInstance {
-    /// Makes an instance that can be put into `idle` later. If it must not wait for a slot and there is none, the query is
+    /// Makes an instance that can be put into `pool` later. If it must not wait for a slot and there is none, the query is
     /// out of fuel: like a long one, it runs again on a thread that can wait.
     pub(crate) fn new(
         engine: &Engine,
-        (plugin, idle): (&Plugin, &Arc<Idle>),
+        (plugin, pool): (&Plugin, &Arc<InstancePool>),
         (memory_bytes, fuel): (u64, u64),
         checkpoint: Option<u64>,
         may_wait: bool,
@@ -35,7 +36,7 @@ impl QueryInstance {
             None if may_wait => engine.slots.take(Purpose::Query)?,
             None => return Ok(Err(out_of_fuel())),
         };
-        engine.slots.register(idle);
+        engine.slots.register(pool);
         let instance = Instance::in_slot(engine, slot, plugin, memory_bytes, fuel)?;
         Ok(instance.map(|instance| Self {
             instance: Box::new(instance),
@@ -46,30 +47,33 @@ impl QueryInstance {
 
 /// The idle instances of a plugin.
 #[derive(Default)]
-pub(crate) struct Idle(Mutex<Vec<QueryInstance>>);
+pub(crate) struct InstancePool(Mutex<Vec<QueryInstance>>);
 
-impl Idle {
+impl InstancePool {
     /// An instance made since `checkpoint`. Older ones are dropped.
     pub(crate) fn take(&self, checkpoint: Option<u64>) -> Option<QueryInstance> {
         let mut idle = self.0.lock();
-        idle.retain(|held| held.checkpoint >= checkpoint);
+        idle.retain(|pooled| pooled.checkpoint >= checkpoint);
         let position = idle
             .iter()
-            .rposition(|held| held.checkpoint == checkpoint)?;
+            .rposition(|pooled| pooled.checkpoint == checkpoint)?;
         Some(idle.swap_remove(position))
     }
 
     /// Keeps an instance for the next query, if there are not too many and no thread waits for a slot.
-    pub(crate) fn put(&self, held: QueryInstance) {
+    pub(crate) fn put(&self, pooled: QueryInstance) {
         let mut idle = self.0.lock();
         // Asked under the lock: a thread that begins to wait later finds the instance in the list.
-        if idle.len() < IDLE_MAX && !held.instance.slot.is_wanted() {
-            idle.push(held);
+        if idle.len() < IDLE_MAX && !pooled.instance.slot.is_wanted() {
+            idle.push(pooled);
         }
     }
+}
 
-    /// Takes any instance, to drop it.
-    pub(super) fn pop(&self) -> Option<QueryInstance> {
-        self.0.lock().pop()
+impl Evict for InstancePool {
+    fn evict(&self) -> bool {
+        // The instance is dropped after the lock is released.
+        let instance = self.0.lock().pop();
+        instance.is_some()
     }
 }

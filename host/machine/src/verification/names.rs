@@ -19,7 +19,7 @@ pub struct Names {
 
 /// Where a row belongs.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct RowLocation {
     /// The table.
     pub table: String,
     /// The plugin, for what belongs to one.
@@ -93,7 +93,7 @@ impl RowsQuestion {
 
 impl Names {
     /// The table, plugin and key of a row.
-    pub fn place(&self, key: &[u8]) -> Place {
+    pub fn place(&self, key: &[u8]) -> RowLocation {
         let Some((&table, own)) = key.split_first() else {
             return place("unknown", None, key);
         };
@@ -160,8 +160,8 @@ fn owner<'a>(names: &BTreeMap<u32, String>, key: &'a [u8]) -> (Option<String>, &
     )
 }
 
-fn place(table: &str, plugin: Option<String>, key: &[u8]) -> Place {
-    Place {
+fn place(table: &str, plugin: Option<String>, key: &[u8]) -> RowLocation {
+    RowLocation {
         table: table.into(),
         plugin,
         key: key.to_vec(),

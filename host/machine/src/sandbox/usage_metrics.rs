@@ -9,13 +9,13 @@ use crate::Fault;
 
 /// Sums over all runs of a plugin's code, for log entries and for queries.
 #[derive(Debug, Default)]
-pub struct Spent {
+pub struct UsageMetrics {
     runs: AtomicU64,
     traps: AtomicU64,
     fuel: AtomicU64,
 }
 
-impl Spent {
+impl UsageMetrics {
     pub(crate) fn add(&self, outcome: &Result<Outcome, Fault>, fuel: u64) {
         self.runs.fetch_add(1, Ordering::Relaxed);
         self.fuel.fetch_add(fuel, Ordering::Relaxed);

@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 
 use crate::common::{Disk, Log, code, component, engine, hostile};
 use hostd_machine::{
-    Budget, CallRecord, Called, Input, Machine, Position, Query, QueryTime, Rehearsal, Subject,
+    Budget, CallRecord, Called, Input, Machine, Position, Query, QueryTime, Replay, Subject,
 };
 use hostd_protocol::{Outcome, RejectionCode, Reply};
 use tracing::{Event, Metadata, Subscriber, span};
@@ -43,14 +43,14 @@ fn position(index: usize) -> Position {
 }
 
 /// Applies the entries that the rehearsal does not have yet.
-fn play(rehearsal: &mut Rehearsal, log: &Log, until: usize) -> (Vec<Outcome>, Vec<CallRecord>) {
-    let start = rehearsal
+fn play(replay: &mut Replay, log: &Log, until: usize) -> (Vec<Outcome>, Vec<CallRecord>) {
+    let start = replay
         .position()
         .map_or(0, |position| position.index as usize + 1);
     let (mut outcomes, mut calls) = (Vec::new(), Vec::new());
     for index in start..until {
         let input = Input::Entry(log.0[index].clone());
-        let (applied, records) = rehearsal.apply(position(index), input).unwrap();
+        let (applied, records) = replay.apply(position(index), input).unwrap();
         outcomes.extend(applied.outcomes);
         calls.extend(records);
     }
@@ -58,7 +58,7 @@ fn play(rehearsal: &mut Rehearsal, log: &Log, until: usize) -> (Vec<Outcome>, Ve
 }
 
 fn log() -> Log {
-    let mut log = Log::founded(vec![tally()]);
+    let mut log = Log::bootstrapped(vec![tally()]);
     log.calls(2_000_000, &["count a 1", "count b 2"])
         .checkpoint(3_000_000)
         .calls(4_000_000, &["count a 10", "count nobody", "wake-at 1"])
@@ -82,8 +82,8 @@ fn a_rehearsal_does_what_the_machine_did_and_changes_nothing() {
 
     let opened = Machine::open(engine(), disk.clone()).unwrap();
     let before = opened.durable().clone();
-    let mut rehearsal = opened.rehearsals().begin(u64::MAX).unwrap();
-    let (outcomes, calls) = play(&mut rehearsal, &log, log.0.len());
+    let mut replay = opened.replay_source().begin(u64::MAX).unwrap();
+    let (outcomes, calls) = play(&mut replay, &log, log.0.len());
     assert_eq!(outcomes, expected[expected.len() - outcomes.len()..]);
     assert!(outcomes.len() == 7, "{outcomes:?}");
 
@@ -109,12 +109,12 @@ fn a_rehearsal_does_what_the_machine_did_and_changes_nothing() {
     assert!(refused.writes.is_empty());
 
     // The state as it is now can be asked.
-    let total = rehearsal
+    let total = replay
         .view()
         .query(None, "total", &[b"a".to_vec().into()], Budget::Full)
         .unwrap();
     assert_eq!(total, Ok(Reply::Integer(111)));
-    drop(rehearsal);
+    drop(replay);
 
     // The machine itself is unchanged.
     assert_eq!(opened.position().unwrap().index as usize, first - 1);
@@ -136,13 +136,13 @@ fn another_version_takes_over_only_in_the_rehearsal() {
     let (opened, _) = machine(&disk, &log);
     for (fixture, version) in [("tally-keys", "2.0.0"), ("tally-steps", "3.0.0")] {
         let other = component(&format!("tests/fixtures/{fixture}"));
-        let mut rehearsal = opened.rehearsals().begin(u64::MAX).unwrap();
-        let told = rehearsal.take_over(&other).unwrap().unwrap();
+        let mut replay = opened.replay_source().begin(u64::MAX).unwrap();
+        let told = replay.take_over(&other).unwrap().unwrap();
         assert!(
             told.starts_with("takes over after a migration that cannot be undone"),
             "{told}"
         );
-        let view = rehearsal.view();
+        let view = replay.view();
         assert_eq!(
             view.query(None, "version", &[], Budget::Full).unwrap(),
             Ok(Reply::Text(version.into()))
@@ -161,8 +161,8 @@ fn another_version_takes_over_only_in_the_rehearsal() {
             .unwrap();
         assert_eq!(running.0, "1.0.0");
     }
-    let mut rehearsal = opened.rehearsals().begin(u64::MAX).unwrap();
-    let refused = rehearsal.take_over(b"nothing that runs").unwrap();
+    let mut replay = opened.replay_source().begin(u64::MAX).unwrap();
+    let refused = replay.take_over(b"nothing that runs").unwrap();
     assert!(refused.is_err());
 }
 
@@ -193,14 +193,14 @@ fn development_mode_records_each_call_and_drops_memory() {
 fn the_last_checkpoints_are_held_until_their_log_is_purged() {
     let (disk, log) = (Disk::default(), log());
     let (opened, _) = machine(&disk, &log);
-    let total = |rehearsal: &Rehearsal| {
+    let total = |replay: &Replay| {
         let name = [b"a".to_vec().into()];
-        rehearsal.view().query(None, "total", &name, Budget::Full)
+        replay.view().query(None, "total", &name, Budget::Full)
     };
-    let rehearsals = opened.rehearsals();
+    let replay_source = opened.replay_source();
     // Before the founding, and at each of the three checkpoints.
     let begins = |from| {
-        rehearsals
+        replay_source
             .begin(from)
             .unwrap()
             .position()
@@ -212,17 +212,17 @@ fn the_last_checkpoints_are_held_until_their_log_is_purged() {
         [Some(2), Some(4), Some(5)]
     );
     assert_eq!(begins(2), None);
-    let early = rehearsals.begin(3).unwrap();
+    let early = replay_source.begin(3).unwrap();
     assert_eq!(total(&early).unwrap(), Ok(Reply::Integer(1)));
     // Every starting point leads to the same result.
     for from in [0, 3, 5, 6] {
-        let mut rehearsal = rehearsals.begin(from).unwrap();
-        play(&mut rehearsal, &log, log.0.len());
-        assert_eq!(total(&rehearsal).unwrap(), Ok(Reply::Integer(111)));
+        let mut replay = replay_source.begin(from).unwrap();
+        play(&mut replay, &log, log.0.len());
+        assert_eq!(total(&replay).unwrap(), Ok(Reply::Integer(111)));
     }
-    rehearsals.forget_before(4);
+    replay_source.forget_before(4);
     assert_eq!(begins(0), Some(4));
-    rehearsals.forget_before(99);
+    replay_source.forget_before(99);
     assert_eq!(begins(0), Some(5));
 }
 
@@ -259,14 +259,14 @@ impl Subscriber for Messages {
 #[test]
 fn a_command_that_runs_again_logs_no_messages() {
     tracing::subscriber::set_global_default(Messages).unwrap();
-    let mut log = Log::founded(vec![hostile(), component("tests/fixtures/scripted")]);
+    let mut log = Log::bootstrapped(vec![hostile(), component("tests/fixtures/scripted")]);
     log.calls(2_000_000, &["panic"]);
     let (opened, outcomes) = machine(&Disk::default(), &log);
     assert!(outcomes.last().unwrap().is_err());
     assert_eq!(MESSAGES.get(), 1);
 
-    let mut rehearsal = opened.rehearsals().begin(0).unwrap();
-    let (_, calls) = play(&mut rehearsal, &log, log.0.len());
+    let mut replay = opened.replay_source().begin(0).unwrap();
+    let (_, calls) = play(&mut replay, &log, log.0.len());
     assert_eq!(calls.len(), 1);
     assert_eq!(MESSAGES.get(), 1);
 

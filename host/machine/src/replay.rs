@@ -13,7 +13,7 @@ use crate::machine::{Applied, CallRecord, Input, Machine};
 use crate::moment::Moment;
 use crate::sandbox::{CompileError, Engine, Plugin};
 use crate::state::State;
-use crate::store::{Held, Store};
+use crate::store::{RetainedCheckpoints, Store};
 use crate::view::View;
 use crate::{Fault, Position};
 
@@ -22,30 +22,30 @@ const STEPS_MAX: u32 = 100_000;
 
 /// Where rehearsals begin. Cloning is cheap.
 #[derive(Clone)]
-pub struct Rehearsals {
+pub struct ReplaySource {
     engine: Arc<Engine>,
     store: Store,
-    held: Arc<Held>,
+    retained: Arc<RetainedCheckpoints>,
 }
 
 /// A copy of the machine.
-pub struct Rehearsal {
+pub struct Replay {
     machine: Machine,
     calls: Arc<Mutex<Vec<CallRecord>>>,
 }
 
 impl Machine {
     /// Where rehearsals on this machine's state begin.
-    pub fn rehearsals(&self) -> Rehearsals {
-        Rehearsals {
+    pub fn replay_source(&self) -> ReplaySource {
+        ReplaySource {
             engine: Arc::clone(&self.engine),
             store: self.store.clone(),
-            held: Arc::clone(&self.held),
+            retained: Arc::clone(&self.retained),
         }
     }
 }
 
-impl Rehearsals {
+impl ReplaySource {
     /// The engine that runs the machine's plugins.
     pub fn engine(&self) -> Arc<Engine> {
         Arc::clone(&self.engine)
@@ -53,13 +53,13 @@ impl Rehearsals {
 
     /// Releases checkpoints that are useless, because the log now begins at `first`.
     pub fn forget_before(&self, first: u64) {
-        self.held.forget_before(first);
+        self.retained.forget_before(first);
     }
 
     /// Begins at the newest checkpoint that is before the entry at `from`, or at the oldest that is
-    /// held. One at a time: the pool of instances has room for one.
-    pub fn begin(&self, from: u64) -> Result<Rehearsal, Fault> {
-        let Some((rows, checkpoint)) = self.held.before(from) else {
+    /// retained. One at a time: the pool of instances has room for one.
+    pub fn begin(&self, from: u64) -> Result<Replay, Fault> {
+        let Some((rows, checkpoint)) = self.retained.before(from) else {
             return Err(Fault::Misuse("no checkpoint is held".into()));
         };
         let state = State::load(&self.engine, rows, &checkpoint)?;
@@ -68,12 +68,12 @@ impl Rehearsals {
         let calls = Arc::<Mutex<Vec<CallRecord>>>::default();
         let taken = Arc::clone(&calls);
         machine.record(Box::new(move |call| taken.lock().push(call)));
-        machine.rehearses = true;
-        Ok(Rehearsal { machine, calls })
+        machine.is_replay = true;
+        Ok(Replay { machine, calls })
     }
 }
 
-impl Rehearsal {
+impl Replay {
     /// The last entry applied; `None` before the first.
     pub fn position(&self) -> Option<Position> {
         self.machine.position()

@@ -22,28 +22,28 @@ const PAUSE_LAST: Duration = Duration::from_secs(2);
 
 /// The running task. Ends when this is dropped.
 #[derive(Debug)]
-pub(crate) struct Director(JoinHandle<()>);
+pub(crate) struct LeaderDiscovery(JoinHandle<()>);
 
-impl Director {
+impl LeaderDiscovery {
     pub(crate) fn start(cluster: Arc<Cluster>) -> Self {
-        Self(tokio::spawn(direct(cluster)))
+        Self(tokio::spawn(discover(cluster)))
     }
 }
 
-impl Drop for Director {
+impl Drop for LeaderDiscovery {
     fn drop(&mut self) {
         self.0.abort();
     }
 }
 
 /// Updates members and primary after each problem, and regularly.
-async fn direct(cluster: Arc<Cluster>) {
+async fn discover(cluster: Arc<Cluster>) {
     let mut pause = PAUSE_FIRST;
     let mut wait = REFRESH_EVERY;
     loop {
         // Both a notification and the end of the pause are reasons to continue.
         let _ = timeout(wait, cluster.unsettled.notified()).await;
-        if follow(&cluster).await {
+        if refresh(&cluster).await {
             pause = PAUSE_FIRST;
             wait = REFRESH_EVERY;
         } else {
@@ -54,7 +54,7 @@ async fn direct(cluster: Arc<Cluster>) {
 }
 
 /// Asks for the members, and makes the leader the primary. Returns whether nothing is left to do.
-async fn follow(cluster: &Cluster) -> bool {
+async fn refresh(cluster: &Cluster) -> bool {
     // Only connected nodes are asked. The next call dials others if it needs them.
     for route in cluster.connected() {
         let Ok(pending) = route.link.send(&Request::Members) else {
@@ -62,19 +62,19 @@ async fn follow(cluster: &Cluster) -> bool {
         };
         if let Ok(Ok(Ok(Response::Members(members)))) = timeout(ANSWER_WITHIN, pending).await {
             cluster.learn_members(&members);
-            return members.iter().any(|member| member.leader) && lead(cluster).await;
+            return members.iter().any(|member| member.leader) && connect_to_leader(cluster).await;
         }
     }
     false
 }
 
 /// Makes the leader the primary. Returns whether it is now.
-async fn lead(cluster: &Cluster) -> bool {
+async fn connect_to_leader(cluster: &Cluster) -> bool {
     let Some(leader) = cluster.leader() else {
         return false;
     };
-    let present = cluster.primary();
-    if present.is_some_and(|route| Arc::ptr_eq(&route.node, &leader)) {
+    let current = cluster.primary();
+    if current.is_some_and(|route| Arc::ptr_eq(&route.node, &leader)) {
         return true;
     }
     match leader.reach(&cluster.dialer).await {

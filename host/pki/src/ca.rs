@@ -42,7 +42,7 @@ const EARLIEST: Date = match Date::from_ordinal_date(2026, 1) {
 
 /// A certificate authority in a pki directory.
 #[derive(Debug)]
-pub struct Authority {
+pub struct CertificateAuthority {
     directory: PathBuf,
     cluster: String,
     certificate: CertificateDer<'static>,
@@ -70,7 +70,7 @@ pub enum Existing {
     Replace,
 }
 
-impl Authority {
+impl CertificateAuthority {
     /// Makes an authority with a random cluster name, and the [`ADMIN`] client certificate. Makes the directory if it is
     /// missing.
     ///
@@ -408,7 +408,7 @@ pub fn provision(
 fn make_missing(directory: &Path, id: NodeId, names: &ServerNames) -> Result<(), PkiError> {
     files::create_directory(directory)?;
     let lock = files::lock(directory)?;
-    let authority = Authority::open_or_create(&lock, directory)?;
+    let authority = CertificateAuthority::open_or_create(&lock, directory)?;
     authority.ensure(&lock, &Subject::Node(id), names)?;
     let admin = Subject::Client(ADMIN.to_owned());
     authority.ensure(&lock, &admin, &ServerNames::default())

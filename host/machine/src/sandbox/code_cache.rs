@@ -24,11 +24,11 @@ const FREE_SHARE: u64 = 10;
 const LARGE_BYTES: usize = 4 << 20;
 
 /// The directory.
-pub(super) struct Kept {
+pub(super) struct CodeCache {
     directory: PathBuf,
 }
 
-impl Kept {
+impl CodeCache {
     pub(super) fn new(directory: PathBuf) -> Self {
         Self { directory }
     }
@@ -58,11 +58,14 @@ impl Kept {
 
     fn read(&self, engine: &wasmtime::Engine, file: &Path) -> Option<Component> {
         let mut opened = File::open(file).ok()?;
-        let found = opened.metadata().ok()?;
-        if !found.is_file() || !is_own(&found) || !is_own(&fs::metadata(&self.directory).ok()?) {
+        let metadata = opened.metadata().ok()?;
+        if !metadata.is_file()
+            || !is_own(&metadata)
+            || !is_own(&fs::metadata(&self.directory).ok()?)
+        {
             return None;
         }
-        let mut bytes = Vec::with_capacity(found.len() as usize);
+        let mut bytes = Vec::with_capacity(metadata.len() as usize);
         opened.read_to_end(&mut bytes).ok()?;
         let (digest, code) = bytes.split_first_chunk::<{ blake3::OUT_LEN }>()?;
         if blake3::hash(code) != *digest {
@@ -115,8 +118,8 @@ impl Kept {
         // Another node may remove some at the same time.
         let aged = |entry: io::Result<DirEntry>| {
             let entry = entry.ok()?;
-            let found = entry.metadata().ok()?;
-            Some((found.modified().ok()?, found.len(), entry.path()))
+            let metadata = entry.metadata().ok()?;
+            Some((metadata.modified().ok()?, metadata.len(), entry.path()))
         };
         let mut files: Vec<_> = fs::read_dir(&self.directory)?.filter_map(aged).collect();
         files.sort_unstable();
@@ -144,8 +147,8 @@ fn write_new(file: &Path, code: &[u8]) -> io::Result<()> {
 }
 
 /// Whether only this user can write into a file or a directory.
-fn is_own(found: &Metadata) -> bool {
-    found.uid() == rustix::process::geteuid().as_raw() && found.mode() & 0o022 == 0
+fn is_own(metadata: &Metadata) -> bool {
+    metadata.uid() == rustix::process::geteuid().as_raw() && metadata.mode() & 0o022 == 0
 }
 
 /// The name differs for each component, version of wasmtime and setting.
@@ -176,23 +179,23 @@ mod tests {
     fn compiled_plugins_are_read_and_damaged_ones_compiled_again() {
         let directory = tempfile::tempdir().unwrap();
         let engine = wasmtime::Engine::new(&crate::sandbox::engine::config().unwrap()).unwrap();
-        let kept = Kept::new(directory.path().join("data/compiled"));
-        let file = kept.directory.join(name(&engine, COMPONENT));
-        assert!(kept.read(&engine, &file).is_none());
-        kept.component(&engine, COMPONENT).unwrap();
-        assert_eq!(files(&kept.directory), std::slice::from_ref(&file));
-        assert!(kept.read(&engine, &file).is_some());
+        let cache = CodeCache::new(directory.path().join("data/compiled"));
+        let file = cache.directory.join(name(&engine, COMPONENT));
+        assert!(cache.read(&engine, &file).is_none());
+        cache.component(&engine, COMPONENT).unwrap();
+        assert_eq!(files(&cache.directory), std::slice::from_ref(&file));
+        assert!(cache.read(&engine, &file).is_some());
 
         let whole = fs::read(&file).unwrap();
         for damaged in [0, blake3::OUT_LEN, whole.len() - 1] {
             let mut bytes = whole.clone();
             bytes[damaged] ^= 1;
             fs::write(&file, &bytes).unwrap();
-            assert!(kept.read(&engine, &file).is_none(), "byte {damaged}");
+            assert!(cache.read(&engine, &file).is_none(), "byte {damaged}");
         }
         fs::write(&file, &whole[..whole.len() / 2]).unwrap();
-        assert!(kept.read(&engine, &file).is_none());
-        kept.component(&engine, COMPONENT).unwrap();
+        assert!(cache.read(&engine, &file).is_none());
+        cache.component(&engine, COMPONENT).unwrap();
         assert_eq!(fs::read(&file).unwrap(), whole);
     }
 
@@ -200,34 +203,34 @@ mod tests {
     fn code_that_others_could_have_written_is_not_run() {
         let directory = tempfile::tempdir().unwrap();
         let engine = wasmtime::Engine::new(&crate::sandbox::engine::config().unwrap()).unwrap();
-        let kept = Kept::new(directory.path().join("compiled"));
-        let file = kept.directory.join(name(&engine, COMPONENT));
-        kept.component(&engine, COMPONENT).unwrap();
+        let cache = CodeCache::new(directory.path().join("compiled"));
+        let file = cache.directory.join(name(&engine, COMPONENT));
+        cache.component(&engine, COMPONENT).unwrap();
         let open = fs::Permissions::from_mode(0o777);
-        fs::set_permissions(&kept.directory, open).unwrap();
-        assert!(kept.read(&engine, &file).is_none());
-        assert!(kept.write(&file, b"code").is_err());
-        kept.component(&engine, COMPONENT).unwrap();
+        fs::set_permissions(&cache.directory, open).unwrap();
+        assert!(cache.read(&engine, &file).is_none());
+        assert!(cache.write(&file, b"code").is_err());
+        cache.component(&engine, COMPONENT).unwrap();
         let own = fs::Permissions::from_mode(0o700);
-        fs::set_permissions(&kept.directory, own).unwrap();
-        assert!(kept.read(&engine, &file).is_some());
+        fs::set_permissions(&cache.directory, own).unwrap();
+        assert!(cache.read(&engine, &file).is_some());
         // Somebody else could have put the file there before.
         fs::set_permissions(&file, fs::Permissions::from_mode(0o666)).unwrap();
-        assert!(kept.read(&engine, &file).is_none());
+        assert!(cache.read(&engine, &file).is_none());
     }
 
     #[test]
     fn the_files_that_were_used_last_stay() {
         let directory = tempfile::tempdir().unwrap();
-        let kept = Kept::new(directory.path().join("compiled"));
+        let cache = CodeCache::new(directory.path().join("compiled"));
         for number in 0..FILES_MAX + 2 {
-            let file = kept.directory.join(number.to_string());
-            kept.write(&file, b"code").unwrap();
+            let file = cache.directory.join(number.to_string());
+            cache.write(&file, b"code").unwrap();
             let time = SystemTime::UNIX_EPOCH + std::time::Duration::from_secs(number as u64 + 1);
             File::open(&file).unwrap().set_modified(time).unwrap();
         }
-        let first = kept.directory.join("0");
-        assert_eq!(files(&kept.directory).len(), FILES_MAX);
+        let first = cache.directory.join("0");
+        assert_eq!(files(&cache.directory).len(), FILES_MAX);
         assert!(!first.exists());
     }
 }

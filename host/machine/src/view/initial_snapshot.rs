@@ -11,14 +11,14 @@ use crate::store::{Span, prefix_end, space_prefix};
 
 /// Where the next page begins.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct PresentCursor {
+pub struct InitialSnapshotCursor {
     /// How many parts have been read.
     done: usize,
     /// The last row that was read of the next part.
     after: Option<Vec<u8>>,
 }
 
-impl PresentCursor {
+impl InitialSnapshotCursor {
     /// After the last key.
     pub const END: Self = Self {
         done: usize::MAX,
@@ -28,11 +28,11 @@ impl PresentCursor {
 
 /// A page of keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct PresentPage {
+pub struct InitialSnapshotPage {
     /// The keys.
     pub keys: Vec<PresentKey>,
     /// Where the next page begins; `None` after the last one.
-    pub next: Option<PresentCursor>,
+    pub next: Option<InitialSnapshotCursor>,
 }
 
 impl View {
@@ -49,13 +49,13 @@ impl View {
     }
 
     /// The next keys that begin with `prefix`, of one plugin and database or of all, up to about `bytes_max`.
-    pub fn present(
+    pub fn initial_snapshot(
         &self,
         (plugin, database): (Option<&str>, Option<u32>),
         prefix: &[u8],
-        cursor: &PresentCursor,
+        cursor: &InitialSnapshotCursor,
         bytes_max: usize,
-    ) -> Result<PresentPage, Fault> {
+    ) -> Result<InitialSnapshotPage, Fault> {
         let parts = self
             .catalogue()
             .installed()
@@ -100,15 +100,15 @@ impl View {
                     });
                 }
                 if bytes >= bytes_max {
-                    let next = PresentCursor {
+                    let next = InitialSnapshotCursor {
                         done: number,
                         after: Some(state_key.to_vec()),
                     };
                     let next = Some(next);
-                    return Ok(PresentPage { keys, next });
+                    return Ok(InitialSnapshotPage { keys, next });
                 }
             }
         }
-        Ok(PresentPage { keys, next: None })
+        Ok(InitialSnapshotPage { keys, next: None })
     }
 }

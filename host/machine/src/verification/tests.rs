@@ -6,7 +6,7 @@ use super::*;
 use crate::store::{Table, put_checkpoint, rows_for_writing};
 
 /// A store with these rows, and the digest that a machine would have kept for them.
-fn store(rows: &[(&[u8], &str)]) -> Audit {
+fn store(rows: &[(&[u8], &str)]) -> Verifier {
     let (store, _) = Store::open(InMemoryBackend::new()).unwrap();
     let mut digest = StateDigest::default();
     let transaction = store.database().begin_write().unwrap();
@@ -17,7 +17,7 @@ fn store(rows: &[(&[u8], &str)]) -> Audit {
     let checkpoint = Checkpoint::new(Some(position), digest);
     put_checkpoint(&transaction, &checkpoint).unwrap();
     transaction.commit().unwrap();
-    Audit::new(&store)
+    Verifier::new(&store)
 }
 
 fn put(transaction: &redb::WriteTransaction, key: &[u8], value: &str) -> [u8; 32] {
@@ -31,8 +31,8 @@ fn put(transaction: &redb::WriteTransaction, key: &[u8], value: &str) -> [u8; 32
     hash
 }
 
-fn kept_and_all(audit: &Audit) -> ([u8; 32], Sum) {
-    match audit.latest().unwrap().answer(&RowsQuestion::Tables) {
+fn kept_and_all(verification: &Verifier) -> ([u8; 32], Sum) {
+    match verification.latest().unwrap().answer(&RowsQuestion::Tables) {
         Ok(RowsAnswer::Tables { kept, all, tables }) => {
             assert_eq!(
                 tables.iter().map(|(_, sum)| sum.rows).sum::<u64>(),
@@ -46,39 +46,39 @@ fn kept_and_all(audit: &Audit) -> ([u8; 32], Sum) {
 
 #[test]
 fn a_row_that_no_command_wrote_is_noticed() {
-    let audit = store(&[(b"\x00a", "1"), (b"\x07b", "2"), (b"\x07c", "3")]);
-    let (kept, all) = kept_and_all(&audit);
+    let verification = store(&[(b"\x00a", "1"), (b"\x07b", "2"), (b"\x07c", "3")]);
+    let (kept, all) = kept_and_all(&verification);
     assert_eq!((kept, 3), (all.digest, all.rows));
     // The row is whole and well formed, but no command wrote it.
-    let transaction = audit.store.database().begin_write().unwrap();
+    let transaction = verification.store.database().begin_write().unwrap();
     put(&transaction, b"\x07b", "other");
     transaction.commit().unwrap();
-    let (still, all) = kept_and_all(&audit);
+    let (still, all) = kept_and_all(&verification);
     assert_eq!(still, kept);
     assert_ne!(all.digest, kept);
 }
 
 #[test]
 fn a_damaged_row_is_a_fault() {
-    let audit = store(&[(b"\x07b", "2")]);
-    let transaction = audit.store.database().begin_write().unwrap();
+    let verification = store(&[(b"\x07b", "2")]);
+    let transaction = verification.store.database().begin_write().unwrap();
     let mut table = rows_for_writing(&transaction).unwrap();
     table
         .insert(b"\x07b".as_slice(), [0; 20].as_slice())
         .unwrap();
     drop(table);
     transaction.commit().unwrap();
-    let rows = audit.latest().unwrap();
+    let rows = verification.latest().unwrap();
     let told = rows.answer(&RowsQuestion::Tables);
     assert!(matches!(told, Err(Fault::Corrupt(_))), "{told:?}");
 }
 
 #[test]
 fn held_rows_do_not_change() {
-    let audit = store(&[(b"\x07b", "2")]);
-    let held = audit.latest().unwrap();
+    let verification = store(&[(b"\x07b", "2")]);
+    let held = verification.latest().unwrap();
     let before = held.answer(&RowsQuestion::Tables).unwrap();
-    let transaction = audit.store.database().begin_write().unwrap();
+    let transaction = verification.store.database().begin_write().unwrap();
     put(&transaction, b"\x07b", "other");
     transaction.commit().unwrap();
     assert_eq!(held.answer(&RowsQuestion::Tables).unwrap(), before);
@@ -90,8 +90,8 @@ fn pieces_and_their_sums_have_all_rows_once() {
         .map(|n| [&[7], n.to_be_bytes().as_slice()].concat())
         .collect();
     let rows: Vec<(&[u8], &str)> = keys.iter().map(|key| (key.as_slice(), "v")).collect();
-    let audit = store(&rows);
-    let held = audit.latest().unwrap();
+    let verification = store(&rows);
+    let held = verification.latest().unwrap();
     let (start, end) = RowsQuestion::table(7).unwrap();
     for each in [0, 1, 10, 999, 1_000, u64::MAX] {
         let question = RowsQuestion::Pieces {
@@ -133,8 +133,8 @@ fn pieces_and_their_sums_have_all_rows_once() {
 
 #[test]
 fn invalid_ranges_are_answered() {
-    let audit = store(&[(b"\x07b", "2")]);
-    let held = audit.latest().unwrap();
+    let verification = store(&[(b"\x07b", "2")]);
+    let held = verification.latest().unwrap();
     let (start, end) = (vec![9], vec![1]);
     let ends = vec![vec![200], vec![3], Vec::new()];
     let questions = [
