@@ -160,7 +160,7 @@ impl Node {
         let formed = async {
             let starts_cluster = replication::form(config, &replica, address).await?;
             // Before that, no rules of the machine apply, and features that need newer ones are refused.
-            let cluster = replica.founded().await;
+            let cluster = replica.bootstrapped().await;
             policy::bootstrap(&service, &config.policy, starts_cluster).await?;
             plugins::install(&replica, files).await;
             Ok::<_, StartError>(cluster)

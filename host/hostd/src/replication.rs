@@ -11,7 +11,7 @@ use hostd_protocol::Limits;
 use hostd_quic::Profile;
 use hostd_replica::network::quic::QuicTransport;
 use hostd_replica::{
-    Entropy, FormError, Formation, Founding, LOG_FILE, OpenError, OpenLogError, ProposeLimits,
+    Bootstrap, Entropy, FormError, Formation, LOG_FILE, OpenError, OpenLogError, ProposeLimits,
     Replica, ReplicaConfig, ReplicaParts, Timing,
 };
 use tokio::net::lookup_host;
@@ -52,7 +52,7 @@ pub(crate) async fn open(
         timing,
         checkpoint,
         propose: ProposeLimits::default(),
-        founding: Founding {
+        bootstrap: Bootstrap {
             cluster: new_cluster_id(&entropy),
             limits: Limits::default(),
         },
@@ -71,7 +71,7 @@ pub(crate) async fn open(
         clock,
         uptime,
         entropy,
-        room,
+        disk_space: room,
     };
     Replica::open(replica_config, parts)
         .await

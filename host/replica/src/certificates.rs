@@ -7,7 +7,7 @@ use hostd_machine::VERSION_CERTIFICATES;
 use hostd_protocol::{CertificateWarning, NodeId};
 
 use crate::{
-    messages::{Ask, Destination, Tell},
+    messages::{Destination, PeerRequest, PeerResponse},
     replica::{ASK_TIMEOUT, Replica},
 };
 
@@ -30,8 +30,11 @@ impl Replica {
         Box::pin(async move {
             let others = members.into_iter().map(|(id, node)| async move {
                 let member = Destination::Member(id, node);
-                match self.ask(member, Ask::Certificates, ASK_TIMEOUT).await {
-                    Ok(Tell::Certificates(warnings)) => (id, warnings),
+                match self
+                    .ask(member, PeerRequest::Certificates, ASK_TIMEOUT)
+                    .await
+                {
+                    Ok(PeerResponse::Certificates(warnings)) => (id, warnings),
                     _ => (id, Vec::new()),
                 }
             });

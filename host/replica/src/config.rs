@@ -26,7 +26,7 @@ pub struct ReplicaConfig {
     /// Bounds of the queue in front of Raft.
     pub propose: ProposeLimits,
     /// What the cluster starts with, if this node's leadership is its first.
-    pub founding: Founding,
+    pub bootstrap: Bootstrap,
     /// Directory for snapshots that are being received; on the disk of the state.
     pub spool: PathBuf,
     /// Directory for snapshots that are kept.
@@ -59,8 +59,8 @@ pub struct ReplicaParts<T> {
     pub uptime: Uptime,
     /// The operating system's entropy.
     pub entropy: Entropy,
-    /// How much room is left for log and state.
-    pub room: MeasureRoom,
+    /// Measures the free space for log and state.
+    pub disk_space: MeasureDiskSpace,
 }
 
 /// Tells the time, in nanoseconds since the Unix epoch.
@@ -109,9 +109,9 @@ impl Default for ProposeLimits {
     }
 }
 
-/// Room on the disk of log and state.
+/// The size and free space of the disk of log and state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Room {
+pub struct DiskSpace {
     /// Bytes that can still be written.
     pub free_bytes: u64,
     /// Bytes that the disk has in all.
@@ -119,7 +119,7 @@ pub struct Room {
 }
 
 /// Measures the free space; `None` if it is unknown.
-pub type MeasureRoom = Arc<dyn Fn() -> Option<Room> + Send + Sync>;
+pub type MeasureDiskSpace = Arc<dyn Fn() -> Option<DiskSpace> + Send + Sync>;
 
 /// Fills a buffer with unpredictable bytes.
 pub type Entropy = Arc<dyn Fn(&mut [u8]) + Send + Sync>;
@@ -136,7 +136,7 @@ impl<T> std::fmt::Debug for ReplicaParts<T> {
 
 /// What the first leader of a cluster gives it.
 #[derive(Clone, Debug)]
-pub struct Founding {
+pub struct Bootstrap {
     /// The cluster's identity.
     pub cluster: String,
     /// Limits that every replica enforces.

@@ -5,7 +5,7 @@ use hostd_protocol::{EnrollRequest, Enrolled, Failure, FailureCode};
 use tokio::time::Instant;
 
 use crate::{
-    messages::{Ask, Destination, Refusal, Tell},
+    messages::{Destination, PeerRequest, PeerResponse, Refusal},
     replica::{Replica, remaining},
 };
 
@@ -23,10 +23,10 @@ impl Replica {
                 if id == self.id() {
                     continue;
                 }
-                let ask = Ask::Enroll(Box::new(request.clone()));
+                let ask = PeerRequest::Enroll(Box::new(request.clone()));
                 let destination = Destination::Member(id, node);
                 match self.ask(destination, ask, remaining(deadline)).await {
-                    Ok(Tell::Enrolled(enrolled)) => return Ok(*enrolled),
+                    Ok(PeerResponse::Enrolled(enrolled)) => return Ok(*enrolled),
                     Ok(_) => {}
                     Err(refusal) if refusal.failure.code == FailureCode::Unsupported => {}
                     // If the node did nothing, another one may answer. Otherwise the token may be used up.
@@ -53,7 +53,10 @@ impl Replica {
         })
     }
 
-    pub(crate) async fn enroll_here(&self, request: EnrollRequest) -> Result<Tell, Refusal> {
+    pub(crate) async fn enroll_here(
+        &self,
+        request: EnrollRequest,
+    ) -> Result<PeerResponse, Refusal> {
         let Some(enroller) = self.inner().hooks.enroller.get() else {
             return Err(Refusal::untouched(Failure::new(
                 FailureCode::Unsupported,
@@ -61,7 +64,7 @@ impl Replica {
             )));
         };
         match enroller(self.clone(), request).await {
-            Ok(enrolled) => Ok(Tell::Enrolled(Box::new(enrolled))),
+            Ok(enrolled) => Ok(PeerResponse::Enrolled(Box::new(enrolled))),
             Err(failure) => Err(Refusal::unknown(failure)),
         }
     }

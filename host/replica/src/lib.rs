@@ -52,8 +52,8 @@ pub mod types;
 mod watch;
 
 pub use config::{
-    CheckpointPolicy, Clock, Entropy, Founding, MeasureRoom, ProposeLimits, ReplicaConfig,
-    ReplicaParts, Room, Timing, Uptime,
+    Bootstrap, CheckpointPolicy, Clock, DiskSpace, Entropy, MeasureDiskSpace, ProposeLimits,
+    ReplicaConfig, ReplicaParts, Timing, Uptime,
 };
 pub use files::{
     FileBackend, JOURNAL_FILE, LOG_FILE, LogDisk, MARK_FILE, STATE_FILE, Untouched, once_free,
@@ -78,3 +78,7 @@ pub use raft::{
 };
 pub use replica::{CertificateWarner, Enroller, Leadership, Reader, Replica};
 pub use watch::Watching;
+
+// Names that the crate `hostd` has released.
+#[doc(hidden)]
+pub use config::{DiskSpace as Room, MeasureDiskSpace as MeasureRoom};

@@ -2,7 +2,7 @@
 //!
 //! A node dials each peer to which it has to send something, and opens bidirectional streams on the connection. All of
 //! them are long-lived, except those for snapshots. The first frame of a stream is an [`Opening`]; what follows is one
-//! kind of question and answer:
+//! kind of request and response:
 //!
 //! ```text
 //! control    heartbeats, votes, leadership transfer     answered in any order
@@ -11,7 +11,7 @@
 //! snapshot   one snapshot                               answered once, at the end
 //! ```
 //!
-//! Frames are those of [`hostd_protocol::codec`]. Every question names its Raft group, so that
+//! Frames are those of [`hostd_protocol::codec`]. Every request names its Raft group, so that
 //! several groups can share a connection.
 //!
 //! This module must not know who sends the messages, or how.
@@ -54,34 +54,34 @@ pub struct Hello {
     pub cluster: Option<String>,
     /// Log index of the newest membership that the node knows, if that names this data directory. A peer with an older
     /// membership cannot decide which node has the number now.
-    pub seated_at: Option<u64>,
+    pub member_as_of: Option<u64>,
     /// It asks to replace the member with its number.
     pub replaces: bool,
 }
 
 /// Why a node refuses a connection to another one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Rebuff {
+pub struct HelloRejection {
     /// One line for a person.
     pub reason: String,
     /// Another attempt would be refused too.
-    pub final_word: bool,
+    pub is_permanent: bool,
 }
 
-impl Rebuff {
+impl HelloRejection {
     /// A refusal after which another attempt may succeed.
-    pub(crate) fn for_now(reason: impl Into<String>) -> Self {
+    pub(crate) fn temporary(reason: impl Into<String>) -> Self {
         Self {
             reason: reason.into(),
-            final_word: false,
+            is_permanent: false,
         }
     }
 
     /// A permanent refusal.
-    pub(crate) fn for_good(reason: impl Into<String>) -> Self {
+    pub(crate) fn permanent(reason: impl Into<String>) -> Self {
         Self {
             reason: reason.into(),
-            final_word: true,
+            is_permanent: true,
         }
     }
 }
@@ -93,11 +93,11 @@ pub(crate) const OTHER_CLUSTER: &str = "it belongs to cluster";
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Opening {
     /// The first stream of a connection. Answered by the other side's hello, or by the reason for a refusal:
-    /// `Result<Hello, Rebuff>`.
+    /// `Result<Hello, HelloRejection>`.
     Control(Hello),
-    /// Followed by `Question<AppendEntriesRequest>`.
+    /// Followed by `RequestFrame<AppendEntriesRequest>`.
     Append,
-    /// Followed by `Question<Ask>`.
+    /// Followed by `RequestFrame<PeerRequest>`.
     Forward,
     /// Followed by a [`SnapshotHead`] and [`SnapshotPart`]s. Answered once.
     Snapshot,
@@ -105,7 +105,7 @@ pub enum Opening {
 
 /// A request.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Question<T> {
+pub struct RequestFrame<T> {
     /// The Raft group that is asked.
     pub group: u64,
     /// Number on this stream, rising.
@@ -114,19 +114,19 @@ pub struct Question<T> {
     pub body: T,
 }
 
-/// The answer to the question with the same number.
+/// The response to the request with the same number.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Answer<T> {
-    /// The question's number.
+pub struct ResponseFrame<T> {
+    /// The request's number.
     pub id: u64,
-    /// The answer, or one line that says why there is none.
+    /// The response, or one line that says why there is none.
     pub body: Result<T, String>,
 }
 
 /// Messages that must not wait behind others.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(bound = "")]
-pub enum ControlAsk {
+pub enum ControlRequest {
     /// A heartbeat.
     Heartbeat(AppendEntriesRequest<TypeConfig>),
     /// A vote.
@@ -137,10 +137,10 @@ pub enum ControlAsk {
     Transfer(TransferLeaderRequest<TypeConfig>),
 }
 
-/// The answer to a [`ControlAsk`].
+/// The response to a [`ControlRequest`].
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(bound = "")]
-pub enum ControlTell {
+pub enum ControlResponse {
     /// To a heartbeat.
     Heartbeat(AppendEntriesResponse<TypeConfig>),
     /// To a vote or pre-vote.
@@ -149,14 +149,14 @@ pub enum ControlTell {
     Transfer(TransferLeaderResponse<TypeConfig>),
 }
 
-/// Questions between replicas, besides Raft's own messages.
+/// Requests between replicas, besides Raft's own messages.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum Ask {
+pub enum PeerRequest {
     /// The leader: propose this command.
     Write {
         /// The command.
         command: Box<Command>,
-        /// When the asker stops waiting.
+        /// How long the sender waits.
         within: Duration,
     },
     /// The leader: which log index must be applied for a read that starts now?
@@ -165,7 +165,7 @@ pub enum Ask {
     Change {
         /// The change.
         change: MemberChange,
-        /// When the asker stops waiting.
+        /// How long the sender waits.
         within: Duration,
     },
     /// The leader: add this node as a member, or save its new address.
@@ -173,14 +173,14 @@ pub enum Ask {
     /// The leader: make a checkpoint now.
     Checkpoint,
     /// Any node: who are you, and do you belong to a cluster?
-    Meet,
-    /// Any node: how are you?
+    Identify,
+    /// Any node: report your status.
     Status,
     /// Any node: validate and compile the component with this digest.
     Prepare {
         /// BLAKE3 of the component.
         digest: [u8; 32],
-        /// When the asker stops waiting.
+        /// How long the sender waits.
         within: Duration,
     },
     /// Any node: what rows are on your disk at this checkpoint, once you have it?
@@ -189,26 +189,26 @@ pub enum Ask {
         checkpoint: u64,
         /// What about them.
         question: RowsQuestion,
-        /// When the asker stops waiting.
+        /// How long the sender waits.
         within: Duration,
     },
     /// The leader: propose these commands, to be logged in this order.
     Writes {
         /// The commands.
         commands: Vec<Command>,
-        /// When the asker stops waiting.
+        /// How long the sender waits.
         within: Duration,
     },
-    /// A node that has the authority's key: give this new node its certificate, if its token is valid.
+    /// A node that has the CA's key: give this new node its certificate, if its token is valid.
     Enroll(Box<EnrollRequest>),
-    /// The leader: what is the cluster's time? Asked under rules 9 and later.
+    /// The leader: what is the cluster's time? Sent from cluster version 9 on.
     Clock {
-        /// The asker's wall clock.
+        /// The sender's wall clock.
         wall: TimeNs,
-        /// The cluster's time, if the asker knows it.
+        /// The cluster's time, if the sender knows it.
         time: Option<TimeNs>,
     },
-    /// Any node: which of your certificates need an operator? Asked under rules 10 and later.
+    /// Any node: which of your certificates need an operator? Sent from cluster version 10 on.
     Certificates,
 }
 
@@ -221,7 +221,7 @@ pub struct Joiner {
     pub node: Node,
     /// It replaces the member with its number, whose data is lost.
     pub replaces: bool,
-    /// The engines that it can honour.
+    /// The cluster versions that it supports.
     pub honours: Vec<EngineIdentity>,
 }
 
@@ -234,21 +234,21 @@ pub enum Destination {
     Address(String),
 }
 
-/// The largest answer to an [`Ask`]: the replies of all commands that were passed on together, which the machine
+/// The largest response to a [`PeerRequest`]: the replies of all commands that were passed on together, which the machine
 /// bounds to less.
-pub const ANSWER_BYTES_MAX: usize = 160 << 20;
+pub const RESPONSE_BYTES_MAX: usize = 160 << 20;
 
-/// The answer to an [`Ask`].
+/// The response to a [`PeerRequest`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum Tell {
+pub enum PeerResponse {
     /// To a write.
     Outcome(Outcome),
     /// To a read index.
     ReadIndex(u64),
     /// To a change, a join or a preparation.
     Done,
-    /// To a meeting.
-    Met(Meeting),
+    /// To `Identify`.
+    Identity(NodeInfo),
     /// To a status.
     Status(Box<NodeStatus>),
     /// To a checkpoint: the log index of one that was made since.
@@ -263,28 +263,28 @@ pub enum Tell {
     Outcomes(Outcomes),
     /// To a new node's request.
     Enrolled(Box<Enrolled>),
-    /// The answer to `Ask::Clock`.
+    /// To `Clock`.
     Clock {
         /// The cluster's time; `None` as long as the leader does not know it.
         time: Option<TimeNs>,
         /// How the members' clocks compare.
         compared: ClockComparison,
     },
-    /// The answer to `Ask::Certificates`.
+    /// To `Certificates`.
     Certificates(Vec<CertificateWarning>),
 }
 
 /// The results of commands, in their order.
 pub(crate) type Outcomes = Vec<Result<Outcome, Refusal>>;
 
-/// Why a question has no answer.
+/// Why a request has failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refusal {
     /// The error for the caller.
     pub failure: Failure,
-    /// It is certain that nothing was started. So the question can be asked again, here or at another node.
+    /// It is certain that nothing was started. So the request can be sent again, here or at another node.
     pub untouched: bool,
-    /// The other node did not get the question. Only the node that asked knows this.
+    /// The other node did not get the request. Only the node that asked knows this.
     #[serde(skip)]
     pub unreached: bool,
 }
@@ -320,7 +320,7 @@ impl Refusal {
 
 /// How a node describes itself to a node that is not a member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Meeting {
+pub struct NodeInfo {
     /// The node's number.
     pub id: NodeId,
     /// What a membership would say about it.
@@ -334,7 +334,7 @@ pub struct Meeting {
     pub members: Nodes,
     /// See `members`; `None` as long as it has applied none.
     pub membership: Option<u64>,
-    /// The engines that it can honour.
+    /// The cluster versions that it supports.
     pub honours: Vec<EngineIdentity>,
 }
 
@@ -359,5 +359,5 @@ pub enum SnapshotPart {
     End,
 }
 
-/// The answer to a snapshot.
-pub type SnapshotTell = Result<SnapshotResponse<TypeConfig>, String>;
+/// The response to a snapshot.
+pub type SnapshotResult = Result<SnapshotResponse<TypeConfig>, String>;

@@ -20,7 +20,7 @@ use tokio::sync::watch;
 
 use crate::{
     clock::ClusterClock,
-    config::{MeasureRoom, ReplicaConfig, ReplicaParts},
+    config::{MeasureDiskSpace, ReplicaConfig, ReplicaParts},
     files::spool,
     measure::Measures,
     membership,
@@ -91,7 +91,7 @@ impl Replica {
             clock,
             uptime,
             entropy,
-            room,
+            disk_space,
         } = parts;
         let random = || {
             let mut bytes = [0; 8];
@@ -196,7 +196,7 @@ impl Replica {
             hooks: Hooks::default(),
             taking_snapshot: tokio::sync::Mutex::default(),
             measures,
-            looking_back: tokio::sync::Mutex::default(),
+            replaying: tokio::sync::Mutex::default(),
             reads: Rounds::new(),
             ticks: Rounds::new(),
             log,
@@ -216,7 +216,7 @@ impl Replica {
             tasks: Mutex::default(),
             config,
         });
-        Self::from_inner(Arc::clone(&inner)).start_tasks(room);
+        Self::from_inner(Arc::clone(&inner)).start_tasks(disk_space);
         raft.run();
         // After this answer, Raft has published the members and the term that it knows.
         raft.is_initialized()
@@ -237,7 +237,7 @@ impl Replica {
         Ok(Self::new(inner))
     }
 
-    fn start_tasks(&self, room: MeasureRoom) {
+    fn start_tasks(&self, disk_space: MeasureDiskSpace) {
         let inner = self.inner();
         let mut running = inner.tasks.lock();
         running.spawn(tasks::divergence::watch(self.clone()));
@@ -259,7 +259,7 @@ impl Replica {
         running.spawn(watch_faults(self.clone()));
         running.spawn(tasks::round_trips::watch(self.clone()));
         running.spawn(tasks::slow_disk::watch(self.clone()));
-        running.spawn(tasks::room::watch(self.clone(), room));
+        running.spawn(tasks::room::watch(self.clone(), disk_space));
         running.spawn(watchers::watch(self.clone()));
     }
 }

@@ -16,7 +16,7 @@ use hostd_protocol::{Failure, FailureCode, NodeId, STILL_COMPILING, hex};
 use tokio::time::{Instant, timeout_at};
 
 use crate::{
-    messages::{Ask, Destination, Refusal},
+    messages::{Destination, PeerRequest, Refusal},
     replica::{Compiled, Job, Replica},
 };
 
@@ -104,7 +104,7 @@ impl Replica {
                     let told = if id == self.id() {
                         self.prepare_here(digest, now + within).await
                     } else {
-                        let ask = Ask::Prepare { digest, within };
+                        let ask = PeerRequest::Prepare { digest, within };
                         self.ask(Destination::Member(id, node), ask, left)
                             .await
                             .map(drop)

@@ -114,7 +114,7 @@ impl Service {
                 let count = (count as usize).min(LINES_MAX);
                 let mut page = self
                     .replica
-                    .look_back(move |history| history.show(from, plugin.as_deref(), count))
+                    .with_history(move |history| history.show(from, plugin.as_deref(), count))
                     .await?;
                 let view = self.views.latest();
                 for time in page.lines.iter_mut().filter_map(|line| line.time.as_mut()) {
@@ -126,7 +126,7 @@ impl Service {
                 self.replica.compile(&component).await?;
                 let run = self
                     .replica
-                    .look_back(move |history| history.dry_run(&component, last as usize))
+                    .with_history(move |history| history.dry_run(&component, last as usize))
                     .await?;
                 Ok(Response::DryRun(Box::new(run)))
             }

@@ -24,7 +24,7 @@ use self::compare::{Members, Told};
 pub(crate) use self::compare::{comparison, majority_ahead};
 use crate::{
     config::{Clock, Uptime},
-    messages::Tell,
+    messages::PeerResponse,
 };
 
 /// Steering changes the clock's speed by one part in so many: a millisecond a second.
@@ -243,13 +243,18 @@ impl ClusterClock {
     }
 
     /// Saves the times that another node's clocks show, and returns the answer for it.
-    pub(crate) fn answer(&self, member: NodeId, wall: TimeNs, time: Option<TimeNs>) -> Tell {
+    pub(crate) fn answer(
+        &self,
+        member: NodeId,
+        wall: TimeNs,
+        time: Option<TimeNs>,
+    ) -> PeerResponse {
         self.hear(member, wall, time);
         let now = self.now();
         if now.is_none() {
             self.told.notify_one();
         }
-        Tell::Clock {
+        PeerResponse::Clock {
             time: now,
             compared: self.compared(),
         }

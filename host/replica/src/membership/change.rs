@@ -15,7 +15,7 @@ use super::{
     transfer::transfer,
 };
 use crate::{
-    messages::{Ask, Joiner, Refusal},
+    messages::{Joiner, PeerRequest, Refusal},
     replica::{Replica, remaining},
     types::{Node, Standing},
 };
@@ -98,7 +98,7 @@ impl Replica {
                     match self.other_leader()? {
                         None => self::change(self, change, deadline).await,
                         Some(leader) => {
-                            let ask = Ask::Change {
+                            let ask = PeerRequest::Change {
                                 change,
                                 within: remaining(deadline),
                             };

@@ -33,7 +33,7 @@ use crate::replica::Replica;
 impl Replica {
     /// Whether this node may stand for election and take over leadership.
     pub(crate) fn may_lead(&self) -> bool {
-        let is_member = self.seated_at().is_some() || planted::active(Bug::StandForAnother);
+        let is_member = self.member_as_of().is_some() || planted::active(Bug::StandForAnother);
         is_member && !self.quarantined()
     }
 }

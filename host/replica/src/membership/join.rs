@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::propose::{LOOK, OWN_CHANGE_TIMEOUT};
 use crate::{
-    messages::{Ask, Destination, Joiner, Meeting, OTHER_CLUSTER, Tell},
+    messages::{Destination, Joiner, NodeInfo, OTHER_CLUSTER, PeerRequest, PeerResponse},
     observe,
     raft::log_store::Fact,
     replica::{ASK_TIMEOUT, Replica},
@@ -149,7 +149,7 @@ impl Replica {
                 let asked = self
                     .ask(
                         Destination::Address(address.clone()),
-                        Ask::Join(joiner.clone()),
+                        PeerRequest::Join(joiner.clone()),
                         OWN_CHANGE_TIMEOUT,
                     )
                     .await;
@@ -306,10 +306,13 @@ impl Replica {
         }
     }
 
-    pub(super) async fn meet(&self, address: &str) -> Result<Meeting, Failure> {
+    pub(super) async fn meet(&self, address: &str) -> Result<NodeInfo, Failure> {
         let destination = Destination::Address(address.to_owned());
-        match self.ask(destination, Ask::Meet, ASK_TIMEOUT).await {
-            Ok(Tell::Met(meeting)) => Ok(meeting),
+        match self
+            .ask(destination, PeerRequest::Identify, ASK_TIMEOUT)
+            .await
+        {
+            Ok(PeerResponse::Identity(meeting)) => Ok(meeting),
             Ok(_) => Err(Failure::new(FailureCode::Fault, "it gave another answer")),
             Err(refusal) => Err(refusal.failure),
         }

@@ -13,7 +13,7 @@ use super::{
     propose::{LOOK, OWN_CHANGE_TIMEOUT, propose, turn, under_way},
 };
 use crate::{
-    messages::{Ask, Destination, Joiner},
+    messages::{Destination, Joiner, PeerRequest},
     replica::{ASK_TIMEOUT, Replica},
     types::{Membership, Node, Standing},
 };
@@ -82,7 +82,7 @@ async fn announce(replica: &Replica) {
             Some(node) => replica
                 .ask(
                     Destination::Member(id, node),
-                    Ask::Join(joiner),
+                    PeerRequest::Join(joiner),
                     ASK_TIMEOUT,
                 )
                 .await

@@ -56,7 +56,7 @@ pub(crate) async fn refuse(
         return Ok(());
     };
     let membership = replica.applied_membership();
-    if from.seated_at < membership.log_id().as_ref().map(LogId::index) {
+    if from.member_as_of < membership.log_id().as_ref().map(LogId::index) {
         // The other node repeats this many times a second, so it is logged once for each start of that node.
         if inner.refused_boot.swap(from.boot, Ordering::Relaxed) != from.boot {
             tracing::error!(

@@ -19,9 +19,9 @@ pub(crate) use self::service::Core;
 pub use self::service::{PeerService, SnapshotReceiver};
 pub use crate::{
     messages::{
-        ANSWER_BYTES_MAX, Answer, Ask, ControlAsk, ControlTell, Destination, Hello, Joiner,
-        Meeting, Opening, PROTOCOL_VERSION, Question, Rebuff, Refusal, SnapshotHead, SnapshotPart,
-        SnapshotTell, Tell,
+        ControlRequest, ControlResponse, Destination, Hello, HelloRejection, Joiner, NodeInfo,
+        Opening, PROTOCOL_VERSION, PeerRequest, PeerResponse, RESPONSE_BYTES_MAX, Refusal,
+        RequestFrame, ResponseFrame, SnapshotHead, SnapshotPart, SnapshotResult,
     },
     raft::heartbeats::PeerClient,
     types::SnapshotMeta,
@@ -62,9 +62,9 @@ pub trait Transport: Send + Sync + 'static {
     fn ask(
         &self,
         whom: Destination,
-        ask: Ask,
+        ask: PeerRequest,
         within: Duration,
-    ) -> BoxFuture<'static, Result<Tell, Refusal>>;
+    ) -> BoxFuture<'static, Result<PeerResponse, Refusal>>;
 
     /// Called when the membership has changed. Connections to removed nodes, and to old addresses, must be closed.
     fn members_changed(&self, nodes: &Nodes) {
@@ -94,9 +94,9 @@ impl<T: Transport> Asks for Arc<T> {
     fn ask(
         &self,
         whom: Destination,
-        ask: Ask,
+        ask: PeerRequest,
         within: Duration,
-    ) -> BoxFuture<'static, Result<Tell, Refusal>> {
+    ) -> BoxFuture<'static, Result<PeerResponse, Refusal>> {
         Transport::ask(&**self, whom, ask, within)
     }
 

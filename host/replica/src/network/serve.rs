@@ -5,11 +5,11 @@ use std::time::Duration;
 use hostd_protocol::{Failure, FailureCode, NodeId, Outcome, Reply};
 use tokio::time::Instant;
 
-use super::{ANSWER_BYTES_MAX, Ask, Meeting, Refusal, Tell};
+use super::{NodeInfo, PeerRequest, PeerResponse, RESPONSE_BYTES_MAX, Refusal};
 use crate::{membership, messages::Outcomes, refusal::stopped, replica::Replica};
 
 /// Replies that are sent together, by their approximate size in memory.
-const OUTCOMES_BYTES_MAX: usize = ANSWER_BYTES_MAX - (16 << 20);
+const OUTCOMES_BYTES_MAX: usize = RESPONSE_BYTES_MAX - (16 << 20);
 
 /// The longest that a peer may ask this node to try.
 const ASKED_MAX: Duration = Duration::from_mins(10);
@@ -21,21 +21,27 @@ impl Replica {
     }
 
     /// Answers another replica. `from` is the number in its certificate.
-    pub(super) async fn serve(&self, from: NodeId, ask: Ask) -> Result<Tell, Refusal> {
+    pub(super) async fn serve(
+        &self,
+        from: NodeId,
+        ask: PeerRequest,
+    ) -> Result<PeerResponse, Refusal> {
         match ask {
-            Ask::Meet => Ok(Tell::Met(self.meeting())),
-            Ask::Status => Ok(Tell::Status(Box::new(self.own_status()))),
-            Ask::Prepare { digest, within } => {
+            PeerRequest::Identify => Ok(PeerResponse::Identity(self.meeting())),
+            PeerRequest::Status => Ok(PeerResponse::Status(Box::new(self.own_status()))),
+            PeerRequest::Prepare { digest, within } => {
                 self.prepare_here(digest, until(within)).await?;
-                Ok(Tell::Done)
+                Ok(PeerResponse::Done)
             }
-            Ask::Rows {
+            PeerRequest::Rows {
                 checkpoint,
                 question,
                 within,
             } => self.rows_here(checkpoint, question, until(within)).await,
-            Ask::Enroll(request) => self.enroll_here(*request).await,
-            Ask::Certificates => Ok(Tell::Certificates(self.own_certificate_warnings())),
+            PeerRequest::Enroll(request) => self.enroll_here(*request).await,
+            PeerRequest::Certificates => {
+                Ok(PeerResponse::Certificates(self.own_certificate_warnings()))
+            }
             // The following requests are for the leader. If they were passed on again, they could go round in circles.
             leaders if !self.is_leader() => {
                 drop(leaders);
@@ -44,9 +50,9 @@ impl Replica {
                     "this node is not the leader",
                 ))))
             }
-            Ask::Join(joiner) => {
+            PeerRequest::Join(joiner) => {
                 membership::take_in(self, joiner).await?;
-                Ok(Tell::Done)
+                Ok(PeerResponse::Done)
             }
             // A removed node does not learn of changed access rules, so requests of its clients cannot be trusted.
             strangers if self.member(from).is_none() => {
@@ -59,25 +65,30 @@ impl Replica {
                     ),
                 )))
             }
-            Ask::Write { command, within } => {
+            PeerRequest::Write { command, within } => {
                 let outcomes = self.propose_as_leader(&[*command], until(within)).await?;
                 let outcome = outcomes.into_iter().next().ok_or_else(stopped)??;
-                Ok(Tell::Outcome(outcome))
+                Ok(PeerResponse::Outcome(outcome))
             }
-            Ask::Writes { commands, within } => {
+            PeerRequest::Writes { commands, within } => {
                 let outcomes = self.propose_as_leader(&commands, until(within)).await?;
-                Ok(Tell::Outcomes(fitting(outcomes, OUTCOMES_BYTES_MAX)))
+                Ok(PeerResponse::Outcomes(fitting(
+                    outcomes,
+                    OUTCOMES_BYTES_MAX,
+                )))
             }
-            Ask::ReadIndex => {
+            PeerRequest::ReadIndex => {
                 self.inner().followers.reads_at(from);
                 let deadline = Instant::now() + self.inner().config.timing.election_max * 2;
-                self.read_index_once(deadline).await.map(Tell::ReadIndex)
+                self.read_index_once(deadline)
+                    .await
+                    .map(PeerResponse::ReadIndex)
             }
-            Ask::Change { change, within } => {
+            PeerRequest::Change { change, within } => {
                 membership::change(self, change, until(within)).await?;
-                Ok(Tell::Done)
+                Ok(PeerResponse::Done)
             }
-            Ask::Clock { wall, time } => {
+            PeerRequest::Clock { wall, time } => {
                 let trips = self.inner().asks.round_trips();
                 let trip = trips.into_iter().find(|(member, _)| *member == from);
                 // The asker's clock has continued while the question was on its way.
@@ -87,14 +98,14 @@ impl Replica {
                     .clock
                     .answer(from, wall.saturating_add(way), time))
             }
-            Ask::Checkpoint => self.checkpoint_here().await.map(Tell::Checkpoint),
+            PeerRequest::Checkpoint => self.checkpoint_here().await.map(PeerResponse::Checkpoint),
         }
     }
 
-    fn meeting(&self) -> Meeting {
+    fn meeting(&self) -> NodeInfo {
         let applied = self.applied_membership();
         let nodes = applied.membership().nodes();
-        Meeting {
+        NodeInfo {
             id: self.id(),
             node: self.inner().node.clone(),
             initialized: self.is_initialized(),

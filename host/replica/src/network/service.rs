@@ -13,8 +13,8 @@ use openraft::{
 };
 
 use super::{
-    Ask, ControlAsk, ControlTell, Hello, PROTOCOL_VERSION, Rebuff, Refusal, SnapshotHead,
-    SnapshotTell, Tell, contradiction,
+    ControlRequest, ControlResponse, Hello, HelloRejection, PROTOCOL_VERSION, PeerRequest,
+    PeerResponse, Refusal, SnapshotHead, SnapshotResult, contradiction,
 };
 use crate::{
     files::spool::Spool,
@@ -78,7 +78,7 @@ impl PeerService {
             identity: core.node.clone(),
             boot: core.boot,
             cluster: self.replica()?.cluster(),
-            seated_at: self.replica()?.seated_at(),
+            member_as_of: self.replica()?.member_as_of(),
             replaces: core.replaces,
         })
     }
@@ -88,10 +88,10 @@ impl PeerService {
     ///
     /// # Errors
     /// The reason to have nothing to do with that node.
-    pub fn admit(&self, hello: &Hello, certified: Option<NodeId>) -> Result<(), Rebuff> {
+    pub fn admit(&self, hello: &Hello, certified: Option<NodeId>) -> Result<(), HelloRejection> {
         let core = &self.0;
         if hello.protocol != PROTOCOL_VERSION {
-            return Err(Rebuff::for_good(format!(
+            return Err(HelloRejection::permanent(format!(
                 "it speaks version {} of the peer protocol, this node version {PROTOCOL_VERSION}",
                 hello.protocol
             )));
@@ -99,33 +99,33 @@ impl PeerService {
         if let Some(certified) = certified
             && certified != hello.node
         {
-            return Err(Rebuff::for_good(format!(
+            return Err(HelloRejection::permanent(format!(
                 "its certificate is for node {certified}, but it says it is node {}",
                 hello.node
             )));
         }
         if hello.node == core.id && hello.boot != core.boot {
-            return Err(Rebuff::for_good(format!(
+            return Err(HelloRejection::permanent(format!(
                 "node number {} is in use by another process",
                 core.id
             )));
         }
-        let replica = self.replica().map_err(Rebuff::for_now)?;
+        let replica = self.replica().map_err(HelloRejection::temporary)?;
         if let (Some(own), Some(other)) = (replica.cluster(), &hello.cluster)
             && own != *other
         {
-            return Err(Rebuff::for_good(format!(
+            return Err(HelloRejection::permanent(format!(
                 "{OTHER_CLUSTER} {other}, this node to {own}"
             )));
         }
         // A node that replaces a member is not known here before the leader has added it.
-        if hello.replaces || hello.seated_at > replica.membership_index() {
+        if hello.replaces || hello.member_as_of > replica.membership_index() {
             return Ok(());
         }
         match replica.member(hello.node) {
-            Some(known) if known.incarnation != hello.identity.incarnation => {
-                Err(Rebuff::for_good(number_in_use(hello.node, &known.address)))
-            }
+            Some(known) if known.incarnation != hello.identity.incarnation => Err(
+                HelloRejection::permanent(number_in_use(hello.node, &known.address)),
+            ),
             _ => Ok(()),
         }
     }
@@ -194,17 +194,21 @@ impl PeerService {
     ///
     /// # Errors
     /// One line on why this node cannot say.
-    pub async fn control(&self, from: &Hello, ask: ControlAsk) -> Result<ControlTell, String> {
+    pub async fn control(
+        &self,
+        from: &Hello,
+        ask: ControlRequest,
+    ) -> Result<ControlResponse, String> {
         let raft = &self.0.raft;
         match ask {
-            ControlAsk::Heartbeat(request) => {
+            ControlRequest::Heartbeat(request) => {
                 let acknowledged = request.prev_log_id;
                 let answer = self.append(from, request).await?;
                 let replica = self.replica()?;
                 let answer = contradiction::check_heartbeat(&replica, from, acknowledged, answer);
-                answer.await.map(ControlTell::Heartbeat)
+                answer.await.map(ControlResponse::Heartbeat)
             }
-            ControlAsk::Vote(request) => {
+            ControlRequest::Vote(request) => {
                 // The leader itself has asked for a transfer, so it does not rely on the promise any more.
                 if !request.leadership_transfer {
                     self.0.promise.ended().await;
@@ -216,22 +220,22 @@ impl PeerService {
                     // Done before the candidate gets the vote and may lead.
                     self.0.lease.end_before(term);
                 }
-                Ok(ControlTell::Vote(answer))
+                Ok(ControlResponse::Vote(answer))
             }
-            ControlAsk::PreVote(request) => {
+            ControlRequest::PreVote(request) => {
                 self.0.promise.ended().await;
                 let answer = raft.pre_vote(request).await;
                 answer
-                    .map(ControlTell::Vote)
+                    .map(ControlResponse::Vote)
                     .map_err(|error| error.to_string())
             }
-            ControlAsk::Transfer(_) if !self.replica()?.may_lead() => {
+            ControlRequest::Transfer(_) if !self.replica()?.may_lead() => {
                 Err("this node must not lead: it is not a member, or its state is wrong".into())
             }
-            ControlAsk::Transfer(request) => raft
+            ControlRequest::Transfer(request) => raft
                 .handle_transfer_leader(request)
                 .await
-                .map(ControlTell::Transfer)
+                .map(ControlResponse::Transfer)
                 .map_err(|error| error.to_string()),
         }
     }
@@ -240,7 +244,7 @@ impl PeerService {
     ///
     /// # Errors
     /// Why there is no answer, and whether anything was started.
-    pub async fn ask(&self, from: NodeId, ask: Ask) -> Result<Tell, Refusal> {
+    pub async fn ask(&self, from: NodeId, ask: PeerRequest) -> Result<PeerResponse, Refusal> {
         let replica = self
             .replica()
             .map_err(|reason| Refusal::untouched(Failure::new(FailureCode::NoLeader, reason)))?;
@@ -299,7 +303,7 @@ impl SnapshotReceiver {
 
     /// Installs the snapshot after its last chunk. The answer tells the leader that this node has everything up to the
     /// snapshot's last entry on disk.
-    pub async fn finish(self) -> SnapshotTell {
+    pub async fn finish(self) -> SnapshotResult {
         let file = self.spool.finish().map_err(|error| error.to_string())?;
         let snapshot = Snapshot {
             meta: self.head.meta,

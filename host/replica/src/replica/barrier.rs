@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::{handle::Replica, leader::misunderstood};
 use crate::{
-    messages::{Ask, Refusal, Tell},
+    messages::{PeerRequest, PeerResponse, Refusal},
     raft::{apply::quarantined, read_index::Message},
     refusal::{NO_LEADER, no_quorum, not_leader, stopped},
     types::term_and_index,
@@ -121,8 +121,11 @@ impl Replica {
             Some(_) if planted::active(Bug::FollowerReads) => Ok(self.applied_index()),
             Some(leader) => {
                 let deadline = Instant::now() + self.inner.config.timing.election_max * 2;
-                match self.ask_leader(leader, Ask::ReadIndex, deadline).await? {
-                    Tell::ReadIndex(index) => Ok(index),
+                match self
+                    .ask_leader(leader, PeerRequest::ReadIndex, deadline)
+                    .await?
+                {
+                    PeerResponse::ReadIndex(index) => Ok(index),
                     _ => Err(misunderstood()),
                 }
             }

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 
 use super::handle::{Leadership, Replica};
 use crate::{
-    messages::{Ask, Destination, Refusal, Tell},
+    messages::{Destination, PeerRequest, PeerResponse, Refusal},
     raft::log_store::Fact,
     types::{LogId, Membership, Node, Nodes, StoredMembership, TypeConfig},
     watch::Watching,
@@ -39,7 +39,7 @@ impl Replica {
 
     /// Waits until this node has applied the founding of its cluster, and returns the cluster's
     /// identity.
-    pub async fn founded(&self) -> String {
+    pub async fn bootstrapped(&self) -> String {
         let mut applied = self.inner.progress.applied_next.clone();
         let known = applied.wait_for(|_| self.cluster().is_some()).await.is_ok();
         match self.cluster() {
@@ -178,7 +178,7 @@ impl Replica {
     }
 
     /// The same, if that membership names this directory.
-    pub(crate) fn seated_at(&self) -> Option<u64> {
+    pub(crate) fn member_as_of(&self) -> Option<u64> {
         let own = self.member(self.id())?;
         (own.incarnation == self.incarnation())
             .then(|| self.membership_index())
@@ -188,7 +188,7 @@ impl Replica {
     /// Whether this directory is the only voter, as far as its log shows.
     pub(crate) fn is_alone(&self) -> bool {
         self.members_known(|members| members.voter_ids().eq([self.id()]))
-            && self.seated_at().is_some()
+            && self.member_as_of().is_some()
     }
 
     /// The other voters.
@@ -211,9 +211,9 @@ impl Replica {
     pub(crate) async fn ask(
         &self,
         whom: Destination,
-        ask: Ask,
+        ask: PeerRequest,
         within: Duration,
-    ) -> Result<Tell, Refusal> {
+    ) -> Result<PeerResponse, Refusal> {
         self.inner.asks.ask(whom, ask, within).await
     }
 }

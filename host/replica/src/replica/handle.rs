@@ -23,7 +23,7 @@ use crate::{
     clock::ClusterClock,
     config::ReplicaConfig,
     measure::Measures,
-    messages::{Ask, Destination, Refusal, Tell},
+    messages::{Destination, PeerRequest, PeerResponse, Refusal},
     proposer::Proposer,
     raft::{
         Raft,
@@ -81,7 +81,7 @@ pub(crate) struct ReplicaInner {
     pub(crate) taking_snapshot: tokio::sync::Mutex<()>,
     pub(crate) measures: Arc<Measures>,
     /// One replay of the log runs at a time.
-    pub(crate) looking_back: tokio::sync::Mutex<()>,
+    pub(crate) replaying: tokio::sync::Mutex<()>,
     pub(crate) reads: Arc<Rounds<u64>>,
     pub(crate) ticks: Arc<Rounds<()>>,
     pub(crate) log: LogStore,
@@ -120,9 +120,9 @@ pub(crate) trait Asks: Send + Sync {
     fn ask(
         &self,
         whom: Destination,
-        ask: Ask,
+        ask: PeerRequest,
         within: Duration,
-    ) -> BoxFuture<'static, Result<Tell, Refusal>>;
+    ) -> BoxFuture<'static, Result<PeerResponse, Refusal>>;
     fn accept(&self, node: NodeId, connection: quinn::Connection);
     fn members_changed(&self, nodes: &Nodes);
     /// The present round-trip time to each member with a connection.

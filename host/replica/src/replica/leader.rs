@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::handle::{Leadership, Replica};
 use crate::{
-    messages::{Ask, Destination, Refusal, Tell},
+    messages::{Destination, PeerRequest, PeerResponse, Refusal},
     refusal::{NO_LEADER, no_quorum},
     types::{Node, Vote},
 };
@@ -76,9 +76,9 @@ impl Replica {
     /// Asks the leader, if that is another node.
     pub(crate) async fn ask_leader_once(
         &self,
-        ask: Ask,
+        ask: PeerRequest,
         within: Duration,
-    ) -> Result<Tell, Refusal> {
+    ) -> Result<PeerResponse, Refusal> {
         match self.other_leader()? {
             Some(leader) => self.ask_leader(leader, ask, Instant::now() + within).await,
             None => Err(Refusal::untouched(no_leader_elsewhere())),
@@ -156,9 +156,9 @@ impl Replica {
     pub(crate) async fn ask_leader(
         &self,
         leader: Leader,
-        ask: Ask,
+        ask: PeerRequest,
         deadline: Instant,
-    ) -> Result<Tell, Refusal> {
+    ) -> Result<PeerResponse, Refusal> {
         let Leader { id, node, term } = leader;
         let answer = self.ask(Destination::Member(id, node), ask, remaining(deadline));
         let mut leadership = self.leadership();

@@ -18,7 +18,7 @@ use super::{
     pipeline,
 };
 use crate::{
-    messages::{Ask, Outcomes, Refusal, Tell},
+    messages::{Outcomes, PeerRequest, PeerResponse, Refusal},
     proposer::{Completed, Proposal},
     refusal::{no_quorum, stopped},
 };
@@ -90,18 +90,18 @@ impl Replica {
     ) -> Result<Outcomes, Refusal> {
         let within = remaining(deadline);
         let ask = match commands {
-            [command] => Ask::Write {
+            [command] => PeerRequest::Write {
                 command: Box::new(command.clone()),
                 within,
             },
-            _ => Ask::Writes {
+            _ => PeerRequest::Writes {
                 commands: commands.to_vec(),
                 within,
             },
         };
         match self.ask_leader(leader, ask, deadline).await? {
-            Tell::Outcome(outcome) if commands.len() == 1 => Ok(vec![Ok(outcome)]),
-            Tell::Outcomes(outcomes) if outcomes.len() == commands.len() => Ok(outcomes),
+            PeerResponse::Outcome(outcome) if commands.len() == 1 => Ok(vec![Ok(outcome)]),
+            PeerResponse::Outcomes(outcomes) if outcomes.len() == commands.len() => Ok(outcomes),
             _ => Err(misunderstood()),
         }
     }

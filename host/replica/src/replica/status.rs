@@ -15,7 +15,7 @@ use super::{facts::ASK_TIMEOUT, handle::Replica};
 use crate::{
     files::JOURNAL_FILE,
     measure::Measures,
-    messages::{Ask, Destination, Tell},
+    messages::{Destination, PeerRequest, PeerResponse},
     refusal::no_quorum,
     types::{Node, Standing, term_and_index},
 };
@@ -157,12 +157,12 @@ impl Replica {
                     let answer = self
                         .ask(
                             Destination::Member(id, node.clone()),
-                            Ask::Status,
+                            PeerRequest::Status,
                             ASK_TIMEOUT,
                         )
                         .await;
                     match answer {
-                        Ok(Tell::Status(status)) => *status,
+                        Ok(PeerResponse::Status(status)) => *status,
                         _ => unreachable_status(id, &node),
                     }
                 });

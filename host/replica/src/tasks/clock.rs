@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::{
     clock::{comparison, majority_ahead},
-    messages::{Ask, Tell},
+    messages::{PeerRequest, PeerResponse},
     observe,
     replica::{ASK_TIMEOUT, Replica},
 };
@@ -168,12 +168,12 @@ impl Keeper {
             return LOOK;
         }
         let asked = clock.uptime();
-        let ask = Ask::Clock {
+        let ask = PeerRequest::Clock {
             wall: clock.wall(),
             time: clock.now(),
         };
         match replica.ask_leader_once(ask, ASK_TIMEOUT).await {
-            Ok(Tell::Clock {
+            Ok(PeerResponse::Clock {
                 time: Some(time),
                 compared,
             }) => {

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use crate::{
     membership,
-    messages::{Ask, Destination, Tell},
+    messages::{Destination, PeerRequest, PeerResponse},
     raft::log_store::Fact,
     replica::Replica,
 };
@@ -66,7 +66,7 @@ pub(crate) async fn agreed(replica: &Replica) -> Option<CheckpointDigest> {
         .filter(|(id, _)| *id != replica.id() && voters.contains(id))
         .map(|(id, node)| {
             let asked = Destination::Member(id, node);
-            replica.ask(asked, Ask::Status, REPORT_TIMEOUT)
+            replica.ask(asked, PeerRequest::Status, REPORT_TIMEOUT)
         })
         .collect();
     let mut digests: Vec<String> = Vec::new();
@@ -78,7 +78,7 @@ pub(crate) async fn agreed(replica: &Replica) -> Option<CheckpointDigest> {
     while verdict == Verdict::Unknown
         && let Some(report) = reports.next().await
     {
-        if let Ok(Tell::Status(status)) = report
+        if let Ok(PeerResponse::Status(status)) = report
             && status.checkpoint == index
         {
             digests.push(status.digest);

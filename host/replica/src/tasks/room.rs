@@ -8,7 +8,7 @@ use hostd_protocol::Health;
 use tokio::time::Instant;
 
 use crate::{
-    config::{MeasureRoom, Room},
+    config::{DiskSpace, MeasureDiskSpace},
     membership,
     replica::Replica,
 };
@@ -22,7 +22,7 @@ const LOOK: Duration = Duration::from_secs(1);
 /// Between two attempts to hand leadership over.
 const HAND_OVER: Duration = Duration::from_secs(5);
 
-impl Room {
+impl DiskSpace {
     /// Whether clients must not use more space. Once this is true, there must be a quarter more free space before it is
     /// false again. Otherwise a node close to the limit would change all the time.
     fn is_short(self, was_short: bool) -> bool {
@@ -37,7 +37,7 @@ impl Room {
 }
 
 /// Checks the free space as long as the replica runs.
-pub(crate) async fn watch(replica: Replica, measure: MeasureRoom) {
+pub(crate) async fn watch(replica: Replica, measure: MeasureDiskSpace) {
     let mut handed_over: Option<Instant> = None;
     loop {
         let low_disk = &replica.inner().low_disk;
@@ -88,7 +88,7 @@ mod tests {
 
     #[test]
     fn writes_stop_at_the_reserve_and_continue_with_a_quarter_more() {
-        let room = |free_bytes, total_bytes| Room {
+        let room = |free_bytes, total_bytes| DiskSpace {
             free_bytes,
             total_bytes,
         };

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::divergence;
 use crate::{
-    messages::{Ask, Refusal, Tell},
+    messages::{PeerRequest, PeerResponse, Refusal},
     replica::{Replica, ReplicaInner, misunderstood},
 };
 
@@ -107,7 +107,7 @@ async fn found(replica: &Replica) -> Result<(), Refusal> {
     if inner.views.latest().cluster().is_some() {
         return Ok(());
     }
-    let founding = inner.config.founding.clone();
+    let bootstrap = inner.config.bootstrap.clone();
     // Nodes that found a cluster together may run different versions of hostd.
     let members = replica.status(true).await;
     let all_can = |engine: &&EngineIdentity| {
@@ -117,11 +117,11 @@ async fn found(replica: &Replica) -> Result<(), Refusal> {
     let honours = replica.honours();
     let engine = honours.iter().rev().find(all_can).or(honours.first());
     let engine = engine.expect("an engine honours at least one").clone();
-    tracing::info!(cluster = founding.cluster, "founding the cluster");
+    tracing::info!(cluster = bootstrap.cluster, "founding the cluster");
     let command = Command::Bootstrap {
-        cluster: founding.cluster,
+        cluster: bootstrap.cluster,
         engine,
-        limits: founding.limits,
+        limits: bootstrap.limits,
     };
     let mut proposed = inner.proposer.enqueue(&[&command], Vec::new())?;
     drop(proposed.applied().await?);
@@ -188,8 +188,11 @@ impl Replica {
                 match self.other_leader()? {
                     None => self.checkpoint_here().await,
                     Some(leader) => {
-                        match self.ask_leader(leader, Ask::Checkpoint, deadline).await? {
-                            Tell::Checkpoint(index) => Ok(index),
+                        match self
+                            .ask_leader(leader, PeerRequest::Checkpoint, deadline)
+                            .await?
+                        {
+                            PeerResponse::Checkpoint(index) => Ok(index),
                             _ => Err(misunderstood()),
                         }
                     }

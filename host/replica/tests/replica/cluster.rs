@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use hostd_protocol::{Failure, FailureCode, MemberChange, NodeId, Role};
 use hostd_replica::{
     FormError, Formation, Replica,
-    network::{Ask, Destination, Tell, Transport as _},
+    network::{Destination, PeerRequest, PeerResponse, Transport as _},
 };
 use tokio::time::Instant;
 
@@ -41,8 +41,8 @@ async fn a_single_node_keeps_acknowledged_writes() {
         last = number;
     }
     replica.read_barrier(soon()).await.unwrap();
-    let founded = replica.cluster();
-    assert_eq!(founded.as_deref(), Some("cluster-founded-by-1"));
+    let bootstrapped = replica.cluster();
+    assert_eq!(bootstrapped.as_deref(), Some("cluster-founded-by-1"));
     let applied = replica.applied_index();
     replica.shutdown().await;
     drop(replica);
@@ -52,7 +52,7 @@ async fn a_single_node_keeps_acknowledged_writes() {
     replica.form(Formation::Alone).await.unwrap();
     replica.read_barrier(soon()).await.unwrap();
     assert!(replica.applied_index() >= applied);
-    assert_eq!(replica.cluster(), founded);
+    assert_eq!(replica.cluster(), bootstrapped);
     assert!(ticket(&replica).await.unwrap() > last);
 }
 
@@ -252,10 +252,10 @@ async fn nodes_that_expect_each_other_form_one_cluster() {
         until_voters(replica, 3).await;
         ticket(replica).await.unwrap();
     }
-    let founded = replicas[0].cluster();
+    let bootstrapped = replicas[0].cluster();
     for replica in &replicas {
         replica.read_barrier(soon()).await.unwrap();
-        assert_eq!(replica.cluster(), founded);
+        assert_eq!(replica.cluster(), bootstrapped);
     }
 }
 
@@ -508,7 +508,7 @@ async fn a_peer_that_sets_no_deadline_does_no_harm() {
     replica.form(Formation::Alone).await.unwrap();
     let _peer = cluster.join(2).await;
     let peer = cluster.hub.transport(2, &address(2));
-    let ask = Ask::Write {
+    let ask = PeerRequest::Write {
         command: Box::new(hostd_protocol::Command::OpenSession {
             principal: "test".into(),
         }),
@@ -519,7 +519,7 @@ async fn a_peer_that_sets_no_deadline_does_no_harm() {
         ask,
         Duration::from_secs(20),
     );
-    assert!(matches!(answer.await, Ok(Tell::Outcome(Ok(_)))));
+    assert!(matches!(answer.await, Ok(PeerResponse::Outcome(Ok(_)))));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -37,7 +37,7 @@ async fn a_dry_run_says_how_the_present_state_is_taken_over() {
     replica.write(install, soon()).await.unwrap().unwrap();
     let next = fixture("tally-steps");
     let dry_run = async |next: Vec<u8>| {
-        let run = replica.look_back(move |history| history.dry_run(&next, 100));
+        let run = replica.with_history(move |history| history.dry_run(&next, 100));
         run.await.unwrap()
     };
     let run = dry_run(next.clone()).await;

@@ -6,8 +6,8 @@ use hostd_protocol::{
     Outcome, Reply,
 };
 use hostd_replica::network::{
-    Answer, Ask, ControlAsk, ControlTell, Hello, Joiner, Meeting, Opening, Question, Rebuff,
-    Refusal, SnapshotHead, SnapshotPart, SnapshotTell, Tell,
+    ControlRequest, ControlResponse, Hello, HelloRejection, Joiner, NodeInfo, Opening, PeerRequest,
+    PeerResponse, Refusal, RequestFrame, ResponseFrame, SnapshotHead, SnapshotPart, SnapshotResult,
 };
 use hostd_replica::types::{LogEntry, Node, Payload, TypeConfig, log_id};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
@@ -28,8 +28,6 @@ pub(super) const TARGET: Target = Target {
 /// grow by doubling.
 const FACTOR: usize = 512;
 
-type Asked<T> = Question<T>;
-
 fn run(bytes: &[u8]) {
     let Some((choice, bytes)) = decoded_as(bytes) else {
         return;
@@ -37,17 +35,17 @@ fn run(bytes: &[u8]) {
     let bytes = &*bytes;
     match choice % 10 {
         0 => round_trip::<Opening>(bytes, FACTOR),
-        1 => round_trip::<Result<Hello, Rebuff>>(bytes, FACTOR),
-        2 => round_trip::<Asked<ControlAsk>>(bytes, FACTOR),
-        3 => round_trip::<Answer<ControlTell>>(bytes, FACTOR),
-        4 => round_trip::<Asked<AppendEntriesRequest<TypeConfig>>>(bytes, FACTOR),
-        5 => round_trip::<Answer<AppendEntriesResponse<TypeConfig>>>(bytes, FACTOR),
-        6 => round_trip::<Asked<Ask>>(bytes, FACTOR),
-        7 => round_trip::<Answer<Result<Tell, Refusal>>>(bytes, FACTOR),
+        1 => round_trip::<Result<Hello, HelloRejection>>(bytes, FACTOR),
+        2 => round_trip::<RequestFrame<ControlRequest>>(bytes, FACTOR),
+        3 => round_trip::<ResponseFrame<ControlResponse>>(bytes, FACTOR),
+        4 => round_trip::<RequestFrame<AppendEntriesRequest<TypeConfig>>>(bytes, FACTOR),
+        5 => round_trip::<ResponseFrame<AppendEntriesResponse<TypeConfig>>>(bytes, FACTOR),
+        6 => round_trip::<RequestFrame<PeerRequest>>(bytes, FACTOR),
+        7 => round_trip::<ResponseFrame<Result<PeerResponse, Refusal>>>(bytes, FACTOR),
         8 => round_trip::<SnapshotHead>(bytes, FACTOR),
         _ => {
             round_trip::<SnapshotPart>(bytes, FACTOR);
-            round_trip::<SnapshotTell>(bytes, FACTOR);
+            round_trip::<SnapshotResult>(bytes, FACTOR);
         }
     }
 }
@@ -83,34 +81,34 @@ fn first_messages() -> Vec<Vec<u8>> {
         identity: node(),
         boot: 9,
         cluster: Some("c0ffee".into()),
-        seated_at: Some(3),
+        member_as_of: Some(3),
         replaces: false,
     };
     let asks = [
-        Ask::Write {
+        PeerRequest::Write {
             command: Box::new(Command::Wake),
             within: std::time::Duration::from_secs(1),
         },
-        Ask::ReadIndex,
-        Ask::Change {
+        PeerRequest::ReadIndex,
+        PeerRequest::Change {
             change: MemberChange::Promote(2),
             within: std::time::Duration::MAX,
         },
-        Ask::Join(Joiner {
+        PeerRequest::Join(Joiner {
             id: 2,
             node: node(),
             replaces: true,
             honours: vec![engine()],
         }),
-        Ask::Status,
-        Ask::Enroll(Box::new(EnrollRequest {
+        PeerRequest::Status,
+        PeerRequest::Enroll(Box::new(EnrollRequest {
             id: "0123456789".into(),
             proof: [7; 32],
             node: 4,
             hosts: vec!["node-4.example".into()],
             request: vec![0x30, 0],
         })),
-        Ask::Rows {
+        PeerRequest::Rows {
             checkpoint: 7,
             question: RowsQuestion::Sums {
                 start: vec![7],
@@ -118,19 +116,19 @@ fn first_messages() -> Vec<Vec<u8>> {
             },
             within: std::time::Duration::from_secs(1),
         },
-        Ask::Writes {
+        PeerRequest::Writes {
             commands: vec![Command::Wake, Command::Work],
             within: std::time::Duration::from_secs(1),
         },
     ];
     let outcome: Outcome = Ok(Reply::Array(vec![Reply::Nil, Reply::Integer(3)]));
-    let tells: [Result<Tell, Refusal>; 9] = [
-        Ok(Tell::Status(Box::new(super::protocol::status()))),
-        Ok(Tell::Outcome(outcome.clone())),
-        Ok(Tell::ReadIndex(7)),
-        Ok(Tell::Done),
-        Ok(Tell::Damaged("row 07".into())),
-        Ok(Tell::Rows(Box::new(RowsAnswer::Page {
+    let tells: [Result<PeerResponse, Refusal>; 9] = [
+        Ok(PeerResponse::Status(Box::new(super::protocol::status()))),
+        Ok(PeerResponse::Outcome(outcome.clone())),
+        Ok(PeerResponse::ReadIndex(7)),
+        Ok(PeerResponse::Done),
+        Ok(PeerResponse::Damaged("row 07".into())),
+        Ok(PeerResponse::Rows(Box::new(RowsAnswer::Page {
             rows: vec![FoundRow {
                 key: vec![7, 1],
                 revision: Revision::default(),
@@ -138,7 +136,7 @@ fn first_messages() -> Vec<Vec<u8>> {
             }],
             more: true,
         }))),
-        Ok(Tell::Met(Meeting {
+        Ok(PeerResponse::Identity(NodeInfo {
             id: 1,
             node: node(),
             initialized: true,
@@ -151,7 +149,7 @@ fn first_messages() -> Vec<Vec<u8>> {
             FailureCode::Timeout,
             "too late",
         ))),
-        Ok(Tell::Outcomes(vec![
+        Ok(PeerResponse::Outcomes(vec![
             Ok(outcome),
             Err(Refusal::untouched(Failure::new(
                 FailureCode::NoLeader,
@@ -178,7 +176,7 @@ fn first_messages() -> Vec<Vec<u8>> {
         entries,
         leader_commit: Some(log_id(3, 4)),
     };
-    let question = |body| Question {
+    let question = |body| RequestFrame {
         group: 0,
         id: 1,
         body,
@@ -186,18 +184,18 @@ fn first_messages() -> Vec<Vec<u8>> {
     let mut seeds = vec![
         seed(0, &Opening::Control(hello.clone())),
         seed(0, &Opening::Snapshot),
-        seed(1, &Ok::<_, Rebuff>(hello)),
+        seed(1, &Ok::<_, HelloRejection>(hello)),
         seed(4, &question(append)),
         seed(9, &SnapshotPart::Chunk(vec![1, 2, 3])),
     ];
     for body in asks {
         let (group, id) = (0, 1);
-        seeds.push(seed(6, &Question { group, id, body }));
+        seeds.push(seed(6, &RequestFrame { group, id, body }));
     }
     for body in tells {
         seeds.push(seed(
             7,
-            &Answer {
+            &ResponseFrame {
                 id: 1,
                 body: Ok(body),
             },
@@ -208,17 +206,17 @@ fn first_messages() -> Vec<Vec<u8>> {
 
 /// Messages that later releases added. An older node does not know them and refuses them.
 fn added_messages() -> Vec<Vec<u8>> {
-    let ask = Question {
+    let ask = RequestFrame {
         group: 0,
         id: 1,
-        body: Ask::Clock {
+        body: PeerRequest::Clock {
             wall: u64::MAX,
             time: Some(7),
         },
     };
-    let tell = Answer {
+    let tell = ResponseFrame {
         id: 1,
-        body: Ok(Ok::<_, Refusal>(Tell::Clock {
+        body: Ok(Ok::<_, Refusal>(PeerResponse::Clock {
             time: Some(7),
             compared: ClockComparison {
                 ahead_ns: [(2, -5)].into(),

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 pub(crate) use file::DiskFile;
 
-use hostd_replica::{LOG_FILE, Room, STATE_FILE};
+use hostd_replica::{DiskSpace, LOG_FILE, STATE_FILE};
 
 use crate::chance::Chance;
 use crate::process::Process;
@@ -271,7 +271,7 @@ impl Disk {
     }
 
     /// The free space; `None` if there is no limit.
-    pub(crate) fn room(&self) -> Option<Room> {
+    pub(crate) fn room(&self) -> Option<DiskSpace> {
         let inner = self.lock();
         let used_bytes = inner.used_bytes();
         let total_bytes = if inner.faults.almost_full {
@@ -281,7 +281,7 @@ impl Disk {
             inner.faults.capacity_bytes
         };
         let limited = total_bytes > 0;
-        limited.then(|| Room {
+        limited.then(|| DiskSpace {
             free_bytes: total_bytes.saturating_sub(used_bytes),
             total_bytes,
         })

@@ -41,7 +41,7 @@ impl Replica {
             let cluster = self.cluster().unwrap_or_default();
             let time = self.date();
             let kept = self.kept();
-            self.look_back(move |history| {
+            self.with_history(move |history| {
                 let mut checkpoint = checkpoint.lock();
                 let checkpoint = checkpoint.take().ok_or(HistoryError::Moved)?;
                 let state = open_database(scratch.path(), false, STATE_GROWTH_BYTES)?;

@@ -256,11 +256,11 @@ impl Replica {
     ///
     /// # Errors
     /// `overloaded` when it could not be done now.
-    pub async fn look_back<T: Send + 'static>(
+    pub async fn with_history<T: Send + 'static>(
         &self,
         look: impl Fn(&History) -> Result<T, HistoryError> + Send + 'static,
     ) -> Result<T, Failure> {
-        let Ok(_turn) = self.inner().looking_back.try_lock() else {
+        let Ok(_turn) = self.inner().replaying.try_lock() else {
             return Err(Failure::new(
                 FailureCode::Overloaded,
                 "this node already replays its log for another request; try again in a moment",

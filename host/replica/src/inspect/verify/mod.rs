@@ -18,7 +18,7 @@ use self::{
     search::{Lost, Rows, first_difference},
 };
 use crate::{
-    messages::{Ask, Destination, Tell},
+    messages::{Destination, PeerRequest, PeerResponse},
     replica::{Replica, remaining},
     types::Node,
 };
@@ -53,7 +53,7 @@ impl Rows for Member<'_> {
                 .await
         } else {
             let within = remaining(self.deadline);
-            let ask = Ask::Rows {
+            let ask = PeerRequest::Rows {
                 checkpoint: self.checkpoint,
                 question,
                 within,
@@ -62,9 +62,9 @@ impl Rows for Member<'_> {
             self.replica.ask(whom, ask, within).await
         };
         match told {
-            Ok(Tell::Rows(answer)) => Ok(*answer),
-            Ok(Tell::Passed) => Err(Lost::Passed),
-            Ok(Tell::Damaged(reason)) => Err(Lost::Damaged(reason)),
+            Ok(PeerResponse::Rows(answer)) => Ok(*answer),
+            Ok(PeerResponse::Passed) => Err(Lost::Passed),
+            Ok(PeerResponse::Damaged(reason)) => Err(Lost::Damaged(reason)),
             Ok(_) => Err(Lost::Silent("it gave an unexpected answer".into())),
             Err(refusal) => Err(Lost::Silent(refusal.failure.message)),
         }
@@ -77,7 +77,10 @@ impl Member<'_> {
             // A quick question first: reading all rows may take long, and a member that is down must not be waited for
             // as long as that.
             let whom = Destination::Member(self.id, self.node.clone());
-            let reach = || self.replica.ask(whom.clone(), Ask::Status, REACH_TIMEOUT);
+            let reach = || {
+                self.replica
+                    .ask(whom.clone(), PeerRequest::Status, REACH_TIMEOUT)
+            };
             // If the attempt to connect began while the node was down, it fails for all callers, although the node may
             // be back. So a second attempt decides.
             let met = match reach().await {

@@ -8,7 +8,7 @@ use hostd_protocol::{Failure, FailureCode};
 use tokio::time::{Duration, Instant, timeout_at};
 
 use crate::{
-    messages::{Refusal, Tell},
+    messages::{PeerResponse, Refusal},
     replica::Replica,
 };
 
@@ -22,7 +22,7 @@ impl Replica {
         checkpoint: u64,
         question: RowsQuestion,
         deadline: Instant,
-    ) -> Result<Tell, Refusal> {
+    ) -> Result<PeerResponse, Refusal> {
         let audits = &self.inner().audits;
         let rows = if let Some(rows) = audits.held(checkpoint) {
             rows
@@ -30,10 +30,10 @@ impl Replica {
             self.reach(checkpoint, deadline).await?;
             let rows = match audits.audit.latest() {
                 Ok(rows) => Arc::new(rows),
-                Err(fault) => return Ok(Tell::Damaged(fault.to_string())),
+                Err(fault) => return Ok(PeerResponse::Damaged(fault.to_string())),
             };
             if rows.position().map(|position| position.index) != Some(checkpoint) {
-                return Ok(Tell::Passed);
+                return Ok(PeerResponse::Passed);
             }
             audits.hold(checkpoint, &rows);
             rows
@@ -47,8 +47,8 @@ impl Replica {
             .mode
             .beside(move || rows.answer(&question));
         match timeout_at(deadline, answer).await {
-            Ok(Some(Ok(answer))) => Ok(Tell::Rows(Box::new(answer))),
-            Ok(Some(Err(fault))) => Ok(Tell::Damaged(fault.to_string())),
+            Ok(Some(Ok(answer))) => Ok(PeerResponse::Rows(Box::new(answer))),
+            Ok(Some(Err(fault))) => Ok(PeerResponse::Damaged(fault.to_string())),
             Ok(None) => Err(late("the thread that read them has panicked")),
             Err(_) => Err(late("it has not read all its rows in time")),
         }

@@ -25,7 +25,7 @@ use super::{
     network, priority, rpc_error,
 };
 use crate::{
-    network::{Answer, Opening, Question},
+    network::{Opening, RequestFrame, ResponseFrame},
     types::{GROUP, LogId, TypeConfig, hearsay},
 };
 
@@ -127,7 +127,7 @@ where
         let id = stream.next;
         stream.next += 1;
         let before = stream.frames.0.writer.pending_bytes();
-        stream.frames.0.writer.push(&Question {
+        stream.frames.0.writer.push(&RequestFrame {
             group: GROUP,
             id,
             body: request,
@@ -198,7 +198,7 @@ where
                 return Poll::Ready(Err("the stream is closed".into()));
             };
             let answer = ready!(stream.frames.0.poll_read(context));
-            let answer: Answer<AppendEntriesResponse<TypeConfig>> = answer?;
+            let answer: ResponseFrame<AppendEntriesResponse<TypeConfig>> = answer?;
             let Some(oldest) = self.in_flight.front() else {
                 continue;
             };

@@ -9,7 +9,7 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use super::Lost;
 use crate::{
-    network::{Answer, Question},
+    network::{RequestFrame, ResponseFrame},
     types::GROUP,
 };
 
@@ -37,7 +37,7 @@ impl<T: DeserializeOwned + Send + 'static> Asker<T> {
 
     /// Sends a question, and waits for the answer.
     pub(super) async fn call<Q: Serialize>(&self, body: Q, within: Duration) -> Result<T, Lost> {
-        let question = |id| Question {
+        let question = |id| RequestFrame {
             group: GROUP,
             id,
             body,
@@ -55,7 +55,7 @@ impl<T: DeserializeOwned + Send + 'static> Asker<T> {
 /// Reads an answer. If only its content is malformed, the other questions are still answered.
 fn decode<T: DeserializeOwned>(payload: &[u8]) -> Result<(u64, Result<T, Lost>), DecodeError> {
     let id = codec::decode_prefix(payload)?;
-    let answer = match codec::decode::<Answer<T>>(payload) {
+    let answer = match codec::decode::<ResponseFrame<T>>(payload) {
         Ok(answer) => answer.body.map_err(Lost::Refused),
         Err(error) => Err(Lost::Broken(format!("a malformed answer: {error}"))),
     };

@@ -14,7 +14,10 @@ use tokio::{
 
 use super::{Lost, QuicTransport, asker::Asker, names::Name, priority};
 use crate::{
-    network::{ANSWER_BYTES_MAX, Ask, ControlTell, Hello, Opening, Rebuff, Refusal, Tell},
+    network::{
+        ControlResponse, Hello, HelloRejection, Opening, PeerRequest, PeerResponse,
+        RESPONSE_BYTES_MAX, Refusal,
+    },
     types::Node,
 };
 
@@ -81,9 +84,9 @@ fn unreachable(reason: &str) -> Lost {
     Lost::Unreachable(reason.into())
 }
 
-fn lost(prefix: &str, rebuff: Rebuff) -> Lost {
-    let reason = format!("{prefix}{}", rebuff.reason);
-    if rebuff.final_word {
+fn lost(prefix: &str, rejection: HelloRejection) -> Lost {
+    let reason = format!("{prefix}{}", rejection.reason);
+    if rejection.is_permanent {
         Lost::Unwelcome(reason)
     } else {
         Lost::Unreachable(reason)
@@ -270,23 +273,23 @@ impl Peer {
         let closing = ClosingOnError(Some(connection.clone()));
         let opening = Opening::Control(service.hello().map_err(Lost::Unreachable)?);
         let mut control = open(&connection, priority::CONTROL, &opening).await?;
-        let greeting = control.read::<Result<Hello, Rebuff>>().await;
+        let greeting = control.read::<Result<Hello, HelloRejection>>().await;
         let greeting = greeting.map_err(|ended| Lost::Unreachable(ended.into()))?;
-        let hello = greeting.map_err(|rebuff| lost("it refuses this node: ", rebuff))?;
+        let hello = greeting.map_err(|rejection| lost("it refuses this node: ", rejection))?;
         let wanted = service.admit(&hello, id).and_then(|()| match expected {
             // The member may have returned with another directory, and this node may not know it yet.
             Some(node) if node.incarnation != hello.identity.incarnation => {
-                Err(Rebuff::for_now(format!(
+                Err(HelloRejection::temporary(format!(
                     "node {} has another data directory than the member of that number",
                     hello.node
                 )))
             }
             _ => Ok(()),
         });
-        if let Err(rebuff) = wanted {
-            let reason = &rebuff.reason;
+        if let Err(rejection) = wanted {
+            let reason = &rejection.reason;
             tracing::debug!(peer = ?self.target, %address, reason, "another node answers at a peer's address");
-            return Err(lost("this node refuses it: ", rebuff));
+            return Err(lost("this node refuses it: ", rejection));
         }
         closing.keep();
         tracing::debug!(peer = ?self.target, %address, "connected");
@@ -358,13 +361,13 @@ pub(crate) struct Link {
     pub(super) connection: Connection,
     pub(super) hello: Hello,
     /// The stream for messages that must not wait.
-    pub(super) control: Asker<ControlTell>,
+    pub(super) control: Asker<ControlResponse>,
     /// The streams for small and for large questions between replicas.
     forward: [OnceCell<Forward>; 2],
     heard: Mutex<Heard>,
 }
 
-type Forward = Asker<Result<Tell, Refusal>>;
+type Forward = Asker<Result<PeerResponse, Refusal>>;
 
 /// When the last bytes of the peer arrived.
 struct Heard {
@@ -385,14 +388,14 @@ impl Link {
 
     /// The stream for a question between replicas. Those that can be large have their own, so that a read does not wait
     /// behind a write.
-    pub(super) async fn forward(&self, ask: &Ask) -> Result<&Forward, Lost> {
+    pub(super) async fn forward(&self, ask: &PeerRequest) -> Result<&Forward, Lost> {
         let open = || async {
             let stream = open(&self.connection, priority::FORWARD, &Opening::Forward).await?;
             Ok(Asker::new(&self.connection, stream))
         };
         let is_bulk = matches!(
             ask,
-            Ask::Write { .. } | Ask::Writes { .. } | Ask::Rows { .. }
+            PeerRequest::Write { .. } | PeerRequest::Writes { .. } | PeerRequest::Rows { .. }
         );
         self.forward[usize::from(is_bulk)]
             .get_or_try_init(open)
@@ -442,7 +445,7 @@ pub(super) async fn open(
     opening: &Opening,
 ) -> Result<FrameStream, Lost> {
     let lost = |ended: Ended| Lost::Unreachable(ended.into());
-    let stream = FrameStream::open(connection, ANSWER_BYTES_MAX).await;
+    let stream = FrameStream::open(connection, RESPONSE_BYTES_MAX).await;
     let mut stream = stream.map_err(lost)?;
     let prioritised = stream.send.set_priority(priority);
     prioritised.map_err(|error| unreachable(&error.to_string()))?;

@@ -44,8 +44,8 @@ use self::{
     link::{Link, Peer, Target},
 };
 use super::{
-    Ask, ControlAsk, ControlTell, Destination, Hello, Lane, PeerClient, PeerService, Refusal, Tell,
-    Transport,
+    ControlRequest, ControlResponse, Destination, Hello, Lane, PeerClient, PeerRequest,
+    PeerResponse, PeerService, Refusal, Transport,
 };
 use crate::{
     raft::state_machine::SnapshotData,
@@ -185,9 +185,9 @@ impl Transport for QuicTransport {
     fn ask(
         &self,
         whom: Destination,
-        ask: Ask,
+        ask: PeerRequest,
         within: Duration,
-    ) -> BoxFuture<'static, Result<Tell, Refusal>> {
+    ) -> BoxFuture<'static, Result<PeerResponse, Refusal>> {
         let transport = self.clone();
         Box::pin(async move {
             let peer = match &whom {
@@ -323,7 +323,11 @@ impl QuicNetwork {
         Ok(link)
     }
 
-    async fn control(&self, ask: ControlAsk, option: &RPCOption) -> Result<ControlTell, RaftError> {
+    async fn control(
+        &self,
+        ask: ControlRequest,
+        option: &RPCOption,
+    ) -> Result<ControlResponse, RaftError> {
         // Votes cannot be late, so they get all the time that Raft waits.
         let within = option.hard_ttl();
         let deadline = tokio::time::Instant::now() + within;
@@ -375,10 +379,10 @@ impl RaftNetworkV2<TypeConfig> for QuicNetwork {
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RaftError> {
         match self
-            .control(ControlAsk::Heartbeat(request), &option)
+            .control(ControlRequest::Heartbeat(request), &option)
             .await?
         {
-            ControlTell::Heartbeat(response) => Ok(append::hearsay_of(response)),
+            ControlResponse::Heartbeat(response) => Ok(append::hearsay_of(response)),
             _ => Err(Self::mismatched()),
         }
     }
@@ -423,8 +427,8 @@ impl RaftNetworkV2<TypeConfig> for QuicNetwork {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RaftError> {
-        match self.control(ControlAsk::Vote(request), &option).await? {
-            ControlTell::Vote(response) => Ok(response),
+        match self.control(ControlRequest::Vote(request), &option).await? {
+            ControlResponse::Vote(response) => Ok(response),
             _ => Err(Self::mismatched()),
         }
     }
@@ -434,8 +438,11 @@ impl RaftNetworkV2<TypeConfig> for QuicNetwork {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RaftError> {
-        match self.control(ControlAsk::PreVote(request), &option).await? {
-            ControlTell::Vote(response) => Ok(response),
+        match self
+            .control(ControlRequest::PreVote(request), &option)
+            .await?
+        {
+            ControlResponse::Vote(response) => Ok(response),
             _ => Err(Self::mismatched()),
         }
     }
@@ -445,8 +452,11 @@ impl RaftNetworkV2<TypeConfig> for QuicNetwork {
         request: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RaftError> {
-        match self.control(ControlAsk::Transfer(request), &option).await? {
-            ControlTell::Transfer(response) => Ok(response),
+        match self
+            .control(ControlRequest::Transfer(request), &option)
+            .await?
+        {
+            ControlResponse::Transfer(response) => Ok(response),
             _ => Err(Self::mismatched()),
         }
     }

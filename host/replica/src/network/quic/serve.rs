@@ -21,8 +21,8 @@ use serde::{Serialize, de::DeserializeOwned};
 use super::{QuicTransport, priority};
 use crate::{
     network::{
-        Answer, Ask, ControlAsk, Hello, Opening, PeerService, Question, Rebuff, SnapshotHead,
-        SnapshotPart, SnapshotTell,
+        ControlRequest, Hello, HelloRejection, Opening, PeerRequest, PeerService, RequestFrame,
+        ResponseFrame, SnapshotHead, SnapshotPart, SnapshotResult,
     },
     types::{GROUP, TypeConfig},
 };
@@ -97,9 +97,9 @@ async fn greet(
     };
     let greeting = service
         .admit(&hello, Some(node))
-        .and_then(|()| service.hello().map_err(Rebuff::for_now));
+        .and_then(|()| service.hello().map_err(HelloRejection::temporary));
     stream.write(&greeting).await?;
-    greeting.map_err(|rebuff| rebuff.reason)?;
+    greeting.map_err(|rejection| rejection.reason)?;
     drop(stream.send.set_priority(priority::CONTROL));
     Ok((service, hello, stream))
 }
@@ -108,8 +108,8 @@ async fn control_stream(service: PeerService, from: Arc<Hello>, stream: FrameStr
     let ended = answer_all(stream, FuturesUnordered::new(), |question| {
         let (service, from) = (service.clone(), Arc::clone(&from));
         async move {
-            let Question { id, body, .. }: Question<ControlAsk> = question;
-            Answer {
+            let RequestFrame { id, body, .. }: RequestFrame<ControlRequest> = question;
+            ResponseFrame {
                 id,
                 body: service.control(&from, body).await,
             }
@@ -136,9 +136,10 @@ async fn stream_of(
             let ended = answer_all(stream, FuturesOrdered::new(), |question| {
                 let (service, from) = (service.clone(), Arc::clone(&from));
                 async move {
-                    let Question { id, body, .. }: Question<AppendEntriesRequest<TypeConfig>> =
-                        question;
-                    Answer {
+                    let RequestFrame { id, body, .. }: RequestFrame<
+                        AppendEntriesRequest<TypeConfig>,
+                    > = question;
+                    ResponseFrame {
                         id,
                         body: service.append(&from, body).await,
                     }
@@ -155,8 +156,8 @@ async fn stream_of(
             let ended = answer_all(stream, FuturesUnordered::new(), |question| {
                 let (service, node) = (service.clone(), from.node);
                 async move {
-                    let Question { id, body, .. }: Question<Ask> = question;
-                    Answer {
+                    let RequestFrame { id, body, .. }: RequestFrame<PeerRequest> = question;
+                    ResponseFrame {
                         id,
                         body: Ok(service.ask(node, body).await),
                     }
@@ -223,13 +224,13 @@ impl<F: Future> UnderWay<F> for FuturesOrdered<F> {
 async fn answer_all<Q, A, F, U>(
     stream: FrameStream,
     mut under_way: U,
-    answer: impl Fn(Question<Q>) -> F,
+    answer: impl Fn(RequestFrame<Q>) -> F,
 ) -> Result<(), String>
 where
     Q: DeserializeOwned,
     A: Serialize,
-    F: Future<Output = Answer<A>>,
-    U: UnderWay<F> + Stream<Item = Answer<A>>,
+    F: Future<Output = ResponseFrame<A>>,
+    U: UnderWay<F> + Stream<Item = ResponseFrame<A>>,
 {
     let FrameStream {
         mut send,
@@ -244,7 +245,7 @@ where
         while room(&writer, under_way.started()) {
             match reader.next() {
                 Next::Frame(payload) => {
-                    let question: Question<Q> =
+                    let question: RequestFrame<Q> =
                         codec::decode(payload).map_err(|error| error.to_string())?;
                     known_group(question.group)?;
                     under_way.add(answer(question));
@@ -312,7 +313,7 @@ async fn take_snapshot(
     service: &PeerService,
     from: &Hello,
     stream: &mut FrameStream,
-) -> SnapshotTell {
+) -> SnapshotResult {
     let head: SnapshotHead = stream.read().await?;
     known_group(head.group)?;
     let mut receiver = service.receive_snapshot(from, head).await?;

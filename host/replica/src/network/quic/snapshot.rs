@@ -13,7 +13,7 @@ use super::{
     priority,
 };
 use crate::{
-    network::{Opening, SnapshotHead, SnapshotMeta, SnapshotPart, SnapshotTell},
+    network::{Opening, SnapshotHead, SnapshotMeta, SnapshotPart, SnapshotResult},
     types::{GROUP, TypeConfig, Vote},
 };
 
@@ -43,7 +43,7 @@ pub(super) async fn send(
         let written = timeout(step_max, stream.write(&SnapshotPart::Chunk(chunk))).await;
         if let Err(ended) = written.map_err(stalled)? {
             // The other side may have sent the reason why it stopped reading.
-            return Err(match stream.read::<SnapshotTell>().await {
+            return Err(match stream.read::<SnapshotResult>().await {
                 Ok(Err(reason)) => Lost::Refused(reason),
                 _ => broken(ended),
             });
@@ -51,7 +51,7 @@ pub(super) async fn send(
     }
     let installed = async {
         stream.write(&SnapshotPart::End).await?;
-        stream.read::<SnapshotTell>().await
+        stream.read::<SnapshotResult>().await
     };
     let answer = timeout(step_max, installed).await.map_err(stalled)?;
     answer.map_err(broken)?.map_err(Lost::Refused)

@@ -12,8 +12,8 @@ use hostd_protocol::{Failure, FailureCode, NodeId, codec};
 use hostd_replica::{
     SnapshotData,
     network::{
-        Ask, ControlAsk, ControlTell, Destination, Hello, Lane, PeerClient, PeerService, Refusal,
-        SnapshotHead, Tell, Transport,
+        ControlRequest, ControlResponse, Destination, Hello, Lane, PeerClient, PeerRequest,
+        PeerResponse, PeerService, Refusal, SnapshotHead, Transport,
     },
     types::{CommittedLeaderId, Node, TypeConfig, Vote},
 };
@@ -119,7 +119,7 @@ impl MemoryNetwork {
         let own = own.hello().map_err(unreachable)?;
         service
             .admit(&own, Some(self.id))
-            .map_err(|rebuff| unreachable(rebuff.reason))?;
+            .map_err(|rejection| unreachable(rejection.reason))?;
         Ok((service, own))
     }
 
@@ -129,7 +129,7 @@ impl MemoryNetwork {
         answer.map_err(|reason| RPCError::Network(NetworkError::from_string(reason)))
     }
 
-    async fn control(&self, ask: ControlAsk) -> Result<ControlTell, RPCError<TypeConfig>> {
+    async fn control(&self, ask: ControlRequest) -> Result<ControlResponse, RPCError<TypeConfig>> {
         let (service, own) = self.service()?;
         let answer = service.control(&own, carry(&ask)).await;
         self.back(answer).map(|tell| carry(&tell))
@@ -153,8 +153,8 @@ impl RaftNetworkV2<TypeConfig> for MemoryNetwork {
         let delay = self.hub.0.lock().unwrap().delays.get(&self.target).copied();
         tokio::time::sleep(delay.unwrap_or_default()).await;
         if self.lane == Lane::Control {
-            return match self.control(ControlAsk::Heartbeat(request)).await? {
-                ControlTell::Heartbeat(response) => Ok(response),
+            return match self.control(ControlRequest::Heartbeat(request)).await? {
+                ControlResponse::Heartbeat(response) => Ok(response),
                 _ => Err(mismatch()),
             };
         }
@@ -170,8 +170,8 @@ impl RaftNetworkV2<TypeConfig> for MemoryNetwork {
         request: VoteRequest<TypeConfig>,
         _: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        match self.control(ControlAsk::Vote(request)).await? {
-            ControlTell::Vote(response) => Ok(response),
+        match self.control(ControlRequest::Vote(request)).await? {
+            ControlResponse::Vote(response) => Ok(response),
             _ => Err(mismatch()),
         }
     }
@@ -181,8 +181,8 @@ impl RaftNetworkV2<TypeConfig> for MemoryNetwork {
         request: VoteRequest<TypeConfig>,
         _: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        match self.control(ControlAsk::PreVote(request)).await? {
-            ControlTell::Vote(response) => Ok(response),
+        match self.control(ControlRequest::PreVote(request)).await? {
+            ControlResponse::Vote(response) => Ok(response),
             _ => Err(mismatch()),
         }
     }
@@ -192,8 +192,8 @@ impl RaftNetworkV2<TypeConfig> for MemoryNetwork {
         request: TransferLeaderRequest<TypeConfig>,
         _: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
-        match self.control(ControlAsk::Transfer(request)).await? {
-            ControlTell::Transfer(response) => Ok(response),
+        match self.control(ControlRequest::Transfer(request)).await? {
+            ControlResponse::Transfer(response) => Ok(response),
             _ => Err(mismatch()),
         }
     }
@@ -247,9 +247,9 @@ impl Transport for MemoryTransport {
     fn ask(
         &self,
         whom: Destination,
-        ask: Ask,
+        ask: PeerRequest,
         within: Duration,
-    ) -> BoxFuture<'static, Result<Tell, Refusal>> {
+    ) -> BoxFuture<'static, Result<PeerResponse, Refusal>> {
         let (hub, from) = (self.hub.clone(), self.id);
         Box::pin(async move {
             let to = match &whom {
@@ -269,10 +269,10 @@ impl Transport for MemoryTransport {
             };
             // Two nodes exchange these messages when they connect.
             let hello = own.hello().map_err(|reason| Refusal::unreached(&reason))?;
-            if let Err(rebuff) = service.admit(&hello, Some(from)) {
+            if let Err(rejection) = service.admit(&hello, Some(from)) {
                 return Err(Refusal::untouched(Failure::new(
                     FailureCode::InvalidArgument,
-                    rebuff.reason,
+                    rejection.reason,
                 )));
             }
             let answer = tokio::time::timeout(within, service.ask(from, carry(&ask))).await;

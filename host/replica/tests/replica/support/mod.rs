@@ -17,7 +17,7 @@ use std::{
 use hostd_machine::{Engine, Machine};
 use hostd_protocol::{Command, Failure, NodeId, Reply};
 use hostd_replica::{
-    CheckpointPolicy, Clock, Founding, LogDisk, OpenError, ProposeLimits, Replica, ReplicaConfig,
+    Bootstrap, CheckpointPolicy, Clock, LogDisk, OpenError, ProposeLimits, Replica, ReplicaConfig,
     ReplicaParts, Timing, Uptime, WriterMode, network::Transport, once_free, open_database,
 };
 use tokio::time::Instant;
@@ -49,7 +49,7 @@ pub fn config(id: NodeId, address: &str, directory: &Path) -> ReplicaConfig {
             ..CheckpointPolicy::default()
         },
         propose: ProposeLimits::default(),
-        founding: Founding {
+        bootstrap: Bootstrap {
             cluster: format!("cluster-founded-by-{id}"),
             limits: hostd_protocol::Limits::default(),
         },
@@ -199,7 +199,7 @@ pub async fn parts<T: Transport>(
         clock: clocks.wall(),
         uptime: clocks.uptime(),
         entropy: Arc::new(random),
-        room: Arc::new(|| None),
+        disk_space: Arc::new(|| None),
     })
 }
 
