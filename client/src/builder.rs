@@ -19,7 +19,7 @@ pub struct Builder {
     credentials: Option<Credentials>,
     timeout: Duration,
     connect_timeout: Duration,
-    patience: Duration,
+    attempt_timeout: Duration,
     endpoint: Option<quinn::Endpoint>,
     one_shot: bool,
 }
@@ -32,7 +32,7 @@ impl Client {
             credentials: None,
             timeout: Duration::from_secs(10),
             connect_timeout: Duration::from_millis(1_500),
-            patience: Duration::from_millis(500),
+            attempt_timeout: Duration::from_millis(500),
             endpoint: None,
             one_shot: false,
         }
@@ -47,7 +47,7 @@ impl Builder {
         self
     }
 
-    /// The client's certificate, and the authority of the cluster's nodes.
+    /// The client's certificate, and the CA of the cluster's nodes.
     #[must_use]
     pub fn credentials(mut self, credentials: Credentials) -> Self {
         self.credentials = Some(credentials);
@@ -71,9 +71,15 @@ impl Builder {
 
     /// How long a node may take to answer before the client asks another one too. The default is 500 ms.
     #[must_use]
-    pub fn patience(mut self, patience: Duration) -> Self {
-        self.patience = patience;
+    pub fn attempt_timeout(mut self, attempt_timeout: Duration) -> Self {
+        self.attempt_timeout = attempt_timeout;
         self
+    }
+
+    /// The same as [`Builder::attempt_timeout`], under its first name.
+    #[must_use]
+    pub fn patience(self, attempt_timeout: Duration) -> Self {
+        self.attempt_timeout(attempt_timeout)
     }
 
     /// Connects through this endpoint instead of the client's own sockets. It must be able to reach every address.
@@ -122,7 +128,12 @@ impl Builder {
                 self.connect_timeout,
                 self.endpoint.clone(),
             );
-            let cluster = Cluster::new(dialer, self.servers.clone(), self.patience, !self.one_shot);
+            let cluster = Cluster::new(
+                dialer,
+                self.servers.clone(),
+                self.attempt_timeout,
+                !self.one_shot,
+            );
             Client::start(Arc::new(cluster), self.timeout, self.one_shot).await
         })
     }

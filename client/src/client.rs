@@ -193,8 +193,8 @@ impl Client {
         }
     }
 
-    /// How far the members' clocks differ. Only nodes that follow rules 9 or later can answer; [`Client::status`] shows the
-    /// rules.
+    /// How far the members' clocks differ. Only nodes with cluster version 9 or later can answer; [`Client::status`] shows the
+    /// version.
     pub async fn clocks(&self) -> Result<ClockComparison, CallError> {
         match self.ask(Request::Clocks, Plan::READ).await? {
             Response::Clocks(compared) => Ok(compared),
@@ -203,7 +203,7 @@ impl Client {
     }
 
     /// The certificates of these members that need an operator, because they expire soon or could not be renewed. Only nodes
-    /// that follow rules 10 or later can answer; [`Client::status`] shows the rules.
+    /// with cluster version 10 or later can answer; [`Client::status`] shows the version.
     pub async fn certificate_warnings(
         &self,
         nodes: Vec<NodeId>,
@@ -323,10 +323,10 @@ impl Client {
     }
 
     /// Compares the states of all members at a new checkpoint. Every member reads all of its data for that, so the request has
-    /// its own deadline, `patience`.
-    pub async fn verify(&self, patience: Duration) -> Result<Verified, CallError> {
+    /// its own deadline, `timeout`.
+    pub async fn verify(&self, timeout: Duration) -> Result<Verified, CallError> {
         let request = Request::Verify { timeout_ms: 0 };
-        let deadline = Instant::now() + patience;
+        let deadline = Instant::now() + timeout;
         match self.ask_until(request, Plan::ONCE, deadline).await? {
             Response::Verified(verified) => Ok(*verified),
             _ => Err(failure::unexpected()),
@@ -342,7 +342,7 @@ impl Client {
     }
 
     /// The clients whose certificates were revoked, by name, each with the last second (since the Unix epoch) whose certificates
-    /// are refused. Only nodes that follow rules 10 or later can answer; [`Client::status`] shows the rules.
+    /// are refused. Only nodes with cluster version 10 or later can answer; [`Client::status`] shows the version.
     pub async fn revoked(&self) -> Result<BTreeMap<String, u64>, CallError> {
         match self.ask(Request::Revoked, Plan::READ).await? {
             Response::Revoked(revoked) => Ok(revoked),

@@ -43,7 +43,7 @@ pub(crate) struct Cluster {
     leader: AtomicU64,
     rotation: AtomicUsize,
     /// A node that does not answer for so long is avoided.
-    patience: Duration,
+    attempt_timeout: Duration,
     /// Ask for the members as soon as one node is connected, and not only after a problem.
     eager: bool,
     /// Wakes the director after a problem, and when there is a new primary to ask for the members.
@@ -54,7 +54,7 @@ impl Cluster {
     pub(crate) fn new(
         dialer: Dialer,
         servers: Vec<String>,
-        patience: Duration,
+        attempt_timeout: Duration,
         eager: bool,
     ) -> Self {
         let seeds: Vec<_> = servers
@@ -68,17 +68,17 @@ impl Cluster {
             primary: Mutex::new(None),
             leader: AtomicU64::new(0),
             rotation: AtomicUsize::new(0),
-            patience,
+            attempt_timeout,
             eager,
             unsettled: Notify::new(),
         }
     }
 
-    pub(crate) fn patience(&self) -> Duration {
-        self.patience
+    pub(crate) fn attempt_timeout(&self) -> Duration {
+        self.attempt_timeout
     }
 
-    /// The node to which calls are sent at present. Its link may have ended since.
+    /// The node to which calls are sent now. Its link may have ended since.
     pub(crate) fn primary(&self) -> Option<Route> {
         self.primary.lock().clone()
     }
@@ -211,7 +211,7 @@ impl Cluster {
 
     /// Whether the node was asked something and sends nothing at all.
     pub(crate) fn is_silent(&self, link: &Link) -> bool {
-        link.requests.silent_for() >= self.patience
+        link.requests.silent_for() >= self.attempt_timeout
     }
 
     /// Updates the members from a node's answer.

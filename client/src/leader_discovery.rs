@@ -16,7 +16,7 @@ const REFRESH_EVERY: Duration = Duration::from_secs(30);
 /// How long a node may take to name the members.
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 
-/// First pause after a look that found no leader; doubled up to the last one.
+/// First pause after a query that found no leader; doubled up to the last one.
 const PAUSE_FIRST: Duration = Duration::from_millis(100);
 const PAUSE_LAST: Duration = Duration::from_secs(2);
 

@@ -139,7 +139,7 @@ impl Node {
         }
         match dialer.dial(&self.address).await {
             Ok(link) => {
-                if let Some(id) = proven_id(&link) {
+                if let Some(id) = authenticated_id(&link) {
                     self.id.store(id, Ordering::Relaxed);
                 }
                 *failed = None;
@@ -167,7 +167,7 @@ impl Node {
 }
 
 /// The node number in the certificate that the handshake verified.
-fn proven_id(link: &Link) -> Option<NodeId> {
+fn authenticated_id(link: &Link) -> Option<NodeId> {
     let certificate = hostd_quic::certificate(&link.connection)?;
     match Identity::from_certificate(&certificate).ok()? {
         Identity::Node { id, .. } => Some(id),

@@ -1,6 +1,6 @@
 //! Sends one request until there is an answer, or the deadline has passed.
 //!
-//! When a node does not answer within the client's patience, the request is sent to another node as well, long before
+//! When a node does not answer within the attempt timeout, the request is sent to another node as well, long before
 //! the connection to a dead node times out. That is safe: a write carries a number or a key by which the cluster
 //! recognises it, and a read changes nothing. A large request or answer is given the time that its bytes need, because a
 //! second copy would only compete with it for the link.
@@ -24,10 +24,10 @@ use crate::link::{Completion, Pending};
 use crate::node::Node;
 
 /// The longest time after which another node is asked as well.
-const PATIENCE_LAST: Duration = Duration::from_mins(1);
+const ATTEMPT_TIMEOUT_MAX: Duration = Duration::from_mins(1);
 
 /// The shortest time for a request that may wait for a compilation. A node reports its progress well within it.
-const PATIENCE_COMPILING: Duration = Duration::from_secs(5);
+const ATTEMPT_TIMEOUT_COMPILING: Duration = Duration::from_secs(5);
 
 /// First pause after a node answered that it cannot decide now. Each further pause is twice as long, up to the last
 /// one.
@@ -109,10 +109,10 @@ pub(crate) fn send<'a>(
             pending: Vec::new(),
             sends: 0,
             next: begun,
-            patience: if plan.compiles {
-                cluster.patience().max(PATIENCE_COMPILING)
+            attempt_timeout: if plan.compiles {
+                cluster.attempt_timeout().max(ATTEMPT_TIMEOUT_COMPILING)
             } else {
-                cluster.patience()
+                cluster.attempt_timeout()
             },
             pause: PAUSE_FIRST,
             passed_over: None,
@@ -125,14 +125,14 @@ pub(crate) fn send<'a>(
             // The common case. It needs none of the state for several attempts.
             if let Ok(mut pending) = route.link.send(request) {
                 attempts.sends = 1;
-                let wait = attempts.patience + transfer_time(pending.size_bytes());
-                let patience = (begun + wait).min(deadline);
-                if let Ok(answer) = timeout_at(patience, &mut pending).await {
+                let wait = attempts.attempt_timeout + transfer_time(pending.size_bytes());
+                let attempt_deadline = (begun + wait).min(deadline);
+                if let Ok(answer) = timeout_at(attempt_deadline, &mut pending).await {
                     if let Some(answer) = attempts.judge(&route.node, answer) {
                         return Outcome { answer, sends: 1 };
                     }
                 } else {
-                    attempts.grow_impatient(&route);
+                    attempts.give_up_waiting(&route);
                     attempts.pending.push((route.node, pending));
                 }
             } else {
@@ -160,7 +160,7 @@ struct Attempts<'a> {
     next: Instant,
     /// How long a node may take before another one is asked too. It grows, so that a slow cluster does not get more and
     /// more requests.
-    patience: Duration,
+    attempt_timeout: Duration,
     pause: Duration,
     /// A node that could not answer. It is asked again only if there is no other.
     passed_over: Option<Arc<Node>>,
@@ -198,7 +198,7 @@ impl Attempts<'_> {
         request: &mut Request,
         route: Result<Route, NoRoute>,
     ) -> Result<(), CallError> {
-        let arrives = |(_, pending): &(_, Pending)| pending.is_arriving(self.patience);
+        let arrives = |(_, pending): &(_, Pending)| pending.is_arriving(self.attempt_timeout);
         if self.pending.iter().any(arrives) {
             self.wait(LOOK_AGAIN);
             return Ok(());
@@ -215,9 +215,9 @@ impl Attempts<'_> {
                 match route.link.send(request) {
                     Ok(pending) => {
                         self.sends += 1;
-                        self.wait(self.patience + transfer_time(pending.size_bytes()));
+                        self.wait(self.attempt_timeout + transfer_time(pending.size_bytes()));
                         self.pending.push((route.node, pending));
-                        self.patience = (self.patience * 2).min(PATIENCE_LAST);
+                        self.attempt_timeout = (self.attempt_timeout * 2).min(ATTEMPT_TIMEOUT_MAX);
                     }
                     Err(_) => self.cluster.unsettle(&route.node),
                 }
@@ -320,12 +320,12 @@ impl Attempts<'_> {
     }
 
     /// The first node took too long, so other nodes are asked from now on.
-    fn grow_impatient(&mut self, route: &Route) {
+    fn give_up_waiting(&mut self, route: &Route) {
         if self.cluster.is_silent(&route.link) {
             self.cluster.unsettle(&route.node);
         }
         self.next = Instant::now();
-        self.patience = (self.patience * 2).min(PATIENCE_LAST);
+        self.attempt_timeout = (self.attempt_timeout * 2).min(ATTEMPT_TIMEOUT_MAX);
     }
 
     /// Whether an earlier attempt may have taken effect, or may still do so.

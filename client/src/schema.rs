@@ -1,6 +1,6 @@
 //! Schemas of plugins, the rows of their tables, and checks of upgrades.
 //!
-//! Only nodes that follow rules 12 or later can answer; [`Client::status`] shows the rules. An older node closes the
+//! Only nodes with cluster version 12 or later can answer; [`Client::status`] shows the version. An older node closes the
 //! connection.
 
 use hostd_protocol::{
@@ -13,7 +13,7 @@ use crate::request::Plan;
 use crate::{Client, failure};
 
 impl Client {
-    /// The schema of a running plugin. Needs nodes that follow rules 12 or later.
+    /// The schema of a running plugin. Needs nodes with cluster version 12 or later.
     pub async fn schema(
         &self,
         plugin: &str,
@@ -23,7 +23,7 @@ impl Client {
             plugin: plugin.to_owned(),
             consistency,
         };
-        // A client that may not ask for the rules tries this first. Repeating it would not help with an older node.
+        // A client that may not ask for the cluster version tries this first. Repeating it would not help with an older node.
         match self.ask(request, Plan::ONCE).await? {
             Response::Schema(json) => {
                 serde_json::from_str(&json).map_err(|_| failure::unexpected())
@@ -33,7 +33,7 @@ impl Client {
     }
 
     /// A page of a table's rows. For the next page, set [`TableQuery::after`] to [`TablePage::next`]. Needs nodes that
-    /// follow rules 12 or later.
+    /// support cluster version 12 or later.
     pub async fn rows(&self, query: TableQuery) -> Result<TablePage, CallError> {
         match self.ask(Request::Rows(Box::new(query)), Plan::READ).await? {
             Response::Rows(page) => Ok(page),
@@ -42,7 +42,7 @@ impl Client {
     }
 
     /// What would change for callers and for stored data if a version were activated. Waits for the compilation as
-    /// [`Client::activate`] does. Needs nodes that follow rules 12 or later.
+    /// [`Client::activate`] does. Needs nodes with cluster version 12 or later.
     pub async fn check_upgrade(
         &self,
         candidate: Candidate,

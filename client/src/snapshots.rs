@@ -51,19 +51,19 @@ impl Snapshots {
     }
 
     /// Takes a snapshot with every write that is acknowledged by now. The node reads and writes all data for it, so the request
-    /// has its own deadline, `patience`.
-    pub async fn take(&self, patience: Duration) -> Result<SnapshotInfo, CallError> {
-        let timeout_ms = u32::try_from(patience.as_millis()).unwrap_or(u32::MAX);
+    /// has its own deadline, `timeout`.
+    pub async fn take(&self, timeout: Duration) -> Result<SnapshotInfo, CallError> {
+        let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
         let asked = SnapshotRequest::Now { timeout_ms };
-        self.taken(asked, patience).await
+        self.taken(asked, timeout).await
     }
 
     async fn taken(
         &self,
         asked: SnapshotRequest,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<SnapshotInfo, CallError> {
-        match self.ask(asked, patience).await? {
+        match self.ask(asked, timeout).await? {
             Response::Snapshots(mut taken) => taken.pop().ok_or_else(failure::unexpected),
             _ => Err(failure::unexpected()),
         }
@@ -71,10 +71,10 @@ impl Snapshots {
 
     /// Takes a snapshot of what this node has applied, also if it reaches no majority. It may lack acknowledged writes that only
     /// other nodes have.
-    pub async fn take_alone(&self, patience: Duration) -> Result<SnapshotInfo, CallError> {
-        let timeout_ms = u32::try_from(patience.as_millis()).unwrap_or(u32::MAX);
+    pub async fn take_alone(&self, timeout: Duration) -> Result<SnapshotInfo, CallError> {
+        let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
         let asked = SnapshotRequest::Alone { timeout_ms };
-        self.taken(asked, patience).await
+        self.taken(asked, timeout).await
     }
 
     /// The snapshots that the node keeps, oldest first.

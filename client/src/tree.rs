@@ -155,7 +155,7 @@ impl Tree {
                 WatchItem::Begin(_) => TreeItem::Begin,
                 WatchItem::Present(keys) => {
                     let objects = keys.iter().map(|key| Object::read(&key.key, &key.value));
-                    TreeItem::Present(told(objects)?)
+                    TreeItem::Present(all_decoded(objects)?)
                 }
                 WatchItem::Synced(revision) => TreeItem::Synced(revision),
                 WatchItem::Changed(changed) => {
@@ -168,7 +168,7 @@ impl Tree {
                         }
                         ChangeEvent::Published { .. } | ChangeEvent::Renewed => None,
                     });
-                    TreeItem::Changed(told(changes)?, changed.revision.next())
+                    TreeItem::Changed(all_decoded(changes)?, changed.revision.next())
                 }
                 WatchItem::Progress(revision) => TreeItem::Progress(revision),
             });
@@ -190,7 +190,7 @@ fn read_path(key: &[u8]) -> Option<String> {
 }
 
 /// All items, or an error if one does not have the form that the plugin `secrets` uses.
-fn told<T>(items: impl Iterator<Item = Option<T>>) -> Result<Vec<T>, CallError> {
+fn all_decoded<T>(items: impl Iterator<Item = Option<T>>) -> Result<Vec<T>, CallError> {
     let items: Option<Vec<T>> = items.collect();
     items.ok_or_else(failure::unexpected)
 }

@@ -91,12 +91,12 @@ impl Watcher {
     }
 
     /// The revision with which a new watch can continue this one: [`next`](Self::next) has returned every change before it.
-    /// `None` before the watch has begun, or before all present keys were returned.
+    /// `None` before the watch has begun, or before the initial snapshot is complete.
     pub fn resume_from(&self) -> Option<Revision> {
         self.resume
     }
 
-    /// Address of the node that serves this watch at present.
+    /// Address of the node that serves this watch now.
     pub fn node(&self) -> Option<&str> {
         self.live.as_ref().map(|live| live.node.address())
     }
@@ -191,8 +191,8 @@ impl Watcher {
                 Err(Trouble::Final(error)) => return Err(error),
                 Err(Trouble::Passing(error)) => error,
             };
-            let patience = self.client.inner.timeout;
-            if !self.began && begun.elapsed() + pause >= patience {
+            let timeout = self.client.inner.timeout;
+            if !self.began && begun.elapsed() + pause >= timeout {
                 return Err(trouble);
             }
             let since = self.unserved_since.get_or_insert(begun);

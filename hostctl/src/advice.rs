@@ -7,7 +7,7 @@ use hostd_protocol::{CallError, Limits, PluginDescription, PluginInfo, Rejection
 use tokio::time::timeout;
 
 /// How long to ask the cluster for a hint. After that, the error is printed without one.
-const PATIENCE: Duration = Duration::from_secs(1);
+const ADVICE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The most names that are suggested.
 const SUGGESTIONS_MAX: usize = 3;
@@ -39,12 +39,12 @@ pub(crate) async fn after_call(
         // The message names the commands to choose from.
         RejectionCode::UnknownCommand if rejection.message.starts_with("several") => None,
         RejectionCode::UnknownCommand => {
-            let plugins = timeout(PATIENCE, client.commands()).await;
+            let plugins = timeout(ADVICE_TIMEOUT, client.commands()).await;
             let plugins = plugins.ok().and_then(Result::ok);
             let advice = about_name(plugins.as_deref(), plugin, command);
             Some(format!("{}; {advice}", rejection.message))
         }
-        RejectionCode::TooLarge => match timeout(PATIENCE, client.plugins()).await {
+        RejectionCode::TooLarge => match timeout(ADVICE_TIMEOUT, client.plugins()).await {
             Ok(Ok((plugins, limits))) => {
                 with_limit(&rejection.message, &plugins, &limits, plugin, command)
             }

@@ -25,14 +25,14 @@ pub(crate) struct Arguments {
 /// On a narrower terminal, a command's summary has a line of its own.
 const ONE_LINE_WIDTH: usize = 120;
 
-type Found<'a> = (&'a PluginDescription, &'a CommandDescription);
+type Match<'a> = (&'a PluginDescription, &'a CommandDescription);
 
 pub(crate) async fn run(global: &Global, arguments: Arguments) -> Result<(), Exit> {
     let client = connect::one_shot(global).await?;
     let plugins = client.commands().await;
     client.close().await;
     let plugins = plugins?;
-    let found: Vec<Found<'_>> = plugins
+    let found: Vec<Match<'_>> = plugins
         .iter()
         .flat_map(|plugin| plugin.commands.iter().map(move |command| (plugin, command)))
         .filter(|found| {
@@ -60,7 +60,7 @@ pub(crate) async fn run(global: &Global, arguments: Arguments) -> Result<(), Exi
     Ok(())
 }
 
-fn is_named((plugin, command): Found<'_>, name: &str) -> bool {
+fn is_named((plugin, command): Match<'_>, name: &str) -> bool {
     name.eq_ignore_ascii_case(&command.name)
         || name.split_once('.').is_some_and(|(before, after)| {
             before == plugin.name && after.eq_ignore_ascii_case(&command.name)
@@ -108,7 +108,7 @@ pub(crate) fn list_commands(commands: &[CommandDescription], page: &mut Page) {
     }
 }
 
-fn explain(found: &[Found<'_>]) -> io::Result<()> {
+fn explain(found: &[Match<'_>]) -> io::Result<()> {
     let mut page = Page::default();
     for (position, (plugin, command)) in found.iter().enumerate() {
         if position > 0 {
@@ -163,7 +163,7 @@ fn access(access: Access) -> &'static str {
     }
 }
 
-fn to_json((plugin, command): Found<'_>) -> Value {
+fn to_json((plugin, command): Match<'_>) -> Value {
     let mut value = of_command(command);
     value["plugin"] = json!(plugin.name);
     value

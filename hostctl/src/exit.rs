@@ -65,7 +65,7 @@ impl Exit {
                 ),
                 5,
             ),
-            // `hostctl pki init`, which the general message names, would make an authority that the cluster does not know.
+            // `hostctl pki init`, which the general message names, would make a CA that the cluster does not know.
             Self::Credentials(PkiError::NoDirectory(directory)) => (
                 "unauthenticated",
                 format!(

@@ -85,11 +85,11 @@ pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
         Command::Remove { id } => MemberChange::Remove(id),
         Command::Transfer { id } => MemberChange::Transfer(id),
     };
-    let stranger = stranger(&client, &change).await;
+    let unknown_member = unknown_member(&client, &change).await;
     let changed = client.change_member(change).await;
     client.close().await;
     changed?;
-    if let Some(id) = stranger {
+    if let Some(id) = unknown_member {
         // Not an error: a removal may be repeated.
         output::note(&format!("node {id} is not a member; nothing to do"));
     }
@@ -101,7 +101,7 @@ pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
 }
 
 /// The number of the node to remove if it is not a member, perhaps because it was mistyped.
-async fn stranger(client: &Client, change: &MemberChange) -> Option<NodeId> {
+async fn unknown_member(client: &Client, change: &MemberChange) -> Option<NodeId> {
     let MemberChange::Remove(id) = *change else {
         return None;
     };

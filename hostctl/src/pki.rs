@@ -106,7 +106,7 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
     }
 }
 
-/// Says what to do next while two authorities are accepted.
+/// Says what to do next while two CAs are accepted.
 fn next_step(global: &Global, found: &[CertificateInfo]) {
     let authorities = found.iter().filter(|info| info.file.ends_with(CA_FILE));
     if authorities.count() < 2 {

@@ -24,7 +24,7 @@ use crate::exit::Exit;
 use crate::{connect, output};
 
 /// The shortest deadline for taking a snapshot, which reads and writes all data.
-const PATIENCE: Duration = Duration::from_mins(2);
+const TIMEOUT_MIN: Duration = Duration::from_mins(2);
 
 /// Digits of a digest that people compare.
 const DIGEST_DIGITS: usize = 16;
@@ -121,7 +121,7 @@ async fn take_alone(
     node: &Snapshots,
     why: &CallError,
 ) -> Result<SnapshotInfo, Exit> {
-    let taken = match node.take_alone(global.timeout.max(PATIENCE)).await {
+    let taken = match node.take_alone(global.timeout.max(TIMEOUT_MIN)).await {
         Err(error) if error.message().starts_with(NOTHING_NEW_TO_SNAPSHOT) => {
             let newest = node.list().await?.pop();
             newest.ok_or(Exit::Call(error))?
@@ -140,7 +140,7 @@ async fn take(global: &Global, node: &Snapshots) -> Result<SnapshotInfo, Exit> {
     let spinner =
         ProgressBar::new_spinner().with_message(format!("{} takes a snapshot", node.address()));
     spinner.enable_steady_tick(Duration::from_millis(100));
-    let taken = node.take(global.timeout.max(PATIENCE)).await;
+    let taken = node.take(global.timeout.max(TIMEOUT_MIN)).await;
     spinner.finish_and_clear();
     Ok(taken?)
 }

@@ -137,7 +137,7 @@ fn text(
     page.print()
 }
 
-/// A line for each certificate that needs an operator. All nodes name the same authority.
+/// A line for each certificate that needs an operator. All nodes name the same CA.
 fn problems(certificates: &BTreeMap<NodeId, Vec<CertificateWarning>>) -> Vec<String> {
     let mut lines = Vec::new();
     for warning in certificates.values().flatten() {
@@ -228,7 +228,7 @@ fn mixed_versions(rows: &[NodeStatus]) -> Option<String> {
     (versions.len() > 1).then(|| format!("the versions of hostd differ: {}", versions.join("; ")))
 }
 
-/// The nodes that still run an older hostd during an upgrade. The cluster follows new rules once every member knows them.
+/// The nodes that still run an older hostd during an upgrade. The cluster version rises once all members support it.
 fn pending_upgrade(rows: &[NodeStatus]) -> Option<String> {
     let cluster_version = |engine: &EngineIdentity| engine.rules;
     let in_force = rows
@@ -260,7 +260,7 @@ fn pending_upgrade(rows: &[NodeStatus]) -> Option<String> {
         awaited => format!("once {}", awaited.join(" and ")),
     };
     Some(format!(
-        "the cluster follows rules {in_force}; it changes to rules {newest} by itself {when}"
+        "the cluster version is {in_force}; it rises to {newest} by itself {when}"
     ))
 }
 

@@ -14,7 +14,7 @@ use crate::exit::Exit;
 use crate::output::{self, Page, Table};
 
 /// The shortest deadline: every node reads all of its data.
-const PATIENCE: Duration = Duration::from_mins(2);
+const TIMEOUT_MIN: Duration = Duration::from_mins(2);
 
 /// Digits of a digest that people compare.
 const DIGEST_DIGITS: usize = 16;
@@ -26,7 +26,7 @@ pub(crate) async fn run(global: &Global) -> Result<(), Exit> {
     let spinner = indicatif::ProgressBar::new_spinner()
         .with_message("every node reads its state at one checkpoint");
     spinner.enable_steady_tick(Duration::from_millis(100));
-    let verified = client.verify(global.timeout.max(PATIENCE)).await;
+    let verified = client.verify(global.timeout.max(TIMEOUT_MIN)).await;
     spinner.finish_and_clear();
     client.close().await;
     let verified = verified?;

@@ -105,13 +105,13 @@ async fn a_client_given_only_followers_survives_the_leader() {
 #[tokio::test]
 async fn a_silent_node_is_avoided_although_its_connection_is_open() {
     let world = World::new(3).await;
-    let patience = Duration::from_secs(2);
-    let builder = world.builder(&[1]).patience(patience);
+    let attempt_timeout = Duration::from_secs(2);
+    let builder = world.builder(&[1]).attempt_timeout(attempt_timeout);
     let client = builder.connect().await.unwrap();
     client.prepare().await.unwrap();
     client.members().await.unwrap();
     world.node(1).seen.mute.store(true, Ordering::Relaxed);
-    // The first call has to wait for the client's patience. If most calls did, the test would not
+    // The first call has to wait for the attempt timeout. If most calls did, the test would not
     // end in time.
     let calls = async {
         for _ in 0..200 {
@@ -297,7 +297,7 @@ async fn an_expired_session_is_replaced_if_the_call_cannot_have_run() {
 #[tokio::test]
 async fn writes_wait_for_room_in_a_narrow_session_window() {
     let world = World::new(1).await;
-    let builder = world.builder(&[1]).patience(WITHIN).timeout(WITHIN);
+    let builder = world.builder(&[1]).attempt_timeout(WITHIN).timeout(WITHIN);
     let client = builder.connect().await.unwrap();
     let mut tickets = HashSet::new();
     for window in [1, 7, 4_096] {
@@ -331,8 +331,8 @@ async fn a_full_session_says_nothing_of_an_attempt_without_an_answer() {
 #[tokio::test]
 async fn a_change_of_members_is_not_sent_twice() {
     let world = World::new(2).await;
-    let patience = Duration::from_millis(20);
-    let builder = world.builder(&[1]).patience(patience);
+    let attempt_timeout = Duration::from_millis(20);
+    let builder = world.builder(&[1]).attempt_timeout(attempt_timeout);
     let client = builder.connect().await.unwrap();
     client.members().await.unwrap();
     let node = world.node(1);
@@ -343,7 +343,7 @@ async fn a_change_of_members_is_not_sent_twice() {
     });
     eventually(|| world.cluster.state().changes.len() == 1).await;
     // By now, a read would have been sent again.
-    tokio::time::sleep(patience * 10).await;
+    tokio::time::sleep(attempt_timeout * 10).await;
     assert_eq!(world.seen("Member"), 1);
     node.endpoint.close(0u32.into(), b"");
     node.proxy.lose_answers.store(false, Ordering::Relaxed);

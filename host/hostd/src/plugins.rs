@@ -126,7 +126,7 @@ async fn try_install(replica: &Replica, file: &PluginFile, version_by: Instant) 
         if is_late {
             tracing::error!(
                 plugin = name,
-                "the plugin is not installed, because it needs rules {}: upgrade hostd on all nodes, then run: \
+                "the plugin is not installed, because it needs cluster version {}: upgrade hostd on all nodes, then run: \
                  hostctl plugin install {}",
                 file.plugin.cluster_version_min(),
                 file.path.display()

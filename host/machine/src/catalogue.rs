@@ -29,7 +29,7 @@ pub(crate) struct Record {
     /// Number of the key space of database 0. Plugins and key spaces share one sequence of
     /// numbers; a plugin's first key space has the plugin's own.
     pub(crate) space: u32,
-    /// Layout of the state.
+    /// Schema version of the state.
     pub(crate) state_version: u32,
     /// Digest of the component that runs; `None` when the plugin was removed and its state kept.
     pub(crate) active: Option<[u8; 32]>,
@@ -547,7 +547,7 @@ impl Catalogue {
         Some((&target.installed.name, &target.installed.limits))
     }
 
-    /// The version of a plugin that runs, and the layout of its state.
+    /// The version of a plugin that runs, and the schema version of its state.
     pub fn version(&self, plugin: &str) -> Option<(String, u32)> {
         let description = self.get(plugin)?.plugin.description();
         Some((description.version.clone(), description.state_version))
@@ -584,7 +584,7 @@ impl Catalogue {
         }
         let plugin = plugin.map(str::to_ascii_lowercase);
         let (plugin, command) = (plugin.as_deref(), command.to_ascii_lowercase());
-        // Under older rules no plugin has databases, and sessions keep the texts of errors.
+        // Under older cluster versions no plugin has databases, and sessions keep the texts of errors.
         if self.database_count() == 1 {
             return Ok((self.resolve_lowercase(plugin, &command)?, 0));
         }

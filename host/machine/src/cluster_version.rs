@@ -7,7 +7,7 @@ use hostd_protocol::EngineIdentity;
 /// The supported cluster versions, oldest first. A cluster version fixes everything on which results, fuel and the
 /// state depend: the fuel of host calls, the random generator, the format of the state, the cost of a component, texts
 /// that sessions keep. Nodes with different versions in force would diverge. Each version names the wasmtime with which
-/// it was released; the present one computes the same results and fuel, except for commands that overflow their stack
+/// it was released; the current one computes the same results and fuel, except for commands that overflow their stack
 /// before version 10.
 ///
 /// A new cluster starts with the last one. After a rolling upgrade, a cluster moves to it once all members support it.

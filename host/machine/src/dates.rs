@@ -1,15 +1,15 @@
 //! Dates in UTC.
 //!
 //! The cluster's clock measures elapsed time. It also shows UTC, unless the wall clocks were wrong when the cluster was
-//! founded. Then a logged correction says what to add to it for the date. A new correction comes into force gradually, so
-//! dates do not jump. Deadlines do not depend on it.
+//! bootstrapped. Then a logged correction says what to add to it for the date. A new correction comes into force gradually, so
+//! dates do not jump. Expiry times do not depend on it.
 //!
 //! It must not know: any clock, and who corrects.
 
 use hostd_protocol::TimeNs;
 use serde::{Deserialize, Serialize};
 
-/// How long it takes until a new correction is fully in force, however large it is. Part of the rules.
+/// How long it takes until a new correction is fully in force, however large it is. Fixed by the cluster version.
 pub const CORRECTION_NS: TimeNs = 60_000_000_000;
 
 /// What to add to the cluster's clock for the date, in nanoseconds.
@@ -71,7 +71,7 @@ mod tests {
         );
         assert_eq!(at(1_000), -30 * HOUR);
         assert_eq!(dates.settled_at(), begun + CORRECTION_NS);
-        // Another correction starts from the present value of this one.
+        // Another correction starts from the current value of this one.
         let half = begun + CORRECTION_NS / 2;
         dates.correct(0, half);
         assert_eq!(dates.correction_at(half), -15 * HOUR);

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::Fault;
 use crate::store::{Key, Layers, Old, Revision, Span, Table, Writes, decode, prefix_end};
 
-/// Characters that are kept of each text that a plugin chooses. Part of the rules.
+/// Characters that are kept of each text that a plugin chooses. Fixed by the cluster version.
 const TEXT_CHARS_MAX: usize = 200;
 
 /// The name of the row with the [`Groups`]. It exists only while a timer has failed.

@@ -13,7 +13,7 @@ use hostd_schema::{Dates, INDEX_TAG, Index, Schema};
 use crate::Fault;
 use crate::store::{Key, Layers, Span, Table, Writes, decode, encode, prefix_end, space_prefix};
 
-/// Entries that one step of a sweep deletes. Part of the rules.
+/// Entries that one step of a sweep deletes. Fixed by the cluster version.
 const SWEEP_ROWS: usize = 2_000;
 
 /// The prefix of an index's entries. It depends on the index's definition.

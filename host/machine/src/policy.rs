@@ -1,7 +1,7 @@
 //! Decides who may do what. One pure function has two callers: the gateway, before it proposes a command, and the
 //! machine, when it applies it. The machine's decision counts.
 //!
-//! It must not know: doors, certificates, clocks, the state. An identity is a name here.
+//! It must not know: frontends, certificates, clocks, the state. An identity is a name here.
 
 use std::fmt::Write as _;
 
@@ -68,7 +68,7 @@ pub fn decide(policy: &Policy, identity: &str, action: Action<'_>) -> Result<(),
     if grants().any(|grant| *grant == Grant::Admin) {
         return Ok(());
     }
-    // A certificate of another authority may have any name.
+    // A certificate of another CA may have any name.
     let name = || one_line(identity);
     let refuse = |what: &str, rule: &str| {
         let identity = name();
@@ -306,7 +306,7 @@ pub(crate) fn change(
             }
             let admin = |policy: &Policy| decide(policy, principal, Action::Administer).is_ok();
             if first && !principal.is_empty() && !policy.rules.is_empty() && !admin(policy) {
-                // Who makes the first rule must not find the door shut behind them.
+                // The author of the first rule must not be locked out.
                 let rule = Rule {
                     identity: principal.to_owned(),
                     grant: Grant::Admin,

@@ -1,4 +1,4 @@
-//! The place of an entry in the log.
+//! The position of an entry in the log.
 //!
 //! It must not know: what the log contains, and who writes it.
 

@@ -1,4 +1,4 @@
-//! Plays logged entries again on a copy of the machine, for dry runs and `hostctl log show`. The copy begins at one of the last
+//! Replays logged entries on a copy of the machine, for dry runs and `hostctl log show`. The copy begins at one of the last
 //! checkpoints. Nothing that it does reaches the disk.
 //!
 //! It must not know: where the entries come from.
@@ -17,10 +17,10 @@ use crate::store::{RetainedCheckpoints, Store};
 use crate::view::View;
 use crate::{Fault, Position};
 
-/// Steps after which a migration in a rehearsal is given up.
+/// Steps after which a migration in a replay is given up.
 const STEPS_MAX: u32 = 100_000;
 
-/// Where rehearsals begin. Cloning is cheap.
+/// Where replays begin. Cloning is cheap.
 #[derive(Clone)]
 pub struct ReplaySource {
     engine: Arc<Engine>,
@@ -35,7 +35,7 @@ pub struct Replay {
 }
 
 impl Machine {
-    /// Where rehearsals on this machine's state begin.
+    /// Where replays on this machine's state begin.
     pub fn replay_source(&self) -> ReplaySource {
         ReplaySource {
             engine: Arc::clone(&self.engine),
@@ -79,7 +79,7 @@ impl Replay {
         self.machine.position()
     }
 
-    /// Applies the next entry, and tells what its calls did.
+    /// Applies the next entry, and returns what its calls did.
     pub fn apply(
         &mut self,
         position: Position,
@@ -157,10 +157,10 @@ impl Replay {
                 format!("takes over after its new indexes are filled in {steps} steps")
             }
             steps => {
-                let layout = plugin.description().state_version;
+                let schema_version = plugin.description().state_version;
                 let reads = |before: &Installed| {
                     let before = before.plugin.description();
-                    before.reads_state_versions.contains(&layout)
+                    before.reads_state_versions.contains(&schema_version)
                 };
                 let way = if before.is_some_and(|before| reads(&before)) {
                     "a migration"
@@ -184,7 +184,7 @@ impl Replay {
         Ok(compiled.map(|plugin| plugin.description().clone()))
     }
 
-    /// Uses the newest rules, and not those of the checkpoint, because the component is to run under the newest.
+    /// Ignores the checkpoint's cluster version, because the component is to run under the newest.
     fn compile(&self, component: &[u8]) -> Result<Result<Arc<Plugin>, Rejection>, Fault> {
         match self.machine.engine.compile(component) {
             Ok(plugin) => Ok(Ok(plugin)),

@@ -49,7 +49,7 @@ pub fn check_snapshot(
 }
 
 /// Writes the state of a snapshot to an empty database, as the state of a new cluster with these members. The cluster's
-/// log continues after `begin`. Clock, founding time, rules and everything else continue unchanged.
+/// log continues after `begin`. Clock, bootstrap time, cluster version and everything else continue unchanged.
 ///
 /// The snapshot can be of any target. Results depend on the target only while entries are applied, and none is applied
 /// here, so the new cluster has the target of `engine`.

@@ -7,7 +7,7 @@ use hostd_protocol::policy::REVOKED_MAX;
 use hostd_protocol::{EVERYBODY, NodeId, Policy, Rejection, RejectionCode, TimeNs, check_identity};
 
 /// A certificate is also revoked if it was issued this much later by its own date: the clock of the machine that issued it
-/// may have been ahead of the cluster's dates. Part of the rules.
+/// may have been ahead of the cluster's dates. Fixed by the cluster version.
 const AHEAD_S: u64 = 1;
 
 const NS_PER_S: TimeNs = 1_000_000_000;

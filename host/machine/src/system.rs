@@ -1,4 +1,4 @@
-//! Values of the whole cluster that are part of the state: founding, engine, limits, members, counters.
+//! Values of the whole cluster that are part of the state: bootstrap, engine, limits, members, counters.
 //!
 //! It must not know: plugins, and who may change what.
 
@@ -19,7 +19,7 @@ pub(crate) struct Bootstrap {
     pub(crate) cluster: String,
     pub(crate) engine: EngineIdentity,
     pub(crate) limits: Limits,
-    /// Time of the founding command.
+    /// Time of the bootstrap command.
     pub(crate) time: TimeNs,
 }
 
@@ -31,7 +31,7 @@ pub(crate) struct Running {
     /// Rises with `time`, but by a bounded step at each command: the clock by which retries are
     /// remembered and forgotten.
     pub(crate) steady: TimeNs,
-    /// Fuel used by all commands since the founding. It is state so that the digest also compares
+    /// Fuel used by all commands since the bootstrap. It is state so that the digest also compares
     /// fuel, which is the first thing to differ when two engines differ.
     pub(crate) fuel: u64,
     /// Number of the next plugin, or key space.
@@ -66,9 +66,9 @@ pub(crate) struct System {
     pub(crate) bootstrap: Option<Arc<Bootstrap>>,
     pub(crate) running: Running,
     pub(crate) membership: Option<Vec<u8>>,
-    /// The limits in force: the founding's until they are changed.
+    /// The limits in force: the bootstrap's until they are changed.
     limits: Option<Limits>,
-    /// The engine in force: the founding's until it is changed.
+    /// The engine in force: the bootstrap's until it is changed.
     engine: Option<Arc<EngineIdentity>>,
     pub(crate) removals: Removals,
     pub(crate) dates: Dates,
@@ -114,7 +114,7 @@ impl System {
         self.rename(bootstrap, layers, revision);
     }
 
-    /// Replaces the founding values. The engine in force stays.
+    /// Replaces the bootstrap values. The engine in force stays.
     pub(crate) fn rename(&mut self, bootstrap: Bootstrap, layers: &mut Layers, revision: Revision) {
         layers.set_value(key(BOOTSTRAP), &bootstrap, revision);
         self.bootstrap = Some(Arc::new(bootstrap));
@@ -173,12 +173,12 @@ impl System {
         Ok(Policy { revoked, ..policy })
     }
 
-    /// The engine in force; `None` before the founding.
+    /// The engine in force; `None` before the bootstrap.
     pub(crate) fn engine(&self) -> Option<&Arc<EngineIdentity>> {
         self.engine.as_ref()
     }
 
-    /// The limits in force; the defaults before the founding.
+    /// The limits in force; the defaults before the bootstrap.
     pub(crate) fn limits(&self) -> Limits {
         let bootstrap = self.bootstrap.as_ref();
         self.limits

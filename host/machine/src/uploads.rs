@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::Fault;
 use crate::store::{Key, Layers, Revision, Span, Table, Writes, decode, encode, prefix_end};
 
-/// An upload without progress for this long can be replaced by another one. Part of the rules.
+/// An upload without progress for this long can be replaced by another one. Fixed by the cluster version.
 const ABANDONED_NS: TimeNs = 60_000_000_000;
 
 /// An upload's row in the state.
@@ -35,11 +35,7 @@ pub(crate) fn component(layers: &Layers, digest: &[u8; 32]) -> Result<Option<Arc
 }
 
 /// Whether a new upload has to replace another one.
-pub(crate) fn lacks_place(
-    layers: &Layers,
-    limits: &Limits,
-    digest: &[u8; 32],
-) -> Result<bool, Fault> {
+pub(crate) fn is_full(layers: &Layers, limits: &Limits, digest: &[u8; 32]) -> Result<bool, Fault> {
     if component(layers, digest)?.is_some() {
         return Ok(false);
     }
@@ -81,7 +77,7 @@ pub(crate) fn add(
         Some(upload) => upload,
         None if offset > 0 => return received(0),
         None => {
-            if let Err(rejection) = make_room(layers, limits, steady, &mut writes)? {
+            if let Err(rejection) = evict_if_full(layers, limits, steady, &mut writes)? {
                 return Ok(Err(rejection));
             }
             Upload {
@@ -149,7 +145,7 @@ fn pieces(layers: &Layers, digest: &[u8; 32], writes: &mut Writes) -> Result<Vec
 }
 
 /// Makes room for one more upload by removing the one without progress for the longest time.
-fn make_room(
+fn evict_if_full(
     layers: &Layers,
     limits: &Limits,
     steady: TimeNs,

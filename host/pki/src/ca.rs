@@ -27,7 +27,7 @@ use crate::{
 pub(crate) const KEY_MODE: u32 = 0o600;
 pub(crate) const CERTIFICATE_MODE: u32 = 0o644;
 
-/// How far back an authority's validity begins, for clocks that disagree.
+/// How far back a CA's validity begins, for clocks that disagree.
 const BACKDATED: Duration = Duration::DAY;
 
 /// How far back a certificate's validity begins. A clock that is ahead when a certificate is renewed does no harm if it is ahead
@@ -47,7 +47,7 @@ pub struct CertificateAuthority {
     cluster: String,
     certificate: CertificateDer<'static>,
     issuer: Issuer<'static, KeyPair>,
-    /// Its own validity. A certificate cannot be valid for longer than its authority.
+    /// Its own validity. A certificate cannot be valid for longer than its CA.
     not_before: OffsetDateTime,
     not_after: OffsetDateTime,
 }
@@ -71,11 +71,11 @@ pub enum Existing {
 }
 
 impl CertificateAuthority {
-    /// Makes an authority with a random cluster name, and the [`ADMIN`] client certificate. Makes the directory if it is
+    /// Makes a CA with a random cluster name, and the [`ADMIN`] client certificate. Makes the directory if it is
     /// missing.
     ///
     /// # Errors
-    /// [`PkiError::Exists`] if the directory has an authority.
+    /// [`PkiError::Exists`] if the directory has a CA.
     pub fn init(directory: &Path) -> Result<Self, PkiError> {
         files::create_directory(directory)?;
         let lock = files::lock(directory)?;
@@ -91,7 +91,7 @@ impl CertificateAuthority {
         Self::create(&lock, directory)
     }
 
-    /// Opens an authority to issue certificates with. If `ca.pem` holds several, it is the one that the key belongs to.
+    /// Opens a CA to issue certificates with. If `ca.pem` holds several, it is the one that the key belongs to.
     pub fn open(directory: &Path) -> Result<Self, PkiError> {
         let ca_path = directory.join(CA_FILE);
         let key_path = directory.join(CA_KEY_FILE);
@@ -135,7 +135,7 @@ impl CertificateAuthority {
         })
     }
 
-    /// Opens the directory's authority, and makes it first if there is none. If several processes do this at once, one
+    /// Opens the directory's CA, and makes it first if there is none. If several processes do this at once, one
     /// makes it and all open the same.
     pub fn open_or_init(directory: &Path) -> Result<Self, PkiError> {
         files::create_directory(directory)?;
@@ -242,7 +242,7 @@ impl CertificateAuthority {
         Ok(certificate_path)
     }
 
-    /// What all certificates of this authority have in common.
+    /// What all certificates of this CA have in common.
     fn parameters(&self, common_name: &str) -> Result<CertificateParams, PkiError> {
         let now = believable_now()?;
         if now > self.not_after {
@@ -296,7 +296,7 @@ impl CertificateAuthority {
         Ok(parameters.signed_by(key, &self.issuer)?.pem())
     }
 
-    /// Issues a certificate if it is missing, expires soon, lacks one of the names, or was issued by another authority. The
+    /// Issues a certificate if it is missing, expires soon, lacks one of the names, or was issued by another CA. The
     /// caller holds the directory's lock.
     fn ensure(&self, lock: &File, subject: &Subject, names: &ServerNames) -> Result<(), PkiError> {
         let stem = subject.stem()?;
@@ -312,7 +312,7 @@ impl CertificateAuthority {
         ) {
             Ok(credentials) if is_good(&credentials) => return Ok(()),
             Ok(_) | Err(PkiError::NotIssued { .. } | PkiError::Expired { .. }) => {}
-            // It was issued while the clock was ahead. But if the authority is not valid yet either, the clock is behind
+            // It was issued while the clock was ahead. But if the CA is not valid yet either, the clock is behind
             // now, and the certificate is good.
             Err(PkiError::NotYetValid { .. }) if believable_now()? >= self.not_before => {}
             Err(error) => return Err(error),
@@ -353,7 +353,7 @@ impl Subject {
                 let fits = (1..=64).contains(&name.len())
                     && name.bytes().all(plain)
                     && !name.starts_with(['.', '-'])
-                    // Their files would be those of the authority, of a node, or another client's key.
+                    // Their files would be those of the CA, of a node, or another client's key.
                     && name != "ca"
                     && !name.starts_with("node-")
                     && !name.ends_with("-key");
@@ -364,7 +364,7 @@ impl Subject {
     }
 }
 
-/// An authority's certificate for a cluster of this name.
+/// A CA's certificate for a cluster of this name.
 pub(crate) fn self_signed(cluster: &str, key: &KeyPair) -> Result<Certificate, PkiError> {
     let now = believable_now()?;
     let mut parameters = CertificateParams::default();
@@ -379,10 +379,10 @@ pub(crate) fn self_signed(cluster: &str, key: &KeyPair) -> Result<Certificate, P
 }
 
 /// Loads a node's credentials from a pki directory. Before that it makes what is missing there, as far as it can: the
-/// authority, the node's certificate, the [`ADMIN`] certificate. It renews those that expire soon, or lack one of the node's
+/// CA, the node's certificate, the [`ADMIN`] certificate. It renews those that expire soon, or lack one of the node's
 /// `names`.
 ///
-/// Without the authority's key (`ca-key.pem`), the node's certificate must have been issued elsewhere and copied. The
+/// Without the CA's key (`ca-key.pem`), the node's certificate must have been issued elsewhere and copied. The
 /// directory can be read-only if nothing has to be made.
 pub fn provision(
     directory: &Path,

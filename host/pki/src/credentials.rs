@@ -1,4 +1,4 @@
-//! A loaded certificate with its key, and the authorities that its holder trusts.
+//! A loaded certificate with its key, and the CAs that its holder trusts.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -23,7 +23,7 @@ use crate::{
     verifier,
 };
 
-/// What one side of a connection needs: its certificate chain, its private key, and the authorities that it trusts.
+/// What one side of a connection needs: its certificate chain, its private key, and the CAs that it trusts.
 #[derive(Clone)]
 pub struct Credentials {
     pub(crate) provider: Arc<CryptoProvider>,
@@ -35,7 +35,7 @@ pub struct Credentials {
     names: ServerNames,
     cluster: Option<String>,
     not_after: OffsetDateTime,
-    /// The last end of validity among the authorities.
+    /// The last end of validity among the CAs.
     authority_not_after: OffsetDateTime,
     /// Shown to RESP and HTTP clients in place of `certified`.
     pub(crate) public: Option<PublicCertificate>,
@@ -47,7 +47,7 @@ pub struct Credentials {
 pub enum CertificateKind {
     /// The node's own, which other nodes and clients over QUIC see.
     Node,
-    /// The authority's. During a rotation, that of the one that is valid for longer.
+    /// The CA's. During a rotation, that of the one that is valid for longer.
     Authority,
     /// The one that RESP and HTTP clients see, if they see another than the node's own.
     Client,
@@ -64,7 +64,7 @@ impl CertificateKind {
     }
 }
 
-/// A certificate that clients on the outside trust, such as one of a public authority.
+/// A certificate that clients on the outside trust, such as one of a public CA.
 #[derive(Clone)]
 pub(crate) struct PublicCertificate {
     pub(crate) certified: Arc<CertifiedKey>,
@@ -72,9 +72,9 @@ pub(crate) struct PublicCertificate {
 }
 
 impl Credentials {
-    /// Loads PEM files: `ca` may hold several authorities, `cert` a chain with the leaf first.
+    /// Loads PEM files: `ca` may hold several CAs, `cert` a chain with the leaf first.
     ///
-    /// An expired certificate is refused here, because this message can name the file. Whether an authority of `ca` signed
+    /// An expired certificate is refused here, because this message can name the file. Whether a CA of `ca` signed
     /// it, the other side checks.
     pub fn load(ca: &Path, cert: &Path, key: &Path) -> Result<Self, PkiError> {
         let authorities = certificates(ca)?.ok_or_else(|| PkiError::Missing(ca.to_owned()))?;
@@ -143,7 +143,7 @@ impl Credentials {
         })
     }
 
-    /// Shows RESP and HTTP clients another certificate, such as one of a public authority. Nodes, and clients over QUIC, go on
+    /// Shows RESP and HTTP clients another certificate, such as one of a public CA. Nodes, and clients over QUIC, go on
     /// to see the cluster's.
     pub fn with_public_certificate(mut self, cert: &Path, key: &Path) -> Result<Self, PkiError> {
         let missing = |path: &Path| PkiError::Missing(path.to_owned());
@@ -207,7 +207,7 @@ impl Credentials {
         &self.identity
     }
 
-    /// The cluster's name: a node's own certificate says it, and so does an authority that hostd
+    /// The cluster's name: a node's own certificate says it, and so does a CA that hostd
     /// made. `None` if the operator uses another PKI.
     pub fn cluster(&self) -> Option<&str> {
         self.cluster.as_deref()

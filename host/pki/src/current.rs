@@ -10,7 +10,7 @@ use rustls::server::ParsedCertificate;
 
 use crate::{Credentials, PkiError, verifier};
 
-/// The present credentials. Each new connection uses those of that moment; open connections stay as they are.
+/// The current credentials. Each new connection uses those of that moment; open connections stay as they are.
 #[derive(Clone, Debug)]
 pub struct CurrentCredentials(Arc<RwLock<Current>>);
 
@@ -22,7 +22,7 @@ struct Current {
 }
 
 impl CurrentCredentials {
-    /// The present ones.
+    /// The current ones.
     pub fn get(&self) -> Credentials {
         self.0.read().credentials.clone()
     }
@@ -59,7 +59,7 @@ impl From<Credentials> for CurrentCredentials {
 }
 
 impl Credentials {
-    /// Checks that a running node can use `next` in place of these: they have the same identity, and one of their authorities
+    /// Checks that a running node can use `next` in place of these: they have the same identity, and one of their CAs
     /// signed their certificate.
     pub fn fit_successor(&self, next: &Self) -> Result<(), PkiError> {
         if next.identity() != self.identity() {
@@ -72,7 +72,7 @@ impl Credentials {
         next.vouched_for()
     }
 
-    /// Checks that one of these authorities signed this node's certificate, and that it is valid now.
+    /// Checks that one of these CAs signed this node's certificate, and that it is valid now.
     pub(crate) fn vouched_for(&self) -> Result<(), PkiError> {
         let (leaf, intermediates) = self
             .certified
@@ -83,7 +83,7 @@ impl Credentials {
     }
 }
 
-/// Checks that one of the authorities signed a node's certificate, and that it is valid now.
+/// Checks that one of the CAs signed a node's certificate, and that it is valid now.
 pub(crate) fn verify_node(
     leaf: &CertificateDer<'_>,
     intermediates: &[CertificateDer<'_>],

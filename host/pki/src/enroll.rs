@@ -1,6 +1,6 @@
 //! Join tokens. A new node shows one to a member, and gets its certificate.
 //!
-//! A token is `ID.SECRET.AUTHORITY`. The cluster finds it by its id. AUTHORITY is the SHA-256 of the authority's certificate: the
+//! A token is `ID.SECRET.AUTHORITY`. The cluster finds it by its id. AUTHORITY is the SHA-256 of the CA's certificate: the
 //! new node checks with it that it talks to a member of the right cluster, before it has any certificate. Only then does it
 //! send the proof, which is a hash of the secret. The cluster stores a hash of the proof.
 
@@ -42,7 +42,7 @@ pub struct JoinToken {
 }
 
 impl JoinToken {
-    /// A new token for the cluster whose authority's certificate has this SHA-256.
+    /// A new token for the cluster whose CA's certificate has this SHA-256.
     pub fn generate(authority: [u8; 32]) -> Result<Self, PkiError> {
         Ok(Self {
             id: hex(&random::<ID_BYTES>()?),
@@ -122,10 +122,10 @@ impl FromStr for JoinToken {
 }
 
 impl Credentials {
-    /// SHA-256 of the authority's certificate, for a join token.
+    /// SHA-256 of the CA's certificate, for a join token.
     ///
     /// # Errors
-    /// There are two authorities while they are rotated, and a token names one.
+    /// There are two CAs while they are rotated, and a token names one.
     pub fn authority_sha256(&self) -> Result<[u8; 32], PkiError> {
         match self.authorities.as_slice() {
             [only] => Ok(sha256(only)),
@@ -133,7 +133,7 @@ impl Credentials {
         }
     }
 
-    /// For new nodes that have no certificate yet. The chain includes the authorities, so that a new node can compare them with
+    /// For new nodes that have no certificate yet. The chain includes the CAs, so that a new node can compare them with
     /// its token.
     pub fn enroll_server_config(&self) -> Result<ServerConfig, PkiError> {
         let mut chain = self.certified.cert.clone();
@@ -184,7 +184,7 @@ impl Enrollment {
         &self.request
     }
 
-    /// For dialling a member. The handshake fails if the server has no certificate of the token's authority.
+    /// For dialling a member. The handshake fails if the server has no certificate of the token's CA.
     pub fn client_config(&self) -> Result<ClientConfig, PkiError> {
         let provider = verifier::provider();
         let trusted = Trusted::Pinned(self.token.authority);
@@ -202,7 +202,7 @@ impl Enrollment {
         Ok(config)
     }
 
-    /// Writes the new certificate, its key and the authority into the pki directory. Removes them again if they do not fit the
+    /// Writes the new certificate, its key and the CA into the pki directory. Removes them again if they do not fit the
     /// request.
     pub fn accept(&self, directory: &Path, enrolled: &Enrolled) -> Result<(), PkiError> {
         files::create_directory(directory)?;

@@ -26,13 +26,13 @@ pub enum PkiError {
         .0.display()
     )]
     NoDirectory(PathBuf),
-    /// The directory has no certificate of an authority.
+    /// The directory has no certificate of a CA.
     #[error(
         "{} is missing: make an authority with `hostctl pki init`, or copy the cluster's ca.pem there",
         .0.display()
     )]
     NoAuthority(PathBuf),
-    /// The authority's key is elsewhere, so nothing can be issued here.
+    /// The CA's key is elsewhere, so nothing can be issued here.
     #[error(
         "{} is missing, so no certificate can be issued here: run `hostctl pki issue` where the authority's key is, then copy ca.pem and the new pair to this directory",
         .0.display()
@@ -101,7 +101,7 @@ pub enum PkiError {
         /// The arguments of `hostctl pki issue` that replace it.
         issue: String,
     },
-    /// The authority has expired, so nothing that it issues would be valid.
+    /// The CA has expired, so nothing that it issues would be valid.
     #[error(
         "the authority in {} expired on {not_after}, so it can issue no certificates: make another one with `hostctl pki rotate`",
         path.display()
@@ -135,16 +135,16 @@ pub enum PkiError {
     /// The cryptographic library refused.
     #[error("cannot make a certificate: {0}")]
     Generate(#[from] rcgen::Error),
-    /// New certificates that cannot replace the present ones.
+    /// New certificates that cannot replace the current ones.
     #[error("{0}")]
     Unfit(String),
-    /// The authority is being replaced, and both the old and the new one are trusted.
+    /// The CA is being replaced, and both the old and the new one are trusted.
     #[error(
         "{} holds two authorities, because a rotation is under way: end it first with `hostctl pki rotate --finish`",
         .0.display()
     )]
     RotationUnderWay(PathBuf),
-    /// Certificates that nobody would trust without the old authority.
+    /// Certificates that nobody would trust without the old CA.
     #[error(
         "{} were issued by the old authority: issue them again, such as with `hostctl pki issue {issue} --replace`, and \
          delete the files of nodes and clients that no longer exist",
@@ -159,7 +159,7 @@ pub enum PkiError {
     /// A text that is not a join token.
     #[error("this is no join token: copy all that `hostctl token create` prints")]
     NotAToken,
-    /// A join token names one authority, and there are several.
+    /// A join token names one CA, and there are several.
     #[error(
         "join tokens cannot be made while the authority is being rotated: end that first with `hostctl pki rotate --finish`"
     )]

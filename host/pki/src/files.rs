@@ -13,10 +13,10 @@ use rustix::fs::OFlags;
 
 use crate::PkiError;
 
-/// The authority's certificate.
+/// The CA's certificate.
 pub const CA_FILE: &str = "ca.pem";
 
-/// The authority's private key.
+/// The CA's private key.
 pub const CA_KEY_FILE: &str = "ca-key.pem";
 
 const LOCK_FILE: &str = ".lock";

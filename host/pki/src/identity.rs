@@ -12,7 +12,7 @@ use crate::PkiError;
 
 const SCHEME: &str = "hostd://";
 
-/// The part of the authority's common name before the cluster's name.
+/// The part of the CA's common name before the cluster's name.
 const CA_NAME_PREFIX: &str = "hostd cluster ";
 
 /// The node or client that a certificate names.
@@ -20,7 +20,7 @@ const CA_NAME_PREFIX: &str = "hostd cluster ";
 pub enum Identity {
     /// A node: URI subject alternative name `hostd://<cluster>/node/<id>`.
     Node {
-        /// The name that the authority gave to its cluster.
+        /// The name that the CA gave to its cluster.
         cluster: String,
         /// The node's number.
         id: NodeId,
@@ -101,12 +101,12 @@ impl fmt::Display for Identity {
     }
 }
 
-/// The common name of the authority of a cluster.
+/// The common name of the CA of a cluster.
 pub(crate) fn ca_common_name(cluster: &str) -> String {
     format!("{CA_NAME_PREFIX}{cluster}")
 }
 
-/// The cluster's name in an authority's subject; `None` for an authority that hostd did not make.
+/// The cluster's name in a CA's subject; `None` for a CA that hostd did not make.
 pub(crate) fn cluster_of_authority(certificate: &X509Certificate<'_>) -> Option<String> {
     common_name(certificate.subject())?
         .strip_prefix(CA_NAME_PREFIX)

@@ -70,8 +70,8 @@ impl CertificateInfo {
     }
 }
 
-/// Describes every certificate of a pki directory: the authority first, then by file name. During a
-/// rotation the file of the authority has two.
+/// Describes every certificate of a pki directory: the CA first, then by file name. During a
+/// rotation the file of the CA has two.
 pub fn show(directory: &Path) -> Result<Vec<CertificateInfo>, PkiError> {
     let mut described = Vec::new();
     for path in certificate_files(directory)? {

@@ -5,7 +5,7 @@
 //! - A **node's** certificate has the URI subject alternative name `hostd://<cluster>/node/<id>`.
 //! - A **client's** certificate has its identity in the subject's common name.
 //!
-//! `<cluster>` is the random name of the authority that hostd made, or any name in a certificate of your own PKI. It is not
+//! `<cluster>` is the random name of the CA that hostd made, or any name in a certificate of your own PKI. It is not
 //! the id of the replicated cluster in the `ready` line: a cluster that is restored from a snapshot gets a new id and keeps
 //! its certificates.
 //!
@@ -14,7 +14,7 @@
 //! authentication.
 //!
 //! They do *not* check host names and IP addresses, because these change and differ by network. They check that the cluster's
-//! authority signed the certificate, that it names a node of this cluster, and, if they know which node they dialled, that it
+//! CA signed the certificate, that it names a node of this cluster, and, if they know which node they dialled, that it
 //! names that one ([`Credentials::peer_config`]).
 //!
 //! Browsers, curl and redis-cli check names only, so a node's certificate has those by which clients reach it
@@ -24,15 +24,15 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `ca.pem` | the authority's certificate; its subject has the random name `<cluster>` |
-//! | `ca-key.pem` | the authority's key; needed only on machines that issue certificates |
+//! | `ca.pem` | the CA's certificate; its subject has the random name `<cluster>` |
+//! | `ca-key.pem` | the CA's key; needed only on machines that issue certificates |
 //! | `node-N.pem`, `node-N-key.pem` | node N |
-//! | `NAME.pem`, `NAME-key.pem` | client NAME; `admin` is made with the authority |
+//! | `NAME.pem`, `NAME-key.pem` | client NAME; `admin` is made with the CA |
 //!
 //! The directory has mode 0700 and the keys 0600. Several nodes can make the directory at the same time ([`provision`]).
 //!
-//! An authority is valid for [`CA_VALIDITY_DAYS`], a certificate for [`LEAF_VALIDITY_DAYS`]. A node renews its certificate
-//! [`RENEW_BEFORE_DAYS`] before it expires, also while it runs. It signs the new one itself if it has the authority's key. If
+//! A CA is valid for [`CA_VALIDITY_DAYS`], a certificate for [`LEAF_VALIDITY_DAYS`]. A node renews its certificate
+//! [`RENEW_BEFORE_DAYS`] before it expires, also while it runs. It signs the new one itself if it has the CA's key. If
 //! not, it asks a member that has it ([`Credentials::renewal_request`]).
 //!
 //! This crate reads and writes files and makes configurations. It must not know sockets and runtimes.
@@ -70,10 +70,10 @@ pub use names::ServerNames;
 pub use renewal::is_renewal;
 pub use verifier::provider;
 
-/// The client certificate that is made together with an authority.
+/// The client certificate that is made together with a CA.
 pub const ADMIN: &str = "admin";
 
-/// How long an authority is valid: ten years.
+/// How long a CA is valid: ten years.
 pub const CA_VALIDITY_DAYS: i64 = 3653;
 
 /// How long a node's or a client's certificate is valid: two years.

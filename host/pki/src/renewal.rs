@@ -1,4 +1,4 @@
-//! Renews a node's certificate where the authority's key is not: a node that has the key signs a new one.
+//! Renews a node's certificate where the CA's key is not: a node that has the key signs a new one.
 //!
 //! The new certificate is for the same key as the old one, so only that node can use it. It does not matter, therefore,
 //! who passes the request on.
@@ -72,7 +72,7 @@ impl Credentials {
 }
 
 impl CertificateAuthority {
-    /// Signs a new certificate in place of one that this authority, or the one before it, has signed. It has the same key and
+    /// Signs a new certificate in place of one that this CA, or the one before it, has signed. It has the same key and
     /// identity, and the names of both the old one and the request.
     ///
     /// The caller has made sure that the node is a member.

@@ -1,4 +1,4 @@
-//! Replaces a cluster's authority while the cluster runs. At first, all nodes and clients trust both the old and the
+//! Replaces a cluster's CA while the cluster runs. At first, all nodes and clients trust both the old and the
 //! new one, then all certificates are issued again, and at last the old one is removed.
 
 use std::path::Path;
@@ -17,7 +17,7 @@ use crate::info::certificate_files;
 use crate::{CA_FILE, CA_KEY_FILE, CertificateAuthority, PkiError, files, verifier};
 
 impl CertificateAuthority {
-    /// Makes a new authority for the same cluster, which issues all certificates from now on. `ca.pem` holds both.
+    /// Makes a new CA for the same cluster, which issues all certificates from now on. `ca.pem` holds both.
     ///
     /// # Errors
     /// [`PkiError::RotationUnderWay`] if `ca.pem` holds two already.
@@ -31,14 +31,14 @@ impl CertificateAuthority {
         }
         let key = KeyPair::generate()?;
         let new = self_signed(old.cluster(), &key)?;
-        // The authority that the key belongs to issues. So it does no harm if only one of the two files is replaced.
+        // The CA that the key belongs to issues. So it does no harm if only one of the two files is replaced.
         let both = format!("{}\n{}", present.trim_end(), new.pem());
         files::write(&ca_path, &both, CERTIFICATE_MODE)?;
         files::write(&directory.join(CA_KEY_FILE), &key.serialize_pem(), KEY_MODE)?;
         Self::open(directory)
     }
 
-    /// Ends a rotation: removes the old authority from `ca.pem`.
+    /// Ends a rotation: removes the old CA from `ca.pem`.
     ///
     /// # Errors
     /// [`PkiError::OfOldAuthority`] if the directory has certificates that the old one issued.
@@ -102,7 +102,7 @@ fn verifier(authority: &CertificateDer<'static>) -> Result<Arc<dyn ClientCertVer
         .map_err(|error| failed(&error))
 }
 
-/// Whether the authority issued it. All of hostd's certificates are valid for clients.
+/// Whether the CA issued it. All of hostd's certificates are valid for clients.
 fn vouched_for(authority: &dyn ClientCertVerifier, leaf: &CertificateDer<'_>) -> bool {
     match authority.verify_client_cert(leaf, &[], UnixTime::now()) {
         // Expired certificates are of no use, so they need not be issued again.

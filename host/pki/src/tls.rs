@@ -16,7 +16,7 @@ use crate::verifier::{NodeVerifier, Trusted};
 use crate::{Credentials, PkiError};
 
 impl Credentials {
-    /// For a node's QUIC listener. Nodes and clients must show a certificate of the cluster's authority; the gateway reads from
+    /// For a node's QUIC listener. Nodes and clients must show a certificate of the cluster's CA; the gateway reads from
     /// it who they are.
     pub fn server_config(&self) -> Result<ServerConfig, PkiError> {
         let verifier =
@@ -35,7 +35,7 @@ impl Credentials {
         Ok(config)
     }
 
-    /// For a node's listener of RESP and HTTP over TLS. If a client shows a certificate, it must be of the cluster's authority.
+    /// For a node's listener of RESP and HTTP over TLS. If a client shows a certificate, it must be of the cluster's CA.
     /// Clients without one are not refused here, because health checks have none.
     pub fn web_server_config(&self) -> Result<ServerConfig, PkiError> {
         let tls = |error: &dyn std::fmt::Display| PkiError::Tls(error.to_string());

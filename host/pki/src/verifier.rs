@@ -14,7 +14,7 @@ use rustls::{CipherSuite, DigitallySignedStruct, Error, RootCertStore, Signature
 
 use crate::{Identity, sha256};
 
-/// The authorities that are trusted.
+/// The CAs that are trusted.
 #[derive(Debug)]
 pub(crate) enum Trusted {
     /// These.
@@ -38,13 +38,13 @@ impl Trusted {
     }
 }
 
-/// Accepts nodes of the cluster. A trusted authority must have signed the certificate, it must be valid now and for servers, and
+/// Accepts nodes of the cluster. A trusted CA must have signed the certificate, it must be valid now and for servers, and
 /// its URI must name a node of the cluster. The host name does not matter.
 #[derive(Debug)]
 pub(crate) struct NodeVerifier {
     trusted: Trusted,
     algorithms: WebPkiSupportedAlgorithms,
-    /// `None` accepts any cluster of the authority.
+    /// `None` accepts any cluster of the CA.
     cluster: Option<String>,
     /// `None` accepts any node.
     expected: Option<NodeId>,

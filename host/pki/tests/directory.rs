@@ -205,7 +205,7 @@ fn errors_name_the_file_and_what_to_do() {
     let no_client = message(Credentials::from_dir_client(&dir, "bob").unwrap_err());
     assert!(no_client.contains("bob.pem") && no_client.contains("pki issue bob"));
 
-    // Without the authority's key a machine can neither issue nor silently make a new authority.
+    // Without the CA's key a machine can neither issue nor silently make a new CA.
     fs::remove_file(dir.join("ca-key.pem")).unwrap();
     let no_key = message(provision(&dir, 9, &ServerNames::local()).unwrap_err());
     assert!(no_key.contains("ca-key.pem") && no_key.contains("hostctl pki issue"));
@@ -251,7 +251,7 @@ fn a_key_of_another_certificate_is_refused() {
     ));
 }
 
-/// A node's files on another machine, without the authority's key.
+/// A node's files on another machine, without the CA's key.
 fn copy_node(home: &Path, id: u64) -> TempDir {
     let away = TempDir::new().unwrap();
     for file in [
@@ -286,7 +286,7 @@ fn a_node_without_the_authoritys_key_gets_its_certificate_renewed() {
     );
     assert_eq!(fs::read(away.path().join("node-4-key.pem")).unwrap(), key);
 
-    // Neither for another number, nor by or for another authority.
+    // Neither for another number, nor by or for another CA.
     let mut forged = request.clone();
     forged.node = 5;
     assert!(authority.renew(&forged).is_err());
@@ -317,7 +317,7 @@ fn a_renewal_leaves_a_new_pair_of_files_alone() {
     let request = old.renewal_request(&ServerNames::local()).unwrap();
     let stored = |directory: &Path| fs::read_to_string(directory.join("node-4.pem")).unwrap();
 
-    // The authority's copy is renewed as long as it belongs to the node's key.
+    // The CA's copy is renewed as long as it belongs to the node's key.
     let renewed = authority.renew(&request).unwrap();
     authority.keep_issued(4, &renewed).unwrap();
     assert_eq!(stored(home.path()), renewed.certificate);

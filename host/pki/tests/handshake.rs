@@ -85,7 +85,7 @@ impl Pki {
         }
     }
 
-    /// Certificates that the authority's key signed by hand.
+    /// Certificates that the CA's key signed by hand.
     fn custom(&self, stem: &str, change: impl FnOnce(&mut CertificateParams)) {
         let key = KeyPair::from_pem(&self.read("ca-key.pem")).unwrap();
         let issuer = Issuer::from_ca_cert_pem(&self.read("ca.pem"), key).unwrap();
@@ -212,7 +212,7 @@ fn another_authority_is_refused_by_both_sides() {
     );
     assert!(matches!(client, Err(Error::InvalidCertificate(_))));
 
-    // A client that believes our authority but holds a certificate of another.
+    // A client that believes our CA but holds a certificate of another.
     let path = |pki: &Pki, file: &str| pki.dir.path().join(file);
     let intruder = Credentials::load(
         &path(&ours, "ca.pem"),

@@ -12,7 +12,7 @@ pub struct PluginDescription {
     pub version: String,
     /// One line on what the plugin is for.
     pub summary: String,
-    /// The version of the layout of the plugin's state that this code writes.
+    /// The schema version of the plugin's state that this code writes.
     pub state_version: u32,
     /// State versions that this code can also read.
     pub reads_state_versions: Vec<u32>,

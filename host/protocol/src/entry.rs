@@ -100,13 +100,13 @@ pub enum Command {
     /// Does a bounded piece of background work: the next step of each migration, and the removal of some rows that
     /// are not used any more.
     Work,
-    /// From here on the rules of another engine are followed, as after a rolling upgrade of hostd. Only
-    /// forward: one with older rules, or the same, is a no-op.
+    /// Raises the cluster version, as after a rolling upgrade of hostd. An engine with an older version, or the
+    /// same, is a no-op.
     Engine {
         /// The engine that every replica must have from here on.
         engine: EngineIdentity,
     },
-    /// Changes who may do what. Logged under rules 6 and later.
+    /// Changes who may do what. Logged from cluster version 6 on.
     Policy {
         /// Who asked.
         principal: String,
@@ -121,8 +121,8 @@ pub enum Command {
         change: TokenChange,
     },
     /// Begins a transaction: the calls that follow it run one after another with nothing between them, or none of
-    /// them runs. Its outcome is ok if they run, and nil if a key has changed since it was seen. Logged under rules 8
-    /// and later.
+    /// them runs. Its outcome is ok if they run, and nil if a key has changed since it was seen. Logged from cluster
+    /// version 8 on.
     Transaction {
         /// Who asked.
         principal: String,
@@ -131,12 +131,12 @@ pub enum Command {
         /// Keys that must not have changed.
         seen: Vec<SeenKey>,
     },
-    /// Corrects the dates that the cluster shows. Deadlines do not change. Logged under rules 9 and later.
+    /// Corrects the dates that the cluster shows. Expiry times do not change. Logged from cluster version 9 on.
     Dates {
         /// What to add to the cluster's time for the date, in nanoseconds.
         correction: i64,
     },
-    /// As [`Command::Transaction`], if some of the keys are not in database 0. Logged under rules 11 and later.
+    /// As [`Command::Transaction`], if some of the keys are not in database 0. Logged from cluster version 11 on.
     TransactionOfDatabases {
         /// Who asked.
         principal: String,
@@ -145,7 +145,7 @@ pub enum Command {
         /// Keys that must not have changed, each after its database.
         seen: Vec<(u32, SeenKey)>,
     },
-    /// Retries or drops failed timers. Its outcome is their number. Logged under rules 12 and later.
+    /// Retries or drops failed timers. Its outcome is their number. Logged from cluster version 12 on.
     Timers {
         /// Who asked.
         principal: String,
@@ -217,9 +217,9 @@ pub enum Once {
 }
 
 /// What must be equal on every replica for the same code to compute the same result and the
-/// same fuel. A node that cannot honour the cluster's identity refuses to apply.
+/// same fuel. A node that does not support the cluster's identity refuses to apply.
 ///
-/// A cluster has that of the hostd that founded it, until every member can honour a newer one and
+/// A cluster has that of the hostd that bootstrapped it, until every member supports a newer one and
 /// [`Command::Engine`] is logged.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EngineIdentity {
@@ -241,7 +241,7 @@ impl std::fmt::Display for EngineIdentity {
         } = self;
         write!(
             formatter,
-            "wasmtime {wasmtime} on {target} with rules {rules}"
+            "wasmtime {wasmtime} on {target} with cluster version {rules}"
         )
     }
 }

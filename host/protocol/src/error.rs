@@ -11,7 +11,7 @@ pub enum CallError {
     /// The cluster has refused the command. The same command gets the same answer again.
     #[error(transparent)]
     Rejected(#[from] Rejection),
-    /// The node or the cluster cannot answer at present. Retry; for a write, with the same session or idempotency
+    /// The node or the cluster cannot answer now. Retry; for a write, with the same session or idempotency
     /// key.
     #[error(transparent)]
     Failed(#[from] Failure),
@@ -55,7 +55,7 @@ pub enum FailureCode {
     /// The node has a fault, such as a broken disk, and stops.
     Fault,
     /// A watch cannot continue: this node does not have the changes before this revision any more. Another node may
-    /// have them. Otherwise read the present state and watch from there.
+    /// have them. Otherwise read the current state and watch from there.
     Compacted(Revision),
     /// No node could be reached; nothing was sent. The client library makes it. No node sends it, because older clients and
     /// nodes could not decode it.

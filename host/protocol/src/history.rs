@@ -82,7 +82,7 @@ pub struct DryRun {
     pub available: u64,
     /// Calls that were played on both versions, the last ones.
     pub calls: u64,
-    /// Whether both have the same layout of the state. Otherwise their writes are not compared, because they must
+    /// Whether both have the same schema version of the state. Otherwise their writes are not compared, because they must
     /// differ.
     pub same_layout: bool,
     /// How the new version took over the state, for people.
@@ -106,7 +106,7 @@ pub struct Difference {
     pub outcome: Option<Outcome>,
     /// Fuel that it used there.
     pub fuel: u64,
-    /// The writes that differ; empty if an argument is secret or the layouts differ.
+    /// The writes that differ; empty if an argument is secret or the schema versions differ.
     pub writes: Vec<WriteDifference>,
 }
 

@@ -75,7 +75,7 @@ pub use watch::{Change, ChangeEvent, Changed, PresentKey, Start, Subject, Watch,
 pub type NodeId = u64;
 
 /// A point on the cluster's clock, in nanoseconds. The clock measures elapsed time and counts from the Unix epoch, unless
-/// wall clocks were wrong when the cluster was founded. It strictly rises from command to command.
+/// wall clocks were wrong when the cluster was bootstrapped. It strictly rises from command to command.
 pub type TimeNs = u64;
 
 /// ALPN protocol of client connections.

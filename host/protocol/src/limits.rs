@@ -9,7 +9,7 @@ pub struct LimitInfo {
     pub name: &'static str,
     /// The lowest value that leaves the cluster usable.
     pub min: u64,
-    /// The highest value that every node can honour.
+    /// The highest value that every node supports.
     pub max: u64,
     /// Whether a plugin can have a value of its own.
     pub per_plugin: bool,

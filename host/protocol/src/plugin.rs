@@ -146,7 +146,7 @@ pub struct PluginInfo {
     pub description: Option<PluginDescription>,
     /// BLAKE3 of the component that runs, in hexadecimal.
     pub digest: Option<String>,
-    /// The layout that the state has.
+    /// The schema version that the state has.
     pub state_version: u32,
     /// Keys in the state.
     pub keys: u64,
@@ -171,7 +171,7 @@ pub struct VersionInfo {
     pub digest: String,
     /// What it calls itself.
     pub version: String,
-    /// The layout of the state that it writes.
+    /// The schema version of the state that it writes.
     pub state_version: u32,
     /// Log index of the entry that activated it last.
     pub index: u64,

@@ -111,18 +111,18 @@ pub enum Request {
     /// The cluster's identity. A cluster that was restored from a snapshot of this one has another identity. Answered
     /// by [`Response::Reply`]: a text.
     Cluster,
-    /// How the members' clocks compare. Answered by [`Response::Clocks`]. Nodes that follow rules 9 or later know it.
+    /// How the members' clocks compare. Answered by [`Response::Clocks`]. Nodes with cluster version 9 or later know it.
     Clocks,
-    /// Whose certificates were revoked. Answered by [`Response::Revoked`]. Nodes that follow rules 10 or later know it.
+    /// Whose certificates were revoked. Answered by [`Response::Revoked`]. Nodes with cluster version 10 or later know it.
     Revoked,
-    /// Which certificates of members need somebody. Answered by [`Response::Certificates`]. Nodes that follow rules 10 or
+    /// Which certificates of members need somebody. Answered by [`Response::Certificates`]. Nodes with cluster version 10 or
     /// later know it.
     Certificates {
         /// The members to ask. One that does not answer delays the others by a second.
         nodes: Vec<NodeId>,
     },
     /// How many failed timers each plugin has on the answering node. Answered by [`Response::FailedTimerCounts`]. Nodes
-    /// that follow rules 12 or later know it, and the next two.
+    /// with cluster version 12 or later know it, and the next two.
     FailedTimerCounts,
     /// Lists failed timers. Answered by [`Response::FailedTimers`].
     FailedTimers {
@@ -135,17 +135,17 @@ pub enum Request {
     },
     /// Retries or drops failed timers. Answered by [`Response::Reply`]: their number.
     ChangeTimers(TimerChange),
-    /// The schema of a running plugin. Answered by [`Response::Schema`]. Nodes that follow rules 12 or later know it.
+    /// The schema of a running plugin. Answered by [`Response::Schema`]. Nodes with cluster version 12 or later know it.
     Schema {
         /// The plugin's name.
         plugin: String,
         /// How fresh the answer must be.
         consistency: Consistency,
     },
-    /// Rows of a plugin's table. Answered by [`Response::Rows`]. Nodes that follow rules 12 or later know it.
+    /// Rows of a plugin's table. Answered by [`Response::Rows`]. Nodes with cluster version 12 or later know it.
     Rows(Box<TableQuery>),
     /// What activating a version of a plugin would change for callers and for stored data. Answered by
-    /// [`Response::UpgradeCheck`]. Nodes that follow rules 12 or later know it.
+    /// [`Response::UpgradeCheck`]. Nodes with cluster version 12 or later know it.
     CheckUpgrade {
         /// The version.
         candidate: Candidate,

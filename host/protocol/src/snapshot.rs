@@ -41,7 +41,7 @@ pub enum SnapshotRequest {
 /// How the message begins while a snapshot is being taken.
 pub const SNAPSHOT_IN_PROGRESS: &str = "in progress";
 
-/// How the message begins if the newest snapshot already has the present state.
+/// How the message begins if the newest snapshot already has the current state.
 pub const NOTHING_NEW_TO_SNAPSHOT: &str = "nothing new to snapshot";
 
 /// How the message begins if there is no snapshot with the requested id.

@@ -23,7 +23,7 @@ pub struct Member {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
-    /// Leads the present term.
+    /// Leads the current term.
     Leader,
     /// Follows and votes.
     Follower,
@@ -78,10 +78,10 @@ pub struct NodeStatus {
     pub checkpoint: u64,
     /// Digest of the state at `checkpoint`, in hexadecimal; empty for none.
     pub digest: String,
-    /// The engine whose rules its last applied entry was run by; `None` before the founding, or when
+    /// The engine and cluster version in force at its last applied entry; `None` before the bootstrap, or when
     /// it did not answer.
     pub engine: Option<EngineIdentity>,
-    /// The engines that it can honour, oldest first. The cluster goes over to a newer one by itself
+    /// The engines that it supports, oldest first. The cluster goes over to a newer one by itself
     /// once every member can.
     pub honours: Vec<EngineIdentity>,
     /// Size of its two database files.
@@ -137,7 +137,7 @@ pub struct RaftInfo {
 /// The cluster's clock on one node, as dates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockInfo {
-    /// Date of the cluster's first command; `None` before the founding.
+    /// Date of the cluster's first command; `None` before the bootstrap.
     pub founded: Option<TimeNs>,
     /// Date of the last command that the node has applied.
     pub last: TimeNs,

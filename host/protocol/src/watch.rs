@@ -52,9 +52,9 @@ pub enum WatchItem {
     /// The watch has begun: all changes from this revision on will be sent. With [`Start::Present`], the state before
     /// it comes first. It replaces everything that was sent earlier.
     Begin(Revision),
-    /// Present keys, sorted within each plugin.
+    /// Keys of the initial snapshot, sorted within each plugin.
     Present(Vec<PresentKey>),
-    /// All present keys were sent. What follows are the changes from this revision on.
+    /// The initial snapshot is complete. What follows are the changes from this revision on.
     Synced(Revision),
     /// The watched changes of one command.
     Changed(Changed),
@@ -62,7 +62,7 @@ pub enum WatchItem {
     Progress(Revision),
 }
 
-/// A present key.
+/// A key of the initial snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PresentKey {
     /// The plugin, with the key's [database] unless that is 0.
@@ -114,7 +114,7 @@ pub enum ChangeEvent {
         /// The key.
         #[serde(with = "shared::bytes")]
         key: Arc<[u8]>,
-        /// Whether a timer of the plugin removed it, for example at a deadline, and not a call.
+        /// Whether a timer of the plugin removed it, for example when it expired, and not a call.
         expired: bool,
     },
     /// The plugin published something.

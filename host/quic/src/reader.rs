@@ -77,7 +77,7 @@ impl FrameReader {
     /// The free part of the buffer, for bytes that do not come from a QUIC stream. Call [`filled`](Self::filled) with
     /// their number.
     pub fn room(&mut self) -> &mut [u8] {
-        self.make_room();
+        self.reserve();
         &mut self.buffer[self.end..]
     }
 
@@ -142,7 +142,7 @@ impl FrameReader {
     }
 
     /// Leaves at least some free space after `end`.
-    fn make_room(&mut self) {
+    fn reserve(&mut self) {
         if self.start == self.end {
             self.start = 0;
             self.end = 0;

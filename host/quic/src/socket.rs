@@ -47,7 +47,7 @@ fn register(socket: UdpSocket, interest: Interest) -> io::Result<AsyncFd<UdpSock
 
 impl AsyncUdpSocket for Socket {
     fn create_io_poller(self: Arc<Self>) -> Pin<Box<dyn UdpPoller>> {
-        Box::pin(Room {
+        Box::pin(WritablePoller {
             socket: self,
             awaited: None,
         })
@@ -107,13 +107,13 @@ impl AsyncUdpSocket for Socket {
 
 /// Waits for one connection until the kernel's buffer has room.
 #[derive(Debug)]
-struct Room {
+struct WritablePoller {
     socket: Arc<Socket>,
     /// The same socket, registered for writing while a connection waits for that.
     awaited: Option<AsyncFd<UdpSocket>>,
 }
 
-impl UdpPoller for Room {
+impl UdpPoller for WritablePoller {
     fn poll_writable(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let Self { socket, awaited } = &mut *self;
         if awaited.is_none() {

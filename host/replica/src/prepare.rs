@@ -156,7 +156,7 @@ impl Replica {
             let view = self.views().latest();
             if view.needs_newer_cluster_version(&plugin) {
                 let message = format!(
-                    "this version needs rules {}, which the cluster follows once all its nodes are upgraded; see `hostctl status`",
+                    "this version needs cluster version {}, which the cluster reaches once all its nodes are upgraded; see `hostctl status`",
                     plugin.cluster_version_min()
                 );
                 return Err(Failure::new(FailureCode::InvalidArgument, message));

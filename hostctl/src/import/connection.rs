@@ -110,10 +110,10 @@ impl Dialer {
                 socket.map_err(|error| self.advise(&error))?,
             ),
             address: self.address.to_string(),
-            patience: self.connect_within,
+            timeout: self.connect_within,
         };
         self.log_in(&mut redis).await?;
-        redis.patience = self.answer_within;
+        redis.timeout = self.answer_within;
         if number != 0 {
             let selected = redis
                 .ask(&[b"SELECT", number.to_string().as_bytes()])
@@ -183,7 +183,7 @@ impl Dialer {
 pub(super) struct Connection {
     socket: BufReader<Box<dyn Socket>>,
     address: String,
-    patience: Duration,
+    timeout: Duration,
 }
 
 impl Connection {
@@ -206,13 +206,13 @@ impl Connection {
     }
 
     async fn exchange(&mut self, pipeline: &Pipeline) -> io::Result<Vec<RedisResult>> {
-        within(self.patience, async {
+        within(self.timeout, async {
             self.socket.write_all(&pipeline.bytes).await?;
             self.socket.flush().await?;
-            let mut room = REPLIES_BYTES_MAX;
+            let mut budget = REPLIES_BYTES_MAX;
             let mut answers = Vec::with_capacity(pipeline.commands);
             for _ in 0..pipeline.commands {
-                answers.push(read(&mut self.socket, &mut room).await?);
+                answers.push(read(&mut self.socket, &mut budget).await?);
             }
             Ok(answers)
         })
@@ -225,8 +225,11 @@ async fn within<T>(time: Duration, work: impl Future<Output = io::Result<T>>) ->
     timeout(time, work).await.map_err(late)?
 }
 
-/// Reads one reply of RESP2, and takes its size from `room` if it fits.
-async fn read(from: &mut (impl AsyncBufRead + Unpin), room: &mut usize) -> io::Result<RedisResult> {
+/// Reads one reply of RESP2, and takes its size from `budget` if it fits.
+async fn read(
+    from: &mut (impl AsyncBufRead + Unpin),
+    budget: &mut usize,
+) -> io::Result<RedisResult> {
     // The unfinished arrays: their items so far, and how many are missing.
     let mut open: Vec<(Vec<Reply>, usize)> = Vec::new();
     let mut size = 0_usize;
@@ -242,7 +245,7 @@ async fn read(from: &mut (impl AsyncBufRead + Unpin), room: &mut usize) -> io::R
             (b'$', _) => {
                 let length: usize = number(rest)?;
                 size = size.saturating_add(length);
-                Reply::Bytes(read_bulk(from, length, size <= *room).await?)
+                Reply::Bytes(read_bulk(from, length, size <= *budget).await?)
             }
             (b'*', b"0") => Reply::Array(Vec::new()),
             (b'*', _) if open.len() < DEPTH_MAX => {
@@ -253,10 +256,10 @@ async fn read(from: &mut (impl AsyncBufRead + Unpin), room: &mut usize) -> io::R
         };
         loop {
             let Some((mut items, missing)) = open.pop() else {
-                let left = room.checked_sub(size).inspect(|left| *room = *left);
+                let left = budget.checked_sub(size).inspect(|left| *budget = *left);
                 return Ok(left.map(|_| item).ok_or(Refusal::TooLarge));
             };
-            if size <= *room {
+            if size <= *budget {
                 items.push(item);
             }
             if missing > 1 {
@@ -327,7 +330,7 @@ pub(super) mod tests {
         Connection {
             socket: BufReader::new(Box::new(socket)),
             address: String::new(),
-            patience: Duration::from_mins(1),
+            timeout: Duration::from_mins(1),
         }
     }
 
@@ -349,12 +352,12 @@ pub(super) mod tests {
     #[tokio::test]
     async fn a_reply_that_does_not_fit_is_dropped_and_the_next_one_is_read() {
         let text = format!("*2\r\n*1\r\n$200\r\n{}\r\n:1\r\n:2\r\n", "x".repeat(200));
-        let (mut bytes, mut room) = (text.as_bytes(), 200);
-        let first = read(&mut bytes, &mut room).await.unwrap();
-        assert_eq!((first, room), (Err(Refusal::TooLarge), 200));
-        let second = read(&mut bytes, &mut room).await.unwrap();
+        let (mut bytes, mut budget) = (text.as_bytes(), 200);
+        let first = read(&mut bytes, &mut budget).await.unwrap();
+        assert_eq!((first, budget), (Err(Refusal::TooLarge), 200));
+        let second = read(&mut bytes, &mut budget).await.unwrap();
         assert_eq!(second, Ok(Reply::Integer(2)));
-        assert!(room < 200);
+        assert!(budget < 200);
     }
 
     #[tokio::test]

@@ -89,7 +89,7 @@ impl Write {
 /// The plugin kv of a cluster.
 pub(super) struct Kv {
     client: Client,
-    patience: Duration,
+    timeout: Duration,
     /// The database that calls are for.
     database: Cell<u32>,
     key_bytes_max: usize,
@@ -98,8 +98,8 @@ pub(super) struct Kv {
 }
 
 impl Kv {
-    /// Checks that the cluster has the plugin, and learns its limits. `patience` is the deadline of each call.
-    pub(super) async fn new(client: Client, patience: Duration) -> Result<Self, Exit> {
+    /// Checks that the cluster has the plugin, and learns its limits. `timeout` is the deadline of each call.
+    pub(super) async fn new(client: Client, timeout: Duration) -> Result<Self, Exit> {
         let plugins = client.commands().await?;
         let plugin = plugins.iter().find(|plugin| plugin.name == PLUGIN);
         if !plugin.is_some_and(|kv| kv.commands.iter().any(|it| it.name == "eval")) {
@@ -120,7 +120,7 @@ impl Kv {
         };
         Ok(Self {
             client,
-            patience,
+            timeout,
             database: Cell::new(0),
             key_bytes_max: limit("key_bytes_max", limits.key_bytes_max),
             value_bytes_max: limit("value_bytes_max", limits.value_bytes_max),
@@ -150,7 +150,7 @@ impl Kv {
     fn options(&self) -> CallOptions {
         CallOptions {
             plugin: Some(database::name(PLUGIN, self.database.get())),
-            timeout: Some(self.patience),
+            timeout: Some(self.timeout),
             ..CallOptions::default()
         }
     }

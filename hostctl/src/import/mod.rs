@@ -43,7 +43,7 @@ const PASSWORD_VARIABLE: &str = "HOSTCTL_REDIS_PASSWORD";
 const CONNECTIONS: usize = 4;
 
 /// The shortest time that Redis and kv get for an answer: longer than an election, and enough for a large value.
-const PATIENCE: Duration = Duration::from_mins(1);
+const TIMEOUT_MIN: Duration = Duration::from_mins(1);
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -118,13 +118,13 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) async fn run(global: &Global, arguments: Arguments) -> Result<(), Exit> {
-    let patience = global.timeout.max(PATIENCE);
+    let timeout = global.timeout.max(TIMEOUT_MIN);
     let address = address(&arguments)?;
     let tls = tls::connector(&arguments.tls, address.tls)?;
-    let dialer = Dialer::new(address, tls, global.timeout, patience);
+    let dialer = Dialer::new(address, tls, global.timeout, timeout);
     let server = Server::ask(&dialer, arguments.cluster_node).await?;
     let client = connect::builder(global)?.connect().await?;
-    let kv = Kv::new(client.clone(), patience).await?;
+    let kv = Kv::new(client.clone(), timeout).await?;
     let report = Report::new(server.keys, arguments.dry_run);
 
     let stopped = stop::stopped()?;

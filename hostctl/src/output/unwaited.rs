@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 const WAITING_BYTES_MAX: usize = 1 << 20;
 
 /// How long a command that ends waits for its last messages to be written.
-const LAST_PATIENCE: Duration = Duration::from_secs(1);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct Unwaited {
@@ -72,7 +72,7 @@ impl Unwaited {
 
     /// Waits until all messages are written, for a second at most.
     pub(super) fn flush(&self) {
-        let end = Instant::now() + LAST_PATIENCE;
+        let end = Instant::now() + FLUSH_TIMEOUT;
         while self.counts.waiting_bytes.load(Ordering::Acquire) > 0 && Instant::now() < end {
             std::thread::sleep(Duration::from_millis(1));
         }

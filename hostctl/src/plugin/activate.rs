@@ -11,7 +11,7 @@ use serde_json::{Map, Value, json};
 
 use super::compatibility::{Compatibility, Consent, note_unsupported};
 use super::progress::Progress;
-use super::{dry_run, find, patient, refusal};
+use super::{connect_with_long_timeout, dry_run, find, refusal};
 use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::output;
@@ -99,7 +99,7 @@ pub(super) async fn upgrade(global: &Global, upgrade: Upgrade) -> Result<(), Exi
 
 async fn file(global: &Global, file: PathBuf, how: Activation) -> Result<(), Exit> {
     let component = read(&file)?;
-    let client = patient(global).await?;
+    let client = connect_with_long_timeout(global).await?;
     if how.replace {
         check_upgrade(&client, &component, &file).await?;
     }
@@ -199,13 +199,13 @@ pub(super) async fn activate(
         .activate(digest, how.replace, |report| progress.set(report))
         .await;
     drop(progress);
-    let mut told = activated?;
-    if told.result == "migrating" && !how.no_wait {
-        follow(client, &told, digest).await?;
-        told.result = "migrated".into();
+    let mut activation = activated?;
+    if activation.result == "migrating" && !how.no_wait {
+        follow(client, &activation, digest).await?;
+        activation.result = "migrated".into();
     }
     match &checked {
-        Some(checked) if told.result != "unchanged" => {
+        Some(checked) if activation.result != "unchanged" => {
             if global.output == Format::Text {
                 // Scripts read the result from standard output.
                 output::notes(&checked.page(false).text().lines().collect::<Vec<_>>());
@@ -215,7 +215,7 @@ pub(super) async fn activate(
         None if how.replace => note_unsupported(),
         _ => {}
     }
-    print(&told, checked.as_ref(), global.output, digest)
+    print(&activation, checked.as_ref(), global.output, digest)
 }
 
 /// Checks a version that is installed over the state of a removed plugin. Other installations have nothing to compare with.
@@ -230,11 +230,11 @@ async fn check_install(client: &Client, digest: [u8; 32]) -> Result<Option<Compa
 }
 
 /// Waits for the end of a migration.
-async fn follow(client: &Client, told: &Activated, digest: [u8; 32]) -> Result<(), Exit> {
+async fn follow(client: &Client, activation: &Activated, digest: [u8; 32]) -> Result<(), Exit> {
     let progress = Progress::start("migrating");
     let to = hex(&digest);
     loop {
-        let plugin = find(client, &told.plugin).await?;
+        let plugin = find(client, &activation.plugin).await?;
         if let Some(migration) = &plugin.migration {
             progress.set(&format!(
                 "migrating: {} of about {} keys",

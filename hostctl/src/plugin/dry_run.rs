@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::compatibility::{Compatibility, Consent, note_unsupported};
 use super::progress::Progress;
-use super::{patient, refusal};
+use super::{connect_with_long_timeout, refusal};
 use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::log::{call_words, outcome_json};
@@ -34,7 +34,7 @@ pub(super) async fn run(
             format!("{}: {error}", file.display()),
         )
     })?;
-    let client = patient(global).await?;
+    let client = connect_with_long_timeout(global).await?;
     let done = compare(&client, global.output, component, last, consent).await;
     client.close().await;
     done

@@ -2,7 +2,7 @@
 
 use hostd_protocol::PluginChange;
 
-use super::{find, patient, version_of};
+use super::{connect_with_long_timeout, find, version_of};
 use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::output;
@@ -16,7 +16,7 @@ pub(crate) struct Forget {
 }
 
 pub(super) async fn run(global: &Global, forget: Forget) -> Result<(), Exit> {
-    let client = patient(global).await?;
+    let client = connect_with_long_timeout(global).await?;
     let done = async {
         let plugin = find(&client, &forget.name).await?;
         let digest = version_of(&plugin, &forget.version)?;

@@ -4,7 +4,7 @@ use hostd_protocol::text::size;
 use hostd_protocol::{Limits as Values, PluginChange};
 use serde_json::json;
 
-use super::{find, patient};
+use super::{connect_with_long_timeout, find};
 use crate::args::{Format, Global, time};
 use crate::exit::Exit;
 use crate::output;
@@ -27,7 +27,7 @@ pub(crate) struct Limits {
 }
 
 pub(super) async fn run(global: &Global, limits: Limits) -> Result<(), Exit> {
-    let client = patient(global).await?;
+    let client = connect_with_long_timeout(global).await?;
     let shown = async {
         if !limits.changes.is_empty() {
             let change = PluginChange::Limit {

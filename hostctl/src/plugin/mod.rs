@@ -99,16 +99,16 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
 }
 
 /// The shortest deadline. Nodes of hostd 0.2.0 and before report no progress while they compile.
-const PATIENCE: Duration = Duration::from_mins(1);
+const TIMEOUT_MIN: Duration = Duration::from_mins(1);
 
 /// Bytes of a plugin's file. A component may have less; this leaves room for debug information, which is removed.
 const FILE_BYTES_MAX: u64 = 256 << 20;
 
 /// A client with a deadline that is long enough for changes of plugins.
-async fn patient(global: &Global) -> Result<Client, Exit> {
+async fn connect_with_long_timeout(global: &Global) -> Result<Client, Exit> {
     let builder = connect::builder(global)?.one_shot();
     Ok(builder
-        .timeout(global.timeout.max(PATIENCE))
+        .timeout(global.timeout.max(TIMEOUT_MIN))
         .connect()
         .await?)
 }

@@ -2,7 +2,7 @@
 
 use hostd_protocol::PluginChange;
 
-use super::patient;
+use super::connect_with_long_timeout;
 use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::output;
@@ -20,7 +20,7 @@ pub(crate) struct Remove {
 }
 
 pub(super) async fn run(global: &Global, remove: Remove) -> Result<(), Exit> {
-    let client = patient(global).await?;
+    let client = connect_with_long_timeout(global).await?;
     let known = client
         .plugins()
         .await

@@ -4,7 +4,7 @@ use hostd_protocol::RejectionCode;
 
 use super::activate::{Activation, activate};
 use super::compatibility::Consent;
-use super::{digest, find, patient, refusal, version_of};
+use super::{connect_with_long_timeout, digest, find, refusal, version_of};
 use crate::args::Global;
 use crate::exit::Exit;
 
@@ -28,7 +28,7 @@ pub(crate) struct Rollback {
 }
 
 pub(super) async fn run(global: &Global, rollback: Rollback) -> Result<(), Exit> {
-    let client = patient(global).await?;
+    let client = connect_with_long_timeout(global).await?;
     let done = async {
         let plugin = find(&client, &rollback.name).await?;
         let target = if let Some(version) = &rollback.to {

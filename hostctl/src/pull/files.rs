@@ -45,7 +45,7 @@ pub(super) struct Files {
 
 /// What exists at the path of an object's file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Found {
+pub(super) enum FileStatus {
     Nothing,
     /// A file, with the time of its last change in nanoseconds since 1970.
     File(u64),
@@ -120,20 +120,20 @@ impl Files {
         self.path.join(name)
     }
 
-    pub(super) fn find(&self, name: &str) -> Found {
+    pub(super) fn find(&self, name: &str) -> FileStatus {
         let found = locate(&self.root, name)
             .and_then(|(directory, file)| statat(directory, file, AtFlags::SYMLINK_NOFOLLOW));
         match found {
             Ok(stat) if FileType::from_raw_mode(stat.st_mode).is_file() => {
                 if !self.access.fits(&stat) {
-                    return Found::OtherAccess;
+                    return FileStatus::OtherAccess;
                 }
                 let seconds = u64::try_from(stat.st_mtime).unwrap_or_default();
-                Found::File(seconds * 1_000_000_000 + stat.st_mtime_nsec)
+                FileStatus::File(seconds * 1_000_000_000 + stat.st_mtime_nsec)
             }
-            Ok(_) | Err(Errno::NOTDIR | Errno::LOOP | Errno::INVAL) => Found::Other,
-            Err(Errno::NOENT) => Found::Nothing,
-            Err(error) => Found::Unknown(error),
+            Ok(_) | Err(Errno::NOTDIR | Errno::LOOP | Errno::INVAL) => FileStatus::Other,
+            Err(Errno::NOENT) => FileStatus::Nothing,
+            Err(error) => FileStatus::Unknown(error),
         }
     }
 
@@ -196,12 +196,12 @@ impl Files {
     /// changed stays for later files, unless `make_way`: an object needs the name of one of them.
     pub(super) fn remove(&self, name: &str, make_way: bool) -> io::Result<()> {
         match self.find(name) {
-            Found::File(_) | Found::OtherAccess => {
+            FileStatus::File(_) | FileStatus::OtherAccess => {
                 let (directory, file) = locate(&self.root, name)?;
                 unlinkat(directory, file, AtFlags::empty())?;
             }
-            Found::Unknown(error) => return Err(error.into()),
-            Found::Nothing | Found::Other => {}
+            FileStatus::Unknown(error) => return Err(error.into()),
+            FileStatus::Nothing | FileStatus::Other => {}
         }
         for directory in parents(name).rev() {
             let removed = locate(&self.root, directory).and_then(|(outer, name)| {
@@ -399,9 +399,9 @@ mod tests {
         let files = open(&parent);
         for time in [7, 1_797_519_737_409_988_469] {
             let staged = files.stage("a/b/key", b"secret", time).unwrap();
-            assert_ne!(files.find("a/b/key"), Found::File(time));
+            assert_ne!(files.find("a/b/key"), FileStatus::File(time));
             staged.place("a/b/key").unwrap();
-            assert_eq!(files.find("a/b/key"), Found::File(time));
+            assert_eq!(files.find("a/b/key"), FileStatus::File(time));
         }
         files.sync(["a/b/key", "gone/key"].into_iter()).unwrap();
         assert!(files.has("a/b/key", b"secret").unwrap());
@@ -439,12 +439,12 @@ mod tests {
             ".hostd/index.redb",
             "",
         ] {
-            assert_eq!(files.find(name), Found::Other, "{name}");
+            assert_eq!(files.find(name), FileStatus::Other, "{name}");
             let staged = files.stage(name, b"new", 1).unwrap();
             assert!(name == "link" || staged.place(name).is_err(), "{name}");
             files.remove(name, false).unwrap();
         }
-        assert_eq!(files.find("key"), Found::Other);
+        assert_eq!(files.find("key"), FileStatus::Other);
         assert_eq!(std::fs::read(outside.join("key")).unwrap(), b"old");
         assert_eq!(std::fs::read_dir(&outside).unwrap().count(), 1);
     }

@@ -22,7 +22,7 @@ use redb::{
     ReadableTableMetadata as _, TableDefinition, WriteTransaction,
 };
 
-use super::files::{Files, Found};
+use super::files::{FileStatus, Files};
 use crate::exit::Exit;
 use crate::names::{MIRRORS_OWN, parents};
 
@@ -65,7 +65,7 @@ pub(super) struct Missing {
     pub(super) name: String,
     pub(super) object: Object,
     /// What exists at the file's path.
-    pub(super) found: Found,
+    pub(super) found: FileStatus,
     /// Whether the mirror has written a file at this path.
     pub(super) own: bool,
 }
@@ -424,7 +424,7 @@ impl Index {
     ) -> Result<Option<Missing>, Error> {
         let own = own.get(name)?.is_some();
         let found = files.find(name);
-        let missing = !own || found != Found::File(time_ns);
+        let missing = !own || found != FileStatus::File(time_ns);
         Ok(missing.then(|| Missing {
             name: name.to_owned(),
             object: Object {

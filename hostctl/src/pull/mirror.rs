@@ -10,7 +10,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use tokio::sync::Semaphore;
 use tokio::task::{JoinSet, spawn_blocking};
 
-use super::files::{Files, Found, Staged};
+use super::files::{FileStatus, Files, Staged};
 use super::index::{Index, Missing};
 use super::triggers::{Trigger, Triggers};
 use crate::exit::Exit;
@@ -38,7 +38,7 @@ struct Source {
     timeout: Duration,
     files: Arc<Files>,
     /// Memory for objects that are being fetched, in bytes.
-    room: Semaphore,
+    budget: Semaphore,
 }
 
 /// The result of an update.
@@ -83,7 +83,7 @@ impl Mirror {
             key,
             timeout,
             files,
-            room: Semaphore::new(FETCHED_BYTES_MAX as usize),
+            budget: Semaphore::new(FETCHED_BYTES_MAX as usize),
         };
         Self {
             source: Arc::new(source),
@@ -294,19 +294,19 @@ impl Source {
             )));
         }
         match missing.found {
-            Found::Nothing | Found::File(_) | Found::OtherAccess => {}
-            Found::Other => return Ok(self.in_the_way(&missing)),
-            Found::Unknown(error) => return Ok(self.refuse(&missing, &error.into())),
+            FileStatus::Nothing | FileStatus::File(_) | FileStatus::OtherAccess => {}
+            FileStatus::Other => return Ok(self.in_the_way(&missing)),
+            FileStatus::Unknown(error) => return Ok(self.refuse(&missing, &error.into())),
         }
         if self.key.is_none() && missing.object.tag.starts_with(SEALED) {
             let why = format!("{path:?} is sealed; name its key file with --unseal");
             return Ok(Fetched::Refused(why));
         }
         let bytes = missing.object.size_bytes;
-        let room = bytes.clamp(FETCHED_BYTES_MIN, FETCHED_BYTES_MAX) as u32;
-        let _room = self
-            .room
-            .acquire_many(room)
+        let budget = bytes.clamp(FETCHED_BYTES_MIN, FETCHED_BYTES_MAX) as u32;
+        let _permit = self
+            .budget
+            .acquire_many(budget)
             .await
             .map_err(io::Error::other)?;
         let mut bytes = match missing.object.fetch(&self.client, Some(self.timeout)).await {
@@ -332,7 +332,7 @@ impl Source {
         }
         let source = Arc::clone(&self);
         let write = move || {
-            let foreign = !missing.own && missing.found != Found::Nothing;
+            let foreign = !missing.own && missing.found != FileStatus::Nothing;
             if foreign {
                 match source.files.has(&missing.name, &bytes) {
                     Ok(true) => {}

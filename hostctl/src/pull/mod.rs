@@ -46,10 +46,10 @@ const BEHIND: Duration = Duration::from_millis(20);
 const BEHIND_MAX: Duration = Duration::from_secs(1);
 
 /// The shortest time limit for fetching an object.
-const FETCH_PATIENCE: Duration = Duration::from_mins(1);
+const FETCH_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// How long a node may take to send an object before another one is asked too, which transfers the same bytes again.
-const NODE_PATIENCE: Duration = Duration::from_secs(5);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The most reasons that are printed at a time.
 const REASONS_MAX: usize = 10;
@@ -162,7 +162,7 @@ async fn pull(global: &Global, arguments: Arguments, hangup: Signal) -> Result<(
         prefix, directory, ..
     } = arguments;
     let key = arguments.unseal.as_deref().map(Key::read).transpose()?;
-    let client = connect::builder(global)?.patience(NODE_PATIENCE);
+    let client = connect::builder(global)?.attempt_timeout(ATTEMPT_TIMEOUT);
     let client = client.connect().await?;
     let cluster = client.identity().await?;
     let umask = arguments.access.loosen_umask();
@@ -185,7 +185,7 @@ async fn pull(global: &Global, arguments: Arguments, hangup: Signal) -> Result<(
         })
         .transpose()?;
     let from = index.reached(&cluster)?;
-    let timeout = global.timeout.max(FETCH_PATIENCE);
+    let timeout = global.timeout.max(FETCH_TIMEOUT);
     let mut pull = Pull {
         mirror: Mirror::new(
             client.clone(),

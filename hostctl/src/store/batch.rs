@@ -11,7 +11,7 @@ const BYTES_MAX: usize = 4 << 20;
 const CHANGES_MAX: usize = 1_000;
 
 /// The shortest deadline of a command: longer than an election, so that the command need not be run again after one.
-const PATIENCE: Duration = Duration::from_mins(1);
+const TIMEOUT_MIN: Duration = Duration::from_mins(1);
 
 pub(super) struct Batch<'a> {
     client: &'a Client,
@@ -27,7 +27,7 @@ impl<'a> Batch<'a> {
             client,
             arguments: Vec::new(),
             bytes: 0,
-            timeout: timeout.max(PATIENCE),
+            timeout: timeout.max(TIMEOUT_MIN),
         }
     }
 

@@ -66,7 +66,10 @@ fn a_cluster_is_upgraded_node_by_node_and_then_follows_newer_cluster_versions() 
                 .run(["plugin", "upgrade", &kv])
         };
         let refused = upgrade(cluster)?;
-        ensure!(refused.stderr.contains("needs rules 11"), "{refused:?}");
+        ensure!(
+            refused.stderr.contains("needs cluster version 11"),
+            "{refused:?}"
+        );
         let refused = Resp::to(cluster, 1)?.ask(&["SELECT", "1"])?;
         ensure!(refused.contains("have only database 0"), "{refused}");
         let load = Load::start(cluster)?;
@@ -81,7 +84,7 @@ fn a_cluster_is_upgraded_node_by_node_and_then_follows_newer_cluster_versions() 
             load.wait_for_more(100)?;
             if id < 3 {
                 let told = cluster.hostctl().ok(["status"])?;
-                let says = format!("the cluster follows rules {old}; it changes to rules {new}");
+                let says = format!("the cluster version is {old}; it rises to {new}");
                 ensure!(told.contains(&says), "{told}");
             }
         }
@@ -105,7 +108,7 @@ fn a_cluster_is_upgraded_node_by_node_and_then_follows_newer_cluster_versions() 
         let why = reason(&log);
         ensure!(
             code == Some(1)
-                && why.contains(&format!("rules {new}"))
+                && why.contains(&format!("cluster version {new}"))
                 && why.contains("Start the hostd"),
             "it ended with {code:?} and says: {why}"
         );

@@ -23,7 +23,7 @@ impl Service {
             && self
                 .views
                 .latest()
-                .lacks_place_for_upload(digest)
+                .has_too_many_uploads(digest)
                 .unwrap_or(false)
         {
             // The log decides whether another upload can begin. One byte is enough to ask, and the answer says how many were

@@ -21,12 +21,12 @@ use crate::sandbox::{Engine, Event, ReplyBudget};
 use crate::system::{Bootstrap, System};
 use crate::{Fault, Position, tokens};
 
-/// Limit for all replies of one batch together, and the size up to which a reply is always accepted. Part of the
+/// Limit for all replies of one batch together, and the size up to which a reply is always accepted. Fixed by the
 /// cluster version.
 const BATCH_REPLY_BYTES_MAX: usize = 64 << 20;
 const SMALL_REPLY_BYTES: usize = 4 << 10;
 
-/// Limit for replaced values that views keep. Over it, no view is made in the middle of a batch: each append to a
+/// Limit for replaced values that views keep. Over it, no mid-batch snapshot is taken: each append to a
 /// large value writes the whole value again.
 const KEPT_BYTES_MAX: usize = 64 << 20;
 
@@ -243,7 +243,7 @@ impl Machine {
         Ok(Reply::Integer(number as i64))
     }
 
-    /// Fixes what every replica must agree on. Only the first founding counts: two nodes may have tried to found the
+    /// Fixes what every replica must agree on. Only the first bootstrap counts: two nodes may have tried to bootstrap the
     /// cluster at the same time.
     fn bootstrap(
         &mut self,
@@ -271,7 +271,7 @@ impl Machine {
         Ok(Ok(Reply::Ok))
     }
 
-    /// Changes to newer rules. Two leaders may have asked for it.
+    /// Raises the cluster version. Two leaders may have asked for it.
     fn change_engine(
         &mut self,
         moment: &Moment<'_>,

@@ -39,7 +39,7 @@ pub(super) struct Code<'a> {
     pub(super) databases: Arc<[Database]>,
     pub(super) origin: Origin<'a>,
     pub(super) plugin: &'a Plugin,
-    /// Whether it migrates a state of an older layout.
+    /// Whether it migrates a state of an older schema version.
     pub(super) migrating: bool,
 }
 

@@ -70,7 +70,7 @@ impl Machine {
     }
 
     /// Replaces the whole state by the snapshot of the checkpoint at `expected`. Its rows are written
-    /// beside the present ones, and take their place in one transaction once they are known to be a
+    /// beside the current ones, and take their place in one transaction once they are known to be a
     /// state that this node can load: afterwards, and after any crash or error, the state is either
     /// the old or the new one.
     ///
@@ -160,11 +160,11 @@ mod tests {
     /// A state that another build of hostd wrote is not opened.
     #[test]
     fn a_state_of_another_engine_is_refused() {
-        let open = |rules| {
+        let open = |ahead| {
             let (store, _) = Store::open(InMemoryBackend::new()).unwrap();
             let mut layers = Layers::new(store.base().unwrap().into());
             let mut engine = Engine::identity();
-            engine.rules += rules;
+            engine.rules += ahead;
             let bootstrap = Bootstrap {
                 cluster: "test".into(),
                 engine,

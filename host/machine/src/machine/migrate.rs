@@ -19,11 +19,11 @@ use crate::sandbox::{Finished, GuestPair, Instance, Plugin, Task};
 use crate::store::{Key, Layers, Span, Writes, data_key, prefix_end, space_prefix, usage};
 use crate::system::Dropping;
 
-/// Rows and bytes of one step. Steps are small, so that other commands are not delayed. Part of the rules.
+/// Rows and bytes of one step. Steps are small, so that other commands are not delayed. Fixed by the cluster version.
 const STEP_ROWS: usize = 1_000;
 const STEP_BYTES: usize = 1 << 20;
 
-/// Rows that one step deletes of a removed state. Part of the rules.
+/// Rows that one step deletes of a removed state. Fixed by the cluster version.
 const DROP_ROWS: usize = 2_000;
 
 /// A key as the plugin knows it, and its value.
@@ -33,7 +33,7 @@ pub(super) type Pair = (Arc<[u8]>, Arc<[u8]>);
 type NewRows = Vec<(Key, Arc<[u8]>)>;
 
 impl Machine {
-    /// Begins to migrate a plugin's state to the layout of `plugin`.
+    /// Begins to migrate a plugin's state to the schema version of `plugin`.
     pub(super) fn begin_migration(
         &mut self,
         moment: &Moment<'_>,
@@ -292,7 +292,7 @@ impl Machine {
         self.run_guest(moment, installed, code, access, call)
     }
 
-    /// Converts a pair of the old layout to rows of a new key space.
+    /// Converts a pair of the old schema version to rows of a new key space.
     fn translated(
         &mut self,
         moment: &Moment<'_>,
@@ -499,7 +499,7 @@ impl Machine {
             time: moment.now,
         });
         self.drop_unkept(moment, &record, &moving.row.to)?;
-        // The rules may have changed meanwhile.
+        // The cluster version may have changed meanwhile.
         self.add_databases(&mut record, &installed.plugin);
         self.put_record(moment, record, Arc::clone(&installed.plugin));
         Ok(())

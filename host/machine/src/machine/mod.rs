@@ -48,7 +48,7 @@ use record::Recorder;
 pub enum Input<'a> {
     /// An entry of hostd's own.
     Entry(Entry),
-    /// A batch that this node proposed, with the numbers of commands after which it wants a view of the state, in
+    /// A batch that this node proposed, with the numbers of commands after which it wants a mid-batch snapshot, in
     /// rising order. The batch has the same effect as without them.
     WithSnapshots(Batch, &'a [u32]),
     /// The cluster's members, opaque to the machine. They are part of the state, so that snapshots contain them.
@@ -72,7 +72,7 @@ pub struct Applied {
     pub flush: Option<FlushJob>,
     /// This node's state at the previous checkpoint differs from the leader's.
     pub diverged: bool,
-    /// The views in the middle of the batch that [`Input::WithSnapshots`] asks for. The last ones are missing if views
+    /// The mid-batch snapshots that [`Input::WithSnapshots`] asks for. The last ones are missing if views
     /// already keep too many replaced values in memory.
     pub views: Vec<Arc<View>>,
 }
@@ -103,13 +103,13 @@ pub struct Machine {
     /// Members at the checkpoint that is being written.
     frozen_membership: Option<Vec<u8>>,
     views: Views,
-    /// Checkpoints from which log entries can be played again.
+    /// Checkpoints from which log entries can be replayed.
     pub(crate) retained: Arc<RetainedCheckpoints>,
     /// Receives a record of each call, for `hostd dev` and `hostctl log show`.
     recorder: Option<Recorder>,
     /// What commands change, for watchers.
     collector: Collector,
-    /// It only plays entries again that were applied before, so nothing is logged a second time.
+    /// Whether this is a copy that replays applied entries. It writes no plugin's message to the node's log.
     pub(crate) is_replay: bool,
 }
 
@@ -132,7 +132,7 @@ impl Machine {
         Self::load(engine, store, &checkpoint)
     }
 
-    /// As [`Machine::open`], for a node that starts: a file that is mostly free room, as after many deletions, is made
+    /// As [`Machine::open`], for a node that starts: a file that is mostly free space, as after many deletions, is made
     /// smaller first, which can take some seconds for each GiB that is in use.
     ///
     /// # Errors
@@ -202,7 +202,7 @@ impl Machine {
         self.state.system.running.time
     }
 
-    /// The version of the rules that commands run by; 0 before the founding.
+    /// The cluster version in force; 0 before the bootstrap.
     pub fn cluster_version(&self) -> u32 {
         match self.engine.honours().last() {
             Some(own) if planted::active(Bug::OwnClusterVersion) => own.rules,

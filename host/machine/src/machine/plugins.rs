@@ -155,12 +155,12 @@ impl Machine {
             }
             let record = Record::new(self.state.next_number(), description.state_version);
             self.run_version(moment, record, Arc::clone(&plugin), principal)?;
-            return Ok(Ok(self.told("installed", &plugin)));
+            return Ok(Ok(self.activation_reply("installed", &plugin)));
         };
         let digest = plugin.digest();
         if let Some(moving) = self.state.migrations.get(&record.id) {
             if moving.row.to == digest {
-                return Ok(Ok(self.told("migrating", &plugin)));
+                return Ok(Ok(self.activation_reply("migrating", &plugin)));
             }
             let message = format!(
                 "'{name}' is being migrated to version {}; try again when that is done",
@@ -169,7 +169,7 @@ impl Machine {
             return refuse(RejectionCode::Rejected("migrating".into()), message);
         }
         if record.active == Some(digest) {
-            return Ok(Ok(self.told("unchanged", &plugin)));
+            return Ok(Ok(self.activation_reply("unchanged", &plugin)));
         }
         if record.active.is_some() && !replace {
             let message = format!(
@@ -218,7 +218,7 @@ impl Machine {
                 };
                 self.switch_schema(moment, &record, &plugin, None)?;
                 self.run_version(moment, record, Arc::clone(&plugin), principal)?;
-                return Ok(Ok(self.told(what, &plugin)));
+                return Ok(Ok(self.activation_reply(what, &plugin)));
             }
         };
         if record.active.is_none() {
@@ -233,7 +233,7 @@ impl Machine {
         }
         self.begin_migration(moment, &record, (Arc::clone(&plugin), phase), principal);
         self.engine.check_plugins(self.state.running_versions())?;
-        Ok(Ok(self.told("migrating", &plugin)))
+        Ok(Ok(self.activation_reply("migrating", &plugin)))
     }
 
     /// Runs this version from now on, on the state that the record names.
@@ -296,7 +296,7 @@ impl Machine {
         true
     }
 
-    /// Adds the databases of plugins that were installed under rules without them.
+    /// Adds the databases of plugins that were installed before the cluster version had them.
     pub(super) fn add_all_databases(&mut self, moment: &Moment<'_>) {
         let catalogue = Arc::clone(&self.state.catalogue);
         // A plugin that is being migrated gets them when that ends.
@@ -458,7 +458,7 @@ impl Machine {
     }
 
     /// The result of an activation.
-    fn told(&self, what: &str, plugin: &Plugin) -> Reply {
+    fn activation_reply(&self, what: &str, plugin: &Plugin) -> Reply {
         let description = plugin.description();
         Activated {
             result: what.to_owned(),

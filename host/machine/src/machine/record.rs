@@ -15,7 +15,7 @@ use crate::store::{Table, Writes};
 pub struct CallRecord {
     /// Index of the log entry.
     pub index: u64,
-    /// Place of the command in its entry.
+    /// Position of the command in its entry.
     pub offset: u32,
     /// Time of the command.
     pub time: TimeNs,

@@ -16,7 +16,7 @@ use crate::policy::{self, Action};
 use crate::store::{Layers, Writes, writes_bytes};
 use crate::{Fault, timers};
 
-/// Timers, and bytes of their ids, after which one step of a sweep ends. Part of the rules.
+/// Timers, and bytes of their ids, after which one step of a sweep ends. Fixed by the cluster version.
 const STEP_TIMERS: usize = 256;
 const STEP_ID_BYTES: usize = 256 << 10;
 

@@ -18,7 +18,7 @@ use crate::timers::{self, Timer};
 const TIMER_WAIT_NS: TimeNs = 100_000_000;
 
 /// A handler that exceeds its plugin's quota runs again after this delay, which doubles each time, because other timers
-/// may free space. After so many attempts, a minute in all, its timer fails. Part of the rules.
+/// may free space. After so many attempts, a minute in all, its timer fails. Fixed by the cluster version.
 const NO_SPACE_WAIT_NS: TimeNs = 1_000_000_000;
 const NO_SPACE_ATTEMPTS: u32 = 7;
 

@@ -11,15 +11,15 @@ use wasmparser::{BinaryReaderError, BlockType, FunctionBody, Operator, Parser, P
 use super::PluginError;
 
 /// Limits of one function and of a whole component, in units. On the machine where the weights below were measured, a
-/// unit was about a microsecond of one core. Part of the rules.
+/// unit was about a microsecond of one core. Fixed by the cluster version.
 const FUNCTION_UNITS_MAX: u64 = 5_000_000;
 const COMPONENT_UNITS_MAX: u64 = 30_000_000;
 
-/// Largest body of a function. The compiler's memory for a function is proportional to this size. Part of the rules.
+/// Largest body of a function. The compiler's memory for a function is proportional to this size. Fixed by the cluster version.
 const FUNCTION_BYTES_MAX: usize = 512 << 10;
 
-/// Most functions and types together. The compiler keeps tables for each of them until all are compiled. Part of the
-/// rules.
+/// Most functions and types together. The compiler keeps tables for each of them until all are compiled. Fixed by the
+/// cluster version.
 const PARTS_MAX: u64 = 50_000;
 
 /// Units of an empty function or type.

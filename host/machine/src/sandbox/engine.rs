@@ -48,7 +48,7 @@ pub struct Engine {
     pub(super) linker: Linker<HostState>,
     /// Oldest first.
     supported: Arc<[EngineIdentity]>,
-    /// Whether plugins are accepted under rules that do not have their imports.
+    /// Whether plugins are accepted under a cluster version that lacks their imports.
     accepts_all_imports: bool,
     /// Whether it only loads a snapshot for a restore, which can be of any target.
     restores: bool,
@@ -94,15 +94,15 @@ impl Engine {
         }
     }
 
-    /// The newest rules that this hostd can follow.
+    /// The newest cluster version that this hostd supports.
     pub fn identity() -> EngineIdentity {
         supported(TARGET)
             .next_back()
             .expect("the list is not empty")
     }
 
-    /// The same engine without newer rules, like that of an earlier hostd. Tests of upgrades use it. It always keeps
-    /// the oldest rules.
+    /// The same engine without newer cluster versions, like that of an earlier hostd. Tests of upgrades use it. It always keeps
+    /// the oldest cluster version.
     #[must_use]
     pub fn up_to_cluster_version(&self, newest: u32) -> Self {
         let oldest = self.supported[0].rules;
@@ -122,8 +122,8 @@ impl Engine {
         self.up_to_cluster_version(newest)
     }
 
-    /// The same engine, but it accepts a plugin under rules that do not have its imports. No older hostd does, so all
-    /// nodes must have such an engine. The simulator uses it to run today's plugins through an upgrade of the rules.
+    /// The same engine, but it accepts a plugin under a cluster version that lacks its imports. No older hostd does, so all
+    /// nodes must have such an engine. The simulator uses it to run today's plugins through a rolling upgrade.
     #[must_use]
     pub fn with_all_imports(self) -> Self {
         Self {
@@ -157,12 +157,12 @@ impl Engine {
         }
     }
 
-    /// Whether a plugin can be installed under these rules.
+    /// Whether a plugin can be installed under this cluster version.
     pub(crate) fn accepts(&self, plugin: &Plugin, cluster_version: u32) -> bool {
         self.accepts_all_imports || plugin.cluster_version_min() <= cluster_version
     }
 
-    /// The rules that this engine can follow, oldest first.
+    /// The cluster versions that this engine supports, oldest first.
     pub fn honours(&self) -> &[EngineIdentity] {
         &self.supported
     }

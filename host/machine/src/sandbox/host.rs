@@ -15,7 +15,7 @@ use crate::dates::Dates;
 use crate::store::{Layers, Writes};
 
 /// Fuel of each host call, in addition to its bytes. It corresponds to the call's time, at one unit for each
-/// instruction. Part of the rules: see [`hostd_protocol::EngineIdentity`].
+/// instruction. Fixed by the cluster version: see [`hostd_protocol::EngineIdentity`].
 pub(super) const HOST_CALL_FUEL: u64 = 500;
 
 /// Table elements that one instance may have.
@@ -61,14 +61,14 @@ pub(crate) struct Task {
     pub(crate) caller: String,
     pub(crate) plugin_name: Arc<str>,
     pub(crate) access: Access,
-    /// Whether it migrates the state from an older layout. Timers cannot be changed then.
+    /// Whether it migrates the state from an older schema version. Timers cannot be changed then.
     pub(crate) migrating: bool,
     pub(crate) time: CommandTime,
     pub(crate) generator: Generator,
     pub(crate) layers: Layers,
     pub(crate) limits: Arc<Limits>,
     pub(crate) fuel_max: u64,
-    /// The rules by which its fuel is counted.
+    /// The cluster version, which decides how fuel is counted.
     pub(crate) cluster_version: u32,
     pub(crate) reply_budget: ReplyBudget,
     pub(crate) messages: Messages,
@@ -107,7 +107,7 @@ impl CommandTime {
             .saturating_add_signed(self.dates.correction_at(self.now))
     }
 
-    /// The latest time that it can be. A plugin that only finds its deadlines later than this has an outcome that does
+    /// The latest time that it can be. A plugin that only finds its expiry times later than this has an outcome that does
     /// not depend on the exact time.
     pub(crate) fn latest(&self) -> TimeNs {
         self.latest

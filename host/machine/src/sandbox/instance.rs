@@ -20,7 +20,7 @@ use crate::databases::Selection;
 use crate::store::{Layers, Writes};
 
 /// Bytes that may be copied out of a guest for one call, so that a list whose items all point at
-/// the same memory cannot become gigabytes here. Part of the rules.
+/// the same memory cannot become gigabytes here. Fixed by the cluster version.
 const LIFTED_BYTES_MAX: usize = 64 << 20;
 
 /// The result of a command.
@@ -130,7 +130,7 @@ impl Instance {
         })
     }
 
-    /// Runs a step of a migration from a layout. Where to go on is kept in `next`; none when
+    /// Runs a step of a migration from a schema version. Where to go on is kept in `next`; none when
     /// nothing is left.
     pub(crate) fn migrate(
         &mut self,
@@ -151,7 +151,7 @@ impl Instance {
         })
     }
 
-    /// Translates a pair of an older layout; the pairs that it becomes are added to `pairs`.
+    /// Translates a pair of an older schema version; the pairs that it becomes are added to `pairs`.
     pub(crate) fn migrate_key(
         &mut self,
         task: Task,

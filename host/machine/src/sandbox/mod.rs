@@ -8,7 +8,7 @@
 //! | `compile`, `compile_cost`, `inspect` | make a [`Plugin`] of a component, or say what is wrong with it |
 //! | `parts`, `shapes` | what follows from its declarations: what watchers see, and how it stores rows |
 //! | `engine`, `compiled`, `code_cache` | wasmtime with the settings that all nodes share, and compiled code |
-//! | `instance`, `instance_pool` | call a plugin; instances that wait for the next query |
+//! | `instance`, `instance_pool` | call a plugin; idle instances for the next query |
 //! | `slots`, `address_space` | how many instances there can be, and which of them get a slot first |
 //! | `host` | what one command works on, and its fuel |
 //! | `imports`, `wasi` | the functions that a plugin can call |

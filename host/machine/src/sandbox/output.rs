@@ -42,7 +42,7 @@ pub(crate) enum Messages {
     /// They are not logged, because the command has run before and the log has them.
     Dropped,
     /// They are kept until it is certain that the command does not run again.
-    Kept(Vec<Message>),
+    Collected(Vec<Message>),
 }
 
 /// A message as it is logged.
@@ -106,7 +106,7 @@ impl Output {
         match &mut self.messages {
             Messages::Logged => message.log(),
             Messages::Dropped => {}
-            Messages::Kept(kept) => kept.push(message),
+            Messages::Collected(collected) => collected.push(message),
         }
     }
 
@@ -147,7 +147,7 @@ impl Output {
         }
         (self.lines, self.bytes) = (0, 0);
         match std::mem::take(&mut self.messages) {
-            Messages::Kept(messages) => messages,
+            Messages::Collected(messages) => messages,
             Messages::Logged | Messages::Dropped => Vec::new(),
         }
     }

@@ -2,7 +2,7 @@
 //!
 //! A plugin declares them in its export `watched`, and as watchable tables in its schema. Everything here is computed
 //! from these declarations and the rows; nothing is stored in the state. But transactions use it to find the row for a key, and their outcome is replicated.
-//! So a change in how declarations are read needs new rules.
+//! So a change in how declarations are read needs a new cluster version.
 
 use std::borrow::Cow;
 use std::sync::Arc;

@@ -16,7 +16,7 @@ pub struct Plugin {
     pub(super) digest: [u8; 32],
     pub(super) description: PluginDescription,
     pub(super) schema: Arc<Schema>,
-    /// Why its export `schema` cannot be used. Older rules ignore the export, so the plugin still compiles.
+    /// Why its export `schema` cannot be used. Older cluster versions ignore the export, so the plugin still compiles.
     pub(super) schema_problem: Option<PluginError>,
     pub(super) shapes: Vec<Shape>,
     pub(super) watched: Arc<Parts>,
@@ -85,7 +85,7 @@ pub enum CompileError {
 }
 
 impl PluginError {
-    /// Also for an import that the rules in force do not have, because an older hostd says so.
+    /// Also for an import that the cluster version in force does not have, because an older hostd says so.
     pub(crate) const UNKNOWN_IMPORT: &str = "the component imports what hostd does not provide";
 
     /// A text for replicated outcomes: no part of it comes from a library, whose wording can change.
@@ -149,7 +149,7 @@ impl Plugin {
         if self.asks_caller { identity } else { "" }.to_owned()
     }
 
-    /// The oldest rules that have all of its imports.
+    /// The oldest cluster version that has all of its imports.
     pub fn cluster_version_min(&self) -> u32 {
         self.cluster_version_min
     }

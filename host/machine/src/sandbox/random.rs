@@ -72,7 +72,7 @@ mod tests {
         assert_ne!(draw([7; 16], 3, 0), draw([8; 16], 3, 0));
     }
 
-    /// The sequence is part of the rules: another generator would diverge from nodes that run
+    /// The sequence is fixed by the cluster version: another generator would diverge from nodes that run
     /// this one.
     #[test]
     fn the_sequence_is_pinned() {

@@ -8,11 +8,11 @@ use super::types::Token;
 #[derive(Clone, Copy)]
 pub(crate) struct ReplyBudget {
     pub(crate) bytes_max: usize,
-    /// Whether a retry may have more room, because other commands of the same entry have large replies.
+    /// Whether a retry may have a larger budget, because other commands of the same entry have large replies.
     pub(crate) grows: bool,
 }
 
-/// The rejection of a command whose reply has no room beside those of other commands. A retry has more.
+/// The rejection of a command whose reply exceeds what other commands have left of the batch's budget. A retry has more.
 pub(crate) fn busy() -> Rejection {
     Rejection::new(
         RejectionCode::Busy,
@@ -25,13 +25,13 @@ pub(crate) fn busy() -> Rejection {
 /// # Errors
 /// A list that is not exactly one value, too deep or too large is the plugin's fault and rejected, identically on
 /// every replica.
-pub(super) fn assemble(tokens: Vec<Token>, room: ReplyBudget) -> Outcome {
+pub(super) fn assemble(tokens: Vec<Token>, budget: ReplyBudget) -> Outcome {
     let mut tokens = tokens.into_iter();
     let reply = value(&mut tokens, 0)?;
     if tokens.next().is_some() {
         return Err(malformed());
     }
-    let ReplyBudget { bytes_max, grows } = room;
+    let ReplyBudget { bytes_max, grows } = budget;
     if reply.size_bytes() > bytes_max {
         if grows {
             return Err(busy());
@@ -78,7 +78,7 @@ fn malformed() -> Rejection {
 mod tests {
     use super::*;
 
-    fn room(bytes_max: usize) -> ReplyBudget {
+    fn budget(bytes_max: usize) -> ReplyBudget {
         ReplyBudget {
             bytes_max,
             grows: false,
@@ -98,7 +98,7 @@ mod tests {
             Reply::Map(vec![(Reply::Text("a".into()), Reply::Integer(1))]),
             Reply::Nil,
         ]);
-        assert_eq!(assemble(tokens, room(1000)), Ok(expected));
+        assert_eq!(assemble(tokens, budget(1000)), Ok(expected));
     }
 
     #[test]
@@ -114,7 +114,7 @@ mod tests {
                 .collect(),
         ] {
             assert_eq!(
-                assemble(tokens, room(1000)).unwrap_err().code,
+                assemble(tokens, budget(1000)).unwrap_err().code,
                 RejectionCode::Trapped
             );
         }
@@ -122,8 +122,11 @@ mod tests {
             (false, RejectionCode::TooLarge),
             (true, RejectionCode::Busy),
         ] {
-            let room = ReplyBudget { grows, ..room(50) };
-            let large = assemble(vec![Token::Bytes(vec![0; 100])], room);
+            let budget = ReplyBudget {
+                grows,
+                ..budget(50)
+            };
+            let large = assemble(vec![Token::Bytes(vec![0; 100])], budget);
             assert_eq!(large.unwrap_err().code, code);
         }
     }

@@ -92,7 +92,7 @@ impl Sessions {
     /// If there are too many sessions, removes a sixteenth of them, so that sorting them is needed only now and then.
     /// The principal with the most sessions loses its own first, so that no client can push out the sessions of
     /// others; of these, the least recently used go first.
-    pub(super) fn make_room(&mut self, limits: &Limits) {
+    pub(super) fn evict_if_full(&mut self, limits: &Limits) {
         let count = self.open.len();
         if (count as u64) < limits.sessions_max {
             return;

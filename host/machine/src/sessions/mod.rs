@@ -108,7 +108,7 @@ pub(crate) struct Sessions {
 impl Sessions {
     /// Opens a session. Its number was never used before.
     pub(crate) fn open(&mut self, number: u64, principal: &str, now: TimeNs, limits: &Limits) {
-        self.make_room(limits);
+        self.evict_if_full(limits);
         let session = Session {
             principal: principal.to_owned(),
             last_used: now,

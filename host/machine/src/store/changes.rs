@@ -47,7 +47,7 @@ struct Changed {
 /// Memory of a changed row besides its key and value.
 const CHANGE_BYTES: u64 = 64;
 
-/// The size that a change counts towards the limits. Part of the rules.
+/// The size that a change counts towards the limits. Fixed by the cluster version.
 pub(super) fn change_bytes(key: &[u8], value_bytes: usize) -> u64 {
     CHANGE_BYTES + (key.len() + value_bytes) as u64
 }
@@ -110,10 +110,10 @@ impl Changes {
         self.table.read().rows.is_empty()
     }
 
-    /// Calls `look` with the change of this key, if there is one.
-    pub(super) fn get<T>(&self, key: Sought<'_>, look: impl FnOnce(&Change) -> T) -> Option<T> {
+    /// Calls `read` with the change of this key, if there is one.
+    pub(super) fn get<T>(&self, key: Sought<'_>, read: impl FnOnce(&Change) -> T) -> Option<T> {
         let table = self.table.read();
-        table.find(key)?.at(self.number()).map(look)
+        table.find(key)?.at(self.number()).map(read)
     }
 
     /// Brings the changes of these keys into the processor's cache, and leaves the keys that have none.
@@ -201,7 +201,7 @@ impl Table {
         Some(&row.versions)
     }
 
-    /// Keeps the present version readable, and starts the next one.
+    /// Keeps the current version readable, and starts the next one.
     fn hold(&mut self) -> VersionGuard {
         self.readers.tidy(self.number);
         self.tidy();

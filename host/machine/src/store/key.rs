@@ -108,7 +108,7 @@ impl<'a> Sought<'a> {
     }
 }
 
-/// The first byte of a key. Numbers are part of the state layout.
+/// The first byte of a key. Numbers are part of the format of the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum Table {

@@ -71,34 +71,34 @@ impl Base {
         Ok(row)
     }
 
-    /// Calls `look` with the row of this key if it is in memory, or else `look_stored` with its bytes on disk, whose
+    /// Calls `read` with the row of this key if it is in memory, or else `read_stored` with its bytes on disk, whose
     /// checksum is not verified.
-    fn look<T>(
+    fn read<T>(
         &self,
         key: Sought<'_>,
-        look: impl FnOnce(&Row) -> T,
-        look_stored: impl FnOnce(&[u8]) -> Option<T>,
+        read: impl FnOnce(&Row) -> T,
+        read_stored: impl FnOnce(&[u8]) -> Option<T>,
     ) -> Result<Option<T>, Fault> {
-        let look = |row: &Change| row.as_ref().map(look);
-        if let Some(seen) = self.row_cache.get(key, self.number, look) {
+        let read = |row: &Change| row.as_ref().map(read);
+        if let Some(seen) = self.row_cache.get(key, self.number, read) {
             return Ok(seen);
         }
         let Some(bytes) = self.rows.get(key.key)? else {
             self.row_cache.add(key, self.number, None);
             return Ok(None);
         };
-        Ok(look_stored(bytes.value()))
+        Ok(read_stored(bytes.value()))
     }
 
     /// Size of the value at a key.
     fn value_bytes(&self, key: Sought<'_>) -> Result<Option<usize>, Fault> {
         let stored = |bytes: &[u8]| Some(Row::value_bytes(bytes));
-        self.look(key, |row| row.value.len(), stored)
+        self.read(key, |row| row.value.len(), stored)
     }
 
     /// The revision of the row at a key.
     fn revision(&self, key: Sought<'_>) -> Result<Option<Revision>, Fault> {
-        self.look(key, |row| row.revision, Row::stored_revision)
+        self.read(key, |row| row.revision, Row::stored_revision)
     }
 
     /// The keys of a span, in order, each with the change that `newer` finds for it, or else with its row here.
@@ -232,16 +232,16 @@ impl Layers {
         }
     }
 
-    /// Calls `look` with the frozen change of this key, if there is one.
-    fn frozen<T>(&self, key: Sought<'_>, look: impl FnOnce(&Change) -> T) -> Option<T> {
-        self.frozen.as_ref()?.get(key, look)
+    /// Calls `read` with the frozen change of this key, if there is one.
+    fn frozen<T>(&self, key: Sought<'_>, read: impl FnOnce(&Change) -> T) -> Option<T> {
+        self.frozen.as_ref()?.get(key, read)
     }
 
-    /// Calls `look` with the newest change of this key since `base`, if there is one.
-    fn change<T>(&self, key: Sought<'_>, look: impl Fn(&Change) -> T) -> Option<T> {
+    /// Calls `read` with the newest change of this key since `base`, if there is one.
+    fn change<T>(&self, key: Sought<'_>, read: impl Fn(&Change) -> T) -> Option<T> {
         self.active
-            .get(key, &look)
-            .or_else(|| self.frozen(key, &look))
+            .get(key, &read)
+            .or_else(|| self.frozen(key, &read))
     }
 
     /// Brings those of these rows that are in memory into the processor's cache. Finding a row takes three cache misses in a
@@ -302,7 +302,7 @@ impl Layers {
         }
     }
 
-    /// Present rows of a span, in order, as the command that made `writes` sees them. Rows that
+    /// Existing rows of a span, in order, as the command that made `writes` sees them. Rows that
     /// the command wrote itself carry the default revision.
     pub(crate) fn scan<'a>(
         &'a self,
@@ -361,7 +361,7 @@ impl Layers {
         Ok(Merge::new(sources, span.reverse))
     }
 
-    /// Present rows of a span, in order.
+    /// Existing rows of a span, in order.
     pub(crate) fn rows(&self, span: Span<'_>) -> Result<Merge<'_>, Fault> {
         static NONE: Writes = Writes::new();
         self.scan(&NONE, span)

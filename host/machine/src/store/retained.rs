@@ -1,4 +1,4 @@
-//! The rows of the last checkpoints, from which log entries can be played again.
+//! The rows of the last checkpoints, from which log entries can be replayed.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

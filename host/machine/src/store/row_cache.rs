@@ -1,4 +1,4 @@
-//! Keeps recently used rows of the last checkpoint in memory, so that reads need not go to disk.
+//! Caches recently used rows of the last checkpoint in memory, so that reads need not go to disk.
 
 use std::mem;
 use std::sync::atomic::{AtomicUsize, Ordering};

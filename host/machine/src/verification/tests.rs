@@ -1,4 +1,4 @@
-//! Tests of the audit.
+//! Tests of verification.
 
 use redb::backends::InMemoryBackend;
 

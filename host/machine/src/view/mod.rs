@@ -5,7 +5,7 @@
 //! | `mod` | what the cluster is, which commands there are, who may call them |
 //! | `query` | a plugin's read command |
 //! | `plugins` | `hostctl plugin list` |
-//! | `present` | the keys that watchers begin with |
+//! | `initial_snapshot` | the keys that watchers begin with |
 //! | `rows` | join tokens, uploads, versions of keys |
 //! | `table` | `hostctl data`: the rows of a declared table |
 //! | `timers` | failed timers |
@@ -169,7 +169,7 @@ impl View {
         hostd_schema::Dates(self.dates.correction_at(self.time))
     }
 
-    /// The cluster's identity, once it is founded.
+    /// The cluster's identity, once it is bootstrapped.
     pub fn cluster(&self) -> Option<&str> {
         self.cluster.as_deref()
     }
@@ -179,17 +179,17 @@ impl View {
         self.bootstrapped
     }
 
-    /// The engine in force, once the cluster is founded.
+    /// The engine in force, once the cluster is bootstrapped.
     pub fn runs(&self) -> Option<&EngineIdentity> {
         self.runs.as_deref()
     }
 
-    /// The engines that this node can honour, oldest first.
+    /// The engines that this node supports, oldest first.
     pub fn honours(&self) -> &[EngineIdentity] {
         self.engine.honours()
     }
 
-    /// Whether a plugin would be refused, because it needs newer rules than those in force.
+    /// Whether a plugin would be refused, because it needs a newer cluster version than the one in force.
     pub fn needs_newer_cluster_version(&self, plugin: &Plugin) -> bool {
         self.runs()
             .is_some_and(|runs| !self.engine.accepts(plugin, runs.rules))
@@ -205,7 +205,7 @@ impl View {
                 .without(&indexes)
                 .tables()
                 .is_empty();
-            // A version that has to migrate the state, or to fill an index, runs beside the present one.
+            // A version that has to migrate the state, or to fill an index, runs beside the current one.
             let runs_beside = if record.is_read_by(next, &self.usage) {
                 has_new
             } else {

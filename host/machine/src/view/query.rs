@@ -116,7 +116,7 @@ impl View {
     /// depends on time that has passed since the view: the caller must log an entry and ask the newer view.
     ///
     /// A plugin that asked for the exact time is run twice, at both ends of the possible range. One that only checked that
-    /// its deadlines are still to come is run once.
+    /// its expiry times are still to come is run once.
     pub fn query_at(
         &self,
         time: QueryTime,
@@ -198,13 +198,13 @@ impl View {
                 Budget::Short => limits.fuel_per_command.min(SHORT_FUEL),
                 Budget::Full => limits.fuel_per_command.saturating_mul(FULL_TIMES),
             },
-            // No other node runs this query, so it need not follow the rules in force.
+            // No other node runs this query, so it need not follow the cluster version in force.
             cluster_version: u32::MAX,
             reply_budget: ReplyBudget {
                 bytes_max: limits.reply_bytes_max as usize,
                 grows: false,
             },
-            messages: Messages::Kept(Vec::new()),
+            messages: Messages::Collected(Vec::new()),
         };
         let finished = held.instance.call(task, &target.command, arguments);
         target

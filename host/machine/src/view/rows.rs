@@ -30,15 +30,15 @@ impl View {
         Ok(dated.collect())
     }
 
-    /// Whether a new upload will be refused: all places are taken, unless one of the uploads was abandoned.
+    /// Whether a new upload will be refused: all upload slots are taken, unless one of the uploads was abandoned.
     ///
     /// # Errors
     /// When the state cannot be read.
-    pub fn lacks_place_for_upload(&self, digest: &[u8; 32]) -> Result<bool, Fault> {
-        uploads::lacks_place(&self.layers, &self.limits, digest)
+    pub fn has_too_many_uploads(&self, digest: &[u8; 32]) -> Result<bool, Fault> {
+        uploads::is_full(&self.layers, &self.limits, digest)
     }
 
-    /// The present version of a key, for [`Command::Transaction`](hostd_protocol::Command::Transaction). `None` if no
+    /// The current version of a key, for [`Command::Transaction`](hostd_protocol::Command::Transaction). `None` if no
     /// plugin shows such keys: then changes cannot be noticed.
     ///
     /// # Errors

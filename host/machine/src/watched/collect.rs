@@ -12,7 +12,7 @@ use crate::catalogue::{Catalogue, Installed};
 use crate::sandbox::Event;
 use crate::store::Writes;
 
-/// If a command changes more than this, watchers are not sent each change, but are told that the plugin's whole state
+/// If a command changes more than this, watchers are not sent each change, but are notified that the plugin's whole state
 /// is new. With its envelope, this much fits into a frame.
 const COMMAND_BYTES_MAX: usize = 40 << 20;
 

@@ -361,14 +361,17 @@ fn a_trap_that_loses_the_fuel_count_costs_all_fuel() {
     let mut rig = Rig::new();
     rig.follow(&bootstrapped().with_cluster_version(9));
     let used = rig.apply(&batch_of("spin-out-of-bounds 50000")).fuel[0];
-    assert!(used < 50_000, "older rules stay as they are: {used}");
+    assert!(
+        used < 50_000,
+        "older cluster versions stay as they are: {used}"
+    );
 }
 
-/// A cluster that an older hostd founded changes to newer rules with a log entry, and not before.
+/// A cluster that an older hostd bootstrapped changes to a newer cluster version with a log entry, and not before.
 #[test]
 fn newer_cluster_versions_apply_from_a_log_entry_on_and_are_never_undone() {
     let engine = crate::common::engine();
-    // The cost of a trap differs between these two versions of the rules.
+    // The cost of a trap differs between these two cluster versions.
     let before = engine.honours().iter().find(|known| known.rules == 9);
     let (before, newest) = (before.unwrap(), engine.honours().last().unwrap());
     let older = Arc::new(engine.up_to_cluster_version(before.rules));
@@ -395,7 +398,7 @@ fn newer_cluster_versions_apply_from_a_log_entry_on_and_are_never_undone() {
     assert_eq!(
         old.machine.durable().digest,
         new.machine.durable().digest,
-        "a newer hostd follows the old rules as long as they are in force"
+        "a newer hostd follows the old cluster version as long as it is in force"
     );
 
     let cost = |rig: &mut Rig, time: u64| {
@@ -407,12 +410,12 @@ fn newer_cluster_versions_apply_from_a_log_entry_on_and_are_never_undone() {
     new.command(5_000_000, change(newest)).unwrap();
     assert_eq!(new.machine.cluster_version(), newest.rules);
     assert_eq!(cost(&mut new, 7_000_000), all);
-    // A late entry with older rules, and a repeated one, change nothing.
+    // A late entry with an older cluster version, and a repeated one, change nothing.
     new.command(8_000_000, change(before)).unwrap();
     new.command(8_000_001, change(newest)).unwrap();
     assert_eq!(new.machine.cluster_version(), newest.rules);
 
-    // A build that does not know the rules fails when it applies the entry, and when it opens a state with them.
+    // A build that does not support the version fails when it applies the entry, and when it opens a state with it.
     cost(&mut old, 4_000_000);
     let position = Position {
         term: 1,
@@ -426,7 +429,7 @@ fn newer_cluster_versions_apply_from_a_log_entry_on_and_are_never_undone() {
     assert!(
         fault
             .to_string()
-            .contains(&format!("rules {}", newest.rules)),
+            .contains(&format!("cluster version {}", newest.rules)),
         "{fault}"
     );
     let mut checkpoint = Log::default();
@@ -435,7 +438,7 @@ fn newer_cluster_versions_apply_from_a_log_entry_on_and_are_never_undone() {
     drop(new);
     let again = Machine::open(older, disk.clone()).unwrap_err().to_string();
     assert!(
-        again.contains(&format!("rules {}", newest.rules)),
+        again.contains(&format!("cluster version {}", newest.rules)),
         "{again}"
     );
     assert_eq!(Rig::on(disk).machine.cluster_version(), newest.rules);

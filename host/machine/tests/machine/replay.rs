@@ -42,7 +42,7 @@ fn position(index: usize) -> Position {
     }
 }
 
-/// Applies the entries that the rehearsal does not have yet.
+/// Applies the entries that the replay does not have yet.
 fn play(replay: &mut Replay, log: &Log, until: usize) -> (Vec<Outcome>, Vec<CallRecord>) {
     let start = replay
         .position()
@@ -70,7 +70,7 @@ fn log() -> Log {
 }
 
 #[test]
-fn a_rehearsal_does_what_the_machine_did_and_changes_nothing() {
+fn a_replay_does_what_the_machine_did_and_changes_nothing() {
     let (disk, log) = (Disk::default(), log());
     // There are two older checkpoints than the one on disk, as can be in a copy of a node's files.
     let first = log.0.len() - 5;
@@ -131,7 +131,7 @@ fn a_rehearsal_does_what_the_machine_did_and_changes_nothing() {
 }
 
 #[test]
-fn another_version_takes_over_only_in_the_rehearsal() {
+fn another_version_takes_over_only_in_the_replay() {
     let (disk, log) = (Disk::default(), log());
     let (opened, _) = machine(&disk, &log);
     for (fixture, version) in [("tally-keys", "2.0.0"), ("tally-steps", "3.0.0")] {
@@ -198,7 +198,7 @@ fn the_last_checkpoints_are_held_until_their_log_is_purged() {
         replay.view().query(None, "total", &name, Budget::Full)
     };
     let replay_source = opened.replay_source();
-    // Before the founding, and at each of the three checkpoints.
+    // Before the bootstrap, and at each of the three checkpoints.
     let begins = |from| {
         replay_source
             .begin(from)

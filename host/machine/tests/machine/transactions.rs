@@ -282,7 +282,7 @@ fn a_transaction_begins_with_room_for_what_it_writes() {
 
 #[test]
 fn a_session_lets_all_calls_of_a_transaction_run_or_none() {
-    // The rules, the session's window, whether the first number is used up, and how many of the two calls run.
+    // The cluster version, the session's window, whether the first number is used up, and how many of the two calls run.
     for (cluster_version, session_window, is_used, expected) in [
         (12, 2, false, 2),
         (12, 1, false, 0),

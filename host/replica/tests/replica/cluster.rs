@@ -399,7 +399,10 @@ async fn a_node_that_does_not_know_the_cluster_version_cannot_join() {
         .await
         .unwrap_err()
         .to_string();
-    assert!(refused.contains(&format!("rules {newest}")), "{refused}");
+    assert!(
+        refused.contains(&format!("cluster version {newest}")),
+        "{refused}"
+    );
     assert_eq!(first.members().len(), 1);
 }
 

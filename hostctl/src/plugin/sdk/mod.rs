@@ -33,7 +33,7 @@ pub(crate) struct Sdk {
 pub(super) fn run(global: &Global, Sdk { directory }: Sdk) -> Result<(), Exit> {
     let mut manifest = read_manifest(&directory)?;
     let original = manifest.to_string();
-    check_place(&directory, &manifest)?;
+    check_directory(&directory, &manifest)?;
     let file = directory.join("Cargo.toml");
     if !manifest::use_copy(&mut manifest) {
         return Err(Exit::Usage(format!(
@@ -106,7 +106,7 @@ fn read_manifest(directory: &Path) -> Result<DocumentMut, Exit> {
 }
 
 /// Refuses a directory in which cargo could not use a copy of the SDK.
-fn check_place(directory: &Path, manifest: &DocumentMut) -> Result<(), Exit> {
+fn check_directory(directory: &Path, manifest: &DocumentMut) -> Result<(), Exit> {
     let shown = directory.display();
     if is_checkout(directory) {
         return Err(Exit::Usage(format!(

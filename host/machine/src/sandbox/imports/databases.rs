@@ -12,7 +12,7 @@ use crate::timers;
 
 pub(in crate::sandbox) const INTERFACE: &str = "hostd:plugin/databases@0.1.0";
 
-/// Keys and timers that `clear` removes one by one, so that watchers learn of each. Part of the rules.
+/// Keys and timers that `clear` removes one by one, so that watchers learn of each. Fixed by the cluster version.
 const REMOVED_MAX: usize = 20_000;
 
 /// Fuel for changing where a database has its rows, after which the catalogue is made anew.

@@ -13,7 +13,7 @@ use crate::store::{Key, Row, Span, Step, data_key, prefix_end, space_prefix};
 
 pub(super) const INTERFACE: &str = "hostd:plugin/state@0.1.0";
 
-/// Size from which a scan's buffer is handed over. Part of the rules.
+/// Size from which a scan's buffer is handed over. Fixed by the cluster version.
 const SCAN_BUFFER_BYTES: usize = 64 << 10;
 
 /// Fuel of each row of a range, on top of its key's bytes and of its value's where that is read.
@@ -179,7 +179,7 @@ fn span(space: u32, range: &Range) -> (Vec<u8>, Vec<u8>) {
     (start, end)
 }
 
-/// Gives `visit` the present rows of a range, in order, until it has enough. Each costs fuel before
+/// Gives `visit` the existing rows of a range, in order, until it has enough. Each costs fuel before
 /// it is given, and so does each removed row on the way. Removed rows of what is being written to
 /// disk cost nothing: how long they are there is this node's own affair.
 fn visit_rows(

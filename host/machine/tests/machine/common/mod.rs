@@ -148,7 +148,7 @@ impl StorageBackend for Disk {
 pub struct Log(pub Vec<Entry>);
 
 impl Log {
-    /// A founded cluster with these plugins.
+    /// A bootstrapped cluster with these plugins.
     pub fn bootstrapped(components: Vec<Vec<u8>>) -> Self {
         Self::with_limits(components, Limits::default())
     }
@@ -168,7 +168,7 @@ impl Log {
         log
     }
 
-    /// The same log of a cluster that was founded with older rules.
+    /// The same log of a cluster that was bootstrapped with an older cluster version.
     pub fn with_cluster_version(mut self, cluster_version: u32) -> Self {
         let Entry::Batch(batch) = &mut self.0[0] else {
             panic!("a log begins with a batch")
@@ -179,7 +179,7 @@ impl Log {
         let known = self::engine();
         let mut known = known.honours().iter();
         let older = known.find(|known| known.rules == cluster_version);
-        *engine = older.expect("rules that are honoured").clone();
+        *engine = older.expect("a supported cluster version").clone();
         self
     }
 
