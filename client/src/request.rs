@@ -132,7 +132,7 @@ pub(crate) fn send<'a>(
                         return Outcome { answer, sends: 1 };
                     }
                 } else {
-                    attempts.give_up_waiting(&route);
+                    attempts.start_hedging(&route);
                     attempts.pending.push((route.node, pending));
                 }
             } else {
@@ -319,8 +319,8 @@ impl Attempts<'_> {
         None
     }
 
-    /// The first node took too long, so other nodes are asked from now on.
-    fn give_up_waiting(&mut self, route: &Route) {
+    /// The first node took too long, so the request is hedged: other nodes are asked too.
+    fn start_hedging(&mut self, route: &Route) {
         if self.cluster.is_silent(&route.link) {
             self.cluster.unsettle(&route.node);
         }

@@ -6,7 +6,7 @@ use clap::error::{ContextKind, ErrorKind};
 use clap::{ArgMatches, Command, CommandFactory as _, Error, FromArgMatches as _};
 use hostd_install::escaped;
 
-use crate::args::Arguments;
+use crate::cli::Arguments;
 use crate::output;
 
 /// Options for which an empty text has a meaning.

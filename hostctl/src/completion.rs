@@ -3,7 +3,7 @@
 use clap::CommandFactory;
 use clap_complete::{Shell, generate};
 
-use crate::args::Arguments;
+use crate::cli::Arguments;
 use crate::exit::Exit;
 use crate::output;
 

@@ -11,6 +11,7 @@ mod args;
 mod bench;
 mod beneath;
 mod call;
+mod cli;
 mod command_line;
 mod commands;
 mod completion;
@@ -48,7 +49,7 @@ use std::process::ExitCode;
 
 use clap::CommandFactory;
 
-use args::{Arguments, Command};
+use cli::{Arguments, Command};
 use exit::Exit;
 
 /// Runs the command line of this process. `version` is what `--version` prints.

@@ -130,7 +130,7 @@ impl Instance {
         })
     }
 
-    /// Runs a step of a migration from a schema version. Where to go on is kept in `next`; none when
+    /// Runs a step of a migration from the schema version `from`. Where to go on is kept in `next`; none when
     /// nothing is left.
     pub(crate) fn migrate(
         &mut self,
