@@ -8,7 +8,6 @@
 //! many changes of one key overlap, or if many different operations of unknown outcome can influence each other.
 
 mod bits;
-mod chains;
 mod part;
 mod search;
 mod states;

@@ -17,8 +17,8 @@
 //! swap brings two operations into the fixed order. The result is a chain of operations of unknown outcome, a completed
 //! one, another chain, and so on.
 
-use super::search::{Candidate, Search};
-use super::states::StateId;
+use super::{Candidate, Search};
+use crate::linearize::states::StateId;
 use crate::model::{Effect, Model};
 use crate::operation::Stamp;
 

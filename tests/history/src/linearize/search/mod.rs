@@ -19,13 +19,13 @@
 //!   operations of unknown outcome is also possible after the other.
 //! - **The operation that returns first is tried first.** This does not change the result. It means
 //!   that an operation that took long takes effect late, unless that is not possible.
-//!
-//! [`chains`]: super::chains
+
+mod chains;
 
 use std::collections::HashMap;
 
+use self::chains::Chain;
 use super::bits::{Bits, Compact};
-use super::chains::Chain;
 use super::part::Part;
 use super::states::{StateId, States};
 use crate::model::{Effect, Model};
@@ -96,10 +96,10 @@ struct Frame {
 
 /// A completed operation that may come next.
 #[derive(Clone, Copy)]
-pub(super) struct Candidate {
-    pub(super) index: usize,
+struct Candidate {
+    index: usize,
     /// The state after it, or `None` if it cannot give its answer.
-    pub(super) after: Option<StateId>,
+    after: Option<StateId>,
 }
 
 impl<'a, M: Model> Search<'a, M> {
