@@ -45,6 +45,9 @@ const SDK: [&str; 8] = [
     "wit",
 ];
 
+/// The Lua interpreter, and where it is installed: plugins may depend on it by this path.
+const LUA: (&str, &str) = ("plugins/kv/lua", "guest-sdk/lua");
+
 /// Makes the tree anew.
 pub(super) fn lay_out(binaries: &Path, tree: &Path) -> Result<()> {
     if tree.exists() {
@@ -80,9 +83,11 @@ pub(super) fn open_to_all(tree: &Path) -> Result<()> {
 fn copy_sdk(to: &Path) -> Result<()> {
     let mut list = Command::new("git");
     list.current_dir(workspace_root()).args(["ls-files", "--"]);
-    let listed = list.args(SDK).output().context("git does not start")?;
+    list.args(SDK).arg(LUA.0);
+    let listed = list.output().context("git does not start")?;
     for file in String::from_utf8(listed.stdout)?.lines() {
-        copy(&workspace_root().join(file), &to.join(file))?;
+        let installed = to.join(file.replacen(LUA.0, LUA.1, 1));
+        copy(&workspace_root().join(file), &installed)?;
     }
     Ok(())
 }
@@ -100,6 +105,13 @@ mod tests {
     use std::os::unix::fs::PermissionsExt as _;
 
     use super::*;
+
+    #[test]
+    fn installed_sdk_has_the_lua_interpreter() {
+        let sdk = tempfile::tempdir().unwrap();
+        copy_sdk(sdk.path()).unwrap();
+        assert!(sdk.path().join("guest-sdk/lua/Cargo.toml").is_file());
+    }
 
     #[test]
     fn packages_do_not_depend_on_the_umask() {

@@ -11,6 +11,17 @@
 //! (`value`) that refer to the `heap`, and `libraries` are the functions that it calls. The program that runs a script
 //! adds functions of its own (`library`). The instructions and the way in which they are chosen follow the implementation
 //! of Lua 5.1 by R. Ierusalimschy, W. Celes and L. H. de Figueiredo; see `LICENSE-LUA`.
+//!
+//! # Why not an existing crate
+//!
+//! Redis's scripts are Lua 5.1, and a plugin is built for `wasm32-unknown-unknown`.
+//!
+//! - `mlua` binds the C implementation, which raises errors with `longjmp` or C++ exceptions. For WebAssembly it needs
+//!   Emscripten (<https://github.com/mlua-rs/mlua/issues/366>).
+//! - `piccolo` follows Lua 5.3 and 5.4, and `rust-lua` is Lua 5.5.
+//! - `rilua` and `omnilua` do run Lua 5.1 on this target. Both are before version 1.0, and neither has been measured
+//!   here. A replacement must be deterministic, start for little fuel, since every script gets a new interpreter, and
+//!   pass `tests/cases`, which includes Redis's `cjson`, `cmsgpack`, `struct` and `bit`.
 
 #![forbid(unsafe_code)]
 #![allow(clippy::float_cmp, reason = "Lua compares numbers exactly")]
