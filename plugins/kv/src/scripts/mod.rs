@@ -12,7 +12,6 @@ mod registry;
 mod replies;
 mod resp3;
 mod run;
-mod sha1;
 mod shebang;
 
 use hostd_sdk::prelude::*;
@@ -43,7 +42,7 @@ impl Scripts {
     fn eval(ctx: &Context, script: Vec<u8>, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         let input = Input::new(arguments)?;
         let script = Script {
-            sha1: &sha1::hex(&script),
+            sha1: &sha1_hex(&script),
             text: Some(&script),
         };
         run(Caller::Writer(ctx), &script, input)
@@ -58,7 +57,7 @@ impl Scripts {
     fn eval_ro(view: &View, script: Vec<u8>, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         let input = Input::new(arguments)?;
         let script = Script {
-            sha1: &sha1::hex(&script),
+            sha1: &sha1_hex(&script),
             text: Some(&script),
         };
         run(Caller::Reader(view), &script, input)
@@ -108,7 +107,7 @@ impl Scripts {
         let name = subcommand.to_ascii_lowercase();
         match (name.as_slice(), arguments) {
             (b"load", [script]) => {
-                let sha1 = sha1::hex(script);
+                let sha1 = sha1_hex(script);
                 run::keep(ctx, &sha1, script)?;
                 Ok(Reply::Bytes(sha1.into_bytes()))
             }
@@ -144,6 +143,11 @@ impl Scripts {
             _ => Err(errors::unknown_subcommand("script", subcommand)),
         }
     }
+}
+
+/// The SHA-1 by which Redis names a script, as 40 hexadecimal digits. It protects nothing here.
+fn sha1_hex(text: &[u8]) -> String {
+    sha1_smol::Sha1::from(text).digest().to_string()
 }
 
 /// The SHA-1 of a script as it is kept.

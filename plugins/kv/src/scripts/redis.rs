@@ -10,7 +10,7 @@ use super::registry::Registry;
 use super::replies::{self, error, status};
 use super::resp3;
 use super::run::Caller;
-use super::sha1;
+use super::sha1_hex;
 use crate::{errors, store};
 
 pub(super) type Outcome<T> = hostd_lua::Result<T>;
@@ -396,7 +396,7 @@ impl Redis<'_> {
                 };
                 let mut text = Vec::new();
                 heap.write(*value, &mut text);
-                heap.string(sha1::hex(&text))
+                heap.string(sha1_hex(&text))
             }
             Function::ErrorReply => match only_text(heap, arguments) {
                 Some(text) => {
