@@ -182,6 +182,9 @@ unsafe impl GlobalAlloc for CommandMemory {
 
 #[cfg(test)]
 mod tests {
+    use rand_xoshiro::SplitMix64;
+    use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
+
     use super::*;
 
     /// A piece whose bytes are all `mark`.
@@ -213,12 +216,8 @@ mod tests {
     fn pieces_are_aligned_and_keep_their_content() {
         let memory = CommandMemory::new();
         let mut pieces: Vec<Piece> = Vec::new();
-        // Numbers from a linear congruential generator.
-        let mut state = 7_u32;
-        let mut below = |limit: usize| {
-            state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
-            (state >> 8) as usize % limit
-        };
+        let mut random = SplitMix64::seed_from_u64(7);
+        let mut below = |limit: usize| random.next_u32() as usize % limit;
         for step in 0..20_000_u32 {
             match below(5) {
                 0 | 1 if pieces.len() < 30 => {

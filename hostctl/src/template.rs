@@ -2,6 +2,9 @@
 
 use std::io::Write;
 
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
+
 /// An argument, split at its placeholders.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Template(Vec<Part>);
@@ -78,27 +81,18 @@ impl Part {
     }
 }
 
-/// Fast random numbers for load tests, not for secrets: SplitMix64
-/// (<https://doi.org/10.1145/2714064.2660195>).
+/// Fast random numbers for load tests, not for secrets.
 #[derive(Debug)]
-pub(crate) struct Random(u64);
+pub(crate) struct Random(SplitMix64);
 
 impl Random {
     pub(crate) fn new(seed: u64) -> Self {
-        Self(seed)
-    }
-
-    fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
+        Self(SplitMix64::seed_from_u64(seed))
     }
 
     fn below(&mut self, bound: u64) -> u64 {
         // The high half of the product: even, for bounds far below 2^64.
-        ((u128::from(self.next()) * u128::from(bound)) >> 64) as u64
+        ((u128::from(self.0.next_u64()) * u128::from(bound)) >> 64) as u64
     }
 
     fn letters(&mut self, length: usize, into: &mut Vec<u8>) {
@@ -107,7 +101,7 @@ impl Random {
         into.reserve(length);
         let mut left = length;
         while left > 0 {
-            let mut bits = self.next();
+            let mut bits = self.0.next_u64();
             for _ in 0..left.min(10) {
                 into.push(LETTERS[(bits & 63) as usize]);
                 bits >>= 6;

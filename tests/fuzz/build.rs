@@ -4,6 +4,9 @@
 //! of shared dependencies, so wasmtime would be compiled twice. `HOSTD_FUZZ_SEED` generates other
 //! modules.
 
+#[path = "src/mutate.rs"]
+#[expect(dead_code, unreachable_pub, reason = "the crate uses and shows it")]
+mod mutate;
 #[path = "src/shape.rs"]
 #[expect(unreachable_pub, reason = "the crate shows it")]
 mod shape;
@@ -24,6 +27,7 @@ const CHOICES: usize = 3000;
 
 fn main() {
     println!("cargo:rerun-if-changed=build.rs");
+    println!("cargo:rerun-if-changed=src/mutate.rs");
     println!("cargo:rerun-if-changed=src/shape.rs");
     println!("cargo:rerun-if-changed=../fixtures/unreachable.rs");
     println!("cargo:rerun-if-env-changed=HOSTD_FUZZ_SEED");
@@ -31,18 +35,12 @@ fn main() {
         .ok()
         .and_then(|seed| seed.parse().ok())
         .unwrap_or(1);
-    let mut state = seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;
+    let mut random = mutate::Random(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1);
     let mut modules = Vec::new();
     for number in 0..MODULES * 2 {
-        let choices: Vec<u8> = std::iter::repeat_with(|| {
-            // xorshift64* (Vigna 2016).
-            state ^= state >> 12;
-            state ^= state << 25;
-            state ^= state >> 27;
-            (state.wrapping_mul(0x2545_F491_4F6C_DD1D) >> 56) as u8
-        })
-        .take(CHOICES)
-        .collect();
+        let choices: Vec<u8> = (0..CHOICES)
+            .map(|_| (random.number() >> 56) as u8)
+            .collect();
         let mut config = wasm_smith::Config {
             max_memories: 1,
             max_memory32_bytes: 4 << 20,

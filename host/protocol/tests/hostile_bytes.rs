@@ -5,21 +5,20 @@ use hostd_protocol::codec::{DecodeError, decode, encode, encode_frame, find_fram
 use hostd_protocol::{
     Batch, Call, CallError, Command, Consistency, Entry, MemberChange, Once, Request, Response,
 };
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 use serde::{Serialize, de::DeserializeOwned};
 
-/// xorshift64* (Vigna 2016). Every run has the same numbers.
-struct Random(u64);
+/// Every run has the same numbers.
+struct Random(SplitMix64);
 
 impl Random {
-    fn next(&mut self) -> u64 {
-        self.0 ^= self.0 >> 12;
-        self.0 ^= self.0 << 25;
-        self.0 ^= self.0 >> 27;
-        self.0.wrapping_mul(0x2545_F491_4F6C_DD1D)
+    fn new(seed: u64) -> Self {
+        Self(SplitMix64::seed_from_u64(seed))
     }
 
     fn below(&mut self, bound: usize) -> usize {
-        (self.next() % bound as u64) as usize
+        (self.0.next_u64() % bound as u64) as usize
     }
 }
 
@@ -105,7 +104,7 @@ fn damaged(random: &mut Random, whole: &[u8]) -> Vec<u8> {
 
 #[test]
 fn damaged_messages_are_errors_or_other_messages() {
-    let mut random = Random(1);
+    let mut random = Random::new(1);
     let requests: Vec<_> = requests().iter().map(encode).collect();
     let entries: Vec<_> = entries().iter().map(encode).collect();
     for _ in 0..20_000 {
@@ -118,10 +117,10 @@ fn damaged_messages_are_errors_or_other_messages() {
 
 #[test]
 fn random_bytes_are_an_error_or_a_message() {
-    let mut random = Random(2);
+    let mut random = Random::new(2);
     for _ in 0..50_000 {
         let length = random.below(64);
-        let bytes: Vec<u8> = (0..length).map(|_| random.next() as u8).collect();
+        let bytes: Vec<u8> = (0..length).map(|_| random.below(256) as u8).collect();
         survive::<(u64, Request)>(&bytes);
         survive::<Entry>(&bytes);
         survive::<(u64, Result<Response, CallError>)>(&bytes);
@@ -130,7 +129,7 @@ fn random_bytes_are_an_error_or_a_message() {
 
 #[test]
 fn a_frame_in_damaged_bytes_never_ends_beyond_them() {
-    let mut random = Random(3);
+    let mut random = Random::new(3);
     let mut stream = Vec::new();
     for request in requests() {
         encode_frame(&request, &mut stream);

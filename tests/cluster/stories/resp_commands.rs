@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context as _, Result, ensure};
 use cluster_tests::Cluster;
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 
 use crate::support::{Resp, command, story, story_with};
 
@@ -108,14 +110,8 @@ impl Model {
 fn random_pipelines_answer_as_a_model_does() {
     const ROUNDS: usize = 40;
     story(3, |cluster| {
-        // Constants of Knuth's MMIX; the upper bits are good enough here.
-        let mut state = 1_u64;
-        let mut random = move |below: u64| {
-            state = state
-                .wrapping_mul(6_364_136_223_846_793_005)
-                .wrapping_add(1_442_695_040_888_963_407);
-            (state >> 33) % below
-        };
+        let mut generator = SplitMix64::seed_from_u64(1);
+        let mut random = move |below: u64| generator.next_u64() % below;
         let mut clients = Vec::new();
         for id in cluster.ids() {
             clients.push((id, Resp::to(cluster, id)?, Model::default()));

@@ -1,8 +1,11 @@
 //! Makes inputs from a seed, for the runs without coverage.
 
-/// The generator xorshift64* (Vigna 2016). Every run gets the same numbers.
+/// The generator xorshift64* (Vigna 2016), with its state.
+///
+/// Its sequence must not change: targets expand saved inputs with it, so `regressions` and `corpus` would silently test
+/// something else.
 #[derive(Clone, Debug)]
-pub struct Random(u64);
+pub struct Random(pub(crate) u64);
 
 impl Random {
     /// A generator. A seed of 0 is replaced by 1.
@@ -10,14 +13,13 @@ impl Random {
         // Similar seeds must not give similar numbers.
         let mut random = Self(seed.max(1).wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1);
         for _ in 0..4 {
-            random.next();
+            random.number();
         }
         random
     }
 
     /// A number.
-    #[expect(clippy::should_implement_trait, reason = "it never ends")]
-    pub fn next(&mut self) -> u64 {
+    pub fn number(&mut self) -> u64 {
         self.0 ^= self.0 >> 12;
         self.0 ^= self.0 << 25;
         self.0 ^= self.0 >> 27;
@@ -26,12 +28,12 @@ impl Random {
 
     /// A number below `bound`, or 0 if `bound` is 0.
     pub fn below(&mut self, bound: usize) -> usize {
-        ((u128::from(self.next()) * bound as u128) >> 64) as usize
+        ((u128::from(self.number()) * bound as u128) >> 64) as usize
     }
 
     /// Bytes.
     pub fn bytes(&mut self, length: usize) -> Vec<u8> {
-        (0..length).map(|_| (self.next() >> 32) as u8).collect()
+        (0..length).map(|_| (self.number() >> 32) as u8).collect()
     }
 }
 
@@ -75,7 +77,7 @@ pub fn change(random: &mut Random, bytes: &mut Vec<u8>, seeds: &[Vec<u8>]) {
     let rest = bytes.len() - at;
     match random.below(9) {
         0 if rest > 0 => bytes[at] ^= 1 << random.below(8),
-        1 if rest > 0 => bytes[at] = random.next() as u8,
+        1 if rest > 0 => bytes[at] = random.number() as u8,
         2 if rest > 0 => {
             let step = random.below(33) as u8;
             bytes[at] = bytes[at].wrapping_add(step).wrapping_sub(16);

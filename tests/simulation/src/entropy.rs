@@ -12,27 +12,21 @@
 // Only the linker needs these functions.
 #![allow(unreachable_pub)]
 
-use std::cell::Cell;
+use std::cell::RefCell;
 use std::ffi::{c_long, c_uint, c_void};
 
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
+
 thread_local! {
-    /// The state of the generator, or `None` in threads that do not simulate. It has no destructor, so that it can be
+    /// The generator, or `None` in threads that do not simulate. It has no destructor, so that it can be
     /// read until the end of a thread.
-    static STATE: Cell<Option<u64>> = const { Cell::new(None) };
+    static STATE: RefCell<Option<SplitMix64>> = const { RefCell::new(None) };
 }
 
 /// Makes this thread's random bytes follow from `seed`.
 pub(crate) fn decide(seed: u64) {
-    STATE.set(Some(seed));
-}
-
-/// SplitMix64 (Steele, Lea and Flood, 2014). Its numbers look random enough, and nothing here is secret.
-fn next(state: &mut u64) -> u64 {
-    *state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    let mut mixed = *state;
-    mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    mixed ^ (mixed >> 31)
+    STATE.set(Some(SplitMix64::seed_from_u64(seed)));
 }
 
 /// Gets random bytes from the kernel.
@@ -62,7 +56,7 @@ unsafe fn real(buffer: *mut c_void, length: usize, flags: c_uint) -> isize {
 /// As of the C library's: `buffer` must have room for `length` bytes.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn getrandom(buffer: *mut c_void, length: usize, flags: c_uint) -> isize {
-    let Some(mut state) = STATE.get() else {
+    let Some(mut state) = STATE.with_borrow(Clone::clone) else {
         // SAFETY: the arguments are passed on unchanged.
         return unsafe { real(buffer, length, flags) };
     };
@@ -73,7 +67,7 @@ pub unsafe extern "C" fn getrandom(buffer: *mut c_void, length: usize, flags: c_
     // SAFETY: the caller owns `length` bytes at `buffer`, which are only written.
     let bytes = unsafe { std::slice::from_raw_parts_mut(buffer.cast::<u8>(), length) };
     for chunk in bytes.chunks_mut(8) {
-        chunk.copy_from_slice(&next(&mut state).to_le_bytes()[..chunk.len()]);
+        chunk.copy_from_slice(&state.next_u64().to_le_bytes()[..chunk.len()]);
     }
     STATE.set(Some(state));
     length as isize
@@ -95,7 +89,7 @@ pub unsafe extern "C" fn syscall(
     fifth: usize,
     sixth: usize,
 ) -> c_long {
-    if number == libc::SYS_getrandom && STATE.get().is_some() {
+    if number == libc::SYS_getrandom && STATE.with_borrow(Option::is_some) {
         // SAFETY: these are the arguments of getrandom.
         return unsafe { getrandom(first as *mut c_void, second, third as c_uint) as c_long };
     }

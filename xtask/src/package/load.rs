@@ -7,6 +7,8 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
 use cluster_tests::{Artifacts, Cluster};
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 
 /// Keys that are read and written.
 const KEYS: u64 = 100_000;
@@ -58,13 +60,8 @@ fn ask(address: &str, name: &str, clients: u64, in_flight: usize, requests: usiz
     })
 }
 
-fn ask_one(
-    address: &str,
-    name: &str,
-    mut random: u64,
-    in_flight: usize,
-    requests: usize,
-) -> Result<()> {
+fn ask_one(address: &str, name: &str, seed: u64, in_flight: usize, requests: usize) -> Result<()> {
+    let mut random = SplitMix64::seed_from_u64(seed);
     let value = "v".repeat(64);
     let mut stream = TcpStream::connect(address)?;
     stream.set_nodelay(true)?;
@@ -78,11 +75,7 @@ fn ask_one(
     for _ in 0..requests / in_flight {
         let mut pipeline = Vec::new();
         for _ in 0..in_flight {
-            // Knuth's generator: which keys these are does not matter.
-            random = random
-                .wrapping_mul(6_364_136_223_846_793_005)
-                .wrapping_add(1);
-            let key = format!("key:{:012}", (random >> 33) % KEYS);
+            let key = format!("key:{:012}", random.next_u64() % KEYS);
             let words = [name, &key, &value];
             let words = if name == "SET" {
                 &words[..]

@@ -10,6 +10,8 @@ use hostd_protocol::{Request, Response};
 use hostd_quic::{Close, Ended};
 use quinn::ConnectionError;
 use quinn::rustls::ClientConfig;
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 use rcgen::{CertificateParams, Issuer, KeyPair, SanType};
 use tempfile::TempDir;
 use tokio::time::timeout;
@@ -153,16 +155,10 @@ async fn strangers_are_refused_in_the_handshake() {
 async fn invalid_and_silent_connections_delay_no_client() {
     let world = World::new(Limits::default()).await;
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-    let mut noise = 0x9e37_79b9_7f4a_7c15u64;
+    let mut noise = SplitMix64::seed_from_u64(1);
     for length in (0..1_400).step_by(7) {
-        let bytes: Vec<u8> = (0..length)
-            .map(|_| {
-                noise = noise
-                    .wrapping_mul(6_364_136_223_846_793_005)
-                    .wrapping_add(1);
-                (noise >> 56) as u8
-            })
-            .collect();
+        let mut bytes = vec![0; length];
+        noise.fill_bytes(&mut bytes);
         socket.send_to(&bytes, world.address).unwrap();
         // The same with the bits that make it look like a QUIC long header of version 1.
         if length > 8 {

@@ -4,6 +4,8 @@ use crate::common::{Disk, Log, Rig, Seen, call_once, hostile, integer};
 use hostd_machine::{Budget, Input, Position};
 use hostd_protocol::entry::CheckpointDigest;
 use hostd_protocol::{Command, Entry, Limits, Once, Outcome, RejectionCode, Reply};
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 
 /// The count in a reply of `count`.
 fn counted(outcome: &Outcome) -> i64 {
@@ -86,13 +88,8 @@ fn forgetful_log() -> Log {
         ..Limits::default()
     };
     let mut log = Log::with_limits(vec![hostile()], limits);
-    let mut random = 1u64;
-    let mut next = |below: u64| {
-        random = random
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1);
-        (random >> 33) % below
-    };
+    let mut random = SplitMix64::seed_from_u64(1);
+    let mut next = |below: u64| random.next_u64() % below;
     let mut opened = 0u64;
     for round in 0..60 {
         let mut commands = Vec::new();

@@ -9,6 +9,8 @@ use std::time::Instant;
 
 use anyhow::{Context as _, Result, ensure};
 use hostd_client::Client;
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 
 use super::{Directories, Mirror, read, text};
 use crate::support::{connect, runtime, story_with};
@@ -81,14 +83,11 @@ fn every_file_is_complete_after_a_mirror_was_killed() {
             .ok(["pull", "/app", text(&elsewhere), "--once"])?;
         let life_max = 2 * begun.elapsed();
         let mut before = BTreeMap::new();
-        let mut random: u64 = 1;
+        let mut random = SplitMix64::seed_from_u64(1);
         for kill in 0..kills {
             let mirror = Mirror::start(&cluster.hostctl(), &pull, &log)?;
-            // Knuth's generator, from The Art of Computer Programming, volume 2, 3.3.4.
-            random = random
-                .wrapping_mul(6_364_136_223_846_793_005)
-                .wrapping_add(1_442_695_040_888_963_407);
-            std::thread::sleep(life_max.mul_f64((random >> 33) as f64 / f64::from(1u32 << 31)));
+            let fraction = f64::from(random.next_u32()) / f64::from(u32::MAX);
+            std::thread::sleep(life_max.mul_f64(fraction));
             drop(mirror);
             if !directories.target.exists() {
                 continue;

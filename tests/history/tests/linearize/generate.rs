@@ -2,25 +2,22 @@
 
 use hostd_history::register::{Action, Input, Output, Value};
 use hostd_history::{OperationId, Recorder};
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 use std::collections::BTreeMap;
 
 use crate::notation::Registered;
 
-/// SplitMix64, from Guy Steele, Doug Lea and Christine Flood, "Fast splittable pseudorandom number generators", 2014.
-/// It is implemented here, so that a seed always gives the same history.
-pub(crate) struct Random(pub(crate) u64);
+/// Random choices. A seed always gives the same history.
+pub(crate) struct Random(SplitMix64);
 
 impl Random {
-    pub(crate) fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
+    pub(crate) fn new(seed: u64) -> Self {
+        Self(SplitMix64::seed_from_u64(seed))
     }
 
     pub(crate) fn below(&mut self, bound: u64) -> u64 {
-        self.next() % bound
+        self.0.next_u64() % bound
     }
 
     /// Returns `true` about once in so many calls.
@@ -79,7 +76,7 @@ struct World {
 /// Generates a history of this kind. At its end, some operations have not returned.
 pub(crate) fn generate(seed: u64, shape: Shape) -> Vec<Registered> {
     let mut world = World {
-        random: Random(seed),
+        random: Random::new(seed),
         shape,
         recorder: Recorder::new(),
         values: BTreeMap::new(),

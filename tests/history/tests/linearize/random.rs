@@ -41,7 +41,7 @@ fn correct_histories_with_forgotten_outcomes_are_accepted() {
             ..SMALL
         };
         let mut history = generate(seed, shape);
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         for operation in &mut history {
             if random.once_in(6) {
                 operation.outcome = None;
@@ -93,7 +93,7 @@ fn compare(seeds: std::ops::Range<u64>, shape: Shape, changes: usize) -> Counts 
     for seed in seeds {
         let mut history = generate(seed, shape);
         for number in 0..changes {
-            change_an_output(&mut history, &mut Random(seed ^ (number as u64) << 40));
+            change_an_output(&mut history, &mut Random::new(seed ^ (number as u64) << 40));
         }
         let is_right = brute::is_linearizable(&history);
         match check(&history) {

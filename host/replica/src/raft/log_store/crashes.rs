@@ -9,6 +9,8 @@ use std::{
 
 use bytes::Bytes;
 use openraft::EntryPayload;
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 use redb::{ReadableDatabase, StorageBackend, TableDefinition};
 
 use super::{
@@ -26,15 +28,12 @@ const SECTOR_BYTES: usize = 512;
 const BLOCK_BYTES: usize = 4096;
 const GROUPS: u64 = 2;
 
-/// Random numbers that a seed determines (`SplitMix64`).
-struct Chance(u64);
+/// Random numbers that a seed determines.
+struct Chance(SplitMix64);
 
 impl Chance {
     fn below(&mut self, limit: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (mixed ^ (mixed >> 31)) % limit
+        self.0.next_u64() % limit
     }
 }
 
@@ -108,7 +107,7 @@ impl Disk {
         files.left = None;
         for (which, file) in files.files.iter_mut().enumerate() {
             let mut chance = match power {
-                Power::FailsAtRandom(seed) => Some(Chance(seed)),
+                Power::FailsAtRandom(seed) => Some(Chance(SplitMix64::seed_from_u64(seed))),
                 _ => None,
             };
             for (offset, bytes) in std::mem::take(&mut file.unsynced) {
@@ -371,7 +370,7 @@ fn random_power(chance: &mut Chance) -> Power {
 #[test]
 fn random_histories_are_the_same_as_a_plain_map_after_every_crash() {
     for seed in 0..80 {
-        let chance = &mut Chance(seed);
+        let chance = &mut Chance(SplitMix64::seed_from_u64(seed));
         let disk = Disk::with_database();
         let mut database = disk.open().unwrap();
         let mut model = Model::new();

@@ -20,6 +20,8 @@ use hostd_replica::{
     Bootstrap, CheckpointPolicy, Clock, LogDisk, OpenError, ProposeLimits, Replica, ReplicaConfig,
     ReplicaParts, Timing, Uptime, WriterMode, network::Transport, once_free, open_database,
 };
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 use tokio::time::Instant;
 
 /// One engine for all nodes of a test: making one takes a while.
@@ -210,13 +212,8 @@ fn random(bytes: &mut [u8]) {
     let now = SystemTime::now()
         .duration_since(SystemTime::UNIX_EPOCH)
         .unwrap();
-    let mut seed = u64::from(std::process::id()) ^ now.as_nanos() as u64 ^ (count << 48);
-    for byte in bytes {
-        seed = seed
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1_442_695_040_888_963_407);
-        *byte = (seed >> 56) as u8;
-    }
+    let seed = u64::from(std::process::id()) ^ now.as_nanos() as u64 ^ (count << 48);
+    SplitMix64::seed_from_u64(seed).fill_bytes(bytes);
 }
 
 pub fn soon() -> Instant {
