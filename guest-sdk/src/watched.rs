@@ -10,7 +10,7 @@ use crate::state::map_prefix;
 /// other types in their encoding.
 #[derive(Clone, Copy, Debug)]
 pub struct Watched {
-    place: Place,
+    key_space: KeySpace,
     shown: &'static str,
     tails: &'static [Tail],
 }
@@ -51,7 +51,7 @@ impl Tail {
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Place {
+enum KeySpace {
     Map(&'static str),
     NumberMap(&'static str),
     Plain(&'static [u8]),
@@ -61,18 +61,18 @@ impl Watched {
     /// The [`Map`](crate::state::Map) of this name, whose keys are text or bytes. With other keys, watchers get the
     /// encoded key, as from [`Watched::encoded_map`]. For decoded keys and rows, use a watchable [table](crate::table).
     pub const fn map(name: &'static str) -> Self {
-        Self::at(Place::Map(name))
+        Self::at(KeySpace::Map(name))
     }
 
     /// The [`Map`](crate::state::Map) of this name, whose keys are numbers or tuples. Watchers see them
     /// as the state has them: see [`EncodeKey`](crate::state::EncodeKey).
     pub const fn encoded_map(name: &'static str) -> Self {
-        Self::at(Place::NumberMap(name))
+        Self::at(KeySpace::NumberMap(name))
     }
 
     /// The plain keys that begin with `prefix`. Watchers see them without the prefix.
     pub const fn plain(prefix: &'static [u8]) -> Self {
-        Self::at(Place::Plain(prefix))
+        Self::at(KeySpace::Plain(prefix))
     }
 
     /// Adds a prefix to the keys that watchers see, to tell several parts apart.
@@ -87,19 +87,19 @@ impl Watched {
         Self { tails, ..self }
     }
 
-    const fn at(place: Place) -> Self {
+    const fn at(key_space: KeySpace) -> Self {
         Self {
-            place,
+            key_space,
             shown: "",
             tails: &[],
         }
     }
 
     pub(crate) fn describe(&self) -> types::WatchedPart {
-        let (prefix, escaped) = match self.place {
-            Place::Map(name) => (map_prefix(name.as_bytes()), true),
-            Place::NumberMap(name) => (map_prefix(name.as_bytes()), false),
-            Place::Plain(prefix) => (prefix.to_vec(), false),
+        let (prefix, escaped) = match self.key_space {
+            KeySpace::Map(name) => (map_prefix(name.as_bytes()), true),
+            KeySpace::NumberMap(name) => (map_prefix(name.as_bytes()), false),
+            KeySpace::Plain(prefix) => (prefix.to_vec(), false),
         };
         types::WatchedPart {
             prefix,

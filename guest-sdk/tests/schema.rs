@@ -30,7 +30,7 @@ enum Outcome {
 }
 
 #[derive(IntoReply)]
-enum Answer {
+enum Remainder {
     Done,
     Left(u32),
 }
@@ -100,8 +100,8 @@ impl Shop {
 
     /// Replies variants.
     #[read(schema = r#"{ "keys":["any"] }"#)]
-    fn variants() -> (Outcome, Answer, Answer) {
-        (Outcome::SoldOut, Answer::Done, Answer::Left(2))
+    fn variants() -> (Outcome, Remainder, Remainder) {
+        (Outcome::SoldOut, Remainder::Done, Remainder::Left(2))
     }
 
     #[wake]

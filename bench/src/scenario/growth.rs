@@ -20,7 +20,7 @@ use crate::shape::Shape;
 use crate::system::hostd::{Binaries, Hostd};
 use crate::system::redis::Redis;
 use crate::system::redis_benchmark::Benchmark;
-use crate::system::resp::{self, Answer, Connection};
+use crate::system::resp::{self, Connection, RespReply};
 use crate::system::{REDIS_CLIENTS, Rows, Work, key};
 use crate::systems::Systems;
 use crate::{cpu, machine};
@@ -142,7 +142,7 @@ async fn grow<S: Server>(
         .await?;
     let restart_seconds = begun.elapsed().as_secs_f64();
     ensure!(
-        answer == Answer::Value(Some(vec![b'x'; rows.value_bytes])),
+        answer == RespReply::Value(Some(vec![b'x'; rows.value_bytes])),
         "{name} does not have the last row after its restart: {answer:?}"
     );
     let over = |full: u64, empty: u64| full.saturating_sub(empty) as f64;

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use anyhow::{Result, ensure};
 
-use super::resp::{Answer, Connection};
+use super::resp::{Connection, RespReply};
 use super::{Rows, key};
 use crate::load::{self, Lane, Measured};
 use crate::options::Timing;
@@ -51,8 +51,8 @@ impl Lane for Pairs {
         for number in first..self.written {
             let set = self.connection.answer().await?;
             let get = self.connection.answer().await?;
-            let read = Answer::Value(Some(value(number).into_bytes()));
-            if set != Answer::Status("OK".to_owned()) || get != read {
+            let read = RespReply::Value(Some(value(number).into_bytes()));
+            if set != RespReply::Status("OK".to_owned()) || get != read {
                 wrong.get_or_insert((set, get));
             }
         }

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use anyhow::{Context, Result, bail, ensure};
 use serde::Serialize;
 
-use super::resp::{Answer, Connection};
+use super::resp::{Connection, RespReply};
 use super::{Rows, key};
 use crate::listener;
 
@@ -64,15 +64,15 @@ impl Peer {
         let commands: [&[&[u8]]; 2] =
             [&[b"SET", row.as_bytes(), &value], &[b"GET", row.as_bytes()]];
         let expected = [
-            Answer::Status("OK".to_owned()),
-            Answer::Value(Some(value.clone())),
+            RespReply::Status("OK".to_owned()),
+            RespReply::Value(Some(value.clone())),
         ];
         for (command, expected) in commands.into_iter().zip(expected) {
             let answer = connection.ask(command).await.with_context(|| {
                 format!("{name} at {address} must speak the Redis protocol, without TLS")
             })?;
             match answer {
-                Answer::Error(error) => bail!(self.refusal(&error)),
+                RespReply::Error(error) => bail!(self.refusal(&error)),
                 answer => ensure!(
                     answer == expected,
                     "{name} at {address} answered {answer:?} where Redis answers {expected:?}; \

@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use tokio::time::{Instant, sleep};
 
 use super::key;
-use super::resp::{Answer, Connection};
+use super::resp::{Connection, RespReply};
 use crate::process::{self, Process};
 use crate::{ports, tool};
 
@@ -90,7 +90,7 @@ impl Redis {
             return false;
         };
         let answer = connection.ask(&[b"GET", key(0).as_bytes()]).await;
-        matches!(answer, Ok(Answer::Value(_)))
+        matches!(answer, Ok(RespReply::Value(_)))
     }
 }
 

@@ -26,7 +26,7 @@ pub(crate) struct Connection(BufStream<TcpStream>);
 
 /// An answer to SET or GET.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Answer {
+pub(crate) enum RespReply {
     /// A status, such as OK.
     Status(String),
     /// A value, or none.
@@ -62,20 +62,20 @@ impl Connection {
     }
 
     /// The next answer.
-    pub(crate) async fn answer(&mut self) -> Result<Answer> {
+    pub(crate) async fn answer(&mut self) -> Result<RespReply> {
         timeout(ANSWER_WITHIN, self.read())
             .await
             .with_context(|| format!("no answer within {ANSWER_WITHIN:?}"))?
     }
 
     /// Sends one command and waits for its answer.
-    pub(crate) async fn ask(&mut self, words: &[&[u8]]) -> Result<Answer> {
+    pub(crate) async fn ask(&mut self, words: &[&[u8]]) -> Result<RespReply> {
         self.add(words).await?;
         self.flush().await?;
         self.answer().await
     }
 
-    async fn read(&mut self) -> Result<Answer> {
+    async fn read(&mut self) -> Result<RespReply> {
         let mut line = Vec::new();
         self.0.read_until(b'\n', &mut line).await?;
         let line = String::from_utf8_lossy(&line);
@@ -83,15 +83,15 @@ impl Connection {
         let foreign = || format!("`{}` is no answer of the Redis protocol", line.trim_end());
         let line = line.strip_suffix("\r\n").with_context(foreign)?;
         match line.split_at_checked(1) {
-            Some(("+", status)) => Ok(Answer::Status(status.to_owned())),
-            Some(("-", error)) => Ok(Answer::Error(error.to_owned())),
-            Some(("$", "-1")) => Ok(Answer::Value(None)),
+            Some(("+", status)) => Ok(RespReply::Status(status.to_owned())),
+            Some(("-", error)) => Ok(RespReply::Error(error.to_owned())),
+            Some(("$", "-1")) => Ok(RespReply::Value(None)),
             Some(("$", length)) => {
                 let length: usize = length.parse().ok().with_context(foreign)?;
                 let mut value = vec![0; length + 2];
                 self.0.read_exact(&mut value).await?;
                 value.truncate(length);
-                Ok(Answer::Value(Some(value)))
+                Ok(RespReply::Value(Some(value)))
             }
             _ => bail!(foreign()),
         }
@@ -130,7 +130,7 @@ async fn fill_some(address: SocketAddr, rows: Rows, next: Arc<AtomicU64>) -> Res
         for _ in numbers {
             let answer = connection.answer().await?;
             ensure!(
-                answer == Answer::Status("OK".to_owned()),
+                answer == RespReply::Status("OK".to_owned()),
                 "SET answered {answer:?}"
             );
         }
@@ -161,12 +161,12 @@ pub(crate) mod tests {
         let address = saying("+OK\r\n$2\r\nhi\r\n$-1\r\n$0\r\n\r\n-ERR no\r\n").await;
         let mut connection = Connection::open(address).await.unwrap();
         let first = connection.ask(&[b"GET", b"k"]).await.unwrap();
-        assert_eq!(first, Answer::Status("OK".into()));
+        assert_eq!(first, RespReply::Status("OK".into()));
         for expected in [
-            Answer::Value(Some(b"hi".to_vec())),
-            Answer::Value(None),
-            Answer::Value(Some(Vec::new())),
-            Answer::Error("ERR no".into()),
+            RespReply::Value(Some(b"hi".to_vec())),
+            RespReply::Value(None),
+            RespReply::Value(Some(Vec::new())),
+            RespReply::Error("ERR no".into()),
         ] {
             assert_eq!(connection.answer().await.unwrap(), expected);
         }

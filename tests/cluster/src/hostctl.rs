@@ -20,7 +20,7 @@ pub struct Hostctl {
 
 /// The result of one run of `hostctl`.
 #[derive(Clone, Debug)]
-pub struct Answer {
+pub struct HostctlOutput {
     /// The command line, for messages.
     pub command: String,
     /// The exit code; `None` after a signal.
@@ -91,7 +91,10 @@ impl Hostctl {
     }
 
     /// Runs one command, which may fail.
-    pub fn run<S: AsRef<OsStr>>(&self, arguments: impl IntoIterator<Item = S>) -> Result<Answer> {
+    pub fn run<S: AsRef<OsStr>>(
+        &self,
+        arguments: impl IntoIterator<Item = S>,
+    ) -> Result<HostctlOutput> {
         let mut command = self.command(arguments);
         let output = command
             .output()
@@ -107,7 +110,7 @@ impl Hostctl {
             .split('\n')
             .filter(|line| !line.starts_with("waiting: "))
             .collect();
-        Ok(Answer {
+        Ok(HostctlOutput {
             command: format!("{command:?}"),
             code: output.status.code(),
             stdout: text(&output.stdout),
@@ -134,7 +137,7 @@ impl Hostctl {
     }
 }
 
-impl Answer {
+impl HostctlOutput {
     /// The output, if the command succeeded.
     pub fn ok(self) -> Result<String> {
         if self.code != Some(0) {

@@ -26,7 +26,7 @@ pub use artifacts::{Artifacts, target_directory, workspace_root};
 pub use clocks::Clocks;
 pub use cluster::Cluster;
 pub use cpu::{cpu_ticks, wait_until_idle};
-pub use hostctl::{Answer, Hostctl};
+pub use hostctl::{Hostctl, HostctlOutput};
 pub use namespaces::Namespaces;
 pub use node::{Launch, Node};
 pub use ports::{free_address, is_free};

@@ -7,7 +7,12 @@ use serde_json::Value;
 use crate::support::{Resp, http, story};
 
 /// Runs `hostctl` with an identity, at one node.
-fn as_at(cluster: &Cluster, id: u64, who: &str, words: &[&str]) -> Result<cluster_tests::Answer> {
+fn as_at(
+    cluster: &Cluster,
+    id: u64,
+    who: &str,
+    words: &[&str],
+) -> Result<cluster_tests::HostctlOutput> {
     let words: Vec<&str> = ["--identity", who].iter().chain(words).copied().collect();
     cluster.hostctl_directly_at(id)?.run(words)
 }

@@ -6,7 +6,7 @@ use std::time::SystemTime;
 
 use anyhow::{Context as _, Result, ensure};
 use cluster_tests::{
-    Answer, Clocks, Cluster, Hostctl, PATIENCE, Signal, Tool, has, skip, wait_for,
+    Clocks, Cluster, Hostctl, HostctlOutput, PATIENCE, Signal, Tool, has, skip, wait_for,
 };
 use hostd_client::{CallError, Client, Credentials, Start, Watch, Watcher};
 use tokio::time::timeout;
@@ -401,13 +401,13 @@ fn a_node_waits_until_its_machine_has_a_clock() {
 }
 
 /// What a node answers to a client with this certificate, over QUIC, HTTP and the Redis protocol.
-struct Answers {
-    quic: Answer,
+struct FrontendReplies {
+    quic: HostctlOutput,
     http: String,
     redis: String,
 }
 
-impl Answers {
+impl FrontendReplies {
     /// Asks for the value of the key `k`.
     fn of(cluster: &Cluster, id: u64, certificate: &str) -> Result<Self> {
         let pki = cluster.pki();
@@ -447,7 +447,7 @@ impl Answers {
 /// Checks on every node that a certificate is accepted, or that it is refused with the next step.
 fn ensure_accepted(cluster: &Cluster, certificate: &str, is_accepted: bool) -> Result<()> {
     for id in cluster.ids() {
-        let Answers { quic, http, redis } = Answers::of(cluster, id, certificate)?;
+        let FrontendReplies { quic, http, redis } = FrontendReplies::of(cluster, id, certificate)?;
         if is_accepted {
             ensure!(quic.ok()? == "1");
             ensure!(http.ends_with(" 200"), "node {id}: {http}");

@@ -6,7 +6,7 @@ use std::fs::{self, File};
 use std::process::{Child, Command};
 
 use anyhow::{Result, ensure};
-use cluster_tests::{Answer, Cluster, PATIENCE, Tool, free_address, has, wait_for};
+use cluster_tests::{Cluster, HostctlOutput, PATIENCE, Tool, free_address, has, wait_for};
 use serde_json::{Value, json};
 
 use self::redis::{Redis, ask, compare, run};
@@ -90,7 +90,7 @@ fn import(cluster: &Cluster, exit: i32, arguments: &[&str]) -> Result<Value> {
     Ok(serde_json::from_str(&answer.stdout)?)
 }
 
-fn try_import(cluster: &Cluster, arguments: &[&str]) -> Result<Answer> {
+fn try_import(cluster: &Cluster, arguments: &[&str]) -> Result<HostctlOutput> {
     cluster
         .hostctl()
         .timeout("1m")

@@ -5,7 +5,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Answer, Artifacts, Cluster, Hostctl, Node, PATIENCE, wait_for};
+use cluster_tests::{Artifacts, Cluster, Hostctl, HostctlOutput, Node, PATIENCE, wait_for};
 use serde_json::Value;
 
 use crate::costly;
@@ -43,7 +43,7 @@ fn later_version(major: u8) -> String {
     format!("{major}{}", &VERSION[1..])
 }
 
-pub(crate) fn plugin(cluster: &Cluster, words: &[&str]) -> Result<Answer> {
+pub(crate) fn plugin(cluster: &Cluster, words: &[&str]) -> Result<HostctlOutput> {
     cluster
         .hostctl()
         .timeout("2m")
@@ -73,11 +73,11 @@ fn fill(cluster: &Cluster, keys: u32) -> Result<()> {
 }
 
 /// Runs `hostctl plugin` in the background.
-fn beside(cluster: &Cluster, words: &[&str]) -> JoinHandle<Result<Answer>> {
+fn beside(cluster: &Cluster, words: &[&str]) -> JoinHandle<Result<HostctlOutput>> {
     run_beside(cluster.hostctl(), words)
 }
 
-fn run_beside(hostctl: Hostctl, words: &[&str]) -> JoinHandle<Result<Answer>> {
+fn run_beside(hostctl: Hostctl, words: &[&str]) -> JoinHandle<Result<HostctlOutput>> {
     let hostctl = hostctl.timeout("2m");
     let words: Vec<String> = ["plugin"]
         .iter()
@@ -87,7 +87,7 @@ fn run_beside(hostctl: Hostctl, words: &[&str]) -> JoinHandle<Result<Answer>> {
     std::thread::spawn(move || hostctl.run(words))
 }
 
-fn joined(thread: JoinHandle<Result<Answer>>) -> Result<Answer> {
+fn joined(thread: JoinHandle<Result<HostctlOutput>>) -> Result<HostctlOutput> {
     thread
         .join()
         .unwrap_or_else(|panic| std::panic::resume_unwind(panic))

@@ -3,7 +3,7 @@
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Answer, Cluster, PATIENCE, Proxy, wait_for, wait_for_value};
+use cluster_tests::{Cluster, HostctlOutput, PATIENCE, Proxy, wait_for, wait_for_value};
 
 use crate::support::{Load, Resp, copy_directory, story};
 
@@ -69,13 +69,13 @@ fn term(cluster: &Cluster) -> Result<u64> {
 }
 
 /// Runs `hostd recover-cluster` for a node that does not run.
-fn recover_cluster(cluster: &mut Cluster, id: u64, flags: &[&str]) -> Result<Answer> {
+fn recover_cluster(cluster: &mut Cluster, id: u64, flags: &[&str]) -> Result<HostctlOutput> {
     let data = cluster.data();
     let mut command = Command::new(&cluster.artifacts.hostd);
     command.args(["recover-cluster", "--node-id", &id.to_string()]);
     command.arg("--data").arg(data).args(flags);
     let output = command.stdin(Stdio::null()).output()?;
-    Ok(Answer {
+    Ok(HostctlOutput {
         command: format!("{command:?}"),
         code: output.status.code(),
         stdout: String::from_utf8_lossy(&output.stdout).into_owned(),

@@ -46,7 +46,7 @@ fn a_retry_of_a_rejected_call_gets_the_same_rejection() {
         let hostctl = cluster.hostctl();
         hostctl.call(&["set", "k", "text"])?;
         let call = ["call", "--key", "order-9", "incr", "k"];
-        let rejected = |answer: cluster_tests::Answer| -> Result<String> {
+        let rejected = |answer: cluster_tests::HostctlOutput| -> Result<String> {
             ensure!(answer.code == Some(4), "{answer:?}");
             Ok(answer.stderr)
         };

@@ -1,12 +1,12 @@
 //! `hostctl verify`: the states of all nodes at one checkpoint, read from their disks.
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Answer, PATIENCE};
+use cluster_tests::{HostctlOutput, PATIENCE};
 use serde_json::Value;
 
 use crate::support::{Load, make_wrong, set, story};
 
-fn found(answer: &Answer) -> Result<Value> {
+fn found(answer: &HostctlOutput) -> Result<Value> {
     serde_json::from_str(&answer.stdout).with_context(|| format!("not JSON: {answer:?}"))
 }
 

@@ -110,7 +110,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 }
 
 /// A reply, or the message of an error.
-type Answer = Result<Reply, String>;
+type CommandResult = Result<Reply, String>;
 
 #[derive(Default)]
 struct Model {
@@ -121,7 +121,7 @@ struct Model {
 }
 
 impl Model {
-    fn answer(&mut self, words: &[&str], now: u64) -> Answer {
+    fn answer(&mut self, words: &[&str], now: u64) -> CommandResult {
         self.keys
             .retain(|_, (_, deadline)| deadline.is_none_or(|deadline| deadline > now));
         self.stayed.retain(|key| self.keys.contains_key(key));
@@ -225,7 +225,7 @@ impl Model {
         self.keys.insert(key.into(), (value.into(), deadline));
     }
 
-    fn set(&mut self, key: &str, value: &str, options: &[&str], now: u64) -> Answer {
+    fn set(&mut self, key: &str, value: &str, options: &[&str], now: u64) -> CommandResult {
         let has = |option| options.contains(&option);
         let deadline = match *options {
             [_, "0", ..] => return Err("invalid expire time in 'set' command".into()),
@@ -246,7 +246,7 @@ impl Model {
         })
     }
 
-    fn add(&mut self, key: &str, increment: i64) -> Answer {
+    fn add(&mut self, key: &str, increment: i64) -> CommandResult {
         let value = self.value(key).unwrap_or("0");
         // A number has only one valid form.
         let number = value.parse::<i64>().ok();

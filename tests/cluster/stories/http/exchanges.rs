@@ -11,7 +11,7 @@ use std::path::Path;
 
 use goldenscript::{Command, Context, Runner};
 
-use crate::support::http::{Answer, ask};
+use crate::support::http::{HttpResponse, ask};
 use crate::support::story;
 
 /// Headers that are shown.
@@ -30,7 +30,7 @@ struct Curl {
 }
 
 impl Curl {
-    fn shown(&mut self, method: &str, answer: &Answer) -> Result<String, Box<dyn Error>> {
+    fn shown(&mut self, method: &str, answer: &HttpResponse) -> Result<String, Box<dyn Error>> {
         let mut text = format!("{}\n", answer.status);
         for name in SHOWN {
             for (_, value) in answer.headers.iter().filter(|(known, _)| known == name) {

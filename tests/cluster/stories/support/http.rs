@@ -13,13 +13,13 @@ const PATIENCE: Duration = Duration::from_mins(1);
 
 /// An answer.
 #[derive(Clone, Debug)]
-pub(crate) struct Answer {
+pub(crate) struct HttpResponse {
     pub(crate) status: u16,
     pub(crate) headers: Vec<(String, String)>,
     pub(crate) body: Vec<u8>,
 }
 
-impl Answer {
+impl HttpResponse {
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
         let found = self.headers.iter().find(|(known, _)| known == name);
         found.map(|(_, value)| value.as_str())
@@ -49,7 +49,7 @@ pub(crate) fn ask(
     path: &str,
     headers: &[(&str, &str)],
     body: &[u8],
-) -> Result<Answer> {
+) -> Result<HttpResponse> {
     let mut head = format!("{method} {path} HTTP/1.1\r\nConnection: close\r\n");
     if !headers.iter().any(|(name, _)| *name == "Host") {
         head.push_str("Host: ");
@@ -69,12 +69,12 @@ pub(crate) fn ask(
 }
 
 /// `GET path`.
-pub(crate) fn get(address: &str, path: &str) -> Result<Answer> {
+pub(crate) fn get(address: &str, path: &str) -> Result<HttpResponse> {
     ask(address, "GET", path, &[], b"")
 }
 
 /// Calls a command with arguments in JSON.
-pub(crate) fn call(address: &str, command: &str, arguments: &str) -> Result<Answer> {
+pub(crate) fn call(address: &str, command: &str, arguments: &str) -> Result<HttpResponse> {
     let headers = [("Content-Type", "application/json")];
     ask(
         address,
@@ -86,7 +86,7 @@ pub(crate) fn call(address: &str, command: &str, arguments: &str) -> Result<Answ
 }
 
 /// Parses an answer whose connection has ended.
-pub(crate) fn parse(bytes: &[u8]) -> Result<Answer> {
+pub(crate) fn parse(bytes: &[u8]) -> Result<HttpResponse> {
     let end = bytes
         .windows(4)
         .position(|window| window == b"\r\n\r\n")
@@ -95,7 +95,7 @@ pub(crate) fn parse(bytes: &[u8]) -> Result<Answer> {
     let mut lines = head.lines();
     let status = lines.next().and_then(|line| line.split(' ').nth(1));
     let headers = lines.filter_map(|line| line.split_once(": "));
-    Ok(Answer {
+    Ok(HttpResponse {
         status: status.context("no status")?.parse()?,
         headers: headers
             .map(|(name, value)| (name.to_ascii_lowercase(), value.to_owned()))

@@ -24,7 +24,7 @@ pub(super) const TARGET: Target = Target {
 /// a dozen bytes in the network.
 const RESPONSE_FACTOR: usize = 64;
 
-type Answer = (u64, Result<Response, CallError>);
+type ResponseFrame = (u64, Result<Response, CallError>);
 
 fn run(bytes: &[u8]) {
     let Some((choice, bytes)) = decoded_as(bytes) else {
@@ -35,7 +35,7 @@ fn run(bytes: &[u8]) {
         // An empty argument has one byte in the network. In a vector that grows by doubling, it
         // needs up to three times 24 bytes.
         0 => round_trip::<(u64, Request)>(bytes, 72),
-        1 => round_trip::<Answer>(bytes, RESPONSE_FACTOR),
+        1 => round_trip::<ResponseFrame>(bytes, RESPONSE_FACTOR),
         2 => round_trip::<Reply>(bytes, 96),
         3 => {
             round_trip::<PluginDescription>(bytes, RESPONSE_FACTOR);
@@ -197,7 +197,11 @@ fn seeds() -> Vec<Vec<u8>> {
         .chain(errors.into_iter().map(Err));
     let mut seeds = Vec::new();
     seeds.extend((1u64..).zip(requests).map(|request| seed(0, &request)));
-    seeds.extend((1u64..).zip(answers).map(|answer: Answer| seed(1, &answer)));
+    seeds.extend(
+        (1u64..)
+            .zip(answers)
+            .map(|answer: ResponseFrame| seed(1, &answer)),
+    );
     seeds.extend(replies.iter().map(|reply| seed(2, reply)));
     seeds.push(seed(3, &description()));
     seeds

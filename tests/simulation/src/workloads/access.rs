@@ -12,7 +12,7 @@ use hostd_history::Register;
 use hostd_history::linearize::{self, Failure};
 use hostd_history::register::{Action, Input, Output};
 
-use super::{Answer, Boxed, Shared, User, Workload, history, lock};
+use super::{Boxed, CallResult, Shared, User, Workload, history, lock};
 use crate::world::{CLIENTS, World};
 
 /// The guest's identity.
@@ -42,17 +42,22 @@ pub(crate) struct Record {
 
 impl Record {
     /// Records the start of a change of a rule. Returns a function that records its result.
-    pub(crate) fn change(&self, operator: u64, path: &str, allowed: bool) -> impl FnOnce(Answer) {
+    pub(crate) fn change(
+        &self,
+        operator: u64,
+        path: &str,
+        allowed: bool,
+    ) -> impl FnOnce(CallResult) {
         let action = Action::Set(vec![u8::from(allowed)]);
         let number = lock(&self.done).invoke(operator, Input::new(path, action));
         move |answer| match answer {
-            Answer::Reply(_) => lock(&self.done).complete(number, Output::Done),
+            CallResult::Reply(_) => lock(&self.done).complete(number, Output::Done),
             // The rule was removed already.
-            Answer::Rejected(code) if code == "not_found" => {
+            CallResult::Rejected(code) if code == "not_found" => {
                 lock(&self.done).complete(number, Output::Done);
             }
-            Answer::Rejected(_) | Answer::Refused => lock(&self.done).refuse(number),
-            Answer::Unknown => {}
+            CallResult::Rejected(_) | CallResult::Refused => lock(&self.done).refuse(number),
+            CallResult::Unknown => {}
         }
     }
 }
@@ -70,18 +75,18 @@ impl Access {
         let answer = try_key(user, &format!("{path}/x"), reads).await;
         let mut done = lock(&self.0.done);
         match answer {
-            Answer::Reply(_) => done.complete(number, Output::Value(vec![1])),
-            Answer::Rejected(code) if code == "permission_denied" => {
+            CallResult::Reply(_) => done.complete(number, Output::Value(vec![1])),
+            CallResult::Rejected(code) if code == "permission_denied" => {
                 user.counters.add("calls denied", 1);
                 done.complete(number, Output::Value(vec![0]));
             }
-            Answer::Rejected(_) | Answer::Refused => done.refuse(number),
-            Answer::Unknown => {}
+            CallResult::Rejected(_) | CallResult::Refused => done.refuse(number),
+            CallResult::Unknown => {}
         }
     }
 }
 
-async fn try_key(user: &User, key: &str, reads: bool) -> Answer {
+async fn try_key(user: &User, key: &str, reads: bool) -> CallResult {
     if reads {
         user.call("kv.get", &[key], None).await
     } else {
@@ -111,7 +116,7 @@ impl Workload for Access {
                 1 => (format!("{path}x"), chosen != 0),
                 _ => (PATHS[0].0.to_owned(), false),
             };
-            if let Answer::Reply(reply) = try_key(&user, &key, reads).await {
+            if let CallResult::Reply(reply) = try_key(&user, &key, reads).await {
                 let what = if reads { "read" } else { "wrote" };
                 let text = format!("the guest {what} {key}, which no rule allows: {reply:?}");
                 lock(&self.0.wrong).get_or_insert(text);
@@ -146,9 +151,9 @@ fn is_change(input: &Input) -> bool {
 }
 
 /// The result of a change, for [`Record::change`].
-pub(crate) fn answer(result: &Result<Vec<String>, hostd_client::CallError>) -> Answer {
+pub(crate) fn answer(result: &Result<Vec<String>, hostd_client::CallError>) -> CallResult {
     match result {
-        Ok(_) => Answer::Reply(Reply::Ok),
-        Err(error) => Answer::of(error),
+        Ok(_) => CallResult::Reply(Reply::Ok),
+        Err(error) => CallResult::of(error),
     }
 }

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use hostd_client::Reply;
 use hostd_history::{exactly_once::counter, tickets};
 
-use super::{Answer, Boxed, Shared, User, Workload, history, lock, record};
+use super::{Boxed, CallResult, Shared, User, Workload, history, lock, record};
 use crate::world::World;
 
 #[derive(Default)]
@@ -41,14 +41,16 @@ impl Workload for Counters {
                 for _ in 0..user.chance.below(3) {
                     let again = user.call("kv.incr", &["counter"], key.clone()).await;
                     match (&answer, again) {
-                        (Answer::Reply(first), Answer::Reply(second)) if *first != second => {
+                        (CallResult::Reply(first), CallResult::Reply(second))
+                            if *first != second =>
+                        {
                             lock(&self.nonsense).get_or_insert(format!(
                                 "one increment returned {first:?}, and {second:?} when repeated"
                             ));
                         }
-                        (Answer::Unknown, again @ Answer::Reply(_)) => answer = again,
+                        (CallResult::Unknown, again @ CallResult::Reply(_)) => answer = again,
                         // If a later attempt was refused, the first one may still have succeeded.
-                        (Answer::Reply(_) | Answer::Unknown, _) => {}
+                        (CallResult::Reply(_) | CallResult::Unknown, _) => {}
                         (_, again) => answer = again,
                     }
                 }

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use hostd_client::Reply;
 
-use super::{Answer, Boxed, User, Workload, lock, registers};
+use super::{Boxed, CallResult, User, Workload, lock, registers};
 use crate::world::World;
 
 /// The same name in every database, and in no other workload.
@@ -38,9 +38,9 @@ impl Workload for Databases {
             };
             let answer = user.call(command, arguments, None).await;
             match (arguments == [KEY], answer) {
-                (true, Answer::Reply(_)) => lock(&self.0).confirmed += 1,
-                (true, Answer::Unknown) => lock(&self.0).unknown += 1,
-                (false, Answer::Reply(_)) => user.counters.add("databases changed", 1),
+                (true, CallResult::Reply(_)) => lock(&self.0).confirmed += 1,
+                (true, CallResult::Unknown) => lock(&self.0).unknown += 1,
+                (false, CallResult::Reply(_)) => user.counters.add("databases changed", 1),
                 _ => {}
             }
             user

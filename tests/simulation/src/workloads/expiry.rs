@@ -10,7 +10,7 @@ use hostd_client::Reply;
 
 use tokio::sync::OnceCell;
 
-use super::{Answer, Boxed, User, Workload, lock, user};
+use super::{Boxed, CallResult, User, Workload, lock, user};
 use crate::clock::Moment;
 use crate::operator::Dialing;
 use crate::world::World;
@@ -37,7 +37,7 @@ pub(super) const MS: i64 = 1_000_000;
 /// The cluster's time at a command that is logged now.
 pub(super) async fn now(user: &User) -> Option<i64> {
     match user.call("hostile.time", &[], None).await {
-        Answer::Reply(Reply::Integer(time)) => Some(time),
+        CallResult::Reply(Reply::Integer(time)) => Some(time),
         _ => None,
     }
 }
@@ -97,7 +97,7 @@ impl Expiry {
     /// Whether a key exists.
     async fn look(user: &User, key: &str) -> Option<bool> {
         match user.call("kv.get", &[key], None).await {
-            Answer::Reply(seen) => Some(seen != Reply::Nil),
+            CallResult::Reply(seen) => Some(seen != Reply::Nil),
             _ => None,
         }
     }
@@ -106,14 +106,14 @@ impl Expiry {
     async fn in_quiet(&self, user: &User) -> Option<()> {
         let asked = user.time.now();
         let arguments = ["quiet", "here", "PX", &LONG_MS.to_string()];
-        let Answer::Reply(_) = user.call("set", &arguments, None).await else {
+        let CallResult::Reply(_) = user.call("set", &arguments, None).await else {
             return None;
         };
         let answered = user.time.now();
         tokio::time::sleep(QUIET).await;
         let begun = user.time.now();
         let left = user.call("kv.pttl", &["quiet"], None).await;
-        let Answer::Reply(Reply::Integer(left)) = left else {
+        let CallResult::Reply(Reply::Integer(left)) = left else {
             return None;
         };
         let (least, _) = answered.counted_ns(&begun)?;
@@ -132,7 +132,7 @@ impl Expiry {
         let life_ms = user.chance.within(20..=1_500);
         let asked = user.time.now();
         let arguments = [&*key, "here", "PX", &life_ms.to_string()];
-        let Answer::Reply(_) = user.call("set", &arguments, None).await else {
+        let CallResult::Reply(_) = user.call("set", &arguments, None).await else {
             return None;
         };
         let mut life = Life {

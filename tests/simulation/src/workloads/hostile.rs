@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use hostd_client::Reply;
 
-use super::{Answer, Boxed, User, Workload, lock};
+use super::{Boxed, CallResult, User, Workload, lock};
 use crate::world::World;
 
 #[derive(Default)]
@@ -57,7 +57,7 @@ impl Workload for Hostile {
         Box::pin(async move {
             if user.chance.percent(60) {
                 if let Some((command, arguments)) = user.chance.pick(FINE).copied()
-                    && let Answer::Rejected(code) = user.call(command, arguments, None).await
+                    && let CallResult::Rejected(code) = user.call(command, arguments, None).await
                     && code == "unknown_command"
                 {
                     lock(&self.broken).get_or_insert(format!("{command}: {code}"));
@@ -74,18 +74,18 @@ impl Workload for Hostile {
                 return user;
             };
             match user.call(command, arguments, None).await {
-                Answer::Rejected(code) if code == expected => {}
-                Answer::Refused | Answer::Unknown => {}
-                Answer::Rejected(code) => {
+                CallResult::Rejected(code) if code == expected => {}
+                CallResult::Refused | CallResult::Unknown => {}
+                CallResult::Rejected(code) => {
                     lock(&self.broken).get_or_insert(format!("{command} was rejected as {code}"));
                 }
-                Answer::Reply(reply) => {
+                CallResult::Reply(reply) => {
                     lock(&self.broken).get_or_insert(format!("{command} gave {reply:?}"));
                 }
             }
             // The keys that it wrote before it trapped must not exist.
             for key in NEVER {
-                if let Answer::Reply(reply) = user.call("hostile.get", &[key], None).await
+                if let CallResult::Reply(reply) = user.call("hostile.get", &[key], None).await
                     && reply != Reply::Nil
                 {
                     lock(&self.broken)

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use hostd_client::Reply;
 
-use super::{Answer, Boxed, User, Workload, lock, registers};
+use super::{Boxed, CallResult, User, Workload, lock, registers};
 use crate::world::World;
 
 const QUEUE: &str = "jobs";
@@ -74,10 +74,10 @@ impl Workload for Jobs {
                 let answer = user.call("kv.rpush", &[QUEUE, &text], None).await;
                 let mut notes = lock(&self.notes);
                 match answer {
-                    Answer::Reply(_) => notes.added.insert(job),
-                    Answer::Unknown => notes.maybe_added.insert(job),
-                    Answer::Refused => false,
-                    Answer::Rejected(code) => {
+                    CallResult::Reply(_) => notes.added.insert(job),
+                    CallResult::Unknown => notes.maybe_added.insert(job),
+                    CallResult::Refused => false,
+                    CallResult::Rejected(code) => {
                         notes.complain(format!("RPUSH was rejected: {code}"));
                         false
                     }
@@ -86,10 +86,12 @@ impl Workload for Jobs {
                 let answer = user.call("kv.lpop", &[QUEUE], None).await;
                 let mut notes = lock(&self.notes);
                 match answer {
-                    Answer::Reply(reply) => notes.take(user.number, &reply),
-                    Answer::Unknown => notes.maybe_taken += 1,
-                    Answer::Refused => {}
-                    Answer::Rejected(code) => notes.complain(format!("LPOP was rejected: {code}")),
+                    CallResult::Reply(reply) => notes.take(user.number, &reply),
+                    CallResult::Unknown => notes.maybe_taken += 1,
+                    CallResult::Refused => {}
+                    CallResult::Rejected(code) => {
+                        notes.complain(format!("LPOP was rejected: {code}"));
+                    }
                 }
             }
             user

@@ -10,7 +10,7 @@ use hostd_client::Reply;
 use hostd_history::tickets;
 
 use super::expiry::{MS, now};
-use super::{Answer, Boxed, Shared, User, Workload, history, lock, record};
+use super::{Boxed, CallResult, Shared, User, Workload, history, lock, record};
 use crate::world::World;
 
 const LOCKS: [&str; 2] = ["printer", "scanner"];
@@ -45,11 +45,11 @@ impl Locks {
         let before = now(user).await?;
         let number = lock(&self.taken).invoke(user.number, name);
         let key = format!("lock-{}-{}", user.number, user.done);
-        let mut answer = Answer::Unknown;
+        let mut answer = CallResult::Unknown;
         for _ in 0..3 {
             let arguments = [name, &format!("{time_ms}ms")];
             answer = user.call("lock.lock", &arguments, Some(key.clone())).await;
-            if !matches!(answer, Answer::Unknown) {
+            if !matches!(answer, CallResult::Unknown) {
                 break;
             }
         }
@@ -83,11 +83,11 @@ impl Locks {
         let mut holders = lock(&self.holders);
         let holder = holders.get_mut(&held)?;
         match answer {
-            Answer::Reply(_) => holder.until = until,
+            CallResult::Reply(_) => holder.until = until,
             // The new deadline may be earlier than the old one.
-            Answer::Unknown => holder.until = holder.until.min(until),
-            Answer::Refused => {}
-            Answer::Rejected(_) => {
+            CallResult::Unknown => holder.until = holder.until.min(until),
+            CallResult::Refused => {}
+            CallResult::Rejected(_) => {
                 lock(&self.held).remove(&user.number);
             }
         }

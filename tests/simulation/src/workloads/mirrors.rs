@@ -12,7 +12,7 @@ use hostd_client::{ChangeEvent, PresentKey, Reply, Revision, Start, Watch, Watch
 use hostd_history::tickets;
 use tokio::time::timeout;
 
-use super::{Answer, Boxed, Shared, User, Workload, history, lock, record, registers};
+use super::{Boxed, CallResult, Shared, User, Workload, history, lock, record, registers};
 use crate::world::World;
 
 /// The path of the tree.
@@ -56,7 +56,7 @@ impl Mirrors {
     async fn change(&self, user: &User, command: &str, arguments: &[&str]) -> bool {
         let number = lock(&self.changes).invoke(user.number, ());
         let answer = user.call(command, arguments, None).await;
-        let done = matches!(answer, Answer::Reply(_));
+        let done = matches!(answer, CallResult::Reply(_));
         let recorded = record(&self.changes, number, answer, |reply| match reply {
             Reply::Integer(version) => Some(version),
             _ => None,
@@ -169,15 +169,15 @@ impl Mirrors {
         let arguments = [&*path, "VERSION", &version.to_string()];
         loop {
             match user.call("secrets.fetch", &arguments, None).await {
-                Answer::Reply(reply) => {
+                CallResult::Reply(reply) => {
                     user.counters.add("objects mirrored", 1);
                     let bytes = registers::text(&reply).unwrap_or_default();
                     self.with_disk(user, |disk| disk.files.insert(path, (version, bytes)));
                     return;
                 }
                 // The version is not kept any more, because there are ten newer ones. The watch reports them next.
-                Answer::Rejected(_) => return,
-                Answer::Refused | Answer::Unknown => {}
+                CallResult::Rejected(_) => return,
+                CallResult::Refused | CallResult::Unknown => {}
             }
         }
     }

@@ -148,7 +148,7 @@ pub(crate) struct User {
 }
 
 /// The result of a call.
-pub(crate) enum Answer {
+pub(crate) enum CallResult {
     /// The call succeeded with this reply.
     Reply(Reply),
     /// The plugin or the machine rejected the call. It had no effect.
@@ -159,7 +159,7 @@ pub(crate) enum Answer {
     Unknown,
 }
 
-impl Answer {
+impl CallResult {
     /// The result of a failed call, as the client library documents it.
     fn of(error: &CallError) -> Self {
         match error {
@@ -174,7 +174,7 @@ impl Answer {
 }
 
 impl User {
-    async fn call(&self, command: &str, arguments: &[&str], key: Option<String>) -> Answer {
+    async fn call(&self, command: &str, arguments: &[&str], key: Option<String>) -> CallResult {
         let options = CallOptions {
             key,
             timeout: Some(CALL_TIMEOUT),
@@ -184,14 +184,14 @@ impl User {
         match answer {
             Ok(reply) => {
                 self.counters.add("calls answered", 1);
-                Answer::Reply(reply)
+                CallResult::Reply(reply)
             }
             Err(error) => {
-                let answer = Answer::of(&error);
+                let answer = CallResult::of(&error);
                 let counted = match &answer {
-                    Answer::Reply(_) | Answer::Refused => "calls refused",
-                    Answer::Rejected(_) => "calls rejected",
-                    Answer::Unknown => "calls of unknown outcome",
+                    CallResult::Reply(_) | CallResult::Refused => "calls refused",
+                    CallResult::Rejected(_) => "calls rejected",
+                    CallResult::Unknown => "calls of unknown outcome",
                 };
                 self.counters.add(counted, 1);
                 answer
@@ -202,7 +202,7 @@ impl User {
     /// Repeats a read until there is a reply.
     async fn insist(&self, command: &str, arguments: &[&str]) -> Reply {
         loop {
-            if let Answer::Reply(reply) = self.call(command, arguments, None).await {
+            if let CallResult::Reply(reply) = self.call(command, arguments, None).await {
                 return reply;
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
@@ -435,20 +435,20 @@ fn history<I: Clone, O: Clone>(recorder: &Shared<I, O>) -> Vec<Operation<I, O>> 
 fn record<I, O>(
     recorder: &Shared<I, O>,
     number: OperationId,
-    answer: Answer,
+    answer: CallResult,
     read: impl FnOnce(Reply) -> Option<O>,
 ) -> Result<(), String> {
     let mut recorder = lock(recorder);
     match answer {
-        Answer::Reply(reply) => {
+        CallResult::Reply(reply) => {
             let shown = format!("{reply:?}");
             match read(reply) {
                 Some(output) => recorder.complete(number, output),
                 None => return Err(format!("an invalid answer: {shown}")),
             }
         }
-        Answer::Rejected(_) | Answer::Refused => recorder.refuse(number),
-        Answer::Unknown => {}
+        CallResult::Rejected(_) | CallResult::Refused => recorder.refuse(number),
+        CallResult::Unknown => {}
     }
     Ok(())
 }

@@ -7,7 +7,7 @@ use hostd_history::Register;
 use hostd_history::linearize::{self, Failure};
 use hostd_history::register::{Action, Input, Output};
 
-use super::{Answer, Boxed, Shared, User, Workload, history, lock, record};
+use super::{Boxed, CallResult, Shared, User, Workload, history, lock, record};
 use crate::chance::Chance;
 use crate::world::World;
 
@@ -90,7 +90,7 @@ impl Workload for Registers {
                 8 => Action::Delete,
                 _ => {
                     let seen = match user.call("kv.get", &[&key], None).await {
-                        Answer::Reply(reply) => text(&reply).map(String::into_bytes),
+                        CallResult::Reply(reply) => text(&reply).map(String::into_bytes),
                         _ => None,
                     };
                     Action::CompareAndSet {

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 
 use hostd_client::Reply;
 
-use super::{Answer, Boxed, User, Workload, lock, registers};
+use super::{Boxed, CallResult, User, Workload, lock, registers};
 use crate::world::World;
 
 const KEYS: [&str; 3] = ["cart", "guests", "notes"];
@@ -78,7 +78,7 @@ impl Writer {
 
     /// Reads the cluster's values, and keeps its own unsent ones.
     async fn look(&mut self, user: &User, key: &'static str) {
-        if let Answer::Reply(reply) = user.call("orset.values", &[key], None).await {
+        if let CallResult::Reply(reply) = user.call("orset.values", &[key], None).await {
             let own = self.unsent.iter().filter(|write| write.key == key);
             let own = own.filter_map(|write| write.name.clone());
             let seen = own.chain(context(&reply)).collect();
@@ -103,10 +103,10 @@ impl Sets {
             let arguments = [write.key, "CONTEXT", &context];
             user.call("orset.remove", &arguments, None).await
         };
-        if let Answer::Rejected(code) = &answer {
+        if let CallResult::Rejected(code) = &answer {
             self.complain(format!("a writer's change was rejected: {code}"));
         }
-        matches!(answer, Answer::Reply(_))
+        matches!(answer, CallResult::Reply(_))
     }
 
     /// Connects and sends some of its writes, in any order.
@@ -128,9 +128,9 @@ impl Sets {
     async fn add(&self, user: &User, key: &'static str) {
         let value = format!("{}-{}", user.number, user.done);
         let name = match user.call("orset.add", &[key, &value], None).await {
-            Answer::Reply(reply) => registers::text(&reply),
-            Answer::Rejected(_) | Answer::Refused => return,
-            Answer::Unknown => None,
+            CallResult::Reply(reply) => registers::text(&reply),
+            CallResult::Rejected(_) | CallResult::Refused => return,
+            CallResult::Unknown => None,
         };
         lock(&self.written).push(Write {
             key,
@@ -177,7 +177,7 @@ impl Workload for Sets {
         Box::pin(async move {
             let mut writer = lock(&self.writers).remove(&user.number).unwrap_or_default();
             if writer.number.is_none()
-                && let Answer::Reply(Reply::Integer(number)) =
+                && let CallResult::Reply(Reply::Integer(number)) =
                     user.call("orset.writer", &[], None).await
             {
                 writer.number = Some(number);

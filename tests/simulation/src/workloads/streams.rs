@@ -14,7 +14,7 @@ use hostd_client::{Client, Follower, Origin, Records, Reply};
 use hostd_history::exactly_once::log;
 use tokio::time::timeout;
 
-use super::{Answer, Boxed, Shared, User, Workload, history, lock, record};
+use super::{Boxed, CallResult, Shared, User, Workload, history, lock, record};
 use crate::world::World;
 
 const STREAM: &str = "journal";
@@ -109,12 +109,12 @@ impl Streams {
         self.deal_with(records);
         let number = lock(&self.commits).invoke(user.number, committed);
         let answer = match timeout(within, consumer.follower.commit()).await {
-            Ok(Ok(())) => Answer::Reply(Reply::Ok),
-            Ok(Err(error)) => Answer::of(&error),
+            Ok(Ok(())) => CallResult::Reply(Reply::Ok),
+            Ok(Err(error)) => CallResult::of(&error),
             // The consumer is killed while it commits.
-            Err(_) => Answer::Unknown,
+            Err(_) => CallResult::Unknown,
         };
-        let lives = matches!(answer, Answer::Reply(_));
+        let lives = matches!(answer, CallResult::Reply(_));
         // Any reply is right.
         drop(record(&self.commits, number, answer, |_| Some(())));
         lives
@@ -151,15 +151,15 @@ impl Streams {
     /// left.
     async fn relocate(&self, user: &User, count: u64) -> bool {
         let position = user.call("log.position", &[STREAM, MOVERS], None).await;
-        let Answer::Reply(Reply::Integer(from)) = position else {
+        let CallResult::Reply(Reply::Integer(from)) = position else {
             return false;
         };
         let (from_text, count) = (from.to_string(), count.to_string());
         let arguments = [STREAM, &from_text, "COUNT", &count];
         let records = match user.call("log.read", &arguments, None).await {
-            Answer::Reply(reply) => texts(reply),
-            Answer::Rejected(code) => return code == "not_found",
-            Answer::Refused | Answer::Unknown => return false,
+            CallResult::Reply(reply) => texts(reply),
+            CallResult::Rejected(code) => return code == "not_found",
+            CallResult::Refused | CallResult::Unknown => return false,
         };
         let to = (from + records.len() as i64).to_string();
         let mut arguments = vec![STREAM, MOVERS, &from_text, &to, MOVED];
@@ -227,10 +227,10 @@ async fn read_all(user: &User, stream: &str) -> Vec<String> {
     loop {
         let offset = records.len().to_string();
         match user.call("log.read", &[stream, &offset], None).await {
-            Answer::Reply(reply) => records.extend(texts(reply)),
+            CallResult::Reply(reply) => records.extend(texts(reply)),
             // There are no more.
-            Answer::Rejected(_) => return records,
-            Answer::Refused | Answer::Unknown => {}
+            CallResult::Rejected(_) => return records,
+            CallResult::Refused | CallResult::Unknown => {}
         }
     }
 }

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use hostd_client::{PluginChange, Reply};
 use hostd_history::{exactly_once::counter, tickets};
 
-use super::{Answer, Boxed, Shared, User, Workload, history, lock, record};
+use super::{Boxed, CallResult, Shared, User, Workload, history, lock, record};
 use crate::operations::plugins;
 use crate::world::World;
 
@@ -84,7 +84,8 @@ impl Tallies {
             Some((version.version, version.index))
         };
         let before = active().await;
-        let Answer::Reply(Reply::Text(answered)) = user.call("tally.stamp", &[], None).await else {
+        let CallResult::Reply(Reply::Text(answered)) = user.call("tally.stamp", &[], None).await
+        else {
             return;
         };
         if let (Some((version, index)), Some(after)) = (before, active().await)
@@ -164,7 +165,7 @@ impl Workload for Tallies {
             let answer = user
                 .call(&format!("{database}.count"), &[name, "1"], key)
                 .await;
-            if let Answer::Rejected(code) = &answer {
+            if let CallResult::Rejected(code) = &answer {
                 lock(&self.rejections).insert(code.clone());
             }
             if let Err(text) = record(&self.done[which], number, answer, integer) {
@@ -179,9 +180,9 @@ impl Workload for Tallies {
             for (database, name) in NAMES {
                 let total = loop {
                     match user.call(&format!("{database}.total"), &[name], None).await {
-                        Answer::Reply(reply) => break integer(reply).unwrap_or(0),
+                        CallResult::Reply(reply) => break integer(reply).unwrap_or(0),
                         // The run ended before the plugin was installed, or before it had its databases.
-                        Answer::Rejected(code)
+                        CallResult::Rejected(code)
                             if matches!(&*code, "unknown_command" | "invalid_argument") =>
                         {
                             break 0;

@@ -17,7 +17,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::time::{sleep, timeout};
 
 use super::resp::PASSWORD;
-use super::{Answer, Boxed, User, Workload, lock};
+use super::{Boxed, CallResult, User, Workload, lock};
 use crate::faults::partition::is_cut_off;
 use crate::net::Local;
 use crate::world::{Violation, World};
@@ -205,9 +205,9 @@ impl Watches {
         };
         let key = format!("{PREFIX}{key}");
         let fate = match user.call("kv.set", &[&key, &value], None).await {
-            Answer::Reply(_) => Fate::Done,
-            Answer::Rejected(_) | Answer::Refused => Fate::Refused,
-            Answer::Unknown => Fate::Open,
+            CallResult::Reply(_) => Fate::Done,
+            CallResult::Rejected(_) | CallResult::Refused => Fate::Refused,
+            CallResult::Unknown => Fate::Open,
         };
         lock(&self.writes)[number].fate = fate;
         fate

@@ -19,14 +19,14 @@ const REGISTERS_MAX: usize = 249;
 /// An expression: where its value is, or how to get it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Expression {
-    pub(super) place: Place,
+    pub(super) kind: ExpressionKind,
     /// Jumps that are taken when the value is known to be true or false.
     when_true: u32,
     when_false: u32,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Place {
+pub(super) enum ExpressionKind {
     Nil,
     True,
     False,
@@ -49,10 +49,10 @@ pub(super) enum Place {
     Varargs(u32),
 }
 
-impl From<Place> for Expression {
-    fn from(place: Place) -> Self {
+impl From<ExpressionKind> for Expression {
+    fn from(kind: ExpressionKind) -> Self {
         Self {
-            place,
+            kind,
             when_true: NONE,
             when_false: NONE,
         }
@@ -65,14 +65,17 @@ impl Expression {
     }
 
     fn number(&self) -> Option<f64> {
-        match self.place {
-            Place::Number(number) if !self.has_jumps() => Some(number),
+        match self.kind {
+            ExpressionKind::Number(number) if !self.has_jumps() => Some(number),
             _ => None,
         }
     }
 
     pub(super) fn is_multiple(&self) -> bool {
-        matches!(self.place, Place::Call(_) | Place::Varargs(_))
+        matches!(
+            self.kind,
+            ExpressionKind::Call(_) | ExpressionKind::Varargs(_)
+        )
     }
 }
 
@@ -206,7 +209,7 @@ impl Emitter {
     }
 
     fn free_expression(&mut self, expression: &Expression) {
-        if let Place::Register(register) = expression.place {
+        if let ExpressionKind::Register(register) = expression.kind {
             self.free_register(register);
         }
     }
@@ -354,13 +357,13 @@ impl Emitter {
     }
 
     pub(super) fn set_results(&mut self, expression: &Expression, count: u16) {
-        match expression.place {
-            Place::Call(call) => {
+        match expression.kind {
+            ExpressionKind::Call(call) => {
                 if let Op::Call { results, .. } = &mut self.code[call as usize] {
                     *results = count;
                 }
             }
-            Place::Varargs(varargs) => {
+            ExpressionKind::Varargs(varargs) => {
                 let register = self.free as u8;
                 if let Op::Varargs {
                     first,
@@ -399,24 +402,28 @@ impl Emitter {
 
     /// Makes a variable or a call a value.
     pub(super) fn load(&mut self, expression: &mut Expression) {
-        expression.place = match expression.place {
-            Place::Local(register) => Place::Register(register),
-            Place::Upvalue(upvalue) => Place::Result(self.emit(Op::GetUpvalue { to: 0, upvalue })),
-            Place::Global(name) => Place::Result(self.emit(Op::GetGlobal { to: 0, name })),
-            Place::Indexed { table, key } => {
+        expression.kind = match expression.kind {
+            ExpressionKind::Local(register) => ExpressionKind::Register(register),
+            ExpressionKind::Upvalue(upvalue) => {
+                ExpressionKind::Result(self.emit(Op::GetUpvalue { to: 0, upvalue }))
+            }
+            ExpressionKind::Global(name) => {
+                ExpressionKind::Result(self.emit(Op::GetGlobal { to: 0, name }))
+            }
+            ExpressionKind::Indexed { table, key } => {
                 self.free_operand(key);
                 self.free_register(table);
-                Place::Result(self.emit(Op::Get { to: 0, table, key }))
+                ExpressionKind::Result(self.emit(Op::Get { to: 0, table, key }))
             }
-            Place::Call(call) => match self.code[call as usize] {
-                Op::Call { function, .. } => Place::Register(function),
+            ExpressionKind::Call(call) => match self.code[call as usize] {
+                Op::Call { function, .. } => ExpressionKind::Register(function),
                 _ => unreachable!("a call is a call"),
             },
-            Place::Varargs(varargs) => {
+            ExpressionKind::Varargs(varargs) => {
                 if let Op::Varargs { count, .. } = &mut self.code[varargs as usize] {
                     *count = 1;
                 }
-                Place::Result(varargs)
+                ExpressionKind::Result(varargs)
             }
             other => other,
         };
@@ -425,50 +432,50 @@ impl Emitter {
     /// Puts a value into a register, without its jumps.
     fn put(&mut self, expression: &mut Expression, register: u8) {
         self.load(expression);
-        match expression.place {
-            Place::Nil => {
+        match expression.kind {
+            ExpressionKind::Nil => {
                 self.emit(Op::Nil {
                     first: register,
                     last: register,
                 });
             }
-            Place::True | Place::False => {
-                let value = matches!(expression.place, Place::True);
+            ExpressionKind::True | ExpressionKind::False => {
+                let value = matches!(expression.kind, ExpressionKind::True);
                 self.emit(Op::Boolean {
                     to: register,
                     value,
                     skip: false,
                 });
             }
-            Place::Constant(constant) => {
+            ExpressionKind::Constant(constant) => {
                 self.emit(Op::Constant {
                     to: register,
                     constant,
                 });
             }
-            Place::Number(number) => {
+            ExpressionKind::Number(number) => {
                 let constant = self.number(number);
                 self.emit(Op::Constant {
                     to: register,
                     constant,
                 });
             }
-            Place::Result(place) => self.set_register(place, register),
-            Place::Register(from) => {
+            ExpressionKind::Result(place) => self.set_register(place, register),
+            ExpressionKind::Register(from) => {
                 if from != register {
                     self.emit(Op::Move { to: register, from });
                 }
             }
-            Place::Jump(_) => return,
+            ExpressionKind::Jump(_) => return,
             _ => unreachable!("it was loaded"),
         }
-        expression.place = Place::Register(register);
+        expression.kind = ExpressionKind::Register(register);
     }
 
     /// Puts a value into a register.
     pub(super) fn to_register(&mut self, expression: &mut Expression, register: u8) {
         self.put(expression, register);
-        if let Place::Jump(jump) = expression.place {
+        if let ExpressionKind::Jump(jump) = expression.kind {
             let mut list = expression.when_true;
             self.join(&mut list, jump);
             expression.when_true = list;
@@ -476,8 +483,8 @@ impl Emitter {
         if expression.has_jumps() {
             let (mut put_false, mut put_true) = (NONE, NONE);
             if self.needs_value(expression.when_true) || self.needs_value(expression.when_false) {
-                let over = match expression.place {
-                    Place::Jump(_) => NONE,
+                let over = match expression.kind {
+                    ExpressionKind::Jump(_) => NONE,
                     _ => self.jump(),
                 };
                 put_false = self.emit(Op::Boolean {
@@ -496,7 +503,7 @@ impl Emitter {
             self.land(expression.when_false, end, Some(register), put_false);
             self.land(expression.when_true, end, Some(register), put_true);
         }
-        *expression = Place::Register(register).into();
+        *expression = ExpressionKind::Register(register).into();
     }
 
     /// Puts a value into the next free register.
@@ -510,7 +517,7 @@ impl Emitter {
     /// Puts a value into a register, if it is not in one. Returns which.
     pub(super) fn to_any_register(&mut self, expression: &mut Expression) -> u8 {
         self.load(expression);
-        if let Place::Register(register) = expression.place {
+        if let ExpressionKind::Register(register) = expression.kind {
             if !expression.has_jumps() {
                 return register;
             }
@@ -520,8 +527,8 @@ impl Emitter {
             }
         }
         self.to_next_register(expression);
-        match expression.place {
-            Place::Register(register) => register,
+        match expression.kind {
+            ExpressionKind::Register(register) => register,
             _ => unreachable!("it was put into a register"),
         }
     }
@@ -538,21 +545,21 @@ impl Emitter {
     pub(super) fn operand(&mut self, expression: &mut Expression) -> Operand {
         self.to_value(expression);
         if !expression.has_jumps() {
-            let constant = match expression.place {
-                Place::Nil => Some(self.constant(Value::Null, Value::Nil)),
+            let constant = match expression.kind {
+                ExpressionKind::Nil => Some(self.constant(Value::Null, Value::Nil)),
                 // Keys that no other constant has: -0 and NaN have the booleans.
-                Place::True => {
+                ExpressionKind::True => {
                     Some(self.constant(Value::Table(crate::TableId(1)), Value::Boolean(true)))
                 }
-                Place::False => {
+                ExpressionKind::False => {
                     Some(self.constant(Value::Table(crate::TableId(0)), Value::Boolean(false)))
                 }
-                Place::Number(number) => Some(self.number(number)),
-                Place::Constant(constant) => Some(constant),
+                ExpressionKind::Number(number) => Some(self.number(number)),
+                ExpressionKind::Constant(constant) => Some(constant),
                 _ => None,
             };
             if let Some(constant) = constant {
-                expression.place = Place::Constant(constant);
+                expression.kind = ExpressionKind::Constant(constant);
                 return Operand::constant(constant);
             }
         }
@@ -561,21 +568,21 @@ impl Emitter {
 
     /// Assigns a value to a variable.
     pub(super) fn store(&mut self, variable: &Expression, value: &mut Expression) {
-        match variable.place {
-            Place::Local(register) => {
+        match variable.kind {
+            ExpressionKind::Local(register) => {
                 self.free_expression(value);
                 self.to_register(value, register);
                 return;
             }
-            Place::Upvalue(upvalue) => {
+            ExpressionKind::Upvalue(upvalue) => {
                 let from = self.to_any_register(value);
                 self.emit(Op::SetUpvalue { from, upvalue });
             }
-            Place::Global(name) => {
+            ExpressionKind::Global(name) => {
                 let from = self.to_any_register(value);
                 self.emit(Op::SetGlobal { from, name });
             }
-            Place::Indexed { table, key } => {
+            ExpressionKind::Indexed { table, key } => {
                 let value = self.operand(value);
                 self.emit(Op::Set { table, key, value });
             }
@@ -597,15 +604,15 @@ impl Emitter {
             object: from,
             name,
         });
-        object.place = Place::Register(to);
+        object.kind = ExpressionKind::Register(to);
     }
 
     pub(super) fn index(&mut self, table: &mut Expression, key: &mut Expression) {
-        let Place::Register(register) = table.place else {
+        let ExpressionKind::Register(register) = table.kind else {
             unreachable!("the table is in a register");
         };
         let key = self.operand(key);
-        table.place = Place::Indexed {
+        table.kind = ExpressionKind::Indexed {
             table: register,
             key,
         };
@@ -625,7 +632,7 @@ impl Emitter {
 
     /// Jumps if the value is true or false, as `expected` says.
     fn jump_if(&mut self, expression: &mut Expression, expected: bool) -> u32 {
-        if let Place::Result(place) = expression.place
+        if let ExpressionKind::Result(place) = expression.kind
             && let Op::Not { from, .. } = self.code[place as usize]
         {
             self.code.pop();
@@ -636,7 +643,7 @@ impl Emitter {
             });
             return self.jump();
         }
-        let from = if let Place::Register(register) = expression.place {
+        let from = if let ExpressionKind::Register(register) = expression.kind {
             register
         } else {
             self.reserve(1);
@@ -656,9 +663,9 @@ impl Emitter {
     /// Goes on if the value is true. Returns the jumps that are taken otherwise.
     pub(super) fn go_if_true(&mut self, expression: &mut Expression) -> u32 {
         self.load(expression);
-        let jump = match expression.place {
-            Place::Constant(_) | Place::Number(_) | Place::True => NONE,
-            Place::Jump(jump) => {
+        let jump = match expression.kind {
+            ExpressionKind::Constant(_) | ExpressionKind::Number(_) | ExpressionKind::True => NONE,
+            ExpressionKind::Jump(jump) => {
                 self.invert(jump);
                 jump
             }
@@ -674,9 +681,9 @@ impl Emitter {
 
     fn go_if_false(&mut self, expression: &mut Expression) {
         self.load(expression);
-        let jump = match expression.place {
-            Place::Nil | Place::False => NONE,
-            Place::Jump(jump) => jump,
+        let jump = match expression.kind {
+            ExpressionKind::Nil | ExpressionKind::False => NONE,
+            ExpressionKind::Jump(jump) => jump,
             _ => self.jump_if(expression, true),
         };
         let mut list = expression.when_true;
@@ -688,12 +695,14 @@ impl Emitter {
 
     fn not(&mut self, expression: &mut Expression) {
         self.load(expression);
-        match expression.place {
-            Place::Nil | Place::False => expression.place = Place::True,
-            Place::Constant(_) | Place::Number(_) | Place::True => expression.place = Place::False,
-            Place::Jump(jump) => self.invert(jump),
+        match expression.kind {
+            ExpressionKind::Nil | ExpressionKind::False => expression.kind = ExpressionKind::True,
+            ExpressionKind::Constant(_) | ExpressionKind::Number(_) | ExpressionKind::True => {
+                expression.kind = ExpressionKind::False;
+            }
+            ExpressionKind::Jump(jump) => self.invert(jump),
             _ => {
-                let from = if let Place::Register(register) = expression.place {
+                let from = if let ExpressionKind::Register(register) = expression.kind {
                     register
                 } else {
                     self.reserve(1);
@@ -702,7 +711,7 @@ impl Emitter {
                     register
                 };
                 self.free_expression(expression);
-                expression.place = Place::Result(self.emit(Op::Not { to: 0, from }));
+                expression.kind = ExpressionKind::Result(self.emit(Op::Not { to: 0, from }));
             }
         }
         std::mem::swap(&mut expression.when_true, &mut expression.when_false);
@@ -715,7 +724,7 @@ impl Emitter {
             Unary::Not => return self.not(expression),
             Unary::Negate => {
                 if let Some(number) = expression.number() {
-                    expression.place = Place::Number(-number);
+                    expression.kind = ExpressionKind::Number(-number);
                     return;
                 }
             }
@@ -727,7 +736,7 @@ impl Emitter {
             Unary::Negate => Op::Negate { to: 0, from },
             _ => Op::Length { to: 0, from },
         };
-        expression.place = Place::Result(self.emit(op));
+        expression.kind = ExpressionKind::Result(self.emit(op));
         self.fix_line(line);
     }
 
@@ -791,21 +800,24 @@ impl Emitter {
 
     fn concatenate(&mut self, left: &mut Expression, mut right: Expression, line: u32) {
         self.to_value(&mut right);
-        if let (Place::Result(place), Place::Register(register)) = (right.place, left.place)
+        if let (ExpressionKind::Result(place), ExpressionKind::Register(register)) =
+            (right.kind, left.kind)
             && let Op::Concatenate { first, .. } = &mut self.code[place as usize]
         {
             *first = register;
             self.free_expression(left);
-            left.place = right.place;
+            left.kind = right.kind;
             return;
         }
         self.to_next_register(&mut right);
-        let (Place::Register(first), Place::Register(last)) = (left.place, right.place) else {
+        let (ExpressionKind::Register(first), ExpressionKind::Register(last)) =
+            (left.kind, right.kind)
+        else {
             unreachable!("both are in registers");
         };
         self.free_register(last);
         self.free_register(first);
-        left.place = Place::Result(self.emit(Op::Concatenate { to: 0, first, last }));
+        left.kind = ExpressionKind::Result(self.emit(Op::Concatenate { to: 0, first, last }));
         self.fix_line(line);
     }
 
@@ -819,7 +831,7 @@ impl Emitter {
         if let (Some(a), Some(b)) = (left.number(), right.number())
             && let Some(number) = fold(operator, a, b)
         {
-            left.place = Place::Number(number);
+            left.kind = ExpressionKind::Number(number);
             return;
         }
         let (right_side, left_side) = (self.operand(&mut right), self.operand(left));
@@ -857,7 +869,7 @@ impl Emitter {
                 right: right_side,
             },
         };
-        *left = Place::Result(self.emit(op)).into();
+        *left = ExpressionKind::Result(self.emit(op)).into();
         self.fix_line(line);
     }
 
@@ -900,7 +912,7 @@ impl Emitter {
                 right: right_side,
             },
         });
-        *left = Place::Jump(self.jump()).into();
+        *left = ExpressionKind::Jump(self.jump()).into();
     }
 }
 

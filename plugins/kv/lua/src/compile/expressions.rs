@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use super::code::{ALL, Op};
-use super::emit::{Binary, Emitter, Expression, Place, Unary};
+use super::emit::{Binary, Emitter, Expression, ExpressionKind, Unary};
 use super::lexer::Token;
 use super::parser::{Parser, Result};
 use crate::value::StringId;
@@ -90,17 +90,17 @@ impl Parser<'_> {
 
     fn simple(&mut self) -> Result<Expression> {
         let place = match self.lexer.token {
-            Token::Number(number) => Place::Number(number),
-            Token::Text(text) => Place::Constant(self.emitter().string(text)),
-            Token::Nil => Place::Nil,
-            Token::True => Place::True,
-            Token::False => Place::False,
+            Token::Number(number) => ExpressionKind::Number(number),
+            Token::Text(text) => ExpressionKind::Constant(self.emitter().string(text)),
+            Token::Nil => ExpressionKind::Nil,
+            Token::True => ExpressionKind::True,
+            Token::False => ExpressionKind::False,
             Token::Dots => {
                 if !self.emitter().takes_varargs {
                     let message = "cannot use '...' outside a vararg function";
                     return Err(self.lexer.error(message));
                 }
-                Place::Varargs(self.emitter().emit(Op::Varargs { first: 0, count: 1 }))
+                ExpressionKind::Varargs(self.emitter().emit(Op::Varargs { first: 0, count: 1 }))
             }
             Token::Sign(b'{') => return self.table(),
             Token::Function => {
@@ -137,7 +137,7 @@ impl Parser<'_> {
                     self.emitter().to_any_register(&mut expression);
                     self.advance()?;
                     let name = self.name()?;
-                    let mut key = Place::Constant(self.emitter().string(name)).into();
+                    let mut key = ExpressionKind::Constant(self.emitter().string(name)).into();
                     self.emitter().index(&mut expression, &mut key);
                 }
                 Token::Sign(b'[') => {
@@ -187,12 +187,12 @@ impl Parser<'_> {
             }
             Token::Sign(b'{') => last = Some(self.table()?),
             Token::Text(text) => {
-                last = Some(Place::Constant(self.emitter().string(text)).into());
+                last = Some(ExpressionKind::Constant(self.emitter().string(text)).into());
                 self.advance()?;
             }
             _ => return Err(self.lexer.error("function arguments expected")),
         }
-        let Place::Register(function) = function.place else {
+        let ExpressionKind::Register(function) = function.kind else {
             unreachable!("the function is in a register");
         };
         let emitter = self.emitter();
@@ -216,7 +216,7 @@ impl Parser<'_> {
         emitter.fix_line(line);
         // The first result takes the function's place.
         emitter.free = usize::from(function) + 1;
-        Ok(Place::Call(call).into())
+        Ok(ExpressionKind::Call(call).into())
     }
 
     /// Expressions with commas between them. All but the last are in registers. Returns how many there are.
@@ -234,7 +234,8 @@ impl Parser<'_> {
     fn table(&mut self) -> Result<Expression> {
         let line = self.lexer.line;
         let emitter = self.emitter();
-        let mut table: Expression = Place::Result(emitter.emit(Op::Table { to: 0 })).into();
+        let mut table: Expression =
+            ExpressionKind::Result(emitter.emit(Op::Table { to: 0 })).into();
         emitter.to_next_register(&mut table);
         let register = (emitter.free - 1) as u8;
         // Items that wait in registers, the last item, and how many were set.
@@ -290,7 +291,7 @@ impl Parser<'_> {
         let free = self.emitter().free;
         let mut key = if let Token::Name(name) = self.lexer.token {
             self.advance()?;
-            Place::Constant(self.emitter().string(name)).into()
+            ExpressionKind::Constant(self.emitter().string(name)).into()
         } else {
             self.bracketed()?
         };
@@ -344,7 +345,7 @@ impl Parser<'_> {
             to: 0,
             prototype: place as u16,
         });
-        Ok(Place::Result(function).into())
+        Ok(ExpressionKind::Result(function).into())
     }
 
     /// Where a variable is: in a register, in a function around this one, or global.
@@ -355,6 +356,6 @@ impl Parser<'_> {
         {
             return place.into();
         }
-        Place::Global(self.emitter().string(name)).into()
+        ExpressionKind::Global(self.emitter().string(name)).into()
     }
 }

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use super::code::{ALL, Capture, LocalName, Op, Prototype};
-use super::emit::{Emitter, Expression, NONE, Place};
+use super::emit::{Emitter, Expression, ExpressionKind, NONE};
 use super::lexer::{Lexer, Token};
 use crate::strings::Strings;
 use crate::value::StringId;
@@ -220,19 +220,23 @@ impl<'a> Parser<'a> {
     }
 
     /// Where a function finds a variable that is not global.
-    pub(super) fn find_variable(&mut self, function: usize, name: StringId) -> Option<Place> {
+    pub(super) fn find_variable(
+        &mut self,
+        function: usize,
+        name: StringId,
+    ) -> Option<ExpressionKind> {
         let emitter = &self.functions[function].emitter;
         let named = |place: &usize| emitter.locals[*place].name == name;
         if let Some(register) = emitter.active.iter().rposition(named) {
-            return Some(Place::Local(register as u8));
+            return Some(ExpressionKind::Local(register as u8));
         }
         let captures = &emitter.captures;
         if let Some(upvalue) = captures.iter().position(|capture| capture.name == name) {
-            return Some(Place::Upvalue(upvalue as u8));
+            return Some(ExpressionKind::Upvalue(upvalue as u8));
         }
         let outer = function.checked_sub(1)?;
         let (is_local, place) = match self.find_variable(outer, name)? {
-            Place::Local(register) => {
+            ExpressionKind::Local(register) => {
                 let blocks = &mut self.functions[outer].blocks;
                 let mut around = blocks.iter_mut().rev();
                 if let Some(block) = around.find(|block| block.locals <= usize::from(register)) {
@@ -240,7 +244,7 @@ impl<'a> Parser<'a> {
                 }
                 (true, register)
             }
-            Place::Upvalue(upvalue) => (false, upvalue),
+            ExpressionKind::Upvalue(upvalue) => (false, upvalue),
             _ => unreachable!("global variables are not found"),
         };
         let emitter = &mut self.functions[function].emitter;
@@ -250,7 +254,7 @@ impl<'a> Parser<'a> {
             is_local,
             place,
         });
-        Some(Place::Upvalue((emitter.captures.len() - 1) as u8))
+        Some(ExpressionKind::Upvalue((emitter.captures.len() - 1) as u8))
     }
 
     fn begin_block(&mut self, is_loop: bool) {
@@ -382,8 +386,8 @@ impl<'a> Parser<'a> {
 
     fn condition(&mut self) -> Result<u32> {
         let mut condition = self.expression()?;
-        if matches!(condition.place, Place::Nil) {
-            condition.place = Place::False;
+        if matches!(condition.kind, ExpressionKind::Nil) {
+            condition.kind = ExpressionKind::False;
         }
         Ok(self.emitter().go_if_true(&mut condition))
     }
@@ -466,7 +470,7 @@ impl<'a> Parser<'a> {
         if self.accept(Token::Sign(b','))? {
             self.loop_value()?;
         } else {
-            let mut one = Place::Number(1.0).into();
+            let mut one = ExpressionKind::Number(1.0).into();
             self.emitter().to_next_register(&mut one);
         }
         self.activate_hidden(1);
@@ -572,7 +576,7 @@ impl<'a> Parser<'a> {
             self.emitter().to_any_register(&mut variable);
             self.advance()?;
             let name = self.name()?;
-            let mut key = Place::Constant(self.emitter().string(name)).into();
+            let mut key = ExpressionKind::Constant(self.emitter().string(name)).into();
             self.emitter().index(&mut variable, &mut key);
         }
         let mut function = self.function_body(is_method, line)?;
@@ -638,7 +642,7 @@ impl<'a> Parser<'a> {
         let emitter = self.emitter();
         if last.is_multiple() {
             emitter.set_results(&last, ALL);
-            if let Place::Call(call) = last.place
+            if let ExpressionKind::Call(call) = last.kind
                 && let Op::Call {
                     function,
                     arguments,
@@ -684,7 +688,7 @@ impl<'a> Parser<'a> {
     /// A call or an assignment.
     fn expression_statement(&mut self) -> Result<()> {
         let first = self.suffixed()?;
-        if let Place::Call(_) = first.place {
+        if let ExpressionKind::Call(_) = first.kind {
             self.emitter().set_results(&first, 0);
             return Ok(());
         }
@@ -694,8 +698,11 @@ impl<'a> Parser<'a> {
     fn assignment(&mut self, mut variables: Vec<Expression>) -> Result<()> {
         loop {
             let is_variable = matches!(
-                variables[variables.len() - 1].place,
-                Place::Local(_) | Place::Upvalue(_) | Place::Global(_) | Place::Indexed { .. }
+                variables[variables.len() - 1].kind,
+                ExpressionKind::Local(_)
+                    | ExpressionKind::Upvalue(_)
+                    | ExpressionKind::Global(_)
+                    | ExpressionKind::Indexed { .. }
             );
             if !is_variable {
                 return Err(self.lexer.error("syntax error"));
@@ -704,7 +711,7 @@ impl<'a> Parser<'a> {
                 break;
             }
             let next = self.suffixed()?;
-            if let Place::Local(register) = next.place {
+            if let ExpressionKind::Local(register) = next.kind {
                 self.keep_old_value(&mut variables, register);
             }
             variables.push(next);
@@ -729,7 +736,7 @@ impl<'a> Parser<'a> {
         }
         while let Some(variable) = variables.pop() {
             let register = (self.emitter().free - 1) as u8;
-            let mut value = Place::Register(register).into();
+            let mut value = ExpressionKind::Register(register).into();
             self.emitter().store(&variable, &mut value);
         }
         Ok(())
@@ -742,7 +749,7 @@ impl<'a> Parser<'a> {
         let copy = emitter.free as u8;
         let mut is_used = false;
         for variable in variables {
-            if let Place::Indexed { table, key } = &mut variable.place {
+            if let ExpressionKind::Indexed { table, key } = &mut variable.kind {
                 if *table == register {
                     (*table, is_used) = (copy, true);
                 }

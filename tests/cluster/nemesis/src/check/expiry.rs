@@ -4,20 +4,20 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 
-use crate::workload::{Call, Expiry, ExpiryAnswer, Outcome};
+use crate::workload::{Call, Expiry, ExpiryReply, Outcome};
 
 /// How much too early a key may expire. The cluster's clock differs a little from one leader to the next, more so if the
 /// network between them is slow.
 const LITTLE: Duration = Duration::from_millis(250);
 
 /// Each key is set once.
-pub(super) fn check(calls: &[Call<Expiry, ExpiryAnswer>]) -> Result<()> {
+pub(super) fn check(calls: &[Call<Expiry, ExpiryReply>]) -> Result<()> {
     let set = calls.iter().find(|call| call.operation.set_for.is_some());
     let acknowledged = set.filter(|set| matches!(set.outcome, Outcome::Ok(_)));
     let reads = |present: bool| {
         calls
             .iter()
-            .filter(move |call| call.outcome == Outcome::Ok(ExpiryAnswer::Present(present)))
+            .filter(move |call| call.outcome == Outcome::Ok(ExpiryReply::Present(present)))
     };
     if let Some(set) = set.filter(|set| set.outcome == Outcome::Refused) {
         ensure!(
@@ -54,13 +54,13 @@ mod tests {
         }
     }
 
-    fn present(present: bool) -> Outcome<ExpiryAnswer> {
-        Outcome::Ok(ExpiryAnswer::Present(present))
+    fn present(present: bool) -> Outcome<ExpiryReply> {
+        Outcome::Ok(ExpiryReply::Present(present))
     }
 
     #[test]
     fn keys_that_return_or_expire_early_are_found() {
-        let set = (0, 1, key(Some(1_000)), Outcome::Ok(ExpiryAnswer::Done));
+        let set = (0, 1, key(Some(1_000)), Outcome::Ok(ExpiryReply::Done));
         let right = [
             set.clone(),
             (500, 501, key(None), present(true)),

@@ -20,7 +20,7 @@ pub(crate) struct Expiry {
 
 /// The answer to an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Answer {
+pub(crate) enum ExpiryReply {
     /// Set.
     Done,
     /// Whether the key exists.
@@ -40,7 +40,7 @@ pub(super) async fn step(caller: &mut Caller, number: u32) {
         key: key.clone(),
         set_for: Some(live),
     };
-    let read = |reply: &Reply| (*reply == Reply::Ok).then_some(Answer::Done);
+    let read = |reply: &Reply| (*reply == Reply::Ok).then_some(ExpiryReply::Done);
     let call = caller
         .call(operation, &words, &CallOptions::default(), read)
         .await;
@@ -56,7 +56,7 @@ pub(super) async fn step(caller: &mut Caller, number: u32) {
     }
 }
 
-async fn look(caller: &mut Caller, key: &str) -> Call<Expiry, Answer> {
+async fn look(caller: &mut Caller, key: &str) -> Call<Expiry, ExpiryReply> {
     let operation = Expiry {
         key: key.to_owned(),
         set_for: None,
@@ -71,10 +71,10 @@ async fn look(caller: &mut Caller, key: &str) -> Call<Expiry, Answer> {
         .await
 }
 
-fn present(reply: &Reply) -> Option<Answer> {
+fn present(reply: &Reply) -> Option<ExpiryReply> {
     match bytes(reply)? {
-        None => Some(Answer::Present(false)),
-        Some(value) if value == b"v" => Some(Answer::Present(true)),
+        None => Some(ExpiryReply::Present(false)),
+        Some(value) if value == b"v" => Some(ExpiryReply::Present(true)),
         Some(_) => None,
     }
 }
@@ -112,7 +112,7 @@ pub(super) async fn finish(caller: &mut Caller) -> Result<()> {
                 let calls = caller.shared.records.expiry.lock();
                 let calls = calls.unwrap_or_else(PoisonError::into_inner);
                 calls.last().map(|call| call.outcome.clone())
-                    == Some(Outcome::Ok(Answer::Present(false)))
+                    == Some(Outcome::Ok(ExpiryReply::Present(false)))
             };
             if gone {
                 break;

@@ -22,7 +22,7 @@ use hostd_history::register::{Action, Input, Output};
 use tokio::task::JoinSet;
 
 pub(crate) use appends::tokens;
-pub(crate) use expiry::{Answer as ExpiryAnswer, Expiry};
+pub(crate) use expiry::{Expiry, ExpiryReply};
 
 use crate::meter::{Ending, Meter};
 use crate::random::Random;
@@ -98,7 +98,7 @@ pub(crate) struct Records {
     pub(crate) registers: Mutex<Vec<KeyCall>>,
     pub(crate) counters: Mutex<Vec<KeyCall>>,
     pub(crate) appends: Mutex<Vec<KeyCall>>,
-    pub(crate) expiry: Mutex<Vec<Call<Expiry, ExpiryAnswer>>>,
+    pub(crate) expiry: Mutex<Vec<Call<Expiry, ExpiryReply>>>,
 }
 
 fn add<T>(list: &Mutex<Vec<T>>, one: T) {
