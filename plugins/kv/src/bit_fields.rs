@@ -4,7 +4,7 @@ use hostd_sdk::{Argument as _, prelude::*};
 
 use crate::bits::{check_offset, parse_offset};
 use crate::errors;
-use crate::events::Event;
+use crate::notifications::Event;
 use crate::store::{self, Changes, Record};
 
 pub(crate) struct BitFields;
@@ -162,7 +162,7 @@ struct Field {
     is_signed: bool,
     /// At most 64, and 63 without a sign.
     bits: u32,
-    /// The place of its first bit.
+    /// The position of its first bit.
     offset: u64,
 }
 
@@ -179,9 +179,9 @@ impl Field {
         let bits = u32::parse(bits.to_vec()).ok();
         let bits = bits.filter(|bits| (1..=bits_max).contains(bits));
         let bits = bits.ok_or_else(errors::invalid_bit_field)?;
-        let offset = if let [b'#', place @ ..] = offset.as_slice() {
-            let place = i64::parse(place.to_vec()).ok();
-            let offset = place.and_then(|place| place.checked_mul(bits.into()));
+        let offset = if let [b'#', position @ ..] = offset.as_slice() {
+            let position = i64::parse(position.to_vec()).ok();
+            let offset = position.and_then(|position| position.checked_mul(bits.into()));
             let offset = offset.and_then(check_offset);
             offset.ok_or_else(errors::not_a_bit_offset)?
         } else {
@@ -224,7 +224,7 @@ impl Field {
     /// The bytes in which the number may lie, as one number; and how many bits follow it there.
     fn surroundings(self, value: &[u8]) -> (i128, u32) {
         let start = (self.offset / 8) as usize;
-        let bytes = (start..start + FIELD_BYTES_MAX).map(|place| value.get(place));
+        let bytes = (start..start + FIELD_BYTES_MAX).map(|position| value.get(position));
         let number = bytes.fold(0, |number, byte| {
             number << 8 | i128::from(*byte.unwrap_or(&0))
         });

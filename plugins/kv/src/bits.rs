@@ -5,7 +5,7 @@ use core::ops::Range;
 use hostd_sdk::{Argument as _, prelude::*};
 
 use crate::errors;
-use crate::events::Event;
+use crate::notifications::Event;
 use crate::parts::{STRING_BYTES_MAX, range_of};
 use crate::store::{self, Changes, Record};
 
@@ -116,7 +116,7 @@ impl Bits {
         let after = range.end;
         let has_zeros_after = !wanted && end.is_none() && !range.is_empty();
         Ok(match find_bit(&value, range, wanted) {
-            Some(place) => place as i64,
+            Some(position) => position as i64,
             None if has_zeros_after => after as i64,
             None => -1,
         })
@@ -170,13 +170,13 @@ fn string(view: &View, key: &[u8]) -> Result<Vec<u8>> {
     Ok(store::get(view, key)?.map_or_else(Vec::new, |record| record.value))
 }
 
-/// The place of a bit in a string.
+/// The position of a bit in a string.
 pub(crate) fn parse_offset(text: Vec<u8>) -> Result<u64> {
     let offset = i64::parse(text).ok().and_then(check_offset);
     offset.ok_or_else(errors::not_a_bit_offset)
 }
 
-/// The place, if a string can have it.
+/// The position, if a string can have it.
 pub(crate) fn check_offset(offset: i64) -> Option<u64> {
     let offset = u64::try_from(offset).ok()?;
     (offset / 8 < STRING_BYTES_MAX).then_some(offset)
@@ -214,14 +214,14 @@ fn count_ones(value: &[u8], bits: Range<u64>) -> u32 {
 
 fn find_bit(value: &[u8], bits: Range<u64>, wanted: bool) -> Option<u64> {
     let without_it = if wanted { 0x00 } else { 0xff };
-    let mut place = bits.start;
-    while place < bits.end {
-        if value[(place / 8) as usize] == without_it {
-            place = (place + 1).next_multiple_of(8);
-        } else if bit_at(value, place) == wanted {
-            return Some(place);
+    let mut position = bits.start;
+    while position < bits.end {
+        if value[(position / 8) as usize] == without_it {
+            position = (position + 1).next_multiple_of(8);
+        } else if bit_at(value, position) == wanted {
+            return Some(position);
         } else {
-            place += 1;
+            position += 1;
         }
     }
     None
@@ -249,7 +249,7 @@ mod tests {
         let value = [0b1111_0000, 0xff, 0, 0b0001_1111, 1, 2, 3, 4, 5, 6];
         for start in 0..80 {
             for end in start..=80 {
-                let ones = (start..end).filter(|place| bit_at(&value, *place));
+                let ones = (start..end).filter(|position| bit_at(&value, *position));
                 assert_eq!(
                     count_ones(&value, start..end),
                     ones.count() as u32,
@@ -264,7 +264,7 @@ mod tests {
         let value = [0, 0, 0b0001_0000, 0xff, 0xff, 0b1110_1111];
         for wanted in [false, true] {
             for start in 0..48 {
-                let first = (start..48).find(|place| bit_at(&value, *place) == wanted);
+                let first = (start..48).find(|position| bit_at(&value, *position) == wanted);
                 assert_eq!(find_bit(&value, start..48, wanted), first, "{start}");
             }
         }

@@ -2,7 +2,7 @@
 
 use hostd_sdk::prelude::*;
 
-use crate::{errors, events};
+use crate::{errors, notifications};
 
 pub(crate) struct Channels;
 
@@ -20,7 +20,7 @@ impl Channels {
             return Err(errors::channel_is_no_text());
         };
         // Subscribers would take it for a change of a key.
-        if !topic.starts_with(events::TOPIC) {
+        if !topic.starts_with(notifications::TOPIC) {
             ctx.publish(topic, message);
         }
         Ok(())

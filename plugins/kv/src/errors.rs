@@ -313,7 +313,7 @@ pub(crate) fn names_exclude_scores() -> Rejection {
     error("syntax error, WITHSCORES not supported in combination with BYLEX")
 }
 
-pub(crate) fn no_place(longitude: f64, latitude: f64) -> Rejection {
+pub(crate) fn invalid_coordinates(longitude: f64, latitude: f64) -> Rejection {
     error(format!(
         "invalid longitude,latitude pair {longitude:.6},{latitude:.6}"
     ))
@@ -323,7 +323,7 @@ pub(crate) fn unknown_unit() -> Rejection {
     error("unsupported unit provided. please use M, KM, FT, MI")
 }
 
-pub(crate) fn no_such_place() -> Rejection {
+pub(crate) fn no_such_geo_member() -> Rejection {
     error("could not decode requested zset member")
 }
 

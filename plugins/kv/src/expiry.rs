@@ -1,18 +1,18 @@
-//! Deadlines: the time at which a key is removed.
+//! Expiry: the time at which a key is removed.
 //!
-//! A key is absent for every command from the nanosecond of its deadline on, by the cluster's clock, which measures
-//! elapsed time. A deadline that is given as a date is turned into a time of that clock at once. A timer, set to the
-//! soonest deadline, removes the rows later: an idle cluster logs nothing until a key is due. When a deadline is
-//! removed, the timer does not change. It fires, finds nothing to remove, and is set to the next deadline.
+//! A key is absent for every command from the nanosecond of its expiry on, by the cluster's clock, which measures
+//! elapsed time. An expiry that is given as a date is turned into a time of that clock at once. A timer, set to the
+//! soonest expiry, removes the rows later: an idle cluster logs nothing until a key is due. When an expiry is
+//! removed, the timer does not change. It fires, finds nothing to remove, and is set to the next expiry.
 //!
-//! The clock's range ends in the year 2554. A later deadline is kept as a date, and never comes.
+//! The clock's range ends in the year 2554. A later expiry is kept as a date, and never comes.
 
 use hostd_sdk::prelude::*;
 
 use crate::errors;
 use crate::store::{self, Changes};
 
-/// Due at the next deadline.
+/// Due at the next expiry.
 const TIMER: &str = "expiry";
 
 /// Due while elements of removed collections are left.
@@ -21,11 +21,11 @@ const SWEEP: &str = "sweep";
 /// How many keys one wake removes at most. If there are more, the timer is due again at once.
 const REMOVED_MAX: u32 = 512;
 
-/// Makes sure that the timer is due at `deadline` or earlier.
-pub(crate) fn wake_by(ctx: &Context, deadline: Time) {
+/// Makes sure that the timer is due at `expiry` or earlier.
+pub(crate) fn wake_by(ctx: &Context, expiry: Time) {
     let timer = ctx.timer(TIMER);
-    if timer.due().is_none_or(|due| due > deadline) {
-        timer.set(deadline);
+    if timer.due().is_none_or(|due| due > expiry) {
+        timer.set(expiry);
     }
 }
 
@@ -43,43 +43,43 @@ pub(crate) fn wake(ctx: &Context, timer: &[u8]) {
     }
 }
 
-/// Removes keys that are past their deadlines, and sets the timer to the next deadline.
+/// Removes expired keys, and sets the timer to the next expiry.
 fn remove_due(ctx: &Context) {
     let mut changes = Changes::new(ctx);
     changes.remove_due(REMOVED_MAX);
     changes.write();
-    if let Some(next) = store::soonest_deadline(ctx) {
+    if let Some(next) = store::soonest_expiry(ctx) {
         ctx.timer(TIMER).set(next);
     }
 }
 
 /// From this time on a key does not exist. Every time is earlier than every date.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Deadline {
+pub(crate) enum Expiry {
     /// A time of the cluster's clock.
     Time(Time),
     /// A date after the end of the clock's range: it never comes.
     Date { unix_millis: u64 },
 }
 
-impl Deadline {
+impl Expiry {
     pub(crate) fn is_past(self, view: &View) -> bool {
-        matches!(self, Deadline::Time(time) if view.is_past(time))
+        matches!(self, Expiry::Time(time) if view.is_past(time))
     }
 
     /// Milliseconds from now on, rounded up. So this is never 0 for a key that exists.
     pub(crate) fn millis_left(self, view: &View) -> i64 {
         match self {
-            Deadline::Time(time) => whole_millis(time.since(view.now())),
-            Deadline::Date { unix_millis } => unix_millis as i64 - unix_now(view),
+            Expiry::Time(time) => whole_millis(time.since(view.now())),
+            Expiry::Date { unix_millis } => unix_millis as i64 - unix_now(view),
         }
     }
 
     /// Its date in milliseconds since the Unix epoch, rounded up.
     pub(crate) fn unix_millis(self, view: &View) -> i64 {
         match self {
-            Deadline::Time(time) => whole_millis(view.date(time)),
-            Deadline::Date { unix_millis } => unix_millis as i64,
+            Expiry::Time(time) => whole_millis(view.date(time)),
+            Expiry::Date { unix_millis } => unix_millis as i64,
         }
     }
 }
@@ -128,9 +128,9 @@ impl Given {
         }
     }
 
-    /// The deadline, or the epoch if it would be earlier. Refuses a date outside Redis's range, which is that of `i64` in
+    /// The expiry, or the epoch if it would be earlier. Refuses a date outside Redis's range, which is that of `i64` in
     /// milliseconds.
-    pub(crate) fn deadline(self, view: &View, command: &str) -> Result<Deadline> {
+    pub(crate) fn expiry(self, view: &View, command: &str) -> Result<Expiry> {
         let refused = || errors::invalid_expire_time(command);
         let (millis, is_from_now) = match self {
             Given::Seconds(seconds) => (seconds.checked_mul(1000).ok_or_else(refused)?, true),
@@ -147,17 +147,17 @@ impl Given {
         };
         // A time after the end of the clock's range becomes the end itself.
         if time < Time::MAX {
-            return Ok(Deadline::Time(time));
+            return Ok(Expiry::Time(time));
         }
         let start = if is_from_now { unix_now(view) } else { 0 };
         let date = start.checked_add(millis).ok_or_else(refused)?;
-        Ok(Deadline::Date {
+        Ok(Expiry::Date {
             unix_millis: date.unsigned_abs(),
         })
     }
 
-    /// As [`Given::deadline`], for commands that refuse a time of zero or less.
-    pub(crate) fn positive_deadline(self, view: &View, command: &str) -> Result<Deadline> {
+    /// As [`Given::expiry`], for commands that refuse a time of zero or less.
+    pub(crate) fn positive_expiry(self, view: &View, command: &str) -> Result<Expiry> {
         let (Given::Seconds(number)
         | Given::Millis(number)
         | Given::AtSeconds(number)
@@ -165,6 +165,6 @@ impl Given {
         if number <= 0 {
             return Err(errors::invalid_expire_time(command));
         }
-        self.deadline(view, command)
+        self.expiry(view, command)
     }
 }

@@ -6,8 +6,8 @@ use hostd_sdk::{Argument as _, ReplyMap as Map, prelude::*};
 
 use crate::comparing::Sorted;
 use crate::errors;
-use crate::events::Event;
 use crate::floats::Float;
+use crate::notifications::Event;
 use crate::steps;
 use crate::store::{Collection, Elements, Kind, Member, unique};
 
@@ -303,22 +303,23 @@ impl Hashes {
     }
 }
 
-/// A field that is given twice has its first place and its last value.
+/// A field that is given twice has its first position and its last value.
 fn without_repetitions(mut fields: Vec<Member>) -> Vec<Member> {
     if fields.len() == 1 {
         return fields;
     }
-    let mut places = BTreeMap::new();
+    let mut positions = BTreeMap::new();
     let firsts = fields.iter().enumerate();
-    let firsts = firsts.map(|(place, (field, _))| *places.entry(Sorted(field)).or_insert(place));
+    let firsts =
+        firsts.map(|(position, (field, _))| *positions.entry(Sorted(field)).or_insert(position));
     let firsts: Vec<usize> = firsts.collect();
-    for (place, first) in firsts.iter().enumerate() {
-        fields.swap(*first, place);
+    for (position, first) in firsts.iter().enumerate() {
+        fields.swap(*first, position);
     }
     let mut is_first = firsts
         .iter()
         .enumerate()
-        .map(|(place, first)| place == *first);
+        .map(|(position, first)| position == *first);
     fields.retain(|_| is_first.next() == Some(true));
     fields
 }

@@ -10,7 +10,7 @@
 use hostd_sdk::prelude::*;
 
 use crate::errors;
-use crate::events::Event;
+use crate::notifications::Event;
 use crate::store::{self, Changes, Record};
 
 pub(crate) struct HyperLogLogs;
@@ -145,8 +145,8 @@ impl Registers {
         // Four registers have three bytes.
         for (registers, bytes) in self.0.chunks_exact_mut(4).zip(value.chunks_exact(3)) {
             let bits = u32::from_le_bytes([bytes[0], bytes[1], bytes[2], 0]);
-            for (place, register) in (0..).zip(registers) {
-                *register = (*register).max((bits >> (6 * place) & 63) as u8);
+            for (position, register) in (0..).zip(registers) {
+                *register = (*register).max((bits >> (6 * position) & 63) as u8);
             }
         }
         Ok(())

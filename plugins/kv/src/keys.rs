@@ -4,7 +4,7 @@ use hostd_glob::{Pattern, literal_prefix};
 use hostd_sdk::prelude::*;
 
 use crate::errors;
-use crate::events::Event;
+use crate::notifications::Event;
 use crate::store::{self, Changes};
 
 pub(crate) struct Keys;

@@ -2,8 +2,8 @@
 //! and error texts are Redis's own, so that its clients work unchanged.
 //!
 //! Read the files in this order: `store` defines how keys are stored, and changes them. `expiry`
-//! defines deadlines, and removes expired keys. `events` tells subscribers about changes. Then there is a file for each
-//! group of commands.
+//! defines expiry times, and removes expired keys. `notifications` tells subscribers about changes. Then there is a
+//! file for each group of commands.
 
 #![forbid(unsafe_code)]
 #![allow(
@@ -15,15 +15,14 @@ mod bit_fields;
 mod bits;
 mod channels;
 mod comparing;
-mod deadlines;
 mod errors;
-mod events;
 mod expiry;
 mod floats;
 mod hashes;
 mod hyperloglog;
 mod keys;
 mod lists;
+mod notifications;
 mod numbers;
 mod objects;
 mod parts;
@@ -37,6 +36,7 @@ mod steps;
 mod store;
 mod streams;
 mod strings;
+mod ttl;
 
 use hostd_sdk::prelude::*;
 
@@ -66,9 +66,9 @@ struct Kv;
         sorted_sets::Popping,
         sorted_sets::Combining,
         set_algebra::SetAlgebra,
-        sorted_sets::Places,
+        sorted_sets::Geo,
         keys::Keys,
-        deadlines::Deadlines,
+        ttl::Ttl,
         scripts::Scripts,
         scripts::Functions,
         streams::Streams,
@@ -80,7 +80,7 @@ struct Kv;
         hyperloglog::HyperLogLogs,
         objects::Objects,
         sorting::Sorting,
-        events::Settings
+        notifications::Settings
     ],
     databases = store::DATABASES,
     watched = [store::WATCHED]

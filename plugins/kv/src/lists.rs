@@ -7,7 +7,7 @@ use hostd_sdk::{Argument, ArgumentType};
 
 use crate::comparing::equal;
 use crate::errors;
-use crate::events::Event;
+use crate::notifications::Event;
 use crate::store::{Collection, Elements, End, Kind};
 
 pub(crate) struct Lists;

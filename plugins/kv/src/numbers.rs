@@ -3,8 +3,8 @@
 use hostd_sdk::{Argument as _, prelude::*};
 
 use crate::errors;
-use crate::events::Event;
 use crate::floats::Float;
+use crate::notifications::Event;
 use crate::store::{Changes, Record};
 
 pub(crate) struct Numbers;
@@ -80,7 +80,7 @@ impl Numbers {
     }
 }
 
-/// Adds to a key's number, and keeps its deadline.
+/// Adds to a key's number, and keeps its expiry.
 fn add(ctx: &Context, key: Key, increment: i64) -> Result<i64> {
     let mut changes = Changes::new(ctx);
     let (slot, old) = changes.open_string(key)?;

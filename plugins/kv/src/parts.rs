@@ -5,7 +5,7 @@ use core::ops::Range;
 use hostd_sdk::prelude::*;
 
 use crate::errors;
-use crate::events::Event;
+use crate::notifications::Event;
 use crate::store::{self, Changes, Record};
 
 pub(crate) struct Parts;
@@ -123,17 +123,18 @@ impl Parts {
     }
 }
 
-/// The places from `start` to `end`, as callers give them: both belong to the range, and negative ones count from the end.
+/// The positions from `start` to `end`, as callers give them: both belong to the range, and negative ones count from
+/// the end.
 pub(crate) fn range_of(start: i64, end: i64, length: u64) -> Range<u64> {
     let length = length as i64;
-    let place = |given: i64| {
+    let position = |given: i64| {
         if given < 0 {
             (length + given).max(0)
         } else {
             given
         }
     };
-    let (start, end) = (place(start), place(end).min(length - 1));
+    let (start, end) = (position(start), position(end).min(length - 1));
     if start > end {
         return 0..0;
     }
@@ -151,14 +152,14 @@ struct CommonPart {
 
 impl CommonPart {
     fn to_reply(&self, with_length: bool) -> Reply {
-        let place = |start: usize| {
+        let position = |start: usize| {
             let end = start + self.length - 1;
             Reply::Array(vec![
                 Reply::Integer(start as i64),
                 Reply::Integer(end as i64),
             ])
         };
-        let mut items = vec![place(self.one), place(self.other)];
+        let mut items = vec![position(self.one), position(self.other)];
         if with_length {
             items.push(Reply::Integer(self.length as i64));
         }
@@ -170,7 +171,7 @@ impl CommonPart {
 /// it is the one that Redis chooses.
 fn common_parts(one: &[u8], other: &[u8]) -> Vec<CommonPart> {
     // `lengths[j]` is the length for the first `i` bytes of `one` and the first `j` of `other`. The way back needs to know
-    // only which of two lengths was larger, so a bit for each pair of places is enough.
+    // only which of two lengths was larger, so a bit for each pair of positions is enough.
     let mut lengths = vec![0u32; other.len() + 1];
     let mut is_longer_without_one = Bitmap::new(one.len() * other.len());
     for (i, byte) in one.iter().enumerate() {
@@ -223,12 +224,12 @@ impl Bitmap {
         Self(vec![0; length.div_ceil(8)])
     }
 
-    fn set(&mut self, place: usize) {
-        self.0[place / 8] |= 1 << (place % 8);
+    fn set(&mut self, position: usize) {
+        self.0[position / 8] |= 1 << (position % 8);
     }
 
-    fn contains(&self, place: usize) -> bool {
-        self.0[place / 8] >> (place % 8) & 1 == 1
+    fn contains(&self, position: usize) -> bool {
+        self.0[position / 8] >> (position % 8) & 1 == 1
     }
 }
 

@@ -1,7 +1,7 @@
 //! Commands that take elements from one of several lists, or move them to another list.
 //!
-//! Those whose names begin with B are a single attempt here, and reply with nil if there is no element. The Redis door
-//! waits until the timeout, and tries again when a key changes.
+//! Those whose names begin with B are a single attempt here, and reply with nil if there is no element. The Redis
+//! frontend waits until the timeout, and tries again when a key changes.
 
 use hostd_sdk::Argument as _;
 use hostd_sdk::prelude::*;

@@ -6,7 +6,7 @@ use hostd_sdk::{Argument as _, prelude::*};
 
 use crate::comparing::Sorted;
 use crate::errors;
-use crate::events::Event;
+use crate::notifications::Event;
 use crate::sets;
 use crate::store::{Changes, Collection, Elements, Kind};
 

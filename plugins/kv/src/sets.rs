@@ -3,7 +3,7 @@
 use hostd_sdk::{Argument as _, prelude::*};
 
 use crate::errors;
-use crate::events::Event;
+use crate::notifications::Event;
 use crate::steps;
 use crate::store::{Collection, Elements, Kind, is_long, unique};
 

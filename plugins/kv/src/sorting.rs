@@ -8,7 +8,7 @@ use hostd_sdk::Argument as _;
 use hostd_sdk::prelude::*;
 
 use crate::errors;
-use crate::events::Event;
+use crate::notifications::Event;
 use crate::store::{self, Collection, Elements, End, Kind};
 
 pub(crate) struct Sorting;

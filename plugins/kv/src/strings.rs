@@ -4,8 +4,8 @@ use hostd_sdk::prelude::*;
 
 use crate::comparing::equal;
 use crate::errors;
-use crate::events::Event;
-use crate::expiry::{Deadline, Given};
+use crate::expiry::{Expiry, Given};
+use crate::notifications::Event;
 use crate::store::{self, Changes, Record, Slot};
 
 pub(crate) struct Strings;
@@ -37,8 +37,8 @@ impl Strings {
         if (only_new && only_existing) || (keep_deadline && given.is_some()) {
             return Err(errors::syntax());
         }
-        let deadline = match given {
-            Some(given) => Some(given.positive_deadline(ctx, "set")?),
+        let expiry = match given {
+            Some(given) => Some(given.positive_expiry(ctx, "set")?),
             None => None,
         };
 
@@ -55,12 +55,12 @@ impl Strings {
         };
         if sets {
             let kept = old.as_ref().filter(|_| keep_deadline);
-            let kept = kept.and_then(|old| old.deadline);
-            let events: &[Event] = match deadline {
+            let kept = kept.and_then(|old| old.expiry);
+            let events: &[Event] = match expiry {
                 Some(_) => &[Event::SET, Event::EXPIRE],
                 None => &[Event::SET],
             };
-            changes.set(slot, Record::new(value, deadline.or(kept)), events);
+            changes.set(slot, Record::new(value, expiry.or(kept)), events);
         }
         changes.write();
         Ok(match old {
@@ -140,8 +140,8 @@ impl Strings {
     /// Same cost as SET.
     #[write(example = "setex session 3600 data")]
     fn setex(ctx: &Context, key: Key, seconds: i64, value: Vec<u8>) -> Result<()> {
-        let deadline = Given::Seconds(seconds).positive_deadline(ctx, "setex")?;
-        set_until(ctx, key, value, deadline);
+        let expiry = Given::Seconds(seconds).positive_expiry(ctx, "setex")?;
+        set_until(ctx, key, value, expiry);
         Ok(())
     }
 
@@ -150,8 +150,8 @@ impl Strings {
     /// Same cost as SET.
     #[write(example = "psetex session 1500 data")]
     fn psetex(ctx: &Context, key: Key, milliseconds: i64, value: Vec<u8>) -> Result<()> {
-        let deadline = Given::Millis(milliseconds).positive_deadline(ctx, "psetex")?;
-        set_until(ctx, key, value, deadline);
+        let expiry = Given::Millis(milliseconds).positive_expiry(ctx, "psetex")?;
+        set_until(ctx, key, value, expiry);
         Ok(())
     }
 
@@ -199,21 +199,21 @@ impl Strings {
         if persist && given.is_some() {
             return Err(errors::syntax());
         }
-        let deadline = match given {
-            Some(given) => Some(given.positive_deadline(ctx, "getex")?),
+        let expiry = match given {
+            Some(given) => Some(given.positive_expiry(ctx, "getex")?),
             None => None,
         };
         let mut changes = Changes::new(ctx);
         let (slot, old) = changes.open_string(key)?;
         let Some(old) = old else { return Ok(None) };
-        if deadline.is_some() || (persist && old.deadline.is_some()) {
+        if expiry.is_some() || (persist && old.expiry.is_some()) {
             let value = old.value.clone();
             let event = if persist {
                 Event::PERSIST
             } else {
                 Event::EXPIRE
             };
-            changes.set(slot, Record { deadline, ..old }, &[event]);
+            changes.set(slot, Record { expiry, ..old }, &[event]);
             changes.write();
             return Ok(Some(value));
         }
@@ -290,16 +290,16 @@ impl Strings {
         let Some(old) = old.filter(|old| equal(&old.value, &expected)) else {
             return Ok(false);
         };
-        changes.set(slot, Record::new(new, old.deadline), &[Event::SET]);
+        changes.set(slot, Record::new(new, old.expiry), &[Event::SET]);
         changes.write();
         Ok(true)
     }
 }
 
-fn set_until(ctx: &Context, key: Key, value: Vec<u8>, deadline: Deadline) {
+fn set_until(ctx: &Context, key: Key, value: Vec<u8>, expiry: Expiry) {
     let mut changes = Changes::new(ctx);
     let (slot, _) = changes.open(key);
-    let record = Record::new(value, Some(deadline));
+    let record = Record::new(value, Some(expiry));
     changes.set(slot, record, &[Event::SET, Event::EXPIRE]);
     changes.write();
 }

@@ -10,7 +10,7 @@ use hostd_sdk::prelude::*;
 use super::redis::{Choices, REDIS_IN_LIBRARIES, Redis};
 use super::registry::{Function, NAMES, Registry, is_name};
 use super::run::{Caller, Input, finish, libraries, refuse_undeclared};
-use super::{kept, replies};
+use super::{cache, replies};
 use crate::errors;
 
 static LIBRARIES: [&Library; 11] = libraries(&REDIS_IN_LIBRARIES);
@@ -63,7 +63,7 @@ impl Functions {
                 String::from_utf8_lossy(option)
             ))),
             (b"delete", [library]) => {
-                if !kept::remove_library(ctx, &String::from_utf8_lossy(library)) {
+                if !cache::remove_library(ctx, &String::from_utf8_lossy(library)) {
                     return Err(errors::function("Library not found"));
                 }
                 Ok(Reply::Ok)
@@ -77,7 +77,7 @@ impl Functions {
                         "FUNCTION FLUSH only supports SYNC|ASYNC option",
                     ));
                 }
-                kept::clear_libraries(ctx);
+                cache::clear_libraries(ctx);
                 Ok(Reply::Ok)
             }
             (b"list", options) => list(ctx, options),
@@ -176,7 +176,7 @@ fn functions(view: &View, code: &[u8]) -> Result<Vec<Function>> {
 
 fn load(ctx: &Context, library: &[u8], replaces: bool) -> Result<Reply> {
     let (name, code) = split(library)?;
-    if !replaces && kept::library(ctx, &name).is_some() {
+    if !replaces && cache::library(ctx, &name).is_some() {
         return Err(errors::function(&format!(
             "Library '{name}' already exists"
         )));
@@ -190,19 +190,19 @@ fn load(ctx: &Context, library: &[u8], replaces: bool) -> Result<Reply> {
         .map(|function| function.name)
         .collect();
     for function in &names {
-        if kept::library_of(ctx, function).is_some_and(|other| other != name) {
+        if cache::library_of(ctx, function).is_some_and(|other| other != name) {
             return Err(errors::function(&format!(
                 "Function {function} already exists"
             )));
         }
     }
-    kept::remove_library(ctx, &name);
-    kept::keep_library(ctx, &name, library, &names);
+    cache::remove_library(ctx, &name);
+    cache::keep_library(ctx, &name, library, &names);
     Ok(Reply::Bytes(name.into_bytes()))
 }
 
 fn call(caller: Caller<'_>, view: &View, name: &str, arguments: Vec<Vec<u8>>) -> Result<Reply> {
-    let library = kept::library_of(view, name).and_then(|library| kept::library(view, &library));
+    let library = cache::library_of(view, name).and_then(|library| cache::library(view, &library));
     let library = library.ok_or_else(|| errors::function("Function not found"))?;
     if i64::parse(arguments[0].clone()).is_err() {
         return Err(errors::function("Bad number of keys provided"));
@@ -247,7 +247,7 @@ fn list(ctx: &Context, options: &[Vec<u8>]) -> Result<Reply> {
     }
     let pattern = pattern.map(|pattern| Pattern::new(pattern));
     let mut libraries = Vec::new();
-    for (name, library) in kept::libraries(ctx) {
+    for (name, library) in cache::libraries(ctx) {
         if pattern
             .as_ref()
             .is_some_and(|pattern| !pattern.matches(name.as_bytes()))
@@ -285,7 +285,7 @@ fn describe(function: Function) -> Reply {
 }
 
 fn stats(ctx: &Context) -> Result<Reply> {
-    let libraries = kept::libraries(ctx);
+    let libraries = cache::libraries(ctx);
     let mut count = 0;
     for (_, library) in &libraries {
         count += functions(ctx, split(library)?.1)?.len();

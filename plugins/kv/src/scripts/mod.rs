@@ -2,11 +2,11 @@
 //!
 //! `run` runs a script with its keys and arguments. `redis` has the functions of the table `redis`, by which scripts call
 //! the commands of this plugin, and `replies` converts replies in both directions, with `resp3` after
-//! `redis.setresp(3)`. `kept` stores scripts for EVALSHA, and `shebang` reads the flags in a script's first line.
+//! `redis.setresp(3)`. `cache` stores scripts for EVALSHA, and `shebang` reads the flags in a script's first line.
 //! `functions` has the commands for libraries of functions, and `registry` collects these.
 
+mod cache;
 mod functions;
-mod kept;
 mod redis;
 mod registry;
 mod replies;
@@ -114,20 +114,20 @@ impl Scripts {
             (b"exists", [_, ..]) => {
                 let exist = arguments
                     .iter()
-                    .map(|sha1| kept::text(ctx, &lowercase(sha1)).is_ok());
+                    .map(|sha1| cache::text(ctx, &lowercase(sha1)).is_ok());
                 Ok(Reply::Array(
                     exist.map(|exists| Reply::Integer(exists.into())).collect(),
                 ))
             }
             (b"flush", []) => {
-                kept::clear(ctx);
+                cache::clear(ctx);
                 Ok(Reply::Ok)
             }
             (b"flush", [how]) => {
                 if !how.eq_ignore_ascii_case(b"async") && !how.eq_ignore_ascii_case(b"sync") {
                     return Err(errors::bad_flush());
                 }
-                kept::clear(ctx);
+                cache::clear(ctx);
                 Ok(Reply::Ok)
             }
             (b"kill", []) => Err(errors::no_script_runs()),

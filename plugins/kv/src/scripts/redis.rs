@@ -276,8 +276,8 @@ impl<'ctx> Redis<'ctx> {
             return raise("ERR Invalid debug level.");
         }
         let mut text = Vec::new();
-        for (place, part) in parts.iter().enumerate() {
-            if place > 0 {
+        for (position, part) in parts.iter().enumerate() {
+            if position > 0 {
                 text.push(b' ');
             }
             heap.write(*part, &mut text);

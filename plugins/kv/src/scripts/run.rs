@@ -5,7 +5,7 @@ use hostd_sdk::Argument;
 use hostd_sdk::prelude::*;
 
 use super::redis::{Choices, REDIS, Redis, UNDECLARED};
-use super::{kept, replies, shebang};
+use super::{cache, replies, shebang};
 use crate::errors;
 
 /// The name of scripts in error messages.
@@ -86,7 +86,7 @@ impl<'a> Script<'a> {
 
     /// The script's function, and whether it must not write. Keeps what it has to compile, if the caller may write.
     fn load(&self, lua: &mut Lua<'_>, caller: Caller<'_>) -> Result<(Value, bool)> {
-        let kept = kept::compiled(caller.view(), self.sha1);
+        let kept = cache::compiled(caller.view(), self.sha1);
         if let Some((only_reads, code)) = kept.as_deref().and_then(<[u8]>::split_first)
             && let Some(function) = lua.load_compiled(code, NAME)
         {
@@ -96,7 +96,7 @@ impl<'a> Script<'a> {
         let text = if let Some(text) = self.text {
             text
         } else {
-            found = kept::text(caller.view(), self.sha1)?;
+            found = cache::text(caller.view(), self.sha1)?;
             &found
         };
         let (code, only_reads) = shebang::split(text)?;
@@ -105,7 +105,7 @@ impl<'a> Script<'a> {
         if let Caller::Writer(ctx) = caller {
             let mut compiled = vec![only_reads.into()];
             compiled.extend(lua.compiled(function));
-            kept::keep(ctx, self.sha1, text, &compiled);
+            cache::keep(ctx, self.sha1, text, &compiled);
         }
         Ok((function, only_reads))
     }

@@ -1,4 +1,4 @@
-//! Places on Earth as scores: geohashes of 52 bits, as Redis computes them, so that near places have near scores.
+//! Points on Earth as scores: geohashes of 52 bits, as Redis computes them, so that near points have near scores.
 
 use core::f64::consts::PI;
 use core::ops::RangeInclusive;
@@ -14,7 +14,7 @@ const BITS: u32 = 26;
 
 const EARTH_RADIUS_METERS: f64 = 6_372_797.560_856;
 
-/// A place, in degrees.
+/// A point, in degrees.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Point {
     pub(super) longitude: f64,
@@ -38,8 +38,10 @@ impl Point {
     pub(super) fn to_text(self) -> String {
         const LETTERS: &[u8; 32] = b"0123456789bcdefghjkmnpqrstuvwxyz";
         let hash = self.hash_within(&ALL_LATITUDES);
-        let letter = |place: u32| LETTERS[(hash >> (2 * BITS - 5 * place) & 31) as usize];
-        let mut text: String = (1..=10).map(|place| char::from(letter(place))).collect();
+        let letter = |position: u32| LETTERS[(hash >> (2 * BITS - 5 * position) & 31) as usize];
+        let mut text: String = (1..=10)
+            .map(|position| char::from(letter(position)))
+            .collect();
         text.push('0');
         text
     }
@@ -59,7 +61,7 @@ impl Point {
     }
 }
 
-/// What `GEOSEARCH` looks for around a place, in meters.
+/// What `GEOSEARCH` looks for around a point, in meters.
 #[derive(Clone, Copy)]
 pub(super) enum Shape {
     Circle { radius: f64 },
@@ -67,7 +69,7 @@ pub(super) enum Shape {
 }
 
 impl Shape {
-    /// The distance of a place from the center, if the shape has the place.
+    /// The distance of a point from the center, if the shape has the point.
     pub(super) fn distance(self, center: Point, point: Point) -> Option<f64> {
         let distance = center.distance(point);
         let is_inside = match self {
@@ -83,8 +85,8 @@ impl Shape {
         is_inside.then_some(distance)
     }
 
-    /// Ranges of hashes, from the first to before the last, that together have all places of the shape. They are few,
-    /// and have about as many places outside of it.
+    /// Ranges of hashes, from the first to before the last, that together have all points of the shape. They are few,
+    /// and have about as many points outside of it.
     pub(super) fn cover(self, center: Point) -> Vec<(u64, u64)> {
         let (width, height) = match self {
             Self::Circle { radius } => (radius, radius),
@@ -147,7 +149,7 @@ fn cell(degrees: f64, range: &RangeInclusive<f64>, bits: u32) -> u64 {
 fn cells(from: f64, to: f64, range: &RangeInclusive<f64>, bits: u32) -> Vec<u64> {
     let last = (1 << bits) - 1;
     let cell = |degrees: f64| cell(degrees.clamp(*range.start(), *range.end()), range, bits);
-    // A place on the edge is in a cell of its own behind the last one.
+    // A point on the edge is in a cell of its own behind the last one.
     (cell(from).min(last)..=cell(to)).collect()
 }
 

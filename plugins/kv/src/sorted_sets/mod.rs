@@ -2,11 +2,11 @@
 //!
 //! `store` keeps the order and the ranks. `scores` has the commands for single members, `ranges` those for neighbours in
 //! the order, `popping` takes members from its ends, and `combining` computes unions, intersections and differences.
-//! `places` has the commands for places on Earth, whose scores `geohash` computes.
+//! `geo` has the commands for points on Earth, whose scores `geohash` computes.
 
 mod combining;
+mod geo;
 mod geohash;
-mod places;
 mod popping;
 mod range;
 mod ranges;
@@ -14,7 +14,7 @@ mod score;
 mod scores;
 
 pub(crate) use combining::Combining;
-pub(crate) use places::Places;
+pub(crate) use geo::Geo;
 pub(crate) use popping::Popping;
 pub(crate) use ranges::Ranges;
 pub(crate) use scores::Scores;
@@ -22,7 +22,7 @@ pub(crate) use scores::Scores;
 use hostd_sdk::{Argument as _, prelude::*};
 
 use crate::errors;
-use crate::events::Event;
+use crate::notifications::Event;
 use crate::store::{Collection, Elements, Entry, Kind};
 
 fn find(view: &View, key: &[u8]) -> Result<Option<Elements>> {

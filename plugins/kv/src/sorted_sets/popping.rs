@@ -4,7 +4,7 @@ use hostd_sdk::{Argument as _, prelude::*};
 
 use super::{open, reply, reply_pairs, score, split_keys};
 use crate::errors;
-use crate::events::Event;
+use crate::notifications::Event;
 use crate::store::{Entry, Span};
 
 pub(crate) struct Popping;
@@ -122,13 +122,13 @@ fn pop(ctx: &Context, key: Key, end: End, count: u64) -> Result<Vec<Entry>> {
     let Some(mut set) = open(ctx, key)? else {
         return Ok(Vec::new());
     };
-    let places = set.places_in(ctx, &Span::all(), end == End::Max, 0, count);
-    let entries: Vec<_> = places
+    let sort_keys = set.sort_keys_in(ctx, &Span::all(), end == End::Max, 0, count);
+    let entries: Vec<_> = sort_keys
         .iter()
-        .map(|place| set.entry_at(ctx, place))
+        .map(|sort_key| set.entry_at(ctx, sort_key))
         .collect();
     if !entries.is_empty() {
-        set.remove_neighbours(ctx, &places);
+        set.remove_neighbours(ctx, &sort_keys);
         set.save(&[Event::sorted_set(match end {
             End::Min => "zpopmin",
             End::Max => "zpopmax",
@@ -196,7 +196,7 @@ fn pop_first(ctx: &Context, command: &str, mut arguments: Vec<Vec<u8>>, end: End
     Ok(Reply::Nil)
 }
 
-/// The Redis door waits, so the plugin only checks for how long.
+/// The Redis frontend waits, so the plugin only checks for how long.
 fn check_timeout(timeout: &[u8]) -> Result<()> {
     let seconds = score::parse(timeout).filter(|seconds| seconds.is_finite());
     if seconds.ok_or_else(errors::timeout_is_no_float)? < 0.0 {

@@ -4,7 +4,7 @@ use hostd_sdk::prelude::*;
 
 use super::{integer, score};
 use crate::errors;
-use crate::store::{Elements, Entry, Span, place, place_after, score_at};
+use crate::store::{Elements, Entry, Span, score_at, sort_key, sort_key_after};
 
 /// Reading fewer members than this costs less than counting them by their ranks.
 const FEW: u64 = 64;
@@ -52,8 +52,8 @@ impl Range {
         match by {
             By::Rank => Ok(Self::Ranks(integer(min)?, integer(max)?)),
             By::Score => {
-                let places = score_place(&min, false).zip(score_place(&max, true));
-                let (start, end) = places.ok_or_else(errors::limit_is_no_float)?;
+                let sort_keys = score_sort_key(&min, false).zip(score_sort_key(&max, true));
+                let (start, end) = sort_keys.ok_or_else(errors::limit_is_no_float)?;
                 Ok(Self::Scores(Span { start, end }))
             }
             By::Name => {
@@ -109,31 +109,31 @@ impl Range {
             // The rows go with the key, so there is no need to read them.
             set.head.count = 0;
         } else {
-            set.remove_neighbours(ctx, &set.places_from_rank(ctx, first, removed));
+            set.remove_neighbours(ctx, &set.sort_keys_from_rank(ctx, first, removed));
         }
         removed
     }
 
-    /// The places of a range by score or name.
+    /// The sort keys of a range by score or name.
     fn span(&self, view: &View, set: &Elements) -> Span {
         match self {
             Self::Ranks(..) => Span::all(),
             Self::Scores(span) => span.clone(),
             Self::Names(start, end) => {
                 let score = |from_end| {
-                    let place = set.places_in(view, &Span::all(), from_end, 0, 1).pop();
-                    place.map_or(0.0, |place| score_at(&place))
+                    let sort_key = set.sort_keys_in(view, &Span::all(), from_end, 0, 1).pop();
+                    sort_key.map_or(0.0, |sort_key| score_at(&sort_key))
                 };
                 let (lowest, highest) = (score(false), score(true));
-                let place = |name: &Name| match name {
+                let sort_key = |name: &Name| match name {
                     Name::First => Span::all().start,
                     Name::Last => Span::all().end,
                     Name::Before(member) if lowest < highest => search(view, set, member),
-                    Name::Before(member) => set.place_from(view, lowest, member),
+                    Name::Before(member) => set.sort_key_from(view, lowest, member),
                 };
                 Span {
-                    start: place(start),
-                    end: place(end),
+                    start: sort_key(start),
+                    end: sort_key(end),
                 }
             }
         }
@@ -142,26 +142,26 @@ impl Range {
 
 /// Removes the members of a span, and returns how many there were.
 fn remove_span(ctx: &Context, set: &mut Elements, span: &Span) -> u64 {
-    let mut places = set.places_in(ctx, span, false, 0, FEW);
-    if places.len() as u64 == FEW {
+    let mut sort_keys = set.sort_keys_in(ctx, span, false, 0, FEW);
+    if sort_keys.len() as u64 == FEW {
         if set.count_in(ctx, span) == set.head.count {
             return core::mem::take(&mut set.head.count);
         }
-        places = set.places_in(ctx, span, false, 0, u64::MAX);
+        sort_keys = set.sort_keys_in(ctx, span, false, 0, u64::MAX);
     }
-    set.remove_neighbours(ctx, &places);
-    places.len() as u64
+    set.remove_neighbours(ctx, &sort_keys);
+    sort_keys.len() as u64
 }
 
-/// The place of the first member whose name is not before this one, by binary search.
+/// The sort key of the first member whose name is not before this one, by binary search.
 fn search(view: &View, set: &Elements, name: &[u8]) -> Vec<u8> {
     let (mut low, mut high) = (0, set.head.count);
     let mut found = Span::all().end;
     while low < high {
         let middle = low.midpoint(high);
-        match set.places_from_rank(view, middle, 1).pop() {
-            Some(place) if set.compare_at(view, &place, name, 0).0.is_ge() => {
-                found = place;
+        match set.sort_keys_from_rank(view, middle, 1).pop() {
+            Some(sort_key) if set.compare_at(view, &sort_key, name, 0).0.is_ge() => {
+                found = sort_key;
                 high = middle;
             }
             _ => low = middle + 1,
@@ -183,16 +183,16 @@ fn ranks(start: i64, stop: i64, count: u64) -> (u64, u64) {
 }
 
 /// Where a range begins or ends that is limited by a score: `5` includes it, `(5` does not.
-fn score_place(text: &[u8], is_end: bool) -> Option<Vec<u8>> {
+fn score_sort_key(text: &[u8], is_end: bool) -> Option<Vec<u8>> {
     let (excludes, score) = match text {
         [b'(', score @ ..] => (true, score),
         score => (false, score),
     };
     let score = score::parse_limit(score)?;
     Some(if excludes == is_end {
-        place(score, b"")
+        sort_key(score, b"")
     } else {
-        place_after(score)
+        sort_key_after(score)
     })
 }
 

@@ -5,7 +5,7 @@ use hostd_sdk::prelude::*;
 use super::range::{By, Limit, Range};
 use super::{find, integer, open, replace, reply};
 use crate::errors;
-use crate::events::Event;
+use crate::notifications::Event;
 use crate::store::Entry;
 
 pub(crate) struct Ranges;
@@ -237,10 +237,10 @@ fn rank(view: &View, key: &[u8], member: &[u8]) -> Result<Option<(u64, u64)>> {
     let Some(set) = find(view, key)? else {
         return Ok(None);
     };
-    let Some(place) = set.find_member(view, member).place(view, member) else {
+    let Some(sort_key) = set.find_member(view, member).sort_key(view, member) else {
         return Ok(None);
     };
-    let before = set.rank(view, &place);
+    let before = set.rank(view, &sort_key);
     Ok(Some((before, set.head.count - 1 - before)))
 }
 

@@ -8,7 +8,7 @@ use hostd_sdk::prelude::*;
 use super::{find, in_order, open, reply, score};
 use crate::comparing::Sorted;
 use crate::errors;
-use crate::events::Event;
+use crate::notifications::Event;
 use crate::store::{Collection, Elements, Entry, Found, Kind, Member, Span, stored_score};
 
 pub(crate) struct Scores;
@@ -76,8 +76,8 @@ impl Scores {
             if set.head.count == 0 {
                 break;
             }
-            if let Some(place) = set.find_member(ctx, &member).place(ctx, &member) {
-                set.remove_neighbours(ctx, &[place]);
+            if let Some(sort_key) = set.find_member(ctx, &member).sort_key(ctx, &member) {
+                set.remove_neighbours(ctx, &[sort_key]);
             }
         }
         let removed = count - set.head.count;

@@ -8,11 +8,11 @@ use super::head::{Head, Kind};
 use super::read::{READ_AT_ONCE, due_range, read_row, rows_at};
 use super::record::{Marks, Record, to_row};
 use super::rows::{
-    DEADLINE, DISCARDED, RECORD, TOTALS, deadline_key, discarded_key, element_key, key_in,
-    number_from, number_key, record_key,
+    DISCARDED, EXPIRY, RECORD, TOTALS, discarded_key, element_key, expiry_key, key_in, number_from,
+    number_key, record_key,
 };
-use crate::events::{self, Event, Setting};
-use crate::expiry::{self, Deadline};
+use crate::expiry::{self, Expiry};
+use crate::notifications::{self, Event, Setting};
 
 /// How many elements are removed together with their key. A timer removes the others, because they may need more fuel
 /// than a command has.
@@ -26,7 +26,7 @@ const ELEMENTS_OF_DUE_MAX: u64 = 10_000;
 
 /// Removes every key. If there are many, a timer removes the rows that nobody sees any more, so that the fuel is enough.
 pub(super) fn remove_all(ctx: &Context, last_number: u64) {
-    for rows in [RECORD, DEADLINE, DISCARDED] {
+    for rows in [RECORD, EXPIRY, DISCARDED] {
         ctx.state().delete_range(KeyRange::prefix([rows]));
     }
     // Numbers are never reused, so that an iteration that began earlier stays correct.
@@ -81,24 +81,24 @@ impl Slot {
     }
 
     #[cold]
-    fn tell_written(&self, ctx: &Context, setting: Setting, events: &[Event]) {
+    fn notify_written(&self, ctx: &Context, setting: Setting, events: &[Event]) {
         let before: &[Event] = match self.marks {
             None => &[Event::NEW],
             Some(marks) if marks.is_due(ctx) => &[Event::EXPIRED, Event::NEW],
             Some(_) => &[],
         };
         let events = [before, events].concat();
-        events::publish(ctx, setting, key_in(&self.row_key), &events);
+        notifications::publish(ctx, setting, key_in(&self.row_key), &events);
     }
 
     #[cold]
-    fn tell_removed(&self, ctx: &Context, setting: Setting, events: &[Event]) {
+    fn notify_removed(&self, ctx: &Context, setting: Setting, events: &[Event]) {
         let events = if self.exists(ctx) {
             [events, &[Event::DEL]].concat()
         } else {
             vec![Event::EXPIRED]
         };
-        events::publish(ctx, setting, key_in(&self.row_key), &events);
+        notifications::publish(ctx, setting, key_in(&self.row_key), &events);
     }
 }
 
@@ -111,7 +111,7 @@ pub(crate) struct Changes<'ctx> {
     rows: Vec<(Vec<u8>, Option<Vec<u8>>)>,
     /// The changed totals. They are read when a key is created or removed.
     totals: Option<Totals>,
-    /// The soonest deadline among the new ones.
+    /// The soonest expiry among the new ones.
     soonest: Option<Time>,
 }
 
@@ -158,14 +158,14 @@ impl<'ctx> Changes<'ctx> {
             .collect()
     }
 
-    /// Sets the key's record. A deadline in the past removes the key. `events` say what the command did.
+    /// Sets the key's record. An expiry in the past removes the key. `events` say what the command did.
     pub(crate) fn set(&mut self, slot: Slot, record: Record, events: &[Event]) {
-        let deadline = record.deadline;
-        if deadline.is_some_and(|deadline| deadline.is_past(self.ctx)) {
+        let expiry = record.expiry;
+        if expiry.is_some_and(|expiry| expiry.is_past(self.ctx)) {
             return self.remove(slot, &[]);
         }
         if let Some(setting) = Setting::present(self.ctx) {
-            slot.tell_written(self.ctx, setting, events);
+            slot.notify_written(self.ctx, setting, events);
         }
         let Slot {
             row_key,
@@ -177,7 +177,7 @@ impl<'ctx> Changes<'ctx> {
             None => self.add_key(key),
         };
         let new = Marks {
-            deadline,
+            expiry,
             number,
             collection: record.head.as_ref().map(|head| head.id),
         };
@@ -186,7 +186,7 @@ impl<'ctx> Changes<'ctx> {
         {
             self.discard(discarded);
         }
-        self.move_deadline(key, old, Some(new));
+        self.move_expiry(key, old, Some(new));
         self.rows.push((row_key, Some(to_row(record, number))));
     }
 
@@ -198,14 +198,14 @@ impl<'ctx> Changes<'ctx> {
         if slot.marks.is_some()
             && let Some(setting) = Setting::present(self.ctx)
         {
-            slot.tell_removed(self.ctx, setting, events);
+            slot.notify_removed(self.ctx, setting, events);
         }
         self.remove_record(slot);
     }
 
     /// Removes the key, but not its elements: another key gets its record.
     pub(crate) fn take(&mut self, slot: Slot, events: &[Event]) {
-        events::tell(self.ctx, key_in(&slot.row_key), events);
+        notifications::notify(self.ctx, key_in(&slot.row_key), events);
         self.remove_record(slot);
     }
 
@@ -219,12 +219,12 @@ impl<'ctx> Changes<'ctx> {
 
     fn remove_record(&mut self, slot: Slot) {
         if let Some(marks) = slot.marks {
-            self.move_deadline(key_in(&slot.row_key), Some(marks), None);
+            self.move_expiry(key_in(&slot.row_key), Some(marks), None);
             self.remove_rows(slot.row_key, marks.number);
         }
     }
 
-    /// Removes keys that are past their deadlines, at most `limit` of them.
+    /// Removes expired keys, at most `limit` of them.
     pub(crate) fn remove_due(&mut self, limit: u32) {
         let mut scan = self.ctx.state().scan(due_range(self.ctx).limit(limit));
         let mut elements = 0;
@@ -236,7 +236,7 @@ impl<'ctx> Changes<'ctx> {
                 elements += self.discard(u64::from_le_bytes(*collection));
             }
             self.rows.push((row.to_vec(), None));
-            events::tell(self.ctx, &row[9..], &[Event::EXPIRED]);
+            notifications::notify(self.ctx, &row[9..], &[Event::EXPIRED]);
             self.remove_rows(record_key(&row[9..]), u64::from_le_bytes(*number));
         }
     }
@@ -281,26 +281,26 @@ impl<'ctx> Changes<'ctx> {
         }
     }
 
-    /// Changes the row of the key's deadline, if it has one or had one. A date that never comes has none.
-    fn move_deadline(&mut self, key: &[u8], old: Option<Marks>, new: Option<Marks>) {
+    /// Changes the row of the key's expiry, if it has one or had one. A date that never comes has none.
+    fn move_expiry(&mut self, key: &[u8], old: Option<Marks>, new: Option<Marks>) {
         let noted = |marks: Option<Marks>| {
             let marks = marks?;
-            match marks.deadline? {
-                Deadline::Time(deadline) => Some((deadline, marks.collection)),
-                Deadline::Date { .. } => None,
+            match marks.expiry? {
+                Expiry::Time(expiry) => Some((expiry, marks.collection)),
+                Expiry::Date { .. } => None,
             }
         };
         if noted(old) == noted(new) {
             return;
         }
         if let Some((old, _)) = noted(old) {
-            self.rows.push((deadline_key(old, key), None));
+            self.rows.push((expiry_key(old, key), None));
         }
-        if let (Some((deadline, collection)), Some(new)) = (noted(new), new) {
+        if let (Some((expiry, collection)), Some(new)) = (noted(new), new) {
             let mut row = new.number.to_le_bytes().to_vec();
             row.extend(collection.into_iter().flat_map(u64::to_le_bytes));
-            self.rows.push((deadline_key(deadline, key), Some(row)));
-            let soonest = self.soonest.map_or(deadline, |other| other.min(deadline));
+            self.rows.push((expiry_key(expiry, key), Some(row)));
+            let soonest = self.soonest.map_or(expiry, |other| other.min(expiry));
             self.soonest = Some(soonest);
         }
     }
@@ -359,9 +359,9 @@ impl Totals {
     fn from_row(row: &[u8]) -> Self {
         let (numbers, _) = row.as_chunks();
         // Rows of older versions have two numbers.
-        let number = |place| {
+        let number = |index| {
             numbers
-                .get(place)
+                .get(index)
                 .map_or(0, |bytes| u64::from_le_bytes(*bytes))
         };
         Self {

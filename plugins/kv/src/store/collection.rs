@@ -10,8 +10,8 @@ use super::read::find;
 use super::record::Record;
 use super::rows::element_row_key;
 use crate::errors;
-use crate::events::Event;
-use crate::expiry::Deadline;
+use crate::expiry::Expiry;
+use crate::notifications::Event;
 
 /// A collection, to read it.
 #[derive(Debug)]
@@ -46,7 +46,7 @@ impl Elements {
 pub(crate) struct Collection<'ctx> {
     elements: Elements,
     slot: Slot,
-    deadline: Option<Deadline>,
+    expiry: Option<Expiry>,
     changes: Changes<'ctx>,
 }
 
@@ -55,7 +55,7 @@ impl<'ctx> Collection<'ctx> {
     pub(crate) fn open(ctx: &'ctx Context, key: Key, kind: Kind) -> Result<Self> {
         let mut changes = Changes::new(ctx);
         let (slot, record) = changes.open(key);
-        let deadline = record.as_ref().and_then(|record| record.deadline);
+        let expiry = record.as_ref().and_then(|record| record.expiry);
         let elements = match record {
             Some(record) => Elements::of(record, kind)?,
             None => Elements {
@@ -65,7 +65,7 @@ impl<'ctx> Collection<'ctx> {
         Ok(Self {
             elements,
             slot,
-            deadline,
+            expiry,
             changes,
         })
     }
@@ -78,14 +78,14 @@ impl<'ctx> Collection<'ctx> {
             return Ok(None);
         };
         Ok(Some(Self {
-            deadline: record.deadline,
+            expiry: record.expiry,
             elements: Elements::of(record, kind)?,
             slot,
             changes,
         }))
     }
 
-    /// A new collection that takes the place of whatever the key has, and of its deadline.
+    /// A new collection that takes the place of whatever the key has, and of its expiry.
     pub(crate) fn replace(ctx: &'ctx Context, key: Key, kind: Kind) -> Self {
         let mut changes = Changes::new(ctx);
         let (slot, _) = changes.open(key);
@@ -93,7 +93,7 @@ impl<'ctx> Collection<'ctx> {
         Self {
             elements: Elements { head },
             slot,
-            deadline: None,
+            expiry: None,
             changes,
         }
     }
@@ -108,7 +108,7 @@ impl<'ctx> Collection<'ctx> {
         let Self {
             elements: Elements { head },
             slot,
-            deadline,
+            expiry,
             mut changes,
         } = self;
         if head.count == 0 && head.kind != Kind::Stream {
@@ -116,7 +116,7 @@ impl<'ctx> Collection<'ctx> {
         } else {
             let record = Record {
                 head: Some(head),
-                ..Record::new(Vec::new(), deadline)
+                ..Record::new(Vec::new(), expiry)
             };
             changes.set(slot, record, events);
         }

@@ -1,6 +1,6 @@
 //! Redis's databases. The host keeps them apart, so most commands do not know about them.
 //!
-//! Scripts and the setting of key events are the same for all databases. Their rows are in database 0.
+//! Scripts and the setting of keyspace notifications are the same for all databases. Their rows are in database 0.
 
 use hostd_sdk::prelude::*;
 use hostd_sdk::state::KeyRange;

@@ -12,7 +12,7 @@ use crate::comparing::Sorted;
 const RANGE_MEMBERS: u64 = 32;
 
 /// How many members a range can have. It practically never has more.
-const RANGE_PLACES: u64 = 80;
+const RANGE_POSITIONS: u64 = 80;
 
 /// How often a member is drawn before equal chances are given up.
 const TRIES_MAX: u32 = 100;
@@ -53,18 +53,18 @@ impl Members {
                 }
             }
         }
-        // Floyd's algorithm: each set of places has the same chance (Bentley, "A sample of brilliance", 1987).
-        let mut places = BTreeSet::new();
+        // Floyd's algorithm: each set of positions has the same chance (Bentley, "A sample of brilliance", 1987).
+        let mut positions = BTreeSet::new();
         for (last, random) in (count - wanted..count).zip(numbers(view, wanted)) {
-            let place = below(last + 1, random);
-            if !places.insert(place) {
-                places.insert(last);
+            let position = below(last + 1, random);
+            if !positions.insert(position) {
+                positions.insert(last);
             }
         }
         let mut scan = view.state().scan(self.hashed(0, HASHES).keys_only());
         let mut passed = 0;
-        let members = places.into_iter().map(|place| {
-            while passed < place {
+        let members = positions.into_iter().map(|position| {
+            while passed < position {
                 scan.next_pair();
                 passed += 1;
             }
@@ -86,8 +86,8 @@ impl Members {
         while let Some((row, _)) = scan.next_pair() {
             rows.push(row.to_vec());
         }
-        let places = numbers(view, wanted).map(|random| below(count, random) as usize);
-        let members = places.map(|place| self.member_in(view, &rows[place]).into_owned());
+        let positions = numbers(view, wanted).map(|random| below(count, random) as usize);
+        let members = positions.map(|position| self.member_in(view, &rows[position]).into_owned());
         members.collect()
     }
 
@@ -98,20 +98,20 @@ impl Members {
     /// One of the `count` members whose hashes are not below `first`.
     pub(super) fn draw_from(&self, view: &View, first: u64, count: u64) -> Vec<u8> {
         let random = view.random();
-        if count <= 2 * RANGE_PLACES {
-            let place = random.below(count) as u32;
-            let member = self.member_at(view, self.hashed(first, HASHES), place);
+        if count <= 2 * RANGE_POSITIONS {
+            let position = random.below(count) as u32;
+            let member = self.member_at(view, self.hashed(first, HASHES), position);
             return member.expect("there are as many as were counted");
         }
         let ranges = count / RANGE_MEMBERS;
         let width = u128::from(HASHES - first);
         let start = |range| first + (u128::from(range) * width / u128::from(ranges)) as u64;
         for _ in 0..TRIES_MAX {
-            // All places have the same chance. If there is no member, another place is drawn.
-            let place = random.below(ranges * RANGE_PLACES);
-            let range = place / RANGE_PLACES;
+            // All positions have the same chance. If there is no member, another position is drawn.
+            let position = random.below(ranges * RANGE_POSITIONS);
+            let range = position / RANGE_POSITIONS;
             let range = self.hashed(start(range), start(range + 1));
-            if let Some(member) = self.member_at(view, range, (place % RANGE_PLACES) as u32) {
+            if let Some(member) = self.member_at(view, range, (position % RANGE_POSITIONS) as u32) {
                 return member;
             }
         }
@@ -122,10 +122,10 @@ impl Members {
         member.or_else(lowest).expect("there is a member")
     }
 
-    /// The member that has a place in a range, if the range has so many.
-    pub(super) fn member_at(&self, view: &View, range: KeyRange, place: u32) -> Option<Vec<u8>> {
-        let mut scan = view.state().scan(range.keys_only().limit(place + 1));
-        for _ in 0..place {
+    /// The member that has a position in a range, if the range has so many.
+    pub(super) fn member_at(&self, view: &View, range: KeyRange, position: u32) -> Option<Vec<u8>> {
+        let mut scan = view.state().scan(range.keys_only().limit(position + 1));
+        for _ in 0..position {
             scan.next_pair()?;
         }
         let (row, _) = scan.next_pair()?;

@@ -1,8 +1,8 @@
 //! Where the members of a large sorted set begin and end.
 //!
 //! A scan pays for each row that was removed since the last checkpoint and that it steps over. A queue leaves many of
-//! these beyond the end that is consumed. So the head has the places of the first and the last member, and scans stay
-//! between them. If a member is added beyond the consumed end, as an urgent job is, the removed rows come to lie
+//! these beyond the end that is consumed. So the head has the sort keys of the first and the last member, and scans
+//! stay between them. If a member is added beyond the consumed end, as an urgent job is, the removed rows come to lie
 //! inside. The head then notes them as a *gap*, which scans jump over.
 //!
 //! A set gets its ends when a member is first removed from it. Without them, scans are not narrowed.
@@ -12,7 +12,7 @@ use hostd_sdk::prelude::*;
 use super::collection::Elements;
 use super::order::Span;
 
-/// How much of a place is kept. Four of them fit into a head.
+/// How much of a sort key is kept. Four of them fit into a head.
 const KEPT_BYTES: usize = 56;
 
 /// A new gap replaces the present one if so many members were taken from it.
@@ -21,16 +21,16 @@ const GAP_WORTH: u8 = 64;
 /// Where the ends begin in the rest of a head, after the number of levels.
 const ENDS_AT: usize = 1;
 
-/// Places from the first up to, but not including, the second.
+/// Sort keys from the first up to, but not including, the second.
 pub(super) type Part<'a> = (&'a [u8], &'a [u8]);
 
 const NO_GAP: Part<'static> = (&[], &[]);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Ends<'a> {
-    /// No member is before this place.
+    /// No member is before this sort key.
     start: &'a [u8],
-    /// All members are before this place.
+    /// All members are before this sort key.
     end: &'a [u8],
     /// No member is in here.
     gap: Part<'a>,
@@ -45,9 +45,9 @@ impl<'a> Ends<'a> {
         let ([is_high, taken], mut bytes) = rest.get(ENDS_AT..)?.split_first_chunk()?;
         let mut next = || {
             let (length, rest) = bytes.split_first()?;
-            let (place, rest) = rest.split_at(usize::from(*length));
+            let (sort_key, rest) = rest.split_at(usize::from(*length));
             bytes = rest;
-            Some(place)
+            Some(sort_key)
         };
         Some(Self {
             start: next()?,
@@ -65,14 +65,14 @@ impl<'a> Ends<'a> {
         let mut rest = Vec::with_capacity(ENDS_AT + 2 + 4 * (1 + KEPT_BYTES));
         let levels = old.first().copied().unwrap_or(0);
         rest.extend_from_slice(&[levels, u8::from(self.is_high), self.taken]);
-        for place in [self.start, self.end, gap.0, gap.1] {
-            rest.push(place.len() as u8);
-            rest.extend_from_slice(place);
+        for sort_key in [self.start, self.end, gap.0, gap.1] {
+            rest.push(sort_key.len() as u8);
+            rest.extend_from_slice(sort_key);
         }
         rest
     }
 
-    /// Notes that an end has moved outwards over these places.
+    /// Notes that an end has moved outwards over these sort keys.
     fn leave_gap(&mut self, is_high: bool, gap: Part<'a>) {
         if is_high != self.is_high {
             return;
@@ -120,19 +120,19 @@ impl Elements {
     }
 
     /// Moves the ends and the gap so that a new member is found.
-    pub(super) fn widen_ends(&mut self, place: &[u8]) {
+    pub(super) fn widen_ends(&mut self, sort_key: &[u8]) {
         let Some(mut ends) = Ends::from_rest(&self.head.rest) else {
             return;
         };
-        let is_in_gap = place < ends.gap.1 && ends.gap.0 <= place;
-        if ends.start <= place && place < ends.end && !is_in_gap {
+        let is_in_gap = sort_key < ends.gap.1 && ends.gap.0 <= sort_key;
+        if ends.start <= sort_key && sort_key < ends.end && !is_in_gap {
             return;
         }
-        let (before, after) = (not_after(place), after(place));
-        if place < ends.start {
+        let (before, after) = (not_after(sort_key), after(sort_key));
+        if sort_key < ends.start {
             ends.leave_gap(false, (&after, ends.start));
             ends.start = before;
-        } else if place >= ends.end {
+        } else if sort_key >= ends.end {
             ends.leave_gap(true, (ends.end, before));
             ends.end = &after;
         }
@@ -144,8 +144,8 @@ impl Elements {
         self.head.rest = ends.to_rest(&self.head.rest);
     }
 
-    /// Finds the ends anew if they were removed. The rows of `count` members from the place `first` to the place `last`
-    /// are gone, and other members are left.
+    /// Finds the ends anew if they were removed. The rows of `count` members from the sort key `first` to the sort key
+    /// `last` are gone, and other members are left.
     pub(super) fn narrow_ends(&mut self, view: &View, first: &[u8], last: &[u8], count: u64) {
         // A small set has few rows to step over.
         if !self.head.is_large {
@@ -158,8 +158,8 @@ impl Elements {
             return;
         }
         let outermost = |from_end| {
-            let place = self.places_in(view, &Span::all(), from_end, 0, 1).pop();
-            place.expect("a member is left")
+            let sort_key = self.sort_keys_in(view, &Span::all(), from_end, 0, 1).pop();
+            sort_key.expect("a member is left")
         };
         let start = is_first.then(|| outermost(false));
         let end = is_last.then(|| after(&outermost(true)));
@@ -186,17 +186,17 @@ impl Elements {
     }
 }
 
-/// The last place of at most [`KEPT_BYTES`] that is not after this one.
-fn not_after(place: &[u8]) -> &[u8] {
-    &place[..place.len().min(KEPT_BYTES)]
+/// The last sort key of at most [`KEPT_BYTES`] that is not after this one.
+fn not_after(sort_key: &[u8]) -> &[u8] {
+    &sort_key[..sort_key.len().min(KEPT_BYTES)]
 }
 
-/// The first place of at most [`KEPT_BYTES`] that is after this one.
-fn after(place: &[u8]) -> Vec<u8> {
-    if place.len() < KEPT_BYTES {
-        return [place, &[0]].concat();
+/// The first sort key of at most [`KEPT_BYTES`] that is after this one.
+fn after(sort_key: &[u8]) -> Vec<u8> {
+    if sort_key.len() < KEPT_BYTES {
+        return [sort_key, &[0]].concat();
     }
-    let kept = not_after(place);
+    let kept = not_after(sort_key);
     let last = kept.iter().rposition(|byte| *byte != u8::MAX);
     let last = last.expect("no score has all bits set");
     [&kept[..last], &[kept[last] + 1]].concat()
@@ -205,16 +205,16 @@ fn after(place: &[u8]) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::super::head::{Head, Kind};
-    use super::super::order::place;
+    use super::super::order::sort_key;
     use super::*;
 
     #[test]
-    fn kept_places_enclose_the_whole_ones() {
+    fn kept_sort_keys_enclose_the_whole_ones() {
         for length in [0, 47, 48, 49, 500] {
             for byte in [0, b'm', u8::MAX] {
-                let place = place(f64::INFINITY, &vec![byte; length]);
-                assert!(not_after(&place) <= place.as_slice() && place < after(&place));
-                assert!(after(&place).len() <= KEPT_BYTES);
+                let sort_key = sort_key(f64::INFINITY, &vec![byte; length]);
+                assert!(not_after(&sort_key) <= sort_key.as_slice() && sort_key < after(&sort_key));
+                assert!(after(&sort_key).len() <= KEPT_BYTES);
             }
         }
     }

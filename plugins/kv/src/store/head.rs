@@ -50,7 +50,7 @@ pub(crate) struct Head {
     pub(crate) is_large: bool,
     /// How many elements there are. A collection without any does not exist, unless it is a stream.
     pub(crate) count: u64,
-    /// Whatever else the type needs, such as the place where a list begins.
+    /// Whatever else the type needs, such as the position where a list begins.
     pub(crate) rest: Vec<u8>,
 }
 

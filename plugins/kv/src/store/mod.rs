@@ -1,28 +1,28 @@
-//! Stores keys with their values and deadlines.
+//! Stores keys with their values and expiry times.
 //!
 //! | row | holds |
 //! |---|---|
-//! | `r` key | the record: a string with its media type, or what is known of a collection; number, deadline |
+//! | `r` key | the record: a string with its media type, or what is known of a collection; number, expiry |
 //! | `e` ID, … | the elements of the collection with this ID |
 //! | `n` number | the key, for `SCAN` |
-//! | `x` deadline, key | the number, and the ID of a collection: the keys that expire, soonest first |
+//! | `x` expiry, key | the number, and the ID of a collection: the keys that expire, soonest first |
 //! | `d` ID | a collection that was removed, but not all of its elements yet |
 //! | `t` | how many records there are, the last number given, and the last number when all keys were removed |
-//! | `k` | the selected key events, as `events` keeps them |
+//! | `k` | the selected keyspace notifications, as `notifications` keeps them |
 //! | `s` … | scripts and functions, as `scripts` keeps them |
 //!
-//! Numbers and deadlines in keys are big-endian, so that rows sort by them.
+//! Numbers and expiry times in keys are big-endian, so that rows sort by them.
 //!
 //! A record has everything that `GET` and a plain `SET` need. `GET` is one read. `SET` is one read, for the key's
-//! number and its old deadline, and one write. The other rows change only when a key is created or removed, or when its
-//! deadline changes.
+//! number and its old expiry, and one write. The other rows change only when a key is created or removed, or when its
+//! expiry changes.
 //!
 //! Every key has a number as long as it exists. New keys get larger numbers than all keys before. `SCAN` goes from the
 //! largest number down, and its cursor is a number. So it ends even if keys are added quickly, and returns every key
 //! that exists the whole time exactly once. IDs of collections are such numbers, too.
 //!
 //! `rows` has the keys of these rows, `record` and `head` their values. `read` answers questions. `changes` changes keys.
-//! `collection` is a key with elements: `members` keeps those of hashes and sets, `places` those of lists. `fields`
+//! `collection` is a key with elements: `members` keeps those of hashes and sets, `list` those of lists. `fields`
 //! keeps the order of small hashes. `order` and `ranks` sort the members of sorted sets.
 //! `long` stores members that do not fit into the key of a row, and `ties` sorts them.
 //! `ends` and `pile` keep the cost even while a sorted set or a set is emptied.
@@ -36,11 +36,11 @@ mod draws;
 mod ends;
 mod fields;
 mod head;
+mod list;
 mod long;
 mod members;
 mod order;
 mod pile;
-mod places;
 mod ranks;
 mod read;
 mod record;
@@ -51,12 +51,12 @@ pub(crate) use changes::{Changes, Slot, sweep};
 pub(crate) use collection::{Collection, Elements};
 pub(crate) use databases::{DATABASES, clear, common, database, swap};
 pub(crate) use head::{Head, Kind};
+pub(crate) use list::End;
 pub(crate) use long::{LongTexts, STAND_IN_BYTES, is_long};
 pub(crate) use members::{Member, unique};
-pub(crate) use order::{Entry, Found, Span, place, place_after, score_at, stored_score};
-pub(crate) use places::End;
+pub(crate) use order::{Entry, Found, Span, score_at, sort_key, sort_key_after, stored_score};
 pub(crate) use read::{
-    count, count_existing, draw, find, get, get_many, kinds, size_bytes, soonest_deadline,
+    count, count_existing, draw, find, get, get_many, kinds, size_bytes, soonest_expiry,
     visit_below, visit_prefix,
 };
 pub(crate) use record::{MEDIA_BYTES_MAX, Record, WATCHED};

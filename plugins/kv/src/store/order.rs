@@ -1,10 +1,10 @@
 //! The members of a sorted set in their order: by score, then by name.
 //!
-//! A member's *place* is its score, as eight bytes that sort as the numbers do, and its name. Each member has a row `o`
-//! place, besides its row in `members`, which holds the score.
+//! A member's *sort key* is its score, as eight bytes that sort as the numbers do, and its name. Each member has a row
+//! `o` sort key, besides its row in `members`, which holds the score.
 //!
-//! The place of a long member ends with a label, as `ties` says. Its row in `members` has the label after the score, and
-//! its row `o` refers to that one.
+//! The sort key of a long member ends with a label, as `ties` says. Its row in `members` has the label after the score,
+//! and its row `o` refers to that one.
 
 use hostd_sdk::prelude::*;
 use hostd_sdk::state::KeyRange;
@@ -18,11 +18,11 @@ use super::read::rows_at;
 use super::rows::element_row_key;
 use super::ties::{LABEL_AT, label_by_rank, labelled};
 
-/// The part of a collection's rows that has the places.
+/// The part of a collection's rows that has the sort keys.
 const ORDER: u8 = b'o';
 
-/// Where the place begins in the key of a row, after the collection and the part.
-const PLACE_AT: usize = 10;
+/// Where the sort key begins in the key of a row, after the collection and the part.
+const SORT_KEY_AT: usize = 10;
 
 pub(super) const SCORE_BYTES: usize = 8;
 
@@ -52,23 +52,23 @@ pub(crate) struct Found {
     pub(crate) score: Option<f64>,
 }
 
-/// The score of the member at a place.
-pub(crate) fn score_at(place: &[u8]) -> f64 {
-    score_from(*place.first_chunk().expect("a place has a score"))
+/// The score of the member at a sort key.
+pub(crate) fn score_at(sort_key: &[u8]) -> f64 {
+    score_from(*sort_key.first_chunk().expect("a sort key has a score"))
 }
 
-/// The place of a short member. `place(score, b"")` is before all members with this score.
-pub(crate) fn place(score: f64, member: &[u8]) -> Vec<u8> {
+/// The sort key of a short member. `sort_key(score, b"")` is before all members with this score.
+pub(crate) fn sort_key(score: f64, member: &[u8]) -> Vec<u8> {
     [&score_bytes(score), member].concat()
 }
 
 /// After all members with this score, and before those with the next.
-pub(crate) fn place_after(score: f64) -> Vec<u8> {
+pub(crate) fn sort_key_after(score: f64) -> Vec<u8> {
     let next = u64::from_be_bytes(score_bytes(score)) + 1;
     next.to_be_bytes().to_vec()
 }
 
-/// Neighbours in the order: members with places from `start` up to, but not including, `end`.
+/// Neighbours in the order: members with sort keys from `start` up to, but not including, `end`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Span {
     pub(crate) start: Vec<u8>,
@@ -79,7 +79,7 @@ impl Span {
     pub(crate) fn all() -> Self {
         Self {
             start: Vec::new(),
-            end: place_after(f64::INFINITY),
+            end: sort_key_after(f64::INFINITY),
         }
     }
 
@@ -89,8 +89,8 @@ impl Span {
 }
 
 impl Found {
-    /// The place of the member, if it is there.
-    pub(crate) fn place(&self, view: &View, member: &[u8]) -> Option<Vec<u8>> {
+    /// The sort key of the member, if it is there.
+    pub(crate) fn sort_key(&self, view: &View, member: &[u8]) -> Option<Vec<u8>> {
         let score = self.score?;
         // A label is read when it is needed, because it can change whenever another member is added.
         if is_long(member)
@@ -99,7 +99,7 @@ impl Found {
         {
             return Some(labelled(score, member, &row[SCORE_BYTES..]));
         }
-        Some(place(score, member))
+        Some(sort_key(score, member))
     }
 }
 
@@ -111,7 +111,7 @@ impl Elements {
             .map(|value| stored_score(&value))
     }
 
-    /// Looks for a member, in order to change it or to learn its place.
+    /// Looks for a member, in order to change it or to learn its sort key.
     pub(crate) fn find_member(&self, view: &View, member: &[u8]) -> Found {
         let key = self.members().row_key(view, member);
         let score = view.state().get(&key).map(|row| stored_score(&row));
@@ -131,33 +131,33 @@ impl Elements {
         found.map(|(key, score)| Found { key, score }).collect()
     }
 
-    /// The member at a place.
-    pub(crate) fn entry_at(&self, view: &View, place: &[u8]) -> Entry {
-        let score = score_at(place);
-        if place.len() > LABEL_AT
-            && let Some(reference) = self.reference_at(view, place)
+    /// The member at a sort key.
+    pub(crate) fn entry_at(&self, view: &View, sort_key: &[u8]) -> Entry {
+        let score = score_at(sort_key);
+        if sort_key.len() > LABEL_AT
+            && let Some(reference) = self.reference_at(view, sort_key)
         {
             let member = self.members().texts().read(view, &reference);
             return Entry { score, member };
         }
-        let member = place[SCORE_BYTES..].to_vec();
+        let member = sort_key[SCORE_BYTES..].to_vec();
         Entry { score, member }
     }
 
-    /// The [`long::reference`] of the member at a place; `None` if the place has the whole member.
-    pub(super) fn reference_at(&self, view: &View, place: &[u8]) -> Option<Vec<u8>> {
-        if place.len() <= LABEL_AT {
+    /// The [`long::reference`] of the member at a sort key; `None` if the sort key has the whole member.
+    pub(super) fn reference_at(&self, view: &View, sort_key: &[u8]) -> Option<Vec<u8>> {
+        if sort_key.len() <= LABEL_AT {
             return None;
         }
-        let row = view.state().get(self.row_key(ORDER, place));
+        let row = view.state().get(self.row_key(ORDER, sort_key));
         row.filter(|reference| !reference.is_empty())
     }
 
-    /// The key of the row in `members` of the member at a place.
-    fn member_key(&self, view: &View, members: &Members, place: &[u8]) -> Vec<u8> {
-        match self.reference_at(view, place) {
-            Some(reference) => members.referenced_key(&reference, &place[SCORE_BYTES..]),
-            None => members.row_key(view, &place[SCORE_BYTES..]),
+    /// The key of the row in `members` of the member at a sort key.
+    fn member_key(&self, view: &View, members: &Members, sort_key: &[u8]) -> Vec<u8> {
+        match self.reference_at(view, sort_key) {
+            Some(reference) => members.referenced_key(&reference, &sort_key[SCORE_BYTES..]),
+            None => members.row_key(view, &sort_key[SCORE_BYTES..]),
         }
     }
 
@@ -170,12 +170,12 @@ impl Elements {
         skipped: u64,
         limit: u64,
     ) -> Vec<Entry> {
-        let entry = |place: &[u8]| self.entry_at(view, place);
+        let entry = |sort_key: &[u8]| self.entry_at(view, sort_key);
         self.read_span(view, span, from_end, (skipped, limit), entry)
     }
 
-    /// As [`Elements::entries`], but only their places, for which long members are not read.
-    pub(crate) fn places_in(
+    /// As [`Elements::entries`], but only their sort keys, for which long members are not read.
+    pub(crate) fn sort_keys_in(
         &self,
         view: &View,
         span: &Span,
@@ -213,7 +213,7 @@ impl Elements {
             while let Some((row, _)) = scan.next_pair() {
                 passed += 1;
                 if u64::from(passed) > skipped {
-                    entries.push(read(&row[PLACE_AT..]));
+                    entries.push(read(&row[SORT_KEY_AT..]));
                 }
             }
         }
@@ -222,11 +222,13 @@ impl Elements {
 
     /// So many members from a rank on, in their order.
     pub(crate) fn entries_from_rank(&self, view: &View, first: u64, length: u64) -> Vec<Entry> {
-        self.read_ranks(view, first, length, |place| self.entry_at(view, place))
+        self.read_ranks(view, first, length, |sort_key| {
+            self.entry_at(view, sort_key)
+        })
     }
 
-    /// As [`Elements::entries_from_rank`], but only their places.
-    pub(crate) fn places_from_rank(&self, view: &View, first: u64, length: u64) -> Vec<Vec<u8>> {
+    /// As [`Elements::entries_from_rank`], but only their sort keys.
+    pub(crate) fn sort_keys_from_rank(&self, view: &View, first: u64, length: u64) -> Vec<Vec<u8>> {
         self.read_ranks(view, first, length, <[u8]>::to_vec)
     }
 
@@ -266,13 +268,13 @@ impl Elements {
     /// Gives a member a score that it does not have.
     pub(crate) fn set_score(&mut self, ctx: &Context, found: Found, score: f64, member: &[u8]) {
         let members = self.members();
-        let old = found.place(ctx, member);
+        let old = found.sort_key(ctx, member);
         let mut key = found.key;
         let new = if is_long(member) {
             members.keep(ctx, &mut key, member);
-            self.make_place(ctx, score, member)
+            self.make_sort_key(ctx, score, member)
         } else {
-            place(score, member)
+            sort_key(score, member)
         };
         let level = ranks::level(members.hash_in(&key));
         let mut rows = Rows::with_capacity(8);
@@ -301,14 +303,15 @@ impl Elements {
     }
 
     /// Removes a member that is a marker from the order, but not its score.
-    fn remove_marker(&mut self, ctx: &Context, place: &[u8], level: u8) {
-        let mut rows = vec![(self.row_key(ORDER, place), None)];
-        self.count_removed(ctx, place, place, 1, level, &mut rows);
+    fn remove_marker(&mut self, ctx: &Context, sort_key: &[u8], level: u8) {
+        let mut rows = vec![(self.row_key(ORDER, sort_key), None)];
+        self.count_removed(ctx, sort_key, sort_key, 1, level, &mut rows);
         self.head.count -= 1;
         write(ctx, &rows);
     }
 
-    /// Gives neighbours other places, in the same order. Old and new ones differ only in their labels, so the ends stay.
+    /// Gives neighbours other sort keys, in the same order. Old and new ones differ only in their labels, so the ends
+    /// stay.
     pub(super) fn move_neighbours(&mut self, ctx: &Context, old: &[Vec<u8>], new: &[Vec<u8>]) {
         let (Some(first), Some(last)) = (old.first(), old.last()) else {
             return;
@@ -316,43 +319,50 @@ impl Elements {
         let members = self.members();
         let keys = old
             .iter()
-            .map(|place| self.member_key(ctx, &members, place));
+            .map(|sort_key| self.member_key(ctx, &members, sort_key));
         let keys: Vec<_> = keys.collect();
-        let rows = old.iter().map(|place| (self.row_key(ORDER, place), None));
+        let rows = old
+            .iter()
+            .map(|sort_key| (self.row_key(ORDER, sort_key), None));
         let mut rows: Rows = rows.collect();
         self.count_removed(ctx, first, last, old.len() as u64, u8::MAX, &mut rows);
         self.head.count -= old.len() as u64;
         write(ctx, &rows);
-        for (key, place) in keys.into_iter().zip(new) {
+        for (key, sort_key) in keys.into_iter().zip(new) {
             rows.clear();
-            self.count_added(ctx, place, ranks::level(members.hash_in(&key)), &mut rows);
+            self.count_added(
+                ctx,
+                sort_key,
+                ranks::level(members.hash_in(&key)),
+                &mut rows,
+            );
             self.head.count += 1;
-            push_member(key, self.row_key(ORDER, place), &mut rows);
+            push_member(key, self.row_key(ORDER, sort_key), &mut rows);
             write(ctx, &rows);
         }
     }
 
-    /// Removes the members at places that are neighbours in the order, given in any direction.
+    /// Removes the members at sort keys that are neighbours in the order, given in any direction.
     ///
     /// If no others are left, their rows stay: saving the collection removes them together with the key.
-    pub(crate) fn remove_neighbours(&mut self, ctx: &Context, places: &[Vec<u8>]) {
-        let ([one, ..], [.., other]) = (places, places) else {
+    pub(crate) fn remove_neighbours(&mut self, ctx: &Context, sort_keys: &[Vec<u8>]) {
+        let ([one, ..], [.., other]) = (sort_keys, sort_keys) else {
             return;
         };
-        let removed = places.len() as u64;
+        let removed = sort_keys.len() as u64;
         self.head.count -= removed;
         if self.head.count == 0 {
             return;
         }
-        let mut rows = Vec::with_capacity(2 * places.len() + 4);
+        let mut rows = Vec::with_capacity(2 * sort_keys.len() + 4);
         let mut level = 0;
         let members = self.members();
-        for place in places {
-            let key = self.member_key(ctx, &members, place);
+        for sort_key in sort_keys {
+            let key = self.member_key(ctx, &members, sort_key);
             members.remove_text(ctx, &key);
             level = level.max(ranks::level(members.hash_in(&key)));
             rows.push((key, None));
-            rows.push((self.row_key(ORDER, place), None));
+            rows.push((self.row_key(ORDER, sort_key), None));
         }
         let (first, last) = if removed > 1 && other < one {
             (other, one)
@@ -379,7 +389,7 @@ impl Elements {
             };
             let level = ranks::level(members.hash_in(&key));
             if level > 0 {
-                markers.push((rank as u64, level, order_key[PLACE_AT..].to_vec()));
+                markers.push((rank as u64, level, order_key[SORT_KEY_AT..].to_vec()));
             }
             push_member(key, order_key, &mut rows);
         }
@@ -392,7 +402,7 @@ impl Elements {
         write(ctx, &rows);
     }
 
-    /// How many members there are from one place up to another, counted one by one.
+    /// How many members there are from one sort key up to another, counted one by one.
     pub(super) fn count_rows(&self, view: &View, start: &[u8], end: &[u8]) -> u64 {
         let mut count = 0;
         for part in self.parts((start, end), false) {
@@ -411,11 +421,11 @@ impl Elements {
 
 /// Adds the rows of a member, given the keys of the one in `members` and of the one in the order.
 fn push_member(key: Vec<u8>, order_key: Vec<u8>, rows: &mut Rows) {
-    let place = &order_key[PLACE_AT..];
-    let mut value = score_at(place).to_le_bytes().to_vec();
+    let sort_key = &order_key[SORT_KEY_AT..];
+    let mut value = score_at(sort_key).to_le_bytes().to_vec();
     let mut reference = Vec::new();
-    if place.len() > LABEL_AT {
-        value.extend_from_slice(&place[LABEL_AT..]);
+    if sort_key.len() > LABEL_AT {
+        value.extend_from_slice(&sort_key[LABEL_AT..]);
         reference = long::reference(&key);
     }
     rows.push((key, Some(value)));
@@ -462,7 +472,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places_sort_by_score_and_then_by_member() {
+    fn sort_keys_sort_by_score_and_then_by_member() {
         let scores = [
             f64::NEG_INFINITY,
             f64::MIN,
@@ -475,16 +485,16 @@ mod tests {
             f64::MAX,
             f64::INFINITY,
         ];
-        let mut places = Vec::new();
+        let mut sort_keys = Vec::new();
         for score in scores {
-            places.push(place(score, b""));
-            places.push(place(score, b"a"));
-            places.push(place(score, b"a\0"));
-            places.push(place(score, b"b"));
-            places.push(place_after(score));
+            sort_keys.push(sort_key(score, b""));
+            sort_keys.push(sort_key(score, b"a"));
+            sort_keys.push(sort_key(score, b"a\0"));
+            sort_keys.push(sort_key(score, b"b"));
+            sort_keys.push(sort_key_after(score));
             assert_eq!(score_from(score_bytes(score)).to_bits(), score.to_bits());
         }
         // The end of one score can be the beginning of the next.
-        assert!(places.is_sorted_by(|one, next| one <= next));
+        assert!(sort_keys.is_sorted_by(|one, next| one <= next));
     }
 }

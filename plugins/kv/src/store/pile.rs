@@ -176,7 +176,7 @@ impl Elements {
         if self.head.count > 0 {
             members.remove_rows(ctx, keys);
         }
-        // Their places in the pile are not known, so the next draw begins a new one, which writes over its rows.
+        // Their positions in the pile are not known, so the next draw begins a new one, which writes over its rows.
         if Pile::of(self).is_some_and(|pile| keys.iter().any(|key| members.hash_in(key) < pile.end))
         {
             self.head.rest.clear();

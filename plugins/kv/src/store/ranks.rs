@@ -2,8 +2,8 @@
 //!
 //! They are a skip list without pointers. About one member of 64 is a *marker* of level 1, one of these 64 is also a
 //! marker of level 2, and so on: the member's hash decides, so that markers depend on nothing else. Each marker has a row
-//! `k` level, place, with the number of members from this one up to the next marker of the same level. A row without a
-//! place counts those before the first marker.
+//! `k` level, sort key, with the number of members from this one up to the next marker of the same level. A row without
+//! a sort key counts those before the first marker.
 //!
 //! A level has rows only once it has had a marker, so small sets need no counts. The collection's head says how many
 //! levels there are.
@@ -21,8 +21,8 @@ use super::rows::element_row_key;
 /// The part of a collection's rows that has the counts.
 const COUNTS: u8 = b'k';
 
-/// Where the place begins in the key of a marker's row, after the collection, the part and the level.
-pub(super) const PLACE_AT: usize = 11;
+/// Where the sort key begins in the key of a marker's row, after the collection, the part and the level.
+pub(super) const SORT_KEY_AT: usize = 11;
 
 /// A member is a marker of a level if this many more bits of its hash are 0.
 const BITS_PER_LEVEL: u32 = 6;
@@ -44,24 +44,24 @@ impl Elements {
         self.levels() > 0
     }
 
-    /// How many members are before a place.
-    pub(crate) fn rank(&self, view: &View, place: &[u8]) -> u64 {
+    /// How many members are before a sort key.
+    pub(crate) fn rank(&self, view: &View, sort_key: &[u8]) -> u64 {
         let mut rank = 0;
         let mut start = Vec::new();
         for level in (1..=self.levels()).rev() {
-            // The last marker's count also has members after the place. The next level is more exact.
+            // The last marker's count also has members after the sort key. The next level is more exact.
             let mut last = 0;
-            self.visit_markers(view, level, (&start.clone(), place), |marker, count| {
+            self.visit_markers(view, level, (&start.clone(), sort_key), |marker, count| {
                 rank += last;
                 last = count;
                 marker.clone_into(&mut start);
                 ControlFlow::Continue(())
             });
         }
-        rank + self.count_rows(view, &start, place)
+        rank + self.count_rows(view, &start, sort_key)
     }
 
-    /// A place from which the member with this rank follows after a few others, and how many these are.
+    /// A sort key from which the member with this rank follows after a few others, and how many these are.
     pub(super) fn find_rank(&self, view: &View, rank: u64) -> (Vec<u8>, u64) {
         let Span { mut start, mut end } = Span::all();
         let mut left = rank;
@@ -88,22 +88,22 @@ impl Elements {
     }
 
     /// Counts a member of the level `own` that is about to be added.
-    pub(super) fn count_added(&mut self, ctx: &Context, place: &[u8], own: u8, rows: &mut Rows) {
+    pub(super) fn count_added(&mut self, ctx: &Context, sort_key: &[u8], own: u8, rows: &mut Rows) {
         for level in 1..=own {
             // The new marker takes the members after it from the one before it.
             let (before, count) = if level > self.levels() {
                 (self.marker_key(level, &[]), self.head.count)
             } else {
-                self.marker_before(ctx, level, place)
+                self.marker_before(ctx, level, sort_key)
             };
-            let kept = self.count_below(ctx, level, &before[PLACE_AT..], place);
+            let kept = self.count_below(ctx, level, &before[SORT_KEY_AT..], sort_key);
             let state = ctx.state();
             state.put(before, kept.to_le_bytes());
             let taken = count + 1 - kept;
-            state.put(self.marker_key(level, place), taken.to_le_bytes());
+            state.put(self.marker_key(level, sort_key), taken.to_le_bytes());
         }
         for level in own + 1..=self.levels() {
-            let (before, count) = self.marker_before(ctx, level, place);
+            let (before, count) = self.marker_before(ctx, level, sort_key);
             rows.push((before, Some(count_row(count + 1))));
         }
         if own > self.levels() {
@@ -111,12 +111,12 @@ impl Elements {
         }
     }
 
-    /// Counts a member that is no marker at its new place, and not at its old one.
+    /// Counts a member that is no marker at its new sort key, and not at its old one.
     pub(super) fn count_moved(&self, view: &View, old: &[u8], new: &[u8], rows: &mut Rows) {
         for level in 1..=self.levels() {
             let (later, count) = self.marker_before(view, level, old.max(new));
-            if &later[PLACE_AT..] < old.min(new) {
-                // One marker counts both places. So it is on the higher levels.
+            if &later[SORT_KEY_AT..] < old.min(new) {
+                // One marker counts both sort keys. So it is on the higher levels.
                 return;
             }
             let (later, earlier) = (
@@ -133,8 +133,8 @@ impl Elements {
         }
     }
 
-    /// Subtracts the members from the place `first` to the place `last`, which are about to be removed. `highest` is the
-    /// highest of their levels.
+    /// Subtracts the members from the sort key `first` to the sort key `last`, which are about to be removed. `highest`
+    /// is the highest of their levels.
     pub(super) fn count_removed(
         &self,
         view: &View,
@@ -159,15 +159,15 @@ impl Elements {
         }
     }
 
-    /// Counts the members of a new collection. Its markers are given in their order, with rank, level and place.
+    /// Counts the members of a new collection. Its markers are given in their order, with rank, level and sort key.
     pub(super) fn count_all(&mut self, markers: &[(u64, u8, Vec<u8>)], rows: &mut Rows) {
         let highest = markers.iter().map(|(_, own, _)| *own).max().unwrap_or(0);
         for level in 1..=highest {
             let (mut marker, mut first) = (&[][..], 0);
-            for (rank, _, place) in markers.iter().filter(|(_, own, _)| *own >= level) {
+            for (rank, _, sort_key) in markers.iter().filter(|(_, own, _)| *own >= level) {
                 let count = count_row(rank - first);
                 rows.push((self.marker_key(level, marker), Some(count)));
-                (marker, first) = (place, *rank);
+                (marker, first) = (sort_key, *rank);
             }
             let count = count_row(self.head.count - first);
             rows.push((self.marker_key(level, marker), Some(count)));
@@ -177,31 +177,31 @@ impl Elements {
         }
     }
 
-    /// How many members there are from a marker of a level up to a place that gets one, from the counts of the level
+    /// How many members there are from a marker of a level up to a sort key that gets one, from the counts of the level
     /// below.
-    fn count_below(&self, view: &View, level: u8, marker: &[u8], place: &[u8]) -> u64 {
+    fn count_below(&self, view: &View, level: u8, marker: &[u8], sort_key: &[u8]) -> u64 {
         if level == 1 {
-            return self.count_rows(view, marker, place);
+            return self.count_rows(view, marker, sort_key);
         }
         let mut sum = 0;
-        self.visit_markers(view, level - 1, (marker, place), |_, count| {
+        self.visit_markers(view, level - 1, (marker, sort_key), |_, count| {
             sum += count;
             ControlFlow::Continue(())
         });
         sum
     }
 
-    /// The places of a level's markers in a span, in their order.
-    pub(super) fn marker_places(&self, view: &View, level: u8, span: &Span) -> Vec<Vec<u8>> {
-        let mut places = Vec::new();
-        self.visit_markers(view, level, (&span.start, &span.end), |place, _| {
-            places.push(place.to_vec());
+    /// The sort keys of a level's markers in a span, in their order.
+    pub(super) fn marker_sort_keys(&self, view: &View, level: u8, span: &Span) -> Vec<Vec<u8>> {
+        let mut sort_keys = Vec::new();
+        self.visit_markers(view, level, (&span.start, &span.end), |sort_key, _| {
+            sort_keys.push(sort_key.to_vec());
             ControlFlow::Continue(())
         });
-        places
+        sort_keys
     }
 
-    /// Visits the places and counts of a level's markers in a range, in their order, until `visit` breaks.
+    /// Visits the sort keys and counts of a level's markers in a range, in their order, until `visit` breaks.
     fn visit_markers(
         &self,
         view: &View,
@@ -209,7 +209,7 @@ impl Elements {
         range: Part<'_>,
         mut visit: impl FnMut(&[u8], u64) -> ControlFlow<()>,
     ) {
-        // The row without a place is outside of the ends.
+        // The row without a sort key is outside of the ends.
         let has_first = self.has_ends() && range.0.is_empty() && !range.1.is_empty();
         if has_first && visit(&[], self.first_marker(view, level).1).is_break() {
             return;
@@ -217,16 +217,16 @@ impl Elements {
         for part in self.parts(range, false) {
             let mut scan = view.state().scan(self.markers(level, part));
             while let Some((row, count)) = scan.next_pair() {
-                if visit(&row[PLACE_AT..], count_from(count)).is_break() {
+                if visit(&row[SORT_KEY_AT..], count_from(count)).is_break() {
                     return;
                 }
             }
         }
     }
 
-    /// The row of the last marker before a place, and its count.
-    fn marker_before(&self, view: &View, level: u8, place: &[u8]) -> (Vec<u8>, u64) {
-        for part in self.parts((&[], place), true) {
+    /// The row of the last marker before a sort key, and its count.
+    fn marker_before(&self, view: &View, level: u8, sort_key: &[u8]) -> (Vec<u8>, u64) {
+        for part in self.parts((&[], sort_key), true) {
             let mut scan = view
                 .state()
                 .scan(self.markers(level, part).reverse().limit(1));
@@ -237,7 +237,7 @@ impl Elements {
         self.first_marker(view, level)
     }
 
-    /// The row without a place, and its count.
+    /// The row without a sort key, and its count.
     fn first_marker(&self, view: &View, level: u8) -> (Vec<u8>, u64) {
         let row = self.marker_key(level, &[]);
         let count = view.state().get(&row).expect("each level has a first row");
@@ -259,8 +259,8 @@ impl Elements {
         KeyRange::within(self.marker_key(level, start)..self.marker_key(level, end))
     }
 
-    fn marker_key(&self, level: u8, place: &[u8]) -> Vec<u8> {
-        element_row_key(self.head.id, COUNTS, &[&[level], place])
+    fn marker_key(&self, level: u8, sort_key: &[u8]) -> Vec<u8> {
+        element_row_key(self.head.id, COUNTS, &[&[level], sort_key])
     }
 }
 

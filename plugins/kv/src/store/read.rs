@@ -8,9 +8,7 @@ use hostd_sdk::state::KeyRange;
 use super::changes::{Totals, totals};
 use super::head::Kind;
 use super::record::{Marks, Record, from_row};
-use super::rows::{
-    DEADLINE, deadline_key, element_key, key_in, number_from, number_key, record_key,
-};
+use super::rows::{EXPIRY, element_key, expiry_key, key_in, number_from, number_key, record_key};
 
 /// The record of a key, if the key exists.
 pub(crate) fn find(view: &View, key: &[u8]) -> Option<Record> {
@@ -79,7 +77,7 @@ pub(crate) fn size_bytes(view: &View, key: &[u8], rows_max: u64) -> Option<u64> 
         bytes += (row.len() + value.len()) as u64;
     }
     if rows == rows_max {
-        // A member of a sorted set has a second row for its place in the order.
+        // A member of a sorted set has a second row for its sort key in the order.
         let all = head.count * if head.kind == Kind::SortedSet { 2 } else { 1 };
         bytes = bytes.max(bytes / rows * all);
     }
@@ -211,17 +209,17 @@ impl Due {
 
 fn has_due_keys(view: &View) -> bool {
     // In most reads there are none, so the exact time is not needed.
-    soonest_deadline(view).is_some_and(|soonest| view.is_past(soonest))
+    soonest_expiry(view).is_some_and(|soonest| view.is_past(soonest))
 }
 
 pub(super) fn due_range(view: &View) -> KeyRange {
     let after_now = view.now() + Duration::from_nanos(1);
-    KeyRange::within(vec![DEADLINE]..deadline_key(after_now, &[]))
+    KeyRange::within(vec![EXPIRY]..expiry_key(after_now, &[]))
 }
 
-/// The soonest deadline of all keys.
-pub(crate) fn soonest_deadline(view: &View) -> Option<Time> {
-    let range = KeyRange::prefix([DEADLINE]).keys_only().limit(1);
+/// The soonest expiry of all keys.
+pub(crate) fn soonest_expiry(view: &View) -> Option<Time> {
+    let range = KeyRange::prefix([EXPIRY]).keys_only().limit(1);
     let mut scan = view.state().scan(range);
     let (row, _) = scan.next_pair()?;
     Some(Time::from_nanos(number_from(row)))

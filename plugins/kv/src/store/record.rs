@@ -9,27 +9,27 @@ use hostd_sdk::prelude::*;
 use super::head::{Head, Kind};
 use super::rows::RECORD;
 use crate::errors;
-use crate::expiry::Deadline;
+use crate::expiry::Expiry;
 
 /// The part of the state that clients may watch: keys with their values. The value of a collection is empty here; its
 /// record is written with each change of its elements, so watchers learn that it has changed.
 pub(crate) const WATCHED: Watched = Watched::plain(&[RECORD]).without_tails(&[
     Tail::fixed(0, 9),
-    Tail::fixed(HAS_DEADLINE, 17),
-    Tail::fixed(HAS_DEADLINE | IS_DATE, 17),
+    Tail::fixed(HAS_EXPIRY, 17),
+    Tail::fixed(HAS_EXPIRY | IS_DATE, 17),
     Tail::counted(HAS_LABEL, 9),
-    Tail::counted(HAS_DEADLINE | HAS_LABEL, 17),
-    Tail::counted(HAS_DEADLINE | IS_DATE | HAS_LABEL, 17),
+    Tail::counted(HAS_EXPIRY | HAS_LABEL, 17),
+    Tail::counted(HAS_EXPIRY | IS_DATE | HAS_LABEL, 17),
     Tail::counted(HAS_ELEMENTS | HAS_LABEL, 9),
-    Tail::counted(HAS_ELEMENTS | HAS_DEADLINE | HAS_LABEL, 17),
-    Tail::counted(HAS_ELEMENTS | HAS_DEADLINE | IS_DATE | HAS_LABEL, 17),
+    Tail::counted(HAS_ELEMENTS | HAS_EXPIRY | HAS_LABEL, 17),
+    Tail::counted(HAS_ELEMENTS | HAS_EXPIRY | IS_DATE | HAS_LABEL, 17),
 ]);
 
 /// Bits of a record's last byte.
-const HAS_DEADLINE: u8 = 1;
+const HAS_EXPIRY: u8 = 1;
 const HAS_LABEL: u8 = 2;
 const HAS_ELEMENTS: u8 = 4;
-/// The deadline is a date after the end of the clock's range, in milliseconds, and not a time in nanoseconds.
+/// The expiry is a date after the end of the clock's range, in milliseconds, and not a time in nanoseconds.
 const IS_DATE: u8 = 8;
 
 /// A key's value and what belongs to it, as commands see them.
@@ -37,7 +37,7 @@ pub(crate) struct Record {
     /// The string; empty if the key has a collection.
     pub(crate) value: Vec<u8>,
     /// From this time on the key does not exist.
-    pub(crate) deadline: Option<Deadline>,
+    pub(crate) expiry: Option<Expiry>,
     /// The media type of a string, such as `image/png`, if it is known; at most [`MEDIA_BYTES_MAX`] long. Commands that
     /// change the value in place keep it.
     pub(crate) media: Option<Vec<u8>>,
@@ -50,10 +50,10 @@ pub(crate) const MEDIA_BYTES_MAX: usize = 255;
 
 impl Record {
     /// A new string without a media type.
-    pub(crate) fn new(value: Vec<u8>, deadline: Option<Deadline>) -> Self {
+    pub(crate) fn new(value: Vec<u8>, expiry: Option<Expiry>) -> Self {
         Self {
             value,
-            deadline,
+            expiry,
             media: None,
             head: None,
         }
@@ -75,7 +75,7 @@ impl Record {
 /// The fields of a record besides the value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Marks {
-    pub(super) deadline: Option<Deadline>,
+    pub(super) expiry: Option<Expiry>,
     pub(super) number: u64,
     /// The ID of the collection, if the key has one.
     pub(super) collection: Option<u64>,
@@ -83,8 +83,8 @@ pub(super) struct Marks {
 
 impl Marks {
     pub(super) fn is_due(self, view: &View) -> bool {
-        // The time is needed only if there is a deadline.
-        self.deadline.is_some_and(|deadline| deadline.is_past(view))
+        // The time is needed only if there is an expiry.
+        self.expiry.is_some_and(|expiry| expiry.is_past(view))
     }
 }
 
@@ -102,12 +102,12 @@ pub(super) fn to_row(record: Record, number: u64) -> Vec<u8> {
         row.push(label.len().try_into().expect("labels are short"));
     }
     row.extend_from_slice(&number.to_le_bytes());
-    if let Some(deadline) = record.deadline {
-        let (number, form) = match deadline {
-            Deadline::Time(time) => (time.as_nanos(), 0),
-            Deadline::Date { unix_millis } => (unix_millis, IS_DATE),
+    if let Some(expiry) = record.expiry {
+        let (number, form) = match expiry {
+            Expiry::Time(time) => (time.as_nanos(), 0),
+            Expiry::Date { unix_millis } => (unix_millis, IS_DATE),
         };
-        has |= HAS_DEADLINE | form;
+        has |= HAS_EXPIRY | form;
         row.extend_from_slice(&number.to_le_bytes());
     }
     row.push(has);
@@ -117,9 +117,9 @@ pub(super) fn to_row(record: Record, number: u64) -> Vec<u8> {
 /// A row's record and its marks.
 pub(super) fn from_row(mut row: Vec<u8>) -> (Marks, Record) {
     let has = row.pop().expect("a record has an end");
-    let deadline = (has & HAS_DEADLINE != 0).then(|| match cut_number(&mut row) {
-        unix_millis if has & IS_DATE != 0 => Deadline::Date { unix_millis },
-        nanos => Deadline::Time(Time::from_nanos(nanos)),
+    let expiry = (has & HAS_EXPIRY != 0).then(|| match cut_number(&mut row) {
+        unix_millis if has & IS_DATE != 0 => Expiry::Date { unix_millis },
+        nanos => Expiry::Time(Time::from_nanos(nanos)),
     });
     let number = cut_number(&mut row);
     let label = (has & HAS_LABEL != 0).then(|| {
@@ -131,13 +131,13 @@ pub(super) fn from_row(mut row: Vec<u8>) -> (Marks, Record) {
         media => (media, None),
     };
     let marks = Marks {
-        deadline,
+        expiry,
         number,
         collection: head.as_ref().map(|head| head.id),
     };
     let record = Record {
         value: row,
-        deadline,
+        expiry,
         media,
         head,
     };
@@ -156,14 +156,14 @@ fn cut_number(row: &mut Vec<u8>) -> u64 {
 mod tests {
     use super::*;
 
-    const TIME: Deadline = Deadline::Time(Time::from_secs(5));
-    const DATE: Deadline = Deadline::Date {
+    const TIME: Expiry = Expiry::Time(Time::from_secs(5));
+    const DATE: Expiry = Expiry::Date {
         unix_millis: 253_402_300_799_000,
     };
 
     #[test]
     fn a_string_comes_back_from_its_row() {
-        for (value, deadline, media) in [
+        for (value, expiry, media) in [
             (b"value".to_vec(), None, None),
             (b"".to_vec(), Some(TIME), None),
             (vec![1; 300], Some(DATE), Some(vec![b'm'; 255])),
@@ -171,11 +171,11 @@ mod tests {
         ] {
             let record = Record {
                 media: media.clone(),
-                ..Record::new(value.clone(), deadline)
+                ..Record::new(value.clone(), expiry)
             };
             let (marks, record) = from_row(to_row(record, 7));
             assert_eq!((record.value, record.media), (value, media));
-            assert_eq!((marks.deadline, record.deadline), (deadline, deadline));
+            assert_eq!((marks.expiry, record.expiry), (expiry, expiry));
             assert_eq!((marks.number, marks.collection), (7, None));
         }
     }
@@ -187,13 +187,13 @@ mod tests {
             rest: vec![1, 2, 3],
             ..Head::new(Kind::List, 9)
         };
-        for deadline in [None, Some(TIME), Some(DATE)] {
+        for expiry in [None, Some(TIME), Some(DATE)] {
             let record = Record {
                 head: Some(head.clone()),
-                ..Record::new(Vec::new(), deadline)
+                ..Record::new(Vec::new(), expiry)
             };
             let (marks, record) = from_row(to_row(record, 7));
-            assert_eq!((record.kind(), record.deadline), (Kind::List, deadline));
+            assert_eq!((record.kind(), record.expiry), (Kind::List, expiry));
             assert_eq!(record.head.as_ref(), Some(&head));
             assert_eq!(marks.collection, Some(9));
         }

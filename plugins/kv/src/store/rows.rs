@@ -5,11 +5,11 @@ use hostd_sdk::prelude::*;
 /// Parts of the state, by the first byte of their rows' keys.
 pub(super) const RECORD: u8 = b'r';
 pub(super) const NUMBER: u8 = b'n';
-pub(super) const DEADLINE: u8 = b'x';
+pub(super) const EXPIRY: u8 = b'x';
 pub(super) const ELEMENT: u8 = b'e';
 pub(super) const DISCARDED: u8 = b'd';
 pub(super) const TOTALS: &[u8] = b"t";
-/// These are kept by `scripts` and `events`, and stay when all keys are removed.
+/// These are kept by `scripts` and `notifications`, and stay when all keys are removed.
 pub(crate) const SCRIPT: u8 = b's';
 pub(crate) const EVENTS: u8 = b'k';
 
@@ -59,15 +59,15 @@ fn numbered(part: u8, number: u64) -> Vec<u8> {
     row
 }
 
-pub(super) fn deadline_key(deadline: Time, key: &[u8]) -> Vec<u8> {
+pub(super) fn expiry_key(expiry: Time, key: &[u8]) -> Vec<u8> {
     let mut row = Vec::with_capacity(9 + key.len());
-    row.push(DEADLINE);
-    row.extend_from_slice(&deadline.as_nanos().to_be_bytes());
+    row.push(EXPIRY);
+    row.extend_from_slice(&expiry.as_nanos().to_be_bytes());
     row.extend_from_slice(key);
     row
 }
 
-/// The number after the first letter of a row's key: a key's number, or a deadline.
+/// The number after the first letter of a row's key: a key's number, or an expiry.
 pub(super) fn number_from(row: &[u8]) -> u64 {
     let bytes = row[1..]
         .first_chunk()
@@ -81,10 +81,10 @@ mod tests {
 
     #[test]
     fn rows_sort_by_their_numbers() {
-        let deadline = |nanos, key: &str| deadline_key(Time::from_nanos(nanos), key.as_bytes());
+        let expiry = |nanos, key: &str| expiry_key(Time::from_nanos(nanos), key.as_bytes());
         assert!(number_key(1) < number_key(256));
-        assert!(deadline(255, "z") < deadline(256, "a"));
-        assert_eq!(number_from(&deadline(9, "k")), 9);
+        assert!(expiry(255, "z") < expiry(256, "a"));
+        assert_eq!(number_from(&expiry(9, "k")), 9);
         assert_eq!(number_from(&number_key(9)), 9);
     }
 }

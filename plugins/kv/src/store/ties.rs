@@ -1,10 +1,10 @@
 //! Keeps long members of a sorted set in their order.
 //!
-//! The place of a long member has its score, its first 1 024 bytes and a *label*. Members whose places differ only in
-//! the label are *ties*. A new one is compared with them in a binary search, and gets a label between those of its
-//! neighbours. So all rows are in the exact order, and reading them needs no comparisons.
+//! The sort key of a long member has its score, its first 1 024 bytes and a *label*. Members whose sort keys differ
+//! only in the label are *ties*. A new one is compared with them in a binary search, and gets a label between those of
+//! its neighbours. So all rows are in the exact order, and reading them needs no comparisons.
 //!
-//! Up to version 4, a place had the whole member. The rest of such a member serves as its label.
+//! Up to version 4, a sort key had the whole member. The rest of such a member serves as its label.
 
 use core::cmp::Ordering;
 
@@ -12,14 +12,14 @@ use hostd_sdk::prelude::*;
 
 use super::collection::Elements;
 use super::long::{SHORT_BYTES_MAX, is_long};
-use super::order::{SCORE_BYTES, Span, place};
+use super::order::{SCORE_BYTES, Span, sort_key};
 use crate::comparing::first_difference;
 
-/// Where the label begins in a place.
+/// Where the label begins in a sort key.
 pub(super) const LABEL_AT: usize = SCORE_BYTES + SHORT_BYTES_MAX;
 
 /// With such a label, the key of a marker's row has the 4 KiB that a key may have by default.
-const LABEL_BYTES_MAX: usize = 4096 - super::ranks::PLACE_AT - LABEL_AT;
+const LABEL_BYTES_MAX: usize = 4096 - super::ranks::SORT_KEY_AT - LABEL_AT;
 
 /// A label is a fraction with digits of this size.
 const DIGIT_BYTES: usize = 8;
@@ -33,12 +33,12 @@ pub(super) fn label_by_rank(rank: usize) -> [u8; DIGIT_BYTES] {
 }
 
 pub(super) fn labelled(score: f64, member: &[u8], label: &[u8]) -> Vec<u8> {
-    let mut place = place(score, &member[..SHORT_BYTES_MAX]);
-    place.extend_from_slice(label);
-    place
+    let mut sort_key = sort_key(score, &member[..SHORT_BYTES_MAX]);
+    sort_key.extend_from_slice(label);
+    sort_key
 }
 
-/// The places of the ties of a long member.
+/// The sort keys of the ties of a long member.
 fn ties(score: f64, member: &[u8]) -> Span {
     let mut end = labelled(score, member, &[]);
     let last = end.iter().rposition(|byte| *byte != u8::MAX);
@@ -52,27 +52,27 @@ fn ties(score: f64, member: &[u8]) -> Span {
 /// A binary search for a name among its ties.
 struct Search<'a> {
     name: &'a [u8],
-    /// The members before these places are before the name, and those after them are not.
+    /// The members before these sort keys are before the name, and those after them are not.
     open: Span,
     /// How many bytes the name shares with the members next to `open`. Those in between have the fewer of them, too.
     common: (usize, usize),
 }
 
 impl Search<'_> {
-    /// Compares the name with some of these open places, given in their order, until none of them is open.
-    fn narrow(&mut self, view: &View, set: &Elements, mut places: &[Vec<u8>]) {
-        while !places.is_empty() {
-            let middle = places.len() / 2;
+    /// Compares the name with some of these open sort keys, given in their order, until none of them is open.
+    fn narrow(&mut self, view: &View, set: &Elements, mut sort_keys: &[Vec<u8>]) {
+        while !sort_keys.is_empty() {
+            let middle = sort_keys.len() / 2;
             let known = self.common.0.min(self.common.1);
-            let (order, common) = set.compare_at(view, &places[middle], self.name, known);
+            let (order, common) = set.compare_at(view, &sort_keys[middle], self.name, known);
             if order.is_lt() {
-                self.open.start = [&places[middle][..], &[0]].concat();
+                self.open.start = [&sort_keys[middle][..], &[0]].concat();
                 self.common.0 = common;
-                places = &places[middle + 1..];
+                sort_keys = &sort_keys[middle + 1..];
             } else {
-                self.open.end.clone_from(&places[middle]);
+                self.open.end.clone_from(&sort_keys[middle]);
                 self.common.1 = common;
-                places = &places[..middle];
+                sort_keys = &sort_keys[..middle];
             }
         }
     }
@@ -80,9 +80,9 @@ impl Search<'_> {
 
 impl Elements {
     /// Where the members with this score begin that are not before a name.
-    pub(crate) fn place_from(&self, view: &View, score: f64, name: &[u8]) -> Vec<u8> {
+    pub(crate) fn sort_key_from(&self, view: &View, score: f64, name: &[u8]) -> Vec<u8> {
         if !is_long(name) {
-            return place(score, name);
+            return sort_key(score, name);
         }
         let mut search = Search {
             name,
@@ -91,43 +91,44 @@ impl Elements {
         };
         // The outermost ties come first. After them, the prefix that all ties share is not read again.
         for from_end in [true, false] {
-            let outermost = self.places_in(view, &search.open, from_end, 0, 1);
+            let outermost = self.sort_keys_in(view, &search.open, from_end, 0, 1);
             if outermost.is_empty() {
                 return search.open.end;
             }
             search.narrow(view, self, &outermost);
         }
         for level in (1..=self.levels()).rev() {
-            let markers = self.marker_places(view, level, &search.open);
+            let markers = self.marker_sort_keys(view, level, &search.open);
             search.narrow(view, self, &markers);
         }
-        let others = self.places_in(view, &search.open, false, 0, u64::MAX);
+        let others = self.sort_keys_in(view, &search.open, false, 0, u64::MAX);
         search.narrow(view, self, &others);
         search.open.end
     }
 
-    /// The order of the member at a place and a name, and the length of their common prefix, which is at least `known`.
+    /// The order of the member at a sort key and a name, and the length of their common prefix, which is at least
+    /// `known`.
     pub(crate) fn compare_at(
         &self,
         view: &View,
-        place: &[u8],
+        sort_key: &[u8],
         name: &[u8],
         known: usize,
     ) -> (Ordering, usize) {
-        match self.reference_at(view, place) {
+        match self.reference_at(view, sort_key) {
             Some(reference) => {
                 let texts = self.members().texts();
                 texts.compare(view, &reference, name, known)
             }
-            None => first_difference(&place[SCORE_BYTES..], name),
+            None => first_difference(&sort_key[SCORE_BYTES..], name),
         }
     }
 
-    /// A place for a long member that does not have this score yet. If no label is left between its neighbours, they get
-    /// new ones.
-    pub(super) fn make_place(&mut self, ctx: &Context, score: f64, member: &[u8]) -> Vec<u8> {
+    /// A sort key for a long member that does not have this score yet. If no label is left between its neighbours, they
+    /// get new ones.
+    pub(super) fn make_sort_key(&mut self, ctx: &Context, score: f64, member: &[u8]) -> Vec<u8> {
         let Span { start, end } = ties(score, member);
-        let split = self.place_from(ctx, score, member);
+        let split = self.sort_key_from(ctx, score, member);
         let below = Span {
             start,
             end: split.clone(),
@@ -137,7 +138,7 @@ impl Elements {
         let mut reach = 0;
         loop {
             let neighbours = |span, from_end| {
-                let mut moved = self.places_in(ctx, span, from_end, 0, reach as u64 + 1);
+                let mut moved = self.sort_keys_in(ctx, span, from_end, 0, reach as u64 + 1);
                 let staying =
                     (moved.len() > reach).then(|| moved.remove(reach).split_off(LABEL_AT));
                 (moved, staying)
@@ -146,12 +147,12 @@ impl Elements {
                 (neighbours(&below, true), neighbours(&above, false));
             let count = moved.len() + 1 + after.len();
             if let Some(labels) = spread(&low.unwrap_or_default(), high.as_deref(), count) {
-                let places = labels.iter().map(|label| labelled(score, member, label));
-                let mut places: Vec<_> = places.collect();
-                let own = places.remove(moved.len());
+                let sort_keys = labels.iter().map(|label| labelled(score, member, label));
+                let mut sort_keys: Vec<_> = sort_keys.collect();
+                let own = sort_keys.remove(moved.len());
                 moved.reverse();
                 moved.extend(after);
-                self.move_neighbours(ctx, &moved, &places);
+                self.move_neighbours(ctx, &moved, &sort_keys);
                 return own;
             }
             reach = (2 * reach).max(1);

@@ -8,7 +8,7 @@ use super::options::{AddOptions, NewId, read_trim};
 use super::reading::{Reading, Start};
 use super::{errors, limit};
 use crate::errors::no_such_key;
-use crate::events::Event;
+use crate::notifications::Event;
 use crate::store::{Collection, Elements, Kind};
 
 pub(crate) struct Streams;
@@ -232,7 +232,7 @@ impl Streams {
             return Err(errors::wrong_arity("xread"));
         }
         let reading = Reading::parse(arguments, false)?;
-        let mut room = reading.room();
+        let mut budget = reading.budget();
         let mut streams = Vec::with_capacity(reading.streams.len());
         for (key, start) in reading.streams {
             let stream = Elements::find(view, &key, Kind::Stream)?;
@@ -248,7 +248,7 @@ impl Streams {
         }
         let mut found = Vec::new();
         for (key, entries, id) in streams {
-            let newer = entries.read_after(view, id, &mut room);
+            let newer = entries.read_after(view, id, &mut budget);
             if !newer.is_empty() {
                 found.push((key, shown(newer)));
             }

@@ -8,7 +8,7 @@ use super::entries::{Entries, Fields};
 use super::groups::GroupChanges;
 use super::ids::Id;
 use super::pending::Pending;
-use super::reading::Room;
+use super::reading::ReplyBudget;
 
 /// An entry as `XREADGROUP` shows it. Its fields are nil if it was removed since it was delivered.
 pub(super) type Delivered = (String, Option<Fields>);
@@ -19,10 +19,10 @@ pub(super) fn deliver_new(
     entries: &Entries,
     mut changes: GroupChanges<'_>,
     consumer: &[u8],
-    room: &mut Room,
+    budget: &mut ReplyBudget,
     acknowledged: bool,
 ) -> Vec<Delivered> {
-    let new = entries.read_after(ctx, changes.group.last, room);
+    let new = entries.read_after(ctx, changes.group.last, budget);
     let (Some((first, _)), Some((last, _))) = (new.first(), new.last()) else {
         return Vec::new();
     };
@@ -56,12 +56,12 @@ pub(super) fn deliver_again(
     mut changes: GroupChanges<'_>,
     consumer: &[u8],
     after: Id,
-    room: &mut Room,
+    budget: &mut ReplyBudget,
 ) -> Vec<Delivered> {
     let consumer = &*changes.see(consumer);
     let mut ids = after.next().map_or_else(Vec::new, |start| {
         let ids = start..=Id::MAX;
-        let limit = Some(room.limit());
+        let limit = Some(budget.limit());
         changes.pending.ids_of(ctx, consumer, ids, limit)
     });
     let mut fields = Vec::with_capacity(ids.len());
@@ -70,7 +70,7 @@ pub(super) fn deliver_again(
         let read = entries.get(ctx, *id);
         let bytes = read.iter().flatten().map(Vec::len).sum();
         fields.push(read);
-        if !room.take(1, bytes) {
+        if !budget.take(1, bytes) {
             break;
         }
     }

@@ -7,7 +7,7 @@ use hostd_sdk::state::KeyRange;
 
 use super::ids::Id;
 use super::packing::{pack_all, unpack_all};
-use super::reading::Room;
+use super::reading::ReplyBudget;
 use super::summary::Summary;
 use crate::store::Elements;
 
@@ -73,8 +73,13 @@ impl Entries {
         entries
     }
 
-    /// The entries after an ID, as far as there is room for them in the reply.
-    pub(super) fn read_after(&self, view: &View, id: Id, room: &mut Room) -> Vec<(Id, Fields)> {
+    /// The entries after an ID, as far as the reply's budget allows.
+    pub(super) fn read_after(
+        &self,
+        view: &View,
+        id: Id,
+        budget: &mut ReplyBudget,
+    ) -> Vec<(Id, Fields)> {
         let mut entries = Vec::new();
         let start = id.next().map(|next| next.max(self.summary.first));
         let has_newer = |start: &Id| self.summary.length > 0 && *start <= self.summary.last;
@@ -82,10 +87,10 @@ impl Entries {
             return entries;
         };
         let rows = KeyRange::within(self.row_key(start)..=self.row_key(Id::MAX));
-        let mut scan = view.state().scan(rows.limit(room.limit()));
+        let mut scan = view.state().scan(rows.limit(budget.limit()));
         while let Some((row, fields)) = scan.next_pair() {
             entries.push((Id::at_end(row), unpack_all(fields)));
-            if !room.take(1, fields.len()) {
+            if !budget.take(1, fields.len()) {
                 break;
             }
         }

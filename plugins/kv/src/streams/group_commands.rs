@@ -15,7 +15,7 @@ use super::reading::{Reading, Start};
 use super::summary::Summary;
 use super::{errors, info, integer, limit};
 use crate::errors::syntax;
-use crate::events::{self, Event};
+use crate::notifications::{self, Event};
 use crate::store::{Collection, Elements, Kind};
 
 /// The largest `COUNT` of `XAUTOCLAIM`, as in Redis.
@@ -76,7 +76,7 @@ impl Groups {
                     id => *parse_range(id, b"+")?.start(),
                 };
                 Group { last, read, ..old }.write(ctx, &stream, &stored);
-                events::tell(ctx, &key, &[Event::stream("xgroup-setid")]);
+                notifications::notify(ctx, &key, &[Event::stream("xgroup-setid")]);
                 Ok(Reply::Ok)
             }
             (b"destroy", Some(key), Some(group), None) if !has_options => {
@@ -151,7 +151,7 @@ impl Groups {
         let Some((group, consumer)) = &reading.group else {
             return Err(errors::missing_group_option());
         };
-        let mut room = reading.room();
+        let mut budget = reading.budget();
         let mut streams = Vec::with_capacity(reading.streams.len());
         for (key, start) in reading.streams {
             let Some((stream, stored, _)) = find_group(ctx, &key, group)? else {
@@ -165,7 +165,7 @@ impl Groups {
         }
         let mut found = Vec::new();
         for (key, stream, stored, start) in streams {
-            if room.limit() == 0 {
+            if budget.limit() == 0 {
                 // An empty list would mean that nothing is left.
                 break;
             }
@@ -175,13 +175,13 @@ impl Groups {
             };
             let entries = Entries::of(&stream);
             if let Start::After(id) = start {
-                let old = deliver_again(ctx, &entries, changes, consumer, id, &mut room);
+                let old = deliver_again(ctx, &entries, changes, consumer, id, &mut budget);
                 found.push((key, old));
                 continue;
             }
             let acknowledged = reading.needs_no_ack;
-            let room = &mut room;
-            let new = deliver_new(ctx, &entries, changes, consumer, room, acknowledged);
+            let budget = &mut budget;
+            let new = deliver_new(ctx, &entries, changes, consumer, budget, acknowledged);
             if !new.is_empty() {
                 found.push((key, new));
             }
@@ -397,7 +397,7 @@ fn create_group(
             return Err(errors::group_exists());
         }
         new.write(ctx, &stream, &stored);
-        events::tell(ctx, &key, &[CREATED]);
+        notifications::notify(ctx, &key, &[CREATED]);
     } else {
         let stream = Collection::open(ctx, key, Kind::Stream)?;
         new.write(ctx, &stream, &Names::groups(&stream).keep(ctx, group));

@@ -12,7 +12,7 @@ use super::ids::Id;
 use super::names::Names;
 use super::pending::{Pending, PendingRows};
 use super::summary::Summary;
-use crate::events::{self, Event};
+use crate::notifications::{self, Event};
 use crate::store::Elements;
 
 /// How far a group has read a stream.
@@ -275,7 +275,7 @@ impl<'a> GroupChanges<'a> {
         self.lost_first |= old.pending > 0;
         let row = Consumer::row_key(self.stream, self.name, consumer);
         self.rows.push((row, None));
-        events::tell(self.ctx, self.key, &[Event::stream("xgroup-delconsumer")]);
+        notifications::notify(self.ctx, self.key, &[Event::stream("xgroup-delconsumer")]);
         Some(old.pending)
     }
 
@@ -285,7 +285,7 @@ impl<'a> GroupChanges<'a> {
             let found = Consumer::find(self.ctx, self.stream, self.name, name);
             if found.is_none() {
                 let created = Event::stream("xgroup-createconsumer");
-                events::tell(self.ctx, self.key, &[created]);
+                notifications::notify(self.ctx, self.key, &[created]);
             }
             let consumer = found.unwrap_or_else(|| Consumer {
                 seen: self.ctx.now(),

@@ -11,21 +11,21 @@ use crate::errors::syntax;
 const ENTRIES_MAX: u32 = 5_000;
 const BYTES_MAX: usize = 4 << 20;
 
-/// The room that is left in a reply.
-pub(super) struct Room {
+/// The budget that is left for a reply.
+pub(super) struct ReplyBudget {
     entries: u32,
     bytes: usize,
     /// The most entries of one stream.
     of_stream: u32,
 }
 
-impl Room {
+impl ReplyBudget {
     /// The most entries that the next stream can have.
     pub(super) fn limit(&self) -> u32 {
         self.entries.min(self.of_stream)
     }
 
-    /// Takes the room for some entries. Returns whether there is some left.
+    /// Takes the budget for some entries. Returns whether there is some left.
     pub(super) fn take(&mut self, entries: usize, bytes: usize) -> bool {
         self.entries = self.entries.saturating_sub(entries as u32);
         self.bytes = self.bytes.saturating_sub(bytes);
@@ -91,9 +91,9 @@ impl Reading {
         Ok(reading)
     }
 
-    /// The room in the reply.
-    pub(super) fn room(&self) -> Room {
-        Room {
+    /// The budget of the reply.
+    pub(super) fn budget(&self) -> ReplyBudget {
+        ReplyBudget {
             entries: ENTRIES_MAX,
             bytes: BYTES_MAX,
             of_stream: self.limit.unwrap_or(u32::MAX),

@@ -77,7 +77,7 @@ fn scan_returns_every_key_that_stays_exactly_once() {
 }
 
 #[test]
-fn a_thousand_keys_with_the_same_deadline_are_removed_by_the_timer() {
+fn a_thousand_keys_with_the_same_expiry_are_removed_by_the_timer() {
     let mut host = host!();
     for index in 0..1000 {
         host.call("set", &[&format!("k{index}"), "v", "EXAT", "1735689660"])
@@ -119,7 +119,7 @@ fn an_idle_host_has_no_timers() {
     assert_eq!(host.next_timer(), None);
     host.call("expire", &["a", "10"]).unwrap();
     assert!(host.next_timer().is_some());
-    // The deadline was removed, but the timer was not. It fires once, and finds nothing to remove.
+    // The expiry was removed, but the timer was not. It fires once, and finds nothing to remove.
     host.call("persist", &["a"]).unwrap();
     assert_eq!(host.advance(Duration::from_secs(1000)), 1);
     assert_eq!(host.next_timer(), None);
@@ -209,12 +209,12 @@ fn many_expired_keys_are_not_listed_before_the_timer_removes_them() {
         host.call("set", &[&format!("k{index}"), "v", "EXAT", "1735689660"])
             .unwrap();
     }
-    // A write takes the time to the deadline, and no timer runs.
-    let deadline = host.next_timer().unwrap();
-    host.advance(Duration::from_nanos(deadline - host.now() - 1));
+    // A write takes the time to the expiry, and no timer runs.
+    let expiry = host.next_timer().unwrap();
+    host.advance(Duration::from_nanos(expiry - host.now() - 1));
     host.call("set", &["stays", "v"]).unwrap();
     host.call("set", &["stays", "v"]).unwrap();
-    assert_eq!(host.next_timer(), Some(deadline));
+    assert_eq!(host.next_timer(), Some(expiry));
     let stays = || Reply::Bytes(b"stays".to_vec());
     assert_eq!(integer(&mut host, "dbsize", &[]), 1);
     assert_eq!(host.call("keys", &["*"]), Ok(Reply::Array(vec![stays()])));

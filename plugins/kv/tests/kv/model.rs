@@ -114,7 +114,7 @@ type CommandResult = Result<Reply, String>;
 
 #[derive(Default)]
 struct Model {
-    /// Values with their deadlines, in nanoseconds since the Unix epoch.
+    /// Values with their expiry times, in nanoseconds since the Unix epoch.
     keys: BTreeMap<String, (String, Option<u64>)>,
     /// The keys that have existed since the iteration began.
     stayed: BTreeSet<String>,
@@ -123,7 +123,7 @@ struct Model {
 impl Model {
     fn answer(&mut self, words: &[&str], now: u64) -> CommandResult {
         self.keys
-            .retain(|_, (_, deadline)| deadline.is_none_or(|deadline| deadline > now));
+            .retain(|_, (_, expiry)| expiry.is_none_or(|expiry| expiry > now));
         self.stayed.retain(|key| self.keys.contains_key(key));
         Ok(match *words {
             ["set", key, value, ref options @ ..] => return self.set(key, value, options, now),
@@ -136,13 +136,13 @@ impl Model {
             ["cas", key, expected, new] => {
                 let is_expected = self.value(key) == Some(expected);
                 if is_expected {
-                    self.put(key, new, self.deadline(key));
+                    self.put(key, new, self.expiry(key));
                 }
                 Reply::Integer(is_expected.into())
             }
             ["append", key, more] => {
                 let value = self.value(key).unwrap_or_default().to_owned() + more;
-                self.put(key, &value, self.deadline(key));
+                self.put(key, &value, self.expiry(key));
                 Reply::Integer(value.len() as i64)
             }
             ["incr", key] => return self.add(key, 1),
@@ -159,8 +159,8 @@ impl Model {
                 self.expire(key, after(now, time, 1), condition, now)
             }
             ["persist", key] => {
-                let deadline = self.keys.get_mut(key).and_then(|(_, time)| time.take());
-                Reply::Integer(deadline.is_some().into())
+                let expiry = self.keys.get_mut(key).and_then(|(_, time)| time.take());
+                Reply::Integer(expiry.is_some().into())
             }
             ["rename", from, to] => {
                 let record = self.keys.remove(from).ok_or("no such key")?;
@@ -217,27 +217,27 @@ impl Model {
         self.keys.get(key).map(|(value, _)| value.as_str())
     }
 
-    fn deadline(&self, key: &str) -> Option<u64> {
-        self.keys.get(key).and_then(|(_, deadline)| *deadline)
+    fn expiry(&self, key: &str) -> Option<u64> {
+        self.keys.get(key).and_then(|(_, expiry)| *expiry)
     }
 
-    fn put(&mut self, key: &str, value: &str, deadline: Option<u64>) {
-        self.keys.insert(key.into(), (value.into(), deadline));
+    fn put(&mut self, key: &str, value: &str, expiry: Option<u64>) {
+        self.keys.insert(key.into(), (value.into(), expiry));
     }
 
     fn set(&mut self, key: &str, value: &str, options: &[&str], now: u64) -> CommandResult {
         let has = |option| options.contains(&option);
-        let deadline = match *options {
+        let expiry = match *options {
             [_, "0", ..] => return Err("invalid expire time in 'set' command".into()),
             ["EX", time, ..] => Some(after(now, time, 1000)),
             ["PX", time, ..] => Some(after(now, time, 1)),
-            ["KEEPTTL", ..] => self.deadline(key),
+            ["KEEPTTL", ..] => self.expiry(key),
             _ => None,
         };
         let old = bytes(self.value(key));
         let hinders = if old == Reply::Nil { "XX" } else { "NX" };
         if !has(hinders) {
-            self.put(key, value, deadline);
+            self.put(key, value, expiry);
         }
         Ok(match (has("GET"), has(hinders)) {
             (true, _) => old,
@@ -254,23 +254,23 @@ impl Model {
         let number = number.ok_or("value is not an integer or out of range")?;
         let sum = number.checked_add(increment);
         let sum = sum.ok_or("increment or decrement would overflow")?;
-        self.put(key, &sum.to_string(), self.deadline(key));
+        self.put(key, &sum.to_string(), self.expiry(key));
         Ok(Reply::Integer(sum))
     }
 
     fn expire(&mut self, key: &str, new: u64, condition: &[&str], now: u64) -> Reply {
-        let Some((_, deadline)) = self.keys.get_mut(key) else {
+        let Some((_, expiry)) = self.keys.get_mut(key) else {
             return Reply::Integer(0);
         };
         let holds = match *condition {
-            ["NX"] => deadline.is_none(),
-            ["XX"] => deadline.is_some(),
-            ["GT"] => new > deadline.unwrap_or(u64::MAX),
-            ["LT"] => new < deadline.unwrap_or(u64::MAX),
+            ["NX"] => expiry.is_none(),
+            ["XX"] => expiry.is_some(),
+            ["GT"] => new > expiry.unwrap_or(u64::MAX),
+            ["LT"] => new < expiry.unwrap_or(u64::MAX),
             _ => true,
         };
         if holds {
-            *deadline = Some(new);
+            *expiry = Some(new);
         }
         if holds && new <= now {
             self.keys.remove(key);
@@ -278,12 +278,12 @@ impl Model {
         Reply::Integer(holds.into())
     }
 
-    /// -1 without a deadline, -2 without a key.
+    /// -1 without an expiry, -2 without a key.
     fn millis_left(&self, key: &str, now: u64) -> i64 {
         match self.keys.get(key) {
             None => -2,
             Some((_, None)) => -1,
-            Some((_, Some(deadline))) => (deadline - now).div_ceil(1_000_000) as i64,
+            Some((_, Some(expiry))) => (expiry - now).div_ceil(1_000_000) as i64,
         }
     }
 }
@@ -348,7 +348,7 @@ proptest! {
     })]
 
     #[test]
-    fn kv_answers_as_a_map_with_deadlines_does(steps in steps()) {
+    fn kv_answers_as_a_map_with_ttls_does(steps in steps()) {
         let mut host = host!();
         let mut model = Model::default();
         let mut walk = Walk { cursor: "0".into(), met: Vec::new() };

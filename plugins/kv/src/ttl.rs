@@ -1,16 +1,16 @@
-//! Commands that set, remove and show deadlines.
+//! Commands that set, remove and show expiry times.
 
 use hostd_sdk::prelude::*;
 
 use crate::errors;
-use crate::events::Event;
-use crate::expiry::{Deadline, Given};
+use crate::expiry::{Expiry, Given};
+use crate::notifications::Event;
 use crate::store::{self, Changes, Record};
 
-pub(crate) struct Deadlines;
+pub(crate) struct Ttl;
 
 #[commands]
-impl Deadlines {
+impl Ttl {
     /// Sets a key's deadline, in seconds from now.
     ///
     /// Replies 1, or 0 if the key does not exist or the condition does not hold. NX: only if the key has no
@@ -27,7 +27,7 @@ impl Deadlines {
         second_condition: Option<Vec<u8>>,
     ) -> Result<bool> {
         let condition = Condition::parse([condition, second_condition])?;
-        set_deadline(ctx, key, Given::Seconds(seconds), "expire", condition)
+        set_expiry(ctx, key, Given::Seconds(seconds), "expire", condition)
     }
 
     /// Sets a key's deadline, in milliseconds from now.
@@ -44,7 +44,7 @@ impl Deadlines {
         second_condition: Option<Vec<u8>>,
     ) -> Result<bool> {
         let condition = Condition::parse([condition, second_condition])?;
-        set_deadline(ctx, key, Given::Millis(milliseconds), "pexpire", condition)
+        set_expiry(ctx, key, Given::Millis(milliseconds), "pexpire", condition)
     }
 
     /// Sets a key's deadline, as a Unix time in seconds.
@@ -61,7 +61,7 @@ impl Deadlines {
         second_condition: Option<Vec<u8>>,
     ) -> Result<bool> {
         let condition = Condition::parse([condition, second_condition])?;
-        set_deadline(
+        set_expiry(
             ctx,
             key,
             Given::AtSeconds(unix_seconds),
@@ -84,7 +84,7 @@ impl Deadlines {
         second_condition: Option<Vec<u8>>,
     ) -> Result<bool> {
         let condition = Condition::parse([condition, second_condition])?;
-        set_deadline(
+        set_expiry(
             ctx,
             key,
             Given::AtMillis(unix_milliseconds),
@@ -102,11 +102,11 @@ impl Deadlines {
     fn persist(ctx: &Context, key: Key) -> bool {
         let mut changes = Changes::new(ctx);
         let (slot, old) = changes.open(key);
-        let Some(old) = old.filter(|old| old.deadline.is_some()) else {
+        let Some(old) = old.filter(|old| old.expiry.is_some()) else {
             return false;
         };
         let kept = Record {
-            deadline: None,
+            expiry: None,
             ..old
         };
         changes.set(slot, kept, &[Event::PERSIST]);
@@ -119,8 +119,8 @@ impl Deadlines {
     /// Cost grows with the length of the value.
     #[read(example = "ttl session")]
     fn ttl(view: &View, key: Key) -> i64 {
-        ask(view, &key, |deadline| {
-            round_to_seconds(deadline.millis_left(view))
+        ask(view, &key, |expiry| {
+            round_to_seconds(expiry.millis_left(view))
         })
     }
 
@@ -129,7 +129,7 @@ impl Deadlines {
     /// Cost grows with the length of the value.
     #[read(example = "pttl session")]
     fn pttl(view: &View, key: Key) -> i64 {
-        ask(view, &key, |deadline| deadline.millis_left(view))
+        ask(view, &key, |expiry| expiry.millis_left(view))
     }
 
     /// A key's deadline as a Unix time in seconds; -1 if it has none, -2 if the key does not exist.
@@ -137,8 +137,8 @@ impl Deadlines {
     /// Cost grows with the length of the value.
     #[read(example = "expiretime session")]
     fn expiretime(view: &View, key: Key) -> i64 {
-        ask(view, &key, |deadline| {
-            round_to_seconds(deadline.unix_millis(view))
+        ask(view, &key, |expiry| {
+            round_to_seconds(expiry.unix_millis(view))
         })
     }
 
@@ -147,7 +147,7 @@ impl Deadlines {
     /// Cost grows with the length of the value.
     #[read(example = "pexpiretime session")]
     fn pexpiretime(view: &View, key: Key) -> i64 {
-        ask(view, &key, |deadline| deadline.unix_millis(view))
+        ask(view, &key, |expiry| expiry.unix_millis(view))
     }
 }
 
@@ -183,8 +183,8 @@ impl Condition {
         Ok(condition)
     }
 
-    fn holds(self, old: Option<Deadline>, new: Deadline) -> bool {
-        // A key without a deadline counts as having the latest one.
+    fn holds(self, old: Option<Expiry>, new: Expiry) -> bool {
+        // A key without an expiry counts as having the latest one.
         let is_later = old.is_some_and(|old| new > old);
         let is_earlier = old.is_none_or(|old| new < old);
         let hinders = (self.nx && old.is_some())
@@ -195,21 +195,21 @@ impl Condition {
     }
 }
 
-fn set_deadline(
+fn set_expiry(
     ctx: &Context,
     key: Key,
     given: Given,
     command: &str,
     condition: Condition,
 ) -> Result<bool> {
-    let deadline = given.deadline(ctx, command)?;
+    let expiry = given.expiry(ctx, command)?;
     let mut changes = Changes::new(ctx);
     let (slot, old) = changes.open(key);
-    let Some(old) = old.filter(|old| condition.holds(old.deadline, deadline)) else {
+    let Some(old) = old.filter(|old| condition.holds(old.expiry, expiry)) else {
         return Ok(false);
     };
     let moved = Record {
-        deadline: Some(deadline),
+        expiry: Some(expiry),
         ..old
     };
     changes.set(slot, moved, &[Event::EXPIRE]);
@@ -217,11 +217,11 @@ fn set_deadline(
     Ok(true)
 }
 
-/// Answers a question about a key's deadline with Redis's special values.
-fn ask(view: &View, key: &[u8], answer: impl FnOnce(Deadline) -> i64) -> i64 {
+/// Answers a question about a key's expiry with Redis's special values.
+fn ask(view: &View, key: &[u8], answer: impl FnOnce(Expiry) -> i64) -> i64 {
     match store::find(view, key) {
         None => -2,
-        Some(record) => record.deadline.map_or(-1, answer),
+        Some(record) => record.expiry.map_or(-1, answer),
     }
 }
 
@@ -235,8 +235,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_deadline_is_later_than_all() {
-        let time = |secs| Deadline::Time(Time::from_secs(secs));
+    fn no_expiry_is_later_than_all() {
+        let time = |secs| Expiry::Time(Time::from_secs(secs));
         let condition = |words: &str| {
             let mut options = words
                 .split_whitespace()

@@ -1,4 +1,4 @@
-//! Commands for places on Earth. They are members of sorted sets, with geohashes as their scores.
+//! Commands for points on Earth. They are members of sorted sets, with geohashes as their scores.
 
 use hostd_sdk::{Argument as _, prelude::*};
 
@@ -7,12 +7,12 @@ use super::scores::{AddOptions, add};
 use super::{find, in_order, replace, score};
 use crate::comparing::compare;
 use crate::errors;
-use crate::store::{Elements, Entry, Span, place};
+use crate::store::{Elements, Entry, Span, sort_key};
 
-pub(crate) struct Places;
+pub(crate) struct Geo;
 
 #[commands]
-impl Places {
+impl Geo {
     /// Adds places to a sorted set, each with its longitude, its latitude and its name.
     ///
     /// NX, XX and CH are as in ZADD, and come first. Other commands for sorted sets work with places, too.
@@ -196,7 +196,7 @@ fn point(longitude: &[u8], latitude: &[u8]) -> Result<Point> {
     let parse = |text| score::parse(text).ok_or_else(errors::not_a_float);
     let (longitude, latitude) = (parse(longitude)?, parse(latitude)?);
     if !LONGITUDES.contains(&longitude) || !LATITUDES.contains(&latitude) {
-        return Err(errors::no_place(longitude, latitude));
+        return Err(errors::invalid_coordinates(longitude, latitude));
     }
     Ok(Point {
         longitude,
@@ -265,7 +265,7 @@ struct Search {
     stores_distances: bool,
 }
 
-/// A place in the area.
+/// A point in the area.
 struct Found {
     entry: Entry,
     point: Point,
@@ -342,7 +342,7 @@ impl Search {
     }
 
     /// Reads the arguments of `GEORADIUS` and its relatives, whose center has one word or two. Also returns the key in
-    /// which to store the places.
+    /// which to store the points.
     fn parse_circle(
         command: &str,
         center_words: usize,
@@ -424,7 +424,7 @@ impl Search {
             Center::Point(point) => *point,
             Center::Member(member) => {
                 let score = set.score(view, member);
-                point_at(score.ok_or_else(errors::no_such_place)?)
+                point_at(score.ok_or_else(errors::no_such_geo_member)?)
             }
         };
         let mut found = self.within(view, &set, center);
@@ -438,13 +438,13 @@ impl Search {
         Ok(found)
     }
 
-    /// The places in the area, in the order of their scores.
+    /// The points in the area, in the order of their scores.
     fn within(&self, view: &View, set: &Elements, center: Point) -> Vec<Found> {
         let mut found = Vec::new();
         for (start, end) in self.shape.cover(center) {
             let span = Span {
-                start: place(start as f64, b""),
-                end: place(end as f64, b""),
+                start: sort_key(start as f64, b""),
+                end: sort_key(end as f64, b""),
             };
             for entry in set.entries(view, &span, false, 0, u64::MAX) {
                 let point = point_at(entry.score);
@@ -457,7 +457,7 @@ impl Search {
                 }
             }
             if let Some(count) = self.count.filter(|count| self.any && found.len() >= *count) {
-                // ANY sorts the first places that are found, not all of their cell.
+                // ANY sorts the first points that are found, not all of their cell.
                 found.truncate(count);
                 break;
             }

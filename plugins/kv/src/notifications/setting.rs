@@ -1,4 +1,4 @@
-//! Which key events subscribers get: Redis's setting `notify-keyspace-events`.
+//! Which keyspace notifications subscribers get: Redis's setting `notify-keyspace-events`.
 
 use core::cell::Cell;
 
@@ -120,6 +120,6 @@ fn bits_of(letter: u8) -> Option<u16> {
     if letter == b'A' {
         return Some((1 << IN_ALL) - 1);
     }
-    let place = LETTERS.iter().position(|known| *known == letter)?;
-    Some(1 << place)
+    let position = LETTERS.iter().position(|known| *known == letter)?;
+    Some(1 << position)
 }

@@ -1,4 +1,4 @@
-//! Key events: tells subscribers what a command did to a key, with the names that Redis has for it
+//! Keyspace notifications: tells subscribers what a command did to a key, with the names that Redis has for it
 //! (<https://redis.io/docs/latest/develop/use/keyspace-notifications/>).
 //!
 //! The host shows subscribers each written key as `set`, and each removed one as `del` or `expired`. Once the `setting`
@@ -77,7 +77,7 @@ impl Event {
 }
 
 /// Tells subscribers what happened to a key, if events are selected.
-pub(crate) fn tell(ctx: &Context, key: &[u8], events: &[Event]) {
+pub(crate) fn notify(ctx: &Context, key: &[u8], events: &[Event]) {
     if let Some(setting) = Setting::present(ctx) {
         publish(ctx, setting, key, events);
     }
@@ -99,12 +99,12 @@ pub(crate) fn publish(ctx: &Context, setting: Setting, key: &[u8], events: &[Eve
             ctx.publish(&topic, payload);
         }
     };
-    let mut is_told = false;
+    let mut is_published = false;
     for event in events.iter().filter(|event| setting.has(event.class)) {
         notify(setting.channels(), event.name);
-        is_told = true;
+        is_published = true;
     }
-    if !is_told {
+    if !is_published {
         notify("", "");
     }
 }

@@ -1,8 +1,8 @@
 //! The elements of a list, each in a row of its own.
 //!
-//! Elements have consecutive places, which are numbers in the keys of their rows. A new list begins in the middle of all
-//! places and grows in both directions. So both ends and every index cost the same, however long the list is. A change
-//! in between moves the elements on its shorter side.
+//! Elements have consecutive positions, which are numbers in the keys of their rows. A new list begins in the middle of
+//! all positions and grows in both directions. So both ends and every index cost the same, however long the list is. A
+//! change in between moves the elements on its shorter side.
 
 use core::ops::{ControlFlow, Range};
 
@@ -12,7 +12,7 @@ use hostd_sdk::state::KeyRange;
 use super::collection::Elements;
 
 /// The part of a collection's rows that has the elements of a list.
-const PLACE: u8 = b'l';
+const ELEMENTS: u8 = b'l';
 
 /// Where a new list begins.
 const MIDDLE: u64 = 1 << 63;
@@ -32,7 +32,7 @@ impl Elements {
     /// The element at an index below the list's length.
     pub(crate) fn element(&self, view: &View, index: u64) -> Option<Vec<u8>> {
         view.state()
-            .get(self.place_key(self.places().start + index))
+            .get(self.position_key(self.occupied().start + index))
     }
 
     /// Visits the elements at `indexes`, beginning at an end, until `visit` breaks.
@@ -43,7 +43,7 @@ impl Elements {
         from: End,
         mut visit: impl FnMut(u64, &[u8]) -> ControlFlow<()>,
     ) {
-        let first = self.places().start;
+        let first = self.occupied().start;
         let rows = self.rows(first + indexes.start..first + indexes.end, from);
         // With the limit, the scan needs no further call to find its end.
         let length = u32::try_from(indexes.end - indexes.start).unwrap_or(u32::MAX);
@@ -53,7 +53,7 @@ impl Elements {
                 End::Left => indexes.next(),
                 End::Right => indexes.next_back(),
             };
-            let index = index.expect("each place has one row");
+            let index = index.expect("each position has one row");
             if visit(index, element).is_break() {
                 break;
             }
@@ -62,20 +62,20 @@ impl Elements {
 
     /// Replaces the element at an index below the list's length.
     pub(crate) fn set_element(&self, ctx: &Context, index: u64, element: &[u8]) {
-        let row = self.place_key(self.places().start + index);
+        let row = self.position_key(self.occupied().start + index);
         ctx.state().put(row, element);
     }
 
     /// Adds elements one after the other at an end.
     pub(crate) fn push(&mut self, ctx: &Context, end: End, elements: &[Vec<u8>]) {
-        let places = self.places();
+        let positions = self.occupied();
         let count = elements.len() as u64;
-        let (target, places) = match end {
-            End::Left => (places.start - 1, places.start - count..places.end),
-            End::Right => (places.end, places.start..places.end + count),
+        let (target, positions) = match end {
+            End::Left => (positions.start - 1, positions.start - count..positions.end),
+            End::Right => (positions.end, positions.start..positions.end + count),
         };
         if let [element] = elements {
-            ctx.state().put(self.place_key(target), element);
+            ctx.state().put(self.position_key(target), element);
         } else {
             let mut rows = Rows::new(self, ctx, target, end);
             for element in elements {
@@ -83,7 +83,7 @@ impl Elements {
             }
             rows.write();
         }
-        self.set_places(&places);
+        self.set_occupied(&positions);
     }
 
     /// Removes up to `count` elements from an end, and returns them in the order in which they were removed.
@@ -96,11 +96,11 @@ impl Elements {
         };
         // A single row is read and removed much faster than a range.
         if count == 1 {
-            let first = self.places().start;
-            let row = self.place_key(first + popped.start);
+            let first = self.occupied().start;
+            let row = self.position_key(first + popped.start);
             let element = ctx.state().get(&row);
             ctx.state().delete(row);
-            self.set_places(&(first + kept.start..first + kept.end));
+            self.set_occupied(&(first + kept.start..first + kept.end));
             return element.into_iter().collect();
         }
         let mut elements = Vec::with_capacity(count as usize);
@@ -114,22 +114,22 @@ impl Elements {
 
     /// Removes all elements except those at `indexes`.
     pub(crate) fn keep(&mut self, ctx: &Context, indexes: Range<u64>) {
-        let first = self.places().start;
+        let first = self.occupied().start;
         self.shrink(ctx, &(first + indexes.start..first + indexes.end));
     }
 
     /// Adds an element before the one at `index`.
     pub(crate) fn insert(&mut self, ctx: &Context, index: u64, element: &[u8]) {
         let length = self.head.count;
-        let mut places = self.places();
+        let mut positions = self.occupied();
         if index < length / 2 {
-            places.start -= 1;
-            self.pack(ctx, 0..index, End::Left, places.start, &[]);
+            positions.start -= 1;
+            self.pack(ctx, 0..index, End::Left, positions.start, &[]);
         } else {
-            self.pack(ctx, index..length, End::Right, places.end, &[]);
-            places.end += 1;
+            self.pack(ctx, index..length, End::Right, positions.end, &[]);
+            positions.end += 1;
         }
-        self.set_places(&places);
+        self.set_occupied(&positions);
         self.set_element(ctx, index, element);
     }
 
@@ -146,16 +146,22 @@ impl Elements {
             start = end + 1;
         }
         let (before, after) = indexes.split_at(indexes.partition_point(|index| *index < run.start));
-        let first = self.places().start;
-        let run_places = first + run.start..first + run.end;
-        self.pack(ctx, 0..run.start, End::Right, run_places.start - 1, before);
-        self.pack(ctx, run.end..length, End::Left, run_places.end, after);
+        let first = self.occupied().start;
+        let run_positions = first + run.start..first + run.end;
+        self.pack(
+            ctx,
+            0..run.start,
+            End::Right,
+            run_positions.start - 1,
+            before,
+        );
+        self.pack(ctx, run.end..length, End::Left, run_positions.end, after);
         let start = first + before.len() as u64;
         self.shrink(ctx, &(start..start + length - indexes.len() as u64));
     }
 
-    /// Moves the elements at `indexes`, except those at `removed`, to consecutive places. The one that is furthest towards
-    /// the given end gets the place `target`.
+    /// Moves the elements at `indexes`, except those at `removed`, to consecutive positions. The one that is furthest
+    /// towards the given end gets the position `target`.
     fn pack(&self, ctx: &Context, indexes: Range<u64>, towards: End, target: u64, removed: &[u64]) {
         if indexes.is_empty() {
             return;
@@ -184,52 +190,53 @@ impl Elements {
     }
 
     /// Removes the rows outside of `places`, which are from now on all that the list has.
-    fn shrink(&mut self, ctx: &Context, places: &Range<u64>) {
-        let old = self.places();
+    fn shrink(&mut self, ctx: &Context, positions: &Range<u64>) {
+        let old = self.occupied();
         // An empty list is removed when it is saved, and its rows with it.
-        if !places.is_empty() {
-            for outside in [old.start..places.start, places.end..old.end] {
+        if !positions.is_empty() {
+            for outside in [old.start..positions.start, positions.end..old.end] {
                 if !outside.is_empty() {
                     ctx.state().delete_range(self.rows(outside, End::Left));
                 }
             }
         }
-        self.set_places(places);
+        self.set_occupied(positions);
     }
 
-    fn places(&self) -> Range<u64> {
+    fn occupied(&self) -> Range<u64> {
         let first = self.head.rest.first_chunk();
         let first = first.map_or(MIDDLE, |first| u64::from_le_bytes(*first));
         first..first + self.head.count
     }
 
-    fn set_places(&mut self, places: &Range<u64>) {
-        self.head.rest = places.start.to_le_bytes().to_vec();
-        self.head.count = places.end - places.start;
+    fn set_occupied(&mut self, positions: &Range<u64>) {
+        self.head.rest = positions.start.to_le_bytes().to_vec();
+        self.head.count = positions.end - positions.start;
     }
 
-    fn rows(&self, places: Range<u64>, from: End) -> KeyRange {
-        let rows = KeyRange::within(self.place_key(places.start)..self.place_key(places.end));
+    fn rows(&self, positions: Range<u64>, from: End) -> KeyRange {
+        let rows =
+            KeyRange::within(self.position_key(positions.start)..self.position_key(positions.end));
         match from {
             End::Left => rows,
             End::Right => rows.reverse(),
         }
     }
 
-    fn place_key(&self, place: u64) -> Vec<u8> {
-        self.row_key(PLACE, &place.to_be_bytes())
+    fn position_key(&self, position: u64) -> Vec<u8> {
+        self.row_key(ELEMENTS, &position.to_be_bytes())
     }
 }
 
-/// Writes elements to consecutive places, many with one call to the host. Their rows are collected in one piece of memory,
-/// because allocating each would cost more than all else.
+/// Writes elements to consecutive positions, many with one call to the host. Their rows are collected in one piece of
+/// memory, because allocating each would cost more than all else.
 struct Rows<'ctx> {
     ctx: &'ctx Context,
     /// What the keys of all rows begin with.
     prefix: Vec<u8>,
-    /// The place of the next element.
-    place: u64,
-    /// The end towards which the places go.
+    /// The position of the next element.
+    position: u64,
+    /// The end towards which the positions go.
     towards: End,
     /// The rows, each a key and an element.
     bytes: Vec<u8>,
@@ -238,11 +245,11 @@ struct Rows<'ctx> {
 }
 
 impl<'ctx> Rows<'ctx> {
-    fn new(list: &Elements, ctx: &'ctx Context, place: u64, towards: End) -> Self {
+    fn new(list: &Elements, ctx: &'ctx Context, position: u64, towards: End) -> Self {
         Self {
             ctx,
-            prefix: list.row_key(PLACE, &[]),
-            place,
+            prefix: list.row_key(ELEMENTS, &[]),
+            position,
             towards,
             bytes: Vec::new(),
             ends: Vec::new(),
@@ -251,12 +258,12 @@ impl<'ctx> Rows<'ctx> {
 
     fn put(&mut self, element: &[u8]) {
         self.bytes.extend_from_slice(&self.prefix);
-        self.bytes.extend_from_slice(&self.place.to_be_bytes());
+        self.bytes.extend_from_slice(&self.position.to_be_bytes());
         self.bytes.extend_from_slice(element);
         self.ends.push(self.bytes.len());
         match self.towards {
-            End::Left => self.place -= 1,
-            End::Right => self.place += 1,
+            End::Left => self.position -= 1,
+            End::Right => self.position += 1,
         }
         if self.bytes.len() >= WRITTEN_AT_ONCE {
             self.write();
