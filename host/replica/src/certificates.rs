@@ -8,7 +8,7 @@ use hostd_protocol::{CertificateWarning, NodeId};
 
 use crate::{
     messages::{Destination, PeerRequest, PeerResponse},
-    replica::{ASK_TIMEOUT, Replica},
+    replica::{REQUEST_TIMEOUT, Replica},
 };
 
 impl Replica {
@@ -31,7 +31,7 @@ impl Replica {
             let others = members.into_iter().map(|(id, node)| async move {
                 let member = Destination::Member(id, node);
                 match self
-                    .ask(member, PeerRequest::Certificates, ASK_TIMEOUT)
+                    .ask(member, PeerRequest::Certificates, REQUEST_TIMEOUT)
                     .await
                 {
                     Ok(PeerResponse::Certificates(warnings)) => (id, warnings),

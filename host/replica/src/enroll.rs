@@ -23,9 +23,9 @@ impl Replica {
                 if id == self.id() {
                     continue;
                 }
-                let ask = PeerRequest::Enroll(Box::new(request.clone()));
+                let request = PeerRequest::Enroll(Box::new(request.clone()));
                 let destination = Destination::Member(id, node);
-                match self.ask(destination, ask, remaining(deadline)).await {
+                match self.ask(destination, request, remaining(deadline)).await {
                     Ok(PeerResponse::Enrolled(enrolled)) => return Ok(*enrolled),
                     Ok(_) => {}
                     Err(refusal) if refusal.failure.code == FailureCode::Unsupported => {}

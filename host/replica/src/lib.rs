@@ -18,7 +18,8 @@
 //! proposer                                      calls become entries
 //! raft                                          what openraft needs: log, state machine, lease
 //! clock                                         the cluster's time
-//! config   messages   refusal   observe         settings, and what nodes and simulators are told
+//! peers   refusal                               requests to other nodes, and errors for callers
+//! config   messages   observe                   settings, messages between nodes, trace events
 //! files   measure   pace   types   watch        use nothing of this crate
 //! ```
 //!
@@ -42,6 +43,7 @@ pub mod network;
 mod observe;
 mod open;
 mod pace;
+mod peers;
 mod prepare;
 mod proposer;
 mod raft;

@@ -82,7 +82,7 @@ impl Measures {
         self.leader_changes.load(Ordering::Relaxed)
     }
 
-    /// Commands whose proposal failed here, or was refused for lack of room.
+    /// Commands whose proposal failed here, or was refused because the queue was full.
     pub fn failed(&self) -> u64 {
         self.proposals_failed.load(Ordering::Relaxed)
     }

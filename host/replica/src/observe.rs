@@ -43,8 +43,8 @@ pub(crate) fn appended(entry: &LogEntry) {
 }
 
 /// The changes of these events are durable.
-pub(crate) fn durable(told: Vec<(&'static str, u64)>) {
-    for (what, index) in told {
+pub(crate) fn durable(events: Vec<(&'static str, u64)>) {
+    for (what, index) in events {
         tracing::trace!(target: TARGET, index, "{what}");
     }
 }
@@ -57,7 +57,7 @@ pub(crate) fn applying(entry: &LogEntry) {
     }
 }
 
-/// An entry was applied here. The cluster's clock shows `time`, and `rules` are in force after it.
+/// An entry was applied here. The cluster's clock shows `time`, and the cluster version `rules` is in force after it.
 pub(crate) fn applied(position: Position, time: u64, rules: u32) {
     tracing::trace!(target: TARGET, index = position.index, time, rules, "applied");
 }

@@ -37,8 +37,8 @@ use crate::{
         state_machine::StateMachine,
     },
     replica::{
-        Audits, Heard, Hooks, Leadership, LowDisk, Prepared, Replica, ReplicaInner, Rounds,
-        watch_faults, watch_leadership, watchers,
+        Hooks, LeaderContact, Leadership, LowDisk, Outage, Prepared, Replica, ReplicaInner, Rounds,
+        Verification, watch_faults, watch_leadership, watchers,
     },
     tasks,
     types::{GROUP, LogId, Node, Standing, position_log_id},
@@ -120,8 +120,8 @@ impl Replica {
         let hub = Hub::new(past, Revision::start_of(next), config.watch_bytes);
         let hub = Arc::new(hub);
         let views = machine.views();
-        let rehearsals = machine.replay_source();
-        let audits = Audits::new(machine.verifier());
+        let replay_source = machine.replay_source();
+        let verification = Verification::new(machine.verifier());
         let (apply, progress) = ApplyHandle::start(
             machine,
             &config.mode,
@@ -153,7 +153,7 @@ impl Replica {
         let raft = tokio::select! {
             biased;
             raft = raft => raft.map_err(|error| OpenError::Raft(error.to_string()))?,
-            never = tell_progress(&progress.applied_next, committed) => match never {},
+            never = log_progress(&progress.applied_next, committed) => match never {},
         };
         lease.follow(raft.metrics());
 
@@ -178,7 +178,7 @@ impl Replica {
             },
             config.propose,
             Arc::clone(&measures),
-            progress.midway.clone(),
+            progress.mid_batch.clone(),
         );
         let inner = Arc::new(ReplicaInner {
             node: node.clone(),
@@ -191,8 +191,8 @@ impl Replica {
             changing: tokio::sync::Mutex::new(()),
             low_disk: LowDisk::default(),
             prepared: Prepared::default(),
-            rehearsals,
-            audits,
+            replay_source,
+            verification,
             hooks: Hooks::default(),
             taking_snapshot: tokio::sync::Mutex::default(),
             measures,
@@ -202,9 +202,9 @@ impl Replica {
             log,
             writer,
             apply,
-            asks: Box::new(Arc::clone(&transport)),
-            leader_heard: Heard::default(),
-            outage: watchers::Outage::default(),
+            peers: Arc::<T>::clone(&transport),
+            leader_contact: LeaderContact::default(),
+            outage: Outage::default(),
             lease: Arc::clone(&lease),
             followers,
             promise,
@@ -244,31 +244,28 @@ impl Replica {
         running.spawn(checkpoints::follow(
             inner.raft.clone(),
             inner.log.clone(),
-            inner.rehearsals.clone(),
+            inner.replay_source.clone(),
             inner.progress.durable.clone(),
         ));
         running.spawn(tasks::clock::keep(self.clone()));
         running.spawn(tasks::timekeeper::run(self.clone()));
-        running.spawn(tasks::rules::keep(self.clone()));
+        running.spawn(tasks::cluster_version::keep(self.clone()));
         running.spawn(membership::keep(self.clone()));
         running.spawn(membership::keep_elections(self.clone()));
         running.spawn(membership::keep_majority(self.clone()));
         running.spawn(membership::note_joined(self.clone()));
-        running.spawn(membership::tell_vote(self.clone()));
+        running.spawn(membership::trace_votes(self.clone()));
         running.spawn(watch_leadership(self.clone()));
         running.spawn(watch_faults(self.clone()));
         running.spawn(tasks::round_trips::watch(self.clone()));
         running.spawn(tasks::slow_disk::watch(self.clone()));
-        running.spawn(tasks::room::watch(self.clone(), disk_space));
+        running.spawn(tasks::disk_pressure::watch(self.clone(), disk_space));
         running.spawn(watchers::watch(self.clone()));
     }
 }
 
 /// Logs the progress of a slow start.
-async fn tell_progress(
-    applied_next: &watch::Receiver<u64>,
-    committed: Option<LogId>,
-) -> Infallible {
+async fn log_progress(applied_next: &watch::Receiver<u64>, committed: Option<LogId>) -> Infallible {
     loop {
         tokio::time::sleep(NEWS_PERIOD).await;
         tracing::info!(

@@ -33,7 +33,7 @@ const GRACE: Duration = Duration::from_millis(500);
 const LAST_ATTEMPT: Duration = Duration::from_secs(5);
 
 /// Pause between two checks whether the component has arrived here.
-const LOOK: Duration = Duration::from_millis(10);
+const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// What the nodes have answered.
 #[derive(Default)]
@@ -101,15 +101,15 @@ impl Replica {
                 .nodes()
                 .into_iter()
                 .map(|(id, node)| async move {
-                    let told = if id == self.id() {
+                    let response = if id == self.id() {
                         self.prepare_here(digest, now + within).await
                     } else {
-                        let ask = PeerRequest::Prepare { digest, within };
-                        self.ask(Destination::Member(id, node), ask, left)
+                        let request = PeerRequest::Prepare { digest, within };
+                        self.ask(Destination::Member(id, node), request, left)
                             .await
                             .map(drop)
                     };
-                    (id, told.map_err(|refusal| refusal.failure))
+                    (id, response.map_err(|refusal| refusal.failure))
                 })
                 .collect();
             let voters = self.members().into_iter().filter(|member| member.voter);
@@ -118,8 +118,8 @@ impl Replica {
                 ..Tally::default()
             };
             let mut until = deadline;
-            while let Ok(Some((id, told))) = timeout_at(until, asked.next()).await {
-                match told {
+            while let Ok(Some((id, response))) = timeout_at(until, asked.next()).await {
+                match response {
                     Ok(()) => tally.ready.push(id),
                     Err(failure) if is_compiling(&failure) => tally.compiling.push(id),
                     // If this node refuses the component, so does every other. An error of another node may only
@@ -202,7 +202,9 @@ impl Replica {
             let component = self.views().latest().component(digest);
             match component.map_err(|fault| own(&fault.to_string()))? {
                 Some(component) => return Ok(component),
-                None if Instant::now() + LOOK < deadline => tokio::time::sleep(LOOK).await,
+                None if Instant::now() + CHECK_INTERVAL < deadline => {
+                    tokio::time::sleep(CHECK_INTERVAL).await;
+                }
                 None => {
                     let message = "this node does not have the component; upload it again";
                     return Err(Failure::new(FailureCode::Timeout, message));
@@ -212,7 +214,7 @@ impl Replica {
     }
 
     fn start_compiling(&self, digest: [u8; 32], component: Arc<[u8]>) -> Result<Job, Failure> {
-        let engine = self.inner().rehearsals.engine();
+        let engine = self.inner().replay_source.engine();
         let mode = self.inner().config.mode.clone();
         self.inner().prepared.start(digest, async move {
             tracing::info!(digest = hex(&digest), "preparing a version of a plugin");

@@ -7,7 +7,7 @@ use hostd_protocol::{ClockComparison, NodeId, TimeNs};
 
 /// What a node reported about its clocks.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Told {
+pub(super) struct ClockReport {
     /// Its wall clock.
     pub(super) wall: TimeNs,
     /// The cluster's time, if the node knows it.
@@ -16,7 +16,7 @@ pub(super) struct Told {
     pub(super) at: TimeNs,
 }
 
-impl Told {
+impl ClockReport {
     /// What its wall clock shows at this uptime.
     fn wall_at(&self, uptime: TimeNs) -> TimeNs {
         self.wall.saturating_add(uptime.saturating_sub(self.at))
@@ -27,33 +27,33 @@ impl Told {
 ///
 /// The first report may have waited until a connection was open, so its clocks seem to be behind by that time.
 #[derive(Default)]
-pub(super) struct Members(BTreeMap<NodeId, (Told, bool)>);
+pub(super) struct Members(BTreeMap<NodeId, (ClockReport, bool)>);
 
 /// A report that is older than this is not used.
 const FORGOTTEN_AFTER_NS: TimeNs = 10_000_000_000;
 
 impl Members {
-    pub(super) fn tell(&mut self, member: NodeId, told: Told) {
+    pub(super) fn record(&mut self, member: NodeId, report: ClockReport) {
         let is_prompt = self.0.contains_key(&member);
-        self.0.insert(member, (told, is_prompt));
+        self.0.insert(member, (report, is_prompt));
     }
 
     /// Without the reports that may have waited.
     pub(super) fn prompt(&self) -> Self {
         let prompt = self.0.iter().filter(|(_, (_, is_prompt))| *is_prompt);
-        Self(prompt.map(|(member, told)| (*member, *told)).collect())
+        Self(prompt.map(|(member, report)| (*member, *report)).collect())
     }
 
     pub(super) fn forget_old(&mut self, uptime: TimeNs) {
         self.0
-            .retain(|_, (told, _)| uptime.saturating_sub(told.at) < FORGOTTEN_AFTER_NS);
+            .retain(|_, (report, _)| uptime.saturating_sub(report.at) < FORGOTTEN_AFTER_NS);
     }
 
     /// The cluster's time, if a member knows it.
     pub(super) fn known_time(&self, uptime: TimeNs) -> Option<TimeNs> {
-        let times = self.0.values().filter_map(|(told, _)| {
-            let passed = uptime.saturating_sub(told.at);
-            Some(told.time?.saturating_add(passed))
+        let times = self.0.values().filter_map(|(report, _)| {
+            let passed = uptime.saturating_sub(report.at);
+            Some(report.time?.saturating_add(passed))
         });
         times.max()
     }
@@ -62,7 +62,7 @@ impl Members {
     pub(super) fn ahead_of(&self, time: TimeNs, uptime: TimeNs) -> BTreeMap<NodeId, i64> {
         let clocks = self.0.iter();
         clocks
-            .map(|(member, (told, _))| (*member, difference(told.wall_at(uptime), time)))
+            .map(|(member, (report, _))| (*member, difference(report.wall_at(uptime), time)))
             .collect()
     }
 }
@@ -122,14 +122,14 @@ mod tests {
     #[test]
     fn reported_clocks_continue_to_run() {
         let mut members = Members::default();
-        let told = |wall, time| Told { wall, time, at: 10 };
-        members.tell(1, told(100, None));
-        members.tell(2, told(80, Some(90)));
+        let report = |wall, time| ClockReport { wall, time, at: 10 };
+        members.record(1, report(100, None));
+        members.record(2, report(80, Some(90)));
         assert_eq!(members.known_time(15), Some(95));
         let expected = BTreeMap::from([(1, 10), (2, -10)]);
         assert_eq!(members.ahead_of(95, 15), expected);
         assert_eq!(members.prompt().known_time(15), None);
-        members.tell(2, told(80, Some(90)));
+        members.record(2, report(80, Some(90)));
         assert_eq!(members.prompt().known_time(15), Some(95));
         members.forget_old(10 + FORGOTTEN_AFTER_NS);
         assert_eq!(members.known_time(20), None);

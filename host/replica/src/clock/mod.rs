@@ -20,7 +20,7 @@ use hostd_protocol::{ClockComparison, NodeId, TimeNs};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
-use self::compare::{Members, Told};
+use self::compare::{ClockReport, Members};
 pub(crate) use self::compare::{comparison, majority_ahead};
 use crate::{
     config::{Clock, Uptime},
@@ -45,7 +45,7 @@ pub(crate) struct ClusterClock {
     /// Whether this node knows the cluster's time. Once true, it stays so.
     known: watch::Sender<bool>,
     /// A member has reported its clocks.
-    told: Notify,
+    new_report: Notify,
 }
 
 #[derive(Default)]
@@ -120,7 +120,7 @@ impl ClusterClock {
             }),
             wall,
             uptime,
-            told: Notify::new(),
+            new_report: Notify::new(),
         })
     }
 
@@ -239,7 +239,7 @@ impl ClusterClock {
         self.state
             .lock()
             .members
-            .tell(member, Told { wall, time, at });
+            .record(member, ClockReport { wall, time, at });
     }
 
     /// Saves the times that another node's clocks show, and returns the answer for it.
@@ -252,7 +252,7 @@ impl ClusterClock {
         self.hear(member, wall, time);
         let now = self.now();
         if now.is_none() {
-            self.told.notify_one();
+            self.new_report.notify_one();
         }
         PeerResponse::Clock {
             time: now,
@@ -270,8 +270,8 @@ impl ClusterClock {
     }
 
     /// Waits until a member reports its clocks to a node that leads and does not know the time.
-    pub(crate) async fn told(&self) {
-        self.told.notified().await;
+    pub(crate) async fn next_report(&self) {
+        self.new_report.notified().await;
     }
 
     /// What the members have reported, at this uptime: the cluster's time, if one knows it, and by how much their wall

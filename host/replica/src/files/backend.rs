@@ -13,15 +13,15 @@ use parking_lot::Mutex;
 use redb::StorageBackend;
 use tokio::time::Instant;
 
-use super::patience;
+use super::disk_full;
 
 /// How much of a database is written between two syncs. A checkpoint writes many megabytes. If they went to the disk in one
 /// piece, a commit of the log would wait for all of them.
 const UNSYNCED_BYTES_MAX: u64 = 1 << 20;
 
 /// How long to wait for a file that is still in use.
-const LOCK_PATIENCE: Duration = Duration::from_secs(3);
-const LOCK_LOOK: Duration = Duration::from_millis(10);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(3);
+const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Growth is written in pieces this small because a file system keeps one page-cache unit per
 /// write: later writes of a 4 KiB page into a large unit cost several times as much.
@@ -68,7 +68,7 @@ pub(super) enum Growth {
     /// Zeros are written first, and the file never shrinks. For a journal, whose size stays the same: a write into what is
     /// already there needs no journal commit of the file system.
     Written,
-    /// In steps of so many bytes at least, which take no room on the disk before something is written there. It shrinks
+    /// In steps of so many bytes at least, which take no space on the disk before something is written there. It shrinks
     /// likewise. For a database: redb doubles its file, and may use little of that.
     Sparse(u64),
 }
@@ -139,13 +139,13 @@ pub(super) fn lock(file: &File, path: &Path) -> io::Result<()> {
 
 /// Opens files that may still be in use for a moment: a replica that was just dropped closes them in a task of its own.
 pub async fn once_free<T>(mut open: impl FnMut() -> io::Result<T>) -> io::Result<T> {
-    let deadline = Instant::now() + LOCK_PATIENCE;
+    let deadline = Instant::now() + LOCK_TIMEOUT;
     loop {
         match open() {
             Err(error)
                 if error.kind() == io::ErrorKind::ResourceBusy && Instant::now() < deadline =>
             {
-                tokio::time::sleep(LOCK_LOOK).await;
+                tokio::time::sleep(LOCK_RETRY_INTERVAL).await;
             }
             opened => return opened,
         }
@@ -175,7 +175,7 @@ impl StorageBackend for FileBackend {
         if target != physical {
             match self.growth {
                 Growth::Written => self.write_zeros(physical, target)?,
-                Growth::Sparse(_) => patience::write(|| self.file.set_len(target))?,
+                Growth::Sparse(_) => disk_full::write(|| self.file.set_len(target))?,
             }
             length.physical = target;
         }
@@ -193,7 +193,7 @@ impl StorageBackend for FileBackend {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        patience::write(|| self.file.write_all_at(data, offset))?;
+        disk_full::write(|| self.file.write_all_at(data, offset))?;
         let bytes = data.len() as u64;
         let unsynced = self.unsynced.fetch_add(bytes, Ordering::Relaxed) + bytes;
         if matches!(self.growth, Growth::Sparse(_)) && unsynced >= UNSYNCED_BYTES_MAX {

@@ -1,11 +1,11 @@
 //! The files of a node: `state.redb`, and those of the log. Every commit of the log is written to `log.journal`.
-//! `log.redb` has the entries that the journal has no room for, and `log.mark` says how far the log is durable.
+//! `log.redb` has the entries that the journal has no space for, and `log.mark` says how far the log is durable.
 //!
 //! This module must not know what is in the files, or what Raft is.
 
 mod backend;
+pub(crate) mod disk_full;
 mod mark;
-pub(crate) mod patience;
 pub(crate) mod spool;
 mod untouched;
 

@@ -10,8 +10,8 @@ use tokio::time::Instant;
 
 use super::{
     members::{in_sync, invalid, is_voter, keep_a_voter, known},
-    propose::{LOOK, OWN_CHANGE_TIMEOUT, propose, turn},
-    replace::{number_in_use, replace, unseat},
+    propose::{CHECK_INTERVAL, OWN_CHANGE_TIMEOUT, propose, turn},
+    replace::{number_in_use, remove_vote, replace},
     transfer::transfer,
 };
 use crate::{
@@ -98,11 +98,11 @@ impl Replica {
                     match self.other_leader()? {
                         None => self::change(self, change, deadline).await,
                         Some(leader) => {
-                            let ask = PeerRequest::Change {
+                            let request = PeerRequest::Change {
                                 change,
                                 within: remaining(deadline),
                             };
-                            self.ask_leader(leader, ask, deadline).await.map(drop)
+                            self.ask_leader(leader, request, deadline).await.map(drop)
                         }
                     }
                 }
@@ -156,16 +156,16 @@ async fn add(
     deadline: Instant,
 ) -> Result<(), Refusal> {
     // Only the node itself knows its incarnation.
-    let meeting = loop {
-        let reason = match replica.meet(&address).await {
-            Ok(meeting) => break meeting,
+    let info = loop {
+        let reason = match replica.identify(&address).await {
+            Ok(info) => break info,
             // A final refusal, for example because it belongs to another cluster.
             Err(failure) if failure.code == FailureCode::InvalidArgument => {
                 return Err(invalid(format!("{address}: {}", failure.message)));
             }
             Err(failure) => failure.message,
         };
-        if Instant::now() + LOOK >= deadline {
+        if Instant::now() + CHECK_INTERVAL >= deadline {
             return Err(Refusal::untouched(Failure::new(
                 FailureCode::Timeout,
                 format!(
@@ -173,16 +173,16 @@ async fn add(
                 ),
             )));
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
     };
-    if meeting.id != id {
+    if info.id != id {
         return Err(invalid(format!(
             "the node at {address} has the number {}, not {id}",
-            meeting.id
+            info.id
         )));
     }
     let member = replica.member(id);
-    if meeting.joined && member.is_none() {
+    if info.joined && member.is_none() {
         return Err(invalid(format!(
             "the node at {address} belongs to another cluster, or was removed from this one; if it was \
              removed, start it with --recover to bring it back"
@@ -195,14 +195,14 @@ async fn add(
     };
     let node = Node {
         address,
-        incarnation: meeting.node.incarnation,
+        incarnation: info.node.incarnation,
         standing,
     };
     let joiner = Joiner {
         id,
         node,
         replaces: false,
-        honours: meeting.honours,
+        honours: info.honours,
     };
     take_in(replica, joiner).await?;
     // The node may have joined by itself meanwhile, with another role.
@@ -270,6 +270,6 @@ async fn remove(replica: &Replica, id: NodeId, deadline: Instant) -> Result<(), 
         return Ok(());
     };
     // In two steps: first it loses its vote and is told so, then it is gone.
-    unseat(replica, id, node, deadline).await?;
+    remove_vote(replica, id, node, deadline).await?;
     propose(replica, ChangeMembers::RemoveNodes([id].into()), deadline).await
 }

@@ -1,4 +1,4 @@
-//! How a new node starts: it founds a cluster alone or with others, or joins one.
+//! How a new node starts: it bootstraps a cluster alone or with others, or joins one.
 
 use std::{sync::Arc, time::Duration};
 
@@ -9,12 +9,12 @@ use openraft::errors::{InitializeError, RaftError};
 use thiserror::Error;
 use tokio::time::Instant;
 
-use super::propose::{LOOK, OWN_CHANGE_TIMEOUT};
+use super::propose::{CHECK_INTERVAL, OWN_CHANGE_TIMEOUT};
 use crate::{
     messages::{Destination, Joiner, NodeInfo, OTHER_CLUSTER, PeerRequest, PeerResponse},
     observe,
     raft::log_store::Fact,
-    replica::{ASK_TIMEOUT, Replica},
+    replica::{REQUEST_TIMEOUT, Replica},
     types::{Node, Nodes, Standing},
 };
 
@@ -26,7 +26,7 @@ const ASK_AGAIN: Duration = Duration::from_secs(5);
 /// How a new node becomes a member of a cluster.
 #[derive(Clone, Debug)]
 pub enum Formation {
-    /// It founds a cluster alone.
+    /// It bootstraps a cluster alone.
     Alone,
     /// As a member of an existing cluster.
     Join {
@@ -35,7 +35,7 @@ pub enum Formation {
         /// Stay a learner.
         learner: bool,
     },
-    /// It founds a cluster together with other new nodes.
+    /// It bootstraps a cluster together with other new nodes.
     Expect {
         /// Addresses of the others; this node's own may be among them.
         through: Vec<String>,
@@ -93,14 +93,14 @@ impl Replica {
         // The cluster's identity may still have to be read from the log.
         let mut applied = self.inner().progress.applied_next.clone();
         let known = applied.wait_for(|_| self.cluster().is_some());
-        drop(tokio::time::timeout(ASK_TIMEOUT, known).await);
+        drop(tokio::time::timeout(REQUEST_TIMEOUT, known).await);
         let mut answers: FuturesUnordered<_> = through
             .iter()
-            .map(|address| async move { (address, self.meet(address).await) })
+            .map(|address| async move { (address, self.identify(address).await) })
             .collect();
         while let Some((address, answer)) = answers.next().await {
             match answer {
-                Ok(meeting) if meeting.id != self.id() => return Ok(()),
+                Ok(info) if info.id != self.id() => return Ok(()),
                 Err(failure) if failure.code == FailureCode::InvalidArgument => {
                     return Err(FormError::Refused(format!(
                         "this node cannot join through {address}: {}",
@@ -115,7 +115,7 @@ impl Replica {
 
     async fn initialize(&self, nodes: Nodes) -> Result<(), FormError> {
         match self.inner().raft.initialize(nodes).await {
-            // Not allowed: another node has founded the cluster meanwhile.
+            // Not allowed: another node has bootstrapped the cluster meanwhile.
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
             Err(RaftError::APIError(error)) => Err(FormError::Refused(error.to_string())),
             Err(RaftError::Fatal(_)) => Err(FormError::Stopped),
@@ -134,9 +134,9 @@ impl Replica {
                 ..self.inner().node.clone()
             },
             replaces: self.replaces(),
-            honours: self.honours(),
+            honours: self.supported_versions(),
         };
-        let mut patience = Complaints::new();
+        let mut complaints = Complaints::new();
         let mut addresses = through.clone();
         let mut hints: Vec<String> = Vec::new();
         loop {
@@ -181,7 +181,7 @@ impl Replica {
             if self.replaces() {
                 reason += "; a node that comes back with an empty directory needs a majority of the voters without itself";
             }
-            patience.complain("joining", &reason);
+            complaints.complain("joining", &reason);
             // A leader that was just named is asked at once. If it was asked already, there is a pause.
             if hints.iter().all(|hint| tried.contains(hint)) {
                 tokio::time::sleep(JOIN_PAUSE).await;
@@ -212,13 +212,13 @@ impl Replica {
             addresses.extend(self.nodes().into_values().map(|node| node.address));
             addresses.sort();
             addresses.dedup();
-            let answers = addresses.iter().map(|address| self.meet(address));
+            let answers = addresses.iter().map(|address| self.identify(address));
             let answers = futures_util::future::join_all(answers).await;
-            answers.into_iter().flatten().any(|meeting| {
-                let member = meeting.members.get(&self.id());
-                meeting.id != self.id()
-                    && meeting.membership.is_some()
-                    && meeting.membership >= self.membership_index()
+            answers.into_iter().flatten().any(|info| {
+                let member = info.members.get(&self.id());
+                info.id != self.id()
+                    && info.membership.is_some()
+                    && info.membership >= self.membership_index()
                     && member.is_none_or(|member| member.incarnation != self.incarnation())
             })
         })
@@ -233,7 +233,7 @@ impl Replica {
             addresses.sort();
             addresses.dedup();
             addresses.retain(|address| *address != self.inner().node.address);
-            let answers = addresses.iter().map(|address| self.meet(address));
+            let answers = addresses.iter().map(|address| self.identify(address));
             let answers = futures_util::future::join_all(answers).await;
             if answers.iter().any(Result::is_ok) {
                 return Vec::new();
@@ -245,28 +245,27 @@ impl Replica {
         })
     }
 
-    /// Of the nodes that meet, the one with the lowest number founds the cluster, with all of them as members.
+    /// Of the nodes that meet, the one with the lowest number bootstraps the cluster, with all of them as members.
     ///
-    /// All must be new, and as many as `count`. If two groups of nodes founded a cluster, there would be two clusters,
+    /// All must be new, and as many as `count`. If two groups of nodes bootstrapped a cluster, there would be two clusters,
     /// or one with two histories.
     async fn expect(&self, through: Vec<String>, count: usize) -> Result<(), FormError> {
-        let mut patience = Complaints::new();
+        let mut complaints = Complaints::new();
         loop {
             let mut met = Nodes::from([(self.id(), self.inner().node.clone())]);
             let mut begun = false;
             let mut reason = String::new();
             for address in &through {
-                match self.meet(address).await {
-                    Ok(meeting) if meeting.initialized && meeting.id != self.id() => {
+                match self.identify(address).await {
+                    Ok(info) if info.initialized && info.id != self.id() => {
                         begun = true;
                     }
-                    Ok(meeting) => {
-                        let other = met.insert(meeting.id, meeting.node.clone());
-                        if other.is_some_and(|other| other.incarnation != meeting.node.incarnation)
-                        {
+                    Ok(info) => {
+                        let other = met.insert(info.id, info.node.clone());
+                        if other.is_some_and(|other| other.incarnation != info.node.incarnation) {
                             return Err(FormError::Refused(format!(
                                 "two of the nodes have the number {}; give each its own with --node-id",
-                                meeting.id
+                                info.id
                             )));
                         }
                     }
@@ -301,18 +300,18 @@ impl Replica {
                 )));
             }
             let what = format!("{} of {count} nodes have met", met.len());
-            patience.complain(&what, &reason);
-            tokio::time::sleep(LOOK).await;
+            complaints.complain(&what, &reason);
+            tokio::time::sleep(CHECK_INTERVAL).await;
         }
     }
 
-    pub(super) async fn meet(&self, address: &str) -> Result<NodeInfo, Failure> {
+    pub(super) async fn identify(&self, address: &str) -> Result<NodeInfo, Failure> {
         let destination = Destination::Address(address.to_owned());
         match self
-            .ask(destination, PeerRequest::Identify, ASK_TIMEOUT)
+            .ask(destination, PeerRequest::Identify, REQUEST_TIMEOUT)
             .await
         {
-            Ok(PeerResponse::Identity(meeting)) => Ok(meeting),
+            Ok(PeerResponse::Identity(info)) => Ok(info),
             Ok(_) => Err(Failure::new(FailureCode::Fault, "it gave another answer")),
             Err(refusal) => Err(refusal.failure),
         }
@@ -330,16 +329,16 @@ pub(crate) async fn note_joined(replica: Replica) {
 }
 
 /// Logs when this node becomes a voter. Runs until the replica stops.
-pub(crate) async fn tell_vote(replica: Replica) {
+pub(crate) async fn trace_votes(replica: Replica) {
     let mut membership = replica.membership();
-    let mut told = false;
+    let mut logged = false;
     loop {
         let now = Arc::clone(&membership.borrow_and_update());
         let votes = replica.is_in(&now) && replica.counts(replica.id());
-        if votes && !told {
+        if votes && !logged {
             observe::votes();
         }
-        told = votes;
+        logged = votes;
         if membership.changed().await.is_err() {
             return;
         }

@@ -10,11 +10,11 @@ use tokio::time::Instant;
 use super::{
     change::take_in,
     members::in_sync,
-    propose::{LOOK, OWN_CHANGE_TIMEOUT, propose, turn, under_way},
+    propose::{CHECK_INTERVAL, OWN_CHANGE_TIMEOUT, propose, turn, under_way},
 };
 use crate::{
     messages::{Destination, Joiner, PeerRequest},
-    replica::{ASK_TIMEOUT, Replica},
+    replica::{REQUEST_TIMEOUT, Replica},
     types::{Membership, Node, Standing},
 };
 
@@ -26,7 +26,7 @@ pub(crate) async fn keep(replica: Replica) {
         let unfinished = keep_once(&replica).await;
         let changed = server.changed();
         let alive = if unfinished {
-            tokio::time::timeout(LOOK, changed)
+            tokio::time::timeout(CHECK_INTERVAL, changed)
                 .await
                 .unwrap_or(Ok(()))
                 .is_ok()
@@ -73,17 +73,17 @@ async fn announce(replica: &Replica) {
         id: replica.id(),
         node: replica.inner().node.clone(),
         replaces: false,
-        honours: replica.honours(),
+        honours: replica.supported_versions(),
     };
     let leader = replica.leadership().borrow().clone();
-    let told = match leader.leader {
+    let response = match leader.leader {
         _ if leader.here => take_in(replica, joiner).await,
         Some((id, _)) => match replica.member(id) {
             Some(node) => replica
                 .ask(
                     Destination::Member(id, node),
                     PeerRequest::Join(joiner),
-                    ASK_TIMEOUT,
+                    REQUEST_TIMEOUT,
                 )
                 .await
                 .map(drop),
@@ -91,7 +91,7 @@ async fn announce(replica: &Replica) {
         },
         None => return,
     };
-    if let Err(refusal) = told {
+    if let Err(refusal) = response {
         tracing::debug!(reason = %refusal.failure, "cannot tell the leader the new address yet");
     }
 }

@@ -23,7 +23,7 @@ use crate::{
 pub(crate) async fn keep_majority(replica: Replica) {
     let timing = replica.inner().config.timing;
     // An answer to the last heartbeat may still come.
-    let patience = timing.election_max + timing.heartbeat;
+    let time_limit = timing.election_max + timing.heartbeat;
     let mut server = replica.inner().raft.server_metrics();
     let mut leads: Option<(u64, Instant)> = None;
     loop {
@@ -35,7 +35,7 @@ pub(crate) async fn keep_majority(replica: Replica) {
         let left = leads.map_or(Duration::MAX, |(_, since)| {
             let silence = replica.majority_silence().unwrap_or(Duration::MAX);
             // Nodes that have just voted for it may not have answered yet.
-            patience.saturating_sub(silence.min(since.elapsed()))
+            time_limit.saturating_sub(silence.min(since.elapsed()))
         });
         if let (Some((term, _)), Duration::ZERO) = (leads, left) {
             if !step_down(&replica, term).await {
@@ -90,7 +90,7 @@ async fn step_down(replica: &Replica, term: u64) -> bool {
     };
     if answer.vote_granted {
         // Until now, the leader was this node itself.
-        inner.leader_heard.now();
+        inner.leader_contact.now();
         inner.stepped_down.store(term + 1, Ordering::Relaxed);
     }
     true

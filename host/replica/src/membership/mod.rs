@@ -20,7 +20,7 @@ pub use self::join::{FormError, Formation};
 pub(crate) use self::{
     change::{change, take_in},
     elections::keep_elections,
-    join::{note_joined, tell_vote},
+    join::{note_joined, trace_votes},
     keep::keep,
     majority::keep_majority,
     propose::turn,

@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// Pause between two checks of learners that catch up, and of changes that wait for another one.
-pub(super) const LOOK: Duration = Duration::from_millis(100);
+pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Time limit of a change that no client waits for.
 pub(super) const OWN_CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -46,8 +46,8 @@ pub(super) async fn propose(
 ) -> Result<(), Refusal> {
     let raft = &replica.inner().raft;
     loop {
-        while under_way(replica) && Instant::now() + LOOK < deadline {
-            tokio::time::sleep(LOOK).await;
+        while under_way(replica) && Instant::now() + CHECK_INTERVAL < deadline {
+            tokio::time::sleep(CHECK_INTERVAL).await;
         }
         let result = timeout_at(deadline, raft.change_membership(change.clone(), true)).await;
         let error = match result {
@@ -73,10 +73,10 @@ pub(super) async fn propose(
             return Err(refusal(error));
         }
         // The caller may try again, because the request is valid.
-        if Instant::now() + LOOK >= deadline {
+        if Instant::now() + CHECK_INTERVAL >= deadline {
             return Err(another_is_under_way());
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }
 

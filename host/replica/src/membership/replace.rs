@@ -28,7 +28,7 @@ use tokio::time::Instant;
 
 use super::{
     members::{invalid, is_voter, keep_a_voter, lag},
-    propose::{LOOK, propose},
+    propose::{CHECK_INTERVAL, propose},
 };
 use crate::{
     messages::Refusal,
@@ -67,7 +67,7 @@ pub(super) async fn replace(
         )
         .await;
     }
-    unseat(replica, id, old, deadline).await?;
+    remove_vote(replica, id, old, deadline).await?;
     propose(replica, ChangeMembers::RemoveNodes([id].into()), deadline).await?;
     propose(
         replica,
@@ -78,7 +78,7 @@ pub(super) async fn replace(
 }
 
 /// Makes a voter a learner.
-pub(super) async fn unseat(
+pub(super) async fn remove_vote(
     replica: &Replica,
     id: NodeId,
     node: Node,
@@ -107,16 +107,16 @@ async fn await_gone(
     old: &Node,
     deadline: Instant,
 ) -> Result<(), Refusal> {
-    let patience = replica.inner().config.timing.election_max * GONE_AFTER_ELECTIONS;
-    let deadline = deadline.min(Instant::now() + patience);
+    let time_limit = replica.inner().config.timing.election_max * GONE_AFTER_ELECTIONS;
+    let deadline = deadline.min(Instant::now() + time_limit);
     while id == replica.id() || lag(replica, id).is_some() {
-        if Instant::now() + LOOK >= deadline {
+        if Instant::now() + CHECK_INTERVAL >= deadline {
             return Err(invalid(format!(
                 "{}, which still answers: stop that one first, or take another number",
                 number_in_use_by(id, &old.address)
             )));
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
     }
     Ok(())
 }

@@ -8,7 +8,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::{
     members::{best_voter, in_sync, invalid, is_voter, known},
-    propose::LOOK,
+    propose::CHECK_INTERVAL,
 };
 use crate::{messages::Refusal, refusal::stopped, replica::Replica};
 
@@ -45,10 +45,10 @@ pub(crate) async fn transfer(
             return Ok(());
         };
         // A node that is about to stop does not take over. Then another one may.
-        let patience = replica.inner().config.timing.election_max * 3;
+        let time_limit = replica.inner().config.timing.election_max * 3;
         let attempt = match to {
             Some(_) => deadline,
-            None => deadline.min(Instant::now() + patience),
+            None => deadline.min(Instant::now() + time_limit),
         };
         if hand_to(replica, target, attempt).await? {
             return Ok(());
@@ -87,12 +87,12 @@ async fn ready_voter(
         if in_sync(replica, target) {
             return Ok(Some(target));
         }
-        if Instant::now() + LOOK >= deadline {
+        if Instant::now() + CHECK_INTERVAL >= deadline {
             return Err(invalid(format!(
                 "node {target} lags behind or is out of reach"
             )));
         }
-        tokio::time::sleep(LOOK / 10).await;
+        tokio::time::sleep(CHECK_INTERVAL / 10).await;
     }
 }
 

@@ -15,8 +15,8 @@ use std::{fmt::Display, sync::atomic::Ordering};
 use openraft::raft::AppendEntriesResponse;
 use thiserror::Error;
 
-use super::Hello;
 use crate::{
+    messages::Hello,
     raft::log_store::{Contradiction, Fact},
     replica::Replica,
     types::{LogId, TypeConfig, Vote},

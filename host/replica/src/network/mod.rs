@@ -9,9 +9,8 @@ pub mod quic;
 mod serve;
 mod service;
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
-use futures_util::future::BoxFuture;
 use hostd_protocol::NodeId;
 use openraft::network::RaftNetworkFactory;
 
@@ -23,6 +22,7 @@ pub use crate::{
         Opening, PROTOCOL_VERSION, PeerRequest, PeerResponse, RESPONSE_BYTES_MAX, Refusal,
         RequestFrame, ResponseFrame, SnapshotHead, SnapshotPart, SnapshotResult,
     },
+    peers::Peers,
     raft::heartbeats::PeerClient,
     types::SnapshotMeta,
 };
@@ -31,8 +31,7 @@ use crate::{
         heartbeats::Heartbeats, lease::Lease, leased::Leased, pacing::Followers,
         state_machine::SnapshotData,
     },
-    replica::Asks,
-    types::{Node, Nodes, TypeConfig},
+    types::{Node, TypeConfig},
 };
 
 /// The kind of messages that a client of the transport sends.
@@ -47,7 +46,7 @@ pub enum Lane {
 }
 
 /// Carries messages between nodes.
-pub trait Transport: Send + Sync + 'static {
+pub trait Transport: Peers + 'static {
     /// A client of Raft's messages to one node.
     type Network: PeerClient<SnapshotData = SnapshotData>;
 
@@ -56,65 +55,6 @@ pub trait Transport: Send + Sync + 'static {
 
     /// A client for `target`. Makes no connection yet.
     fn network(&self, target: NodeId, node: &Node, lane: Lane) -> Self::Network;
-
-    /// Asks another replica. The transport gives up after `within` and the time of the way there and back, and says whether the
-    /// question can have reached the other side.
-    fn ask(
-        &self,
-        whom: Destination,
-        ask: PeerRequest,
-        within: Duration,
-    ) -> BoxFuture<'static, Result<PeerResponse, Refusal>>;
-
-    /// Called when the membership has changed. Connections to removed nodes, and to old addresses, must be closed.
-    fn members_changed(&self, nodes: &Nodes) {
-        let _ = nodes;
-    }
-
-    /// The present round-trip time to each member with a connection.
-    fn round_trips(&self) -> Vec<(NodeId, Duration)> {
-        Vec::new()
-    }
-
-    /// Takes over a QUIC connection that a peer has made; `node` is the number in its
-    /// certificate. Only a transport over QUIC expects any.
-    fn accept(&self, node: NodeId, connection: quinn::Connection) {
-        tracing::warn!(
-            node,
-            "a peer connected over QUIC, which this transport does not use"
-        );
-        hostd_quic::Close::Refused.close(&connection, "this node does not talk to peers over QUIC");
-    }
-
-    /// Closes the transport: it sends nothing more, and refuses incoming messages.
-    fn stop(&self);
-}
-
-impl<T: Transport> Asks for Arc<T> {
-    fn ask(
-        &self,
-        whom: Destination,
-        ask: PeerRequest,
-        within: Duration,
-    ) -> BoxFuture<'static, Result<PeerResponse, Refusal>> {
-        Transport::ask(&**self, whom, ask, within)
-    }
-
-    fn accept(&self, node: NodeId, connection: quinn::Connection) {
-        Transport::accept(&**self, node, connection);
-    }
-
-    fn members_changed(&self, nodes: &Nodes) {
-        Transport::members_changed(&**self, nodes);
-    }
-
-    fn round_trips(&self) -> Vec<(NodeId, Duration)> {
-        Transport::round_trips(&**self)
-    }
-
-    fn stop(&self) {
-        Transport::stop(&**self);
-    }
 }
 
 /// Creates the transport's clients for Raft.

@@ -1,12 +1,16 @@
-//! Answers the questions of other replicas.
+//! Answers the requests of other replicas.
 
 use std::time::Duration;
 
 use hostd_protocol::{Failure, FailureCode, NodeId, Outcome, Reply};
 use tokio::time::Instant;
 
-use super::{NodeInfo, PeerRequest, PeerResponse, RESPONSE_BYTES_MAX, Refusal};
-use crate::{membership, messages::Outcomes, refusal::stopped, replica::Replica};
+use crate::{
+    membership,
+    messages::{NodeInfo, Outcomes, PeerRequest, PeerResponse, RESPONSE_BYTES_MAX, Refusal},
+    refusal::stopped,
+    replica::Replica,
+};
 
 /// Replies that are sent together, by their approximate size in memory.
 const OUTCOMES_BYTES_MAX: usize = RESPONSE_BYTES_MAX - (16 << 20);
@@ -17,17 +21,17 @@ const ASKED_MAX: Duration = Duration::from_mins(10);
 impl Replica {
     /// Takes over a connection that a peer has made. `node` is the number in its certificate.
     pub fn accept_peer(&self, node: NodeId, connection: quinn::Connection) {
-        self.inner().asks.accept(node, connection);
+        self.inner().peers.accept(node, connection);
     }
 
     /// Answers another replica. `from` is the number in its certificate.
     pub(super) async fn serve(
         &self,
         from: NodeId,
-        ask: PeerRequest,
+        request: PeerRequest,
     ) -> Result<PeerResponse, Refusal> {
-        match ask {
-            PeerRequest::Identify => Ok(PeerResponse::Identity(self.meeting())),
+        match request {
+            PeerRequest::Identify => Ok(PeerResponse::Identity(self.info())),
             PeerRequest::Status => Ok(PeerResponse::Status(Box::new(self.own_status()))),
             PeerRequest::Prepare { digest, within } => {
                 self.prepare_here(digest, until(within)).await?;
@@ -55,8 +59,8 @@ impl Replica {
                 Ok(PeerResponse::Done)
             }
             // A removed node does not learn of changed access rules, so requests of its clients cannot be trusted.
-            strangers if self.member(from).is_none() => {
-                drop(strangers);
+            from_non_member if self.member(from).is_none() => {
+                drop(from_non_member);
                 Err(Refusal::untouched(Failure::new(
                     FailureCode::NoLeader,
                     format!(
@@ -89,9 +93,9 @@ impl Replica {
                 Ok(PeerResponse::Done)
             }
             PeerRequest::Clock { wall, time } => {
-                let trips = self.inner().asks.round_trips();
+                let trips = self.inner().peers.round_trips();
                 let trip = trips.into_iter().find(|(member, _)| *member == from);
-                // The asker's clock has continued while the question was on its way.
+                // The sender's clock has continued while the request was on its way.
                 let way = trip.map_or(0, |(_, took)| took.as_nanos() as u64 / 2);
                 Ok(self
                     .inner()
@@ -102,7 +106,7 @@ impl Replica {
         }
     }
 
-    fn meeting(&self) -> NodeInfo {
+    fn info(&self) -> NodeInfo {
         let applied = self.applied_membership();
         let nodes = applied.membership().nodes();
         NodeInfo {
@@ -112,7 +116,7 @@ impl Replica {
             joined: self.has_joined(),
             members: nodes.map(|(id, node)| (*id, node.clone())).collect(),
             membership: applied.log_id().as_ref().map(openraft::LogId::index),
-            honours: self.honours(),
+            honours: self.supported_versions(),
         }
     }
 }

@@ -12,14 +12,14 @@ use openraft::{
     raft::{AppendEntriesRequest, AppendEntriesResponse},
 };
 
-use super::{
-    ControlRequest, ControlResponse, Hello, HelloRejection, PROTOCOL_VERSION, PeerRequest,
-    PeerResponse, Refusal, SnapshotHead, SnapshotResult, contradiction,
-};
+use super::contradiction;
 use crate::{
     files::spool::Spool,
     membership::number_in_use,
-    messages::OTHER_CLUSTER,
+    messages::{
+        ControlRequest, ControlResponse, Hello, HelloRejection, OTHER_CLUSTER, PROTOCOL_VERSION,
+        PeerRequest, PeerResponse, Refusal, SnapshotHead, SnapshotResult,
+    },
     raft::{
         Raft,
         lease::Lease,
@@ -163,7 +163,7 @@ impl PeerService {
         contradiction::refuse(&self.replica()?, from, &request.vote, committed, entries).await?;
         let answered = raft.append_entries(request).await;
         if let (Ok(_), Some(replica)) = (&answered, self.0.replica.upgrade()) {
-            replica.leader_heard.now();
+            replica.leader_contact.now();
             self.0.lease.end_before(term);
         }
         answered.map_err(|error| error.to_string())
@@ -174,7 +174,7 @@ impl PeerService {
     pub(crate) async fn still_hears(&self, node: NodeId) {
         let Ok(replica) = self.replica() else { return };
         let heartbeat = replica.inner().config.timing.heartbeat;
-        let heard = replica.inner().leader_heard.since();
+        let heard = replica.inner().leader_contact.since();
         let vote = replica.known(|known| known.vote);
         let leads = vote.is_committed() && vote.leader_id().voted_for == node;
         if leads && heard.is_some_and(|since| since > heartbeat) {
@@ -185,7 +185,7 @@ impl PeerService {
                 leader_commit: None,
             };
             if self.0.raft.append_entries(request).await.is_ok() {
-                replica.inner().leader_heard.now();
+                replica.inner().leader_contact.now();
             }
         }
     }
@@ -197,10 +197,10 @@ impl PeerService {
     pub async fn control(
         &self,
         from: &Hello,
-        ask: ControlRequest,
+        request: ControlRequest,
     ) -> Result<ControlResponse, String> {
         let raft = &self.0.raft;
-        match ask {
+        match request {
             ControlRequest::Heartbeat(request) => {
                 let acknowledged = request.prev_log_id;
                 let answer = self.append(from, request).await?;
@@ -240,15 +240,15 @@ impl PeerService {
         }
     }
 
-    /// Answers all other questions between replicas.
+    /// Answers all other requests between replicas.
     ///
     /// # Errors
     /// Why there is no answer, and whether anything was started.
-    pub async fn ask(&self, from: NodeId, ask: PeerRequest) -> Result<PeerResponse, Refusal> {
+    pub async fn ask(&self, from: NodeId, request: PeerRequest) -> Result<PeerResponse, Refusal> {
         let replica = self
             .replica()
             .map_err(|reason| Refusal::untouched(Failure::new(FailureCode::NoLeader, reason)))?;
-        replica.serve(from, ask).await
+        replica.serve(from, request).await
     }
 
     /// Begins to receive a snapshot. `from` is how the sending node introduced itself.

@@ -1,4 +1,4 @@
-//! Decides whether the next entry waits for clients that were just answered.
+//! Batch linger: decides whether the next entry waits for clients that were just answered.
 //!
 //! Many clients call again as soon as they are answered. If an entry waits for them, it has the calls of two entries,
 //! and an entry costs every node the same however many calls it has. If they do not call again within half of the time

@@ -34,7 +34,7 @@ use crate::{
     config::{Entropy, ProposeLimits},
     measure::Measures,
     messages::Refusal,
-    raft::{Raft, midway::Midway},
+    raft::{Raft, mid_batch::MidBatchSnapshots},
     refusal::{refusal, stopped},
     types::{Callback, Payload, TypeConfig},
 };
@@ -65,7 +65,7 @@ struct Shared {
     limits: ProposeLimits,
     queue: Mutex<Queue>,
     measures: Arc<Measures>,
-    midway: Midway,
+    mid_batch: MidBatchSnapshots,
 }
 
 /// A caller that waits for a part of an entry's results.
@@ -88,7 +88,7 @@ impl Proposer {
         stamp: Stamp,
         limits: ProposeLimits,
         measures: Arc<Measures>,
-        midway: Midway,
+        mid_batch: MidBatchSnapshots,
     ) -> Self {
         Self(Arc::new(Shared {
             runtime: tokio::runtime::Handle::current(),
@@ -97,7 +97,7 @@ impl Proposer {
             limits,
             queue: Mutex::default(),
             measures,
-            midway,
+            mid_batch,
         }))
     }
 
@@ -250,10 +250,10 @@ impl Shared {
         let mut calls = 0;
         let mut parts = Vec::with_capacity(batch.len());
         let mut waiters = Vec::with_capacity(batch.len());
-        let mut observed = Vec::new();
+        let mut views_after = Vec::new();
         for waiting in batch {
             let before = calls as u32;
-            observed.extend(waiting.after.iter().map(|after| before + after));
+            views_after.extend(waiting.after.iter().map(|after| before + after));
             waiters.push(Waiter {
                 outcomes: waiting.commands.count(),
                 views: waiting.after.len(),
@@ -262,9 +262,9 @@ impl Shared {
             calls += waiting.commands.count();
             parts.push(waiting.commands);
         }
-        let observes = !observed.is_empty();
-        if observes {
-            self.midway.want(seed, observed);
+        let wants_views = !views_after.is_empty();
+        if wants_views {
+            self.mid_batch.want(seed, views_after);
         }
         let entry = EncodedCommands::entry(self.stamp.time(), &seed, &parts);
         let payload = Payload::from_bytes(entry.into());
@@ -275,19 +275,19 @@ impl Shared {
             }
             // The next entry is started first, because it takes longer than sending the answers.
             shared.entry_ended(calls, waiters.len(), begun);
-            let views = if observes {
-                shared.midway.take(&seed)
+            let views = if wants_views {
+                shared.mid_batch.take(&seed)
             } else {
                 Vec::new()
             };
-            answer_all(waiters, result, views);
+            complete_all(waiters, result, views);
         });
         let raft = self.raft.clone();
         let mut send = Box::pin(async move {
             // If Raft has stopped, it drops the callback, which answers the waiting callers.
             drop(raft.client_write_ff(payload, Some(callback)).await);
         });
-        // Raft's queue has room for far more than is ever under way.
+        // Raft's queue has space for far more than is ever under way.
         if (&mut send).now_or_never().is_none() {
             self.runtime.spawn(send);
         }
@@ -342,7 +342,7 @@ impl Shared {
     }
 }
 
-fn answer_all(
+fn complete_all(
     waiters: Vec<Waiter>,
     result: Option<ClientWriteResult<TypeConfig>>,
     views: Vec<Arc<View>>,

@@ -12,7 +12,7 @@ use crate::{config::ProposeLimits, messages::Refusal};
 /// The result of one proposal.
 pub(crate) type ProposalResult = Result<Completed, Refusal>;
 
-/// A proposal that was applied here.
+/// The outcomes of a proposal that was applied here.
 #[derive(Debug, Default)]
 pub(crate) struct Completed {
     /// One for each command, in their order.

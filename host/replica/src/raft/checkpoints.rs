@@ -8,14 +8,14 @@ use openraft::async_runtime::WatchReceiver;
 
 use super::{Raft, log_store::LogStore};
 
-/// How long Raft may take to notice a checkpoint before it is told again.
+/// How long Raft may take to notice a checkpoint before it is notified again.
 const NOTICE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Tells Raft of every durable checkpoint. Ends when Raft or the machine stops.
 pub(crate) async fn follow(
     raft: Raft,
     log: LogStore,
-    rehearsals: ReplaySource,
+    replay_source: ReplaySource,
     mut durable: tokio::sync::watch::Receiver<hostd_machine::Durable>,
 ) {
     loop {
@@ -31,7 +31,7 @@ pub(crate) async fn follow(
                 .map_or(0, openraft::LogId::index);
         }
         if let Some(position) = position {
-            if tell(&raft, position.index).await.is_none() {
+            if notify(&raft, position.index).await.is_none() {
                 return;
             }
             let purged = log.purgeable(position.index);
@@ -44,7 +44,7 @@ pub(crate) async fn follow(
             // removed now.
             let first = log.reader().first().max(purged.map(|upto| upto + 1));
             if let Some(first) = first {
-                rehearsals.forget_before(first);
+                replay_source.forget_before(first);
             }
         }
         if durable.changed().await.is_err() {
@@ -54,7 +54,7 @@ pub(crate) async fn follow(
 }
 
 /// Returns `None` when Raft has stopped.
-async fn tell(raft: &Raft, index: u64) -> Option<()> {
+async fn notify(raft: &Raft, index: u64) -> Option<()> {
     let mut metrics = raft.data_metrics();
     loop {
         // Raft ignores this request while it handles another one.

@@ -69,19 +69,19 @@ pub(crate) struct Lease {
     uptime: Clock,
     raft: OnceLock<Metrics>,
     /// The highest commit index that was sent to another node.
-    told: AtomicU64,
+    announced: AtomicU64,
     /// The term of the lease.
     term: AtomicU64,
     /// The uptime at which the lease ends; 0 for none.
     until: AtomicU64,
-    answers: Mutex<Answers>,
+    answers: Mutex<Acks>,
     /// The same answers, for reads without a lease.
     pub(crate) acknowledgements: Acknowledgements,
 }
 
 /// What the other nodes have answered.
 #[derive(Default)]
-struct Answers {
+struct Acks {
     /// Answers and leases of earlier terms do not count any more.
     term: u64,
     /// When the newest message was sent that a node has answered.
@@ -104,7 +104,7 @@ impl Lease {
             length_ns: length.as_nanos() as u64,
             uptime,
             raft: OnceLock::new(),
-            told: AtomicU64::new(0),
+            announced: AtomicU64::new(0),
             term: AtomicU64::new(0),
             until: AtomicU64::new(0),
             answers: Mutex::default(),
@@ -124,7 +124,7 @@ impl Lease {
     /// An answer from a state that has this entry is right, however long it takes: the read takes effect at the
     /// moment of this call.
     pub(crate) fn read_index(&self, applied: Position) -> Option<u64> {
-        let index = applied.index.max(self.told.load(Ordering::SeqCst));
+        let index = applied.index.max(self.announced.load(Ordering::SeqCst));
         // Written in the other order: the term is never older than the end that was read.
         let until = self.until.load(Ordering::Acquire);
         let own_term = applied.term == self.term.load(Ordering::Acquire);
@@ -136,7 +136,7 @@ impl Lease {
 
     /// Called before a request is sent to another node.
     pub(crate) fn sends(&self, request: &AppendEntriesRequest<TypeConfig>) -> Sent {
-        self.tells(request.leader_commit.as_ref());
+        self.announce_commit(request.leader_commit.as_ref());
         if self.until.load(Ordering::Acquire) == FOREVER {
             // The request may make other nodes voters.
             self.renew();
@@ -166,24 +166,24 @@ impl Lease {
     }
 
     /// Called before another node is told that everything up to an entry is committed.
-    pub(crate) fn tells(&self, committed: Option<&LogId>) {
+    pub(crate) fn announce_commit(&self, committed: Option<&LogId>) {
         let index = committed.map_or(0, LogId::index);
-        self.told.fetch_max(index, Ordering::SeqCst);
+        self.announced.fetch_max(index, Ordering::SeqCst);
     }
 
     /// Called when a node has accepted a request.
     pub(crate) fn answered(&self, by: NodeId, sent: Sent) {
-        self.look(Some((by, sent)));
+        self.update(Some((by, sent)));
         let Sent { term, number, .. } = sent;
         self.acknowledgements.record(by, Message { term, number });
     }
 
     /// Computes the lease again, because the voters may have changed.
     pub(crate) fn renew(&self) {
-        self.look(None);
+        self.update(None);
     }
 
-    fn look(&self, answer: Option<(NodeId, Sent)>) {
+    fn update(&self, answer: Option<(NodeId, Sent)>) {
         let Some(raft) = self.raft.get() else { return };
         // Held until the end: Raft's loop does not go on meanwhile, so the voters stay current.
         let raft = raft.borrow_watched();
@@ -220,7 +220,7 @@ impl Lease {
     }
 }
 
-impl Answers {
+impl Acks {
     fn begin(&mut self, term: u64) {
         if self.term < term {
             self.term = term;
@@ -403,8 +403,8 @@ mod tests {
     fn a_read_sees_what_followers_may_have_applied() {
         let scene = Scene::new();
         scene.answer(&[voters(&[1, 2, 3])], 3, 2, 100);
-        scene.lease.tells(Some(&log_id(3, 9)));
-        scene.lease.tells(Some(&log_id(3, 8)));
+        scene.lease.announce_commit(Some(&log_id(3, 9)));
+        scene.lease.announce_commit(Some(&log_id(3, 8)));
         assert_eq!(scene.read(100), Some(9));
     }
 }

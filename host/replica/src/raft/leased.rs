@@ -26,7 +26,7 @@ use super::{
 use crate::types::{CommittedLeaderId, Node, TypeConfig, Vote};
 
 type RaftError = RPCError<TypeConfig>;
-type Answers<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RaftError>>;
+type AppendResponses<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RaftError>>;
 
 /// A transport's client, together with the lease that its messages renew or end.
 pub(crate) struct Leased<N> {
@@ -58,7 +58,7 @@ where
         &'s mut self,
         mut requests: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Result<Answers<'s>, RaftError>>
+    ) -> BoxFuture<'s, Result<AppendResponses<'s>, RaftError>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
@@ -72,7 +72,7 @@ where
                     let follower = (&self.client, target);
                     answer = Some(heartbeats.send(follower, &lease, request, &option).await);
                 }
-                let answers: Answers<'s> = Box::pin(stream::iter(answer));
+                let answers: AppendResponses<'s> = Box::pin(stream::iter(answer));
                 Ok(answers)
             });
         }
@@ -96,7 +96,7 @@ where
                     confirmed(last.map_or(0, |last| last.index()));
                 }
             });
-            let answers: Answers<'s> = Box::pin(answers);
+            let answers: AppendResponses<'s> = Box::pin(answers);
             Ok(answers)
         })
     }
@@ -136,7 +136,8 @@ where
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        self.lease.tells(snapshot.meta.last_log_id.as_ref());
+        self.lease
+            .announce_commit(snapshot.meta.last_log_id.as_ref());
         self.client
             .full_snapshot(vote, snapshot, cancel, option)
             .await

@@ -10,7 +10,7 @@ pub(crate) mod heartbeats;
 pub(crate) mod lease;
 pub(crate) mod leased;
 pub(crate) mod log_store;
-pub(crate) mod midway;
+pub(crate) mod mid_batch;
 pub(crate) mod pacing;
 pub(crate) mod promise;
 pub(crate) mod read_index;

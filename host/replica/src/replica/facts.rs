@@ -6,7 +6,7 @@ use std::{
 };
 
 use hostd_machine::Views;
-use hostd_protocol::{EngineIdentity, Failure, FailureCode, NodeId, Watch};
+use hostd_protocol::{EngineIdentity, Failure, FailureCode, NodeId};
 use openraft::{ServerState, async_runtime::WatchReceiver, metrics::RaftServerMetrics};
 use tokio::sync::watch;
 
@@ -15,11 +15,10 @@ use crate::{
     messages::{Destination, PeerRequest, PeerResponse, Refusal},
     raft::log_store::Fact,
     types::{LogId, Membership, Node, Nodes, StoredMembership, TypeConfig},
-    watch::Watching,
 };
 
 /// Time limit for asking a node for its identity or status.
-pub(crate) const ASK_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Replica {
     /// This node's number.
@@ -32,12 +31,12 @@ impl Replica {
         self.inner.node.incarnation
     }
 
-    /// The cluster's identity, once this node has applied the founding.
+    /// The cluster's identity, once this node has applied the bootstrap entry.
     pub fn cluster(&self) -> Option<String> {
         self.inner.views.latest().cluster().map(str::to_owned)
     }
 
-    /// Waits until this node has applied the founding of its cluster, and returns the cluster's
+    /// Waits until this node has applied the bootstrap entry of its cluster, and returns the cluster's
     /// identity.
     pub async fn bootstrapped(&self) -> String {
         let mut applied = self.inner.progress.applied_next.clone();
@@ -52,29 +51,6 @@ impl Replica {
     /// Where queries find the newest state that was applied here.
     pub fn views(&self) -> Views {
         self.inner.views.clone()
-    }
-
-    /// Starts a watch of the changes that are applied here.
-    ///
-    /// # Errors
-    /// `compacted` when it would begin further back than this node knows; `no_leader` while this node gets no changes.
-    pub fn watch(&self, watch: Watch) -> Result<Watching, Failure> {
-        super::watchers::check(self)?;
-        Watching::begin(&self.inner.hub, &self.inner.views, watch)
-    }
-
-    /// Whether this node knows a leader that has a majority, as far as it can tell.
-    pub(crate) fn is_in_touch(&self) -> bool {
-        if self.is_leader() {
-            self.has_quorum()
-        } else {
-            self.heard_leader().is_some()
-        }
-    }
-
-    /// How many watches there are on this node.
-    pub fn watchers(&self) -> usize {
-        self.inner.hub.watchers()
     }
 
     /// Index of the last entry that is applied here and visible in [`Replica::views`].
@@ -162,8 +138,8 @@ impl Replica {
         self.members_known(|members| members.get_node(&id).cloned())
     }
 
-    /// The engines that this node can honour, oldest first.
-    pub(crate) fn honours(&self) -> Vec<EngineIdentity> {
+    /// The cluster versions that this node supports, oldest first.
+    pub(crate) fn supported_versions(&self) -> Vec<EngineIdentity> {
         self.views().latest().honours().to_vec()
     }
 
@@ -211,9 +187,9 @@ impl Replica {
     pub(crate) async fn ask(
         &self,
         whom: Destination,
-        ask: PeerRequest,
+        request: PeerRequest,
         within: Duration,
     ) -> Result<PeerResponse, Refusal> {
-        self.inner.asks.ask(whom, ask, within).await
+        self.inner.peers.ask(whom, request, within).await
     }
 }

@@ -6,7 +6,6 @@ use std::{
         Arc, OnceLock,
         atomic::{AtomicBool, AtomicU64},
     },
-    time::Duration,
 };
 
 use futures_util::future::BoxFuture;
@@ -16,14 +15,18 @@ use parking_lot::Mutex;
 use tokio::{sync::watch, task::JoinSet};
 
 use super::{
-    audits::Audits, heard::Heard, low_disk::LowDisk, pipeline::Reader, prepared::Prepared,
+    contact::{LeaderContact, Outage},
+    low_disk::LowDisk,
+    pipeline::Reader,
+    prepared::Prepared,
     rounds::Rounds,
+    verification::Verification,
 };
 use crate::{
     clock::ClusterClock,
     config::ReplicaConfig,
     measure::Measures,
-    messages::{Destination, PeerRequest, PeerResponse, Refusal},
+    peers::Peers,
     proposer::Proposer,
     raft::{
         Raft,
@@ -33,7 +36,7 @@ use crate::{
         pacing::Followers,
         promise::Promise,
     },
-    types::{Node, Nodes},
+    types::Node,
     watch::Hub,
 };
 
@@ -53,7 +56,7 @@ struct Running(Arc<ReplicaInner>);
 impl Drop for Running {
     fn drop(&mut self) {
         let inner = Arc::clone(&self.0);
-        inner.asks.stop();
+        inner.peers.stop();
         // Without a runtime, none of its tasks runs any more.
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             runtime.spawn(async move { inner.stop().await });
@@ -74,8 +77,8 @@ pub(crate) struct ReplicaInner {
     pub(crate) changing: tokio::sync::Mutex<()>,
     pub(crate) low_disk: LowDisk,
     pub(crate) prepared: Prepared,
-    pub(crate) rehearsals: ReplaySource,
-    pub(crate) audits: Audits,
+    pub(crate) replay_source: ReplaySource,
+    pub(crate) verification: Verification,
     pub(crate) hooks: Hooks,
     /// One snapshot is taken at a time.
     pub(crate) taking_snapshot: tokio::sync::Mutex<()>,
@@ -87,9 +90,9 @@ pub(crate) struct ReplicaInner {
     pub(crate) log: LogStore,
     pub(crate) writer: Arc<LogWriter>,
     pub(crate) apply: Arc<ApplyHandle>,
-    pub(crate) asks: Box<dyn Asks>,
-    pub(crate) leader_heard: Heard,
-    pub(crate) outage: super::watchers::Outage,
+    pub(crate) peers: Arc<dyn Peers>,
+    pub(crate) leader_contact: LeaderContact,
+    pub(crate) outage: Outage,
     pub(crate) lease: Arc<Lease>,
     pub(crate) followers: Arc<Followers>,
     pub(crate) promise: Promise,
@@ -115,21 +118,6 @@ pub struct Leadership {
     pub term: u64,
 }
 
-/// The methods of a transport that the replica itself uses.
-pub(crate) trait Asks: Send + Sync {
-    fn ask(
-        &self,
-        whom: Destination,
-        ask: PeerRequest,
-        within: Duration,
-    ) -> BoxFuture<'static, Result<PeerResponse, Refusal>>;
-    fn accept(&self, node: NodeId, connection: quinn::Connection);
-    fn members_changed(&self, nodes: &Nodes);
-    /// The present round-trip time to each member with a connection.
-    fn round_trips(&self) -> Vec<(NodeId, Duration)>;
-    fn stop(&self);
-}
-
 impl fmt::Debug for Replica {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter
@@ -148,7 +136,7 @@ pub type Enroller = Arc<
 /// Tells which of this node's certificates need an operator.
 pub type CertificateWarner = Arc<dyn Fn() -> Vec<CertificateWarning> + Send + Sync>;
 
-/// The functions of the node that were set.
+/// Functions of the node, for what this crate must not know: queries of plugins, the CA, and certificates.
 #[derive(Default)]
 pub(crate) struct Hooks {
     pub(crate) reader: OnceLock<Reader>,
@@ -177,12 +165,28 @@ impl Replica {
         &self.inner
     }
 
+    /// Answers pipelined reads with this function, from now on; without one they are logged. A second call has no
+    /// effect.
+    pub fn answer_reads(&self, reader: Reader) {
+        let _ = self.inner.hooks.reader.set(reader);
+    }
+
+    /// Answers requests that other nodes pass on with this function, from now on. A second call has no effect.
+    pub fn answer_enrollments(&self, enroller: Enroller) {
+        let _ = self.inner.hooks.enroller.set(enroller);
+    }
+
+    /// Asks this function about this node's certificates, from now on. A second call has no effect.
+    pub fn answer_certificate_warnings(&self, warner: CertificateWarner) {
+        let _ = self.inner.hooks.certificate_warner.set(warner);
+    }
+
     /// Stops the replica. Afterwards nothing is proposed, applied or answered any more, and all writes are on disk.
     /// Call [`Replica::hand_over`] before, so that the others continue without a pause.
     #[inline(never)]
     pub fn shutdown(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            self.inner.asks.stop();
+            self.inner.peers.stop();
             self.inner.stop().await;
         })
     }

@@ -76,11 +76,14 @@ impl Replica {
     /// Asks the leader, if that is another node.
     pub(crate) async fn ask_leader_once(
         &self,
-        ask: PeerRequest,
+        request: PeerRequest,
         within: Duration,
     ) -> Result<PeerResponse, Refusal> {
         match self.other_leader()? {
-            Some(leader) => self.ask_leader(leader, ask, Instant::now() + within).await,
+            Some(leader) => {
+                self.ask_leader(leader, request, Instant::now() + within)
+                    .await
+            }
             None => Err(Refusal::untouched(no_leader_elsewhere())),
         }
     }
@@ -156,11 +159,11 @@ impl Replica {
     pub(crate) async fn ask_leader(
         &self,
         leader: Leader,
-        ask: PeerRequest,
+        request: PeerRequest,
         deadline: Instant,
     ) -> Result<PeerResponse, Refusal> {
         let Leader { id, node, term } = leader;
-        let answer = self.ask(Destination::Member(id, node), ask, remaining(deadline));
+        let response = self.ask(Destination::Member(id, node), request, remaining(deadline));
         let mut leadership = self.leadership();
         let deposed = async {
             let another = |now: &Leadership| {
@@ -173,7 +176,7 @@ impl Replica {
         };
         // A leader that crashed sends no message, and its connection is closed only after some time.
         tokio::select! {
-            answer = answer => answer.map_err(without_leader),
+            response = response => response.map_err(without_leader),
             () = deposed => Err(Refusal::unknown(Failure::new(
                 FailureCode::Timeout,
                 "another node became leader while the request was under way; its outcome is unknown",
@@ -208,12 +211,12 @@ pub(crate) fn remaining(deadline: Instant) -> Duration {
     deadline.saturating_duration_since(Instant::now())
 }
 
-/// The error for a question to the leader when this node leads.
+/// The error for a request to the leader when this node leads.
 fn no_leader_elsewhere() -> Failure {
     Failure::new(FailureCode::NoLeader, "this node leads itself")
 }
 
-/// The error when a node answers another question than the one that it was asked.
+/// The error when a node answers another request than the one that it was asked.
 pub(crate) fn misunderstood() -> Refusal {
     Refusal::unknown(Failure::new(
         FailureCode::Fault,

@@ -44,7 +44,7 @@ pub(crate) async fn watch_leadership(replica: Replica) {
     loop {
         let now = replica.nodes();
         if now != nodes {
-            replica.inner.asks.members_changed(&now);
+            replica.inner.peers.members_changed(&now);
             nodes = now;
         }
         let leadership = {

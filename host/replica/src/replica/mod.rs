@@ -3,32 +3,31 @@
 //! Other modules add methods to [`Replica`] for what they do. This one must not know them: how members change, what runs
 //! beside the requests, how states are inspected, and how messages travel.
 
-mod audits;
-mod barrier;
+mod contact;
 mod facts;
 mod handle;
-mod heard;
-mod hooks;
 mod leader;
 mod leadership;
 mod low_disk;
 mod pipeline;
 mod prepared;
 mod propose;
+mod read_barrier;
 mod rounds;
 mod status;
+mod verification;
 pub(crate) mod watchers;
 
 pub(crate) use self::{
-    audits::Audits,
-    facts::ASK_TIMEOUT,
-    handle::{Asks, Hooks, ReplicaInner},
-    heard::Heard,
+    contact::{LeaderContact, Outage},
+    facts::REQUEST_TIMEOUT,
+    handle::{Hooks, ReplicaInner},
     leader::{misunderstood, remaining},
     leadership::{watch_faults, watch_leadership},
     low_disk::LowDisk,
     prepared::{Compiled, Job, Prepared},
     rounds::Rounds,
+    verification::Verification,
 };
 pub use self::{
     handle::{CertificateWarner, Enroller, Leadership, Replica},

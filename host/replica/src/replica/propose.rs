@@ -89,7 +89,7 @@ impl Replica {
         deadline: Instant,
     ) -> Result<Outcomes, Refusal> {
         let within = remaining(deadline);
-        let ask = match commands {
+        let request = match commands {
             [command] => PeerRequest::Write {
                 command: Box::new(command.clone()),
                 within,
@@ -99,7 +99,7 @@ impl Replica {
                 within,
             },
         };
-        match self.ask_leader(leader, ask, deadline).await? {
+        match self.ask_leader(leader, request, deadline).await? {
             PeerResponse::Outcome(outcome) if commands.len() == 1 => Ok(vec![Ok(outcome)]),
             PeerResponse::Outcomes(outcomes) if outcomes.len() == commands.len() => Ok(outcomes),
             _ => Err(misunderstood()),

@@ -103,7 +103,7 @@ mod tests {
         let reads = Rounds::<u64>::new();
         let rounds = Arc::new(AtomicU64::new(0));
         let gate = Arc::new(Semaphore::new(0));
-        let ask = || {
+        let request = || {
             let (reads, rounds, gate) =
                 (Arc::clone(&reads), Arc::clone(&rounds), Arc::clone(&gate));
             tokio::spawn(async move {
@@ -120,11 +120,11 @@ mod tests {
                     .unwrap()
             })
         };
-        let first = ask();
+        let first = request();
         while rounds.load(Ordering::SeqCst) == 0 {
             tokio::task::yield_now().await;
         }
-        let later: Vec<_> = (0..10).map(|_| ask()).collect();
+        let later: Vec<_> = (0..10).map(|_| request()).collect();
         while reads.state.lock().waiting.len() < 10 {
             tokio::task::yield_now().await;
         }
@@ -134,6 +134,6 @@ mod tests {
             assert_eq!(question.await.unwrap(), 2);
         }
         gate.add_permits(1);
-        assert_eq!(ask().await.unwrap(), 3);
+        assert_eq!(request().await.unwrap(), 3);
     }
 }

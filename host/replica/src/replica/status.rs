@@ -11,7 +11,7 @@ use hostd_protocol::{
 };
 use openraft::{ServerState, async_runtime::WatchReceiver};
 
-use super::{facts::ASK_TIMEOUT, handle::Replica};
+use super::{facts::REQUEST_TIMEOUT, handle::Replica};
 use crate::{
     files::JOURNAL_FILE,
     measure::Measures,
@@ -65,8 +65,8 @@ impl Replica {
         if self.has_stepped_down(&vote) {
             return Some(no_quorum());
         }
-        let message = match (self.inner.leader_heard.since(), self.has_joined()) {
-            _ if self.was_told_to_leave() => {
+        let message = match (self.inner.leader_contact.since(), self.has_joined()) {
+            _ if self.knows_of_removal() => {
                 "this node was removed from its cluster. Stop it; to bring it back, start it \
                  with --recover"
                     .to_owned()
@@ -84,7 +84,7 @@ impl Replica {
 
     /// Whether this node knows that it was removed from its cluster. A voter first loses its vote, and then learns the
     /// reason.
-    fn was_told_to_leave(&self) -> bool {
+    fn knows_of_removal(&self) -> bool {
         let own = self.member(self.id());
         own.is_some_and(|own| own.standing == Standing::Leaving) && self.heard_leader().is_none()
     }
@@ -121,7 +121,7 @@ impl Replica {
                 None => String::new(),
             },
             engine: view.runs().cloned(),
-            honours: self.honours(),
+            honours: self.supported_versions(),
             data_bytes: [&config.state_file, &config.log_file, &journal_file]
                 .into_iter()
                 .filter_map(|file| std::fs::metadata(file).ok())
@@ -158,7 +158,7 @@ impl Replica {
                         .ask(
                             Destination::Member(id, node.clone()),
                             PeerRequest::Status,
-                            ASK_TIMEOUT,
+                            REQUEST_TIMEOUT,
                         )
                         .await;
                     match answer {
@@ -193,7 +193,7 @@ impl Replica {
         let contact = if server.state == ServerState::Leader {
             Some(Duration::ZERO)
         } else {
-            self.inner.leader_heard.since()
+            self.inner.leader_contact.since()
         };
         RaftInfo {
             id: self.id(),
@@ -220,7 +220,7 @@ impl Replica {
         let leadership = self.leadership();
         let leadership = leadership.borrow();
         let lately = || {
-            let since = self.inner.leader_heard.since();
+            let since = self.inner.leader_contact.since();
             since.is_some_and(|since| since < 2 * self.inner.config.timing.election_max)
         };
         let leader = leadership.leader.as_ref();
@@ -261,7 +261,7 @@ impl Replica {
             ServerState::Shutdown => Role::Unknown,
             ServerState::Leader => Role::Leader,
             ServerState::Candidate => Role::Candidate,
-            _ if self.was_told_to_leave() => Role::Unknown,
+            _ if self.knows_of_removal() => Role::Unknown,
             ServerState::Follower if !self.counts(self.id()) => Role::Learner,
             // In Raft, a node first asks the others whether it would win, and becomes a candidate later.
             ServerState::Follower if self.heard_leader().is_none() => Role::Candidate,

@@ -1,30 +1,39 @@
-//! Ends the watches of a node that gets no changes while other nodes may, and refuses new ones until it gets them again.
-
-use std::time::Duration;
+//! Starts watches. A node that gets no changes while other nodes may ends its watches, and refuses new ones until it
+//! gets changes again.
 
 use hostd_planted::{self as planted, Bug};
-use hostd_protocol::{Failure, FailureCode};
-use parking_lot::Mutex;
+use hostd_protocol::{Failure, FailureCode, Watch};
 use tokio::time::{Instant, sleep};
 
 use super::handle::Replica;
-use crate::raft::apply::quarantined;
+use crate::{raft::apply::quarantined, watch::Watching};
 
 /// For how many of the longest election timeouts a node may be without changes. Watches outlast a change of the leader,
 /// also if it takes several elections.
 const ELECTIONS: u32 = 8;
 
-/// Since when this node has been without the cluster's changes, and the index that it had applied then.
-#[derive(Debug, Default)]
-pub(crate) struct Outage(Mutex<Option<(Instant, u64)>>);
+impl Replica {
+    /// Starts a watch of the changes that are applied here.
+    ///
+    /// # Errors
+    /// `compacted` when it would begin further back than this node knows; `no_leader` while this node gets no changes.
+    pub fn watch(&self, watch: Watch) -> Result<Watching, Failure> {
+        check(self)?;
+        Watching::begin(&self.inner.hub, &self.inner.views, watch)
+    }
 
-impl Outage {
-    /// Records what the node's state is now, and returns how long the outage has lasted. Each applied entry ends one.
-    fn measure(&self, is_current: bool, applied: u64, now: Instant) -> Duration {
-        let mut outage = self.0.lock();
-        let going_on = outage.filter(|(_, before)| *before == applied);
-        *outage = (!is_current).then(|| going_on.unwrap_or((now, applied)));
-        outage.map_or(Duration::ZERO, |(since, _)| now - since)
+    /// Whether this node knows a leader that has a majority, as far as it can tell.
+    fn is_in_touch(&self) -> bool {
+        if self.is_leader() {
+            self.has_quorum()
+        } else {
+            self.heard_leader().is_some()
+        }
+    }
+
+    /// How many watches there are on this node.
+    pub fn watchers(&self) -> usize {
+        self.inner.hub.watchers()
     }
 }
 
@@ -44,7 +53,7 @@ pub(crate) async fn watch(replica: Replica) {
 }
 
 /// Checks that a watch may begin on this node. The error tells the watcher to use another one.
-pub(crate) fn check(replica: &Replica) -> Result<(), Failure> {
+fn check(replica: &Replica) -> Result<(), Failure> {
     if planted::active(Bug::CutWatchesOnce) && !replica.quarantined() {
         return Ok(());
     }
@@ -73,28 +82,5 @@ fn check_state(replica: &Replica) -> Result<(), Failure> {
             Err(Failure::new(FailureCode::NoLeader, problem))
         }
         _ => Ok(()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_outage_lasts_until_the_node_is_current_or_applies_an_entry() {
-        let (outage, start) = (Outage::default(), Instant::now());
-        let lasted = |second, is_current, applied| {
-            let now = start + Duration::from_secs(second);
-            outage.measure(is_current, applied, now).as_secs()
-        };
-        assert_eq!(lasted(0, true, 7), 0);
-        // The time before, in which the process may have been paused, does not count.
-        assert_eq!(lasted(60, false, 7), 0);
-        assert_eq!(lasted(65, false, 7), 5);
-        assert_eq!(lasted(90, false, 7), 30);
-        assert_eq!(lasted(91, false, 8), 0);
-        assert_eq!(lasted(93, false, 8), 2);
-        assert_eq!(lasted(94, true, 8), 0);
-        assert_eq!(lasted(95, false, 8), 0);
     }
 }

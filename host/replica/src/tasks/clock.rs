@@ -16,11 +16,11 @@ use crate::{
     clock::{comparison, majority_ahead},
     messages::{PeerRequest, PeerResponse},
     observe,
-    replica::{ASK_TIMEOUT, Replica},
+    replica::{REQUEST_TIMEOUT, Replica},
 };
 
 /// How often the clocks are compared.
-const LOOK: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The same while this node does not know the cluster's time.
 const RETRY: Duration = Duration::from_millis(50);
 
@@ -32,8 +32,8 @@ const PROMPT_NS: TimeNs = 100_000_000;
 const FIRST_ANSWER_NS: TimeNs = 1_000_000_000;
 
 /// How long a new leader waits for the wall clocks of a majority. Without them it cannot know how long the cluster was
-/// off, and all deadlines end later by that time. They never end earlier.
-const PATIENCE_NS: TimeNs = 3_000_000_000;
+/// off, and all TTLs expire later by that time. They never expire earlier.
+const CLOCKS_TIMEOUT_NS: TimeNs = 3_000_000_000;
 
 /// Steering corrects differences up to this size. Larger ones are corrected in the dates.
 const STEERED_MAX_NS: u64 = 1_000_000_000;
@@ -65,7 +65,7 @@ pub(crate) async fn keep(replica: Replica) {
         }
         tokio::select! {
             changed = leadership.changed() => if changed.is_err() { return },
-            () = clock.told() => {}
+            () = clock.next_report() => {}
             () = sleep(pause) => {}
         }
     }
@@ -105,7 +105,9 @@ impl Keeper {
         } else {
             0
         });
-        let Some(off) = off else { return LOOK };
+        let Some(off) = off else {
+            return CHECK_INTERVAL;
+        };
         let right = correction.saturating_add(off);
         let dates_ahead = view.dates().correction_at(time).saturating_sub(right);
         let compared = comparison(ahead, right, dates_ahead);
@@ -116,7 +118,7 @@ impl Keeper {
         } else if self.has_lasted(off, clock.uptime()) {
             correct_dates(replica, right, off).await;
         }
-        LOOK
+        CHECK_INTERVAL
     }
 
     /// The time at which a cluster continues after all its nodes were off; `None` while too little is known.
@@ -138,7 +140,7 @@ impl Keeper {
             observe::clock_begins(false);
             return Some(applied.saturating_add(off.try_into().unwrap_or(0)));
         }
-        if uptime.saturating_sub(since) < PATIENCE_NS {
+        if uptime.saturating_sub(since) < CLOCKS_TIMEOUT_NS {
             return None;
         }
         observe::clock_begins(true);
@@ -165,14 +167,14 @@ impl Keeper {
             if clock.now().is_none() && view.runs().is_some() {
                 clock.begin(clock.wall().max(view.time()));
             }
-            return LOOK;
+            return CHECK_INTERVAL;
         }
         let asked = clock.uptime();
-        let ask = PeerRequest::Clock {
+        let request = PeerRequest::Clock {
             wall: clock.wall(),
             time: clock.now(),
         };
-        match replica.ask_leader_once(ask, ASK_TIMEOUT).await {
+        match replica.ask_leader_once(request, REQUEST_TIMEOUT).await {
             Ok(PeerResponse::Clock {
                 time: Some(time),
                 compared,
@@ -185,10 +187,14 @@ impl Keeper {
                 self.named.name(&compared, |member| member == replica.id());
                 clock.set_compared(compared);
                 // After a slow answer the time is uncertain, so this node asks again soon.
-                if took < PROMPT_NS { LOOK } else { RETRY }
+                if took < PROMPT_NS {
+                    CHECK_INTERVAL
+                } else {
+                    RETRY
+                }
             }
             // A leader that does not know the time yet needs a second, prompt report.
-            Err(_) if clock.now().is_some() => LOOK,
+            Err(_) if clock.now().is_some() => CHECK_INTERVAL,
             _ => RETRY,
         }
     }
@@ -219,11 +225,11 @@ async fn correct_dates(replica: &Replica, correction: i64, off: i64) {
         show_apart(off.saturating_neg())
     );
     let command = Command::Dates { correction };
-    let Ok(mut proposed) = replica.inner().proposer.enqueue(&[&command], Vec::new()) else {
+    let Ok(mut proposal) = replica.inner().proposer.enqueue(&[&command], Vec::new()) else {
         return;
     };
     // If this fails, the next comparison finds the dates wrong again.
-    drop(timeout(ANSWER_TIMEOUT, proposed.applied()).await);
+    drop(timeout(ANSWER_TIMEOUT, proposal.applied()).await);
 }
 
 /// The members whose clocks were reported as wrong, with the difference at that time.

@@ -3,9 +3,9 @@
 //! No request waits for a task, and this module must not know what clients ask for.
 
 pub(crate) mod clock;
+pub(crate) mod cluster_version;
+pub(crate) mod disk_pressure;
 pub(crate) mod divergence;
-pub(crate) mod room;
 pub(crate) mod round_trips;
-pub(crate) mod rules;
 pub(crate) mod slow_disk;
 pub(crate) mod timekeeper;

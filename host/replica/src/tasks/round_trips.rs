@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use crate::replica::Replica;
 
 /// How often they are recorded.
-const LOOK: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// A round trip is reported once it was too long so many times in a row. A large transfer makes it long for a while.
 const TOO_LONG_TIMES: u32 = 30;
 
@@ -14,8 +14,8 @@ pub(crate) async fn watch(replica: Replica) {
     let timeout = replica.inner().config.timing.election_timeout();
     let mut too_long = BTreeMap::<_, u32>::new();
     loop {
-        tokio::time::sleep(LOOK).await;
-        let round_trips = replica.inner().asks.round_trips();
+        tokio::time::sleep(CHECK_INTERVAL).await;
+        let round_trips = replica.inner().peers.round_trips();
         let members = replica.nodes();
         let mut peers = replica.inner().measures.round_trips.lock();
         peers.retain(|peer, _| members.contains_key(peer));

@@ -6,20 +6,20 @@ use std::time::Duration;
 use crate::replica::Replica;
 
 /// Pause between two checks.
-const LOOK: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Between two attempts to hand leadership over.
 const HAND_OVER: Duration = Duration::from_secs(5);
 
 /// Checks the log's writer as long as the replica runs.
 pub(crate) async fn watch(replica: Replica) {
-    let patience = replica.inner().config.timing.election_max * 2;
+    let time_limit = replica.inner().config.timing.election_max * 2;
     let mut applied = replica.applied_index();
     loop {
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
         let before = std::mem::replace(&mut applied, replica.applied_index());
         let waits = replica.inner().writer.waits();
         // The other nodes have written more entries to their disks, while this one is still busy.
-        let outrun = waits.is_some_and(|waits| waits >= patience) && applied > before;
+        let outrun = waits.is_some_and(|waits| waits >= time_limit) && applied > before;
         if !outrun || !replica.is_leader() {
             continue;
         }

@@ -1,4 +1,4 @@
-//! Entries that a leader logs by itself: the founding of a new cluster, timers that are due, and checkpoints. An idle
+//! Entries that a leader logs by itself: the bootstrap of a new cluster, timers that are due, and checkpoints. An idle
 //! log does not grow.
 
 use std::{sync::atomic::Ordering, time::Duration};
@@ -17,7 +17,7 @@ use crate::{
 /// The shortest pause between two checks of the state, even if many entries are applied.
 const REST: Duration = Duration::from_millis(5);
 /// The longest pause while this node leads, because the machine may have been suspended.
-const LOOK: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Pause after a failed proposal.
 const RETRY: Duration = Duration::from_millis(200);
 
@@ -89,33 +89,33 @@ impl LastCheckpoint {
 /// Logs everything that is due, and returns when to check again.
 async fn take_turn(replica: &Replica, last: &mut LastCheckpoint) -> Result<Duration, Refusal> {
     replica.inner().clock.known().await;
-    found(replica).await?;
+    bootstrap_cluster(replica).await?;
     let checkpoint = checkpoint(replica, last).await?;
     let wake = wake(replica).await?;
     let work = work(replica).await?;
-    Ok(checkpoint.min(wake).min(work).clamp(REST, LOOK))
+    Ok(checkpoint.min(wake).min(work).clamp(REST, CHECK_INTERVAL))
 }
 
 /// The first proposal of a cluster's first leader.
-async fn found(replica: &Replica) -> Result<(), Refusal> {
+async fn bootstrap_cluster(replica: &Replica) -> Result<(), Refusal> {
     let inner = replica.inner();
     if inner.views.latest().cluster().is_some() {
         return Ok(());
     }
-    // An earlier leader's founding may be in the log, not yet applied here.
+    // An earlier leader's bootstrap entry may be in the log, not yet applied here.
     replica.apply_own_log().await?;
     if inner.views.latest().cluster().is_some() {
         return Ok(());
     }
     let bootstrap = inner.config.bootstrap.clone();
-    // Nodes that found a cluster together may run different versions of hostd.
+    // Nodes that bootstrap a cluster together may run different versions of hostd.
     let members = replica.status(true).await;
     let all_can = |engine: &&EngineIdentity| {
         let mut members = members.iter().filter(|member| member.reachable);
         members.all(|member| member.honours.contains(engine))
     };
-    let honours = replica.honours();
-    let engine = honours.iter().rev().find(all_can).or(honours.first());
+    let supported = replica.supported_versions();
+    let engine = supported.iter().rev().find(all_can).or(supported.first());
     let engine = engine.expect("an engine honours at least one").clone();
     tracing::info!(cluster = bootstrap.cluster, "founding the cluster");
     let command = Command::Bootstrap {
@@ -123,8 +123,8 @@ async fn found(replica: &Replica) -> Result<(), Refusal> {
         engine,
         limits: bootstrap.limits,
     };
-    let mut proposed = inner.proposer.enqueue(&[&command], Vec::new())?;
-    drop(proposed.applied().await?);
+    let mut proposal = inner.proposer.enqueue(&[&command], Vec::new())?;
+    drop(proposal.applied().await?);
     Ok(())
 }
 
@@ -140,8 +140,8 @@ async fn checkpoint(replica: &Replica, last: &mut LastCheckpoint) -> Result<Dura
         inner.progress.dirty.load(Ordering::Relaxed),
     );
     if bytes >= policy.bytes || (dirty && age >= policy.interval) {
-        if awaits_room(replica) {
-            return Ok(LOOK);
+        if awaits_free_space(replica) {
+            return Ok(CHECK_INTERVAL);
         }
         make_checkpoint(replica).await?;
         return Ok(policy.interval);
@@ -156,14 +156,14 @@ async fn checkpoint(replica: &Replica, last: &mut LastCheckpoint) -> Result<Dura
 async fn wake(replica: &Replica) -> Result<Duration, Refusal> {
     let inner = replica.inner();
     let Some(due) = inner.views.latest().next_timer() else {
-        return Ok(LOOK);
+        return Ok(CHECK_INTERVAL);
     };
     let now = replica.now();
     if due > now {
         return Ok(Duration::from_nanos(due - now));
     }
-    let mut proposed = inner.proposer.enqueue(&[&Command::Wake], Vec::new())?;
-    drop(proposed.applied().await?);
+    let mut proposal = inner.proposer.enqueue(&[&Command::Wake], Vec::new())?;
+    drop(proposal.applied().await?);
     // More timers may be due than one `Wake` fires.
     Ok(REST)
 }
@@ -172,10 +172,10 @@ async fn wake(replica: &Replica) -> Result<Duration, Refusal> {
 async fn work(replica: &Replica) -> Result<Duration, Refusal> {
     let inner = replica.inner();
     if !inner.views.latest().has_work() {
-        return Ok(LOOK);
+        return Ok(CHECK_INTERVAL);
     }
-    let mut proposed = inner.proposer.enqueue(&[&Command::Work], Vec::new())?;
-    drop(proposed.applied().await?);
+    let mut proposal = inner.proposer.enqueue(&[&Command::Work], Vec::new())?;
+    drop(proposal.applied().await?);
     Ok(REST)
 }
 
@@ -208,9 +208,9 @@ impl Replica {
     }
 }
 
-/// Whether the last checkpoint still waits for room on this node's disk. After another one, nothing more could be
+/// Whether the last checkpoint still waits for free space on this node's disk. After another one, nothing more could be
 /// applied, and so nothing could be read.
-fn awaits_room(replica: &Replica) -> bool {
+fn awaits_free_space(replica: &Replica) -> bool {
     let inner = replica.inner();
     let durable = inner.progress.durable.borrow().position;
     let durable = durable.map_or(0, |position| position.index);
@@ -220,11 +220,14 @@ fn awaits_room(replica: &Replica) -> bool {
 /// Logs a checkpoint and waits until it is applied here.
 pub(crate) async fn make_checkpoint(replica: &Replica) -> Result<(), Refusal> {
     let inner = replica.inner();
-    if awaits_room(replica) {
+    if awaits_free_space(replica) {
         // Usually the last one is only being written, which takes milliseconds.
         let last = *inner.progress.checkpoint.borrow();
         let written = inner.progress.durable_at(last);
-        if !matches!(tokio::time::timeout(LOOK, written).await, Ok(Some(_))) {
+        if !matches!(
+            tokio::time::timeout(CHECK_INTERVAL, written).await,
+            Ok(Some(_))
+        ) {
             return Err(Refusal::untouched(replica.no_space()));
         }
     }

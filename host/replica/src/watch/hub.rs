@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use super::index::Index;
 
 /// Changes that a watcher checks before other tasks get their turn.
-const LOOK_MAX: usize = 1024;
+const SCAN_MAX: usize = 1024;
 
 /// Commands whose changes a watcher takes from `past` at once.
 const AHEAD_MAX: usize = 64;
@@ -27,7 +27,7 @@ pub(crate) struct Hub {
 #[derive(Debug)]
 struct State {
     /// The newest changes, oldest first.
-    past: VecDeque<Kept>,
+    past: VecDeque<RetainedChanges>,
     /// Size of all changes so far, and of those that were dropped.
     bytes: u64,
     bytes_dropped: u64,
@@ -47,7 +47,7 @@ struct State {
 
 /// The changes of one command.
 #[derive(Debug)]
-struct Kept {
+struct RetainedChanges {
     changed: LazyChanged,
     /// Size of all changes so far, up to this one.
     bytes: u64,
@@ -82,15 +82,15 @@ impl Hub {
     /// Continues from saved changes. Everything before `next` is applied.
     pub(crate) fn new(past: Past, next: Revision, bytes_max: usize) -> Self {
         let mut bytes = 0;
-        let kept = past.changed.into_iter().map(|changed| {
+        let retained = past.changed.into_iter().map(|changed| {
             bytes += changed.size_bytes() as u64;
             let changed = changed.into();
-            Kept { changed, bytes }
+            RetainedChanges { changed, bytes }
         });
-        let kept: VecDeque<_> = kept.collect();
+        let retained: VecDeque<_> = retained.collect();
         Self {
             state: Mutex::new(State {
-                past: kept,
+                past: retained,
                 bytes,
                 bytes_dropped: 0,
                 dropped: 0,
@@ -115,7 +115,7 @@ impl Hub {
                 state.note(&changed, &mut wakers);
                 state.bytes += changed.size_bytes() as u64;
                 let bytes = state.bytes;
-                state.past.push_back(Kept { changed, bytes });
+                state.past.push_back(RetainedChanges { changed, bytes });
             }
             state.next = next;
             state.drop_over(self.bytes_max);
@@ -173,7 +173,7 @@ impl Hub {
         state.waiting.insert(number, Waiting::default());
         let before = state
             .past
-            .partition_point(|kept| kept.changed.revision() < start);
+            .partition_point(|retained| retained.changed.revision() < start);
         let repeats = u64::from(planted::active(Bug::WatchRepeats) && start < state.next);
         let at = (state.dropped + before as u64).saturating_sub(repeats);
         let cuts = state.cuts;
@@ -236,7 +236,10 @@ impl State {
     fn is_far_behind(&self, at: u64, bytes_max: usize) -> bool {
         let skipped = (at - self.dropped) as usize;
         let before = match skipped.checked_sub(1) {
-            Some(last) => self.past.get(last).map_or(self.bytes, |kept| kept.bytes),
+            Some(last) => self
+                .past
+                .get(last)
+                .map_or(self.bytes, |retained| retained.bytes),
             None => self.bytes_dropped,
         };
         self.bytes - before > bytes_max as u64 / 2
@@ -254,7 +257,7 @@ impl Cursor {
         &mut self,
         context: &mut Context<'_>,
     ) -> Poll<Result<Changed, Failure>> {
-        let (mut looked, mut ahead) = (0, 1);
+        let (mut scanned, mut ahead) = (0, 1);
         loop {
             // Compared without the lock, because the thread that applies entries waits for it.
             let Some(next) = self.next(context, ahead)? else {
@@ -263,11 +266,11 @@ impl Cursor {
             for changed in next {
                 let changed = changed.read();
                 self.at = self.at.map(|at| at + 1);
-                looked += changed.changes.len() + 1;
-                if let Some(found) = self.look(&changed)? {
+                scanned += changed.changes.len() + 1;
+                if let Some(found) = self.matching_changes(&changed)? {
                     return Poll::Ready(Ok(found));
                 }
-                if looked > LOOK_MAX {
+                if scanned > SCAN_MAX {
                     context.waker().wake_by_ref();
                     return Poll::Pending;
                 }
@@ -298,7 +301,9 @@ impl Cursor {
             let skipped = (at - state.dropped) as usize;
             if skipped < state.past.len() {
                 let next = state.past.iter().skip(skipped).take(ahead);
-                return Ok(Some(next.map(|kept| kept.changed.clone()).collect()));
+                return Ok(Some(
+                    next.map(|retained| retained.changed.clone()).collect(),
+                ));
             }
             self.at = None;
             self.was_current = true;
@@ -313,7 +318,7 @@ impl Cursor {
     }
 
     /// Those of a command's changes that are for this watch.
-    fn look(&self, changed: &Changed) -> Result<Option<Changed>, Failure> {
+    fn matching_changes(&self, changed: &Changed) -> Result<Option<Changed>, Failure> {
         let Changed { revision, changes } = changed;
         if *revision < self.start && !planted::active(Bug::WatchRepeats) {
             return Ok(None);
@@ -328,7 +333,7 @@ impl Cursor {
     }
 
     /// The revision before which this watch was sent everything; `None` if there are changes to be sent.
-    pub(super) fn told_until(&self) -> Option<Revision> {
+    pub(super) fn notified_until(&self) -> Option<Revision> {
         let state = self.hub.state.lock();
         let waiting = state.waiting.get(&self.number)?;
         let current = self.at.is_none() && waiting.found.is_none() && state.cuts == self.cuts;
@@ -431,7 +436,7 @@ mod tests {
     fn poll(cursor: &mut Cursor, bell: &Arc<Bell>) -> Option<Result<u64, Failure>> {
         let waker = Waker::from(Arc::clone(bell));
         match cursor.poll_next(&mut Context::from_waker(&waker)) {
-            Poll::Ready(told) => Some(told.map(|changed| changed.revision.index)),
+            Poll::Ready(next) => Some(next.map(|changed| changed.revision.index)),
             Poll::Pending => None,
         }
     }
@@ -449,11 +454,11 @@ mod tests {
         put(&hub, 100, "a1", 10);
         put(&hub, 101, "a2", 10);
         assert_eq!(bell.count(), 1, "one wake does for several");
-        assert_eq!(cursor.told_until(), None);
+        assert_eq!(cursor.notified_until(), None);
         assert_eq!(poll(&mut cursor, &bell), Some(Ok(100)));
         assert_eq!(poll(&mut cursor, &bell), Some(Ok(101)));
         assert_eq!(poll(&mut cursor, &bell), None);
-        assert_eq!(cursor.told_until(), Some(Revision::start_of(102)));
+        assert_eq!(cursor.notified_until(), Some(Revision::start_of(102)));
         drop(cursor);
         assert_eq!(hub.watchers(), 0);
     }

@@ -7,13 +7,13 @@ use hostd_protocol::{Change, ChangeEvent, Subject, Watch, database};
 /// Watchers by plugin and prefix. Those of a plugin's other databases are woken too, and find nothing.
 #[derive(Debug, Default)]
 pub(super) struct Index {
-    keys: Places,
-    topics: Places,
+    keys: SubjectIndex,
+    topics: SubjectIndex,
 }
 
 /// Watchers of keys, or of topics.
 #[derive(Debug, Default)]
-struct Places {
+struct SubjectIndex {
     all: Prefixes,
     by_plugin: BTreeMap<String, Prefixes>,
 }
@@ -44,26 +44,26 @@ impl Hash {
 
 impl Index {
     pub(super) fn add(&mut self, watch: &Watch, watcher: u64) {
-        let (places, prefix) = self.place(watch);
+        let (subjects, prefix) = self.subjects_of(watch);
         let prefixes = match watch.scope().0 {
-            Some(plugin) => places.by_plugin.entry(plugin.to_owned()).or_default(),
-            None => &mut places.all,
+            Some(plugin) => subjects.by_plugin.entry(plugin.to_owned()).or_default(),
+            None => &mut subjects.all,
         };
         prefixes.add(prefix, watcher);
     }
 
     pub(super) fn remove(&mut self, watch: &Watch, watcher: u64) {
-        let (places, prefix) = self.place(watch);
+        let (subjects, prefix) = self.subjects_of(watch);
         match watch.scope().0 {
             Some(plugin) => {
-                if let Some(prefixes) = places.by_plugin.get_mut(plugin) {
+                if let Some(prefixes) = subjects.by_plugin.get_mut(plugin) {
                     prefixes.remove(prefix, watcher);
                     if prefixes.watchers.is_empty() {
-                        places.by_plugin.remove(plugin);
+                        subjects.by_plugin.remove(plugin);
                     }
                 }
             }
-            None => places.all.remove(prefix, watcher),
+            None => subjects.all.remove(prefix, watcher),
         }
     }
 
@@ -78,9 +78,9 @@ impl Index {
                 self.topics.find(plugin, topic.as_bytes(), &mut found);
             }
             ChangeEvent::Renewed => {
-                for places in [&self.keys, &self.topics] {
-                    let of_plugin = places.by_plugin.get(plugin);
-                    for prefixes in of_plugin.into_iter().chain([&places.all]) {
+                for subjects in [&self.keys, &self.topics] {
+                    let of_plugin = subjects.by_plugin.get(plugin);
+                    for prefixes in of_plugin.into_iter().chain([&subjects.all]) {
                         let watchers = prefixes.watchers.values().flatten();
                         watchers.copied().for_each(&mut found);
                     }
@@ -89,7 +89,7 @@ impl Index {
         }
     }
 
-    fn place<'a>(&mut self, watch: &'a Watch) -> (&mut Places, &'a [u8]) {
+    fn subjects_of<'a>(&mut self, watch: &'a Watch) -> (&mut SubjectIndex, &'a [u8]) {
         match &watch.subject {
             Subject::Keys(prefix) => (&mut self.keys, prefix),
             Subject::Topics(prefix) => (&mut self.topics, prefix.as_bytes()),
@@ -97,7 +97,7 @@ impl Index {
     }
 }
 
-impl Places {
+impl SubjectIndex {
     fn find(&self, plugin: &str, key: &[u8], found: &mut impl FnMut(u64)) {
         self.all.find(key, found);
         if let Some(prefixes) = self.by_plugin.get(plugin) {
@@ -108,8 +108,8 @@ impl Places {
 
 impl Prefixes {
     fn add(&mut self, prefix: &[u8], watcher: u64) {
-        let place = (prefix.len(), Hash::OF_NOTHING.and(prefix).0);
-        let watchers = self.watchers.entry(place).or_default();
+        let bucket = (prefix.len(), Hash::OF_NOTHING.and(prefix).0);
+        let watchers = self.watchers.entry(bucket).or_default();
         if watchers.is_empty() {
             *self.lengths.entry(prefix.len()).or_default() += 1;
         }
@@ -117,15 +117,15 @@ impl Prefixes {
     }
 
     fn remove(&mut self, prefix: &[u8], watcher: u64) {
-        let place = (prefix.len(), Hash::OF_NOTHING.and(prefix).0);
-        let Some(watchers) = self.watchers.get_mut(&place) else {
+        let bucket = (prefix.len(), Hash::OF_NOTHING.and(prefix).0);
+        let Some(watchers) = self.watchers.get_mut(&bucket) else {
             return;
         };
         watchers.remove(&watcher);
         if !watchers.is_empty() {
             return;
         }
-        self.watchers.remove(&place);
+        self.watchers.remove(&bucket);
         if let Some(count) = self.lengths.get_mut(&prefix.len()) {
             *count -= 1;
             if *count == 0 {

@@ -1,4 +1,4 @@
-//! One watch: first the present state, if that was requested, and then the changes.
+//! One watch: first the initial snapshot, if that was requested, and then the changes.
 
 use std::future::Future;
 use std::future::poll_fn;
@@ -14,14 +14,14 @@ use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::hub::{Cursor, Hub};
 
-/// Bytes of present keys that are sent together.
-const PRESENT_BYTES: usize = 256 << 10;
+/// Bytes of the initial snapshot that are sent together.
+const INITIAL_SNAPSHOT_PAGE_BYTES: usize = 256 << 10;
 
 /// The shortest time between two progress messages.
 const PROGRESS_MIN: Duration = Duration::from_secs(1);
 
-/// The present state must be sent within this time, because it is held on disk meanwhile.
-const PRESENT_WITHIN: Duration = Duration::from_mins(10);
+/// The initial snapshot must be sent within this time, because it is held on disk meanwhile.
+const INITIAL_SNAPSHOT_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// A watch: a stream of messages for a watcher. It ends with an error.
 #[derive(Debug)]
@@ -30,17 +30,17 @@ pub struct Watching {
     phase: Phase,
     progress: Option<Progress>,
     /// The last progress that was sent.
-    told: Revision,
+    notified: Revision,
 }
 
 enum Phase {
-    Begin(Option<Present>),
-    Present(Present),
+    Begin(Option<InitialSnapshot>),
+    InitialSnapshot(InitialSnapshot),
     Changes,
     Over,
 }
 
-struct Present {
+struct InitialSnapshot {
     view: Arc<View>,
     plugin: Option<String>,
     /// `None` for all of them.
@@ -60,7 +60,7 @@ impl std::fmt::Debug for Phase {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter.write_str(match self {
             Phase::Begin(_) => "Begin",
-            Phase::Present(_) => "Present",
+            Phase::InitialSnapshot(_) => "InitialSnapshot",
             Phase::Changes => "Changes",
             Phase::Over => "Over",
         })
@@ -82,28 +82,28 @@ impl Watching {
             .map_err(|reason| Failure::new(FailureCode::InvalidArgument, reason))?;
         let progress = (watch.progress_ms > 0)
             .then(|| PROGRESS_MIN.max(Duration::from_millis(u64::from(watch.progress_ms))));
-        let (start, present) = match (watch.start, &watch.subject) {
+        let (start, snapshot) = match (watch.start, &watch.subject) {
             (Start::From(revision), _) => (Some(revision), None),
             (Start::Present, Subject::Keys(prefix)) => {
                 let applied = view.position();
                 let next = applied.map_or(0, |position| position.index + 1);
-                let present = Present {
+                let snapshot = InitialSnapshot {
                     view,
                     plugin: watch.scope().0.map(str::to_owned),
                     database: watch.scope().1,
                     prefix: prefix.to_vec(),
                     cursor: InitialSnapshotCursor::default(),
-                    until: Instant::now() + PRESENT_WITHIN,
+                    until: Instant::now() + INITIAL_SNAPSHOT_TIMEOUT,
                 };
-                (Some(Revision::start_of(next)), Some(present))
+                (Some(Revision::start_of(next)), Some(snapshot))
             }
             (Start::Now | Start::Present, _) => (None, None),
         };
         let cursor = hub.watch(watch, start)?;
         Ok(Self {
             progress: progress.map(|every| Progress::new(every, cursor.number())),
-            told: cursor.start(),
-            phase: Phase::Begin(present),
+            notified: cursor.start(),
+            phase: Phase::Begin(snapshot),
             cursor,
         })
     }
@@ -116,11 +116,13 @@ impl Watching {
     fn poll_item(&mut self, context: &mut Context<'_>) -> Poll<Result<WatchItem, Failure>> {
         let start = self.cursor.start();
         match &mut self.phase {
-            Phase::Begin(present) => {
-                self.phase = present.take().map_or(Phase::Changes, Phase::Present);
+            Phase::Begin(snapshot) => {
+                self.phase = snapshot
+                    .take()
+                    .map_or(Phase::Changes, Phase::InitialSnapshot);
                 Poll::Ready(Ok(WatchItem::Begin(start)))
             }
-            Phase::Present(present) => match present.next() {
+            Phase::InitialSnapshot(snapshot) => match snapshot.next() {
                 Ok(Some(item)) => Poll::Ready(Ok(item)),
                 Ok(None) => {
                     self.phase = Phase::Changes;
@@ -133,9 +135,9 @@ impl Watching {
     }
 
     fn poll_change(&mut self, context: &mut Context<'_>) -> Poll<Result<WatchItem, Failure>> {
-        if let Poll::Ready(told) = self.cursor.poll_next(context) {
-            return Poll::Ready(told.map(|changed| {
-                self.told = changed.revision.next();
+        if let Poll::Ready(next) = self.cursor.poll_next(context) {
+            return Poll::Ready(next.map(|changed| {
+                self.notified = changed.revision.next();
                 WatchItem::Changed(changed)
             }));
         }
@@ -143,9 +145,9 @@ impl Watching {
             return Poll::Pending;
         };
         while progress.poll_due(context).is_ready() {
-            let until = self.cursor.told_until();
-            if let Some(until) = until.filter(|until| *until > self.told) {
-                self.told = until;
+            let until = self.cursor.notified_until();
+            if let Some(until) = until.filter(|until| *until > self.notified) {
+                self.notified = until;
                 return Poll::Ready(Ok(WatchItem::Progress(until)));
             }
         }
@@ -190,14 +192,14 @@ impl Stream for Watching {
     }
 }
 
-impl Present {
+impl InitialSnapshot {
     fn next(&mut self) -> Result<Option<WatchItem>, Failure> {
         if Instant::now() > self.until {
             return Err(Failure::new(
                 FailureCode::Overloaded,
                 format!(
                     "the client did not read the present state within {} s; watch again",
-                    PRESENT_WITHIN.as_secs()
+                    INITIAL_SNAPSHOT_TIMEOUT.as_secs()
                 ),
             ));
         }
@@ -211,7 +213,7 @@ impl Present {
                 (plugin, self.database),
                 &self.prefix,
                 &self.cursor,
-                PRESENT_BYTES,
+                INITIAL_SNAPSHOT_PAGE_BYTES,
             )
             .map_err(|fault| {
                 tracing::error!(%fault, "cannot read this node's state");

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use hostd_protocol::{Failure, FailureCode, MemberChange, NodeId, Role};
 use hostd_replica::{
     FormError, Formation, Replica,
-    network::{Destination, PeerRequest, PeerResponse, Transport as _},
+    network::{Destination, PeerRequest, PeerResponse, Peers as _},
 };
 use tokio::time::Instant;
 
@@ -428,7 +428,7 @@ async fn a_lagging_node_gets_a_snapshot() {
     third.shutdown().await;
     let left_at = third.applied_index();
     drop(third);
-    // Refused commands need room in the log too.
+    // Refused commands need space in the log too.
     let filler = hostd_protocol::Command::Call {
         principal: "test".into(),
         plugin: None,
@@ -511,7 +511,7 @@ async fn a_peer_that_sets_no_deadline_does_no_harm() {
     replica.form(Formation::Alone).await.unwrap();
     let _peer = cluster.join(2).await;
     let peer = cluster.hub.transport(2, &address(2));
-    let ask = PeerRequest::Write {
+    let request = PeerRequest::Write {
         command: Box::new(hostd_protocol::Command::OpenSession {
             principal: "test".into(),
         }),
@@ -519,7 +519,7 @@ async fn a_peer_that_sets_no_deadline_does_no_harm() {
     };
     let answer = peer.ask(
         Destination::Address(address(1)),
-        ask,
+        request,
         Duration::from_secs(20),
     );
     assert!(matches!(answer.await, Ok(PeerResponse::Outcome(Ok(_)))));

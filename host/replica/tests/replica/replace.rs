@@ -54,10 +54,10 @@ async fn a_member_that_lost_its_data_returns_under_its_number() {
     equal_states(&[&first, &second, &third]).await;
 }
 
-/// The founder's log begins with a membership in which it is the only voter. The entries after it need more than one
+/// The bootstrap node's log begins with a membership in which it is the only voter. The entries after it need more than one
 /// message, so for a while this is the newest membership that the new directory knows.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_founder_that_lost_its_data_does_not_elect_itself() {
+async fn a_bootstrap_node_that_lost_its_data_does_not_elect_itself() {
     const ENTRIES: usize = 1_500;
 
     let cluster = Cluster::new();
@@ -186,10 +186,10 @@ async fn a_node_asks_the_others_whether_it_was_removed() {
     equal_states(&[&first, &second, &third]).await;
 }
 
-/// An operator copies the founder's directory back from before the others joined. According to that copy it is the only
+/// An operator copies the bootstrap node's directory back from before the others joined. According to that copy it is the only
 /// voter, so it leads itself.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_old_copy_of_the_founder_stops_without_harm() {
+async fn an_old_copy_of_the_bootstrap_node_stops_without_harm() {
     let cluster = Cluster::new();
     let directory = directory_of(cluster.root.path(), 1);
     let first = cluster.start(1).await;

@@ -36,18 +36,20 @@ impl Replica {
                 .and_then(|durable| durable)
                 .map_err(|error| Failure::new(FailureCode::Fault, error.to_string()))?;
             let checkpoint = Mutex::new(Some(durable.map(|(reader, _)| reader)));
-            let engine = self.inner().rehearsals.engine();
+            let engine = self.inner().replay_source.engine();
             let scratch = SpoolFile::to_make(&self.inner().config.spool);
             let cluster = self.cluster().unwrap_or_default();
             let time = self.date();
-            let kept = self.kept();
+            let snapshots = self.snapshot_directory();
             self.with_history(move |history| {
                 let mut checkpoint = checkpoint.lock();
                 let checkpoint = checkpoint.take().ok_or(HistoryError::Moved)?;
                 let state = open_database(scratch.path(), false, STATE_GROWTH_BYTES)?;
                 let mut machine = Machine::open(engine.clone(), state)?;
                 let reader = play(history, &mut machine, checkpoint)?;
-                let added = kept.add(&cluster, time, reader).map_err(io::Error::other);
+                let added = snapshots
+                    .add(&cluster, time, reader)
+                    .map_err(io::Error::other);
                 Ok(added?)
             })
             .await

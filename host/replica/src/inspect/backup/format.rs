@@ -56,7 +56,7 @@ pub struct Checked {
     pub header: SnapshotHeader,
     /// How many rows it has.
     pub rows: u64,
-    /// Digest of all rows but those that say who the cluster, its members and their engine are: equal for a state
+    /// Digest of all rows but those that say who the cluster, its members and its version are: equal for a state
     /// and what was restored of it.
     pub contents: [u8; 32],
     /// Size of the file.
@@ -106,13 +106,13 @@ impl SnapshotFile {
     pub fn open(path: &Path) -> Result<Self, SnapshotError> {
         let file = File::open(path).map_err(SnapshotError::io("read", path))?;
         let mut input = Hashing::new(BufReader::new(file));
-        let stranger = |_: io::Error| SnapshotError::NotASnapshot(path.to_owned());
+        let not_a_snapshot = |_: io::Error| SnapshotError::NotASnapshot(path.to_owned());
         let mut magic = [0; 8];
-        input.read_exact(&mut magic).map_err(stranger)?;
+        input.read_exact(&mut magic).map_err(not_a_snapshot)?;
         if magic != MAGIC {
             return Err(SnapshotError::NotASnapshot(path.to_owned()));
         }
-        let found = input.number().map_err(stranger)?;
+        let found = input.number().map_err(not_a_snapshot)?;
         if found != FORMAT {
             return Err(SnapshotError::NewerFormat {
                 path: path.to_owned(),

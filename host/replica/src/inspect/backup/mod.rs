@@ -1,14 +1,14 @@
 //! Backups: a snapshot is a file with the state at a durable checkpoint. It can be copied and checked,
 //! and a new cluster can be restored from it.
 //!
-//! `format` reads and writes the file, `kept` manages the snapshots that a node keeps, `take` makes
+//! `format` reads and writes the file, `directory` manages the snapshots that a node keeps, `take` makes
 //! one, and `restore` makes a new cluster from one. `alone` makes one without a majority, and
 //! `survivor` makes a new cluster from a node's own files. Permissions are checked by the callers.
 
 mod alone;
+mod directory;
 mod error;
 mod format;
-mod kept;
 mod restore;
 mod survivor;
 mod take;

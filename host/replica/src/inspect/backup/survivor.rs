@@ -117,7 +117,7 @@ fn time_of(entry: &LogEntry) -> Result<TimeNs, HistoryError> {
 /// `directory` has. Changes nothing there.
 ///
 /// # Errors
-/// As [`Survivor::examine`]; or there is no room for a copy of the state. What is in `into` is of no
+/// As [`Survivor::examine`]; or there is no space for a copy of the state. What is in `into` is of no
 /// use then.
 pub fn begin_from_survivor(
     directory: &Path,

@@ -10,7 +10,7 @@ use hostd_protocol::{
 };
 use tokio::time::{Instant, timeout_at};
 
-use super::{error::SnapshotError, kept::Kept};
+use super::{directory::SnapshotDirectory, error::SnapshotError};
 use crate::{raft::apply::quarantined, refusal::stopped, replica::Replica};
 
 impl Replica {
@@ -68,8 +68,8 @@ impl Replica {
         };
         let cluster = self.cluster().unwrap_or_default();
         let time = self.date();
-        let kept = self.kept();
-        let add = move || kept.add(&cluster, time, reader);
+        let snapshots = self.snapshot_directory();
+        let add = move || snapshots.add(&cluster, time, reader);
         let added = self.inner().config.mode.beside(add).await;
         let added = added.ok_or_else(|| stopped().failure)?;
         let info = added.map_err(|error| failed(&error))?;
@@ -79,13 +79,15 @@ impl Replica {
 
     /// The snapshots that this node keeps, oldest first.
     pub fn kept_snapshots(&self) -> Result<Vec<SnapshotInfo>, Failure> {
-        self.kept().list().map_err(|error| failed(&error))
+        self.snapshot_directory()
+            .list()
+            .map_err(|error| failed(&error))
     }
 
     /// A part of a kept snapshot's file: shorter where the file ends, or more than may be had at once
     /// is asked for.
     pub fn read_snapshot(&self, id: &str, range: Range<u64>) -> Result<Vec<u8>, Failure> {
-        let found = self.kept().read(id, range);
+        let found = self.snapshot_directory().read(id, range);
         found.map_err(|error| failed(&error))?.ok_or_else(|| {
             // An id is a client's text, so it is not repeated.
             Failure::new(
@@ -97,8 +99,8 @@ impl Replica {
         })
     }
 
-    pub(super) fn kept(&self) -> Kept {
-        Kept::new(self.inner().config.snapshots.clone())
+    pub(super) fn snapshot_directory(&self) -> SnapshotDirectory {
+        SnapshotDirectory::new(self.inner().config.snapshots.clone())
     }
 
     /// Whether there are no entries after the checkpoint at `index`.

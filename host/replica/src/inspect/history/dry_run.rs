@@ -20,9 +20,9 @@ use crate::types::LogEntry;
 const DIFFERENCES_MAX: usize = 100;
 
 /// A call's place in the log: entry, command, and the timer where the command fires several.
-type Place = (u64, u32, Option<Vec<u8>>);
+type CallPosition = (u64, u32, Option<Vec<u8>>);
 
-fn place(record: &CallRecord) -> Place {
+fn call_position(record: &CallRecord) -> CallPosition {
     let timer = match &record.called {
         Called::Timer(id) => Some(id.clone()),
         Called::Command { .. } => None,
@@ -38,7 +38,7 @@ impl History {
 }
 
 fn compare(history: &History, component: &[u8], last: usize) -> Result<DryRun, HistoryError> {
-    let mut present = history.rehearsals.begin(0)?;
+    let mut present = history.replay_source.begin(0)?;
     let checkpoint = present.position().map_or(0, |position| position.index);
     let described = present
         .describe(component)?
@@ -46,8 +46,8 @@ fn compare(history: &History, component: &[u8], last: usize) -> Result<DryRun, H
     let name = described.name.clone();
     let mut available = 0;
     let mut calls: VecDeque<Run> = VecDeque::new();
-    history.play(&mut present, history.last, |_, entry, rehearsal| {
-        for run in Run::all_of(rehearsal, entry, &name)? {
+    history.play(&mut present, history.last, |_, entry, replay| {
+        for run in Run::all_of(replay, entry, &name)? {
             available += 1;
             calls.push_back(run);
             if calls.len() > last {
@@ -63,7 +63,7 @@ fn compare(history: &History, component: &[u8], last: usize) -> Result<DryRun, H
             "no plugin named '{name}' runs; add it with `hostctl plugin install`"
         )));
     };
-    let mut told = DryRun {
+    let mut report = DryRun {
         plugin: name.clone(),
         present: running,
         candidate: described.version,
@@ -78,15 +78,15 @@ fn compare(history: &History, component: &[u8], last: usize) -> Result<DryRun, H
         fuel_candidate: 0,
     };
     // An upgrade takes over the state as it is now.
-    told.takes_over = take_over(&mut present, component, &name, &told.candidate)?;
+    report.takes_over = take_over(&mut present, component, &name, &report.candidate)?;
     drop(present);
     let Some(first) = calls.front() else {
-        return Ok(told);
+        return Ok(report);
     };
 
     // To repeat the calls, the other version takes over the state as it was before the first of them.
     let start = first.record.index + u64::from(planted::active(Bug::TryLate));
-    let mut candidate = history.rehearsals.begin(0)?;
+    let mut candidate = history.replay_source.begin(0)?;
     let now = candidate.position().map_or(0, |position| position.index);
     if now != checkpoint {
         return Err(HistoryError::Moved);
@@ -94,49 +94,50 @@ fn compare(history: &History, component: &[u8], last: usize) -> Result<DryRun, H
     history.play(
         &mut candidate,
         start.saturating_sub(1),
-        |_, entry, rehearsal| {
-            apply(rehearsal, entry)?;
+        |_, entry, replay| {
+            apply(replay, entry)?;
             Ok(true)
         },
     )?;
-    take_over(&mut candidate, component, &name, &told.candidate)?;
-    let mut others: BTreeMap<Place, Run> = BTreeMap::new();
-    let wanted: BTreeSet<Place> = calls.iter().map(|run| place(&run.record)).collect();
-    let mut strangers = Vec::new();
-    history.play(&mut candidate, history.last, |_, entry, rehearsal| {
-        for run in Run::all_of(rehearsal, entry, &name)? {
-            let at = place(&run.record);
+    take_over(&mut candidate, component, &name, &report.candidate)?;
+    let mut others: BTreeMap<CallPosition, Run> = BTreeMap::new();
+    let wanted: BTreeSet<CallPosition> =
+        calls.iter().map(|run| call_position(&run.record)).collect();
+    let mut candidate_only = Vec::new();
+    history.play(&mut candidate, history.last, |_, entry, replay| {
+        for run in Run::all_of(replay, entry, &name)? {
+            let at = call_position(&run.record);
             if wanted.contains(&at) {
                 others.insert(at, run);
-            } else if at >= place(&first.record) {
+            } else if at >= call_position(&first.record) {
                 // Others come before the first call that is compared, in the same entry.
-                strangers.push(run);
+                candidate_only.push(run);
             }
         }
         Ok(true)
     })?;
     for run in &calls {
-        let other = others.get(&place(&run.record));
-        told.fuel_candidate += other.map_or(0, |other| other.record.fuel);
-        if let Some(difference) = difference(run, other, told.same_layout, dates) {
-            note(&mut told, difference);
+        let other = others.get(&call_position(&run.record));
+        report.fuel_candidate += other.map_or(0, |other| other.record.fuel);
+        if let Some(difference) = difference(run, other, report.same_layout, dates) {
+            note(&mut report, difference);
         }
     }
-    for run in strangers {
-        told.fuel_candidate += run.record.fuel;
-        note(&mut told, only_candidate(&run, dates));
+    for run in candidate_only {
+        report.fuel_candidate += run.record.fuel;
+        note(&mut report, only_candidate(&run, dates));
     }
-    Ok(told)
+    Ok(report)
 }
 
-/// Lets the other version take over the state of a rehearsal. Returns a text that says what was done.
+/// Lets the other version take over the state of a replay. Returns a text that says what was done.
 fn take_over(
-    rehearsal: &mut Replay,
+    replay: &mut Replay,
     component: &[u8],
     name: &str,
     version: &str,
 ) -> Result<String, HistoryError> {
-    rehearsal.take_over(component)?.map_err(|rejection| {
+    replay.take_over(component)?.map_err(|rejection| {
         let reason = rejection.message;
         HistoryError::Absent(format!("{name} {version} cannot take over: {reason}"))
     })
@@ -161,12 +162,12 @@ struct Run {
 impl Run {
     /// Applies an entry, and returns its calls of one plugin.
     fn all_of(
-        rehearsal: &mut Replay,
+        replay: &mut Replay,
         entry: &LogEntry,
         plugin: &str,
     ) -> Result<Vec<Self>, HistoryError> {
-        let plugins = rehearsal.catalogue();
-        let (_, mut records) = apply(rehearsal, entry)?;
+        let plugins = replay.catalogue();
+        let (_, mut records) = apply(replay, entry)?;
         records.retain(|record| record.plugin.as_deref() == Some(plugin));
         let runs = records.into_iter().map(|record| Self {
             record,

@@ -33,7 +33,7 @@ const ATTEMPTS: u32 = 3;
 
 /// A log, and checkpoints from which it can be replayed.
 pub struct History {
-    rehearsals: ReplaySource,
+    replay_source: ReplaySource,
     reader: LogReader,
     /// Index of the last entry that counts.
     last: u64,
@@ -92,10 +92,10 @@ impl History {
         node: NodeId,
     ) -> Result<Self, HistoryError> {
         let machine = Machine::open(engine, state)?;
-        let database = Arc::new(LogDatabase::look(log, node)?);
+        let database = Arc::new(LogDatabase::open_read_only(log, node)?);
         let reader = LogReader::open(&database, GROUP, READ_BYTES)?;
         Ok(Self {
-            rehearsals: machine.replay_source(),
+            replay_source: machine.replay_source(),
             last: reader.last_index(),
             reader,
             machine: Some(machine),
@@ -145,8 +145,8 @@ impl History {
         until: u64,
         mut progress: impl FnMut(u64),
     ) -> Result<Arc<View>, HistoryError> {
-        let mut rehearsal = self.rehearsals.begin(until)?;
-        let first = rehearsal.position().map_or(0, |position| position.index);
+        let mut replay = self.replay_source.begin(until)?;
+        let first = replay.position().map_or(0, |position| position.index);
         if until < first || until > self.last {
             return Err(HistoryError::Absent(format!(
                 "these files reach from entry {first}, their last checkpoint, to entry {}; entry {until} is not \
@@ -154,26 +154,26 @@ impl History {
                 self.last
             )));
         }
-        self.play(&mut rehearsal, until, |_, entry, rehearsal| {
+        self.play(&mut replay, until, |_, entry, replay| {
             progress(entry.log_id.index());
-            apply(rehearsal, entry)?;
+            apply(replay, entry)?;
             Ok(true)
         })?;
-        Ok(rehearsal.view())
+        Ok(replay.view())
     }
 
-    /// Visits the entries that the rehearsal has not applied, up to `until`. Ends early if `visit` returns `false`.
+    /// Visits the entries that the replay has not applied, up to `until`. Ends early if `visit` returns `false`.
     fn play(
         &self,
-        rehearsal: &mut Replay,
+        replay: &mut Replay,
         until: u64,
         mut visit: impl FnMut(&Self, &LogEntry, &mut Replay) -> Result<bool, HistoryError>,
     ) -> Result<(), HistoryError> {
-        let start = match rehearsal.position() {
+        let start = match replay.position() {
             Some(position) => position.index + 1,
             None => self.reader.first().unwrap_or(0),
         };
-        self.walk(start, until, |entry| visit(self, entry, rehearsal))
+        self.walk(start, until, |entry| visit(self, entry, replay))
     }
 
     /// Visits the entries from `start` to `until`. Ends early if `visit` returns `false`.
@@ -244,21 +244,21 @@ fn no_files() -> HistoryError {
 
 /// Applies an entry to a copy of the machine.
 fn apply(
-    rehearsal: &mut Replay,
+    replay: &mut Replay,
     entry: &LogEntry,
 ) -> Result<(hostd_machine::Applied, Vec<hostd_machine::CallRecord>), HistoryError> {
     let position: Position = position(&entry.log_id);
-    Ok(rehearsal.apply(position, content(entry)?.input())?)
+    Ok(replay.apply(position, content(entry)?.input())?)
 }
 
 impl Replica {
-    /// Runs `look` on this node's own log, in a thread of its own. Only one runs at a time.
+    /// Runs `query` on this node's own log, in a thread of its own. Only one runs at a time.
     ///
     /// # Errors
     /// `overloaded` when it could not be done now.
     pub async fn with_history<T: Send + 'static>(
         &self,
-        look: impl Fn(&History) -> Result<T, HistoryError> + Send + 'static,
+        query: impl Fn(&History) -> Result<T, HistoryError> + Send + 'static,
     ) -> Result<T, Failure> {
         let Ok(_turn) = self.inner().replaying.try_lock() else {
             return Err(Failure::new(
@@ -267,23 +267,23 @@ impl Replica {
             ));
         };
         let history = History {
-            rehearsals: self.inner().rehearsals.clone(),
+            replay_source: self.inner().replay_source.clone(),
             reader: self.inner().log.reader(),
             last: self.applied_index(),
             machine: None,
         };
-        let look = move || {
-            let mut looked = look(&history);
+        let query = move || {
+            let mut result = query(&history);
             for _ in 1..ATTEMPTS {
-                if !matches!(looked, Err(HistoryError::Moved)) {
+                if !matches!(result, Err(HistoryError::Moved)) {
                     break;
                 }
-                looked = look(&history);
+                result = query(&history);
             }
-            looked
+            result
         };
-        match self.inner().config.mode.beside(look).await {
-            Some(looked) => looked.map_err(Failure::from),
+        match self.inner().config.mode.beside(query).await {
+            Some(result) => result.map_err(Failure::from),
             None => Err(Failure::new(
                 FailureCode::Fault,
                 "the thread that replayed the log has panicked",

@@ -35,8 +35,8 @@ fn page(
     plugin: Option<&str>,
     count: usize,
 ) -> Result<LogPage, HistoryError> {
-    let mut rehearsal = history.rehearsals.begin(from)?;
-    let position = rehearsal.position().map(|position| position.index);
+    let mut replay = history.replay_source.begin(from)?;
+    let position = replay.position().map(|position| position.index);
     let first = history.reader.first().unwrap_or(0);
     let mut page = LogPage {
         first,
@@ -61,7 +61,7 @@ fn page(
     let start = from.max(first);
     let mut goes_on = true;
     // Entries that the checkpoint includes are not replayed, so they are shown without outcomes.
-    let before = rehearsal.catalogue();
+    let before = replay.catalogue();
     if let Some(checkpoint) = position.filter(|checkpoint| start <= *checkpoint) {
         history.walk(start, checkpoint.min(history.last), |entry| {
             goes_on = take(entry, lines(entry, &before, None)?);
@@ -69,10 +69,10 @@ fn page(
         })?;
     }
     if goes_on {
-        history.play(&mut rehearsal, history.last, |_, entry, rehearsal| {
+        history.play(&mut replay, history.last, |_, entry, replay| {
             // The plugin that a command's name means depends on the plugins at that time.
-            let seen = (entry.log_id.index() >= start).then(|| rehearsal.catalogue());
-            let (applied, _) = apply(rehearsal, entry)?;
+            let seen = (entry.log_id.index() >= start).then(|| replay.catalogue());
+            let (applied, _) = apply(replay, entry)?;
             match seen {
                 Some(plugins) => Ok(take(entry, lines(entry, &plugins, Some(applied))?)),
                 None => Ok(true),

@@ -18,12 +18,12 @@ pub(super) struct Judgement {
     pub(super) reference: Option<NodeId>,
 }
 
-/// `told` has the sums of the members that answered. `members` is the number of all members: two of five that agree may
+/// `sums` has the sums of the members that answered. `members` is the number of all members: two of five that agree may
 /// be wrong.
-pub(super) fn judge(told: Vec<(NodeId, Sum)>, members: usize) -> Judgement {
+pub(super) fn judge(sums: Vec<(NodeId, Sum)>, members: usize) -> Judgement {
     let mut groups: BTreeMap<[u8; 32], BTreeSet<NodeId>> = BTreeMap::new();
-    let everybody: BTreeSet<NodeId> = told.iter().map(|(id, _)| *id).collect();
-    for (id, sum) in told {
+    let everybody: BTreeSet<NodeId> = sums.iter().map(|(id, _)| *id).collect();
+    for (id, sum) in sums {
         groups.entry(sum.digest).or_default().insert(id);
     }
     let alone = groups.len() == 1;

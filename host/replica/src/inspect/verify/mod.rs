@@ -47,21 +47,21 @@ struct Tables {
 
 impl Rows for Member<'_> {
     async fn ask(&self, question: RowsQuestion) -> Result<RowsAnswer, Lost> {
-        let told = if self.id == self.replica.id() {
+        let response = if self.id == self.replica.id() {
             self.replica
                 .rows_here(self.checkpoint, question, self.deadline)
                 .await
         } else {
             let within = remaining(self.deadline);
-            let ask = PeerRequest::Rows {
+            let request = PeerRequest::Rows {
                 checkpoint: self.checkpoint,
                 question,
                 within,
             };
             let whom = Destination::Member(self.id, self.node.clone());
-            self.replica.ask(whom, ask, within).await
+            self.replica.ask(whom, request, within).await
         };
-        match told {
+        match response {
             Ok(PeerResponse::Rows(answer)) => Ok(*answer),
             Ok(PeerResponse::Passed) => Err(Lost::Passed),
             Ok(PeerResponse::Damaged(reason)) => Err(Lost::Damaged(reason)),
@@ -111,7 +111,7 @@ impl Replica {
     #[inline(never)]
     pub fn verify(&self, deadline: Instant) -> BoxFuture<'_, Result<Verified, Failure>> {
         Box::pin(async move {
-            let Ok(_turn) = self.inner().audits.comparing.try_lock() else {
+            let Ok(_turn) = self.inner().verification.comparing.try_lock() else {
                 return Err(Failure::new(
                     FailureCode::Overloaded,
                     "this node already compares the nodes for another request; try again in a moment",
@@ -131,10 +131,12 @@ impl Replica {
                         deadline,
                     })
                     .collect();
-                let told = join_all(members.iter().map(Member::tables)).await;
-                let passed = told.iter().any(|told| matches!(told, Err(Lost::Passed)));
+                let responses = join_all(members.iter().map(Member::tables)).await;
+                let passed = responses
+                    .iter()
+                    .any(|response| matches!(response, Err(Lost::Passed)));
                 if !passed || attempt == ATTEMPTS {
-                    return Ok(self.compare(checkpoint, &members, told).await);
+                    return Ok(self.compare(checkpoint, &members, responses).await);
                 }
                 attempt += 1;
             }
@@ -145,20 +147,27 @@ impl Replica {
         &self,
         checkpoint: u64,
         members: &[Member<'_>],
-        told: Vec<Result<Tables, Lost>>,
+        responses: Vec<Result<Tables, Lost>>,
     ) -> Verified {
-        let digests = members.iter().zip(&told).filter_map(|(member, told)| {
-            let tables = told.as_ref().ok()?;
-            Some((member.id, tables.all))
-        });
+        let digests = members
+            .iter()
+            .zip(&responses)
+            .filter_map(|(member, response)| {
+                let tables = response.as_ref().ok()?;
+                Some((member.id, tables.all))
+            });
         let judgement = judge(digests.collect(), members.len());
         let names = self.names().await;
         let mut nodes = Vec::new();
-        for (member, tables) in members.iter().zip(&told) {
+        for (member, tables) in members.iter().zip(&responses) {
             let mut row = row(member, tables, &judgement);
-            let found = members.iter().zip(&told).find_map(|(other, told)| {
-                (Some(other.id) == judgement.reference).then_some((other, told.as_ref().ok()?))
-            });
+            let found = members
+                .iter()
+                .zip(&responses)
+                .find_map(|(other, response)| {
+                    (Some(other.id) == judgement.reference)
+                        .then_some((other, response.as_ref().ok()?))
+                });
             if let (Ok(tables), Some((other, others))) = (tables, found)
                 && tables.all != others.all
             {
@@ -179,15 +188,19 @@ impl Replica {
 
     /// The names of the plugins on this node. A plugin without a name is shown by its number.
     async fn names(&self) -> Names {
-        let audit = self.inner().audits.audit.clone();
-        let names = move || audit.latest()?.names();
+        let verifier = self.inner().verification.verifier.clone();
+        let names = move || verifier.latest()?.names();
         let names = self.inner().config.mode.beside(names).await;
         names.and_then(Result::ok).unwrap_or_default()
     }
 }
 
 /// A member's result, without the keys that differ.
-fn row(member: &Member<'_>, told: &Result<Tables, Lost>, judgement: &Judgement) -> VerifiedNode {
+fn row(
+    member: &Member<'_>,
+    response: &Result<Tables, Lost>,
+    judgement: &Judgement,
+) -> VerifiedNode {
     let mut row = VerifiedNode {
         id: member.id,
         address: member.node.address.clone(),
@@ -199,7 +212,7 @@ fn row(member: &Member<'_>, told: &Result<Tables, Lost>, judgement: &Judgement) 
         against: None,
         differences: Vec::new(),
     };
-    match told {
+    match response {
         Ok(tables) => {
             row.rows = tables.all.rows;
             row.digest = hex(&tables.all.digest);
@@ -245,7 +258,8 @@ async fn differences(
             continue;
         };
         let found = first_difference(other, member, start, end, right.rows).await?;
-        row.differences.extend(found.map(|found| found.told(names)));
+        row.differences
+            .extend(found.map(|found| found.describe(names)));
     }
     Ok(())
 }

@@ -151,7 +151,7 @@ fn earlier(right: &FoundRow, wrong: &FoundRow) -> Found {
 }
 
 impl Found {
-    pub(super) fn told(self, names: &Names) -> KeyDifference {
+    pub(super) fn describe(self, names: &Names) -> KeyDifference {
         let index = |row: &Option<FoundRow>| row.as_ref().map(|row| row.revision.index);
         let (here, there) = (index(&self.wrong), index(&self.right));
         let kind = match (&self.right, &self.wrong) {

@@ -23,22 +23,22 @@ impl Replica {
         question: RowsQuestion,
         deadline: Instant,
     ) -> Result<PeerResponse, Refusal> {
-        let audits = &self.inner().audits;
-        let rows = if let Some(rows) = audits.held(checkpoint) {
+        let verification = &self.inner().verification;
+        let rows = if let Some(rows) = verification.retained(checkpoint) {
             rows
         } else {
             self.reach(checkpoint, deadline).await?;
-            let rows = match audits.audit.latest() {
+            let rows = match verification.verifier.latest() {
                 Ok(rows) => Arc::new(rows),
                 Err(fault) => return Ok(PeerResponse::Damaged(fault.to_string())),
             };
             if rows.position().map(|position| position.index) != Some(checkpoint) {
                 return Ok(PeerResponse::Passed);
             }
-            audits.hold(checkpoint, &rows);
+            verification.retain(checkpoint, &rows);
             rows
         };
-        let Ok(_turn) = timeout_at(deadline, audits.reading.lock()).await else {
+        let Ok(_turn) = timeout_at(deadline, verification.reading.lock()).await else {
             return Err(late("it already reads its rows for another comparison"));
         };
         let answer = self

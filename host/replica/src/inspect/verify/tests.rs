@@ -109,7 +109,7 @@ async fn the_first_row_that_differs_is_found_at_any_place() {
         let number = first_session() + other - 1;
         assert_eq!(told, (Some(number.to_string()), Some(number.to_string())));
         assert_eq!(
-            found.told(&Names::default()).kind,
+            found.describe(&Names::default()).kind,
             hostd_protocol::DifferenceKind::Value
         );
     }
@@ -133,7 +133,7 @@ async fn rows_that_only_one_side_has_are_found() {
             Some((first_session() + others).to_string())
         );
         assert_eq!(
-            found.told(&Names::default()).kind,
+            found.describe(&Names::default()).kind,
             hostd_protocol::DifferenceKind::Missing
         );
     }
@@ -145,7 +145,7 @@ async fn rows_that_only_one_side_has_are_found() {
         Some((first_session() + SESSIONS).to_string())
     );
     assert_eq!(
-        found.told(&Names::default()).kind,
+        found.describe(&Names::default()).kind,
         hostd_protocol::DifferenceKind::Extra
     );
 }

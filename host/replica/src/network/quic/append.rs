@@ -20,12 +20,11 @@ use openraft::{
 use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::{
-    Lost,
-    link::{BulkStream, Link, open},
-    network, priority, rpc_error,
+    error::{PeerError, network, rpc_error},
+    link::{BulkStream, Link, open, priority},
 };
 use crate::{
-    network::{Opening, RequestFrame, ResponseFrame},
+    messages::{Opening, RequestFrame, ResponseFrame},
     types::{GROUP, LogId, TypeConfig, hearsay},
 };
 
@@ -54,7 +53,7 @@ pub(super) struct AppendStream {
 }
 
 impl AppendStream {
-    pub(super) async fn open(link: Arc<Link>) -> Result<Self, Lost> {
+    pub(super) async fn open(link: Arc<Link>) -> Result<Self, PeerError> {
         let frames = open(&link.connection, priority::APPEND, &Opening::Append).await?;
         Ok(Self {
             link,
@@ -146,7 +145,7 @@ where
     }
 
     /// How long the oldest request may wait for its answer. Those before it have arrived.
-    fn patience(&self) -> Duration {
+    fn timeout(&self) -> Duration {
         let bytes = self.in_flight.front().map_or(0, |oldest| oldest.bytes);
         let delay = self.stream.as_ref().map(|stream| stream.link.delay_max());
         self.idle + delay.unwrap_or_default() + transfer_time(bytes) * FOLLOWERS_MAX
@@ -257,13 +256,13 @@ where
         }
         if !session.in_flight.is_empty() && session.timer.as_mut().poll(context).is_ready() {
             // Only now is the round trip looked up, which takes the connection's lock.
-            let until = session.waits_since + session.patience();
+            let until = session.waits_since + session.timeout();
             if until > Instant::now() {
                 session.timer.as_mut().reset(until);
                 context.waker().wake_by_ref();
                 return Poll::Pending;
             }
-            let lost = Lost::Broken(format!("no answer within {:?}", session.patience()));
+            let lost = PeerError::Broken(format!("no answer within {:?}", session.timeout()));
             return session.fail(rpc_error(lost));
         }
         Poll::Pending

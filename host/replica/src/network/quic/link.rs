@@ -1,31 +1,17 @@
-//! The connection to a peer. One task dials it when it is needed. It is closed as soon as the peer does not answer any
-//! more.
+//! An open connection to a peer, and its streams. It is closed as soon as the peer does not answer any more.
 
-use std::{collections::VecDeque, net::SocketAddr, sync::Arc, time::Duration};
+use std::time::Duration;
 
-use hostd_protocol::NodeId;
 use hostd_quic::{Close, Ended, FrameStream};
 use parking_lot::Mutex;
 use quinn::Connection;
-use tokio::{
-    sync::{OnceCell, watch},
-    time::{Instant, timeout},
+use tokio::{sync::OnceCell, time::Instant};
+
+use super::{error::PeerError, requests::RequestStream};
+use crate::messages::{
+    ControlResponse, Hello, Opening, PeerRequest, PeerResponse, RESPONSE_BYTES_MAX, Refusal,
 };
 
-use super::{Lost, QuicTransport, asker::Asker, names::Name, priority};
-use crate::{
-    network::{
-        ControlResponse, Hello, HelloRejection, Opening, PeerRequest, PeerResponse,
-        RESPONSE_BYTES_MAX, Refusal,
-    },
-    types::Node,
-};
-
-/// How long a handshake and the exchange of hellos may take: two round trips, or three under load.
-const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
-/// Pause between two attempts to reach a peer: at first, and at most.
-const PAUSE_MIN: Duration = Duration::from_millis(30);
-const PAUSE_MAX: Duration = Duration::from_millis(500);
 /// A peer that was asked and from which nothing arrives for this long, and for three round trips, counts as gone.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
 /// Round trips that a message may need on a congested link, where it is lost and sent again.
@@ -33,327 +19,13 @@ const ROUND_TRIPS_MAX: u32 = 8;
 /// While data flow to a peer, it acknowledges some of them at least this often.
 const ACKNOWLEDGED_WITHIN: Duration = Duration::from_millis(200);
 
-/// The other side of a connection.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Target {
-    /// A member, at any address.
-    Member(NodeId),
-    /// The node that listens at this address.
-    Address(String),
-}
-
-/// A node that this one talks to.
-pub(crate) struct Peer {
-    target: Target,
-    state: Mutex<State>,
-}
-
-struct State {
-    /// The member according to the membership; `None` for a bare address.
-    expected: Option<Node>,
-    /// The address that the node itself has reported. The membership may not have it yet, and the members may need this
-    /// node to commit it.
-    heard_at: Option<String>,
-    /// The last attempt used the reported address. The next one uses that of the membership, and so on in turn, because
-    /// either may be old.
-    tried_there: bool,
-    /// The addresses that were dialled last: that of the membership, and the reported one.
-    names: VecDeque<Arc<Name>>,
-    connection: Progress,
-    /// Attempts that failed since the last success.
-    failures: u32,
-    /// The reason of the last one that was logged.
-    logged: String,
-}
-
-enum Progress {
-    /// There is no connection. The next attempt may begin at this time. The last one failed for this reason.
-    Down(Instant, Lost),
-    Dialling(watch::Receiver<Option<Dialled>>),
-    Up(Arc<Link>),
-}
-
-type Dialled = Result<Arc<Link>, Lost>;
-
-enum Connected {
-    Up(Arc<Link>),
-    Dialling(watch::Receiver<Option<Dialled>>),
-}
-
-fn unreachable(reason: &str) -> Lost {
-    Lost::Unreachable(reason.into())
-}
-
-fn lost(prefix: &str, rejection: HelloRejection) -> Lost {
-    let reason = format!("{prefix}{}", rejection.reason);
-    if rejection.is_permanent {
-        Lost::Unwelcome(reason)
-    } else {
-        Lost::Unreachable(reason)
-    }
-}
-
-/// Classifies the error of a handshake.
-fn refused(ended: Ended) -> Lost {
-    match ended {
-        Ended::Credentials(reason) => Lost::Unwelcome(reason),
-        Ended::Closed(_, reason) | Ended::Lost(reason) => Lost::Unreachable(reason),
-    }
-}
-
-impl Peer {
-    pub(super) fn new(target: Target) -> Self {
-        Self {
-            target,
-            state: Mutex::new(State {
-                expected: None,
-                heard_at: None,
-                tried_there: false,
-                names: VecDeque::new(),
-                connection: Progress::Down(Instant::now(), unreachable("not tried yet")),
-                failures: 0,
-                logged: String::new(),
-            }),
-        }
-    }
-
-    /// Sets the member according to the present membership. A connection to another node is closed.
-    pub(super) fn expect(&self, node: &Node) {
-        let mut state = self.state.lock();
-        let changed = state.expected.as_ref().is_none_or(|known| {
-            known.address != node.address || known.incarnation != node.incarnation
-        });
-        if changed {
-            state.expected = Some(node.clone());
-            state.reset("its address has changed");
-        }
-    }
-
-    /// Saves that the node was heard, as a process with this boot number that listens at `address`.
-    pub(super) fn heard_of(&self, boot: u64, address: &str) {
-        let mut state = self.state.lock();
-        state.heard_at = Some(address.to_owned());
-        state.tried_there = false;
-        match &state.connection {
-            Progress::Up(link) if link.hello.boot == boot => {}
-            Progress::Dialling(_) => {}
-            Progress::Up(_) | Progress::Down(..) => state.reset("it has been restarted"),
-        }
-    }
-
-    /// The member's number, and how long a round trip takes by the estimate that the connection keeps
-    /// (RFC 9002, section 5); `None` without a connection.
-    pub(super) fn round_trip(&self) -> Option<(NodeId, Duration)> {
-        let Target::Member(id) = &self.target else {
-            return None;
-        };
-        Some((*id, self.current_link()?.connection.rtt()))
-    }
-
-    /// The connection, if there is one.
-    pub(super) fn current_link(&self) -> Option<Arc<Link>> {
-        match &self.state.lock().connection {
-            Progress::Up(link) => Some(Arc::clone(link)),
-            Progress::Down(..) | Progress::Dialling(_) => None,
-        }
-    }
-
-    pub(super) fn close(&self, reason: &str) {
-        self.state.lock().reset(reason);
-    }
-
-    /// The connection. If there is none, it is made now.
-    pub(super) async fn link(
-        peer: &Arc<Self>,
-        transport: &QuicTransport,
-    ) -> Result<Arc<Link>, Lost> {
-        let mut dialling = match peer.connected_or_dialling(transport)? {
-            Connected::Up(link) => return Ok(link),
-            Connected::Dialling(dialling) => dialling,
-        };
-        let result = dialling.wait_for(Option::is_some).await;
-        match result.ok().and_then(|result| result.clone()) {
-            Some(dialled) => dialled,
-            None => Err(unreachable("the attempt to connect was given up")),
-        }
-    }
-
-    fn connected_or_dialling(
-        self: &Arc<Self>,
-        transport: &QuicTransport,
-    ) -> Result<Connected, Lost> {
-        let mut state = self.state.lock();
-        match &state.connection {
-            Progress::Up(link) if link.is_alive() => return Ok(Connected::Up(Arc::clone(link))),
-            Progress::Dialling(dialling) => return Ok(Connected::Dialling(dialling.clone())),
-            Progress::Down(until, lost) if Instant::now() < *until => return Err(lost.clone()),
-            // One of its streams has ended, so the others are closed too.
-            Progress::Up(link) => link.close("a stream was lost"),
-            Progress::Down(..) => {}
-        }
-        let (sender, dialling) = watch::channel(None);
-        state.connection = Progress::Dialling(dialling.clone());
-        let expected = state.whom_to_expect();
-        drop(state);
-        let (peer, transport) = (Arc::clone(self), transport.clone());
-        // In a task of its own, so that the attempt continues if the first caller gives up.
-        tokio::spawn(async move {
-            let result = peer.dial(&transport, expected).await;
-            peer.dialled(&result);
-            sender.send_replace(Some(result));
-        });
-        Ok(Connected::Dialling(dialling))
-    }
-
-    fn dialled(&self, result: &Dialled) {
-        let mut state = self.state.lock();
-        match result {
-            Ok(link) => {
-                state.failures = 0;
-                state.connection = Progress::Up(Arc::clone(link));
-            }
-            Err(lost) => {
-                let pause = PAUSE_MIN * 2u32.saturating_pow(state.failures.min(10));
-                // The cause can change, as from a name that is unknown to a port that is closed.
-                let is_new = state.failures.is_power_of_two() && state.logged != lost.to_string();
-                if state.failures == 0 || is_new {
-                    state.logged = lost.to_string();
-                    tracing::info!(peer = ?self.target, reason = %lost, "cannot reach a peer");
-                }
-                state.failures += 1;
-                state.connection =
-                    Progress::Down(Instant::now() + pause.min(PAUSE_MAX), lost.clone());
-            }
-        }
-    }
-
-    /// Resolves the peer's name, and greets the node at the first address that answers. The time of the look-up does not
-    /// count against the node.
-    async fn dial(&self, transport: &QuicTransport, expected: Option<Node>) -> Dialled {
-        let (id, address) = match (&self.target, &expected) {
-            (Target::Member(id), Some(node)) => (Some(*id), node.address.as_str()),
-            (Target::Member(_), None) => return Err(unreachable("its address is not known")),
-            (Target::Address(address), _) => (None, address.as_str()),
-        };
-        let own = transport.0.endpoint.local_addr();
-        let own = own.map_err(|error| unreachable(&error.to_string()))?;
-        let name = self.state.lock().name(address);
-        let mut found = name.resolve().await.map_err(Lost::Unreachable)?;
-        // A socket for IPv6 may also reach IPv4 addresses.
-        found.retain(|found| own.is_ipv6() || found.is_ipv4());
-        let expected = expected.as_ref();
-        let greet = |at| async move {
-            let greeted = timeout(DIAL_TIMEOUT, self.greet(transport, id, at, expected)).await;
-            greeted.unwrap_or_else(|_| Err(unreachable("it does not answer")))
-        };
-        hostd_quic::dial_any(found, greet).await.map_err(|errors| {
-            // One address that refuses for good says nothing about the others.
-            let passing = |lost: &Lost| !matches!(lost, Lost::Unwelcome(_));
-            let lost = errors.into_iter().max_by_key(passing);
-            lost.unwrap_or_else(|| {
-                unreachable(&format!(
-                    "{address} has no address that can be reached from {own}"
-                ))
-            })
-        })
-    }
-
-    async fn greet(
-        &self,
-        transport: &QuicTransport,
-        id: Option<NodeId>,
-        address: SocketAddr,
-        expected: Option<&Node>,
-    ) -> Dialled {
-        let service = transport.service()?;
-        let endpoint = &transport.0.endpoint;
-        let config = (transport.0.dial)(id).map_err(Lost::Unreachable)?;
-        let connection = hostd_quic::connect(endpoint, config, address).await;
-        let connection = connection.map_err(refused)?;
-        let closing = ClosingOnError(Some(connection.clone()));
-        let opening = Opening::Control(service.hello().map_err(Lost::Unreachable)?);
-        let mut control = open(&connection, priority::CONTROL, &opening).await?;
-        let greeting = control.read::<Result<Hello, HelloRejection>>().await;
-        let greeting = greeting.map_err(|ended| Lost::Unreachable(ended.into()))?;
-        let hello = greeting.map_err(|rejection| lost("it refuses this node: ", rejection))?;
-        let wanted = service.admit(&hello, id).and_then(|()| match expected {
-            // The member may have returned with another directory, and this node may not know it yet.
-            Some(node) if node.incarnation != hello.identity.incarnation => {
-                Err(HelloRejection::temporary(format!(
-                    "node {} has another data directory than the member of that number",
-                    hello.node
-                )))
-            }
-            _ => Ok(()),
-        });
-        if let Err(rejection) = wanted {
-            let reason = &rejection.reason;
-            tracing::debug!(peer = ?self.target, %address, reason, "another node answers at a peer's address");
-            return Err(lost("this node refuses it: ", rejection));
-        }
-        closing.keep();
-        tracing::debug!(peer = ?self.target, %address, "connected");
-        Ok(Arc::new(Link {
-            heard: Mutex::new(Heard {
-                datagrams: 0,
-                at: Instant::now(),
-            }),
-            control: Asker::new(&connection, control),
-            forward: Default::default(),
-            hello,
-            connection,
-        }))
-    }
-}
-
-impl State {
-    /// What is known about an address.
-    fn name(&mut self, address: &str) -> Arc<Name> {
-        if let Some(known) = self.names.iter().find(|name| name.address == address) {
-            return Arc::clone(known);
-        }
-        let name = Arc::new(Name::new(address.to_owned()));
-        self.names.push_front(Arc::clone(&name));
-        self.names.truncate(2);
-        name
-    }
-
-    /// The node to look for, with the address to try next.
-    fn whom_to_expect(&mut self) -> Option<Node> {
-        let mut node = self.expected.clone()?;
-        let elsewhere = self.heard_at.as_ref().filter(|at| **at != node.address);
-        self.tried_there = !self.tried_there && elsewhere.is_some();
-        if let Some(address) = elsewhere.filter(|_| self.tried_there) {
-            node.address.clone_from(address);
-        }
-        Some(node)
-    }
-
-    /// Closes the connection. The next attempt may begin at once.
-    fn reset(&mut self, reason: &str) {
-        if let Progress::Up(link) = &self.connection {
-            link.close(reason);
-        }
-        self.failures = 0;
-        self.connection = Progress::Down(Instant::now(), unreachable(reason));
-    }
-}
-
-/// Closes a connection that is not used. The other side gets the reason.
-struct ClosingOnError(Option<Connection>);
-
-impl ClosingOnError {
-    fn keep(mut self) {
-        self.0 = None;
-    }
-}
-
-impl Drop for ClosingOnError {
-    fn drop(&mut self) {
-        if let Some(connection) = &self.0 {
-            Close::Refused.close(connection, "the greeting was not as expected");
-        }
-    }
+/// Priorities of the kinds of streams, for when there is more to send than the network takes.
+pub(super) mod priority {
+    pub(crate) const CONTROL: i32 = 3;
+    pub(crate) const APPEND: i32 = 2;
+    /// Takes turns with entries: a follower's reads must not wait for a large one.
+    pub(crate) const FORWARD: i32 = 2;
+    pub(crate) const SNAPSHOT: i32 = -1;
 }
 
 /// A connection to a peer that has introduced itself.
@@ -361,21 +33,35 @@ pub(crate) struct Link {
     pub(super) connection: Connection,
     pub(super) hello: Hello,
     /// The stream for messages that must not wait.
-    pub(super) control: Asker<ControlResponse>,
-    /// The streams for small and for large questions between replicas.
+    pub(super) control: RequestStream<ControlResponse>,
+    /// The streams for small and for large requests between replicas.
     forward: [OnceCell<Forward>; 2],
-    heard: Mutex<Heard>,
+    heard: Mutex<LastReceived>,
 }
 
-type Forward = Asker<Result<PeerResponse, Refusal>>;
+type Forward = RequestStream<Result<PeerResponse, Refusal>>;
 
 /// When the last bytes of the peer arrived.
-struct Heard {
+struct LastReceived {
     datagrams: u64,
     at: Instant,
 }
 
 impl Link {
+    /// `control` is the stream on which the hellos were exchanged.
+    pub(super) fn new(connection: Connection, hello: Hello, control: FrameStream) -> Self {
+        Self {
+            heard: Mutex::new(LastReceived {
+                datagrams: 0,
+                at: Instant::now(),
+            }),
+            control: RequestStream::new(&connection, control),
+            forward: Default::default(),
+            hello,
+            connection,
+        }
+    }
+
     pub(super) fn is_alive(&self) -> bool {
         self.connection.close_reason().is_none()
             && self.control.is_open()
@@ -383,18 +69,18 @@ impl Link {
                 .forward
                 .iter()
                 .filter_map(OnceCell::get)
-                .all(Asker::is_open)
+                .all(RequestStream::is_open)
     }
 
-    /// The stream for a question between replicas. Those that can be large have their own, so that a read does not wait
+    /// The stream for a request between replicas. Those that can be large have their own, so that a read does not wait
     /// behind a write.
-    pub(super) async fn forward(&self, ask: &PeerRequest) -> Result<&Forward, Lost> {
+    pub(super) async fn forward(&self, request: &PeerRequest) -> Result<&Forward, PeerError> {
         let open = || async {
             let stream = open(&self.connection, priority::FORWARD, &Opening::Forward).await?;
-            Ok(Asker::new(&self.connection, stream))
+            Ok(RequestStream::new(&self.connection, stream))
         };
         let is_bulk = matches!(
-            ask,
+            request,
             PeerRequest::Write { .. } | PeerRequest::Writes { .. } | PeerRequest::Rows { .. }
         );
         self.forward[usize::from(is_bulk)]
@@ -428,12 +114,12 @@ impl Link {
         let mut heard = self.heard.lock();
         if datagrams != heard.datagrams {
             let at = Instant::now();
-            *heard = Heard { datagrams, at };
+            *heard = LastReceived { datagrams, at };
         }
         heard.at.elapsed()
     }
 
-    fn close(&self, reason: &str) {
+    pub(super) fn close(&self, reason: &str) {
         Close::Done.close(&self.connection, reason);
     }
 }
@@ -443,12 +129,12 @@ pub(super) async fn open(
     connection: &Connection,
     priority: i32,
     opening: &Opening,
-) -> Result<FrameStream, Lost> {
-    let lost = |ended: Ended| Lost::Unreachable(ended.into());
+) -> Result<FrameStream, PeerError> {
+    let lost = |ended: Ended| PeerError::Unreachable(ended.into());
     let stream = FrameStream::open(connection, RESPONSE_BYTES_MAX).await;
     let mut stream = stream.map_err(lost)?;
     let prioritised = stream.send.set_priority(priority);
-    prioritised.map_err(|error| unreachable(&error.to_string()))?;
+    prioritised.map_err(|error| PeerError::Unreachable(error.to_string()))?;
     stream.write(opening).await.map_err(lost)?;
     Ok(stream)
 }
@@ -461,33 +147,5 @@ impl Drop for BulkStream {
     fn drop(&mut self) {
         // The stream may have ended already.
         drop(self.0.send.reset(0u32.into()));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::types::Standing;
-
-    #[test]
-    fn a_node_is_dialled_at_its_reported_and_its_known_address() {
-        let peer = Peer::new(Target::Member(1));
-        let tried = |times| -> Vec<String> {
-            let mut state = peer.state.lock();
-            let node = |_| state.whom_to_expect().unwrap().address;
-            (0..times).map(node).collect()
-        };
-        // It may report its address before this node has dialled it.
-        peer.heard_of(7, "new:1");
-        let mut node = Node {
-            address: "old:1".into(),
-            incarnation: 3,
-            standing: Standing::Voter,
-        };
-        peer.expect(&node);
-        assert_eq!(tried(4), ["new:1", "old:1", "new:1", "old:1"]);
-        node.address = "new:1".into();
-        peer.expect(&node);
-        assert_eq!(tried(2), ["new:1", "new:1"]);
     }
 }

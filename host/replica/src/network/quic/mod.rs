@@ -7,14 +7,15 @@
 //! It must not know the rules of Raft.
 
 mod append;
-mod asker;
+mod error;
 mod link;
 mod names;
+mod pool;
+mod requests;
 mod serve;
 mod snapshot;
 
 use std::{
-    collections::HashMap,
     fmt,
     future::Future,
     sync::{
@@ -28,7 +29,7 @@ use futures_util::{Stream, StreamExt, future::BoxFuture, stream};
 use hostd_protocol::{Failure, FailureCode, NodeId};
 use openraft::{
     RPCTypes, Snapshot,
-    errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable},
+    errors::{RPCError, ReplicationClosed, StreamingError, Timeout},
     network::{RPCOption, v2::RaftNetworkV2},
     raft::{
         AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
@@ -36,47 +37,27 @@ use openraft::{
     },
 };
 use parking_lot::Mutex;
-use thiserror::Error;
 use tokio::sync::watch;
 
+pub use self::pool::Dial;
 use self::{
     append::AppendStream,
-    link::{Link, Peer, Target},
+    error::{PeerError, RaftError, network, rpc_error, unreachable},
+    link::Link,
+    pool::{Peer, Pool, Target},
 };
 use super::{
-    ControlRequest, ControlResponse, Destination, Hello, Lane, PeerClient, PeerRequest,
-    PeerResponse, PeerService, Refusal, Transport,
+    ControlRequest, ControlResponse, Destination, Lane, PeerClient, PeerRequest, PeerResponse,
+    PeerService, Peers, Refusal, Transport,
 };
 use crate::{
     raft::state_machine::SnapshotData,
     types::{CommittedLeaderId, Node, Nodes, TypeConfig, Vote, hearsay},
 };
 
-/// Priorities of the kinds of streams, for when there is more to send than the network takes.
-mod priority {
-    pub(super) const CONTROL: i32 = 3;
-    pub(super) const APPEND: i32 = 2;
-    /// Takes turns with entries: a follower's reads must not wait for a large one.
-    pub(super) const FORWARD: i32 = 2;
-    pub(super) const SNAPSHOT: i32 = -1;
-}
-
-/// Settings for dialling the node with this number, or any node of the cluster.
-pub type Dial = Arc<dyn Fn(Option<NodeId>) -> Result<quinn::ClientConfig, String> + Send + Sync>;
-
 /// Carries messages between nodes over QUIC. Cloning is cheap; all clones are the same transport.
 #[derive(Clone)]
-pub struct QuicTransport(Arc<Shared>);
-
-pub(crate) struct Shared {
-    endpoint: quinn::Endpoint,
-    dial: Dial,
-    service: watch::Sender<Option<PeerService>>,
-    peers: Mutex<HashMap<Target, Arc<Peer>>>,
-    stopped: AtomicBool,
-    /// The peer that was refused last, and why.
-    refused: Mutex<Option<(NodeId, String)>>,
-}
+pub struct QuicTransport(Arc<Pool>);
 
 impl fmt::Debug for QuicTransport {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -86,27 +67,10 @@ impl fmt::Debug for QuicTransport {
     }
 }
 
-/// Why a peer did not answer.
-#[derive(Clone, Debug, Error)]
-pub(crate) enum Lost {
-    /// It cannot be reached; nothing was sent.
-    #[error("{0}")]
-    Unreachable(String),
-    /// The connection was lost, or it took too long; the question may have arrived.
-    #[error("{0}")]
-    Broken(String),
-    /// It has answered with an error.
-    #[error("{0}")]
-    Refused(String),
-    /// One of the two nodes refuses the other, and that will not change.
-    #[error("{0}")]
-    Unwelcome(String),
-}
-
 impl QuicTransport {
     /// A transport that dials from `endpoint`, with certificates and settings from `dial`.
     pub fn new(endpoint: quinn::Endpoint, dial: Dial) -> Self {
-        Self(Arc::new(Shared {
+        Self(Arc::new(Pool {
             endpoint,
             dial,
             service: watch::Sender::new(None),
@@ -118,49 +82,7 @@ impl QuicTransport {
 
     /// Takes over a connection that a peer has made. `node` is the number in its certificate.
     pub fn accept_peer(&self, node: NodeId, connection: quinn::Connection) {
-        tokio::spawn(serve::connection(self.clone(), node, connection));
-    }
-
-    fn peer(&self, target: Target) -> Arc<Peer> {
-        let mut peers = self.0.peers.lock();
-        let peer = peers
-            .entry(target.clone())
-            .or_insert_with(|| Arc::new(Peer::new(target)));
-        Arc::clone(peer)
-    }
-
-    fn member(&self, id: NodeId, node: &Node) -> Arc<Peer> {
-        let peer = self.peer(Target::Member(id));
-        peer.expect(node);
-        peer
-    }
-
-    async fn link(&self, peer: &Arc<Peer>) -> Result<Arc<Link>, Lost> {
-        if self.0.stopped.load(Ordering::Relaxed) {
-            return Err(Lost::Unreachable("this node is stopping".into()));
-        }
-        Peer::link(peer, self).await
-    }
-
-    fn service(&self) -> Result<PeerService, Lost> {
-        let service = self.0.service.borrow().clone();
-        service.ok_or_else(|| Lost::Unreachable("this node is starting".into()))
-    }
-
-    /// A process of a node has introduced itself, so it is alive. Connections to an earlier process of that node are
-    /// closed.
-    async fn heard_of(&self, hello: &Hello) {
-        let peer = self.peer(Target::Member(hello.node));
-        peer.heard_of(hello.boot, &hello.identity.address);
-        if let Ok(service) = self.service() {
-            service.came_back(hello.node).await;
-        }
-    }
-
-    /// Whether this refusal differs from the last one in node or reason.
-    fn is_news(&self, node: NodeId, reason: &str) -> bool {
-        let refused = Some((node, reason.to_owned()));
-        std::mem::replace(&mut *self.0.refused.lock(), refused.clone()) != refused
+        tokio::spawn(serve::connection(Arc::clone(&self.0), node, connection));
     }
 }
 
@@ -173,32 +95,34 @@ impl Transport for QuicTransport {
 
     fn network(&self, target: NodeId, node: &Node, lane: Lane) -> QuicNetwork {
         QuicNetwork {
-            transport: self.clone(),
+            pool: Arc::clone(&self.0),
             target,
             incarnation: node.incarnation,
-            peer: self.member(target, node),
+            peer: self.0.member(target, node),
             lane,
             append: None,
         }
     }
+}
 
+impl Peers for QuicTransport {
     fn ask(
         &self,
         whom: Destination,
-        ask: PeerRequest,
+        request: PeerRequest,
         within: Duration,
     ) -> BoxFuture<'static, Result<PeerResponse, Refusal>> {
-        let transport = self.clone();
+        let pool = Arc::clone(&self.0);
         Box::pin(async move {
             let peer = match &whom {
-                Destination::Member(id, node) => transport.member(*id, node),
-                Destination::Address(address) => transport.peer(Target::Address(address.clone())),
+                Destination::Member(id, node) => pool.member(*id, node),
+                Destination::Address(address) => pool.peer(Target::Address(address.clone())),
             };
             let deadline = tokio::time::Instant::now() + within;
-            let link = tokio::time::timeout_at(deadline, transport.link(&peer)).await;
+            let link = tokio::time::timeout_at(deadline, pool.link(&peer)).await;
             let link = match link {
                 Ok(Ok(link)) => link,
-                Ok(Err(Lost::Unwelcome(reason))) => {
+                Ok(Err(PeerError::Unwelcome(reason))) => {
                     return Err(Refusal::untouched(Failure::new(
                         FailureCode::InvalidArgument,
                         reason,
@@ -207,15 +131,18 @@ impl Transport for QuicTransport {
                 Ok(Err(lost)) => return Err(Refusal::unreached(&lost.to_string())),
                 Err(_) => return Err(Refusal::unreached("it does not answer")),
             };
-            let forward = match tokio::time::timeout_at(deadline, link.forward(&ask)).await {
+            let forward = match tokio::time::timeout_at(deadline, link.forward(&request)).await {
                 Ok(Ok(forward)) => forward,
                 Ok(Err(lost)) => return Err(Refusal::unreached(&lost.to_string())),
                 Err(_) => return Err(Refusal::unreached("it does not answer")),
             };
             let left = deadline.saturating_duration_since(tokio::time::Instant::now());
-            match forward.call(ask, left + 2 * link.connection.rtt()).await {
+            match forward
+                .call(request, left + 2 * link.connection.rtt())
+                .await
+            {
                 Ok(answer) => answer,
-                Err(Lost::Unreachable(reason)) => Err(Refusal::unreached(&reason)),
+                Err(PeerError::Unreachable(reason)) => Err(Refusal::unreached(&reason)),
                 Err(lost) => Err(Refusal::unknown(Failure::new(
                     FailureCode::Timeout,
                     format!(
@@ -270,7 +197,7 @@ impl Transport for QuicTransport {
 
 /// A client of Raft's messages to one node.
 pub struct QuicNetwork {
-    transport: QuicTransport,
+    pool: Arc<Pool>,
     target: NodeId,
     /// The incarnation of the target's data directory, according to Raft's membership.
     incarnation: u64,
@@ -292,7 +219,7 @@ impl fmt::Debug for QuicNetwork {
 impl Clone for QuicNetwork {
     fn clone(&self) -> Self {
         Self {
-            transport: self.transport.clone(),
+            pool: Arc::clone(&self.pool),
             peer: Arc::clone(&self.peer),
             append: None,
             ..*self
@@ -307,15 +234,13 @@ impl PeerClient for QuicNetwork {
     }
 }
 
-type RaftError = RPCError<TypeConfig>;
-
 impl QuicNetwork {
     /// A connection to exactly the directory that Raft means. The peer's connection follows the newest membership, and
     /// this client may be older.
-    async fn link(&self) -> Result<Arc<Link>, Lost> {
-        let link = self.transport.link(&self.peer).await?;
+    async fn link(&self) -> Result<Arc<Link>, PeerError> {
+        let link = self.pool.link(&self.peer).await?;
         if link.hello.identity.incarnation != self.incarnation {
-            return Err(Lost::Unreachable(format!(
+            return Err(PeerError::Unreachable(format!(
                 "node {} has another data directory now",
                 self.target
             )));
@@ -325,7 +250,7 @@ impl QuicNetwork {
 
     async fn control(
         &self,
-        ask: ControlRequest,
+        request: ControlRequest,
         option: &RPCOption,
     ) -> Result<ControlResponse, RaftError> {
         // Votes cannot be late, so they get all the time that Raft waits.
@@ -337,7 +262,7 @@ impl QuicNetwork {
             .map_err(rpc_error)?;
         let left = deadline.saturating_duration_since(tokio::time::Instant::now());
         link.close_if_silent();
-        link.control.call(ask, left).await.map_err(rpc_error)
+        link.control.call(request, left).await.map_err(rpc_error)
     }
 
     fn mismatched() -> RaftError {
@@ -353,21 +278,6 @@ impl QuicNetwork {
             timeout,
         })
     }
-}
-
-fn rpc_error(lost: Lost) -> RaftError {
-    match lost {
-        Lost::Unreachable(reason) | Lost::Unwelcome(reason) => unreachable(&reason),
-        Lost::Broken(reason) | Lost::Refused(reason) => network(&reason),
-    }
-}
-
-fn unreachable(reason: &str) -> RaftError {
-    RPCError::Unreachable(Unreachable::from_string(reason))
-}
-
-fn network(reason: &str) -> RaftError {
-    RPCError::Network(NetworkError::from_string(reason))
 }
 
 impl RaftNetworkV2<TypeConfig> for QuicNetwork {
@@ -469,7 +379,7 @@ impl RaftNetworkV2<TypeConfig> for QuicNetwork {
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let SnapshotData::Outgoing(reader) = snapshot.snapshot else {
-            return Err(rpc_error(Lost::Broken("there is nothing to send".into())).into());
+            return Err(rpc_error(PeerError::Broken("there is nothing to send".into())).into());
         };
         let link = self.link().await.map_err(rpc_error)?;
         let sent = snapshot::send(&link, vote, snapshot.meta, reader, option.hard_ttl());
@@ -485,7 +395,7 @@ impl RaftNetworkV2<TypeConfig> for QuicNetwork {
 
 impl QuicNetwork {
     /// Opens the stream for entries, unless it is open.
-    async fn append_stream(&mut self) -> Result<(), Lost> {
+    async fn append_stream(&mut self) -> Result<(), PeerError> {
         if self.append.as_ref().is_some_and(AppendStream::is_open) {
             return Ok(());
         }

@@ -42,8 +42,11 @@ impl Name {
             .await
     }
 
-    async fn resolve_by(&self, ask: impl Future<Output = Resolved> + Send + 'static) -> Resolved {
-        let mut lookup = self.begin(ask);
+    async fn resolve_by(
+        &self,
+        request: impl Future<Output = Resolved> + Send + 'static,
+    ) -> Resolved {
+        let mut lookup = self.begin(request);
         let is_known = lookup.borrow().is_ok();
         let ended = async { while lookup.changed().await.is_ok() {} };
         if is_known {
@@ -57,7 +60,7 @@ impl Name {
     /// Starts a look-up unless one is under way: each takes a thread, and cannot be cancelled.
     fn begin(
         &self,
-        ask: impl Future<Output = Resolved> + Send + 'static,
+        request: impl Future<Output = Resolved> + Send + 'static,
     ) -> watch::Receiver<Resolved> {
         let mut lookup = self.lookup.lock();
         let has_ended = lookup.has_changed().is_err();
@@ -67,7 +70,7 @@ impl Name {
             let address = self.address.clone();
             tokio::spawn(async move {
                 let begun = Instant::now();
-                let resolved = ask.await;
+                let resolved = request.await;
                 let took = begun.elapsed();
                 if took > SLOW {
                     tracing::warn!(address, ?took, "the name server is slow to resolve a peer");

@@ -18,7 +18,7 @@ use openraft::raft::AppendEntriesRequest;
 use quinn::Connection;
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::{QuicTransport, priority};
+use super::{link::priority, pool::Pool};
 use crate::{
     network::{
         ControlRequest, Hello, HelloRejection, Opening, PeerRequest, PeerService, RequestFrame,
@@ -29,7 +29,7 @@ use crate::{
 
 /// How long a peer may take to introduce itself, and this node to be ready for it.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
-/// Questions of one stream that are answered at the same time. Others wait in the stream.
+/// Requests of one stream that are answered at the same time. Others wait in the stream.
 const IN_FLIGHT_MAX: usize = 4096;
 
 /// A transfer from the leader is alive if so many bytes arrive in this time: more than QUIC's probes of a dead path.
@@ -40,13 +40,13 @@ const TRANSFER_CHECK: Duration = Duration::from_millis(250);
 const OUTBOX_BYTES_MAX: usize = 64 << 20;
 
 /// Serves a connection until it ends.
-pub(super) async fn connection(transport: QuicTransport, node: NodeId, connection: Connection) {
-    let greeted = tokio::time::timeout(GREETING_TIMEOUT, greet(&transport, node, &connection));
+pub(super) async fn connection(pool: Arc<Pool>, node: NodeId, connection: Connection) {
+    let greeted = tokio::time::timeout(GREETING_TIMEOUT, greet(&pool, node, &connection));
     let (service, hello, control) = match greeted.await {
         Ok(Ok(greeted)) => greeted,
         Ok(Err(reason)) => {
             // The peer tries again twice a second, so each reason is logged once.
-            if transport.is_news(node, &reason) {
+            if pool.is_news(node, &reason) {
                 tracing::warn!(node, from = %connection.remote_address(), reason, "refused a peer");
             }
             // The peer reads the reason from the stream. If the connection was closed at once, the
@@ -57,12 +57,12 @@ pub(super) async fn connection(transport: QuicTransport, node: NodeId, connectio
         Err(_) => return Close::Refused.close(&connection, "no greeting came in time"),
     };
     if service.is_itself(&hello) {
-        transport.heard_of(&hello).await;
+        pool.heard_of(&hello).await;
     }
     tracing::debug!(node, from = %connection.remote_address(), "a peer has connected");
     let hello = Arc::new(hello);
     tokio::spawn(control_stream(service.clone(), Arc::clone(&hello), control));
-    let mut stopping = transport.0.service.subscribe();
+    let mut stopping = pool.service.subscribe();
     loop {
         let stream = tokio::select! {
             stream = connection.accept_bi() => stream,
@@ -79,11 +79,11 @@ pub(super) async fn connection(transport: QuicTransport, node: NodeId, connectio
 }
 
 async fn greet(
-    transport: &QuicTransport,
+    pool: &Pool,
     node: NodeId,
     connection: &Connection,
 ) -> Result<(PeerService, Hello, FrameStream), String> {
-    let mut ready = transport.0.service.subscribe();
+    let mut ready = pool.service.subscribe();
     let service = ready.wait_for(Option::is_some).await;
     let service = service
         .ok()
@@ -105,10 +105,10 @@ async fn greet(
 }
 
 async fn control_stream(service: PeerService, from: Arc<Hello>, stream: FrameStream) {
-    let ended = answer_all(stream, FuturesUnordered::new(), |question| {
+    let ended = serve_stream(stream, FuturesUnordered::new(), |request| {
         let (service, from) = (service.clone(), Arc::clone(&from));
         async move {
-            let RequestFrame { id, body, .. }: RequestFrame<ControlRequest> = question;
+            let RequestFrame { id, body, .. }: RequestFrame<ControlRequest> = request;
             ResponseFrame {
                 id,
                 body: service.control(&from, body).await,
@@ -133,12 +133,12 @@ async fn stream_of(
         }
         Opening::Append => {
             drop(stream.send.set_priority(priority::APPEND));
-            let ended = answer_all(stream, FuturesOrdered::new(), |question| {
+            let ended = serve_stream(stream, FuturesOrdered::new(), |request| {
                 let (service, from) = (service.clone(), Arc::clone(&from));
                 async move {
                     let RequestFrame { id, body, .. }: RequestFrame<
                         AppendEntriesRequest<TypeConfig>,
-                    > = question;
+                    > = request;
                     ResponseFrame {
                         id,
                         body: service.append(&from, body).await,
@@ -153,10 +153,10 @@ async fn stream_of(
         }
         Opening::Forward => {
             drop(stream.send.set_priority(priority::FORWARD));
-            let ended = answer_all(stream, FuturesUnordered::new(), |question| {
+            let ended = serve_stream(stream, FuturesUnordered::new(), |request| {
                 let (service, node) = (service.clone(), from.node);
                 async move {
-                    let RequestFrame { id, body, .. }: RequestFrame<PeerRequest> = question;
+                    let RequestFrame { id, body, .. }: RequestFrame<PeerRequest> = request;
                     ResponseFrame {
                         id,
                         body: Ok(service.ask(node, body).await),
@@ -218,10 +218,10 @@ impl<F: Future> UnderWay<F> for FuturesOrdered<F> {
     }
 }
 
-/// Answers the questions of a stream until it ends. Questions are begun in the order in which they
+/// Answers the requests of a stream until it ends. Requests are begun in the order in which they
 /// came; the order of the answers is that of `under_way`. All answers that are ready are sent in
 /// one write.
-async fn answer_all<Q, A, F, U>(
+async fn serve_stream<Q, A, F, U>(
     stream: FrameStream,
     mut under_way: U,
     answer: impl Fn(RequestFrame<Q>) -> F,
@@ -239,16 +239,16 @@ where
         mut reader,
     } = stream;
     loop {
-        let room = |writer: &FrameWriter, started| {
+        let has_capacity = |writer: &FrameWriter, started| {
             started < IN_FLIGHT_MAX && writer.pending_bytes() < OUTBOX_BYTES_MAX
         };
-        while room(&writer, under_way.started()) {
+        while has_capacity(&writer, under_way.started()) {
             match reader.next() {
                 Next::Frame(payload) => {
-                    let question: RequestFrame<Q> =
+                    let request: RequestFrame<Q> =
                         codec::decode(payload).map_err(|error| error.to_string())?;
-                    known_group(question.group)?;
-                    under_way.add(answer(question));
+                    known_group(request.group)?;
+                    under_way.add(answer(request));
                 }
                 Next::Oversized { length, .. } => {
                     return Err(format!("a question of {length} bytes"));
@@ -257,7 +257,7 @@ where
             }
         }
         tokio::select! {
-            // New questions are started first.
+            // New requests are started first.
             biased;
             Some(answer) = under_way.next(), if under_way.started() > 0 => {
                 writer.push(&answer);
@@ -275,7 +275,7 @@ where
                 written.map_err(|error| error.to_string())?;
             }
             filled = std::future::poll_fn(|context| reader.poll_fill(context, &mut recv)),
-                if room(&writer, under_way.started()) =>
+                if has_capacity(&writer, under_way.started()) =>
             {
                 if filled.map_err(|error| error.to_string())? == 0 {
                     return Ok(());

@@ -8,13 +8,12 @@ use openraft::raft::SnapshotResponse;
 use tokio::time::timeout;
 
 use super::{
-    Lost,
-    link::{BulkStream, Link, open},
-    priority,
+    error::PeerError,
+    link::{BulkStream, Link, open, priority},
 };
 use crate::{
-    network::{Opening, SnapshotHead, SnapshotMeta, SnapshotPart, SnapshotResult},
-    types::{GROUP, TypeConfig, Vote},
+    messages::{Opening, SnapshotHead, SnapshotPart, SnapshotResult},
+    types::{GROUP, SnapshotMeta, TypeConfig, Vote},
 };
 
 /// Sends a snapshot and waits until it is installed. Each chunk may take `step_max`, and so may the installation: the
@@ -25,26 +24,27 @@ pub(super) async fn send(
     meta: SnapshotMeta,
     reader: Box<SnapshotReader>,
     step_max: Duration,
-) -> Result<SnapshotResponse<TypeConfig>, Lost> {
+) -> Result<SnapshotResponse<TypeConfig>, PeerError> {
     let stream = open(&link.connection, priority::SNAPSHOT, &Opening::Snapshot).await?;
     let mut stream = BulkStream(stream);
     let stream = &mut stream.0;
-    let stalled = |_| Lost::Broken(format!("the snapshot made no progress for {step_max:?}"));
+    let stalled = |_| PeerError::Broken(format!("the snapshot made no progress for {step_max:?}"));
     let head = SnapshotHead {
         group: GROUP,
         vote,
         meta,
     };
-    let broken = |ended: Ended| Lost::Broken(ended.into());
+    let broken = |ended: Ended| PeerError::Broken(ended.into());
     stream.write(&head).await.map_err(broken)?;
     for chunk in reader {
-        let chunk = chunk
-            .map_err(|fault| Lost::Broken(format!("this node's state cannot be read: {fault}")))?;
+        let chunk = chunk.map_err(|fault| {
+            PeerError::Broken(format!("this node's state cannot be read: {fault}"))
+        })?;
         let written = timeout(step_max, stream.write(&SnapshotPart::Chunk(chunk))).await;
         if let Err(ended) = written.map_err(stalled)? {
             // The other side may have sent the reason why it stopped reading.
             return Err(match stream.read::<SnapshotResult>().await {
-                Ok(Err(reason)) => Lost::Refused(reason),
+                Ok(Err(reason)) => PeerError::Refused(reason),
                 _ => broken(ended),
             });
         }
@@ -54,5 +54,5 @@ pub(super) async fn send(
         stream.read::<SnapshotResult>().await
     };
     let answer = timeout(step_max, installed).await.map_err(stalled)?;
-    answer.map_err(broken)?.map_err(Lost::Refused)
+    answer.map_err(broken)?.map_err(PeerError::Refused)
 }

@@ -22,7 +22,7 @@ use super::{fault::ApplyFault, flusher::Flusher};
 use crate::{
     files::spool,
     observe,
-    raft::midway::Midway,
+    raft::mid_batch::MidBatchSnapshots,
     types::{Applied, LogEntry, StoredMembership, TypeConfig, position},
     watch::Hub,
 };
@@ -52,7 +52,7 @@ pub(crate) struct Applier {
     pub(super) changed: Vec<LazyChanged>,
     /// As watchers know it.
     pub(super) policy: Arc<Policy>,
-    pub(super) midway: Midway,
+    pub(super) mid_batch: MidBatchSnapshots,
     /// What is on disk by now, while the last view may still have it.
     pub(super) frozen: Option<Frozen>,
 }
@@ -174,24 +174,24 @@ impl Applier {
         Ok(applied)
     }
 
-    /// Applies a batch, and keeps the states in its middle that this node wants to see.
+    /// Applies a batch, and keeps the mid-batch snapshots that this node has asked for.
     fn apply_batch(&mut self, position: Position, batch: Batch) -> Result<Applied, ApplyFault> {
         let seed = batch.seed;
-        let after = self.midway.wanted(&seed);
+        let after = self.mid_batch.wanted(&seed);
         let (applied, views) =
-            self.apply_observed(position, Input::WithSnapshots(batch, &after))?;
+            self.apply_with_snapshots(position, Input::WithSnapshots(batch, &after))?;
         if !views.is_empty() {
-            self.midway.keep(&seed, views);
+            self.mid_batch.keep(&seed, views);
         }
         Ok(applied)
     }
 
     fn apply_input(&mut self, position: Position, input: Input<'_>) -> Result<Applied, ApplyFault> {
-        let (applied, _) = self.apply_observed(position, input)?;
+        let (applied, _) = self.apply_with_snapshots(position, input)?;
         Ok(applied)
     }
 
-    fn apply_observed(
+    fn apply_with_snapshots(
         &mut self,
         position: Position,
         input: Input<'_>,

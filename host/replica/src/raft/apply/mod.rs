@@ -33,10 +33,10 @@ use self::{
     flusher::{Chore, Flusher},
 };
 use crate::{
-    files::patience,
+    files::disk_full,
     measure::Measures,
     pace::{Pace, Work, WriterMode},
-    raft::midway::Midway,
+    raft::mid_batch::MidBatchSnapshots,
     types::StoredMembership,
     watch::Hub,
 };
@@ -66,7 +66,7 @@ pub(crate) struct Progress {
     /// Why apply stopped; `None` while it goes on.
     pub(crate) fault: watch::Receiver<Option<String>>,
     /// In the middle of which batches the state is wanted.
-    pub(crate) midway: Midway,
+    pub(crate) mid_batch: MidBatchSnapshots,
 }
 
 impl Progress {
@@ -85,7 +85,7 @@ type Job = Box<dyn FnOnce(&mut Applier) + Send>;
 pub(crate) struct ApplyHandle {
     runner: Runner,
     threads: Mutex<Vec<JoinHandle<()>>>,
-    /// The threads are to end, and wait no longer for room on the disk.
+    /// The threads are to end, and wait no longer for free space on the disk.
     ends: Arc<AtomicBool>,
 }
 
@@ -129,9 +129,9 @@ impl ApplyHandle {
             membership: membership.subscribe(),
             diverged: diverged.subscribe(),
             fault: fault.subscribe(),
-            midway: Midway::default(),
+            mid_batch: MidBatchSnapshots::default(),
         };
-        let midway = progress.midway.clone();
+        let mid_batch = progress.mid_batch.clone();
         let policy = Arc::clone(machine.policy());
         let applier = |flusher| Applier {
             machine,
@@ -151,7 +151,7 @@ impl ApplyHandle {
             policy,
             hub,
             changed: Vec::new(),
-            midway,
+            mid_batch,
             frozen: None,
         };
         let handle = match mode {
@@ -177,7 +177,7 @@ impl ApplyHandle {
         let flusher = std::thread::Builder::new()
             .name("checkpoint".into())
             .spawn(move || {
-                patience::wait_for_room_in_this_thread(flusher_ends);
+                disk_full::wait_for_space_in_this_thread(flusher_ends);
                 flusher::run(&flush_queue, &result_sender, flushed, &measures);
             })?;
         let mut applier = applier(Flusher::Thread {

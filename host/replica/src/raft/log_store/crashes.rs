@@ -695,7 +695,7 @@ fn reading_a_log_changes_nothing() {
     for (disk, model) in [(old, model), (new, expected.acknowledged)] {
         let before = disk.lock().files[JOURNAL].seen.clone();
         let format_before = format(&disk);
-        let found = read(&LogDatabase::look(disk.log(), 1).unwrap()).unwrap();
+        let found = read(&LogDatabase::open_read_only(disk.log(), 1).unwrap()).unwrap();
         assert_eq!(found, model);
         assert_eq!(disk.lock().files[JOURNAL].seen, before);
         assert_eq!(format(&disk), format_before);

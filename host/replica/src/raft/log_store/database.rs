@@ -1,4 +1,4 @@
-//! The log on disk. Every commit is written to the journal. Entries for which the journal has no room are in
+//! The log on disk. Every commit is written to the journal. Entries for which the journal has no space are in
 //! `log.redb`.
 
 use std::{collections::BTreeMap, io, ops::Range, panic::AssertUnwindSafe};
@@ -9,7 +9,7 @@ use parking_lot::{Mutex, RwLock};
 
 use super::{
     error::{OpenLogError, Problem, lost},
-    journal::{Boundary, Frame, Journal, LastFrame, Place, Shelves, Space, Start},
+    journal::{Boundary, Frame, Journal, JournalIndex, LastFrame, RowLocation, Space, Start},
     record::{FORMAT, Fact, GroupMeta, Identity, LogKey, Meta, Record, read_entry},
     rows::{Head, Rows},
 };
@@ -67,7 +67,7 @@ struct Writing {
 #[derive(Debug)]
 struct Durable {
     meta: Meta,
-    shelves: Shelves,
+    journal_index: JournalIndex,
 }
 
 impl LogDatabase {
@@ -84,7 +84,7 @@ impl LogDatabase {
     }
 
     /// Opens the log of `node` to read it, as it is. [`LogDisk::look`] has a disk for that.
-    pub(crate) fn look(disk: LogDisk, node: NodeId) -> Result<Self, OpenLogError> {
+    pub(crate) fn open_read_only(disk: LogDisk, node: NodeId) -> Result<Self, OpenLogError> {
         Self::open_guarded(disk, node, None)
     }
 
@@ -153,9 +153,9 @@ impl LogDatabase {
             identity.format = FORMAT;
             rows.begin(&identity, &meta, &known_start)?;
         }
-        let mut shelves = rows.shelves()?;
+        let mut journal_index = rows.journal_index()?;
         let replayed = journal
-            .replay(known_start.from, &mut shelves)
+            .replay(known_start.from, &mut journal_index)
             .map_err(Problem::of_journal)?;
         let promised = promised.max(meta.sequence);
         let found = replayed.space.end().number;
@@ -163,7 +163,7 @@ impl LogDatabase {
             return Err(Problem::DamagedJournal(lost(found, promised)));
         }
         meta = replayed.meta.unwrap_or(meta);
-        shelves.purge(&meta);
+        journal_index.purge(&meta);
         let database = Self {
             rows,
             journal,
@@ -175,7 +175,10 @@ impl LogDatabase {
                 frame: Frame::default(),
                 space: replayed.space,
             }),
-            durable: Mutex::new(Durable { meta, shelves }),
+            durable: Mutex::new(Durable {
+                meta,
+                journal_index,
+            }),
             reading: RwLock::default(),
         };
         if random.is_some() {
@@ -189,7 +192,7 @@ impl LogDatabase {
     fn settle(&self, last: &LastFrame) -> io::Result<()> {
         let space = &mut self.writing.lock().space;
         if let Some(start) = space.realigned() {
-            self.take_over(start, |place| self.journal.read(place))?;
+            self.take_over(start, |location| self.journal.read(location))?;
             space.take(start);
             space.free(start);
         }
@@ -257,21 +260,21 @@ impl LogDatabase {
         indexes: Range<u64>,
     ) -> io::Result<impl Iterator<Item = io::Result<LogEntry>>> {
         let reading = self.reading.read();
-        let (rows, places) = {
+        let (rows, locations) = {
             let durable = self.durable.lock();
-            let shelf = durable.shelves.0.get(&group);
-            let first = shelf.map_or(0, |shelf| shelf.first);
-            let places: Vec<(u64, Place)> = shelf
+            let group_index = durable.journal_index.0.get(&group);
+            let first = group_index.map_or(0, |group_index| group_index.first);
+            let locations: Vec<(u64, RowLocation)> = group_index
                 .into_iter()
-                .flat_map(|shelf| shelf.places(indexes.start, indexes.end))
+                .flat_map(|group_index| group_index.locations(indexes.start, indexes.end))
                 .collect();
             let rows = indexes.start..indexes.end.min(first);
-            (self.rows.entries(group, rows)?, places)
+            (self.rows.entries(group, rows)?, locations)
         };
-        let in_journal = places.into_iter().map(move |(index, place)| {
+        let in_journal = locations.into_iter().map(move |(index, location)| {
             // The closure has to own the lock.
             let () = *reading;
-            read_entry((group, index), &self.journal.read(place)?)
+            read_entry((group, index), &self.journal.read(location)?)
         });
         Ok(rows.chain(in_journal))
     }
@@ -279,7 +282,7 @@ impl LogDatabase {
     /// Makes changes durable, all or none.
     pub(crate) fn commit(&self, changes: Vec<Change>) -> io::Result<()> {
         let writing = &mut *self.writing.lock();
-        let told = told_when_durable(&changes);
+        let events = durable_events(&changes);
         writing.begin(changes);
         let number = writing.meta.sequence;
         if planted::active(Bug::MarkFirst)
@@ -307,7 +310,7 @@ impl LogDatabase {
         if let Some(mark) = &self.mark {
             mark.store(number)?;
         }
-        observe::durable(told);
+        observe::durable(events);
         Ok(())
     }
 
@@ -323,9 +326,9 @@ impl LogDatabase {
             number: writing.meta.sequence,
         };
         self.durable.lock().apply(begin, writing);
-        self.take_over(start, |place| {
-            let at = (place.position - begin) as usize;
-            Ok(frame[at..at + place.bytes as usize].to_vec())
+        self.take_over(start, |location| {
+            let at = (location.position - begin) as usize;
+            Ok(frame[at..at + location.bytes as usize].to_vec())
         })?;
         writing.space.take(start);
         writing.space.free(start);
@@ -341,7 +344,7 @@ impl LogDatabase {
             return Ok(true);
         }
         match self.journal.prepare(space.end().position) {
-            // The next commits may fit into the prepared part, and the disk may have room again when more is needed.
+            // The next commits may fit into the prepared part, and the disk may have space again when more is needed.
             Err(error)
                 if matches!(
                     error.kind(),
@@ -358,10 +361,10 @@ impl LogDatabase {
 
     /// Frees the oldest part of the journal. Entries in it that are still needed are moved to `log.redb`.
     fn release(&self, space: &mut Space) -> io::Result<()> {
-        let needed = self.durable.lock().shelves.needed();
+        let needed = self.durable.lock().journal_index.needed();
         let start = space.next_start(needed);
         if !planted::active(Bug::ReuseJournal) {
-            self.take_over(start, |place| self.journal.read(place))?;
+            self.take_over(start, |location| self.journal.read(location))?;
         }
         space.free(start);
         Ok(())
@@ -371,24 +374,27 @@ impl LogDatabase {
     fn take_over(
         &self,
         start: Boundary,
-        read: impl Fn(Place) -> io::Result<Vec<u8>>,
+        read: impl Fn(RowLocation) -> io::Result<Vec<u8>>,
     ) -> io::Result<()> {
-        let (ends, places, meta) = {
+        let (ends, locations, meta) = {
             let durable = self.durable.lock();
-            let shelves = &durable.shelves;
-            let ends = shelves.0.iter().map(|(group, shelf)| (*group, shelf.first));
+            let journal_index = &durable.journal_index;
+            let ends = journal_index
+                .0
+                .iter()
+                .map(|(group, group_index)| (*group, group_index.first));
             (
                 ends.collect::<Vec<LogKey>>(),
-                shelves.before(start.position),
+                journal_index.before(start.position),
                 durable.meta.clone(),
             )
         };
-        let rows = places
+        let rows = locations
             .into_iter()
-            .map(|(key, place)| Ok((key, read(place)?)));
+            .map(|(key, location)| Ok((key, read(location)?)));
         self.rows
             .take_over(&ends, rows, &meta, &self.journal.start(start))?;
-        self.durable.lock().shelves.moved(start.position);
+        self.durable.lock().journal_index.moved(start.position);
         // Waits for readers that began before the entries were moved.
         drop(self.reading.write());
         Ok(())
@@ -434,22 +440,22 @@ impl Durable {
     /// Takes over the last commit, whose frame is at `position`.
     fn apply(&mut self, position: u64, writing: &Writing) {
         self.meta.clone_from(&writing.meta);
-        self.shelves
+        self.journal_index
             .apply(position, writing.frame.steps(), &self.meta);
     }
 }
 
 /// The events to report once these changes are durable, in order: the first index that was truncated, the written
 /// indexes, and up to which index the log was purged.
-fn told_when_durable(changes: &[Change]) -> Vec<(&'static str, u64)> {
+fn durable_events(changes: &[Change]) -> Vec<(&'static str, u64)> {
     if !observe::listening() {
         return Vec::new();
     }
-    let told = |change: &Change| match change {
+    let events = |change: &Change| match change {
         Change::Put { record, .. } => Some(("durable", record.index)),
         Change::Truncate { from, .. } => Some(("truncated", *from)),
         Change::Purge { purged, .. } => Some(("purged", purged.index())),
         _ => None,
     };
-    changes.iter().filter_map(told).collect()
+    changes.iter().filter_map(events).collect()
 }

@@ -1,4 +1,4 @@
-//! `log.redb`: entries that the journal has no room for, and the log's identity.
+//! `log.redb`: entries that the journal has no space for, and the log's identity.
 
 use std::{collections::BTreeMap, io, ops::Range};
 
@@ -6,7 +6,7 @@ use redb::{Database, ReadableDatabase, StorageBackend, TableDefinition};
 
 use super::{
     error::Problem,
-    journal::{Shelf, Shelves, Start},
+    journal::{GroupIndex, JournalIndex, Start},
     record::{FORMAT, Identity, LogKey, Meta, read_entry, read_row, unseal, write_row},
 };
 use crate::{files::Boxed, types::LogEntry};
@@ -101,19 +101,19 @@ impl Rows {
     }
 
     /// Where the entries of each group in this file end.
-    pub(super) fn shelves(&self) -> Result<Shelves, Problem> {
-        let find = || -> Result<Shelves, redb::Error> {
+    pub(super) fn journal_index(&self) -> Result<JournalIndex, Problem> {
+        let find = || -> Result<JournalIndex, redb::Error> {
             let table = self.0.begin_read()?.open_table(ROWS)?;
-            let mut shelves = Shelves::default();
+            let mut journal_index = JournalIndex::default();
             let mut group = 0;
             while let Some(row) = table.range((group, 0)..META)?.next() {
                 group = row?.0.value().0;
                 let last = table.range((group, 0)..=(group, u64::MAX))?.next_back();
                 let end = last.transpose()?.map_or(0, |(key, _)| key.value().1 + 1);
-                shelves.0.insert(group, Shelf::new(end));
+                journal_index.0.insert(group, GroupIndex::new(end));
                 group += 1;
             }
-            Ok(shelves)
+            Ok(journal_index)
         };
         find().map_err(open_problem)
     }

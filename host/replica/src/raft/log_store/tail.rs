@@ -10,13 +10,13 @@ use crate::types::LogEntry;
 /// An entry is dropped only once it is on disk, even if the tail is larger than its limit.
 #[derive(Debug)]
 pub(crate) struct Tail {
-    entries: VecDeque<Kept>,
+    entries: VecDeque<CachedEntry>,
     bytes: usize,
     bytes_max: usize,
 }
 
 #[derive(Debug)]
-struct Kept {
+struct CachedEntry {
     entry: LogEntry,
     /// The write that makes it durable.
     write: u64,
@@ -47,7 +47,7 @@ impl Tail {
     pub(crate) fn push(&mut self, entry: LogEntry, write: u64) {
         debug_assert!(self.entries.is_empty() || self.range().end == entry.log_id.index());
         self.bytes += entry_bytes(&entry);
-        self.entries.push_back(Kept { entry, write });
+        self.entries.push_back(CachedEntry { entry, write });
     }
 
     /// The entries of `indexes` that are here.
@@ -57,7 +57,7 @@ impl Tail {
         let end = indexes.end.clamp(here.start, here.end) - here.start;
         self.entries
             .range(start as usize..(end as usize).max(start as usize))
-            .map(|kept| &kept.entry)
+            .map(|cached| &cached.entry)
     }
 
     /// Removes the entries from `index` on.

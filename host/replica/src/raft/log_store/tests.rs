@@ -240,11 +240,12 @@ async fn reading_the_log_of_a_directory_changes_no_file() {
         store.purge(log_id(1, 9)).await.unwrap();
     }
     let before = contents(directory.path());
-    let looked = LogDatabase::look(LogDisk::look(directory.path()).unwrap(), 1).unwrap();
-    assert_eq!(looked.entries(0, 0..99).unwrap().count(), 20);
+    let read_only =
+        LogDatabase::open_read_only(LogDisk::look(directory.path()).unwrap(), 1).unwrap();
+    assert_eq!(read_only.entries(0, 0..99).unwrap().count(), 20);
     let in_use = LogDisk::open(directory.path(), true).unwrap_err();
     assert_eq!(in_use.kind(), io::ErrorKind::ResourceBusy);
-    drop(looked);
+    drop(read_only);
     assert!(contents(directory.path()) == before, "a file has changed");
 }
 
@@ -258,8 +259,8 @@ async fn only_damage_to_entries_that_are_needed_is_refused() {
     }
     let journal = || platters.journal.bytes.lock().unwrap();
     // Entry 7 is full of sevens.
-    let place = journal().windows(8).position(|bytes| *bytes == MARKER);
-    journal()[place.unwrap()] ^= 1;
+    let location = journal().windows(8).position(|bytes| *bytes == MARKER);
+    journal()[location.unwrap()] ^= 1;
     let refused = open_disk(platters.disk(), WriterMode::Thread)
         .err()
         .unwrap();
@@ -269,11 +270,11 @@ async fn only_damage_to_entries_that_are_needed_is_refused() {
         "{refused}"
     );
 
-    journal()[place.unwrap()] ^= 1;
+    journal()[location.unwrap()] ^= 1;
     // Another entry 7, whole in itself, as an older write leaves it when a later one is lost.
     let written = journal().clone();
     {
-        let body = place.unwrap();
+        let body = location.unwrap();
         let length = written[body..]
             .iter()
             .take_while(|byte| **byte == 7)
@@ -298,7 +299,7 @@ async fn only_damage_to_entries_that_are_needed_is_refused() {
         store.purge(log_id(1, 7)).await.unwrap();
         fill(&mut store, 1, 20..21).await;
     }
-    journal()[place.unwrap()] ^= 1;
+    journal()[location.unwrap()] ^= 1;
     let Opened { mut store, .. } = open_disk(platters.disk(), WriterMode::Thread).unwrap();
     let left: Vec<_> = (8..21).map(|index| (1, index)).collect();
     assert_eq!(indexes(&mut store).await, left);
@@ -528,8 +529,8 @@ async fn a_log_that_lost_its_last_acknowledged_write_is_refused() {
         mark: None,
         ..platters.disk()
     };
-    let looked = LogDatabase::look(unmarked, 1).unwrap();
-    assert_eq!(looked.entries(0, 0..99).unwrap().count(), 29);
+    let read_only = LogDatabase::open_read_only(unmarked, 1).unwrap();
+    assert_eq!(read_only.entries(0, 0..99).unwrap().count(), 29);
     match open_disk(platters.disk(), WriterMode::Task(Pace::instant())) {
         Err(OpenLogError::Damaged { file, reason }) => {
             assert_eq!(file, "log.journal");

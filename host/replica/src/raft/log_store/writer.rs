@@ -27,7 +27,7 @@ use tokio::{
 
 use super::database::{Change, LogDatabase};
 use crate::{
-    files::patience,
+    files::disk_full,
     measure::Measures,
     pace::{Pace, Work, WriterMode},
     types::TypeConfig,
@@ -64,7 +64,7 @@ pub(crate) struct Write {
     pub(crate) changes: Vec<Change>,
     /// Bytes that the changes add.
     pub(crate) bytes: usize,
-    /// Called once it is durable, before those who wait are told.
+    /// Called once it is durable, before the waiters are notified.
     pub(crate) durable: Option<Box<dyn FnOnce() + Send>>,
     pub(crate) done: Done,
 }
@@ -112,7 +112,7 @@ struct Shared {
     wake: Wake,
     fault: watch::Sender<Option<String>>,
     measures: Arc<Measures>,
-    /// The writer is closed, and waits no longer for room on the disk.
+    /// The writer is closed, and waits no longer for free space on the disk.
     ends: Arc<AtomicBool>,
 }
 
@@ -177,7 +177,7 @@ impl LogWriter {
             let shared = Arc::clone(&shared);
             let thread = std::thread::Builder::new().name("log-writer".into());
             Worker::Thread(thread.spawn(move || {
-                patience::wait_for_room_in_this_thread(Arc::clone(&shared.ends));
+                disk_full::wait_for_space_in_this_thread(Arc::clone(&shared.ends));
                 shared.run();
             })?)
         };
@@ -402,7 +402,7 @@ impl Shared {
         }
     }
 
-    /// Makes room in the journal. Returns whether there is more to do.
+    /// Frees space in the journal. Returns whether there is more to do.
     fn tidy_some(&self) -> bool {
         let stopped = {
             let queue = self.queue.lock();

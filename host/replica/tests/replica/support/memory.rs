@@ -13,7 +13,7 @@ use hostd_replica::{
     SnapshotData,
     network::{
         ControlRequest, ControlResponse, Destination, Hello, Lane, PeerClient, PeerRequest,
-        PeerResponse, PeerService, Refusal, SnapshotHead, Transport,
+        PeerResponse, PeerService, Peers, Refusal, SnapshotHead, Transport,
     },
     types::{CommittedLeaderId, Node, TypeConfig, Vote},
 };
@@ -129,10 +129,13 @@ impl MemoryNetwork {
         answer.map_err(|reason| RPCError::Network(NetworkError::from_string(reason)))
     }
 
-    async fn control(&self, ask: ControlRequest) -> Result<ControlResponse, RPCError<TypeConfig>> {
+    async fn control(
+        &self,
+        request: ControlRequest,
+    ) -> Result<ControlResponse, RPCError<TypeConfig>> {
         let (service, own) = self.service()?;
-        let answer = service.control(&own, carry(&ask)).await;
-        self.back(answer).map(|tell| carry(&tell))
+        let answer = service.control(&own, carry(&request)).await;
+        self.back(answer).map(|response| carry(&response))
     }
 }
 
@@ -243,11 +246,13 @@ impl Transport for MemoryTransport {
             lane,
         }
     }
+}
 
+impl Peers for MemoryTransport {
     fn ask(
         &self,
         whom: Destination,
-        ask: PeerRequest,
+        request: PeerRequest,
         within: Duration,
     ) -> BoxFuture<'static, Result<PeerResponse, Refusal>> {
         let (hub, from) = (self.hub.clone(), self.id);
@@ -275,14 +280,14 @@ impl Transport for MemoryTransport {
                     rejection.reason,
                 )));
             }
-            let answer = tokio::time::timeout(within, service.ask(from, carry(&ask))).await;
+            let answer = tokio::time::timeout(within, service.ask(from, carry(&request))).await;
             let lost =
                 || Refusal::unknown(Failure::new(FailureCode::Timeout, "the answer was lost"));
             let answer = answer.map_err(|_| lost())?;
             if hub.service(from, to).is_none() {
                 return Err(lost());
             }
-            answer.map(|tell| carry(&tell))
+            answer.map(|response| carry(&response))
         })
     }
 

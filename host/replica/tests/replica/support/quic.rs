@@ -59,10 +59,10 @@ pub fn wire_at(pki: &Path, id: NodeId, address: &str) -> Wire {
 
 /// Binds the node's socket. Its earlier socket may be closed some time after the node has ended.
 fn bind(address: SocketAddr, server: &quinn::ServerConfig) -> quinn::Endpoint {
-    let patience = Instant::now() + Duration::from_secs(30);
+    let deadline = Instant::now() + Duration::from_secs(30);
     loop {
         match hostd_quic::bind(address, Some(server.clone())) {
-            Err(error) if error.kind() == ErrorKind::AddrInUse && Instant::now() < patience => {
+            Err(error) if error.kind() == ErrorKind::AddrInUse && Instant::now() < deadline => {
                 tokio::task::block_in_place(|| std::thread::sleep(Duration::from_millis(5)));
             }
             bound => return bound.unwrap(),

@@ -69,7 +69,7 @@ impl Frame {
         self.steps.push(Step::Truncate { group, from });
     }
 
-    /// Adds the contents and makes room for the header.
+    /// Adds the contents and reserves space for the header.
     pub(crate) fn end(&mut self, meta: &Meta) {
         let shares = planted::active(Bug::ShareBlocks);
         self.end_aligned(meta, if shares { SECTOR_BYTES } else { BLOCK_BYTES });

@@ -14,7 +14,7 @@
 //! No block that holds an acknowledged frame is written again before the frame's space is freed.
 
 mod frame;
-mod shelf;
+mod index;
 mod space;
 
 use std::{collections::BTreeSet, io};
@@ -22,9 +22,9 @@ use std::{collections::BTreeSet, io};
 pub(crate) use frame::Frame;
 use frame::SECTOR_BYTES;
 use hostd_planted::{self as planted, Bug};
+pub(crate) use index::{GroupIndex, JournalIndex, RowLocation};
 use redb::StorageBackend;
 use serde::{Deserialize, Serialize};
-pub(crate) use shelf::{Place, Shelf, Shelves};
 pub(crate) use space::{Boundary, Space};
 
 use super::record::Meta;
@@ -102,7 +102,7 @@ impl Journal {
         }
         let length = end.next_multiple_of(space::part(self.ring_bytes));
         match self.file.set_len(length.min(self.ring_bytes)) {
-            // There may still be room for the part that is needed now.
+            // There may still be space for the part that is needed now.
             Err(error) if error.kind() == io::ErrorKind::StorageFull => self.file.set_len(end)?,
             grown => grown?,
         }
@@ -131,15 +131,20 @@ impl Journal {
     }
 
     /// Reads an entry's row. Decoding it verifies it.
-    pub(crate) fn read(&self, place: Place) -> io::Result<Vec<u8>> {
-        let mut row = vec![0; place.bytes as usize];
-        self.file.read(place.position % self.ring_bytes, &mut row)?;
+    pub(crate) fn read(&self, location: RowLocation) -> io::Result<Vec<u8>> {
+        let mut row = vec![0; location.bytes as usize];
+        self.file
+            .read(location.position % self.ring_bytes, &mut row)?;
         Ok(row)
     }
 
-    /// Reads every frame from `from` on, and applies it to `shelves`. Fails with [`io::ErrorKind::InvalidData`] if an
+    /// Reads every frame from `from` on, and applies it to `journal_index`. Fails with [`io::ErrorKind::InvalidData`] if an
     /// acknowledged frame is missing.
-    pub(crate) fn replay(&self, from: Boundary, shelves: &mut Shelves) -> io::Result<Replayed> {
+    pub(crate) fn replay(
+        &self,
+        from: Boundary,
+        journal_index: &mut JournalIndex,
+    ) -> io::Result<Replayed> {
         let mut ring = vec![0; self.file.len()?.min(self.ring_bytes) as usize];
         self.file.read(0, &mut ring)?;
         let mut replayed = Replayed {
@@ -164,7 +169,7 @@ impl Journal {
                 }
                 damaged.extend(&frame.damaged);
             }
-            shelves.apply(position, &frame.steps, &frame.meta);
+            journal_index.apply(position, &frame.steps, &frame.meta);
             space.take(Boundary {
                 position: end,
                 number,
@@ -180,7 +185,7 @@ impl Journal {
             ));
         }
         if !damaged.is_empty() {
-            check(&damaged, shelves)?;
+            check(&damaged, journal_index)?;
         }
         replayed.last = LastFrame(last.map(|(position, length)| {
             let offset = position % self.ring_bytes;
@@ -214,9 +219,9 @@ impl Journal {
 }
 
 /// Fails if an entry at one of these positions is still needed.
-fn check(damaged: &BTreeSet<u64>, shelves: &Shelves) -> io::Result<()> {
-    let mut needed = shelves.before(u64::MAX).into_iter();
-    match needed.find(|(_, place)| damaged.contains(&place.position)) {
+fn check(damaged: &BTreeSet<u64>, journal_index: &JournalIndex) -> io::Result<()> {
+    let mut needed = journal_index.before(u64::MAX).into_iter();
+    match needed.find(|(_, location)| damaged.contains(&location.position)) {
         None => Ok(()),
         Some((key, _)) => Err(io::Error::new(
             io::ErrorKind::InvalidData,

@@ -54,7 +54,7 @@ impl Space {
         [end, end.next_multiple_of(self.ring_bytes)]
     }
 
-    /// Where a frame of so many bytes is to be written. `None` while there is no room for it.
+    /// Where a frame of so many bytes is to be written. `None` while there is no space for it.
     ///
     /// At least one block stays free: see [`super::Journal::settle`].
     pub(crate) fn find(&self, length: u64) -> Option<u64> {

@@ -1,4 +1,4 @@
-//! Finds entries in the journal.
+//! The journal index: where each log entry is in the journal.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -9,82 +9,82 @@ use super::{
 
 /// Where an entry's row lies in the journal.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Place {
+pub(crate) struct RowLocation {
     pub(crate) position: u64,
     pub(crate) bytes: u32,
 }
 
 /// The entries of one group: those before `first` are in `log.redb`, the others in the journal.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Shelf {
+pub(crate) struct GroupIndex {
     pub(crate) first: u64,
-    places: VecDeque<Place>,
+    locations: VecDeque<RowLocation>,
 }
 
-impl Shelf {
+impl GroupIndex {
     /// A group whose entries are all in `log.redb`, up to `first`.
     pub(crate) fn new(first: u64) -> Self {
         Self {
             first,
-            places: VecDeque::new(),
+            locations: VecDeque::new(),
         }
     }
 
     fn end(&self) -> u64 {
-        self.first + self.places.len() as u64
+        self.first + self.locations.len() as u64
     }
 
-    fn put(&mut self, index: u64, place: Place) {
+    fn put(&mut self, index: u64, location: RowLocation) {
         if index != self.end() {
             // The purge went beyond the end of the log.
-            self.places.clear();
+            self.locations.clear();
             self.first = index;
         }
-        self.places.push_back(place);
+        self.locations.push_back(location);
     }
 
     fn truncate(&mut self, from: u64) {
-        self.places
+        self.locations
             .truncate(from.saturating_sub(self.first) as usize);
         self.first = self.first.min(from);
     }
 
     fn purge(&mut self, upto: u64) {
         let purged = (upto + 1).saturating_sub(self.first);
-        let purged = purged.min(self.places.len() as u64);
-        self.places.drain(..purged as usize);
+        let purged = purged.min(self.locations.len() as u64);
+        self.locations.drain(..purged as usize);
         self.first = (self.first + purged).max(upto + 1);
     }
 
     /// Where the entries from `start` to `end` are, as far as they are in the journal.
-    pub(crate) fn places(
+    pub(crate) fn locations(
         &self,
         start: u64,
         end: u64,
-    ) -> impl ExactSizeIterator<Item = (u64, Place)> + '_ {
+    ) -> impl ExactSizeIterator<Item = (u64, RowLocation)> + '_ {
         let start = start.clamp(self.first, self.end());
         let end = end.clamp(start, self.end());
-        let places = self
-            .places
+        let locations = self
+            .locations
             .range((start - self.first) as usize..(end - self.first) as usize);
-        places
+        locations
             .enumerate()
-            .map(move |(at, place)| (start + at as u64, *place))
+            .map(move |(at, location)| (start + at as u64, *location))
     }
 }
 
 /// The entries of all groups.
 #[derive(Debug, Default)]
-pub(crate) struct Shelves(pub(crate) BTreeMap<u64, Shelf>);
+pub(crate) struct JournalIndex(pub(crate) BTreeMap<u64, GroupIndex>);
 
-impl Shelves {
+impl JournalIndex {
     /// Applies the changes of the frame at `position`. `meta` is the log's metadata after it.
     pub(crate) fn apply(&mut self, position: u64, steps: &[Step], meta: &Meta) {
         for (step, position) in rows(position, steps) {
             match step {
                 Step::Put { key, bytes, .. } => {
-                    let shelf = self.0.entry(key.0).or_default();
-                    shelf.put(key.1, Place { position, bytes });
+                    let group_index = self.0.entry(key.0).or_default();
+                    group_index.put(key.1, RowLocation { position, bytes });
                 }
                 Step::Truncate { group, from } => {
                     self.0.entry(group).or_default().truncate(from);
@@ -105,18 +105,21 @@ impl Shelves {
 
     /// The first position in the journal that an entry needs.
     pub(crate) fn needed(&self) -> Option<u64> {
-        let firsts = self.0.values().filter_map(|shelf| shelf.places.front());
-        firsts.map(|place| place.position).min()
+        let firsts = self
+            .0
+            .values()
+            .filter_map(|group_index| group_index.locations.front());
+        firsts.map(|location| location.position).min()
     }
 
     /// The entries before a position.
-    pub(crate) fn before(&self, position: u64) -> Vec<(LogKey, Place)> {
-        let of_group = |(group, shelf): (&u64, &Shelf)| {
+    pub(crate) fn before(&self, position: u64) -> Vec<(LogKey, RowLocation)> {
+        let of_group = |(group, group_index): (&u64, &GroupIndex)| {
             let group = *group;
-            let places = shelf.places(0, u64::MAX);
-            places
-                .take_while(|(_, place)| place.position < position)
-                .map(|(index, place)| ((group, index), place))
+            let locations = group_index.locations(0, u64::MAX);
+            locations
+                .take_while(|(_, location)| location.position < position)
+                .map(|(index, location)| ((group, index), location))
                 .collect::<Vec<_>>()
         };
         self.0.iter().flat_map(of_group).collect()
@@ -124,14 +127,14 @@ impl Shelves {
 
     /// Saves that the entries before a position are now in `log.redb`.
     pub(crate) fn moved(&mut self, position: u64) {
-        for shelf in self.0.values_mut() {
-            while shelf
-                .places
+        for group_index in self.0.values_mut() {
+            while group_index
+                .locations
                 .front()
-                .is_some_and(|place| place.position < position)
+                .is_some_and(|location| location.position < position)
             {
-                shelf.places.pop_front();
-                shelf.first += 1;
+                group_index.locations.pop_front();
+                group_index.first += 1;
             }
         }
     }

@@ -1,5 +1,5 @@
-//! Room on the disk. A leader whose disk is almost full hands over to a voter that has room. If there is none, clients can
-//! only free space and take access away ([`crate::replica::LowDisk`]). So there is still room for what keeps the cluster
+//! Disk pressure. A leader whose disk is almost full hands over to a voter that has free space. If there is none, clients can
+//! only free space and take access away ([`crate::replica::LowDisk`]). So there is still space for what keeps the cluster
 //! going: elections, membership, and the checkpoints that let the log be purged.
 
 use std::time::Duration;
@@ -13,12 +13,12 @@ use crate::{
     replica::Replica,
 };
 
-/// Room that clients must leave.
+/// Free space that clients must leave.
 const RESERVE_BYTES: u64 = 64 << 20;
 /// On a small disk, this part of it.
 const RESERVE_PART: u64 = 10;
 /// Pause between two checks. Clients can write less than the reserve in this time.
-const LOOK: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Between two attempts to hand leadership over.
 const HAND_OVER: Duration = Duration::from_secs(5);
 
@@ -43,11 +43,11 @@ pub(crate) async fn watch(replica: Replica, measure: MeasureDiskSpace) {
         let low_disk = &replica.inner().low_disk;
         let was_short = low_disk.is_on();
         // If it cannot be measured, the disk does not count as full.
-        let room = measure();
-        let short = room.is_some_and(|room| room.is_short(was_short));
+        let space = measure();
+        let short = space.is_some_and(|space| space.is_short(was_short));
         if short != was_short {
             low_disk.set(short);
-            let free_bytes = room.map_or(0, |room| room.free_bytes);
+            let free_bytes = space.map_or(0, |space| space.free_bytes);
             if short {
                 tracing::error!(
                     free_bytes,
@@ -62,7 +62,7 @@ pub(crate) async fn watch(replica: Replica, measure: MeasureDiskSpace) {
             handed_over = Some(Instant::now());
             hand_over(&replica).await;
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }
 
@@ -88,17 +88,17 @@ mod tests {
 
     #[test]
     fn writes_stop_at_the_reserve_and_continue_with_a_quarter_more() {
-        let room = |free_bytes, total_bytes| DiskSpace {
+        let space = |free_bytes, total_bytes| DiskSpace {
             free_bytes,
             total_bytes,
         };
         let large = 1 << 40;
-        assert!(!room(RESERVE_BYTES, large).is_short(false));
-        assert!(room(RESERVE_BYTES - 1, large).is_short(false));
-        assert!(room(RESERVE_BYTES, large).is_short(true));
-        assert!(!room(RESERVE_BYTES * 5 / 4, large).is_short(true));
+        assert!(!space(RESERVE_BYTES, large).is_short(false));
+        assert!(space(RESERVE_BYTES - 1, large).is_short(false));
+        assert!(space(RESERVE_BYTES, large).is_short(true));
+        assert!(!space(RESERVE_BYTES * 5 / 4, large).is_short(true));
         let small = 100 << 20;
-        assert!(!room(10 << 20, small).is_short(false));
-        assert!(room((10 << 20) - 1, small).is_short(false));
+        assert!(!space(10 << 20, small).is_short(false));
+        assert!(space((10 << 20) - 1, small).is_short(false));
     }
 }

@@ -1,4 +1,4 @@
-//! Views of the state in the middle of a batch, for the reads between the writes of a pipeline.
+//! Mid-batch snapshots: views of the state in the middle of a batch, for pipelined reads.
 //!
 //! The node that proposes a batch saves after how many of its commands it needs a view. When it applies the batch, it
 //! keeps these views. None of this is logged, and other nodes do not know of it.
@@ -13,7 +13,7 @@ pub(crate) type Seed = [u8; 16];
 
 /// Batches under way for which this node needs views.
 #[derive(Clone, Default)]
-pub(crate) struct Midway(Arc<Mutex<HashMap<Seed, Batch>>>);
+pub(crate) struct MidBatchSnapshots(Arc<Mutex<HashMap<Seed, Batch>>>);
 
 struct Batch {
     /// The numbers of commands after which a view is needed, in rising order.
@@ -21,8 +21,8 @@ struct Batch {
     views: Vec<Arc<View>>,
 }
 
-impl Midway {
-    /// Requests views after so many commands of a batch that is about to be proposed. Call [`Midway::take`] afterwards.
+impl MidBatchSnapshots {
+    /// Requests views after so many commands of a batch that is about to be proposed. Call [`MidBatchSnapshots::take`] afterwards.
     pub(crate) fn want(&self, seed: Seed, after: Vec<u32>) {
         let views = Vec::new();
         self.0.lock().insert(seed, Batch { after, views });

@@ -57,9 +57,9 @@ impl std::fmt::Display for Id {
 
 /// The directory.
 #[derive(Clone, Debug)]
-pub(crate) struct Kept(PathBuf);
+pub(crate) struct SnapshotDirectory(PathBuf);
 
-impl Kept {
+impl SnapshotDirectory {
     pub(crate) fn new(directory: PathBuf) -> Self {
         Self(directory)
     }
@@ -216,8 +216,8 @@ mod tests {
     fn files_outside_of_the_directory_are_not_read() {
         let root = tempfile::tempdir().unwrap();
         fs::write(root.path().join("secret.snapshot"), "secret").unwrap();
-        let kept = Kept::new(root.path().join("snapshots"));
-        assert_eq!(kept.read("../secret", 0..9).unwrap(), None);
-        assert_eq!(kept.list().unwrap(), []);
+        let snapshots = SnapshotDirectory::new(root.path().join("snapshots"));
+        assert_eq!(snapshots.read("../secret", 0..9).unwrap(), None);
+        assert_eq!(snapshots.list().unwrap(), []);
     }
 }

@@ -1,7 +1,7 @@
-//! Changes the cluster to newer rules once all its members can follow them.
+//! Raises the cluster version once all members support a newer one.
 //!
-//! While hostd is upgraded node by node, all nodes follow the rules that the oldest of them knows. The leader asks
-//! which rules the others can follow, and logs the change. A member that could not follow it would have to stop. So a
+//! During a rolling upgrade, all nodes run the cluster version that the oldest of them supports. The leader asks which
+//! versions the others support, and logs the change. A member that does not support it would have to stop. So a
 //! member that does not answer delays the change, even a learner. Nothing happens for a few seconds after the
 //! membership or the leader has changed, because a member that is being replaced is missing for a moment.
 
@@ -15,22 +15,21 @@ use tokio::time::{Instant, timeout};
 use super::timekeeper;
 use crate::{membership::turn, messages::Refusal, replica::Replica};
 
-/// Pause between two checks which rules the members can follow, while this node leads.
-const LOOK: Duration = Duration::from_secs(1);
+/// Pause between two checks of the members' supported versions, while this node leads.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the membership and the leader must have been the same. A node that is being replaced asks to join more
 /// often than this.
 const SETTLED: Duration = Duration::from_secs(3);
 /// How long the change may take before other changes of the membership continue.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Changes the cluster to the newest rules that all members can follow. Runs until the replica stops. Only the leader
-/// does anything.
+/// Runs until the replica stops. Only the leader does anything.
 pub(crate) async fn keep(replica: Replica) {
     let mut server = replica.inner().raft.server_metrics();
-    let mut known = standing(&replica);
+    let mut known = term_and_membership(&replica);
     let mut since = Instant::now();
     loop {
-        let now = standing(&replica);
+        let now = term_and_membership(&replica);
         if now != known {
             (known, since) = (now, Instant::now());
         }
@@ -40,7 +39,7 @@ pub(crate) async fn keep(replica: Replica) {
             {
                 tracing::debug!(reason = %refusal.failure, "the cluster cannot change to newer rules yet");
             }
-            timeout(LOOK, server.changed())
+            timeout(CHECK_INTERVAL, server.changed())
                 .await
                 .map_or(true, |changed| changed.is_ok())
         } else {
@@ -53,37 +52,37 @@ pub(crate) async fn keep(replica: Replica) {
 }
 
 /// The term, and the index of the entry that made the membership.
-fn standing(replica: &Replica) -> (u64, Option<u64>) {
+fn term_and_membership(replica: &Replica) -> (u64, Option<u64>) {
     let term = replica.leadership().borrow().term;
     (term, replica.membership_index())
 }
 
-/// Logs the change to the newest rules that all members can follow, if those in force are older. Does nothing if term
+/// Logs the change to the newest version that all members support, if the current one is older. Does nothing if term
 /// or membership differ from `known`.
 async fn raise(replica: &Replica, known: (u64, Option<u64>)) -> Result<(), Refusal> {
     let Some(engine) = next(replica).await else {
         return Ok(());
     };
     // Checks again, now that no node can join or be replaced meanwhile.
-    let _turn = turn(replica, Instant::now() + LOOK).await?;
-    if next(replica).await.as_ref() != Some(&engine) || standing(replica) != known {
+    let _turn = turn(replica, Instant::now() + CHECK_INTERVAL).await?;
+    if next(replica).await.as_ref() != Some(&engine) || term_and_membership(replica) != known {
         return Ok(());
     }
     tracing::info!(%engine, "all members can follow newer rules: the cluster changes to them");
-    let mut proposed = replica
+    let mut proposal = replica
         .inner()
         .proposer
         .enqueue(&[&Command::Engine { engine }], Vec::new())?;
     // Changes of the membership wait for this one, but not if a majority cannot be reached.
-    match timeout(ANSWER_TIMEOUT, proposed.applied()).await {
+    match timeout(ANSWER_TIMEOUT, proposal.applied()).await {
         Ok(answer) => drop(answer?),
         Err(_) => return Ok(()),
     }
-    // So a hostd that does not know the old rules any more can start from the state on disk.
+    // So a hostd that no longer supports the old version can start from the state on disk.
     timekeeper::make_checkpoint(replica).await
 }
 
-/// The newest engine that all members can honour, if the one in force is older.
+/// The newest version that all members support, if the current one is older.
 async fn next(replica: &Replica) -> Option<EngineIdentity> {
     let newer: Vec<EngineIdentity> = {
         let view = replica.views().latest();

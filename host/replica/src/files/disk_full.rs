@@ -1,7 +1,7 @@
 //! Lets the threads that write in the background wait while the disk is full.
 //!
 //! A database accepts no writes after an error, so an error ends the process. But a full disk is a temporary error,
-//! until an operator makes room. Meanwhile the thread that writes the log and the one that writes checkpoints wait, and
+//! until an operator frees space. Meanwhile the thread that writes the log and the one that writes checkpoints wait, and
 //! the node continues to answer reads. Any other thread gets the error, and so do tools that only open a node's files.
 
 use std::{
@@ -15,15 +15,15 @@ use std::{
 };
 
 /// Pause between two attempts to write.
-const LOOK: Duration = Duration::from_millis(500);
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 thread_local! {
-    /// Set in a thread that waits for room. Becomes true when the thread must end.
+    /// Set in a thread that waits for free space. Becomes true when the thread must end.
     static ENDS: RefCell<Option<Arc<AtomicBool>>> = const { RefCell::new(None) };
 }
 
 /// Makes writes of this thread wait while the disk is full, until `ends` is set.
-pub(crate) fn wait_for_room_in_this_thread(ends: Arc<AtomicBool>) {
+pub(crate) fn wait_for_space_in_this_thread(ends: Arc<AtomicBool>) {
     ENDS.set(Some(ends));
 }
 
@@ -59,7 +59,7 @@ pub(crate) fn write(mut attempt: impl FnMut() -> io::Result<()>) -> io::Result<(
                  data directory; it then goes on by itself"
             );
         }
-        std::thread::sleep(LOOK);
+        std::thread::sleep(CHECK_INTERVAL);
     }
 }
 
@@ -82,13 +82,13 @@ mod tests {
     }
 
     #[test]
-    fn only_background_threads_wait_for_room_and_only_until_they_must_end() {
+    fn only_background_threads_wait_for_space_and_only_until_they_must_end() {
         let ends = Arc::new(AtomicBool::new(false));
         assert!(matches!(attempts(1, &ends), (1, Err(_))));
         let waiting = std::thread::spawn({
             let ends = Arc::clone(&ends);
             move || {
-                wait_for_room_in_this_thread(Arc::clone(&ends));
+                wait_for_space_in_this_thread(Arc::clone(&ends));
                 assert!(matches!(attempts(1, &ends), (2, Ok(()))));
                 // The second attempt is the last, because the thread must end by then.
                 assert!(matches!(attempts(5, &ends), (2, Err(_))));
