@@ -1,7 +1,13 @@
 //! No circles between the modules of a crate: if one uses another, that one does not use the first, by any way. So each can
 //! be read, tested and changed with only those below it in mind.
 //!
-//! Modules are those that the crate's `lib.rs` declares, with all that is in them. Tests may import what they like.
+//! The rule holds at every level: in each folder, the child modules, each with all that is in it, form no circle.
+//!
+//! - A use is a path that begins with `crate::` or `super::`, in a `use` item or in code.
+//! - A name that a module only imports or re-exports counts as a use of that module and of the one it comes from. So
+//!   `super::Page` uses the sibling `page` if `mod.rs` says `use page::Page`. Glob imports are not followed.
+//! - A parent and its children are one unit: a child may use what its parent's `mod.rs` defines, and the parent its children.
+//! - Method calls name no module, so they are not seen. Tests may import what they like.
 
 mod source;
 
@@ -52,7 +58,7 @@ pub(super) fn check() -> Result<()> {
     Ok(())
 }
 
-/// Which module uses which, by which files.
+/// Which module uses which of its siblings, by which files. A module's name is its path, such as `disk::page`.
 struct Graph {
     uses: BTreeMap<String, BTreeMap<String, Vec<Use>>>,
     /// What the first lines of each module say.
@@ -65,37 +71,50 @@ struct Use {
     path: String,
 }
 
+/// The modules that a path leads through: the one that it names, then those from which its item is re-exported.
+fn resolve<'a>(path: &[String], modules: &BTreeMap<&[String], &'a Module>) -> Vec<&'a [String]> {
+    let mut passed = Vec::new();
+    let mut path = path.to_vec();
+    loop {
+        let mut prefixes = (0..=path.len()).rev().map(|length| &path[..length]);
+        let Some(&module) = prefixes.find_map(|prefix| modules.get(prefix)) else {
+            return passed;
+        };
+        if passed.contains(&module.path.as_slice()) {
+            return passed;
+        }
+        passed.push(&module.path);
+        let rest = &path[module.path.len()..];
+        let Some(origin) = rest.first().and_then(|name| module.named.get(name)) else {
+            return passed;
+        };
+        path = [origin, &rest[1..]].concat();
+    }
+}
+
+/// The two children of one folder that contain these modules. `None` if one of the modules contains the other.
+fn siblings(user: &[String], used: &[String]) -> Option<(String, String)> {
+    let fork = user.iter().zip(used).position(|(a, b)| a != b)?;
+    Some((user[..=fork].join("::"), used[..=fork].join("::")))
+}
+
 impl Graph {
     fn of(modules: &[Module]) -> Self {
-        let tops: BTreeSet<&String> = modules.iter().filter_map(|one| one.path.first()).collect();
-        // Names that the root takes from its modules can be used by all others.
-        let named = modules.iter().flat_map(|module| &module.named);
-        let named: BTreeMap<&String, &String> = named
-            .filter_map(|path| Some((path.last()?, path.first()?)))
-            .collect();
+        let by_path = modules.iter().map(|one| (one.path.as_slice(), one));
+        let by_path: BTreeMap<_, _> = by_path.collect();
         let mut graph = Self {
             uses: BTreeMap::new(),
             about: BTreeMap::new(),
         };
-        for module in modules {
-            let Some(top) = module.path.first() else {
-                continue;
-            };
-            if module.path.len() == 1 {
-                graph.about.insert(top.clone(), module.about.clone());
-            }
-            let uses = graph.uses.entry(top.clone()).or_default();
+        for module in modules.iter().filter(|module| !module.path.is_empty()) {
+            let name = module.path.join("::");
+            graph.about.insert(name.clone(), module.about.clone());
+            graph.uses.entry(name).or_default();
             for path in &module.imports {
-                let Some(first) = path.first() else {
-                    continue;
-                };
-                let used = if tops.contains(first) {
-                    Some(first)
-                } else {
-                    named.get(first).copied().filter(|used| tops.contains(used))
-                };
-                if let Some(used) = used.filter(|used| *used != top) {
-                    uses.entry(used.clone()).or_default().push(Use {
+                let passed = resolve(path, &by_path).into_iter();
+                for (user, used) in passed.filter_map(|used| siblings(&module.path, used)) {
+                    let uses = graph.uses.entry(user).or_default();
+                    uses.entry(used).or_default().push(Use {
                         file: module.file.clone(),
                         path: format!("crate::{}", path.join("::")),
                     });
@@ -139,9 +158,9 @@ impl Graph {
             .collect()
     }
 
-    /// The modules whose first lines do not say what they must not know.
+    /// The top-level modules whose first lines do not say what they must not know.
     fn without_border(&self) -> Vec<&str> {
-        let about = self.about.iter();
+        let about = self.about.iter().filter(|(name, _)| !name.contains("::"));
         let silent = about.filter(|(_, about)| !about.contains("must not know"));
         silent.map(|(module, _)| module.as_str()).collect()
     }
@@ -169,10 +188,49 @@ impl Graph {
 mod tests {
     use super::*;
 
+    fn graph_of(files: &[(&str, &str)]) -> (Graph, tempfile::TempDir) {
+        let directory = tempfile::tempdir().unwrap();
+        for (name, text) in files {
+            let file = directory.path().join(name);
+            std::fs::create_dir_all(file.parent().unwrap()).unwrap();
+            std::fs::write(file, text).unwrap();
+        }
+        let graph = Graph::of(&source::read(directory.path()).unwrap());
+        (graph, directory)
+    }
+
+    #[test]
+    fn circle_inside_a_folder_is_found_through_re_exports() {
+        let (graph, _) = graph_of(&[
+            ("lib.rs", "mod disk;"),
+            (
+                "disk/mod.rs",
+                "mod cache; mod page; pub use cache::Lru as Cache;",
+            ),
+            ("disk/cache.rs", "use super::page::Page;"),
+            ("disk/page/mod.rs", "mod header;"),
+            ("disk/page/header.rs", "fn f(_: &crate::disk::Cache) {}"),
+        ]);
+        assert_eq!(graph.circles(), [["disk::cache", "disk::page"]]);
+    }
+
+    #[test]
+    fn child_may_use_what_its_parent_defines() {
+        let (graph, _) = graph_of(&[
+            ("lib.rs", "mod disk;"),
+            (
+                "disk/mod.rs",
+                "mod cache; mod page; use cache::Cache; struct Disk(Cache);",
+            ),
+            ("disk/cache.rs", "use super::{Disk, page::Page};"),
+            ("disk/page.rs", "use super::Disk;"),
+        ]);
+        assert!(graph.circles().is_empty());
+    }
+
     #[test]
     fn a_circle_is_told_with_its_files_and_the_rules_that_they_break() {
-        let directory = tempfile::tempdir().unwrap();
-        for (name, text) in [
+        let (graph, directory) = graph_of(&[
             (
                 "lib.rs",
                 "mod door; mod disk; mod names;\npub use door::Door;",
@@ -184,12 +242,7 @@ mod tests {
             ),
             ("disk/page.rs", "use crate::names::Name;\nuse crate::Door;"),
             ("names.rs", "#[cfg(test)]\nuse crate::disk::Disk;"),
-        ] {
-            let file = directory.path().join(name);
-            std::fs::create_dir_all(file.parent().unwrap()).unwrap();
-            std::fs::write(file, text).unwrap();
-        }
-        let graph = Graph::of(&source::read(directory.path()).unwrap());
+        ]);
         assert_eq!(graph.circles(), [["disk", "door"]]);
         assert_eq!(graph.without_border(), ["door", "names"]);
         let words = graph.in_words(&["disk", "door"], directory.path());

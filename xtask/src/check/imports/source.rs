@@ -1,6 +1,7 @@
 //! Reads the modules of a crate, and the paths in them that lead to other modules. It knows as much of Rust's grammar as
 //! that takes, because a complete parser would make the first `cargo xtask` slower.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
@@ -14,8 +15,8 @@ pub(super) struct Module {
     pub(super) about: String,
     /// The paths to other modules and what is in them, from the root of the crate.
     pub(super) imports: Vec<Vec<String>>,
-    /// In the crate's root: names that it takes from its modules, each with its path.
-    pub(super) named: Vec<Vec<String>>,
+    /// The names that its `use` items bring in, each with its path from the root of the crate.
+    pub(super) named: BTreeMap<String, Vec<String>>,
 }
 
 /// Reads a crate from its directory `src`. The first module is the root.
@@ -44,11 +45,7 @@ fn add(
         file,
         about: about(&text),
         imports: imports(&tokens, &path),
-        named: if path.is_empty() {
-            named(&tokens)
-        } else {
-            Vec::new()
-        },
+        named: named(&tokens, &path),
         path: path.clone(),
     });
     for declared in tokens.windows(3) {
@@ -245,30 +242,41 @@ fn imports(tokens: &[&str], module: &[String]) -> Vec<Vec<String>> {
             paths(tokens, at, &[], &mut found);
         }
     }
-    let from_root = |path: Vec<String>| {
-        let above = path.iter().take_while(|name| *name == "super").count();
-        let (base, path) = match above {
-            0 => (0, &path[1..]),
-            _ => (module.len().saturating_sub(above), &path[above..]),
-        };
-        module[..base].iter().chain(path).cloned().collect()
-    };
-    found.into_iter().map(from_root).collect()
+    let found = found.into_iter();
+    found.map(|(path, _)| from_root(&path, module)).collect()
 }
 
-/// The paths that are imported without `crate`: here they begin with a module of the root.
-fn named(tokens: &[&str]) -> Vec<Vec<String>> {
+/// What `use` items import, by name. The path of another crate leads to no module, so it does no harm.
+fn named(tokens: &[&str], module: &[String]) -> BTreeMap<String, Vec<String>> {
     let mut found = Vec::new();
     for (at, token) in tokens.iter().enumerate() {
         if *token == "use" {
             paths(tokens, at + 1, &[], &mut found);
         }
     }
-    found
+    let entry = |(path, alias): Import| {
+        let name = alias.or_else(|| path.last().cloned())?;
+        Some((name, from_root(&path, module)))
+    };
+    found.into_iter().filter_map(entry).collect()
 }
 
-/// Reads a path, or a tree of them in braces. An `as` renames its last part. Returns where it ends.
-fn paths(tokens: &[&str], mut at: usize, before: &[String], found: &mut Vec<Vec<String>>) -> usize {
+/// Makes a path that is written in `module` absolute.
+fn from_root(path: &[String], module: &[String]) -> Vec<String> {
+    if path.first().is_some_and(|first| first == "crate") {
+        return path[1..].to_vec();
+    }
+    let above = path.iter().take_while(|name| *name == "super").count();
+    let base = &module[..module.len().saturating_sub(above)];
+    [base, &path[above..]].concat()
+}
+
+/// A path as it is written, and the name after its `as`.
+type Import = (Vec<String>, Option<String>);
+
+/// Reads a path, or a tree of them in braces. Returns where it ends.
+fn paths(tokens: &[&str], mut at: usize, before: &[String], found: &mut Vec<Import>) -> usize {
+    let mut alias = None;
     let mut path = before.to_vec();
     while let Some(&token) = tokens.get(at) {
         if token == "{" {
@@ -288,7 +296,7 @@ fn paths(tokens: &[&str], mut at: usize, before: &[String], found: &mut Vec<Vec<
         }
         at += 1;
         if tokens.get(at) == Some(&"as") {
-            path.extend(tokens.get(at + 1).map(ToString::to_string));
+            alias = tokens.get(at + 1).map(ToString::to_string);
             at += 2;
         }
         if tokens.get(at) != Some(&"::") {
@@ -296,7 +304,7 @@ fn paths(tokens: &[&str], mut at: usize, before: &[String], found: &mut Vec<Vec<
         }
         at += 1;
     }
-    found.push(path);
+    found.push((path, alias));
     at
 }
 
@@ -314,7 +322,7 @@ mod tests {
     fn paths_are_found_in_trees_and_in_code() {
         assert_eq!(
             imported("use crate::{clock::{self, Clock as C}, room};\nlet x = crate::lease::now();"),
-            ["clock", "clock.Clock.C", "room", "lease.now"]
+            ["clock", "clock.Clock", "room", "lease.now"]
         );
         assert_eq!(
             imported("use super::record; use super::super::types::*;"),
