@@ -22,11 +22,12 @@ use source::Module;
 const LAYERED: [&str; 4] = ["host/gateway", "host/hostd", "host/machine", "host/replica"];
 
 /// Crates whose first lines say it for all of their modules.
-const FLAT: [&str; 5] = [
+const FLAT: [&str; 6] = [
     "client",
     "host/pki",
     "host/protocol",
     "host/quic",
+    "hostctl",
     "tests/history",
 ];
 
