@@ -143,6 +143,7 @@ mod memory;
 mod own;
 mod plugin;
 mod random;
+mod redis;
 mod rejection;
 mod replies;
 pub mod schema;
@@ -166,6 +167,7 @@ pub use hostd_sdk_macros::{
 pub use memory::CommandMemory;
 pub use own::OwnCommand;
 pub use random::Random;
+pub use redis::{Blocking, ReplyShape};
 pub use rejection::{Refusal, Rejection};
 pub use replies::{IntoReply, Map as ReplyMap, Reply, ReplyBuffer};
 pub use timer::Timer;
@@ -209,5 +211,6 @@ pub mod __private {
         pub use crate::arguments::Compound;
         pub use crate::describe::Kind;
         pub use crate::plugin::Unit;
+        pub use crate::redis::RedisInfo;
     }
 }

@@ -4,6 +4,7 @@ use crate::arguments::Arguments;
 use crate::bindings::hostd::plugin::types::Token;
 use crate::describe::CommandInfo;
 use crate::plugin::{Plugin, Tokens};
+use crate::redis::{Blocking, RedisInfo, ReplyShape};
 use crate::{Context, Reply, Result, View};
 
 /// A command of the plugin `P`, which is the type with [`#[plugin]`](macro@crate::plugin).
@@ -44,23 +45,43 @@ use crate::{Context, Reply, Result, View};
 #[derive(Debug)]
 pub struct OwnCommand<P> {
     info: &'static CommandInfo,
+    redis: &'static RedisInfo,
     plugin: core::marker::PhantomData<P>,
 }
 
 impl<P: Plugin> OwnCommand<P> {
     /// The command with this name, which is in lowercase.
     pub fn find(name: &str) -> Option<Self> {
-        let mut commands = P::INFO.commands.iter().copied().flatten();
-        let info = commands.find(|command| command.name == name)?;
-        Some(Self {
-            info,
-            plugin: core::marker::PhantomData,
+        let mut groups = P::INFO.commands.iter().zip(P::REDIS);
+        groups.find_map(|(commands, redis)| {
+            let index = commands.iter().position(|command| command.name == name)?;
+            Some(Self {
+                info: &commands[index],
+                redis: &redis[index],
+                plugin: core::marker::PhantomData,
+            })
         })
     }
 
     /// Whether it may write.
     pub fn writes(&self) -> bool {
         self.info.is_write
+    }
+
+    /// The shape that its `redis_reply` declares for a call with so many arguments.
+    pub fn reply_shape(&self, argument_count: usize) -> ReplyShape {
+        self.redis.reply_shape(argument_count)
+    }
+
+    /// Which of its calls may block a client. [`write`](Self::write) and [`read`](Self::read) never block.
+    pub fn blocking(&self) -> Blocking {
+        self.redis.blocking
+    }
+
+    /// Whether a call has the option with this keyword. The command's `options` tell keywords from values that look like
+    /// them; if it declares none, every argument counts.
+    pub fn has_option(&self, arguments: &[Vec<u8>], keyword: &str) -> bool {
+        self.redis.has_option(arguments, keyword)
     }
 
     /// Runs the command, whether it writes or only reads.

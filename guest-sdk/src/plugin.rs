@@ -5,6 +5,7 @@ use crate::bindings::Guest;
 use crate::bindings::hostd::plugin::typed;
 use crate::bindings::hostd::plugin::types::{Description, Token, WatchedPart};
 use crate::describe::{CommandInfo, PluginInfo};
+use crate::redis::RedisInfo;
 use crate::replies::ReplyBuffer;
 use crate::{Context, IntoReply, Rejection, Result, View, Watched};
 
@@ -15,6 +16,8 @@ pub type Tokens = Vec<Token>;
 pub trait Commands {
     /// The commands' constants.
     const COMMANDS: &'static [CommandInfo];
+    /// What they declare for Redis, in the same order.
+    const REDIS: &'static [RedisInfo];
 
     /// Runs a write command; `None` when this table has none of that name.
     fn apply(ctx: &mut Context, command: &str, arguments: &mut Arguments)
@@ -30,6 +33,8 @@ pub trait Plugin {
     const INFO: PluginInfo;
     /// How it words its refusals of bad arguments.
     const ERRORS: Errors;
+    /// What its commands declare for Redis, in the order of `INFO.commands`. Not in `INFO`, which every plugin contains.
+    const REDIS: &'static [&'static [RedisInfo]];
 
     /// Runs a write command of any of its tables.
     fn apply(ctx: &mut Context, command: &str, arguments: &mut Arguments)

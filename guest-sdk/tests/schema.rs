@@ -5,7 +5,7 @@ use hostd_sdk::Value as _;
 use hostd_sdk::bindings::Guest;
 use hostd_sdk::bindings::hostd::plugin::types::Token;
 use hostd_sdk::prelude::*;
-use hostd_sdk::{Argument, ArgumentType};
+use hostd_sdk::{Argument, ArgumentType, Blocking, OwnCommand, ReplyShape};
 
 #[derive(Record)]
 #[table(name = "orders", watchable)]
@@ -211,4 +211,57 @@ fn variants_without_values_can_be_told_apart() {
         &tokens[..],
         [Token::Array(3), Token::Text(name), Token::Ok, Token::Integer(2)] if name == "sold_out"
     ));
+}
+
+struct Queues;
+
+/// Has commands that declare how they reply and block.
+#[plugin(name = "queues", groups = [Readers])]
+impl Queues {
+    /// Pops.
+    #[read(
+        schema = r#"{"redis_reply": {"if_arguments": 1, "then": "doubles", "else": "scored_members"},
+            "blocks": {"timeout": {"seconds": -1}}}"#
+    )]
+    fn pop() {}
+}
+
+struct Readers;
+
+#[commands]
+impl Readers {
+    /// Counts.
+    #[read]
+    fn count() {}
+
+    /// Follows.
+    #[read(schema = r#"{
+        "options": {"from": 1, "values": {"BLOCK": 1, "GROUP": 2}, "until": "STREAMS"},
+        "redis_reply": "nullable_map",
+        "blocks": {"timeout": {"milliseconds": "BLOCK"}}
+    }"#)]
+    fn follow() {}
+}
+
+#[test]
+fn own_commands_tell_their_reply_shape_and_blocking() {
+    let find = |name| OwnCommand::<Queues>::find(name).unwrap();
+    let (pop, count, follow) = (find("pop"), find("count"), find("follow"));
+    assert_eq!(pop.reply_shape(1), ReplyShape::Doubles);
+    assert_eq!(pop.reply_shape(2), ReplyShape::ScoredMembers);
+    assert_eq!(count.reply_shape(0), ReplyShape::Plain);
+    assert_eq!(follow.reply_shape(3), ReplyShape::NullableMap);
+
+    assert_eq!(pop.blocking(), Blocking::Always);
+    assert_eq!(count.blocking(), Blocking::Never);
+    assert_eq!(follow.blocking(), Blocking::WithOption("BLOCK"));
+    let tag = OwnCommand::<Shop>::find("tag").unwrap();
+    assert_eq!(tag.blocking(), Blocking::WithOption("WAIT"));
+
+    let blocks = |call: &str| {
+        let arguments: Vec<Vec<u8>> = call.split(' ').map(Vec::from).collect();
+        follow.has_option(&arguments, "BLOCK")
+    };
+    assert!(blocks("a group streams b noack block 0 streams c"));
+    assert!(!blocks("block group block block streams block"));
 }

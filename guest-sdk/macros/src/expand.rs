@@ -86,6 +86,10 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
                     ],
                 };
                 const ERRORS: Errors = #errors;
+                const REDIS: &'static [&'static [__sdk::RedisInfo]] = &[
+                    <#owner as Commands>::REDIS,
+                    #(<#groups as Commands>::REDIS),*
+                ];
 
                 fn apply(
                     ctx: &mut ::hostd_sdk::Context,
@@ -201,6 +205,7 @@ fn table(methods: &Methods) -> TokenStream {
     let owner = &methods.owner;
     let commands = &methods.commands;
     let infos = commands.iter().map(|command| info(owner, command));
+    let redis = commands.iter().map(|command| &command.redis);
     let runners = commands
         .iter()
         .enumerate()
@@ -222,6 +227,7 @@ fn table(methods: &Methods) -> TokenStream {
 
         impl Commands for #owner {
             const COMMANDS: &'static [CommandInfo] = &[#(#infos),*];
+            const REDIS: &'static [__sdk::RedisInfo] = &[#(#redis),*];
 
             #[allow(unused_variables, reason = "a table may have no such commands")]
             fn apply(

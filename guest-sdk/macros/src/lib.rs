@@ -13,6 +13,7 @@ mod methods;
 mod parameter;
 mod plugin;
 mod record;
+mod redis;
 mod rejections;
 mod reply;
 mod schema;
@@ -108,7 +109,7 @@ pub fn commands(arguments: TokenStream, item: TokenStream) -> TokenStream {
 /// The schema lists the codes with which the command rejects calls. The macro finds the literals of
 /// `Rejection::new("…", …)` in the method, and in the methods of the same `impl` block that it calls. Name others with
 /// `rejects = ["sold_out"]`. `schema = r#"{"keys": ["any"]}"#` adds members to the command's object in the schema; with
-/// `waits`, they have to include `blocks`.
+/// `waits`, they have to include `blocks`. `OwnCommand` tells what `redis_reply`, `blocks` and `options` declare.
 #[proc_macro_attribute]
 pub fn write(_: TokenStream, item: TokenStream) -> TokenStream {
     misplaced("write", item)

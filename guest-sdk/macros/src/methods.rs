@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use proc_macro2::TokenStream;
 use syn::spanned::Spanned as _;
 use syn::{
     Attribute, Error, FnArg, Ident, ImplItem, ImplItemFn, ItemImpl, LitStr, Path, Result, Type,
@@ -12,6 +13,7 @@ use crate::conversion::Conversion;
 use crate::help::{self, Help};
 use crate::parameter::{self, Parameter};
 use crate::plugin;
+use crate::redis;
 use crate::rejections::Rejections;
 use crate::step::Step;
 
@@ -42,6 +44,8 @@ pub(crate) struct Command {
     pub(crate) rejects: BTreeSet<String>,
     /// Further members of its object in the schema, as JSON without the braces.
     pub(crate) schema: String,
+    /// The `RedisInfo` for these members.
+    pub(crate) redis: TokenStream,
     /// Whether its first parameter is the context.
     pub(crate) takes_context: bool,
     pub(crate) parameters: Vec<Parameter>,
@@ -218,6 +222,8 @@ impl Command {
         }
         parameter::arrange(&mut parameters)?;
         let blocks = if waits { r#""blocks":{}"# } else { "" };
+        let schema = schema.unwrap_or_else(|| blocks.to_owned());
+        let redis = redis::info(&schema).map_err(|text| Error::new_spanned(attribute, text))?;
         Ok(Self {
             method: ident,
             name,
@@ -226,7 +232,8 @@ impl Command {
             help,
             examples,
             rejects,
-            schema: schema.unwrap_or_else(|| blocks.to_owned()),
+            schema,
+            redis,
             takes_context,
             parameters,
         })

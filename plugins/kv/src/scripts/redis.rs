@@ -3,8 +3,8 @@
 use std::cell::Cell;
 
 use hostd_lua::{Error, Heap, Host, Item, Library, Native, Value, fail};
-use hostd_sdk::OwnCommand;
 use hostd_sdk::prelude::*;
+use hostd_sdk::{Blocking, OwnCommand, ReplyShape};
 
 use super::registry::Registry;
 use super::replies::{self, error, status};
@@ -69,20 +69,12 @@ pub(super) static UNDECLARED: Library = Library {
     items: &[("", Item::Function(Native::Host(UNDECLARED_NAME)))],
 };
 
-/// Commands that Redis refuses in scripts, in alphabetical order.
-const REFUSED: [&str; 53] = [
+/// Commands that Redis refuses in scripts, in alphabetical order. It also refuses those that always block.
+const REFUSED: [&str; 45] = [
     "acl",
     "auth",
     "bgrewriteaof",
     "bgsave",
-    "blmove",
-    "blmpop",
-    "blpop",
-    "brpop",
-    "brpoplpush",
-    "bzmpop",
-    "bzpopmax",
-    "bzpopmin",
     "client",
     "cluster",
     "config",
@@ -192,34 +184,39 @@ impl<'ctx> Redis<'ctx> {
             return value;
         }
         if REFUSED.binary_search(&name.as_str()).is_ok() {
-            return Err("ERR This Redis command is not allowed from script".into());
+            return Err(NOT_ALLOWED.into());
         }
         let Some(command) = OwnCommand::<crate::Kv>::find(&name) else {
             return Err("ERR Unknown Redis command called from script".into());
         };
+        if command.blocking() == Blocking::Always {
+            return Err(NOT_ALLOWED.into());
+        }
         // These write nothing: they go through the log for their random numbers.
         let draws = matches!(self.caller, Caller::Writer(_))
             && matches!(name.as_str(), "srandmember" | "hrandfield");
         if command.writes() && !draws && !self.may_write() {
             return Err("ERR Write commands are not allowed from read-only scripts.".into());
         }
-        if name.starts_with("xread") && blocks(&words) {
+        if let Blocking::WithOption(keyword) = command.blocking()
+            && command.has_option(&words, keyword)
+        {
             return Err(format!(
-                "ERR {name} command is not allowed with BLOCK option from scripts"
+                "ERR {name} command is not allowed with {keyword} option from scripts"
             ));
         }
-        let count = words.len();
-        let has_pairs = name.starts_with("mset") && count > 1;
+        let shape = command.reply_shape(words.len());
+        let has_pairs = name.starts_with("mset") && words.len() > 1;
         let reply = match self.caller {
             Caller::Writer(ctx) => command.write(ctx, words),
             Caller::Reader(view) => command.read(view, words),
         };
         match reply {
-            Ok(Reply::Text(text)) if name == "type" => Ok(status(heap, &text)),
+            Ok(Reply::Text(text)) if shape == ReplyShape::Status => Ok(status(heap, &text)),
             // A script cannot know how many subscribers there are.
             Ok(Reply::Ok) if name == "publish" => Ok(Value::Number(0.0)),
             Ok(reply) if self.choices.protocol.get() == 2 => Ok(replies::to_lua(heap, reply, 2)),
-            Ok(reply) => Ok(resp3::to_lua_3(heap, (&name, count), reply)),
+            Ok(reply) => Ok(resp3::to_lua_3(heap, shape, reply)),
             // MSET itself finds out that a value is missing.
             Err(Rejection::WrongArity(_)) if !has_pairs => Err(WRONG_ARITY.into()),
             Err(rejection) => Err(errors::to_line(&rejection)),
@@ -292,6 +289,7 @@ impl<'ctx> Redis<'ctx> {
     }
 }
 
+const NOT_ALLOWED: &str = "ERR This Redis command is not allowed from script";
 const WRONG_ARITY: &str = "ERR Wrong number of args calling Redis command from script";
 
 /// An argument of a command: the text of a string or a number.
@@ -303,14 +301,6 @@ fn word(heap: &Heap, value: Value) -> Option<Vec<u8>> {
         return Some(text);
     }
     heap.write(value, &mut text).then_some(text)
-}
-
-/// Whether a command that reads streams would wait for new entries.
-fn blocks(words: &[Vec<u8>]) -> bool {
-    let mut options = words
-        .iter()
-        .take_while(|word| !word.eq_ignore_ascii_case(b"streams"));
-    options.any(|word| word.eq_ignore_ascii_case(b"block"))
 }
 
 /// An error whose text has its code already. `Redis::call` makes it a table.

@@ -1,37 +1,33 @@
 //! What commands reply in a script after `redis.setresp(3)`, and DEBUG PROTOCOL.
 //!
-//! Commands reply as in RESP2. Their names say which arrays are sets and which texts are scores. Clients get the same types
-//! from the Redis door.
+//! Commands reply as in RESP2. The `redis_reply` in their schema says which arrays are sets and which texts are doubles.
 
 use hostd_lua::{Heap, Value};
+use hostd_sdk::ReplyShape;
 use hostd_sdk::prelude::*;
 
 use super::replies::{to_lua, wrapped};
 
-/// The value of a command's reply. `count` is the number of its arguments.
-pub(super) fn to_lua_3(heap: &mut Heap, (name, count): (&str, usize), reply: Reply) -> Value {
-    let reply = match (name, reply) {
-        ("smembers" | "sinter" | "sunion" | "sdiff" | "spop", Reply::Array(members)) => {
-            return set(heap, members);
-        }
-        ("zpopmin" | "zpopmax", reply) if count == 1 => scores(reply),
-        ("zscan", reply) => reply,
-        (_, Reply::Array(items))
-            if name.starts_with('z')
-                && matches!(items[..], [Reply::Bytes(_), Reply::Text(_), ..]) =>
+/// The value of a command's reply.
+pub(super) fn to_lua_3(heap: &mut Heap, shape: ReplyShape, reply: Reply) -> Value {
+    let reply = match (shape, reply) {
+        (ReplyShape::Set, Reply::Array(members)) => return set(heap, members),
+        (ReplyShape::Doubles | ReplyShape::NullableDoubles, reply) => doubles(reply),
+        (ReplyShape::ScoredMembers, Reply::Array(items))
+            if matches!(items[..], [Reply::Bytes(_), Reply::Text(_), ..]) =>
         {
-            scores(pairs(&items))
+            doubles(pairs(&items))
         }
-        (_, reply) if name.starts_with('z') => scores(reply),
-        ("hrandfield", Reply::Map(fields)) => {
+        (ReplyShape::Pairs, Reply::Map(fields)) => {
             let pairs = fields
                 .into_iter()
                 .map(|(field, value)| Reply::Array(vec![field, value]));
             Reply::Array(pairs.collect())
         }
-        ("xread" | "xreadgroup", Reply::Array(streams)) => {
-            Reply::Map(streams.into_iter().filter_map(pair).collect())
+        (ReplyShape::NullableMap, Reply::Array(pairs)) => {
+            Reply::Map(pairs.into_iter().filter_map(pair).collect())
         }
+        (ReplyShape::Coordinates, reply) => coordinates(reply),
         (_, reply) => reply,
     };
     to_lua(heap, reply, 3)
@@ -47,10 +43,20 @@ fn set(heap: &mut Heap, members: Vec<Reply>) -> Value {
     wrapped(heap, "set", Value::Table(set))
 }
 
-fn scores(reply: Reply) -> Reply {
+fn doubles(reply: Reply) -> Reply {
     match reply {
         Reply::Text(text) => text.parse().map_or(Reply::Text(text), Reply::Double),
-        Reply::Array(items) => Reply::Array(items.into_iter().map(scores).collect()),
+        Reply::Array(items) => Reply::Array(items.into_iter().map(doubles).collect()),
+        reply => reply,
+    }
+}
+
+fn coordinates(reply: Reply) -> Reply {
+    match reply {
+        Reply::Array(items) if matches!(items[..], [Reply::Text(_), Reply::Text(_)]) => {
+            doubles(Reply::Array(items))
+        }
+        Reply::Array(items) => Reply::Array(items.into_iter().map(coordinates).collect()),
         reply => reply,
     }
 }
@@ -75,7 +81,7 @@ pub(super) fn example(heap: &mut Heap, kind: &[u8], protocol: u8) -> Option<Valu
     let reply = match (kind.to_ascii_lowercase().as_slice(), protocol) {
         (b"string", _) => Reply::Text("Hello World".into()),
         (b"integer", _) => Reply::Integer(12_345),
-        (b"double", _) => scores(Reply::Text("3.141".into())),
+        (b"double", _) => doubles(Reply::Text("3.141".into())),
         (b"null", _) => Reply::Nil,
         // Scripts see no attributes.
         (b"attrib", _) => Reply::Text("Some real reply following the attribute".into()),
