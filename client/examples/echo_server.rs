@@ -7,13 +7,14 @@
 //!
 //! `echo` is a read; `ticket` is a write, so that it goes through a session.
 
-use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use futures_util::stream::Pending;
-use hostd_gateway::{Caller, Doors, Gateway, Limits, Service};
+use hostd_gateway::{
+    Authenticator, Caller, Catalogue, Gateway, Limits, Listeners, Service, Settings,
+};
 use hostd_protocol::{
     Access, CallError, CommandDescription, Failure, FailureCode, PluginDescription, Reply, Request,
     Response, Watch, WatchItem,
@@ -23,6 +24,10 @@ use hostd_protocol::{
 struct Echo {
     tickets: Arc<AtomicI64>,
 }
+
+impl Catalogue for Echo {}
+
+impl Authenticator for Echo {}
 
 impl Service for Echo {
     type Watching = Pending<Result<WatchItem, CallError>>;
@@ -50,6 +55,7 @@ impl Service for Echo {
             | Request::DryRun { .. }
             | Request::Verify { .. }
             | Request::Read(_)
+            | Request::Block { .. }
             | Request::Metrics
             | Request::Policy
             | Request::ChangePolicy { .. }
@@ -76,14 +82,6 @@ impl Service for Echo {
 
     async fn watch(&self, _: &Caller, _: Watch) -> Result<Self::Watching, CallError> {
         Err(Failure::new(FailureCode::Unsupported, "nothing changes here").into())
-    }
-
-    fn unproved(&self) -> Option<Arc<str>> {
-        None
-    }
-
-    fn prove(&self, _: SocketAddr, _: Option<&str>, _: &str) -> Option<Caller> {
-        None
     }
 }
 
@@ -117,12 +115,11 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let address = arguments.next().ok_or("usage: echo_server ADDR PKI-DIR")?;
     let pki = PathBuf::from(arguments.next().ok_or("usage: echo_server ADDR PKI-DIR")?);
     let credentials = hostd_pki::provision(&pki, 1, &hostd_pki::ServerNames::local())?;
-    let doors = Doors::bind_quic(address.parse()?, &credentials)?;
+    let doors = Listeners::bind_quic(address.parse()?, &credentials)?;
     let cluster = credentials.cluster().unwrap_or_default().to_owned();
     let gateway = Gateway::serve(
         doors,
-        cluster,
-        Limits::default(),
+        Settings::new(cluster, Limits::default()),
         Echo::default(),
         Arc::new(|_, _| {}),
     );

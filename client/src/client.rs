@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join_all};
 use hostd_protocol::codec::FRAME_BYTES_MAX;
 use hostd_protocol::{
     ARGUMENTS_MAX, Access, Activated, Call, CallError, CertificateWarning, ClockComparison,
@@ -13,6 +13,7 @@ use hostd_protocol::{
     TokenChange, TokenInfo, TokenRequest, UPLOAD_CHUNK_BYTES, Verified, hex,
 };
 use hostd_quic::Ended;
+use parking_lot::Mutex;
 use serde_bytes::ByteBuf;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -21,7 +22,7 @@ use crate::cluster::{Cluster, NoRoute};
 use crate::failure;
 use crate::leader_discovery::LeaderDiscovery;
 use crate::request::{Outcome, Plan, send};
-use crate::session::{Sessions, Ticket};
+use crate::session::{Sessions, SpareSessions, Ticket};
 use crate::watch_connections::WatchConnections;
 
 /// The most bytes that the arguments of a call may have together. A cluster's own limit, `arguments_bytes_max`, is 16 MiB
@@ -30,6 +31,9 @@ pub const ARGUMENTS_BYTES_MAX: usize = 32 << 20;
 
 /// Room in a frame for everything besides the component.
 const ENVELOPE_BYTES: usize = 64 << 10;
+
+/// How long a call blocks that has no timeout.
+const FOREVER: Duration = Duration::from_hours(10 * 365 * 24);
 
 /// How long closing a session may take.
 const GOODBYE: Duration = Duration::from_secs(1);
@@ -48,6 +52,8 @@ pub struct Client {
 pub(crate) struct Inner {
     pub(crate) cluster: Arc<Cluster>,
     sessions: Sessions,
+    /// Sessions for blocking calls, one for each call. In the shared one, such a call would hold up all later writes.
+    spare_sessions: Mutex<Vec<Sessions>>,
     catalogue: Catalogue,
     /// How long a call may take unless its options say otherwise.
     pub(crate) timeout: Duration,
@@ -67,7 +73,8 @@ pub struct CallOptions {
     /// An idempotency key. Of all writes of one identity with the same key, one takes effect, and all get its reply. It is used
     /// instead of the session.
     pub key: Option<String>,
-    /// How long the call may take; the client's own timeout when `None`.
+    /// How long the call may take; the client's own timeout when `None`. A blocking command gets the time for which it
+    /// blocks in addition. To cancel it, drop the future.
     pub timeout: Option<Duration>,
 }
 
@@ -81,6 +88,7 @@ impl Client {
         let client = Self {
             inner: Arc::new(Inner {
                 sessions: Sessions::default(),
+                spare_sessions: Mutex::default(),
                 catalogue: Catalogue::default(),
                 timeout,
                 one_shot,
@@ -152,8 +160,7 @@ impl Client {
             timeout_ms: 0,
         };
         let usual = self.inner.timeout + hostd_quic::transfer_time(bytes);
-        let deadline = Instant::now() + options.timeout.unwrap_or(usual);
-        self.decide(call, deadline).await
+        self.send_call(call, options.timeout.unwrap_or(usual)).await
     }
 
     /// Loads the commands and opens the session, so that the first call is faster.
@@ -161,7 +168,7 @@ impl Client {
         let deadline = Instant::now() + self.inner.timeout;
         self.table(deadline).await?;
         if !self.inner.one_shot {
-            self.ticket(deadline).await?;
+            self.ticket(&self.inner.sessions, deadline).await?;
         }
         Ok(())
     }
@@ -262,7 +269,11 @@ impl Client {
             change,
             timeout_ms: 0,
         };
-        reply(self.send(&mut request, Plan::WRITE, deadline).await)
+        reply(
+            self.send(&mut request, Plan::WRITE, deadline)
+                .await
+                .answer?,
+        )
     }
 
     /// Activates a version that was uploaded or is kept; with `replace`, also instead of another one. Waits as long as the
@@ -421,12 +432,12 @@ impl Client {
     /// Closes the session and the connections, for all clones of this client. If the last clone is dropped instead, the cluster
     /// keeps the session until it expires.
     pub async fn close(self) {
-        let session = self.inner.sessions.take();
-        if let Some(session) = session {
-            // If the request is lost, the session expires by itself.
-            let close = self.ask(Request::CloseSession { session }, Plan::WRITE);
-            let _ = timeout(GOODBYE, close).await;
-        }
+        let spare = std::mem::take(&mut *self.inner.spare_sessions.lock());
+        let all = spare.iter().chain([&self.inner.sessions]);
+        let close = |session| self.ask(Request::CloseSession { session }, Plan::WRITE);
+        let closed = join_all(all.filter_map(Sessions::take).map(close));
+        // If a request is lost, its session expires by itself.
+        let _ = timeout(GOODBYE, closed).await;
         let _ = timeout(FLUSH, self.inner.cluster.close()).await;
     }
 
@@ -468,61 +479,101 @@ impl Client {
         send(&self.inner.cluster, request, plan, deadline).await
     }
 
-    /// Adds a key or a number that makes the call safe to repeat, and sends it.
+    /// Sends a call. If the node answers that it blocks, sends it again as such.
     // Boxed and not inlined, so that it is compiled here and not again in every program.
     #[inline(never)]
-    fn decide(&self, mut call: Call, deadline: Instant) -> BoxFuture<'_, Result<Reply, CallError>> {
+    fn send_call(
+        &self,
+        mut call: Call,
+        timeout: Duration,
+    ) -> BoxFuture<'_, Result<Reply, CallError>> {
         Box::pin(async move {
+            let deadline = Instant::now() + timeout;
             if call.once.is_none() && self.inner.one_shot {
                 // Reads ignore the key, so it is not necessary to know whether this command writes.
                 call.once = Some(Once::Key(random_key()?));
             }
-            if call.once.is_some() {
-                let mut request = Request::Call(call);
-                return reply(self.send(&mut request, Plan::WRITE, deadline).await);
-            }
-            if self.access(&call, deadline).await? == Some(Access::Read) {
-                let plan = Plan {
+            let has_key = call.once.is_some();
+            let plan = if !has_key && self.access(&call, deadline).await? == Some(Access::Read) {
+                Plan {
                     rotate: call.consistency == Consistency::Stale,
                     ..Plan::READ
-                };
-                let mut request = Request::Call(call);
-                return reply(self.send(&mut request, plan, deadline).await);
-            }
-            self.write_in_session(call, deadline).await
+                }
+            } else {
+                Plan::WRITE
+            };
+            let send = async |request: &mut Request, sessions: &Sessions, deadline| {
+                if plan.writes && !has_key {
+                    self.send_in_session(request, sessions, deadline).await
+                } else {
+                    self.send(request, plan, deadline).await.answer
+                }
+            };
+            let mut request = Request::Call(call);
+            let answer = send(&mut request, &self.inner.sessions, deadline).await?;
+            let (&Response::Blocks { wait_ms }, Request::Call(mut call)) = (&answer, request)
+            else {
+                return reply(answer);
+            };
+            call.timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
+            let wait = wait_ms.map_or(FOREVER, Duration::from_millis).min(FOREVER);
+            let deadline = Instant::now() + wait + Duration::from_millis(call.timeout_ms.into());
+            let mut request = Request::Block { call, wait_ms: 0 };
+            let sessions = SpareSessions::take(&self.inner.spare_sessions);
+            reply(send(&mut request, &sessions, deadline).await?)
         })
     }
 
-    async fn write_in_session(&self, call: Call, deadline: Instant) -> Result<Reply, CallError> {
-        let mut request = Request::Call(call);
-        let mut ticket = self.ticket(deadline).await?;
+    /// Gives a write a number that makes it safe to repeat, and sends it.
+    async fn send_in_session(
+        &self,
+        request: &mut Request,
+        sessions: &Sessions,
+        deadline: Instant,
+    ) -> Result<Response, CallError> {
+        let mut ticket = self.ticket(sessions, deadline).await?;
         loop {
-            if let Request::Call(call) = &mut request {
+            if let Request::Call(call) | Request::Block { call, .. } = request {
                 call.once = Some(ticket.once());
             }
-            let outcome = self.send(&mut request, Plan::WRITE, deadline).await;
+            let outcome = self.send(request, Plan::WRITE, deadline).await;
+            if let (Ok(Response::Blocks { .. }), 2.., Request::Call(call)) =
+                (&outcome.answer, outcome.sends, &*request)
+            {
+                // During an upgrade another node may have run its copy. One attempt with the same number decides that.
+                let call = Call {
+                    timeout_ms: u32::MAX,
+                    ..call.clone()
+                };
+                let last =
+                    self.ask_until(Request::Block { call, wait_ms: 0 }, Plan::WRITE, deadline);
+                return match last.await? {
+                    Response::Reply(Reply::Nil) => outcome.answer,
+                    found => Ok(found),
+                };
+            }
             match outcome.answer.as_ref().map_err(CallError::code) {
                 Err("session_expired") => {
-                    self.inner.sessions.expire(ticket.session());
+                    sessions.expire(ticket.session());
                     // Only if it was sent once and refused, it certainly did not run.
                     if outcome.sends > 1 {
-                        return reply(outcome);
+                        return outcome.answer;
                     }
                 }
                 // The cluster's window is narrower than this client's. No attempt has run.
                 Err("session_full") => match timeout_at(deadline, ticket.move_up()).await {
                     Ok(true) => continue,
                     Ok(false) => {}
-                    Err(_) => return reply(outcome),
+                    Err(_) => return outcome.answer,
                 },
-                _ => return reply(outcome),
+                _ => return outcome.answer,
             }
             drop(ticket);
-            ticket = self.ticket(deadline).await?;
+            ticket = self.ticket(sessions, deadline).await?;
         }
     }
 
-    async fn ticket(&self, deadline: Instant) -> Result<Ticket, CallError> {
+    async fn ticket(&self, sessions: &Sessions, deadline: Instant) -> Result<Ticket, CallError> {
         let open = || async {
             let opened = self.ask_until(Request::OpenSession, Plan::READ, deadline);
             match opened.await? {
@@ -531,7 +582,7 @@ impl Client {
             }
         };
         let begun = Instant::now();
-        timeout_at(deadline, self.inner.sessions.ticket(open))
+        timeout_at(deadline, sessions.ticket(open))
             .await
             .unwrap_or_else(|_| Err(failure::timeout(begun.elapsed(), false)))
     }
@@ -588,8 +639,8 @@ fn activation(before: Option<&PluginInfo>, digest: &str) -> &'static str {
     }
 }
 
-fn reply(outcome: Outcome) -> Result<Reply, CallError> {
-    match outcome.answer? {
+fn reply(response: Response) -> Result<Reply, CallError> {
+    match response {
         Response::Reply(reply) => Ok(reply),
         _ => Err(failure::unexpected()),
     }

@@ -1,19 +1,53 @@
 //! One connection to one node, with a stream that carries the requests of all callers. It must not know what a request
 //! means, nor whether it may be sent again.
 
+use std::pin::Pin;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
 use hostd_protocol::codec::{FRAME_BYTES_MAX, decode};
-use hostd_protocol::{CallError, Request, Response};
+use hostd_protocol::{CallError, Failure, FailureCode, Request, Response};
 use hostd_quic::{Close, Ended, FrameStream, Mux, MuxConfig};
 use quinn::Connection;
 
 /// How long to wait for the reason after a connection's stream has ended.
 const LAST_WORDS: Duration = Duration::from_millis(100);
 
-/// A request without an answer so far. If this is dropped, the answer is ignored, but the node may still execute the
-/// request.
-pub(crate) type Pending = hostd_quic::Pending<Result<Response, CallError>>;
+/// A request without an answer so far.
+pub(crate) enum Pending {
+    /// On the stream of all callers. If this is dropped, the answer is ignored, but the node may still execute the request.
+    Shared(hostd_quic::Pending<Result<Response, CallError>>),
+    /// A blocking call, on a stream of its own. Dropping it stops the stream, which cancels the call.
+    Blocked(BoxFuture<'static, Completion>),
+}
+
+impl Pending {
+    /// The size of the request on the wire, if it can be large.
+    pub(crate) fn size_bytes(&self) -> usize {
+        match self {
+            Self::Shared(pending) => pending.size_bytes(),
+            Self::Blocked(_) => 0,
+        }
+    }
+
+    /// Whether a part of a large answer has arrived within this time.
+    pub(crate) fn is_arriving(&self, within: Duration) -> bool {
+        matches!(self, Self::Shared(pending) if pending.is_arriving(within))
+    }
+}
+
+impl Future for Pending {
+    type Output = Completion;
+
+    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Completion> {
+        match self.get_mut() {
+            Self::Shared(pending) => pending.poll_unpin(context),
+            Self::Blocked(pending) => pending.poll_unpin(context),
+        }
+    }
+}
 
 /// The result of a request: the node's answer, or why there will be none.
 pub(crate) type Completion = Result<Result<Response, CallError>, Ended>;
@@ -43,7 +77,21 @@ impl Link {
 
     /// Sends a request.
     pub(crate) fn send(&self, request: &Request) -> Result<Pending, Ended> {
-        self.requests.send(|id| (id, request))
+        if !matches!(request, Request::Block { .. }) {
+            return self.requests.send(|id| (id, request)).map(Pending::Shared);
+        }
+        let (connection, request) = (self.connection.clone(), request.clone());
+        Ok(Pending::Blocked(Box::pin(async move {
+            let Some(stream) = FrameStream::open(&connection, FRAME_BYTES_MAX).now_or_never()
+            else {
+                let message = "this client has as many blocking calls as a connection can have; use another client";
+                return Ok(Err(Failure::new(FailureCode::Overloaded, message).into()));
+            };
+            let mut stream = stream?;
+            stream.write(&(0u64, request)).await?;
+            let (_, answer): (u64, _) = stream.read().await?;
+            Ok(answer)
+        })))
     }
 }
 

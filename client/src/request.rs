@@ -171,8 +171,10 @@ struct Attempts<'a> {
 
 impl Attempts<'_> {
     async fn run(&mut self, request: &mut Request) -> Result<Response, CallError> {
+        // Silence says nothing about a node at which a call blocks. The call is sent again when the connection ends.
+        let may_hedge = self.plan.repeatable && !matches!(request, Request::Block { .. });
         loop {
-            let may_ask = self.pending.is_empty() || self.plan.repeatable;
+            let may_ask = self.pending.is_empty() || may_hedge;
             let asked: Vec<_> = self.pending.iter().map(|(node, _)| node.clone()).collect();
             let (cluster, next) = (self.cluster, self.next);
             let passed_over = self.passed_over.clone();
@@ -397,6 +399,13 @@ async fn first(pending: &mut Vec<(Arc<Node>, Pending)>) -> (Arc<Node>, Completio
 
 /// Sets the node's time limit a little shorter than the caller's, so that the node's own error arrives in time.
 fn set_timeout(request: &mut Request, deadline: Instant) {
+    if let Request::Block { call, wait_ms } = request {
+        // The call's own timeout is left for its last attempt.
+        let left = deadline.saturating_duration_since(Instant::now());
+        let left_ms = u64::try_from(left.as_micros().div_ceil(1_000)).unwrap_or(u64::MAX);
+        *wait_ms = left_ms.saturating_sub(call.timeout_ms.into());
+        return;
+    }
     let (Request::Call(Call { timeout_ms, .. })
     | Request::Plugin { timeout_ms, .. }
     | Request::CheckUpgrade { timeout_ms, .. }

@@ -109,6 +109,33 @@ impl Sessions {
     }
 }
 
+/// The session of one blocking call. It returns to its pool when the call ends or is cancelled.
+pub(crate) struct SpareSessions<'a> {
+    pool: &'a Mutex<Vec<Sessions>>,
+    sessions: Sessions,
+}
+
+impl<'a> SpareSessions<'a> {
+    pub(crate) fn take(pool: &'a Mutex<Vec<Sessions>>) -> Self {
+        let sessions = pool.lock().pop().unwrap_or_default();
+        Self { pool, sessions }
+    }
+}
+
+impl std::ops::Deref for SpareSessions<'_> {
+    type Target = Sessions;
+
+    fn deref(&self) -> &Sessions {
+        &self.sessions
+    }
+}
+
+impl Drop for SpareSessions<'_> {
+    fn drop(&mut self) {
+        self.pool.lock().push(std::mem::take(&mut self.sessions));
+    }
+}
+
 impl Session {
     fn begin(self: &Arc<Self>) -> Option<Ticket> {
         let mut window = self.window.lock();

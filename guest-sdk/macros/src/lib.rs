@@ -103,8 +103,8 @@ pub fn commands(arguments: TokenStream, item: TokenStream) -> TokenStream {
 ///
 /// Its first parameter is usually `ctx: &Context`; the others are its arguments. The command is
 /// named as the method is, with dashes for underscores, or by `name = "…"`. Any number of
-/// `example = "…"` show calls as one would type them. `waits` adds the argument `WAIT duration`: so long a Redis client
-/// waits while the command replies nil.
+/// `example = "…"` show calls as one would type them. `waits` adds the argument `WAIT duration`: so long the call
+/// blocks while the command replies nil.
 ///
 /// The schema lists the codes with which the command rejects calls. The macro finds the literals of
 /// `Rejection::new("…", …)` in the method, and in the methods of the same `impl` block that it calls. Name others with
@@ -119,8 +119,8 @@ pub fn write(_: TokenStream, item: TokenStream) -> TokenStream {
 ///
 /// Its first parameter is usually `view: &View`; the others are its arguments. The command is
 /// named as the method is, with dashes for underscores, or by `name = "…"`. Any number of
-/// `example = "…"` show calls as one would type them. `waits` adds the argument `WAIT duration`: so long a Redis client
-/// waits while the command replies nil. `rejects` and `schema` are as for [`macro@write`].
+/// `example = "…"` show calls as one would type them. `waits` adds the argument `WAIT duration`: so long the call
+/// blocks while the command replies nil. `rejects` and `schema` are as for [`macro@write`].
 #[proc_macro_attribute]
 pub fn read(_: TokenStream, item: TokenStream) -> TokenStream {
     misplaced("read", item)

@@ -1780,7 +1780,7 @@ pub trait Guest {
     #[allow(async_fn_in_trait)]
     fn database_count() -> u32;
     /// Returns the names of commands that can wait. Each has a keyword argument `WAIT` with a duration, such as `30s`,
-    /// and replies nil if there is nothing for its caller. Then the host keeps a Redis client for up to this time. It
+    /// and replies nil if there is nothing for its caller. Then the host blocks the caller for up to this time. It
     /// calls the command again whenever the plugin writes a watched key, or publishes on a topic, that one of the command's
     /// key arguments names.
     #[allow(async_fn_in_trait)]

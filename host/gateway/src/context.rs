@@ -5,8 +5,33 @@ use std::sync::Arc;
 
 use tokio::sync::{mpsc, watch};
 
-use crate::share::Handshakes;
+use crate::admission::Handshakes;
+use crate::wait_queues::WaitQueues;
 use crate::{Limits, Load, PeerHandler};
+
+/// The settings of a gateway.
+#[derive(Clone, Debug, Default)]
+pub struct Settings {
+    /// The cluster in the node's own certificate. Nodes of other clusters are refused.
+    pub cluster: String,
+    /// What clients may use.
+    pub limits: Limits,
+    /// The host name, without a port, that others use for this node.
+    pub host_name: Option<String>,
+    /// The plugin that RESP clients mean by a command's name alone, if it has that command and others have it too.
+    pub redis_plugin: Option<String>,
+}
+
+impl Settings {
+    /// Settings without a host name and a plugin for RESP clients.
+    pub fn new(cluster: String, limits: Limits) -> Self {
+        Self {
+            cluster,
+            limits,
+            ..Self::default()
+        }
+    }
+}
 
 /// What every connection's task needs.
 pub(crate) struct Shared<S> {
@@ -18,6 +43,9 @@ pub(crate) struct Shared<S> {
     /// The port that the node listens on.
     pub(crate) port: Option<u16>,
     pub(crate) cluster: String,
+    pub(crate) host_name: Option<String>,
+    pub(crate) redis_plugin: Option<String>,
+    pub(crate) wait_queues: WaitQueues,
     pub(crate) peers: PeerHandler,
     /// Over QUIC.
     pub(crate) handshakes: Handshakes,

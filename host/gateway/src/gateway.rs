@@ -14,10 +14,11 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 use tracing::warn;
 
-use crate::context::Shared;
-use crate::share::{Handshakes, watch_over};
-use crate::tcp::TcpDoor;
-use crate::{Limits, Load, PeerHandler, Require, Service, quic, tcp};
+use crate::admission::{Handshakes, reap_slow_clients};
+use crate::context::{Settings, Shared};
+use crate::tcp::TcpFrontend;
+use crate::wait_queues::WaitQueues;
+use crate::{Load, PeerHandler, Require, Service, quic, tcp};
 
 /// Attempts to find a port that is free for both UDP and TCP.
 const PORT_TRIES: usize = 16;
@@ -46,14 +47,14 @@ pub enum BindError {
 
 /// The node's open port. Connections wait until [`Gateway::serve`] is called.
 #[derive(Clone, Debug)]
-pub struct Doors {
+pub struct Listeners {
     /// QUIC. Peers are dialled from it too.
     pub quic: Endpoint,
     /// RESP and HTTP.
-    pub tcp: Option<TcpDoor>,
+    pub tcp: Option<TcpFrontend>,
 }
 
-impl Doors {
+impl Listeners {
     /// Opens UDP and TCP at `address`; port 0 means any port that is free for both. `require` says what RESP and HTTP
     /// clients must use.
     #[expect(
@@ -80,7 +81,7 @@ impl Doors {
             let chosen = quic.local_addr().map_err(failed("UDP"))?;
             match listen(chosen) {
                 Ok(listener) => {
-                    let tcp = Some(TcpDoor::new(listener, credentials, require)?);
+                    let tcp = Some(TcpFrontend::new(listener, credentials, require)?);
                     return Ok(Self { quic, tcp });
                 }
                 Err(_) if tries > 0 => {}
@@ -134,34 +135,43 @@ pub struct Gateway {
 }
 
 impl Gateway {
-    /// Serves the connections that arrive at `doors`. `cluster` is the cluster in the node's own certificate; nodes of
-    /// other clusters are refused.
+    /// Serves the connections that arrive at `listeners`.
     pub fn serve<S: Service>(
-        doors: Doors,
-        cluster: String,
-        limits: Limits,
+        listeners: Listeners,
+        settings: Settings,
         service: S,
         peers: PeerHandler,
     ) -> Self {
+        let limits = settings.limits;
         let load = Arc::new(Load::new(&limits));
-        tokio::spawn(watch_over(Arc::downgrade(&load), limits.stall_timeout));
+        tokio::spawn(reap_slow_clients(
+            Arc::downgrade(&load),
+            limits.stall_timeout,
+        ));
         let (stop, stopped) = watch::channel(false);
         let (alive, tasks) = mpsc::channel(1);
-        let port = doors.quic.local_addr().ok().map(|address| address.port());
+        let port = listeners
+            .quic
+            .local_addr()
+            .ok()
+            .map(|address| address.port());
         let shared = Arc::new(Shared {
             service,
             limits,
             load: load.clone(),
             stop: stopped,
             port,
-            cluster,
+            cluster: settings.cluster,
+            host_name: settings.host_name,
+            redis_plugin: settings.redis_plugin,
+            wait_queues: WaitQueues::default(),
             peers,
             handshakes: Handshakes::default(),
             alive,
         });
-        tokio::spawn(quic::accept(doors.quic, shared.clone()));
-        if let Some(door) = doors.tcp {
-            tokio::spawn(tcp::accept(door, shared));
+        tokio::spawn(quic::accept(listeners.quic, shared.clone()));
+        if let Some(listener) = listeners.tcp {
+            tokio::spawn(tcp::accept(listener, shared));
         }
         Self { load, stop, tasks }
     }

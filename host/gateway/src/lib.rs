@@ -1,34 +1,43 @@
 //! Serves clients and accepts other nodes, all at one address: QUIC over UDP, RESP and HTTP over TCP.
 //!
-//! Each protocol has a module. It turns what a client sends into a [`hostd_protocol::Request`], asks the
-//! [`Service`], and encodes the answer. The connection of another node goes to the [`PeerHandler`].
+//! Each protocol has a frontend. It resolves a call with the [`Catalogue`], submits it to the [`Service`], and encodes the
+//! result. `call` does the first two steps for single calls, and lets them block. The connection of another node goes to the
+//! [`PeerHandler`].
 //! A client is identified by its certificate or, over TCP, also by a password or token.
 //!
-//! The gateway limits how many connections there are and how much memory each client uses (`share`, [`Limits`]).
-//! It must not know what a request means, nor anything about the replica or consensus.
+//! The gateway limits how many connections there are and how much memory each client uses (`admission`, [`Limits`]).
+//! It must not know any plugin's commands, nor anything about the replica or consensus.
 
 #![forbid(unsafe_code)]
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
+mod admission;
 mod answer;
+mod auth;
+mod call;
 mod context;
 mod gateway;
-mod guest;
 mod http;
 mod limits;
 mod parse;
 mod quic;
 mod resp;
 mod service;
-mod share;
 mod shown;
 mod similar;
 mod tcp;
+mod tcp_client;
+mod wait_queues;
 mod watch;
 
-pub use gateway::{BindError, Doors, Gateway};
+pub use admission::{ConnectionPermit, Load, MemoryPermit};
+pub use auth::{AnonymousAccess, Authenticator, Caller, Credential};
+pub use context::Settings;
+pub use gateway::{BindError, Gateway, Listeners};
 pub use limits::Limits;
 pub use resp::KEY_EVENTS;
-pub use service::{Answers, Caller, Check, Elsewhere, PeerHandler, Proof, Service};
-pub use share::Load;
-pub use tcp::{Connector, Require, TcpDoor};
+pub use service::{
+    CallResult, Catalogue, Check, ClusterInfo, Mode, PeerHandler, Redirection, Service, Submission,
+    Submitted,
+};
+pub use tcp::{Connector, Require, TcpFrontend};

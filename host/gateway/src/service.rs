@@ -1,198 +1,68 @@
-//! What the gateway asks of the node. It must not know how a protocol encodes anything.
+//! What frontends ask of the node. It must not know how a protocol encodes anything.
 
-use std::future::Future;
-use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use futures_util::stream::{self, BoxStream};
 use futures_util::{Stream, StreamExt};
 use hostd_protocol::{
-    Access, Call, CallError, CommandDescription, EnrollRequest, Enrolled, Failure, FailureCode,
-    NodeId, Reply, Request, Response, Revision, SeenKey, Subject, Watch, WatchItem,
+    Access, CallError, Failure, FailureCode, NodeId, Rejection, RejectionCode, Reply, Request,
+    Response, Revision, SeenKey, Subject, Watch, WatchItem,
 };
-use hostd_schema::{Dates, Schema};
+use hostd_schema::{Dates, ResolvedCall, ResolvedCommand, Schema};
 
+use crate::admission::ConnectionPermit;
 use crate::answer;
-use crate::share::network;
+use crate::auth::{Authenticator, Caller};
 
-/// The client that sent a request, and its address.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Caller {
-    /// The common name of its certificate, or the user that it logged in as.
-    pub identity: Arc<str>,
-    /// The other end of the connection.
-    pub from: SocketAddr,
-    /// How it proved who it is, if that can be revoked while the connection is open.
-    pub proof: Option<Proof>,
-}
-
-/// What a client proved its identity with.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Proof {
-    /// A secret with this digest.
-    Secret([u8; 32]),
-    /// A certificate that was issued in this second since the Unix epoch.
-    Certificate(u64),
-}
-
-impl Caller {
-    /// A client whose proof cannot be revoked.
-    pub fn new(identity: Arc<str>, from: SocketAddr) -> Self {
-        Self {
-            identity,
-            from,
-            proof: None,
-        }
-    }
-
-    /// A client with a certificate, in which this name is, and the second in which it was issued.
-    pub(crate) fn certified(name: &str, issued: u64, from: SocketAddr) -> Self {
-        Self {
-            identity: name.into(),
-            from,
-            proof: Some(Proof::Certificate(issued)),
-        }
-    }
-
-    /// The address for which limits are counted. An IPv6 network (/64) counts as one address, because one client has
-    /// all of it.
-    pub fn network(&self) -> IpAddr {
-        network(self.from.ip())
-    }
-}
-
-/// One check of `/readyz`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Check {
-    /// One word, as `/readyz?verbose` shows it.
-    pub name: &'static str,
-    /// What is wrong and what to do, for people; `None` if nothing is.
-    pub problem: Option<String>,
-}
-
-/// The results of several calls, in the order of the calls.
-pub type Answers = Vec<Result<Reply, CallError>>;
-
-/// Where a client must send a call that this node does not forward.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Elsewhere {
-    /// To the leader at this address. The client may remember it.
-    Moved(String),
-    /// To the leader at this address, this time only.
-    Try(String),
-    /// No leader is known.
-    Nowhere,
-}
-
-/// Answers clients' requests, for all protocols.
+/// Answers clients' requests, for all frontends.
 ///
-/// The returned futures are polled on the connection's own task, together with all others of that
-/// connection: they must not block, and long computations belong on another thread. They are dropped
-/// when the client is gone.
-pub trait Service: Clone + Send + Sync + 'static {
+/// The returned futures are polled on the connection's own task, together with all others of that connection: they must not
+/// block, and long computations belong on another thread. They are dropped when the client is gone.
+pub trait Service: Catalogue + Authenticator + Clone + Send + Sync + 'static {
     /// A running watch: its events, until the first error.
     type Watching: Stream<Item = Result<WatchItem, CallError>> + Send + Unpin + 'static;
 
-    /// Answers one request.
+    /// Runs calls of one connection, in their order. No write takes effect twice, and a read sees the writes before it and
+    /// none after it. A call whose plugin has changed meanwhile is resolved again.
+    ///
+    /// A node does this in `service/submit` of the crate `hostd`. The default is for services without a log, as in tests: it
+    /// [handles](Service::handle) each call as a request.
+    fn submit(
+        &self,
+        calls: &mut [ResolvedCall],
+        submission: Submission<'_>,
+    ) -> impl Future<Output = Submitted> + Send {
+        async move {
+            let mut done = Submitted::with_capacity(calls.len());
+            if let Mode::Transaction(_) = submission.mode {
+                done.results.push(Err(no_transactions()));
+                return done;
+            }
+            for call in calls {
+                let result =
+                    if let (Mode::ReadOnly, Err(unknown)) = (&submission.mode, &call.command) {
+                        Err(unknown.clone().into())
+                    } else {
+                        let request = Request::Call(call.call.clone());
+                        self.handle(submission.caller, request)
+                            .await
+                            .and_then(answer::reply)
+                    };
+                done.results.push(result);
+            }
+            done
+        }
+    }
+
+    /// Answers a request that is neither a call nor a watch.
     fn handle(
         &self,
         caller: &Caller,
         request: Request,
     ) -> impl Future<Output = Result<Response, CallError>> + Send;
 
-    /// Why RESP and HTTP clients without a certificate are not served; `None` if they are. `/livez` and `/readyz`
-    /// answer them in any case.
-    fn closed(&self) -> Option<String> {
-        None
-    }
-
-    /// The host name, without a port, that others use for this node, if it has one.
-    fn host_name(&self) -> Option<&str> {
-        None
-    }
-
-    /// The checks of `/readyz`. Anybody who can connect may ask for them.
-    fn checks(&self) -> Vec<Check> {
-        Vec::new()
-    }
-
-    /// Answers calls of one connection, in their order. Writes are logged in that order, and none is logged twice. A
-    /// read sees the writes before it and none after it. Where reads may be stale, a connection that `has_written`
-    /// since its last read still sees its own writes.
-    fn call_in_order(
-        &self,
-        caller: &Caller,
-        calls: Vec<Call>,
-        _has_written: bool,
-    ) -> impl Future<Output = Vec<Result<Reply, CallError>>> + Send {
-        async move {
-            let mut answers = Vec::with_capacity(calls.len());
-            for call in calls {
-                let answered = self.handle(caller, Request::Call(call)).await;
-                answers.push(answered.and_then(answer::reply));
-            }
-            answers
-        }
-    }
-
-    /// Answers reads of one connection. Each sees the writes that were acknowledged before it arrived. Stops after
-    /// `bytes_max` of answers, so there may be fewer answers than calls, but at least one. Where reads may be stale, a
-    /// connection that `has_written` since its last read still sees its own writes.
-    fn read_together(
-        &self,
-        caller: &Caller,
-        calls: &[Call],
-        bytes_max: usize,
-        _has_written: bool,
-    ) -> impl Future<Output = Vec<Result<Reply, CallError>>> + Send {
-        async move {
-            let mut answers = Vec::with_capacity(calls.len());
-            let mut bytes = 0;
-            for call in calls {
-                let answered = self.handle(caller, Request::Call(call.clone())).await;
-                let answer = answered.and_then(answer::reply);
-                bytes += answer.as_ref().map_or(0, Reply::size_bytes);
-                answers.push(answer);
-                if bytes >= bytes_max {
-                    break;
-                }
-            }
-            answers
-        }
-    }
-
-    /// Runs reads one after another on the same state, which has all writes that were acknowledged before. `next` gets
-    /// the result of each, and returns the next read, or `None` at the end.
-    ///
-    /// # Errors
-    /// Those of `next`, and `timeout` if the reads take too long together.
-    fn read_in_steps(
-        &self,
-        _caller: &Caller,
-        _first: Call,
-        _next: impl FnMut(Result<Reply, CallError>) -> Result<Option<Call>, CallError> + Send,
-    ) -> impl Future<Output = Result<(), CallError>> + Send {
-        async {
-            Err(Failure::new(FailureCode::Unsupported, "this node runs no reads in steps").into())
-        }
-    }
-
-    /// Runs calls of one connection as a transaction, with no other call between them. Returns `None`, and runs none of
-    /// them, if a key has changed since it was `seen`; each follows its database.
-    ///
-    /// # Errors
-    /// No call ran, unless the error says that the outcome is unknown.
-    fn transact(
-        &self,
-        _caller: &Caller,
-        _seen: Vec<(u32, SeenKey)>,
-        _calls: Vec<Call>,
-    ) -> impl Future<Output = Result<Option<Answers>, CallError>> + Send {
-        async { Err(no_transactions()) }
-    }
-
-    /// The present versions of keys, for [`Service::transact`]. They include all writes that were acknowledged before.
-    fn see(
+    /// The present versions of keys, for [`Mode::Transaction`]. They include all writes that were acknowledged before.
+    fn key_versions(
         &self,
         _caller: &Caller,
         _database: u32,
@@ -201,76 +71,15 @@ pub trait Service: Clone + Send + Sync + 'static {
         async { Err(no_transactions()) }
     }
 
-    /// The plugin that RESP clients mean by a command's name alone, if it has that command and others have it too.
-    fn redis_plugin(&self) -> Option<&str> {
-        None
-    }
-
-    /// Finds the description of a RESP client's command by its name, or as `plugin.command`, and hands it to `look` with the
-    /// plugin's name. `None` if this node knows no plugin with that command, or several and none of them is
-    /// [`Service::redis_plugin`].
-    fn describe<T>(
-        &self,
-        _command: &str,
-        look: impl FnOnce(Option<(&str, &CommandDescription)>) -> T,
-    ) -> T {
-        look(None)
-    }
-
-    /// The schema of a plugin, by its name in lowercase, as far as this node has applied the log. It checks no rights: the
-    /// gateway shows it only to a client whose [`Request::Commands`] is answered.
-    fn schema(&self, _plugin: &str) -> Option<Arc<Schema>> {
-        None
-    }
-
     /// Waits until this node has applied all writes that were acknowledged before, such as the upgrade of a plugin. Unlike
     /// [`Request::Barrier`], it writes nothing to the log.
     fn catch_up(&self, _timeout_ms: u32) -> impl Future<Output = Result<(), CallError>> + Send {
         async { Ok(()) }
     }
 
-    /// Converts the cluster's time to dates, for typed replies.
-    fn schema_dates(&self) -> Dates {
-        Dates::default()
-    }
-
-    /// Whether a plugin declares that a command can wait.
-    fn can_wait(&self, _plugin: &str, _command: &str) -> bool {
-        false
-    }
-
-    /// How many databases RESP clients can select.
-    fn database_count(&self) -> u32 {
-        1
-    }
-
-    /// Whether a client may start to see the calls of all other clients.
-    fn may_monitor(&self, _caller: &Caller) -> Result<(), CallError> {
-        Ok(())
-    }
-
-    /// Whether a client may still see them. Asked for each call that is shown.
-    fn may_still_monitor(&self, _caller: &Caller) -> bool {
-        true
-    }
-
     /// Where a client must send a call of this kind instead; `None` if this node answers or forwards it.
-    fn elsewhere(&self, _access: Access) -> Option<Elsewhere> {
+    fn redirection(&self, _access: Access) -> Option<Redirection> {
         None
-    }
-
-    /// Issues a certificate to a new node that has a valid join token. Anybody who can connect may ask.
-    fn enroll(
-        &self,
-        _from: SocketAddr,
-        _request: EnrollRequest,
-    ) -> impl Future<Output = Result<Enrolled, Failure>> + Send {
-        async {
-            Err(Failure::new(
-                FailureCode::Unsupported,
-                "this node issues no certificates",
-            ))
-        }
     }
 
     /// Begins a watch. Dropping the returned stream ends it.
@@ -298,56 +107,146 @@ pub trait Service: Clone + Send + Sync + 'static {
         Ok(stream::pending().boxed())
     }
 
-    /// The identity of a client that has not logged in; `None` if it must log in first. For TCP only, because every
-    /// QUIC client has a certificate.
-    fn unproved(&self) -> Option<Arc<str>>;
-
-    /// Whether there are users with passwords or tokens.
-    fn has_users(&self) -> bool {
-        false
+    /// The checks of `/readyz`. Anybody who can connect may ask for them.
+    fn checks(&self) -> Vec<Check> {
+        Vec::new()
     }
-
-    /// Logs a client in with a password and perhaps a user name, or with a token. `None` if no user has this secret;
-    /// the attempt is then written to the audit log.
-    fn prove(&self, from: SocketAddr, name: Option<&str>, secret: &str) -> Option<Caller>;
-
-    /// Writes to the audit log that a client was refused because it had not logged in.
-    fn note_stranger(&self, _from: SocketAddr, _what: &str) {}
-
-    /// Writes to the audit log that the gateway itself has refused a login or a connection. `name` is who the client
-    /// claims to be, and may be empty.
-    fn note_refused(&self, _from: SocketAddr, _name: &str, _what: &str, _reason: &str) {}
-
-    /// Why a client's certificate is not accepted; `None` if it is. Asked when a RESP client connects. A refusal is written
-    /// to the audit log. Requests over QUIC and HTTP are refused one by one.
-    fn revoked(&self, _caller: &Caller) -> Option<String> {
-        None
-    }
-
-    /// Whether the certificate or the secret of a client is still valid. Asked while its connection is open.
-    fn is_still_proved(&self, _caller: &Caller) -> bool {
-        true
-    }
-}
-
-/// [`Service::prove`] for a name and a secret as a client has sent them. Every failure is written to the audit log.
-pub(crate) fn log_in(
-    service: &impl Service,
-    from: SocketAddr,
-    name: Option<&[u8]>,
-    secret: &[u8],
-) -> Option<Caller> {
-    if let (Ok(name), Ok(secret)) = (name.map(str::from_utf8).transpose(), str::from_utf8(secret)) {
-        return service.prove(from, name, secret);
-    }
-    let name = String::from_utf8_lossy(name.unwrap_or_default());
-    let reason = "the name, password or token is not UTF-8";
-    service.note_refused(from, &name, "authenticate", reason);
-    None
 }
 
 fn no_transactions() -> CallError {
     Failure::new(FailureCode::Unsupported, "this node runs no transactions").into()
+}
+
+/// The installed plugins, as far as this node has applied the log. Nothing here waits, or checks access rules.
+pub trait Catalogue {
+    /// The command that a name means: `command` of `plugin`, `plugin.command`, or the only one with this name.
+    fn resolve(&self, _plugin: Option<&str>, command: &str) -> Result<ResolvedCommand, Rejection> {
+        let message = format!("unknown command '{command}'");
+        Err(Rejection::new(RejectionCode::UnknownCommand, message))
+    }
+
+    /// The schema of a plugin, by its name in lowercase. Frontends show it only to a client whose [`Request::Commands`] is
+    /// answered.
+    fn schema(&self, _plugin: &str) -> Option<Arc<Schema>> {
+        None
+    }
+
+    /// What holds for all plugins.
+    fn cluster_info(&self) -> ClusterInfo {
+        ClusterInfo {
+            database_count: 1,
+            dates: Dates::default(),
+            has_attempts: true,
+        }
+    }
+}
+
+/// What holds for all plugins of a cluster.
+#[derive(Clone, Copy, Debug)]
+pub struct ClusterInfo {
+    /// How many databases RESP clients can select.
+    pub database_count: u32,
+    /// Converts the cluster's time to dates, for typed replies.
+    pub dates: Dates,
+    /// Whether its version allows [`Mode::Attempt`] for a call that has a request id.
+    pub has_attempts: bool,
+}
+
+/// Who submits calls, and how they run.
+#[derive(Debug)]
+pub struct Submission<'a> {
+    /// The client.
+    pub caller: &'a Caller,
+    /// How the calls belong together.
+    pub mode: Mode,
+    /// The connection has written since its last read. It must see that also where reads may be stale.
+    pub has_written: bool,
+    /// No further read begins once the replies of reads have this size. So there may be fewer results than calls, but there is
+    /// at least one.
+    pub reply_bytes_max: usize,
+    /// The connection whose memory a reply uses that is read in steps; `None` for no limit.
+    pub permit: Option<&'a Arc<ConnectionPermit>>,
+}
+
+/// How submitted calls belong together.
+#[derive(Clone, Debug)]
+pub enum Mode {
+    /// Each succeeds or fails by itself.
+    Pipeline,
+    /// The same, but a call that writes is rejected as `read_only`.
+    ReadOnly,
+    /// All run with nothing between them, or none does. These keys, each after its database, must not have changed. The
+    /// first result is that of the transaction: `OK`, followed by the results of the calls, or else nil if a key has
+    /// changed, or an error.
+    Transaction(Vec<(u32, SeenKey)>),
+    /// An attempt of a blocking write, which is followed by another one if it finds nothing. That is nil, or
+    /// [`Rejection::would_block`] if the call has a request id.
+    Attempt,
+}
+
+/// The result of a call.
+pub type CallResult = Result<Reply, CallError>;
+
+/// What became of submitted calls.
+#[derive(Debug)]
+pub struct Submitted {
+    /// In the order of the calls.
+    pub results: Vec<CallResult>,
+    /// The size of the replies to reads that ran on this node.
+    pub reply_bytes: usize,
+    /// Log index of the last entry that the last of these reads saw.
+    pub revision: u64,
+}
+
+impl<'a> Submission<'a> {
+    /// A pipeline of a new connection, without limits.
+    pub fn new(caller: &'a Caller) -> Self {
+        Self {
+            caller,
+            mode: Mode::Pipeline,
+            has_written: false,
+            reply_bytes_max: usize::MAX,
+            permit: None,
+        }
+    }
+}
+
+impl Submitted {
+    /// No results yet.
+    pub fn with_capacity(calls: usize) -> Self {
+        Self {
+            results: Vec::with_capacity(calls),
+            reply_bytes: 0,
+            revision: 0,
+        }
+    }
+
+    /// The result of the only call.
+    pub fn into_single(mut self) -> CallResult {
+        self.results
+            .pop()
+            .unwrap_or_else(|| Err(answer::unexpected()))
+    }
+}
+
+/// One check of `/readyz`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Check {
+    /// One word, as `/readyz?verbose` shows it.
+    pub name: &'static str,
+    /// What is wrong and what to do, for people; `None` if nothing is.
+    pub problem: Option<String>,
+}
+
+/// Where a client must send a call that this node does not forward.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Redirection {
+    /// To the leader at this address. The client may remember it.
+    Moved(String),
+    /// To the leader at this address, this time only.
+    Try(String),
+    /// No leader is known.
+    Nowhere,
 }
 
 /// Takes over the connection of another node, whose number is in its certificate. It must not block.

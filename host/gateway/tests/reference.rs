@@ -8,7 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::{Pending, pending};
-use hostd_gateway::{Caller, Doors, Gateway, Limits as ClientLimits, Require, Service};
+use hostd_gateway::{
+    AnonymousAccess, Authenticator, Caller, Catalogue, Gateway, Limits as ClientLimits, Listeners,
+    Require, Service, Settings,
+};
 use hostd_pki::{CertificateAuthority, Credentials};
 use hostd_protocol::codec::decode_prefix;
 use hostd_protocol::{
@@ -44,6 +47,17 @@ fn errors() -> Vec<CallError> {
 #[derive(Clone)]
 struct Failing(Arc<[CallError]>);
 
+impl Catalogue for Failing {}
+
+impl Authenticator for Failing {
+    fn anonymous(&self) -> AnonymousAccess {
+        AnonymousAccess {
+            identity: Some("anybody".into()),
+            ..AnonymousAccess::default()
+        }
+    }
+}
+
 impl Service for Failing {
     type Watching = Pending<Result<WatchItem, CallError>>;
 
@@ -58,14 +72,6 @@ impl Service for Failing {
 
     async fn watch(&self, _: &Caller, _: Watch) -> Result<Self::Watching, CallError> {
         Ok(pending())
-    }
-
-    fn unproved(&self) -> Option<Arc<str>> {
-        Some("anybody".into())
-    }
-
-    fn prove(&self, _: SocketAddr, _: Option<&str>, _: &str) -> Option<Caller> {
-        None
     }
 }
 
@@ -109,15 +115,14 @@ async fn errors_are_answered_as_the_table_says() {
     authority.issue_node(1).unwrap();
     let credentials = Credentials::from_dir_node(pki.path(), 1).unwrap();
     let any = "127.0.0.1:0".parse().unwrap();
-    let doors = Doors::bind(any, &credentials, Require::Nothing)
+    let listeners = Listeners::bind(any, &credentials, Require::Nothing)
         .await
         .unwrap();
-    let address = doors.quic.local_addr().unwrap();
+    let address = listeners.quic.local_addr().unwrap();
     let errors: Arc<[CallError]> = errors().into();
     let _gateway = Gateway::serve(
-        doors,
-        authority.cluster().to_owned(),
-        ClientLimits::default(),
+        listeners,
+        Settings::new(authority.cluster().to_owned(), ClientLimits::default()),
         Failing(errors.clone()),
         Arc::new(|_, _| {}),
     );
@@ -249,32 +254,35 @@ fn what_clients_may_take_is_as_the_table_says() {
     let limits = ClientLimits::default();
     let ms = |time: Duration| time.as_millis() as u64;
     let gateway = |file: &str, name| constant(&format!("host/gateway/src/{file}.rs"), name);
-    let between = |name| constant("host/hostd/src/service/between.rs", name);
-    let exchanges = gateway("quic/stream", "EXCHANGES_MAX");
+    let between = |name| constant("host/hostd/src/service/query.rs", name);
+    let exchanges = gateway("quic/stream", "REQUEST_STREAMS_MAX");
     let expected = [
         (
             "memory for clients",
             vec![
                 limits.memory_bytes_max as u64,
-                gateway("share/taken", "WATCH_BYTES"),
-                gateway("share/taken", "REQUEST_BYTES"),
-                gateway("quic/exchange", "BUFFER_BYTES"),
+                gateway("admission/memory", "WATCH_BYTES"),
+                gateway("admission/memory", "REQUEST_BYTES"),
+                gateway("quic/requests", "BUFFER_BYTES"),
             ],
         ),
         (
             "memory that a connection always gets",
-            vec![gateway("share/mod", "FREE_BYTES")],
+            vec![gateway("admission/mod", "FREE_BYTES")],
         ),
         (
             "calls under way over QUIC and the Redis protocol",
-            vec![limits.calls_max as u64, gateway("share/mod", "FREE_CALLS")],
+            vec![
+                limits.calls_max as u64,
+                gateway("admission/mod", "FREE_CALLS"),
+            ],
         ),
         (
             "writes of a Redis pipeline in one log entry",
             vec![
-                gateway("resp/pace", "WRITES_MIN"),
-                gateway("resp/pace", "WRITES_MAX"),
-                gateway("resp/pace", "QUICK"),
+                gateway("resp/connection/batch_size", "WRITES_MIN"),
+                gateway("resp/connection/batch_size", "WRITES_MAX"),
+                gateway("resp/connection/batch_size", "QUICK"),
             ],
         ),
         (
@@ -283,7 +291,7 @@ fn what_clients_may_take_is_as_the_table_says() {
                 between("REPLIES_BYTES_MAX"),
                 between("ALL_REPLIES_BYTES_MAX"),
                 between("REPLIES_BYTES_MIN"),
-                gateway("resp/pace", "LARGE_BYTES"),
+                gateway("resp/connection/batch_size", "LARGE_BYTES"),
             ],
         ),
         (
@@ -306,25 +314,25 @@ fn what_clients_may_take_is_as_the_table_says() {
             "a line, an HTTP header",
             vec![
                 limits.line_bytes_max as u64,
-                gateway("http/connection", "HEADER_LIST_BYTES_MAX"),
-                gateway("http/connection", "HEADERS_MAX"),
+                gateway("http/request", "HEADER_LIST_BYTES_MAX"),
+                gateway("http/request", "HEADERS_MAX"),
                 ms(limits.header_timeout),
             ],
         ),
         (
             "a command before AUTH",
             vec![
-                gateway("resp/exchange/mod", "UNPROVED_WORDS_MAX"),
-                gateway("resp/exchange/mod", "UNPROVED_BYTES_MAX"),
-                gateway("resp/session", "TRIES_MAX"),
+                gateway("resp/connection/mod", "ANONYMOUS_WORDS_MAX"),
+                gateway("resp/connection/mod", "ANONYMOUS_BYTES_MAX"),
+                gateway("resp/session/mod", "TRIES_MAX"),
             ],
         ),
         (
             "a transaction",
             vec![
-                gateway("resp/transaction", "COMMANDS_MAX"),
-                gateway("resp/transaction", "ARGUMENTS_BYTES_MAX"),
-                gateway("resp/transaction", "WATCHED_BYTES_MAX"),
+                gateway("resp/session/transaction", "COMMANDS_MAX"),
+                gateway("resp/session/transaction", "ARGUMENTS_BYTES_MAX"),
+                gateway("resp/session/transaction", "WATCHED_BYTES_MAX"),
             ],
         ),
         (
@@ -334,13 +342,13 @@ fn what_clients_may_take_is_as_the_table_says() {
         (
             "subscriptions of a Redis connection",
             vec![
-                gateway("resp/subscriptions", "SUBSCRIPTIONS_MAX"),
-                gateway("resp/channel", "NAME_BYTES_MAX"),
+                gateway("resp/pubsub/subscriptions", "SUBSCRIPTIONS_MAX"),
+                gateway("resp/pubsub/channel", "NAME_BYTES_MAX"),
             ],
         ),
         (
             "a pattern with ? or [ ]",
-            vec![gateway("resp/channel", "STEPS_MAX") * 64],
+            vec![gateway("resp/pubsub/channel", "STEPS_MAX") * 64],
         ),
         (
             "streams of a QUIC connection",
@@ -373,14 +381,14 @@ fn what_clients_may_take_is_as_the_table_says() {
         ),
         (
             "unread output of MONITOR",
-            vec![gateway("resp/mailbox", "WAITING_BYTES_MAX")],
+            vec![gateway("resp/clients/mailbox", "WAITING_BYTES_MAX")],
         ),
         (
             "reading an answer, or sending a request, at less than 1 KiB/s",
             vec![
-                gateway("share/waits", "RATE_MIN"),
+                gateway("admission/backlogs", "RATE_MIN"),
                 ms(limits.stall_timeout),
-                gateway("quic/exchange", "BUFFER_BYTES"),
+                gateway("quic/requests", "BUFFER_BYTES"),
             ],
         ),
         ("a silent TCP connection", vec![ms(limits.idle_timeout)]),
@@ -395,7 +403,7 @@ fn what_clients_may_take_is_as_the_table_says() {
             "clients beyond the limit of connections",
             vec![
                 gateway("quic/mod", "VISIT_MAX"),
-                gateway("share/seats", "VISITORS_MAX"),
+                gateway("admission/connections", "VISITORS_MAX"),
             ],
         ),
     ];

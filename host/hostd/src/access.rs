@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use hostd_gateway::{Caller, KEY_EVENTS, Proof, Require};
+use hostd_gateway::{Caller, Credential, KEY_EVENTS, Require};
 use hostd_machine::policy::{Action, decide, user_of};
 use hostd_protocol::text::one_line;
 use hostd_protocol::{Failure, FailureCode, Policy, Request, Subject, Watch};
@@ -15,14 +15,14 @@ use crate::config::{Config, DEFAULT_IDENTITY, Secret, without_line_end};
 
 /// Decides which RESP and HTTP clients this node serves, and as whom.
 #[derive(Clone, Debug)]
-pub(crate) struct Doorkeeper {
+pub(crate) struct Logins {
     auth: Option<Secret>,
     require: Require,
     /// Only clients on this machine can connect.
     local: bool,
 }
 
-impl Doorkeeper {
+impl Logins {
     pub(crate) fn new(config: &Config) -> Self {
         Self {
             auth: config.auth.clone(),
@@ -47,7 +47,7 @@ impl Doorkeeper {
     }
 
     /// The identity of a client without a certificate or a password; `None` if it is not served.
-    pub(crate) fn unproved(&self, policy: &Policy) -> Option<Arc<str>> {
+    pub(crate) fn anonymous_identity(&self, policy: &Policy) -> Option<Arc<str>> {
         let served = self.auth.is_none()
             && if policy.rules.is_empty() {
                 self.local
@@ -58,7 +58,7 @@ impl Doorkeeper {
     }
 
     /// The client that has this password or token.
-    pub(crate) fn prove(
+    pub(crate) fn authenticate(
         &self,
         policy: &Policy,
         from: SocketAddr,
@@ -77,20 +77,20 @@ impl Doorkeeper {
         name.is_none_or(|name| name == user).then(|| Caller {
             identity: user.into(),
             from,
-            proof: Some(Proof::Secret(digest)),
+            credential: Some(Credential::Secret(digest)),
         })
     }
 }
 
-/// Checks that the certificate or secret with which a client proved its identity is still valid. Certificates can be revoked.
+/// Checks that the certificate or secret with which a client has authenticated is still valid. Certificates can be revoked.
 /// Users can be removed, and can get new secrets.
-pub(crate) fn check_proof(policy: &Policy, caller: &Caller) -> Result<(), Failure> {
+pub(crate) fn check_credential(policy: &Policy, caller: &Caller) -> Result<(), Failure> {
     let name = &*caller.identity;
-    let message = match caller.proof {
-        Some(Proof::Secret(digest)) if policy.users.get(name) != Some(&digest) => {
+    let message = match caller.credential {
+        Some(Credential::Secret(digest)) if policy.users.get(name) != Some(&digest) => {
             "the password or token that this client logged in with is no longer valid".to_owned()
         }
-        Some(Proof::Certificate(issued)) if policy.is_revoked(name, issued) => {
+        Some(Credential::Certificate(issued)) if policy.is_revoked(name, issued) => {
             let until = UNIX_EPOCH + Duration::from_secs(policy.revoked[name]);
             let (name, until) = (one_line(name), format_rfc3339_seconds(until));
             format!(
@@ -103,7 +103,7 @@ pub(crate) fn check_proof(policy: &Policy, caller: &Caller) -> Result<(), Failur
     Err(Failure::new(FailureCode::Unauthenticated, message))
 }
 
-/// Checks the access rules for a request. For calls and rows, the rules are checked again with the arguments or the table.
+/// Checks the access rules for a request. For rows, the rules are checked again with the table.
 pub(crate) fn permit(policy: &Policy, identity: &str, request: &Request) -> Result<(), Failure> {
     permit_action(policy, identity, action(request))
 }
@@ -118,6 +118,7 @@ fn action(request: &Request) -> Action<'static> {
     match request {
         Request::Call(_)
         | Request::Read(_)
+        | Request::Block { .. }
         | Request::OpenSession
         | Request::CloseSession { .. }
         | Request::Commands
@@ -149,6 +150,11 @@ fn action(request: &Request) -> Action<'static> {
         | Request::Snapshot(_)
         | Request::Token(_) => Action::Administer,
     }
+}
+
+/// Checks that a client may use the cluster at all.
+pub(crate) fn permit_entry(policy: &Policy, identity: &str) -> Result<(), Failure> {
+    permit_action(policy, identity, Action::Enter)
 }
 
 /// Checks that a client may see the calls of all clients, as administrators may.
@@ -184,12 +190,12 @@ mod tests {
 
     use super::*;
 
-    fn access(listen: &str, auth: Option<&str>, require: Require) -> Doorkeeper {
+    fn access(listen: &str, auth: Option<&str>, require: Require) -> Logins {
         let mut config = Config::new("/nowhere");
         config.listen = listen.parse().unwrap();
         config.auth = auth.map(|auth| auth.to_owned().into());
         config.require = require;
-        Doorkeeper::new(&config)
+        Logins::new(&config)
     }
 
     fn ruled(identity: &str) -> Policy {
@@ -220,16 +226,16 @@ mod tests {
     #[test]
     fn a_client_without_a_password_is_default_if_default_may_do_something() {
         let none = Policy::default();
-        let unproved = |auth, policy: &Policy| {
+        let anonymous_identity = |auth, policy: &Policy| {
             access(HERE, auth, Require::Nothing)
-                .unproved(policy)
+                .anonymous_identity(policy)
                 .is_some()
         };
-        assert!(unproved(None, &none));
-        assert!(!unproved(Some("p"), &none));
-        assert!(!unproved(None, &ruled("alice")));
-        assert!(unproved(None, &ruled("default")));
-        assert!(unproved(None, &ruled("*")));
+        assert!(anonymous_identity(None, &none));
+        assert!(!anonymous_identity(Some("p"), &none));
+        assert!(!anonymous_identity(None, &ruled("alice")));
+        assert!(anonymous_identity(None, &ruled("default")));
+        assert!(anonymous_identity(None, &ruled("*")));
     }
 
     #[test]
@@ -238,29 +244,35 @@ mod tests {
         let digest = *blake3::hash(b"long and random").as_bytes();
         policy.users.insert("alice".into(), digest);
         let access = access(HERE, Some("password"), Require::Nothing);
-        let prove = |name, secret| {
-            let caller = access.prove(&policy, HERE.parse().unwrap(), name, secret)?;
-            assert_eq!(check_proof(&policy, &caller), Ok(()));
+        let authenticate = |name, secret| {
+            let caller = access.authenticate(&policy, HERE.parse().unwrap(), name, secret)?;
+            assert_eq!(check_credential(&policy, &caller), Ok(()));
             let nobody = Policy::default();
             let stays = &*caller.identity == DEFAULT_IDENTITY;
-            assert_eq!(check_proof(&nobody, &caller).is_ok(), stays);
+            assert_eq!(check_credential(&nobody, &caller).is_ok(), stays);
             Some(caller.identity)
         };
-        assert_eq!(prove(None, "password").as_deref(), Some("default"));
-        assert_eq!(prove(None, "password\n").as_deref(), Some("default"));
+        assert_eq!(authenticate(None, "password").as_deref(), Some("default"));
+        assert_eq!(authenticate(None, "password\n").as_deref(), Some("default"));
         assert_eq!(
-            prove(Some("default"), "password").as_deref(),
+            authenticate(Some("default"), "password").as_deref(),
             Some("default")
         );
-        assert_eq!(prove(Some("alice"), "password"), None);
+        assert_eq!(authenticate(Some("alice"), "password"), None);
         assert_eq!(
-            prove(Some("alice"), "long and random").as_deref(),
+            authenticate(Some("alice"), "long and random").as_deref(),
             Some("alice")
         );
-        assert_eq!(prove(None, "long and random").as_deref(), Some("alice"));
-        assert_eq!(prove(None, "long and random\r\n").as_deref(), Some("alice"));
-        assert_eq!(prove(Some("bob"), "long and random"), None);
-        assert_eq!(prove(None, ""), None);
+        assert_eq!(
+            authenticate(None, "long and random").as_deref(),
+            Some("alice")
+        );
+        assert_eq!(
+            authenticate(None, "long and random\r\n").as_deref(),
+            Some("alice")
+        );
+        assert_eq!(authenticate(Some("bob"), "long and random"), None);
+        assert_eq!(authenticate(None, ""), None);
     }
 
     #[test]
@@ -271,9 +283,9 @@ mod tests {
             let caller = Caller {
                 identity: name.into(),
                 from: HERE.parse().unwrap(),
-                proof: Some(Proof::Certificate(issued)),
+                credential: Some(Credential::Certificate(issued)),
             };
-            check_proof(&policy, &caller).map_err(|failure| failure.message)
+            check_credential(&policy, &caller).map_err(|failure| failure.message)
         };
         assert_eq!(
             check("alice", 1_795_323_597).unwrap_err(),

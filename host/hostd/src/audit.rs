@@ -17,11 +17,11 @@ use std::time::SystemTime;
 
 use hostd_files::rename_durably;
 use hostd_gateway::Caller;
-use hostd_machine::View;
 use hostd_protocol::{
-    Call, CallError, Command, MemberChange, PluginChange, PolicyChange, Request, Rule,
-    SnapshotRequest, TokenChange, TokenRequest, hex, text,
+    CallError, MemberChange, PluginChange, PolicyChange, Request, Rule, SnapshotRequest,
+    TokenChange, TokenRequest, hex, text,
 };
+use hostd_schema::ResolvedCall;
 use serde::Serialize;
 
 /// The files for what administrators did, and for refused requests.
@@ -164,49 +164,16 @@ fn cut(text: &str, bytes_max: usize) -> Cow<'_, str> {
     format!("{}…", &text[..end]).into()
 }
 
-/// The command of a call, without its arguments.
-#[derive(Debug)]
-pub(crate) struct Called {
-    plugin: Option<String>,
-    command: String,
-}
-
-impl Called {
-    pub(crate) fn of(call: &Call) -> Self {
-        Self {
-            plugin: call.plugin.clone(),
-            command: call.command.clone(),
-        }
-    }
-
-    pub(crate) fn of_request(request: &Request) -> Option<Self> {
-        match request {
-            Request::Call(call) | Request::Read(call) => Some(Self::of(call)),
-            _ => None,
-        }
-    }
-
-    pub(crate) fn of_command(command: &Command) -> Option<Self> {
-        match command {
-            Command::Call {
-                plugin, command, ..
-            } => Some(Self {
-                plugin: plugin.clone(),
-                command: command.clone(),
-            }),
-            _ => None,
-        }
-    }
-
-    /// `plugin.command` if an installed plugin has it, else the words of the client.
-    pub(crate) fn name(&self, view: &View) -> String {
-        let (plugins, plugin) = (view.catalogue(), self.plugin.as_deref());
-        let known = plugins.database_name(plugin, &self.command);
-        match (known.zip(plugins.described(plugin, &self.command)), plugin) {
-            (Some((plugin, (_, command))), _) => format!("{plugin}.{}", command.name),
-            (None, Some(plugin)) => format!("{plugin}.{}", self.command),
-            (None, None) => self.command.clone(),
-        }
+/// The command of a call, without its arguments: `plugin.command` if an installed plugin has it, else the words of the client.
+pub(crate) fn name(ResolvedCall { call, command }: &ResolvedCall) -> String {
+    match (command, &call.plugin) {
+        (Ok(known), _) => format!(
+            "{}.{}",
+            known.database_name(),
+            known.spec.description().name
+        ),
+        (Err(_), Some(plugin)) => format!("{plugin}.{}", call.command),
+        (Err(_), None) => call.command.clone(),
     }
 }
 
@@ -260,6 +227,7 @@ pub(crate) fn subject(request: &Request) -> Option<String> {
         Request::Plugin { .. }
         | Request::Call(_)
         | Request::Read(_)
+        | Request::Block { .. }
         | Request::OpenSession
         | Request::CloseSession { .. }
         | Request::Commands

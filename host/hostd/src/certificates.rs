@@ -25,7 +25,7 @@ const PERIOD: Duration = Duration::from_hours(1);
 const RETRY: Duration = Duration::from_mins(1);
 
 /// How long other members may take to renew a certificate.
-const RENEWAL_PATIENCE: Duration = Duration::from_secs(15);
+const RENEWAL_TIMEOUT: Duration = Duration::from_secs(15);
 
 const DAY: Duration = Duration::from_hours(24);
 
@@ -56,7 +56,7 @@ pub(crate) async fn until_clock_is_set() {
     }
 }
 
-/// Whether this process can issue certificates with the authority's key in a directory.
+/// Whether this process can issue certificates with the CA's key in a directory.
 pub(crate) fn has_authority_key(directory: &Path) -> bool {
     File::open(directory.join(CA_KEY_FILE)).is_ok()
 }
@@ -212,7 +212,7 @@ impl Keeper {
         let Some(request) = credentials.renewal_request(&names) else {
             return Ok(());
         };
-        let deadline = Instant::now() + RENEWAL_PATIENCE;
+        let deadline = Instant::now() + RENEWAL_TIMEOUT;
         let renewed = self.replica.enroll_elsewhere(request, deadline).await;
         let renewed = renewed.map_err(|failure| failure.message)?;
         let accepted = credentials.accept_renewal(&directory, &renewed);

@@ -30,7 +30,7 @@ pub struct Config {
     pub election_timeout: Duration,
     /// Where certificates come from.
     pub pki: Pki,
-    /// A certificate that RESP and HTTP clients see in place of the node's own, such as one of a public authority.
+    /// A certificate that RESP and HTTP clients see in place of the node's own, such as one of a public CA.
     pub client_certificate: Option<CertificateFiles>,
     /// Files of plugins to install if the cluster does not have them.
     pub plugins: Vec<PathBuf>,
@@ -56,7 +56,7 @@ pub struct Config {
     pub redis_plugin: Option<String>,
     /// Size of the newest changes that are kept for watchers, in memory and on disk.
     pub watch_bytes: usize,
-    /// Behave like an older hostd that knows no newer rules than these.
+    /// Behave like an older hostd that supports no newer cluster version than this.
     pub rules_max: Option<u32>,
     /// Memory that clients may take with their requests, answers and watches.
     pub client_memory_bytes: usize,

@@ -14,7 +14,8 @@ mod config;
 mod data_dir;
 pub mod dev;
 mod enroll;
-mod ground;
+mod environment;
+mod fair_queue;
 mod health;
 pub mod logging;
 mod memory;
@@ -33,15 +34,23 @@ mod service;
 mod snapshots;
 mod start_error;
 pub mod supervisor;
-mod turns;
 mod uptime;
 mod values;
 mod watch;
 
 pub use audit::AuditLog;
 pub use config::{CertificateFiles, Config, ConfigError, DEFAULT_IDENTITY, Formation, Pki, Secret};
-pub use ground::Ground;
-pub use hostd_gateway::{Connector, Doors, Require, TcpDoor};
+pub use environment::Environment;
+pub use hostd_gateway::{Connector, Listeners, Require, TcpFrontend};
 pub use node::Node;
 pub use plugins::{PluginFile, load as load_plugins};
 pub use start_error::StartError;
+
+/// The released name of [`Environment`].
+pub type Ground = Environment;
+
+/// The released name of [`Listeners`].
+pub type Doors = Listeners;
+
+/// The released name of [`TcpFrontend`].
+pub type TcpDoor = TcpFrontend;

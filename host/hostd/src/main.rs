@@ -27,7 +27,7 @@ const EXIT_USAGE: u8 = 2;
 
 /// systemd is told that the node is ready after this time even if it still waits for other members. `systemctl start` waits
 /// for that, and somebody who starts the nodes of a stopped cluster one after the other must get to the second one.
-const SUPERVISOR_PATIENCE: Duration = Duration::from_secs(15);
+const SUPERVISOR_TIMEOUT: Duration = Duration::from_secs(15);
 
 fn main() -> ExitCode {
     let code = run();
@@ -81,8 +81,8 @@ async fn serve(options: Options) -> ExitCode {
     log_panics();
     open_files::raise_limit();
     supervisor::status("Starting. The log says what it waits for");
-    let patience = tokio::spawn(async {
-        sleep(SUPERVISOR_PATIENCE).await;
+    let time_limit = tokio::spawn(async {
+        sleep(SUPERVISOR_TIMEOUT).await;
         supervisor::ready();
     });
     let started = Node::start(config).await;
@@ -98,7 +98,7 @@ async fn serve(options: Options) -> ExitCode {
         () = stop => {}
         reason = node.fault() => return fault(&reason),
     }
-    patience.abort();
+    time_limit.abort();
     tracing::info!(
         "stopping: another node takes over leadership, and requests under way are finished"
     );

@@ -5,18 +5,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use hostd_gateway::{Caller, Doors, Gateway, Limits};
+use hostd_gateway::{Caller, Catalogue as _, Gateway, Limits, Listeners, Settings, Submission};
 use hostd_machine::Engine;
 use hostd_pki::CurrentCredentials;
 use hostd_protocol::{
-    Call, CallError, Consistency, Failure, NodeId, PluginChange, Reply, UPLOAD_CHUNK_BYTES,
+    Call, CallError, Consistency, Failure, FailureCode, NodeId, PluginChange, Rejection,
+    RejectionCode, Reply, UPLOAD_CHUNK_BYTES,
 };
+use hostd_schema::ResolvedCall;
 use tokio::time::Instant;
 
 use crate::certificates::{self, Upkeep};
 use crate::config::Config;
 use crate::data_dir::{self, DataDir};
-use crate::ground::{self, Ground};
+use crate::environment::{self, Environment};
 use crate::plugins::PluginFile;
 use crate::reload::{Hangup, Reload};
 use crate::service::{ReadSink, Service};
@@ -72,18 +74,18 @@ impl Node {
         restore::check(&config)?;
         certificates::until_clock_is_set().await;
         enroll::enroll(&config).await?;
-        let credentials = ground::credentials(&config)?;
+        let credentials = environment::credentials(&config)?;
         let data = DataDir::open(&config.data, config.node_id)?;
-        let doors = Doors::bind(config.listen, &credentials, config.require).await?;
+        let doors = Listeners::bind(config.listen, &credentials, config.require).await?;
         let credentials = CurrentCredentials::from(credentials);
         let reload = Reload::start(&config, hangup, credentials.clone(), doors.clone());
         restore::restore(&config, &data, &engine, doors.quic.local_addr()?)?;
         let credentials_to_keep = credentials.clone();
         let start = async |config: &Config, data: &DataDir| {
             let (engine, credentials) = (Arc::clone(&engine), credentials.clone());
-            let ground =
-                Ground::of_system(config, engine, credentials, doors.clone(), data).await?;
-            let node = Self::start_on(config, files.clone(), ground).await?;
+            let environment =
+                Environment::of_system(config, engine, credentials, doors.clone(), data).await?;
+            let node = Self::start_on(config, files.clone(), environment).await?;
             recover::done(data);
             recover::remember_members(&node.replica, data);
             let upkeep = Upkeep::start(
@@ -112,29 +114,32 @@ impl Node {
     }
 
     /// As [`Node::start`], with the given disk, network and clocks. It uses only the settings that concern the cluster.
-    /// The ground's directory must have a directory `incoming`.
+    /// The environment's directory must have a directory `incoming`.
     #[inline(never)]
     pub fn start_on(
         config: &Config,
         files: Vec<PluginFile>,
-        ground: Ground,
+        environment: Environment,
     ) -> BoxFuture<'_, Result<Self, StartError>> {
-        Box::pin(Self::start_with(config, files, ground, None))
+        Box::pin(Self::start_with(config, files, environment, None))
     }
 
     pub(crate) async fn start_with(
         config: &Config,
         files: Vec<PluginFile>,
-        ground: Ground,
+        environment: Environment,
         reads: Option<ReadSink>,
     ) -> Result<Self, StartError> {
-        let (doors, audit) = (ground.doors.clone(), ground.audit.clone());
-        let (current, room) = (ground.credentials.clone(), Arc::clone(&ground.room));
+        let (doors, audit) = (environment.doors.clone(), environment.audit.clone());
+        let (current, room) = (
+            environment.credentials.clone(),
+            Arc::clone(&environment.room),
+        );
         let endpoint = doors.quic.clone();
         let address = endpoint.local_addr()?;
-        let credentials = ground.credentials.get();
+        let credentials = environment.credentials.get();
         let cluster_name = credentials.cluster().unwrap_or_default().to_owned();
-        let replica = replication::open(config, ground, address).await?;
+        let replica = replication::open(config, environment, address).await?;
         if config.recover && replica.is_initialized() {
             if let Some(outdated) = replication::outdated(config, &replica).await {
                 replica.shutdown().await;
@@ -144,15 +149,23 @@ impl Node {
         }
         let mut service = Service::new(replica.clone(), config, audit, current, room);
         if let Some(sink) = reads {
-            service = service.tell_reads(sink);
+            service = service.with_read_sink(sink);
         }
         let peers = replica.clone();
+        let advertised = config
+            .advertise
+            .as_deref()
+            .and_then(|address| address.rsplit_once(':'));
         let gateway = Gateway::serve(
             doors,
-            cluster_name,
-            Limits {
-                memory_bytes_max: config.client_memory_bytes,
-                ..Limits::default()
+            Settings {
+                cluster: cluster_name,
+                limits: Limits {
+                    memory_bytes_max: config.client_memory_bytes,
+                    ..Limits::default()
+                },
+                host_name: advertised.map(|(host, _)| host.to_owned()),
+                redis_plugin: config.redis_plugin.clone(),
             },
             service.clone(),
             Arc::new(move |id, connection| peers.accept_peer(id, connection)),
@@ -228,7 +241,18 @@ impl Node {
     ) -> BoxFuture<'a, Result<Reply, CallError>> {
         let nowhere = SocketAddr::from(([0, 0, 0, 0], 0));
         let caller = Caller::new(principal.into(), nowhere);
-        Box::pin(async move { self.service.call(&caller, call).await })
+        Box::pin(async move {
+            let command = self.service.resolve(None, &call.command);
+            let calls = &mut [ResolvedCall { call, command }];
+            let submitted = self.service.submit(calls, Submission::new(&caller)).await;
+            match submitted.into_single() {
+                // Embedding programs get every denial as a rejection.
+                Err(CallError::Failed(denied)) if denied.code == FailureCode::PermissionDenied => {
+                    Err(Rejection::new(RejectionCode::PermissionDenied, denied.message).into())
+                }
+                result => result,
+            }
+        })
     }
 
     /// Upgrades a plugin to this component, or installs it. `compiling` is called now and then while that takes long.

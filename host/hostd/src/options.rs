@@ -204,7 +204,7 @@ pub struct Options {
     #[serde(default)]
     pub recover: bool,
 
-    /// Behave like an older hostd that knows no newer rules than these, to test a rolling upgrade
+    /// Behave like an older hostd that supports no newer cluster version than this, to test a rolling upgrade
     #[arg(long, value_name = "VERSION")]
     pub rules_max: Option<u32>,
 }

@@ -20,7 +20,7 @@ pub(crate) const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 /// How long one attempt to install may take before it is tried again.
 const ATTEMPT: Duration = Duration::from_secs(5);
 
-/// How long a plugin waits for the newer rules that it needs. A cluster changes to them once its last node is upgraded.
+/// How long a plugin waits for the cluster version that it needs. A cluster changes to it once its last node is upgraded.
 const VERSION_WITHIN: Duration = Duration::from_secs(10);
 
 /// A plugin file, validated and compiled before the node opens anything.

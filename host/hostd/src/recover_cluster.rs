@@ -20,12 +20,12 @@ use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 
 use crate::data_dir::DataDir;
-use crate::ground::system_entropy;
+use crate::environment::system_entropy;
 use crate::replication::new_cluster_id;
 use crate::start_error::StartError;
 
 /// How long another member may take to answer.
-const ANSWER_PATIENCE: Duration = Duration::from_secs(3);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The options.
 #[derive(Debug, Args)]
@@ -212,8 +212,8 @@ async fn answers(address: &str) -> bool {
         return false;
     };
     let tried = found.map(|address| async move {
-        let tcp = timeout(ANSWER_PATIENCE, TcpStream::connect(address));
-        let quic = timeout(ANSWER_PATIENCE, answers_quic(address));
+        let tcp = timeout(ANSWER_TIMEOUT, TcpStream::connect(address));
+        let quic = timeout(ANSWER_TIMEOUT, answers_quic(address));
         let (tcp, quic) = tokio::join!(tcp, quic);
         matches!(tcp, Ok(Ok(_))) || matches!(quic, Ok(Ok(true)))
     });

@@ -6,7 +6,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use hostd_gateway::Doors;
+use hostd_gateway::Listeners;
 use hostd_pki::{CurrentCredentials, PkiError};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::task::JoinHandle;
@@ -49,7 +49,7 @@ impl Reload {
         config: &Config,
         hangup: Hangup,
         current: CurrentCredentials,
-        doors: Doors,
+        doors: Listeners,
     ) -> Self {
         let files = config.certificate_files();
         let taken = files.prints();
@@ -90,7 +90,7 @@ async fn watch(
     mut taken: Vec<Print>,
     mut hangup: Hangup,
     current: CurrentCredentials,
-    doors: Doors,
+    doors: Listeners,
 ) {
     let mut seen = taken.clone();
     loop {
@@ -113,7 +113,7 @@ async fn watch(
 fn take_up(
     files: &PkiFiles,
     current: &CurrentCredentials,
-    doors: &Doors,
+    doors: &Listeners,
 ) -> Result<Vec<String>, PkiError> {
     let next = files.load()?;
     current.get().fit_successor(&next)?;

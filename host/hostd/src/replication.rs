@@ -18,7 +18,7 @@ use tokio::net::lookup_host;
 
 use crate::config::{self, Config, Pki};
 use crate::data_dir::{SNAPSHOT_DIRECTORY, SPOOL_DIRECTORY, STATE_FILE};
-use crate::ground::Ground;
+use crate::environment::Environment;
 use crate::start_error::StartError;
 
 /// Election timeouts that a call waits for a leader and a majority. An election takes less.
@@ -27,10 +27,10 @@ const UNAVAILABLE_AFTER: u32 = 3;
 /// Opens the log, and takes part in the cluster that log and state belong to, if any.
 pub(crate) async fn open(
     config: &Config,
-    ground: Ground,
+    environment: Environment,
     address: SocketAddr,
 ) -> Result<Replica, StartError> {
-    let Ground {
+    let Environment {
         credentials,
         doors,
         machine,
@@ -43,7 +43,7 @@ pub(crate) async fn open(
         checkpoint,
         directory,
         audit: _,
-    } = ground;
+    } = environment;
     let timing = Timing::with_election_timeout(config.election_timeout);
     let replica_config = ReplicaConfig {
         id: config.node_id,
@@ -222,7 +222,7 @@ async fn hint_at_bootstrap() -> Infallible {
     std::future::pending().await
 }
 
-/// What to do if one of two nodes does not trust the other's certificate. A node without an authority makes its own, which is
+/// What to do if one of two nodes does not trust the other's certificate. A node without a CA makes its own, which is
 /// wrong for a node that joins from another machine.
 fn advice(config: &Config, error: &str) -> Option<String> {
     if !UNBELIEVED.iter().any(|said| error.contains(said)) {
@@ -250,7 +250,7 @@ fn advice(config: &Config, error: &str) -> Option<String> {
     ))
 }
 
-/// Errors of connections whose certificate is of another authority: those of rustls, and that of the other node.
+/// Errors of connections whose certificate is of another CA: those of rustls, and that of the other node.
 const UNBELIEVED: [&str; 3] = [
     "UnknownIssuer",
     "BadSignature",

@@ -8,7 +8,7 @@ use hostd_replica::{Restoration, SnapshotError, SnapshotFile};
 
 use crate::config::{Config, ConfigError};
 use crate::data_dir::DataDir;
-use crate::ground::system_entropy;
+use crate::environment::system_entropy;
 use crate::replication::new_cluster_id;
 use crate::start_error::StartError;
 

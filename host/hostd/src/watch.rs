@@ -12,7 +12,7 @@ use hostd_protocol::{CallError, Policy, Start, Watch, WatchItem};
 use hostd_replica::Replica;
 use tokio::time::Instant;
 
-use crate::access::{check_proof, permit_watch};
+use crate::access::{check_credential, permit_watch};
 
 /// How long a node may take to apply all acknowledged writes before a watch starts.
 const CATCH_UP: Duration = Duration::from_secs(3);
@@ -51,7 +51,7 @@ impl Watching {
         }
         let permitted = || {
             let policy = Arc::clone(views.latest().policy());
-            check_proof(&policy, caller)?;
+            check_credential(&policy, caller)?;
             permit_watch(&policy, &caller.identity, &watch).map(|()| policy)
         };
         let policy = match permitted() {
@@ -78,7 +78,7 @@ impl Watching {
         let view = self.views.latest();
         if !Arc::ptr_eq(view.policy(), &self.policy) {
             self.policy = Arc::clone(view.policy());
-            check_proof(&self.policy, &self.caller)?;
+            check_credential(&self.policy, &self.caller)?;
             permit_watch(&self.policy, &self.caller.identity, &self.watch)?;
         }
         Ok(())

@@ -8,10 +8,10 @@ use std::sync::Arc;
 use hashbrown::DefaultHashBuilder;
 use hostd_protocol::database;
 use hostd_protocol::{
-    ARGUMENTS_MAX, CommandDescription, FailedMigration, Limits, PluginDescription, Rejection,
-    RejectionCode, TimeNs,
+    CommandDescription, FailedMigration, Limits, PluginDescription, Rejection, RejectionCode,
+    TimeNs,
 };
-use hostd_schema::{Dates, Schema};
+use hostd_schema::{CommandSpec, Dates, ResolvedCommand, Schema};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
@@ -81,12 +81,9 @@ pub struct Catalogue {
     plugins: BTreeMap<Arc<str>, Arc<Installed>>,
     /// Plugins that were removed and whose state is kept.
     removed: BTreeMap<String, Record>,
-    /// By name in lower case and in upper case. Looked up several times for each call, hence the faster hash.
+    /// By name in lower case and in upper case. Looked up for each call, hence the faster hash.
     commands: HashMap<Arc<str>, Vec<Target>, DefaultHashBuilder>,
 }
-
-/// The size of an argument in addition to its bytes.
-const ARGUMENT_BYTES: usize = 32;
 
 /// A longer argument is probably not a key.
 const LIKELY_KEY_BYTES: usize = 128;
@@ -95,37 +92,18 @@ const LIKELY_KEY_BYTES: usize = 128;
 #[derive(Clone)]
 pub(crate) struct Target {
     pub(crate) installed: Arc<Installed>,
-    pub(crate) command: Arc<str>,
-    position: usize,
+    pub(crate) spec: Arc<CommandSpec>,
 }
 
 impl Target {
     pub(crate) fn description(&self) -> &CommandDescription {
-        &self.installed.plugin.description().commands[self.position]
-    }
-
-    /// The names of the plugin and the command, with the command's description.
-    pub(crate) fn named(&self) -> (&str, &CommandDescription) {
-        (&self.installed.name, self.description())
+        self.spec.description()
     }
 
     /// Checks arguments as far as possible without running the plugin.
     pub(crate) fn check_arguments(&self, arguments: &[ByteBuf]) -> Result<(), Rejection> {
-        let too_large = |message| Err(Rejection::new(RejectionCode::TooLarge, message));
-        if arguments.len() > ARGUMENTS_MAX {
-            return too_large(format!("there are more than {ARGUMENTS_MAX} arguments"));
-        }
-        let bytes: usize = arguments
-            .iter()
-            .map(|argument| argument.len() + ARGUMENT_BYTES)
-            .sum();
         let bytes_max = self.installed.limits.arguments_bytes_max;
-        if bytes as u64 > bytes_max {
-            return too_large(format!("the arguments are larger than {bytes_max} bytes"));
-        }
-        self.description()
-            .check_arity(arguments.len())
-            .map_err(|reason| Rejection::new(RejectionCode::WrongArity, reason))
+        self.spec.check_sizes(arguments, bytes_max)
     }
 
     /// Checks the types of arguments whose number is right. Returns them as the plugin takes them, if they differ.
@@ -135,8 +113,7 @@ impl Target {
         dates: Dates,
     ) -> Result<Option<Vec<ByteBuf>>, Rejection> {
         let schema = self.installed.plugin.schema();
-        let command = &schema.commands[self.position];
-        schema.check_arguments(command, self.description(), arguments, dates)
+        schema.check_arguments(self.spec.declared(), self.description(), arguments, dates)
     }
 }
 
@@ -329,12 +306,11 @@ impl Catalogue {
             instance_pool: idle.unwrap_or_default(),
             usage_metrics,
         });
-        for (position, command) in installed.plugin.description().commands.iter().enumerate() {
-            let command: Arc<str> = command.name.as_str().into();
+        for spec in installed.plugin.commands() {
+            let command: Arc<str> = spec.description().name.as_str().into();
             let target = Target {
                 installed: Arc::clone(&installed),
-                command: Arc::clone(&command),
-                position,
+                spec: Arc::clone(spec),
             };
             let upper = self.commands.entry(command.to_ascii_uppercase().into());
             upper.or_default().push(target.clone());
@@ -519,6 +495,21 @@ impl Catalogue {
         Some(self.get(&name)?.plugin.schema())
     }
 
+    /// The command that a caller means, for a frontend: `command` of `plugin`, `plugin.command`, or a command's name alone
+    /// where only one plugin has it. Case does not matter.
+    pub fn command(
+        &self,
+        plugin: Option<&str>,
+        command: &str,
+    ) -> Result<ResolvedCommand, Rejection> {
+        let (target, database) = self.locate(plugin, command)?;
+        Ok(ResolvedCommand {
+            spec: Arc::clone(&target.spec),
+            database,
+            arguments_bytes_max: target.installed.limits.arguments_bytes_max,
+        })
+    }
+
     /// The plugin that has a command, and the command's description.
     pub fn described(
         &self,
@@ -535,16 +526,9 @@ impl Catalogue {
         Some(&target.installed.names[database as usize])
     }
 
-    /// Whether its plugin declares that a command can wait.
-    pub fn can_wait(&self, plugin: Option<&str>, command: &str) -> bool {
-        let target = self.resolve(plugin, command);
-        target.is_ok_and(|target| target.installed.plugin.can_wait(&target.command))
-    }
-
-    /// The plugin that has a command, and the limits in force for it.
-    pub fn limits(&self, plugin: Option<&str>, command: &str) -> Option<(&str, &Limits)> {
-        let target = self.resolve(plugin, command).ok()?;
-        Some((&target.installed.name, &target.installed.limits))
+    /// The limits in force for a plugin that runs.
+    pub fn limits(&self, plugin: &str) -> Option<&Limits> {
+        Some(&self.get(plugin)?.limits)
     }
 
     /// The version of a plugin that runs, and the schema version of its state.
@@ -553,8 +537,7 @@ impl Catalogue {
         Some((description.version.clone(), description.state_version))
     }
 
-    /// Finds the command that a caller means: `command` of `plugin`, `plugin.command`, or a
-    /// command's name alone where only one plugin has it. Case does not matter.
+    /// As [`Self::command`], within the machine.
     pub(crate) fn resolve(
         &self,
         plugin: Option<&str>,

@@ -48,6 +48,9 @@ pub const VERSION_DATABASES: u32 = 11;
 /// From this version on, schemas count: arguments and upgrades are checked, and plugins can have tables.
 pub const VERSION_SCHEMA: u32 = 12;
 
+/// From this cluster version on, the log can have [attempts](hostd_protocol::Once::into_attempt) of blocking commands.
+pub const VERSION_ATTEMPTS: u32 = 12;
+
 /// From this version on, a timer whose handler fails is kept, and can run again.
 pub const VERSION_FAILED_TIMERS: u32 = hostd_protocol::timers::CLUSTER_VERSION;
 

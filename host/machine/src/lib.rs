@@ -55,7 +55,8 @@ mod writers;
 
 pub use catalogue::Catalogue;
 pub use cluster_version::{
-    VERSION_CERTIFICATES, VERSION_DATABASES, VERSION_DATES, VERSION_FAILED_TIMERS, VERSION_SCHEMA,
+    VERSION_ATTEMPTS, VERSION_CERTIFICATES, VERSION_DATABASES, VERSION_DATES,
+    VERSION_FAILED_TIMERS, VERSION_SCHEMA,
 };
 pub use dates::{CORRECTION_NS, Dates};
 pub use fault::{Fault, OpenError};

@@ -12,8 +12,10 @@ use hostd_protocol::{
     Access, CommandDescription, EVERYBODY, Grant, NodeId, Policy, PolicyChange, ROOT, Rejection,
     RejectionCode, Rule, TimeNs,
 };
+use hostd_schema::CommandSpec;
 use serde_bytes::ByteBuf;
 
+use crate::cluster_version::VERSION_SCHEMA;
 use crate::revoked;
 
 /// In place of a plugin's name, for all of them.
@@ -265,20 +267,28 @@ pub(crate) fn judge(policy: &Policy, identity: &str, action: Action<'_>) -> Resu
         .map_err(|reason| Rejection::new(RejectionCode::PermissionDenied, reason))
 }
 
-/// Whether a command may be called with these arguments.
+/// Whether a command may be called with these arguments, in a cluster of this version.
 pub(crate) fn judge_call(
     policy: &Policy,
+    cluster_version: u32,
     identity: &str,
-    (plugin, command): (&str, &CommandDescription),
+    spec: &CommandSpec,
     arguments: &[ByteBuf],
 ) -> Result<(), Rejection> {
     if policy.rules.is_empty() {
         return Ok(());
     }
+    let command = spec.description();
+    let keys = if cluster_version < VERSION_SCHEMA {
+        command.keys(arguments)
+    } else {
+        let keys = spec.keys(arguments);
+        if keys.any { Vec::new() } else { keys.named }
+    };
     let action = Action::Call {
-        plugin,
+        plugin: spec.plugin(),
         command,
-        keys: &command.keys(arguments),
+        keys: &keys,
     };
     judge(policy, identity, action)
 }
@@ -429,6 +439,27 @@ mod tests {
             details: String::new(),
             examples: Vec::new(),
         }
+    }
+
+    #[test]
+    fn declared_keys_count_from_the_cluster_version_with_schemas_on() {
+        let plugin = hostd_protocol::PluginDescription {
+            name: "sets".into(),
+            version: String::new(),
+            summary: String::new(),
+            state_version: 1,
+            reads_state_versions: Vec::new(),
+            migrates_state_versions: Vec::new(),
+            migrates_by_key: false,
+            commands: vec![command("union", Access::Write)],
+        };
+        let exported = r#"{"commands": [{"name": "union", "keys": [{"numkeys": 0}]}]}"#;
+        let schema = hostd_schema::Schema::new(&plugin, Some(exported)).unwrap();
+        let spec = CommandSpec::all_of(&plugin, &schema.into()).remove(0);
+        let policy = policy(&["ada write /app"]);
+        let arguments = ["1", "/app/a"].map(ByteBuf::from);
+        let may = |version| judge_call(&policy, version, "ada", &spec, &arguments).is_ok();
+        assert!(!may(VERSION_SCHEMA - 1) && may(VERSION_SCHEMA));
     }
 
     fn call_of<'a>(command: &'a CommandDescription, keys: &'a [&'a [u8]]) -> Action<'a> {

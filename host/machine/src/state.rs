@@ -81,6 +81,17 @@ pub(crate) struct Counted {
 }
 
 impl State {
+    /// Checks the access rules for a call.
+    pub(crate) fn authorize(
+        &self,
+        identity: &str,
+        spec: &hostd_schema::CommandSpec,
+        arguments: &[serde_bytes::ByteBuf],
+    ) -> Result<(), hostd_protocol::Rejection> {
+        let version = self.system.engine().map_or(0, |engine| engine.rules);
+        crate::policy::judge_call(&self.policy, version, identity, spec, arguments)
+    }
+
     /// The state of a checkpoint.
     ///
     /// # Errors

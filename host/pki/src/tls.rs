@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use hostd_protocol::{ALPN_CLIENT, ALPN_PEER, NodeId};
+use hostd_protocol::{ALPN_CLIENT, ALPN_CLIENT_2, ALPN_PEER, NodeId};
 use rustls::client::Resumption;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::SingleCertAndKey;
@@ -28,7 +28,9 @@ impl Credentials {
             .map_err(|error| PkiError::Tls(error.to_string()))?
             .with_client_cert_verifier(verifier)
             .with_cert_resolver(Arc::new(SingleCertAndKey::from(self.certified.clone())));
-        config.alpn_protocols = vec![ALPN_CLIENT.to_vec(), ALPN_PEER.to_vec()];
+        config.alpn_protocols = [ALPN_CLIENT_2, ALPN_CLIENT, ALPN_PEER]
+            .map(Vec::from)
+            .into();
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
         config.max_early_data_size = 0;
@@ -60,17 +62,17 @@ impl Credentials {
 
     /// For a client. The server must be any node of the cluster.
     pub fn client_config(&self) -> Result<ClientConfig, PkiError> {
-        self.dialling_config(ALPN_CLIENT, None)
+        self.dialling_config(&[ALPN_CLIENT_2, ALPN_CLIENT], None)
     }
 
     /// For a node that dials another. The server must be a node of the cluster, and the `expected` one if that is known.
     pub fn peer_config(&self, expected: Option<NodeId>) -> Result<ClientConfig, PkiError> {
-        self.dialling_config(ALPN_PEER, expected)
+        self.dialling_config(&[ALPN_PEER], expected)
     }
 
     fn dialling_config(
         &self,
-        alpn: &[u8],
+        alpn: &[&[u8]],
         expected: Option<NodeId>,
     ) -> Result<ClientConfig, PkiError> {
         let verifier = NodeVerifier::new(
@@ -85,7 +87,7 @@ impl Credentials {
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier))
             .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(self.certified.clone())));
-        config.alpn_protocols = vec![alpn.to_vec()];
+        config.alpn_protocols = alpn.iter().map(|name| name.to_vec()).collect();
         config.resumption = Resumption::disabled();
         config.enable_early_data = false;
         // The certificate identifies a node, not the name.

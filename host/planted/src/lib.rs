@@ -159,11 +159,13 @@ pub enum Bug {
     RefuseFreeing,
     /// Two databases are exchanged in memory, but not on disk.
     ForgetSwap,
+    /// A session does not keep what an attempt of a blocking command has found.
+    ForgetAttempt,
 }
 
 impl Bug {
     /// Every bug with its name on the command line.
-    pub const ALL: [(Bug, &'static str); 74] = [
+    pub const ALL: [(Bug, &'static str); 75] = [
         (Bug::AckBeforeFsync, "ack-before-fsync"),
         (Bug::SkipSync, "skip-sync"),
         (Bug::ReuseJournal, "reuse-journal"),
@@ -207,7 +209,7 @@ impl Bug {
         (Bug::BlameTheRight, "blame-the-right"),
         (Bug::RestoreForgetsTime, "restore-forgets-time"),
         (Bug::SurvivorWithoutLog, "survivor-without-log"),
-        (Bug::PolicyOnlyInFrontend, "policy-at-the-door"),
+        (Bug::PolicyOnlyInFrontend, "policy-only-in-frontend"),
         (Bug::PrefixRules, "prefix-rules"),
         (Bug::WatchSkipsAfterRestart, "watch-skips-after-restart"),
         (Bug::WatchRepeats, "watch-repeats"),
@@ -238,6 +240,7 @@ impl Bug {
         (Bug::OldAnswerConfirms, "old-answer-confirms"),
         (Bug::RefuseFreeing, "refuse-freeing"),
         (Bug::ForgetSwap, "forget-swap"),
+        (Bug::ForgetAttempt, "forget-attempt"),
     ];
 
     /// The bug with this name.

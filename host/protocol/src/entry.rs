@@ -214,6 +214,44 @@ pub enum Once {
     },
     /// By a key that the caller chose, per principal; at most [`ONCE_KEY_BYTES_MAX`] long.
     Key(String),
+    /// [`Once::Session`] for an [attempt](Once::into_attempt), from cluster version 12 on.
+    SessionAttempt {
+        /// The session's number.
+        session: u64,
+        /// The command's number within the session.
+        sequence: u64,
+        /// The client has the replies of all commands up to this one.
+        acknowledged: u64,
+    },
+    /// [`Once::Key`] for an [attempt](Once::into_attempt), from cluster version 12 on.
+    KeyAttempt(String),
+}
+
+impl Once {
+    /// The same request id for an attempt of a blocking command that is not its last one. If the command replies nil, the
+    /// outcome is [`Rejection::would_block`](crate::Rejection::would_block), and the id stays unused. So the log decides a
+    /// blocking call once, on however many nodes a client has retried it: by the first attempt that finds something, or
+    /// by the first last one.
+    pub fn into_attempt(self) -> Self {
+        match self {
+            Self::Session {
+                session,
+                sequence,
+                acknowledged,
+            } => Self::SessionAttempt {
+                session,
+                sequence,
+                acknowledged,
+            },
+            Self::Key(key) => Self::KeyAttempt(key),
+            attempt => attempt,
+        }
+    }
+
+    /// Whether this is the id of an attempt. Only nodes make these.
+    pub fn is_attempt(&self) -> bool {
+        matches!(self, Self::SessionAttempt { .. } | Self::KeyAttempt(_))
+    }
 }
 
 /// What must be equal on every replica for the same code to compute the same result and the

@@ -81,6 +81,9 @@ pub type TimeNs = u64;
 /// ALPN protocol of client connections.
 pub const ALPN_CLIENT: &[u8] = b"hostd/1";
 
+/// The same for a client that knows [`Response::Blocks`]. Clients and nodes offer both, and prefer this one.
+pub const ALPN_CLIENT_2: &[u8] = b"hostd/2";
+
 /// ALPN protocol of connections between nodes.
 pub const ALPN_PEER: &[u8] = b"hostd-peer/1";
 

@@ -94,7 +94,21 @@ impl RejectionCode {
     }
 }
 
+/// The code of [`Rejection::would_block`].
+const WOULD_BLOCK: &str = "would_block";
+
 impl Rejection {
+    /// The outcome of an [attempt](crate::Once::into_attempt) that has found nothing. No client gets it.
+    pub fn would_block() -> Self {
+        let code = RejectionCode::Rejected(WOULD_BLOCK.to_owned());
+        Self::new(code, "the blocking command has found nothing yet")
+    }
+
+    /// Whether this is [`Rejection::would_block`].
+    pub fn is_would_block(&self) -> bool {
+        self.code.as_str() == WOULD_BLOCK && *self == Self::would_block()
+    }
+
     /// A rejection with this code and message.
     pub fn new(code: RejectionCode, message: impl Into<String>) -> Self {
         Self {

@@ -152,6 +152,14 @@ pub enum Request {
         /// How long the node may take before it answers `timeout`, in milliseconds.
         timeout_ms: u32,
     },
+    /// A call that was answered by [`Response::Blocks`]. It is the only request of its stream, and stopping the stream
+    /// cancels it. Answered by [`Response::Reply`].
+    Block {
+        /// The call. Its timeout is that of each attempt.
+        call: Call,
+        /// How long it blocks at most, in milliseconds. A retry has what is left.
+        wait_ms: u64,
+    },
 }
 
 /// A change of the membership.
@@ -240,4 +248,10 @@ pub enum Response {
     Rows(TablePage),
     /// The result of checking a version of a plugin.
     UpgradeCheck(Box<UpgradeCheck>),
+    /// The call may block, so it was not run: send it as [`Request::Block`]. Only on connections with
+    /// [`ALPN_CLIENT_2`](crate::ALPN_CLIENT_2), and from cluster version 12 on. Otherwise calls do not block.
+    Blocks {
+        /// How long, in milliseconds; `None` for ever.
+        wait_ms: Option<u64>,
+    },
 }

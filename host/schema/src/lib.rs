@@ -30,6 +30,7 @@ mod value;
 mod watch;
 
 pub use arguments::ABSENT;
+pub use call::{CommandSpec, ResolvedCall, ResolvedCommand, arguments_bytes};
 pub use compare::{Finding, Report, Severity, Upgrade};
 pub use document::{
     Argument, Command, Conversion, Field, Index, Job, Kind, Schema, Table, Topic, Type, Variant,

@@ -4,10 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hostd_protocol::{Access, ArgumentKind, ArgumentType, CommandDescription, PluginDescription};
 
-use crate::{Argument, Command, Kind, Schema, Type};
+use crate::{Argument, Blocking, Command, Kind, Schema, Type};
 
 /// The largest schema that a plugin may export.
 pub const SCHEMA_BYTES_MAX: usize = 1 << 20;
+
+/// What the kv plugin of hostd 0.1 and 0.2 would declare: these builds export no schema. Access rules find keys by it, so it
+/// must not change within a cluster version.
+const RELEASED_KV: &str = include_str!("released_kv.json");
 
 impl Schema {
     /// Completes an exported schema from the description, and validates it. Its commands and their arguments are in the
@@ -21,8 +25,35 @@ impl Schema {
         if schema.declared {
             schema.validate()?;
             schema.mark_secret_arguments();
+        } else if description.name == "kv" && description.summary.starts_with("Redis's ") {
+            schema.declare_as_released_kv()?;
         }
         Ok(schema)
+    }
+
+    /// Lets the commands that the export `waiting-commands` names block with `WAIT`, unless they declare otherwise.
+    pub fn declare_blocking(&mut self, names: &[String]) {
+        for command in &mut self.commands {
+            if names.contains(&command.name) {
+                command.blocks.get_or_insert_with(Blocking::default);
+            }
+        }
+    }
+
+    fn declare_as_released_kv(&mut self) -> Result<(), String> {
+        let all: Vec<Command> =
+            serde_json::from_str(RELEASED_KV).map_err(|error| error.to_string())?;
+        for declared in all {
+            let mut commands = self.commands.iter_mut();
+            if let Some(command) = commands.find(|command| command.name == declared.name) {
+                command.options = declared.options;
+                command.keys = declared.keys;
+                command.redis_reply = declared.redis_reply;
+                command.blocks = declared.blocks;
+                command.scan = declared.scan;
+            }
+        }
+        Ok(())
     }
 
     fn merge(&mut self, description: &PluginDescription) -> Result<(), String> {

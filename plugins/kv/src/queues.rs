@@ -43,7 +43,7 @@ impl Queues {
     ///
     /// After the number of keys and the keys follow LEFT or RIGHT, the end from which elements are removed, and optionally
     /// COUNT with the largest number of them, 1 by default. Replies with the key and its elements, or with nil if no key
-    /// exists. The number of keys varies, so access rules take this command for one that uses all keys.
+    /// exists.
     ///
     /// Cost grows with the number of keys and with the removed elements.
     #[write(
@@ -63,7 +63,7 @@ impl Queues {
     /// Removes the first element from the first of several lists that exists, and waits for one if there is none.
     ///
     /// The last argument is the time to wait in seconds, or 0 to wait forever. Replies with the key and the element, or
-    /// with nil after that time. Only Redis clients wait; others get nil at once. Access rules take the time for a key.
+    /// with nil after that time.
     ///
     /// Cost grows with the number of keys and with the element.
     #[write(
@@ -97,7 +97,7 @@ impl Queues {
 
     /// Moves an element from one list to another as LMOVE does, and waits for one if there is none.
     ///
-    /// The timeout is in seconds; 0 waits forever. Only Redis clients wait; others get nil at once.
+    /// The timeout is in seconds; 0 waits forever.
     ///
     /// Same cost as LMOVE.
     #[write(
@@ -122,7 +122,7 @@ impl Queues {
 
     /// Moves an element from one list to another as RPOPLPUSH does, and waits for one if there is none.
     ///
-    /// The timeout is in seconds; 0 waits forever. Only Redis clients wait; others get nil at once.
+    /// The timeout is in seconds; 0 waits forever.
     ///
     /// Same cost as LMOVE.
     #[write(
@@ -144,8 +144,8 @@ impl Queues {
 
     /// Removes elements from the first of several lists that exists as LMPOP does, and waits for one if there is none.
     ///
-    /// The timeout is in seconds; 0 waits forever. Only Redis clients wait; others get nil at once. The other arguments,
-    /// access rules and cost are as with LMPOP.
+    /// The timeout is in seconds; 0 waits forever. The other arguments
+    /// and the cost are as with LMPOP.
     #[write(
         example = "blmpop 5 2 urgent jobs LEFT COUNT 10",
         schema = r#"{

@@ -38,8 +38,7 @@ impl SetAlgebra {
 
     /// The number of members that all of the sets have.
     ///
-    /// The first argument is the number of keys. With LIMIT it counts no further than that; 0 is no limit. Access
-    /// rules cannot see which arguments are keys, so this command needs the right to read all keys.
+    /// The first argument is the number of keys. With LIMIT it counts no further than that; 0 is no limit.
     ///
     /// Same cost as SINTER.
     #[read(

@@ -22,7 +22,7 @@ impl Sorting {
     /// of other keys, where `*` stands for the element, and `BY object_*->weight` by fields of hashes; a pattern without
     /// `*` keeps the order that the elements have. `GET name_*` replies with such values instead of the elements, and
     /// `GET #` with the element itself; there can be several. `STORE key` writes the result to a list and replies with its
-    /// length. Any key may be read, so access rules take this command for one that uses all keys.
+    /// length. With a `*` in BY or GET any key may be read, so the caller needs the right to all keys.
     ///
     /// Cost grows with the number of elements, also with LIMIT, and with the keys that patterns read.
     #[write(

@@ -361,3 +361,46 @@ fn users_log_in_over_http() {
         Ok(())
     });
 }
+
+#[test]
+fn rules_apply_to_the_keys_that_a_command_declares() {
+    story(1, |cluster| {
+        issue(cluster, "alice")?;
+        cluster
+            .hostctl()
+            .ok(["policy", "allow", "alice", "write", "/app"])?;
+        let words = |line: &'static str| {
+            ["call"]
+                .into_iter()
+                .chain(line.split(' '))
+                .collect::<Vec<_>>()
+        };
+        for line in [
+            "blpop /app/a /app/b 0.01",
+            "xread STREAMS /app/s 0",
+            "zunionstore /app/to 2 /app/a /app/b WEIGHTS 1 2",
+            "sort /app/a STORE /app/b",
+        ] {
+            as_at(cluster, 1, "alice", &words(line))?
+                .ok()
+                .context(line)?;
+        }
+        for (line, key) in [
+            ("blpop /app/a /other 0.01", "/other"),
+            ("xread STREAMS /app/s /other 0 0", "/other"),
+            ("zunionstore /app/to 2 /app/a /other", "/other"),
+            ("zunionstore /other 1 /app/a", "/other"),
+            ("zunionstore /app/to 3 /app/a /app/b", "/"),
+            ("sort /app/a STORE /other", "/other"),
+            ("sort /app/a GET /app/*", "/"),
+            ("eval return 1 /app/a", "/"),
+        ] {
+            let refusal = denied(cluster, 1, "alice", &words(line)).context(line)?;
+            ensure!(
+                refusal.contains(&format!(" on {key};")),
+                "{line}: {refusal}"
+            );
+        }
+        Ok(())
+    });
+}

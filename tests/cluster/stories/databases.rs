@@ -174,6 +174,18 @@ fn answers_too_large_for_one_call_are_put_together_from_one_state() {
             ensure!(items == expected, "{line}: {answer:.200}");
             next_is(&mut client, "\"1\"")?;
         }
+        let over_quic = cluster.hostctl().call(&["kv@4.smembers", "set"])?;
+        ensure!(over_quic.lines().count() == 1000, "{over_quic:.200}");
+        let address = cluster.address(1)?;
+        let over_http =
+            crate::support::http::get(&address, "/v1/call/kv@4/hgetall?arg=hash&read=stale")?
+                .json()?;
+        ensure!(
+            over_http
+                .as_object()
+                .is_some_and(|hash| hash.len() == 1000 && hash["1999"] == "v1999"),
+            "{over_http:.200}"
+        );
         // An iteration on changing states would miss the keys that get new names meanwhile.
         let mut writer = selecting(cluster, 1, "4")?;
         std::thread::scope(|scope| {

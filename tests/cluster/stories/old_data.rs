@@ -117,6 +117,11 @@ fn check_values_of_831100d(cluster: &Cluster, kv: &mut Resp) -> Result<()> {
             &format!("\"value-{key}\""),
         )?;
     }
+    // The released kv does not declare that it blocks, nor the types of its replies.
+    let begun = std::time::Instant::now();
+    is(kv, &["BLPOP", "nothing", "0.2"], "nil")?;
+    ensure!(begun.elapsed().as_millis() >= 200, "BLPOP has not blocked");
+    is(kv, &["TYPE", "jobs"], "+list")?;
     let pending = r#"[:1 "1-1" "1-1" [["w1" "1"]]]"#;
     is(kv, &["XPENDING", "events", "workers"], pending)
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use hostd::{AuditLog, Config, Doors, Formation, Ground, Node, Require, TcpDoor};
+use hostd::{AuditLog, Config, Environment, Formation, Listeners, Node, Require, TcpFrontend};
 use hostd_client::Rule;
 use hostd_machine::Machine;
 use hostd_planted as planted;
@@ -416,13 +416,13 @@ impl Begin {
             Some(hostd_quic::server_config(server)),
         )
         .map_err(|error| text(&error))?;
-        let (tcp, connector) = TcpDoor::within_process(&credentials, Require::Nothing)
+        let (tcp, connector) = TcpFrontend::within_process(&credentials, Require::Nothing)
             .map_err(|error| text(&error))?;
         self.net.local.open(self.id, connector);
         let (clock, chance) = (self.clock, self.chance);
-        let ground = Ground {
+        let ground = Environment {
             credentials: credentials.into(),
-            doors: Doors {
+            doors: Listeners {
                 quic: endpoint,
                 tcp: Some(tcp),
             },

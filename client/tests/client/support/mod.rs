@@ -14,7 +14,9 @@ use std::time::Duration;
 
 use futures_util::stream::Pending;
 use hostd_client::{Builder, Client, Credentials};
-use hostd_gateway::{Caller, Doors, Gateway, Limits, Service};
+use hostd_gateway::{
+    Authenticator, Caller, Catalogue, Gateway, Limits, Listeners, Service, Settings,
+};
 use hostd_pki::CertificateAuthority;
 use hostd_protocol::{
     Access, Call, CallError, CommandDescription, EngineIdentity, Failure, FailureCode, Health,
@@ -127,14 +129,13 @@ impl FakeNode {
         address: SocketAddr,
     ) -> Self {
         let credentials = Credentials::from_dir_node(pki.path(), id).unwrap();
-        let doors = Doors::bind_quic(address, &credentials).unwrap();
+        let doors = Listeners::bind_quic(address, &credentials).unwrap();
         let endpoint = doors.quic.clone();
         let address = endpoint.local_addr().unwrap();
         let seen = Arc::new(Seen::default());
         let gateway = Gateway::serve(
             doors,
-            credentials.cluster().unwrap().to_owned(),
-            Limits::default(),
+            Settings::new(credentials.cluster().unwrap().to_owned(), Limits::default()),
             FakeService {
                 id,
                 cluster: cluster.clone(),
@@ -214,6 +215,9 @@ impl State {
     fn write(&mut self, call: &Call) -> Outcome {
         match &call.once {
             None => self.run(call),
+            Some(Once::SessionAttempt { .. } | Once::KeyAttempt(_)) => {
+                panic!("only nodes make attempts")
+            }
             Some(Once::Key(key)) => {
                 if let Some(outcome) = self.keys.get(key) {
                     self.repeated += 1;
@@ -283,6 +287,10 @@ struct FakeService {
     seen: Arc<Seen>,
 }
 
+impl Catalogue for FakeService {}
+
+impl Authenticator for FakeService {}
+
 impl Service for FakeService {
     type Watching = Pending<Result<WatchItem, CallError>>;
 
@@ -347,14 +355,6 @@ impl Service for FakeService {
             Request::Log { from, count, .. } => Ok(Response::Log(self.log(from, count))),
             other => panic!("no test asks for {other:?}"),
         }
-    }
-
-    fn unproved(&self) -> Option<Arc<str>> {
-        None
-    }
-
-    fn prove(&self, _: SocketAddr, _: Option<&str>, _: &str) -> Option<Caller> {
-        None
     }
 }
 

@@ -14,39 +14,19 @@ use hyper::header::{
 use hyper::{StatusCode, Version};
 use parking_lot::Mutex;
 
-use super::body::Held;
-use super::connection::{Connection, HEADER_LIST_BYTES_MAX};
+use super::body::CountedBody;
 use super::refused::Refused;
+use super::request::{Connection, Endless, HEADER_LIST_BYTES_MAX, RequestMemory};
 use super::watch::EventSource;
 use crate::Service;
+use crate::admission::FREE_BYTES;
 use crate::context::Shared;
-use crate::share::{FREE_BYTES, Underway, Wait};
 
 /// Routes that are answered under any load: health, status and metrics. Their answers are small.
 const VITAL: [&str; 4] = ["/livez", "/readyz", "/metrics", "/v1/status"];
 
 /// What each header field counts besides its bytes (RFC 9113, section 6.5.2).
 const FIELD_BYTES: usize = 32;
-
-/// Marks an answer without an end, such as a watch.
-#[derive(Clone, Copy)]
-pub(super) struct Endless;
-
-/// Memory of a request in progress. Clones share it.
-#[derive(Clone, Debug)]
-pub(super) struct Slot(Arc<Mutex<Underway>>);
-
-impl Slot {
-    /// Counts further bytes of the request. Returns whether there is memory for them.
-    pub(super) fn add(&self, bytes: usize) -> bool {
-        self.0.lock().add(bytes)
-    }
-
-    /// For the rest of the request, which the client still has to send.
-    pub(super) fn rest(&self) -> Wait {
-        self.0.lock().rest()
-    }
-}
 
 /// Admits a request if there is memory for it, and counts that memory until the client has read the answer. Every answer
 /// passes here, so this also adapts errors for an `EventSource`.
@@ -67,14 +47,14 @@ async fn counted<S: Service>(shared: &Shared<S>, mut request: Request, next: Nex
     let Some(connection) = request.extensions().get::<Connection>() else {
         return Refused::misunderstood().into_response();
     };
-    let seat = Arc::clone(&connection.guest.seat);
+    let permit = Arc::clone(&connection.peer.permit);
     let unread = Arc::clone(&connection.unread);
     let is_vital = VITAL.contains(&request.uri().path());
-    if seat.is_visitor() && !is_vital {
+    if permit.is_over_limit() && !is_vital {
         return Refused::overloaded().into_response();
     }
     // The connection was idle, and a new one has taken its place.
-    let Some(kept) = seat.keep() else {
+    let Some(kept) = permit.keep() else {
         return Refused::overloaded().into_response();
     };
     if unread.bytes() >= shared.limits.backlog_bytes_max && !is_vital {
@@ -94,14 +74,14 @@ async fn counted<S: Service>(shared: &Shared<S>, mut request: Request, next: Nex
         return Refused::new(status, "too_large", message).into_response();
     }
     let begun = if is_vital {
-        Some(seat.begin_vital(head))
+        Some(permit.begin_vital(head))
     } else {
-        seat.begin(head)
+        permit.begin(head)
     };
-    let Some(slot) = begun.map(|begun| Slot(Arc::new(Mutex::new(begun)))) else {
+    let Some(memory) = begun.map(|begun| RequestMemory(Arc::new(Mutex::new(begun)))) else {
         return Refused::overloaded().into_response();
     };
-    request.extensions_mut().insert(slot.clone());
+    request.extensions_mut().insert(memory.clone());
     let reads = request.method().is_safe();
     let known = if reads {
         // Nobody reads its body, and the received part would stay in memory until the answer is sent.
@@ -122,16 +102,16 @@ async fn counted<S: Service>(shared: &Shared<S>, mut request: Request, next: Nex
     // An unread answer uses memory just as a request does.
     let waits = response.body().size_hint().lower();
     let waits = usize::try_from(waits).unwrap_or(usize::MAX);
-    if !slot.0.lock().answer(waits) && waits > FREE_BYTES && !is_vital {
+    if !memory.0.lock().answer(waits) && waits > FREE_BYTES && !is_vital {
         return no_room(reads).into_response();
     }
     // An endless answer is counted as a watch, and not as a request.
-    let slot = response
+    let memory = response
         .extensions()
         .get::<Endless>()
         .is_none()
-        .then_some(slot);
-    response.map(|body| Body::new(Held::new(body, slot, kept, unread, waits)))
+        .then_some(memory);
+    response.map(|body| Body::new(CountedBody::new(body, memory, kept, unread, waits)))
 }
 
 /// Bytes of a request before its body.

@@ -10,17 +10,21 @@ use http_body_util::BodyExt as _;
 use hyper::StatusCode;
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
 
-use super::admit::Slot;
 use super::refused::Refused;
+use super::request::RequestMemory;
 use crate::Limits;
-use crate::share::{Kept, Wait};
+use crate::admission::{Backlog, BusyGuard};
 
 /// Bytes of an answer that are handed to the connection at a time. Each stream buffers up to this many that its client
 /// does not accept yet.
 const PIECE_BYTES: usize = 16 << 10;
 
 /// Reads a request's whole body.
-pub(super) async fn read(body: Body, limits: &Limits, slot: &Slot) -> Result<Bytes, Refused> {
+pub(super) async fn read(
+    body: Body,
+    limits: &Limits,
+    memory: &RequestMemory,
+) -> Result<Bytes, Refused> {
     let max = limits.request_bytes_max;
     let too_large = |bytes: u64| {
         let message = format!(
@@ -32,7 +36,7 @@ pub(super) async fn read(body: Body, limits: &Limits, slot: &Slot) -> Result<Byt
     if announced > max as u64 {
         return Err(too_large(announced));
     }
-    let rest = slot.rest();
+    let rest = memory.rest();
     let mut body = pin!(body);
     let mut whole = BytesMut::new();
     loop {
@@ -63,7 +67,7 @@ pub(super) async fn read(body: Body, limits: &Limits, slot: &Slot) -> Result<Byt
         if arrived > max {
             return Err(too_large(arrived as u64));
         }
-        if !slot.add(piece.len()) {
+        if !memory.add(piece.len()) {
             return Err(Refused::overloaded());
         }
         rest.set(whole.len() + 1, piece.len());
@@ -72,24 +76,24 @@ pub(super) async fn read(body: Body, limits: &Limits, slot: &Slot) -> Result<Byt
 }
 
 /// An answer's body. The memory of its request is counted until the client has read it.
-pub(super) struct Held {
+pub(super) struct CountedBody {
     body: Body,
     /// The part of a frame that was not handed out yet.
     rest: Bytes,
-    unread: Arc<Wait>,
+    unread: Arc<Backlog>,
     /// Bytes that `unread` counts for this answer.
     waits: usize,
-    _slot: Option<Slot>,
-    _kept: Kept,
+    _memory: Option<RequestMemory>,
+    _busy: BusyGuard,
 }
 
-impl Held {
+impl CountedBody {
     /// `waits` bytes of the body are ready to be sent.
     pub(super) fn new(
         body: Body,
-        slot: Option<Slot>,
-        kept: Kept,
-        unread: Arc<Wait>,
+        memory: Option<RequestMemory>,
+        kept: BusyGuard,
+        unread: Arc<Backlog>,
         waits: usize,
     ) -> Self {
         unread.add(waits);
@@ -98,19 +102,19 @@ impl Held {
             rest: Bytes::new(),
             unread,
             waits,
-            _slot: slot,
-            _kept: kept,
+            _memory: memory,
+            _busy: kept,
         }
     }
 }
 
-impl Drop for Held {
+impl Drop for CountedBody {
     fn drop(&mut self) {
         self.unread.take(self.waits);
     }
 }
 
-impl HttpBody for Held {
+impl HttpBody for CountedBody {
     type Data = Bytes;
     type Error = axum::Error;
 

@@ -7,19 +7,19 @@ use axum::extract::{Extension, Request, State};
 use axum::response::{IntoResponse, Response};
 use hostd_protocol::json::of_reply;
 use hostd_protocol::{
-    Access, Call, ONCE_KEY_BYTES_MAX, Once, Request as Asked, Response as Answer, database,
+    Access, Call, ONCE_KEY_BYTES_MAX, Once, Request as NodeRequest, Response as NodeResponse,
+    database,
 };
 use hyper::StatusCode;
 use hyper::header::{ALLOW, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 
-use super::admit::Slot;
-use super::refused::Refused;
-use super::router::other_method;
+use super::refused::{Refused, other_method};
+use super::request::RequestMemory;
+use super::submit::submit;
 use super::{answer, body, named};
 use crate::context::Shared;
 use crate::parse::{self, CallQuery};
-use crate::similar::{known_plugins, similar};
-use crate::{Caller, Service};
+use crate::{Caller, Mode, Service};
 
 /// Identifies a retry (draft-ietf-httpapi-idempotency-key-header).
 const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
@@ -28,12 +28,13 @@ const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 pub(super) async fn read<S: Service>(
     State(shared): State<Arc<Shared<S>>>,
     Extension(caller): Extension<Caller>,
+    Extension(memory): Extension<RequestMemory>,
     request: Request,
 ) -> Result<Response, Refused> {
     let call = call_of(&request)?;
-    match ask(&shared, &caller, call, Asked::Read).await? {
-        Answer::Read { reply, revision } => Ok(answer::read(&of_reply(&reply), revision)),
-        Answer::Writes => Ok(writes()),
+    match submit(&shared, &caller, &memory, call, Mode::ReadOnly).await? {
+        NodeResponse::Read { reply, revision } => Ok(answer::read(&of_reply(&reply), revision)),
+        NodeResponse::Writes => Ok(writes()),
         _ => Err(Refused::misunderstood()),
     }
 }
@@ -42,17 +43,17 @@ pub(super) async fn read<S: Service>(
 pub(super) async fn call<S: Service>(
     State(shared): State<Arc<Shared<S>>>,
     Extension(caller): Extension<Caller>,
-    Extension(slot): Extension<Slot>,
+    Extension(memory): Extension<RequestMemory>,
     request: Request,
 ) -> Result<Response, Refused> {
     let mut call = call_of(&request)?;
     call.once = once(request.headers())?;
     let kind = BodyKind::of(request.headers());
-    let body = body::read(request.into_body(), &shared.limits, &slot).await?;
+    let body = body::read(request.into_body(), &shared.limits, &memory).await?;
     match kind {
         _ if body.is_empty() => {}
         BodyKind::Arguments if named::is_object(&body) => {
-            let reply = named::call(&shared, &caller, &slot, call, &body).await?;
+            let reply = named::call(&shared, &caller, &memory, call, &body).await?;
             return Ok(Json(reply).into_response());
         }
         BodyKind::Arguments => call.arguments.append(&mut parse::arguments(&body)?),
@@ -66,8 +67,8 @@ pub(super) async fn call<S: Service>(
             ));
         }
     }
-    match ask(&shared, &caller, call, Asked::Call).await? {
-        Answer::Reply(reply) => Ok(Json(of_reply(&reply)).into_response()),
+    match submit(&shared, &caller, &memory, call, Mode::Pipeline).await? {
+        NodeResponse::Reply(reply) => Ok(Json(of_reply(&reply)).into_response()),
         _ => Err(Refused::misunderstood()),
     }
 }
@@ -79,8 +80,11 @@ pub(super) async fn other<S: Service>(
     request: Request,
 ) -> Result<Response, Refused> {
     let (plugin, command) = target(&request)?;
-    let answer = shared.service.handle(&caller, Asked::Commands).await?;
-    let Answer::Commands(plugins) = answer else {
+    let answer = shared
+        .service
+        .handle(&caller, NodeRequest::Commands)
+        .await?;
+    let NodeResponse::Commands(plugins) = answer else {
         return Err(Refused::misunderstood());
     };
     let reads = plugins
@@ -93,39 +97,6 @@ pub(super) async fn other<S: Service>(
     let headers = response.headers_mut();
     headers.insert(ALLOW, HeaderValue::from_static(methods));
     Ok(response)
-}
-
-/// Sends a call to the service. If the name is unknown, the error suggests a similar one.
-pub(super) async fn ask<S: Service>(
-    shared: &Shared<S>,
-    caller: &Caller,
-    call: Call,
-    request: fn(Call) -> Asked,
-) -> Result<Answer, Refused> {
-    let (plugin, command) = (call.plugin.clone(), call.command.clone());
-    let answered = shared.service.handle(caller, request(call)).await;
-    let mut refused = match answered {
-        Ok(answer) => return Ok(answer),
-        Err(error) => Refused::from(error),
-    };
-    if refused.code == "unknown_command" {
-        let plugins = known_plugins(&shared.service, caller).await;
-        let plugin = plugin.unwrap_or_default();
-        let known = plugins
-            .iter()
-            .find(|known| known.name.eq_ignore_ascii_case(database::split(&plugin).0));
-        let meant = match known {
-            Some(known) => {
-                let commands = known.commands.iter();
-                similar(&command, commands.map(|command| command.name.as_str()))
-            }
-            None => similar(&plugin, plugins.iter().map(|plugin| plugin.name.as_str())),
-        };
-        if let Some(meant) = meant {
-            refused.message = format!("{}; did you mean '{meant}'?", refused.message);
-        }
-    }
-    Err(refused)
 }
 
 /// Reads the path and the query.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::extract::{Extension, State};
 use axum::response::Response;
 use hostd_protocol::json::{of_command, of_plugin};
-use hostd_protocol::{Request as Asked, Response as Answer};
+use hostd_protocol::{Request as NodeRequest, Response as NodeResponse};
 use serde_json::json;
 
 use super::answer;
@@ -18,19 +18,22 @@ pub(super) async fn status<S: Service>(
     State(shared): State<Arc<Shared<S>>>,
     Extension(caller): Extension<Caller>,
 ) -> Result<Response, Refused> {
-    let asked = Asked::Status { all: true };
-    let Answer::Status(rows) = shared.service.handle(&caller, asked).await? else {
+    let asked = NodeRequest::Status { all: true };
+    let NodeResponse::Status(rows) = shared.service.handle(&caller, asked).await? else {
         return Err(Refused::misunderstood());
     };
-    let Answer::Clocks(clocks) = shared.service.handle(&caller, Asked::Clocks).await? else {
+    let NodeResponse::Clocks(clocks) = shared.service.handle(&caller, NodeRequest::Clocks).await?
+    else {
         return Err(Refused::misunderstood());
     };
     let reachable = rows.iter().filter(|row| row.reachable);
-    let asked = Asked::Certificates {
+    let asked = NodeRequest::Certificates {
         nodes: reachable.map(|row| row.id).collect(),
     };
     match shared.service.handle(&caller, asked).await? {
-        Answer::Certificates(warnings) => Ok(answer::document(&clocks.rows(&rows, &warnings))),
+        NodeResponse::Certificates(warnings) => {
+            Ok(answer::document(&clocks.rows(&rows, &warnings)))
+        }
         _ => Err(Refused::misunderstood()),
     }
 }
@@ -40,8 +43,12 @@ pub(super) async fn commands<S: Service>(
     State(shared): State<Arc<Shared<S>>>,
     Extension(caller): Extension<Caller>,
 ) -> Result<Response, Refused> {
-    match shared.service.handle(&caller, Asked::Commands).await? {
-        Answer::Commands(plugins) => {
+    match shared
+        .service
+        .handle(&caller, NodeRequest::Commands)
+        .await?
+    {
+        NodeResponse::Commands(plugins) => {
             let commands = plugins.iter().flat_map(|plugin| {
                 plugin.commands.iter().map(|command| {
                     let mut value = of_command(command);
@@ -60,8 +67,8 @@ pub(super) async fn plugins<S: Service>(
     State(shared): State<Arc<Shared<S>>>,
     Extension(caller): Extension<Caller>,
 ) -> Result<Response, Refused> {
-    match shared.service.handle(&caller, Asked::Plugins).await? {
-        Answer::Plugins(plugins, limits) => {
+    match shared.service.handle(&caller, NodeRequest::Plugins).await? {
+        NodeResponse::Plugins(plugins, limits) => {
             let plugins: Vec<_> = plugins.iter().map(of_plugin).collect();
             Ok(answer::document(
                 &json!({ "plugins": plugins, "limits": limits }),

@@ -19,19 +19,13 @@ use tokio::time::{Instant, Sleep, sleep};
 use tracing::debug;
 
 use super::leftover::Received;
+use super::request::{Connection, HEADER_LIST_BYTES_MAX, HEADERS_MAX};
 use super::router;
 use super::unreadable::Explained;
+use crate::admission::{Backlog, ConnectionPermit};
 use crate::context::Shared;
-use crate::guest::{Guest, Io};
-use crate::share::{Seat, Wait};
+use crate::tcp_client::{Io, TcpClient};
 use crate::{Limits, Service};
-
-/// Header fields of one request.
-pub(super) const HEADERS_MAX: usize = 100;
-
-/// Bytes of all header fields of one request over HTTP/2, where each field counts 32 bytes more than its length. Over
-/// HTTP/1.1 `line_bytes_max` limits them together with the request line.
-pub(super) const HEADER_LIST_BYTES_MAX: u32 = 32 << 10;
 
 /// Requests that one HTTP/2 connection may have in progress.
 const STREAMS_MAX: u32 = 32;
@@ -45,17 +39,9 @@ const CONNECTION_WINDOW_BYTES: u32 = 1 << 20;
 
 /// Serves HTTP connections. Cloning is cheap.
 #[derive(Clone)]
-pub(crate) struct Door(TowerToHyperService<Router>);
+pub(crate) struct Frontend(TowerToHyperService<Router>);
 
-/// The connection that a request came on.
-#[derive(Clone, Debug)]
-pub(super) struct Connection {
-    pub(super) guest: Guest,
-    /// Answers that the client has not read.
-    pub(super) unread: Arc<Wait>,
-}
-
-impl Door {
+impl Frontend {
     pub(crate) fn new<S: Service>(shared: &Arc<Shared<S>>) -> Self {
         Self(TowerToHyperService::new(router::router(shared.clone())))
     }
@@ -66,28 +52,28 @@ impl Door {
     pub(crate) fn serve(
         self,
         stream: Box<dyn Io>,
-        guest: Guest,
+        peer: TcpClient,
         limits: Limits,
         stop: watch::Receiver<bool>,
     ) -> BoxFuture<'static, ()> {
-        Box::pin(self.converse(stream, guest, limits, stop))
+        Box::pin(self.converse(stream, peer, limits, stop))
     }
 
     async fn converse(
         self,
         stream: Box<dyn Io>,
-        guest: Guest,
+        peer: TcpClient,
         limits: Limits,
         mut stop: watch::Receiver<bool>,
     ) {
-        let from = guest.from;
-        let unread = Arc::new(Wait::new(&guest.seat));
+        let from = peer.from;
+        let unread = Arc::new(Backlog::new(&peer.permit));
         let connection = Connection {
-            guest,
+            peer,
             unread: Arc::clone(&unread),
         };
         let mut stalled = pin!(unread.given_up());
-        let stream = Paced::new(stream, &limits, &connection.guest.seat);
+        let stream = Paced::new(stream, &limits, &connection.peer.permit);
         let stream = TokioIo::new(Explained::new(stream, limits.line_bytes_max));
         let requests = hyper::service::service_fn(move |request: Request<Incoming>| {
             let mut request = Received::of(request);
@@ -142,20 +128,20 @@ fn builder(limits: &Limits) -> auto::Builder<TokioExecutor> {
 /// A stream that fails if the client reads too slowly, or sends nothing for too long after it was answered.
 struct Paced<T> {
     stream: T,
-    seat: Arc<Seat>,
+    permit: Arc<ConnectionPermit>,
     idle_timeout: Duration,
     /// Not empty while the socket accepts no bytes, be it the end of an answer or frames of HTTP/2 itself.
-    untaken: Wait,
+    untaken: Backlog,
     idle: Pin<Box<Sleep>>,
 }
 
 impl<T> Paced<T> {
-    fn new(stream: T, limits: &Limits, seat: &Arc<Seat>) -> Self {
+    fn new(stream: T, limits: &Limits, permit: &Arc<ConnectionPermit>) -> Self {
         Self {
             stream,
-            seat: Arc::clone(seat),
+            permit: Arc::clone(permit),
             idle_timeout: limits.idle_timeout,
-            untaken: Wait::new(seat),
+            untaken: Backlog::new(permit),
             idle: Box::pin(sleep(limits.idle_timeout)),
         }
     }
@@ -188,14 +174,14 @@ impl<T: AsyncRead + Unpin> AsyncRead for Paced<T> {
         let next = Instant::now() + self.idle_timeout;
         if read.is_ready() {
             self.idle.as_mut().reset(next);
-            if !self.seat.wakes() {
+            if !self.permit.mark_busy() {
                 return Poll::Ready(Err(late("a new connection took its place")));
             }
             return read;
         }
-        self.seat.rests();
+        self.permit.mark_idle();
         while self.idle.as_mut().poll(context).is_ready() {
-            if self.seat.is_resting() {
+            if self.permit.is_idle() {
                 return Poll::Ready(Err(late("the client sent no request for too long")));
             }
             self.idle.as_mut().reset(next);

@@ -24,12 +24,12 @@ use hyper::http::request::Parts;
 use hyper::{Method, Version};
 use tokio::time::sleep;
 
-use super::connection::Connection;
 use super::refused::Refused;
+use super::request::Connection;
+use crate::auth::{audit_anonymous, audit_refusal, log_in};
 use crate::context::Shared;
-use crate::guest::Guest;
-use crate::service::log_in;
 use crate::shown::word;
+use crate::tcp_client::TcpClient;
 use crate::{Caller, Service};
 
 /// Routes that need no login: they tell whether the node works, and nothing else.
@@ -50,7 +50,7 @@ pub(super) async fn identify<S: Service>(
         return next.run(request).await;
     }
     let (mut parts, body) = request.into_parts();
-    match identified(&shared.service, &parts) {
+    match identified(&shared, &parts) {
         Ok(caller) => {
             parts.extensions.insert(caller);
             next.run(Request::from_parts(parts, body)).await
@@ -64,43 +64,45 @@ pub(super) async fn identify<S: Service>(
     }
 }
 
-fn identified<S: Service>(service: &S, parts: &Parts) -> Result<Caller, Refused> {
-    let Some(Connection { guest, .. }) = parts.extensions.get::<Connection>() else {
+fn identified<S: Service>(shared: &Shared<S>, parts: &Parts) -> Result<Caller, Refused> {
+    let service = &shared.service;
+    let Some(Connection { peer, .. }) = parts.extensions.get::<Connection>() else {
         return Err(Refused::misunderstood());
     };
     let what = || format!("{} {}", parts.method, parts.uri.path());
     let noted = |refused: Refused| {
-        let name = guest.certificate.as_ref().map_or("", |who| &who.identity);
-        service.note_refused(guest.from, name, &what(), &refused.message);
+        let name = peer.certificate.as_ref().map_or("", |who| &who.identity);
+        audit_refusal(service, peer.from, name, &what(), &refused.message);
         refused
     };
-    if guest.certificate.is_none()
-        && let Some(reason) = service.closed()
+    let anonymous = service.anonymous();
+    if peer.certificate.is_none()
+        && let Some(reason) = anonymous.closed
     {
         return Err(noted(Refused::forbidden(reason)));
     }
     let host = host(parts)?;
     same_origin(&parts.method, &parts.headers, host).map_err(noted)?;
-    if let Some(caller) = proved(service, guest, &parts.headers)? {
+    if let Some(caller) = authenticated(service, peer, &parts.headers)? {
         return Ok(caller);
     }
-    let unproved = service.unproved().ok_or_else(|| {
-        service.note_stranger(guest.from, &what());
+    let identity = anonymous.identity.ok_or_else(|| {
+        audit_anonymous(service, peer.from, &what());
         Refused::unauthenticated(
             "log in with a client certificate, or with the header Authorization: Bearer TOKEN or Basic user:password",
         )
     })?;
-    not_rebound(host, service.host_name()).map_err(noted)?;
-    Ok(Caller::new(unproved, guest.from))
+    not_rebound(host, shared.host_name.as_deref()).map_err(noted)?;
+    Ok(Caller::new(identity, peer.from))
 }
 
 /// The client by its certificate or `Authorization` header; `None` if it has neither.
-fn proved<S: Service>(
+fn authenticated<S: Service>(
     service: &S,
-    guest: &Guest,
+    peer: &TcpClient,
     headers: &HeaderMap,
 ) -> Result<Option<Caller>, Refused> {
-    if let Some(caller) = &guest.certificate {
+    if let Some(caller) = &peer.certificate {
         return Ok(Some(caller.clone()));
     }
     let Some(credentials) = headers.get(AUTHORIZATION) else {
@@ -109,11 +111,11 @@ fn proved<S: Service>(
     let Some(secret) = Secret::parse(credentials.as_bytes()) else {
         let message =
             "the header Authorization must be Bearer TOKEN or Basic base64(user:password)";
-        service.note_refused(guest.from, "", "authenticate", message);
+        audit_refusal(service, peer.from, "", "authenticate", message);
         return Err(Refused::unauthenticated(message));
     };
     let name = secret.name.as_deref();
-    match log_in(service, guest.from, name, &secret.secret) {
+    match log_in(service, peer.from, name, &secret.secret) {
         Some(caller) => Ok(Some(caller)),
         None => Err(Refused::unauthenticated(
             "wrong password, token or user name",

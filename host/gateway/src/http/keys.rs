@@ -10,18 +10,19 @@ use axum::extract::{Extension, Request, State};
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use hostd_protocol::{Call, Once, Reply, Request as Asked, Response as Answer};
+use hostd_protocol::{Call, Once, Reply, Response as NodeResponse};
 use hyper::StatusCode;
 use hyper::header::CONTENT_TYPE;
 use serde_json::{Value, json};
 
-use super::admit::Slot;
 use super::calls::once;
 use super::refused::Refused;
+use super::request::RequestMemory;
+use super::submit::submit;
 use super::{answer, body};
 use crate::context::Shared;
 use crate::parse::{self, CallQuery};
-use crate::{Caller, Service};
+use crate::{Caller, Mode, Service};
 
 /// The plugin that has the keys.
 const PLUGIN: &str = "kv";
@@ -49,17 +50,18 @@ impl IntoResponse for YzmaRefused {
     }
 }
 
-type Answered = Result<Response, YzmaRefused>;
+type YzmaResult = Result<Response, YzmaRefused>;
 
 /// GET: the value with its media type.
 pub(super) async fn get<S: Service>(
     State(shared): State<Arc<Shared<S>>>,
     Extension(caller): Extension<Caller>,
+    Extension(memory): Extension<RequestMemory>,
     request: Request,
-) -> Answered {
+) -> YzmaResult {
     let call = call(&request, "getmedia", None)?;
-    match shared.service.handle(&caller, Asked::Read(call)).await? {
-        Answer::Read { reply, revision } => match reply {
+    match submit(&shared, &caller, &memory, call, Mode::ReadOnly).await? {
+        NodeResponse::Read { reply, revision } => match reply {
             Reply::Nil => Err(missing()),
             reply => Ok(answer::read(&ok(&shown(reply)?), revision)),
         },
@@ -71,17 +73,17 @@ pub(super) async fn get<S: Service>(
 pub(super) async fn set<S: Service>(
     State(shared): State<Arc<Shared<S>>>,
     Extension(caller): Extension<Caller>,
-    Extension(slot): Extension<Slot>,
+    Extension(memory): Extension<RequestMemory>,
     request: Request,
-) -> Answered {
+) -> YzmaResult {
     let mut call = call(&request, "setmedia", once(request.headers())?)?;
     let media = request.headers().get(CONTENT_TYPE);
     let media = media.map_or(&b""[..], |media| media.as_bytes()).to_vec();
-    let value = body::read(request.into_body(), &shared.limits, &slot).await?;
+    let value = body::read(request.into_body(), &shared.limits, &memory).await?;
     call.arguments.push(media.into());
     call.arguments.push(value.to_vec().into());
-    match shared.service.handle(&caller, Asked::Call(call)).await? {
-        Answer::Reply(_) => Ok(Json(ok(&Value::Null)).into_response()),
+    match submit(&shared, &caller, &memory, call, Mode::Pipeline).await? {
+        NodeResponse::Reply(_) => Ok(Json(ok(&Value::Null)).into_response()),
         _ => Err(Refused::misunderstood().into()),
     }
 }
@@ -90,12 +92,13 @@ pub(super) async fn set<S: Service>(
 pub(super) async fn delete<S: Service>(
     State(shared): State<Arc<Shared<S>>>,
     Extension(caller): Extension<Caller>,
+    Extension(memory): Extension<RequestMemory>,
     request: Request,
-) -> Answered {
+) -> YzmaResult {
     let call = call(&request, "del", once(request.headers())?)?;
-    match shared.service.handle(&caller, Asked::Call(call)).await? {
-        Answer::Reply(Reply::Integer(0)) => Err(missing()),
-        Answer::Reply(_) => Ok(Json(ok(&Value::Null)).into_response()),
+    match submit(&shared, &caller, &memory, call, Mode::Pipeline).await? {
+        NodeResponse::Reply(Reply::Integer(0)) => Err(missing()),
+        NodeResponse::Reply(_) => Ok(Json(ok(&Value::Null)).into_response()),
         _ => Err(Refused::misunderstood().into()),
     }
 }

@@ -9,16 +9,16 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::{Extension, Request, State};
 use axum::response::{IntoResponse, Response};
-use hostd_protocol::{MemberChange, Request as Asked, Response as Answer};
+use hostd_protocol::{MemberChange, Request as NodeRequest, Response as NodeResponse};
 use hyper::StatusCode;
 use serde::Deserialize;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use super::admit::Slot;
 use super::body;
 use super::keys::YzmaRefused;
 use super::refused::Refused;
+use super::request::RequestMemory;
 use crate::context::Shared;
 use crate::shown::word;
 use crate::{Caller, Service};
@@ -41,10 +41,10 @@ struct Join {
 pub(super) async fn join<S: Service>(
     State(shared): State<Arc<Shared<S>>>,
     Extension(caller): Extension<Caller>,
-    Extension(slot): Extension<Slot>,
+    Extension(memory): Extension<RequestMemory>,
     request: Request,
 ) -> Result<Response, YzmaRefused> {
-    let body = body::read(request.into_body(), &shared.limits, &slot).await?;
+    let body = body::read(request.into_body(), &shared.limits, &memory).await?;
     let Join { peers } = serde_json::from_slice(&body).map_err(|error| {
         Refused::invalid(format!(
             "the body must be {{\"Peers\": [\"host:port\", …]}}: {error}"
@@ -55,7 +55,9 @@ pub(super) async fn join<S: Service>(
     }
     let deadline = Instant::now() + PATIENCE;
     loop {
-        let Answer::Members(members) = shared.service.handle(&caller, Asked::Members).await? else {
+        let NodeResponse::Members(members) =
+            shared.service.handle(&caller, NodeRequest::Members).await?
+        else {
             return Err(Refused::misunderstood().into());
         };
         let missing = peers
@@ -83,15 +85,15 @@ pub(super) async fn leave<S: Service>(
     State(shared): State<Arc<Shared<S>>>,
     Extension(caller): Extension<Caller>,
 ) -> Result<Response, YzmaRefused> {
-    let own = Asked::Status { all: false };
+    let own = NodeRequest::Status { all: false };
     let own = match shared.service.handle(&caller, own).await? {
-        Answer::Status(rows) => rows.first().map(|row| row.id),
+        NodeResponse::Status(rows) => rows.first().map(|row| row.id),
         _ => None,
     };
     let own = own.ok_or_else(Refused::misunderstood)?;
-    let remove = Asked::Member(MemberChange::Remove(own));
+    let remove = NodeRequest::Member(MemberChange::Remove(own));
     match shared.service.handle(&caller, remove).await? {
-        Answer::Done => Ok(done(&json!({ "Left": own }))),
+        NodeResponse::Done => Ok(done(&json!({ "Left": own }))),
         _ => Err(Refused::misunderstood().into()),
     }
 }

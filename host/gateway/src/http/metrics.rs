@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use axum::extract::{Extension, State};
 use axum::response::{IntoResponse, Response};
-use hostd_protocol::{Request as Asked, Response as Answer};
+use hostd_protocol::{Request as NodeRequest, Response as NodeResponse};
 use hyper::header::{ACCEPT, CONTENT_TYPE, HeaderMap, HeaderValue};
 
 use super::refused::Refused;
@@ -23,7 +23,8 @@ pub(super) async fn metrics<S: Service>(
     Extension(caller): Extension<Caller>,
     headers: HeaderMap,
 ) -> Result<Response, Refused> {
-    let Answer::Metrics(told) = shared.service.handle(&caller, Asked::Metrics).await? else {
+    let NodeResponse::Metrics(told) = shared.service.handle(&caller, NodeRequest::Metrics).await?
+    else {
         return Err(Refused::misunderstood());
     };
     let accepted = headers.get(ACCEPT).and_then(|kinds| kinds.to_str().ok());

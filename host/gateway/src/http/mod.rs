@@ -1,8 +1,8 @@
 //! HTTP/1.1 and HTTP/2: plugin commands, keys, members, health and metrics for curl, browsers and HTTP libraries.
 //!
 //! A request passes [`connection`] (disconnects slow and idle clients), [`admit`] (limits memory, adds response
-//! headers) and [`identity`] (identifies the client). Then the module of its route translates it into a
-//! [`hostd_protocol::Request`], asks the service, and encodes the answer.
+//! headers) and [`identity`] (identifies the client). Then the module of its route translates it into a call or
+//! another [`hostd_protocol::Request`], asks the service, and encodes the answer.
 //!
 //! This module must not know what a command does, nor who may call it.
 
@@ -23,9 +23,11 @@ mod named;
 mod openapi;
 mod policy;
 mod refused;
+mod request;
 mod router;
 mod schemas;
+mod submit;
 mod unreadable;
 mod watch;
 
-pub(crate) use connection::Door;
+pub(crate) use connection::Frontend;

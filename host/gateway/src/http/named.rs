@@ -4,18 +4,18 @@
 use std::sync::Arc;
 
 use hostd_protocol::{
-    ARGUMENTS_MAX, Call, Consistency, Request as Asked, Response as Answer, database,
+    ARGUMENTS_MAX, Call, Consistency, Request as NodeRequest, Response as NodeResponse, database,
 };
 use hostd_schema::{Command, Invalid, Schema};
 use hyper::StatusCode;
 use serde_bytes::ByteBuf;
 use serde_json::{Map, Value};
 
-use super::admit::Slot;
-use super::calls::ask;
 use super::refused::Refused;
+use super::request::RequestMemory;
+use super::submit::submit;
 use crate::context::Shared;
-use crate::{Caller, Service};
+use crate::{Caller, Mode, Service};
 
 /// Values of one body, at any depth. This bounds the time that parsing takes from the connection's task.
 const VALUES_MAX: usize = 4 * ARGUMENTS_MAX;
@@ -40,7 +40,7 @@ pub(super) fn schema_of(service: &impl Service, plugin: &str) -> Option<Arc<Sche
 pub(super) async fn call<S: Service>(
     shared: &Shared<S>,
     caller: &Caller,
-    slot: &Slot,
+    memory: &RequestMemory,
     mut call: Call,
     body: &[u8],
 ) -> Result<Value, Refused> {
@@ -49,11 +49,12 @@ pub(super) async fn call<S: Service>(
             "the parameter arg cannot be combined with named arguments; put all arguments into the JSON object",
         ));
     }
-    let (schema, arguments) = positional(shared, caller, &call, parse(body, slot)?).await?;
+    let (schema, arguments) =
+        positional(shared, caller, memory, &call, parse(body, memory)?).await?;
     call.arguments = arguments;
     let name = call.command.clone();
-    let reply = match ask(shared, caller, call, Asked::Call).await {
-        Ok(Answer::Reply(reply)) => reply,
+    let reply = match submit(shared, caller, memory, call, Mode::Pipeline).await {
+        Ok(NodeResponse::Reply(reply)) => reply,
         Ok(_) => return Err(Refused::misunderstood()),
         Err(refused) => return Err(with_field(refused, schema.command(&name))),
     };
@@ -62,13 +63,14 @@ pub(super) async fn call<S: Service>(
     let newest = newest.filter(|newest| newest.command(&name).is_some());
     let schema = newest.unwrap_or(schema);
     let command = schema.command(&name).ok_or_else(Refused::misunderstood)?;
-    Ok(schema.reply_json(&command.reply, &reply, shared.service.schema_dates()))
+    Ok(schema.reply_json(&command.reply, &reply, shared.service.cluster_info().dates))
 }
 
 /// The arguments in the command's order, and the schema that gave it.
 async fn positional<S: Service>(
     shared: &Shared<S>,
     caller: &Caller,
+    memory: &RequestMemory,
     call: &Call,
     named: Map<String, Value>,
 ) -> Result<(Arc<Schema>, Vec<ByteBuf>), Refused> {
@@ -84,21 +86,26 @@ async fn positional<S: Service>(
         None => false,
     };
     // An error about arguments tells of the schema, so it needs the right to list commands.
-    shared.service.handle(caller, Asked::Commands).await?;
+    shared.service.handle(caller, NodeRequest::Commands).await?;
     // The command or an argument may be newer than this node's state. A stale read must not need a leader to be refused.
     if !is_known || call.consistency != Consistency::Stale {
         shared.service.catch_up(call.timeout_ms).await?;
     }
     match convert() {
         Some(converted) => Ok(converted?),
-        None => Err(unknown(shared, caller, call).await),
+        None => Err(unknown(shared, caller, memory, call).await),
     }
 }
 
 /// The error for a command without a schema, as other calls get it. It is asked for as a read, so that a command that
 /// is installed at this moment cannot write without its arguments.
-async fn unknown<S: Service>(shared: &Shared<S>, caller: &Caller, call: &Call) -> Refused {
-    match ask(shared, caller, call.clone(), Asked::Read).await {
+async fn unknown<S: Service>(
+    shared: &Shared<S>,
+    caller: &Caller,
+    memory: &RequestMemory,
+    call: &Call,
+) -> Refused {
+    match submit(shared, caller, memory, call.clone(), Mode::ReadOnly).await {
         Err(refused) if refused.code != "wrong_arity" => refused,
         _ => Refused::new(
             StatusCode::NOT_IMPLEMENTED,
@@ -126,14 +133,14 @@ fn with_field(mut refused: Refused, command: Option<&Command>) -> Refused {
 }
 
 /// Parses a body. The result can be a hundred times larger than its text, so its memory is counted first.
-fn parse(body: &[u8], slot: &Slot) -> Result<Map<String, Value>, Refused> {
+fn parse(body: &[u8], memory: &RequestMemory) -> Result<Map<String, Value>, Refused> {
     let (values, objects) = count(body);
     if values > VALUES_MAX {
         return Err(Refused::too_large(format!(
             "the body has too many JSON values; the limit is {VALUES_MAX}"
         )));
     }
-    if !slot.add(body.len() + values * VALUE_BYTES + objects * OBJECT_BYTES) {
+    if !memory.add(body.len() + values * VALUE_BYTES + objects * OBJECT_BYTES) {
         return Err(Refused::overloaded());
     }
     serde_json::from_slice(body)

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::{Extension, Request, State};
 use axum::response::{IntoResponse, Response};
-use hostd_protocol::{PolicyChange, Reply, Request as Asked, Response as Answer, Rule};
+use hostd_protocol::{PolicyChange, Reply, Request as NodeRequest, Response as NodeResponse, Rule};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::admit::Slot;
 use super::answer;
 use super::body;
 use super::refused::Refused;
+use super::request::RequestMemory;
 use crate::context::Shared;
 use crate::shown::word;
 use crate::{Caller, Service};
@@ -33,8 +33,8 @@ pub(super) async fn show<S: Service>(
     State(shared): State<Arc<Shared<S>>>,
     Extension(caller): Extension<Caller>,
 ) -> Result<Response, Refused> {
-    match shared.service.handle(&caller, Asked::Policy).await? {
-        Answer::Policy(policy) => {
+    match shared.service.handle(&caller, NodeRequest::Policy).await? {
+        NodeResponse::Policy(policy) => {
             let lines: Vec<String> = policy.lines().map(|rule| rule.to_string()).collect();
             Ok(answer::document(&json!({ "rules": lines })))
         }
@@ -46,10 +46,10 @@ pub(super) async fn show<S: Service>(
 pub(super) async fn change<S: Service>(
     State(shared): State<Arc<Shared<S>>>,
     Extension(caller): Extension<Caller>,
-    Extension(slot): Extension<Slot>,
+    Extension(memory): Extension<RequestMemory>,
     request: Request,
 ) -> Result<Response, Refused> {
-    let body = body::read(request.into_body(), &shared.limits, &slot).await?;
+    let body = body::read(request.into_body(), &shared.limits, &memory).await?;
     let change = match serde_json::from_slice(&body) {
         Ok(Change::Allow(lines)) => PolicyChange::Allow(rules(&lines)?),
         Ok(Change::Revoke(lines)) => PolicyChange::Revoke(rules(&lines)?),
@@ -59,12 +59,12 @@ pub(super) async fn change<S: Service>(
             )));
         }
     };
-    let asked = Asked::ChangePolicy {
+    let asked = NodeRequest::ChangePolicy {
         change,
         timeout_ms: TIMEOUT_MS,
     };
     match shared.service.handle(&caller, asked).await? {
-        Answer::Reply(Reply::Array(lines)) => {
+        NodeResponse::Reply(Reply::Array(lines)) => {
             let lines = lines.iter().filter_map(|line| match line {
                 Reply::Text(line) => Some(line),
                 _ => None,

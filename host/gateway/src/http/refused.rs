@@ -73,7 +73,7 @@ impl Refused {
             ..Self::new(
                 StatusCode::TOO_MANY_REQUESTS,
                 FailureCode::Overloaded.as_str(),
-                crate::share::BUSY,
+                crate::admission::BUSY,
             )
         }
     }
@@ -167,6 +167,19 @@ impl IntoResponse for Refused {
         }
         response
     }
+}
+
+/// Answers a method that the route does not have. The router adds the header `Allow` with those that it has.
+pub(super) async fn other_method(method: hyper::Method) -> Response {
+    if method == hyper::Method::OPTIONS {
+        return StatusCode::NO_CONTENT.into_response();
+    }
+    Refused::new(
+        StatusCode::METHOD_NOT_ALLOWED,
+        "invalid_argument",
+        "this route does not have that method; the header Allow lists its methods",
+    )
+    .into_response()
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use hyper::{Method, StatusCode};
 
 use super::admit::admit;
 use super::identity::identify;
-use super::refused::Refused;
+use super::refused::{Refused, other_method};
 use super::{
     calls, cluster, dashboard, health, keys, members, metrics, openapi, policy, schemas, watch,
 };
@@ -68,19 +68,6 @@ async fn unknown(request: Request) -> Response {
         StatusCode::NOT_FOUND,
         "not_found",
         "no such route; /openapi.json lists all routes",
-    )
-    .into_response()
-}
-
-/// Answers a method that the route does not have. The router adds the header `Allow` with those that it has.
-pub(super) async fn other_method(method: Method) -> Response {
-    if method == Method::OPTIONS {
-        return StatusCode::NO_CONTENT.into_response();
-    }
-    Refused::new(
-        StatusCode::METHOD_NOT_ALLOWED,
-        "invalid_argument",
-        "this route does not have that method; the header Allow lists its methods",
     )
     .into_response()
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::{Extension, Request, State};
 use axum::response::Response;
-use hostd_protocol::{Request as Asked, Response as Answer};
+use hostd_protocol::{Request as NodeRequest, Response as NodeResponse};
 use hostd_schema::Schema;
 use hyper::StatusCode;
 
@@ -32,7 +32,8 @@ pub(super) async fn all(
     service: &impl Service,
     caller: &Caller,
 ) -> Result<Vec<Arc<Schema>>, Refused> {
-    let Answer::Commands(plugins) = service.handle(caller, Asked::Commands).await? else {
+    let NodeResponse::Commands(plugins) = service.handle(caller, NodeRequest::Commands).await?
+    else {
         return Err(Refused::misunderstood());
     };
     let schemas = plugins.iter().map(|plugin| service.schema(&plugin.name));
@@ -46,7 +47,7 @@ pub(super) async fn one(
     plugin: &str,
 ) -> Result<Arc<Schema>, Refused> {
     // This request checks the caller's rights.
-    service.handle(caller, Asked::Commands).await?;
+    service.handle(caller, NodeRequest::Commands).await?;
     if let Some(schema) = schema_of(service, plugin) {
         return Ok(schema);
     }

@@ -8,7 +8,7 @@ use bytes::{Buf as _, Bytes};
 use serde_json::json;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::connection::HEADERS_MAX;
+use super::request::HEADERS_MAX;
 
 /// A connection whose first answer gets a body if it is such an answer. Later ones stay as they are: what follows the first
 /// head may be data of clients, which must not be mistaken for one.

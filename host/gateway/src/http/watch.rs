@@ -23,12 +23,11 @@ use serde_json::{Map, Value, json};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use super::admit::Endless;
-use super::connection::Connection;
 use super::named::schema_of;
 use super::refused::{Refused, Temporary};
+use super::request::{Connection, Endless};
+use crate::admission::{ConnectionPermit, MemoryPermit, WatchPermit};
 use crate::context::Shared;
-use crate::share::{Seat, Taken, Watching};
 use crate::watch::{ADDRESS, Event, asked, revision, size_bytes};
 use crate::{Caller, Service};
 
@@ -91,8 +90,8 @@ pub(super) async fn watch<S: Service>(
         _ => watch.clone().starting(Start::Now),
     });
     watch.start = resumed(&request)?.unwrap_or(watch.start);
-    let seat = connection.guest.seat;
-    let counted = seat.watch(0).ok_or_else(Refused::overloaded)?;
+    let permit = connection.peer.permit;
+    let counted = permit.watch(0).ok_or_else(Refused::overloaded)?;
     let mut present = watch.start == Start::Present;
     let mut first = None;
     let watching = match (shared.service.watch(&caller, watch).await, &anew) {
@@ -109,7 +108,7 @@ pub(super) async fn watch<S: Service>(
         shared,
         caller,
         anew,
-        seat,
+        permit,
         present,
         telling: None,
         over: false,
@@ -141,13 +140,13 @@ struct Events<S: Service> {
     caller: Caller,
     /// The watch with which an `EventSource` continues after `compacted`.
     anew: Option<Watch>,
-    seat: Arc<Seat>,
+    permit: Arc<ConnectionPermit>,
     /// The watch begins with the present keys.
     present: bool,
     /// Memory of the last event, until the client has taken it.
-    telling: Option<Taken>,
+    telling: Option<MemoryPermit>,
     over: bool,
-    _counted: Watching,
+    _counted: WatchPermit,
 }
 
 impl<S: Service> Events<S> {
@@ -179,7 +178,7 @@ impl<S: Service> Events<S> {
         }
         // Bytes are longer in JSON.
         let bytes = item.as_ref().map_or(0, |item| 2 * size_bytes(item));
-        self.telling = self.seat.take_soon(bytes).await;
+        self.telling = self.permit.take_soon(bytes).await;
         self.over = item.is_err();
         let schema = |plugin: &str| schema_of(&self.shared.service, plugin);
         Some(event(item, self.present, schema))

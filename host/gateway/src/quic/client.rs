@@ -7,10 +7,10 @@ use quinn::Connection;
 use tokio::task::JoinSet;
 use tracing::debug;
 
-use super::exchange::Finished;
+use super::requests::Finished;
 use super::stream::{Streams, serve_stream};
+use crate::admission::ConnectionPermit;
 use crate::context::Shared;
-use crate::share::Seat;
 use crate::{Caller, Service};
 
 /// Serves a client until its connection ends, or until the node stops and all requests are answered.
@@ -18,11 +18,12 @@ pub(crate) async fn serve_client<S: Service>(
     shared: &Arc<Shared<S>>,
     connection: &Connection,
     caller: Arc<Caller>,
-    seat: Arc<Seat>,
+    permit: Arc<ConnectionPermit>,
+    knows_blocking: bool,
 ) {
     let principal = &*caller.identity;
     debug!(from = %caller.from, principal, "client connected");
-    let counts = Arc::new(Streams::new(&seat));
+    let counts = Arc::new(Streams::new(&permit, knows_blocking));
     let mut streams = JoinSet::new();
     let mut stop = shared.stop.clone();
     let mut stopping = false;
@@ -53,7 +54,7 @@ pub(crate) async fn serve_client<S: Service>(
                     return;
                 }
             },
-            () = seat.is_lost() => {
+            () = permit.evicted() => {
                 debug!(principal, "connection closed: the limit of connections is reached, and a new one took its place");
                 let reason = "the node has reached its limit of connections; try another node";
                 Close::Overloaded.close(connection, reason);

@@ -3,7 +3,7 @@
 //! each other.
 
 mod client;
-mod exchange;
+mod requests;
 mod stream;
 mod watch;
 
@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hostd_pki::{Identity, issued_at};
-use hostd_protocol::{ALPN_PEER, NodeId};
+use hostd_protocol::{ALPN_CLIENT_2, ALPN_PEER, NodeId};
 use hostd_quic::Close;
 use quinn::crypto::rustls::HandshakeData;
 use quinn::rustls::AlertDescription;
@@ -19,8 +19,9 @@ use quinn::{Connection, ConnectionError, Endpoint, Incoming, SendStream, Transpo
 use tokio::time::timeout;
 use tracing::debug;
 
+use crate::admission::Transport;
+use crate::auth::audit_refusal;
 use crate::context::Shared;
-use crate::share::Door;
 use crate::{Caller, Service};
 use client::serve_client;
 
@@ -68,6 +69,8 @@ pub(crate) async fn accept<S: Service>(endpoint: Endpoint, shared: Arc<Shared<S>
 /// What the handshake shows about the other side.
 struct Greeting {
     is_peer: bool,
+    /// See [`ALPN_CLIENT_2`].
+    knows_blocking: bool,
     identity: Identity,
     /// When the certificate was issued.
     issued: u64,
@@ -78,7 +81,7 @@ async fn greet<S: Service>(
     shared: &Shared<S>,
 ) -> Option<(Connection, Greeting)> {
     let from = incoming.remote_address();
-    let note = |reason: &str| shared.service.note_refused(from, "", "connect", reason);
+    let note = |reason: &str| audit_refusal(&shared.service, from, "", "connect", reason);
     let within = shared.limits.handshake_timeout;
     let connection = match timeout(within, incoming.into_future()).await {
         Ok(Ok(connection)) => connection,
@@ -131,6 +134,7 @@ fn greeting(connection: &Connection) -> Result<Greeting, String> {
     let leaf = hostd_quic::certificate(connection).ok_or("no certificate")?;
     Ok(Greeting {
         is_peer: handshake.protocol.as_deref() == Some(ALPN_PEER),
+        knows_blocking: handshake.protocol.as_deref() == Some(ALPN_CLIENT_2),
         identity: Identity::from_certificate(&leaf).map_err(|error| error.to_string())?,
         issued: issued_at(&leaf).map_err(|error| error.to_string())?,
     })
@@ -153,11 +157,17 @@ async fn dispatch<S: Service>(shared: Arc<Shared<S>>, connection: Connection, gr
         (false, Identity::Client { name }) => {
             // Held by this task until the connection has ended.
             let _alive = shared.alive.clone();
-            let seat = shared.load.seat(from.ip(), Door::Quic);
+            let permit = shared.load.permit(from.ip(), Transport::Quic);
             let caller = Arc::new(Caller::certified(&name, greeting.issued, from));
-            let is_visitor = seat.is_visitor();
-            let served = serve_client(&shared, &connection, caller, seat);
-            if !is_visitor {
+            let is_over_limit = permit.is_over_limit();
+            let served = serve_client(
+                &shared,
+                &connection,
+                caller,
+                permit,
+                greeting.knows_blocking,
+            );
+            if !is_over_limit {
                 served.await;
             } else if timeout(VISIT_MAX, served).await.is_err() {
                 let reason = "the node has reached its limit of connections; try another node";
@@ -169,7 +179,7 @@ async fn dispatch<S: Service>(shared: Arc<Shared<S>>, connection: Connection, gr
             "{node} is a node's certificate; make one for this client with `hostctl pki issue NAME`"
         ),
     };
-    shared.service.note_refused(from, "", "connect", &refused);
+    audit_refusal(&shared.service, from, "", "connect", &refused);
     Close::Refused.close(&connection, &refused);
 }
 

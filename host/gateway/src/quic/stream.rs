@@ -1,40 +1,48 @@
-//! Serves a stream of a client. Its first frame shows whether it carries requests or one watch.
+//! Serves a stream of a client. Its first frame shows whether it carries requests, one watch, or one blocking call.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use hostd_protocol::codec::decode;
-use hostd_protocol::{Request, Watch};
+use hostd_protocol::codec::{decode, encode_frame};
+use hostd_protocol::{Call, Request, Watch};
 use hostd_quic::{Close, FrameChunks, NoFrame};
 use quinn::{RecvStream, SendStream};
 use tokio::time::timeout;
 
-use super::exchange::{Exchange, Finished};
-use super::watch::serve_watch;
+use super::finish;
+use super::requests::{Finished, RequestStream, overloaded};
+use super::watch::{serve_watch, write};
+use crate::admission::{ConnectionPermit, MemoryPermit};
+use crate::call::{Client, IfBlocking};
 use crate::context::Shared;
-use crate::share::Seat;
-use crate::{Caller, Service};
+use crate::{Caller, Mode, Service};
 
 /// Streams for requests that one connection may have.
-const EXCHANGES_MAX: usize = 4;
+const REQUEST_STREAMS_MAX: usize = 4;
 
-/// A first frame up to this size may ask for a watch: a prefix is no longer than a key.
-const WATCH_BYTES_MAX: usize = 72 << 10;
+/// A first frame up to this size may ask for a watch, whose prefix is no longer than a key, or be a blocking call.
+const OPENING_BYTES_MAX: usize = 72 << 10;
 
 /// State that the streams of one connection share.
 #[derive(Debug)]
 pub(crate) struct Streams {
-    seat: Arc<Seat>,
-    exchanges: AtomicUsize,
+    permit: Arc<ConnectionPermit>,
+    for_requests: AtomicUsize,
+    if_blocking: IfBlocking,
 }
 
 impl Streams {
-    pub(crate) fn new(seat: &Arc<Seat>) -> Self {
+    pub(crate) fn new(permit: &Arc<ConnectionPermit>, knows_blocking: bool) -> Self {
         Self {
-            seat: Arc::clone(seat),
-            exchanges: AtomicUsize::new(0),
+            permit: Arc::clone(permit),
+            for_requests: AtomicUsize::new(0),
+            if_blocking: if knows_blocking {
+                IfBlocking::Announce
+            } else {
+                IfBlocking::RunOnce
+            },
         }
     }
 }
@@ -49,7 +57,7 @@ pub(crate) async fn serve_stream<S: Service>(
 ) -> Finished {
     let mut stop = shared.stop.clone();
     let opening = tokio::select! {
-        opening = open(&mut recv, &streams.seat, shared.limits.stall_timeout) => opening,
+        opening = open(&mut recv, &streams.permit, shared.limits.stall_timeout) => opening,
         _ = stop.wait_for(|stop| *stop) => return Finished::Gone,
     };
     match opening {
@@ -58,25 +66,41 @@ pub(crate) async fn serve_stream<S: Service>(
             Box::pin(serve_watch(
                 &shared,
                 &caller,
-                &streams.seat,
+                &streams.permit,
                 send,
                 (id, watch),
             ))
             .await
         }
+        Ok(Opening::Block {
+            id,
+            call,
+            wait_ms,
+            bytes,
+        }) => {
+            drop(recv);
+            let client = Client {
+                shared: &shared,
+                caller: &caller,
+                permit: &streams.permit,
+            };
+            Box::pin(serve_blocking(client, send, (id, call, wait_ms), bytes)).await
+        }
         Ok(Opening::Requests(begun)) => {
-            let counted = Counted::new(&streams.exchanges);
-            if counted.before >= EXCHANGES_MAX {
-                let reason =
-                    format!("the limit of a connection is {EXCHANGES_MAX} streams for requests");
+            let counted = Counted::new(&streams.for_requests);
+            if counted.before >= REQUEST_STREAMS_MAX {
+                let reason = format!(
+                    "the limit of a connection is {REQUEST_STREAMS_MAX} streams for requests"
+                );
                 return Finished::Broken(Close::Overloaded, reason);
             }
-            let exchange = Exchange {
+            let requests = RequestStream {
                 shared: shared.clone(),
                 caller,
-                seat: Arc::clone(&streams.seat),
+                permit: Arc::clone(&streams.permit),
+                if_blocking: streams.if_blocking,
             };
-            Box::pin(exchange.run(send, recv, &begun)).await
+            Box::pin(requests.run(send, recv, &begun)).await
         }
         Ok(Opening::Slow) => {
             let reason = "the first request of a stream arrived too slowly".to_owned();
@@ -87,8 +111,48 @@ pub(crate) async fn serve_stream<S: Service>(
     }
 }
 
+/// Answers a blocking call of so many `bytes`, unless the client stops the stream before.
+async fn serve_blocking<S: Service>(
+    client: Client<'_, S>,
+    mut send: SendStream,
+    (id, call, wait_ms): (u64, Call, u64),
+    bytes: usize,
+) -> Finished {
+    let permit = client.permit;
+    let admitted = (
+        permit.keep(),
+        permit.begin(bytes).filter(|_| !permit.is_over_limit()),
+    );
+    let answer = if let (Some(_), Some(_)) = &admitted {
+        let if_blocking = IfBlocking::Announced(Duration::from_millis(wait_ms));
+        tokio::select! {
+            biased;
+            _ = send.stopped() => return Finished::Gone,
+            answer = client.call(call, Mode::Pipeline, if_blocking) => answer,
+        }
+    } else {
+        Err(overloaded())
+    };
+    let mut frame = Vec::new();
+    encode_frame(&(id, answer), &mut frame);
+    let mut memory = MemoryPermit::new(permit);
+    // What the call has taken would be lost if the answer were refused.
+    memory.force(frame.len());
+    if !write(&mut send, &frame, permit).await {
+        return Finished::Gone;
+    }
+    finish(send).await;
+    Finished::Answered
+}
+
 enum Opening {
     Watch(u64, Watch),
+    Block {
+        id: u64,
+        call: Call,
+        wait_ms: u64,
+        bytes: usize,
+    },
     /// With the bytes that have been read.
     Requests(Vec<u8>),
     /// The first frame did not arrive in time.
@@ -97,17 +161,17 @@ enum Opening {
 
 async fn open(
     recv: &mut RecvStream,
-    seat: &Arc<Seat>,
+    permit: &Arc<ConnectionPermit>,
     stall: Duration,
 ) -> Result<Opening, NoFrame> {
-    let mut frames = FrameChunks::new(WATCH_BYTES_MAX);
+    let mut frames = FrameChunks::new(OPENING_BYTES_MAX);
     // This may wait forever: using a stream also opens all streams with lower numbers (RFC 9000, section 3).
     frames.begin(recv).await?;
     let frame = if let Some(frame) = frames.next(recv).now_or_never() {
         frame
     } else {
         // Its memory is counted: thousands of streams may each wait for the rest of a frame.
-        let Some(_held) = seat.take(WATCH_BYTES_MAX) else {
+        let Some(_held) = permit.take(OPENING_BYTES_MAX) else {
             return Ok(Opening::Requests(frames.into_rest()));
         };
         match timeout(stall, frames.next(recv)).await {
@@ -120,8 +184,18 @@ async fn open(
         Err(NoFrame::TooLarge { .. }) => return Ok(Opening::Requests(frames.into_rest())),
         Err(error) => return Err(error),
     };
-    if let Ok((id, Request::Watch(watch))) = decode::<(u64, Request)>(&frame) {
-        return Ok(Opening::Watch(id, watch));
+    match decode::<(u64, Request)>(&frame) {
+        Ok((id, Request::Watch(watch))) => return Ok(Opening::Watch(id, watch)),
+        Ok((id, Request::Block { call, wait_ms })) => {
+            let bytes = frame.len();
+            return Ok(Opening::Block {
+                id,
+                call,
+                wait_ms,
+                bytes,
+            });
+        }
+        _ => {}
     }
     let length = u32::try_from(frame.len()).expect("it was found to be small");
     let mut begun = length.to_le_bytes().to_vec();

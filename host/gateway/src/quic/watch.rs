@@ -12,10 +12,10 @@ use hostd_quic::Close;
 use quinn::SendStream;
 use tracing::debug;
 
-use super::exchange::Finished;
 use super::finish;
+use super::requests::Finished;
+use crate::admission::{Backlog, ConnectionPermit};
 use crate::context::Shared;
-use crate::share::{Seat, Wait};
 use crate::watch::size_bytes;
 use crate::{Caller, Service};
 
@@ -26,12 +26,12 @@ const TOGETHER_BYTES: usize = 64 << 10;
 pub(crate) async fn serve_watch<S: Service>(
     shared: &Shared<S>,
     caller: &Caller,
-    seat: &Arc<Seat>,
+    permit: &Arc<ConnectionPermit>,
     mut send: SendStream,
     (id, watch): (u64, Watch),
 ) -> Finished {
-    let counted = (!seat.is_visitor()).then(|| seat.watch(0)).flatten();
-    let kept = seat.keep();
+    let counted = (!permit.is_over_limit()).then(|| permit.watch(0)).flatten();
+    let kept = permit.keep();
     let begun = match (&counted, &kept) {
         (Some(_), Some(_)) => shared.service.watch(caller, watch).await,
         _ => Err(overloaded()),
@@ -41,7 +41,7 @@ pub(crate) async fn serve_watch<S: Service>(
         Err(error) => {
             let mut buffer = Vec::new();
             push(&mut buffer, id, Err(error));
-            if write(&mut send, &buffer, seat).await {
+            if write(&mut send, &buffer, permit).await {
                 finish(send).await;
             }
             return Finished::Answered;
@@ -60,7 +60,7 @@ pub(crate) async fn serve_watch<S: Service>(
             };
             // Before the item is encoded: one change may go to thousands of watches.
             let bytes = item.as_ref().map_or(0, bytes_of);
-            (item, seat.take_soon(bytes).await)
+            (item, permit.take_soon(bytes).await)
         };
         let (item, mut taken) = tokio::select! {
             next = next => next,
@@ -77,7 +77,7 @@ pub(crate) async fn serve_watch<S: Service>(
                 break;
             };
             if taken.is_none() {
-                taken = seat.take(2 * TOGETHER_BYTES);
+                taken = permit.take(2 * TOGETHER_BYTES);
             }
             if taken.is_none() || bytes_of(&item) > TOGETHER_BYTES {
                 ahead = Some(item);
@@ -86,7 +86,7 @@ pub(crate) async fn serve_watch<S: Service>(
             over = item.is_err();
             push(&mut buffer, id, item);
         }
-        if !write(&mut send, &buffer, seat).await {
+        if !write(&mut send, &buffer, permit).await {
             debug!(from = %caller.from, "watch ended: the client read it too slowly");
             return Finished::Gone;
         }
@@ -107,7 +107,11 @@ fn bytes_of(item: &Result<WatchItem, CallError>) -> usize {
 
 /// Writes all bytes. If the client reads too slowly, or others need its memory, the stream is reset; the client can
 /// resume after the last change that it has. Returns whether all was written.
-async fn write(send: &mut SendStream, mut bytes: &[u8], seat: &Arc<Seat>) -> bool {
+pub(super) async fn write(
+    send: &mut SendStream,
+    mut bytes: &[u8],
+    permit: &Arc<ConnectionPermit>,
+) -> bool {
     let mut unread = None;
     while !bytes.is_empty() {
         let written = poll_fn(|context| {
@@ -115,7 +119,7 @@ async fn write(send: &mut SendStream, mut bytes: &[u8], seat: &Arc<Seat>) -> boo
                 return Poll::Ready(Some(written));
             }
             // Most clients take everything at once and need no watching.
-            let unread = unread.get_or_insert_with(|| Wait::new(seat));
+            let unread = unread.get_or_insert_with(|| Backlog::new(permit));
             unread.set(bytes.len(), 0);
             unread.poll_given_up(context).map(|()| None)
         });

@@ -1,10 +1,13 @@
-//! Makes calls of plugin commands, and gives PUBLISH the reply that Redis defines.
+//! Resolves the words of a plugin's command.
 
-use hostd_protocol::{Call, CallError, Consistency, FailureCode, Reply, database};
-use serde_bytes::ByteBuf;
+use hostd_protocol::{
+    Access, Call, CallError, Consistency, FailureCode, Rejection, RejectionCode, Reply, database,
+};
+use hostd_schema::{ResolvedCall, ResolvedCommand};
 
-use super::subscriptions::Subscribers;
-use crate::Service;
+use super::pubsub::subscriptions::Subscribers;
+use crate::context::Shared;
+use crate::{CallResult, Service};
 
 /// This command of Redis belongs to a plugin, because messages go through the log.
 pub(crate) const PUBLISH: &str = "publish";
@@ -12,70 +15,96 @@ pub(crate) const PUBLISH: &str = "publish";
 /// Time limit of a call.
 const CALL_TIMEOUT_MS: u32 = 10_000;
 
-/// Calls of PUBLISH: their positions and channels.
-pub(crate) struct Published(Vec<(usize, ByteBuf)>);
+/// What the first word of a command means.
+#[derive(Debug)]
+pub(crate) struct Lookup {
+    plugin: Option<String>,
+    /// The error is boxed because thousands of commands can be queued.
+    pub(crate) command: Result<ResolvedCommand, Box<Rejection>>,
+}
 
-impl Published {
-    pub(crate) fn among(calls: &[Call]) -> Self {
-        let calls = calls.iter().enumerate();
-        let published = calls.filter_map(|(place, call)| match call.arguments.as_slice() {
-            [channel, _] if call.command.eq_ignore_ascii_case(PUBLISH) => {
-                Some((place, channel.clone()))
-            }
-            _ => None,
-        });
-        Self(published.collect())
+impl Lookup {
+    /// Looks a name up in a database. The plugin that the operator has chosen has precedence.
+    pub(crate) fn of<S: Service>(shared: &Shared<S>, database: u32, name: &[u8]) -> Self {
+        let name = String::from_utf8_lossy(name);
+        let in_plugin = |plugin: &str| {
+            let plugin = Some(database::name(plugin, database)).filter(|plugin| !plugin.is_empty());
+            let command = shared
+                .service
+                .resolve(plugin.as_deref(), &name)
+                .map_err(Box::new);
+            Self { plugin, command }
+        };
+        let chosen = shared
+            .redis_plugin
+            .as_deref()
+            .filter(|_| !name.contains('.'));
+        let found = chosen.map(in_plugin).filter(Self::is_known);
+        found.unwrap_or_else(|| in_plugin(""))
     }
 
-    /// Replaces their replies by the number of subscriptions of RESP clients on this node that match the channel.
-    pub(crate) async fn answer(
-        self,
-        answers: &mut [Result<Reply, CallError>],
-        subscribers: &Subscribers,
-    ) {
-        for (place, channel) in self.0 {
-            if let Some(answer @ Ok(Reply::Ok)) = answers.get_mut(place) {
-                *answer = Ok(Reply::Integer(subscribers.told_of(&channel).await as i64));
-            }
+    /// Whether a plugin has the command, if perhaps not the database.
+    pub(crate) fn is_known(&self) -> bool {
+        !matches!(&self.command, Err(rejection) if rejection.code == RejectionCode::UnknownCommand)
+    }
+
+    /// Whether a command with these words reads or writes; `None` if it must run alone, because it is unknown or blocks.
+    pub(crate) fn access(&self, words: &[Vec<u8>]) -> Option<Access> {
+        let spec = &self.command.as_ref().ok()?.spec;
+        spec.blocking(&words[1..])
+            .is_none()
+            .then(|| spec.description().access)
+    }
+
+    /// The call with these words, of which the first was looked up.
+    pub(crate) fn into_call(self, words: Vec<Vec<u8>>) -> ResolvedCall {
+        let mut words = words.into_iter();
+        let name = String::from_utf8(words.next().unwrap_or_default());
+        let call = Call {
+            plugin: self.plugin,
+            command: name.unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into()),
+            arguments: words.map(Into::into).collect(),
+            consistency: Consistency::Linearizable,
+            once: None,
+            timeout_ms: CALL_TIMEOUT_MS,
+        };
+        let command = self.command.map_err(|rejection| *rejection);
+        ResolvedCall { call, command }
+    }
+}
+
+/// The call for a built-in command that needs a plugin's help; `None` if no plugin has the command.
+pub(crate) fn known<S: Service>(
+    shared: &Shared<S>,
+    database: u32,
+    words: &[&[u8]],
+) -> Option<ResolvedCall> {
+    let lookup = Some(Lookup::of(shared, database, words[0])).filter(Lookup::is_known)?;
+    Some(lookup.into_call(words.iter().map(|word| word.to_vec()).collect()))
+}
+
+/// Gives each PUBLISH the reply that Redis defines: the number of matching subscriptions of RESP clients on this node.
+pub(crate) async fn count_subscribers(
+    calls: &[ResolvedCall],
+    results: &mut [CallResult],
+    subscribers: &Subscribers,
+) {
+    for (ResolvedCall { call, .. }, result) in calls.iter().zip(results) {
+        if let (Ok(Reply::Ok), [channel, _]) = (&*result, &call.arguments[..])
+            && call.command.eq_ignore_ascii_case(PUBLISH)
+        {
+            *result = Ok(Reply::Integer(subscribers.told_of(channel).await as i64));
         }
     }
 }
 
-/// Whether a later read of the connection must include the effect of a call. A call that timed out may have one.
-pub(crate) fn may_have_written(answer: &Result<Reply, CallError>) -> bool {
-    match answer {
+/// Whether a later read of the connection must include the effect of a write. One that timed out may have an effect.
+pub(crate) fn may_have_written(result: &CallResult) -> bool {
+    match result {
         Ok(_) => true,
         Err(CallError::Rejected(_)) => false,
         Err(CallError::Failed(failure)) => {
             matches!(failure.code, FailureCode::Timeout | FailureCode::Fault)
         }
     }
-}
-
-/// The call of a plugin's command in a database; `None` if the name is not UTF-8.
-pub(crate) fn call<S: Service>(service: &S, database: u32, words: Vec<Vec<u8>>) -> Option<Call> {
-    let mut words = words.into_iter();
-    let command = String::from_utf8(words.next()?).ok()?;
-    let plugin = match (chosen(service, &command), database) {
-        (plugin, 0) => plugin.map(str::to_owned),
-        (plugin, _) => Some(database::name(plugin.unwrap_or_default(), database)),
-    };
-    Some(Call {
-        plugin,
-        command,
-        arguments: words.map(Into::into).collect(),
-        consistency: Consistency::Linearizable,
-        once: None,
-        timeout_ms: CALL_TIMEOUT_MS,
-    })
-}
-
-/// The plugin that the operator has chosen for names without one, if it has this command.
-fn chosen<'a, S: Service>(service: &'a S, command: &str) -> Option<&'a str> {
-    let chosen = service.redis_plugin()?;
-    let has_it = !command.contains('.')
-        && service.describe(command, |found| {
-            found.is_some_and(|(plugin, _)| plugin == chosen)
-        });
-    has_it.then_some(chosen)
 }

@@ -11,16 +11,20 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 use tracing::debug;
 
-use super::{Guest, Io};
+use super::{Io, TcpClient};
 use crate::Service;
 use crate::context::Shared;
 
 /// Answers one request and closes the connection.
-pub(super) async fn serve<S: Service>(mut stream: impl Io, guest: &Guest, shared: &Arc<Shared<S>>) {
-    let from = guest.from;
+pub(super) async fn serve<S: Service>(
+    mut stream: impl Io,
+    peer: &TcpClient,
+    shared: &Arc<Shared<S>>,
+) {
+    let from = peer.from;
     let asked = timeout(shared.limits.handshake_timeout, read(&mut stream)).await;
     let answer = match asked {
-        Ok(Ok(request)) if guest.seat.wakes() => shared.service.enroll(from, request).await,
+        Ok(Ok(request)) if peer.permit.mark_busy() => shared.service.enroll(from, request).await,
         Ok(Ok(_)) => return,
         Ok(Err(error)) => Err(Failure::new(
             FailureCode::InvalidArgument,

@@ -27,14 +27,15 @@ use tokio_rustls::rustls::{self, ServerConfig};
 use tokio_rustls::server::TlsStream;
 use tracing::{debug, info, warn};
 
+use crate::admission::Transport;
+use crate::auth::audit_refusal;
 use crate::context::Shared;
-use crate::guest::{Guest, Io};
-use crate::share::Door;
+use crate::tcp_client::{Io, TcpClient};
 use crate::{Caller, Limits, Service, http, resp};
 pub use listener::Connector;
 use listener::{Listener, Stream};
 pub(crate) use prefixed::Prefixed;
-use sniff::{Spoken, sniff};
+use sniff::{Protocol, sniff};
 
 /// Pause after a connection could not be accepted, for example because the process has too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
@@ -50,21 +51,21 @@ pub enum Require {
     Nothing,
     /// TLS.
     Tls,
-    /// TLS with a certificate of the cluster's authority. Without one only `/livez` and `/readyz` answer:
+    /// TLS with a certificate of the cluster's CA. Without one only `/livez` and `/readyz` answer:
     /// [`Service::closed`] refuses everything else.
     Certificate,
 }
 
 /// An open TCP port, or its replacement within the process.
 #[derive(Clone)]
-pub struct TcpDoor {
+pub struct TcpFrontend {
     listener: Listener,
     /// For new connections. Replaced when the node gets other certificates.
     tls: Arc<RwLock<Tls>>,
     require: Require,
 }
 
-impl TcpDoor {
+impl TcpFrontend {
     pub(crate) fn new(
         listener: TcpListener,
         credentials: &Credentials,
@@ -109,7 +110,7 @@ struct Tls {
     /// RESP and HTTP.
     clients: Arc<ServerConfig>,
     /// A new node, which has no certificate.
-    newcomers: Arc<ServerConfig>,
+    enrolment: Arc<ServerConfig>,
 }
 
 impl Tls {
@@ -118,30 +119,30 @@ impl Tls {
         let clients = credentials.web_server_config()?;
         Ok(Self {
             clients: Arc::new(clients),
-            newcomers: Arc::new(credentials.enroll_server_config()?),
+            enrolment: Arc::new(credentials.enroll_server_config()?),
         })
     }
 
     /// Does the handshake. Returns whether the client is a new node.
     async fn accept<T: Io>(&self, stream: T) -> io::Result<(TlsStream<T>, bool)> {
         let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
-        let newcomer = start
+        let enrolls = start
             .client_hello()
             .alpn()
-            .is_some_and(|mut spoken| spoken.any(|spoken| spoken == ALPN_ENROLL));
-        let config = if newcomer {
-            &self.newcomers
+            .is_some_and(|mut protocol| protocol.any(|protocol| protocol == ALPN_ENROLL));
+        let config = if enrolls {
+            &self.enrolment
         } else {
             &self.clients
         };
-        Ok((start.into_stream(Arc::clone(config)).await?, newcomer))
+        Ok((start.into_stream(Arc::clone(config)).await?, enrolls))
     }
 }
 
-impl std::fmt::Debug for TcpDoor {
+impl std::fmt::Debug for TcpFrontend {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter
-            .debug_struct("TcpDoor")
+            .debug_struct("TcpFrontend")
             .field("listener", &self.listener)
             .field("require", &self.require)
             .finish_non_exhaustive()
@@ -151,20 +152,20 @@ impl std::fmt::Debug for TcpDoor {
 /// What the connections of each protocol share.
 #[derive(Clone)]
 struct Protocols {
-    http: http::Door,
-    resp: Arc<resp::Door>,
+    http: http::Frontend,
+    resp: Arc<resp::Frontend>,
 }
 
 /// Accepts connections until the node stops.
-pub(crate) async fn accept<S: Service>(door: TcpDoor, shared: Arc<Shared<S>>) {
-    let TcpDoor {
+pub(crate) async fn accept<S: Service>(listener: TcpFrontend, shared: Arc<Shared<S>>) {
+    let TcpFrontend {
         listener,
         tls,
         require,
-    } = door;
+    } = listener;
     let mut stop = shared.stop.clone();
     let protocols = Protocols {
-        http: http::Door::new(&shared),
+        http: http::Frontend::new(&shared),
         resp: Arc::default(),
     };
     loop {
@@ -196,60 +197,60 @@ async fn serve<S: Service>(
     shared: &Arc<Shared<S>>,
     protocols: Protocols,
 ) {
-    let seat = shared.load.seat(from.ip(), Door::Tcp);
+    let permit = shared.load.permit(from.ip(), Transport::Tcp);
     let _alive = shared.alive.clone();
-    let guest = Guest {
+    let peer = TcpClient {
         from,
         certificate: None,
-        seat: Arc::clone(&seat),
+        permit: Arc::clone(&permit),
     };
     let visit = async {
-        if seat.is_visitor() {
+        if permit.is_over_limit() {
             sleep(VISIT_MAX).await;
         } else {
             std::future::pending::<()>().await;
         }
     };
     tokio::select! {
-        () = meet(stream, guest, tls, require, shared, protocols) => {}
-        () = seat.is_lost() => info!(%from, "connection closed: the limit of connections is reached, and a new one took its place"),
+        () = negotiate(stream, peer, tls, require, shared, protocols) => {}
+        () = permit.evicted() => info!(%from, "connection closed: the limit of connections is reached, and a new one took its place"),
         () = visit => debug!(%from, "connection closed: the limit of connections is reached"),
     }
 }
 
-async fn meet<S: Service>(
+async fn negotiate<S: Service>(
     mut stream: Stream,
-    guest: Guest,
+    peer: TcpClient,
     tls: Tls,
     require: Require,
     shared: &Arc<Shared<S>>,
     protocols: Protocols,
 ) {
-    let from = guest.from;
+    let from = peer.from;
     let mut stop = shared.stop.clone();
-    let patience = shared.limits.idle_timeout;
-    let note = |reason: &str| shared.service.note_refused(from, "", "connect", reason);
-    let greeted = tokio::select! {
-        greeted = timeout(patience, greet(&mut stream, &shared.limits)) => greeted,
+    let time_limit = shared.limits.idle_timeout;
+    let note = |reason: &str| audit_refusal(&shared.service, from, "", "connect", reason);
+    let detected = tokio::select! {
+        detected = timeout(time_limit, detect_protocol(&mut stream, &shared.limits)) => detected,
         _ = stop.wait_for(|stop| *stop) => return,
     };
-    let (spoken, begun) = match greeted {
-        Ok(Ok(greeted)) => greeted,
+    let (protocol, prefix) = match detected {
+        Ok(Ok(detected)) => detected,
         Ok(Err(error)) => return debug!(%from, %error, "connection ended before its first request"),
         Err(_) => return debug!(%from, "connection closed: the client sent nothing"),
     };
-    match spoken {
-        Spoken::Tls => {
-            let stream = Prefixed::new(begun, stream);
+    match protocol {
+        Protocol::Tls => {
+            let stream = Prefixed::new(prefix, stream);
             let handshake = timeout(shared.limits.handshake_timeout, tls.accept(stream));
-            let (mut stream, newcomer) = match handshake.await {
+            let (mut stream, enrolls) = match handshake.await {
                 Ok(Ok(accepted)) => accepted,
                 Ok(Err(error)) if is_about_certificate(&error) => return note(&error.to_string()),
                 Ok(Err(error)) => return debug!(%from, %error, "TLS handshake failed"),
                 Err(_) => return debug!(%from, "TLS handshake took too long"),
             };
-            if newcomer {
-                return enroll::serve(stream, &guest, shared).await;
+            if enrolls {
+                return enroll::serve(stream, &peer, shared).await;
             }
             let leaf = stream
                 .get_ref()
@@ -267,25 +268,25 @@ async fn meet<S: Service>(
                 }
                 Some(Err(error)) => return note(&error.to_string()),
             };
-            let greeted = tokio::select! {
-                greeted = timeout(patience, greet(&mut stream, &shared.limits)) => greeted,
+            let detected = tokio::select! {
+                detected = timeout(time_limit, detect_protocol(&mut stream, &shared.limits)) => detected,
                 _ = stop.wait_for(|stop| *stop) => return,
             };
-            let Ok(Ok((spoken, begun))) = greeted else {
+            let Ok(Ok((protocol, prefix))) = detected else {
                 return debug!(%from, "connection closed: the client sent nothing");
             };
-            let guest = Guest {
+            let peer = TcpClient {
                 certificate,
-                ..guest
+                ..peer
             };
-            converse(spoken, begun, Box::new(stream), guest, shared, protocols).await;
+            dispatch(protocol, prefix, Box::new(stream), peer, shared, protocols).await;
         }
         _ if require > Require::Nothing => {
             note("the client does not use TLS");
             let reason = "this port requires TLS; with redis-cli add --tls --cacert ca.pem, with curl use https://";
-            refuse(spoken, &mut stream, reason).await;
+            refuse(protocol, &mut stream, reason).await;
         }
-        spoken => converse(spoken, begun, Box::new(stream), guest, shared, protocols).await,
+        protocol => dispatch(protocol, prefix, Box::new(stream), peer, shared, protocols).await,
     }
 }
 
@@ -296,61 +297,65 @@ fn is_about_certificate(error: &io::Error) -> bool {
 }
 
 /// `stream` is boxed so that RESP and HTTP are compiled once, and not for each kind of stream.
-async fn converse<S: Service>(
-    spoken: Spoken,
-    begun: BytesMut,
+async fn dispatch<S: Service>(
+    protocol: Protocol,
+    prefix: BytesMut,
     mut stream: Box<dyn Io>,
-    guest: Guest,
+    peer: TcpClient,
     shared: &Arc<Shared<S>>,
     protocols: Protocols,
 ) {
-    match spoken {
-        Spoken::Resp if guest.seat.is_visitor() => {
-            debug!(from = %guest.from, "connection refused: the limit of connections is reached");
-            refuse(spoken, &mut stream, "max number of clients reached").await;
+    match protocol {
+        Protocol::Resp if peer.permit.is_over_limit() => {
+            debug!(from = %peer.from, "connection refused: the limit of connections is reached");
+            refuse(protocol, &mut stream, "max number of clients reached").await;
         }
-        Spoken::Resp => {
-            let refused = match &guest.certificate {
-                Some(caller) => shared.service.revoked(caller),
-                None => shared.service.closed().inspect(|reason| {
-                    shared
-                        .service
-                        .note_refused(guest.from, "", "connect", reason);
-                }),
+        Protocol::Resp => {
+            let refused = match &peer.certificate {
+                Some(caller) => shared
+                    .service
+                    .verify(caller)
+                    .err()
+                    .map(|revoked| (&*caller.identity, revoked.message)),
+                None => shared.service.anonymous().closed.map(|reason| ("", reason)),
             };
-            if let Some(reason) = refused {
-                return refuse(spoken, &mut stream, &reason).await;
+            if let Some((name, reason)) = refused {
+                audit_refusal(&shared.service, peer.from, name, "connect", &reason);
+                return refuse(protocol, &mut stream, &reason).await;
             }
-            resp::serve(begun, stream, guest, shared, &protocols.resp).await;
+            resp::serve(prefix, stream, peer, shared, &protocols.resp).await;
         }
-        Spoken::Http => {
-            let stream = Box::new(Prefixed::new(begun, stream));
+        Protocol::Http => {
+            let stream = Box::new(Prefixed::new(prefix, stream));
             let (limits, stop) = (shared.limits.clone(), shared.stop.clone());
-            protocols.http.serve(stream, guest, limits, stop).await;
+            protocols.http.serve(stream, peer, limits, stop).await;
         }
-        Spoken::Tls => debug!(from = %guest.from, "connection closed: TLS within TLS"),
+        Protocol::Tls => debug!(from = %peer.from, "connection closed: TLS within TLS"),
     }
 }
 
 /// Finds out the protocol of a connection. Returns it with the bytes that were read for that.
-async fn greet(stream: &mut impl Io, limits: &Limits) -> io::Result<(Spoken, BytesMut)> {
+async fn detect_protocol(
+    stream: &mut impl Io,
+    limits: &Limits,
+) -> io::Result<(Protocol, BytesMut)> {
     use tokio::io::AsyncReadExt;
 
-    let mut begun = BytesMut::new();
+    let mut prefix = BytesMut::new();
     loop {
-        if stream.read_buf(&mut begun).await? == 0 {
+        if stream.read_buf(&mut prefix).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        if let Some(spoken) = sniff(&begun, limits.line_bytes_max) {
-            return Ok((spoken, begun));
+        if let Some(protocol) = sniff(&prefix, limits.line_bytes_max) {
+            return Ok((protocol, prefix));
         }
     }
 }
 
 /// Answers with an error in the client's protocol and closes the connection.
-async fn refuse(spoken: Spoken, stream: &mut impl Io, reason: &str) {
-    let answer = match spoken {
-        Spoken::Http => format!(
+async fn refuse(protocol: Protocol, stream: &mut impl Io, reason: &str) {
+    let answer = match protocol {
+        Protocol::Http => format!(
             "HTTP/1.1 403 Forbidden\r\nConnection: close\r\nContent-Type: text/plain\r\n\
              Content-Length: {}\r\n\r\n{reason}\n",
             reason.len() + 1

@@ -7,16 +7,16 @@ use std::task::{Context, Poll};
 use bytes::{Buf, BytesMut};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// Returns `begun` before the rest of `stream`.
+/// Returns `prefix` before the rest of `stream`.
 #[derive(Debug)]
 pub(crate) struct Prefixed<T> {
-    begun: BytesMut,
+    prefix: BytesMut,
     stream: T,
 }
 
 impl<T> Prefixed<T> {
-    pub(crate) fn new(begun: BytesMut, stream: T) -> Self {
-        Self { begun, stream }
+    pub(crate) fn new(prefix: BytesMut, stream: T) -> Self {
+        Self { prefix, stream }
     }
 }
 
@@ -26,12 +26,12 @@ impl<T: AsyncRead + Unpin> AsyncRead for Prefixed<T> {
         context: &mut Context<'_>,
         into: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if self.begun.is_empty() {
+        if self.prefix.is_empty() {
             return Pin::new(&mut self.stream).poll_read(context, into);
         }
-        let taken = self.begun.len().min(into.remaining());
-        into.put_slice(&self.begun[..taken]);
-        self.begun.advance(taken);
+        let taken = self.prefix.len().min(into.remaining());
+        into.put_slice(&self.prefix[..taken]);
+        self.prefix.advance(taken);
         Poll::Ready(Ok(()))
     }
 }

@@ -4,7 +4,7 @@ use std::fs;
 use std::net::UdpSocket;
 use std::time::Duration;
 
-use hostd_gateway::{Doors, Limits};
+use hostd_gateway::{Limits, Listeners};
 use hostd_pki::{CertificateAuthority, Credentials};
 use hostd_protocol::{Request, Response};
 use hostd_quic::{Close, Ended};
@@ -51,7 +51,7 @@ async fn a_peer_is_handed_over_with_its_proven_number() {
 }
 
 #[tokio::test]
-async fn the_door_is_chosen_by_alpn_and_each_wants_its_kind_of_certificate() {
+async fn alpn_tells_clients_from_peers_and_each_needs_its_kind_of_certificate() {
     let mut world = World::new(Limits::default()).await;
     let client_as_peer = refusal(&world, world.admin().peer_config(Some(1)).unwrap()).await;
     assert!(
@@ -237,7 +237,10 @@ async fn shutdown_answers_open_requests_and_closes_with_a_reason() {
         "{reason:?}"
     );
     service.release();
-    assert_eq!(client.answer().await.unwrap(), (1, Ok(Response::Done)));
+    assert_eq!(
+        client.answer().await.unwrap(),
+        (1, Ok(Response::Reply(hostd_protocol::Reply::Ok)))
+    );
     assert_eq!(client.answer().await, None);
     let reason = client.connection.closed().await;
     assert!(matches!(
@@ -260,7 +263,7 @@ async fn shutdown_gives_up_after_its_grace() {
 #[tokio::test]
 async fn an_address_in_use_is_named() {
     let world = World::new(Limits::default()).await;
-    let error = Doors::bind_quic(world.address, &world.node(2))
+    let error = Listeners::bind_quic(world.address, &world.node(2))
         .unwrap_err()
         .to_string();
     assert!(error.contains(&world.address.to_string()), "{error}");

@@ -163,8 +163,8 @@ async fn refused_connections_are_recorded() {
 #[tokio::test]
 async fn a_burst_of_connections_waits_in_the_listen_queue() {
     // Nothing accepts them, so one that finds the queue full never gets through.
-    let (_pki, _, doors) = open(Require::Nothing).await;
-    let address = doors.quic.local_addr().unwrap();
+    let (_pki, _, listeners) = open(Require::Nothing).await;
+    let address = listeners.quic.local_addr().unwrap();
     let allowed = std::fs::read_to_string("/proc/sys/net/core/somaxconn");
     let allowed = allowed.map_or(128, |text| text.trim().parse().unwrap());
     for count in 0..Limits::default().connections_max.min(allowed) {

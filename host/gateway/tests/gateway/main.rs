@@ -4,6 +4,7 @@
 
 #![allow(missing_docs)]
 
+mod blocking;
 mod connections;
 mod http;
 mod requests;
@@ -11,5 +12,4 @@ mod resp;
 mod sizes;
 mod support;
 mod typed;
-mod waiting;
 mod watches;

@@ -42,7 +42,10 @@ async fn many_requests_in_flight_are_answered_in_any_order() {
         assert_eq!(answer, Ok(Response::Reply(expected)));
     }
     world.service.release();
-    assert_eq!(client.answer().await.unwrap(), (0, Ok(Response::Done)));
+    assert_eq!(
+        client.answer().await.unwrap(),
+        (0, Ok(Response::Reply(Reply::Ok)))
+    );
     eventually(|| world.gateway.load().requests() == 0).await;
 }
 
@@ -120,7 +123,7 @@ async fn a_connection_takes_its_share_and_leaves_room_for_others() {
 
     world.service.release();
     for (_, answer) in client.answers(taken).await {
-        assert_eq!(answer, Ok(Response::Done));
+        assert_eq!(answer, Ok(Response::Reply(Reply::Ok)));
     }
     assert!(
         other
@@ -167,7 +170,7 @@ async fn calls_beyond_a_connections_share_have_their_turn_later() {
     assert!(other.answer().await.unwrap().1.is_ok());
     world.service.release();
     for (_, answer) in client.answers(1_000).await {
-        assert_eq!(answer, Ok(Response::Done));
+        assert_eq!(answer, Ok(Response::Reply(Reply::Ok)));
     }
 }
 
@@ -316,7 +319,7 @@ async fn unread_refusals_are_limited_too() {
     }
     world.service.release();
     for (_, answer) in client.answers(3).await {
-        assert_eq!(answer, Ok(Response::Done));
+        assert_eq!(answer, Ok(Response::Reply(Reply::Ok)));
     }
     drop(asking.await.unwrap());
 }
@@ -344,5 +347,8 @@ async fn a_panic_of_the_service_ends_one_connection_only() {
     unlucky.ask(&[(1, call("panic", b""))]).await;
     unlucky.connection.closed().await;
     world.service.release();
-    assert_eq!(other.answer().await.unwrap(), (1, Ok(Response::Done)));
+    assert_eq!(
+        other.answer().await.unwrap(),
+        (1, Ok(Response::Reply(Reply::Ok)))
+    );
 }

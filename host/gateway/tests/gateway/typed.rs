@@ -5,7 +5,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use futures_util::stream::{self, StreamExt};
-use hostd_gateway::{Caller, Gateway, Limits, Require, Service};
+use hostd_gateway::{
+    AnonymousAccess, Authenticator, Caller, Catalogue, Gateway, Limits, Require, Service, Settings,
+};
 use hostd_protocol::{
     Call, CallError, Change, ChangeEvent, Changed, Consistency, Failure, FailureCode, Once,
     Rejection, RejectionCode, Reply, Request, Response, Revision, Watch, WatchItem,
@@ -30,23 +32,7 @@ struct State {
     calls: Mutex<Vec<Call>>,
 }
 
-impl Service for Shop {
-    type Watching = Told;
-
-    async fn handle(&self, _: &Caller, request: Request) -> Result<Response, CallError> {
-        if self.0.denies.load(Ordering::Relaxed) {
-            return Err(Failure::new(FailureCode::PermissionDenied, "no rule").into());
-        }
-        match request {
-            Request::Commands => Ok(Response::Commands(Vec::new())),
-            Request::Call(call) => {
-                self.0.calls.lock().unwrap().push(call);
-                Ok(Response::Reply(Reply::Integer(7)))
-            }
-            _ => Err(Rejection::new(RejectionCode::UnknownCommand, "unknown").into()),
-        }
-    }
-
+impl Catalogue for Shop {
     fn schema(&self, plugin: &str) -> Option<Arc<Schema>> {
         let mut schema = json!({
             "name": "shop",
@@ -65,6 +51,33 @@ impl Service for Shop {
             schema["commands"] = json!([{ "name": "add" }]);
         }
         (plugin == "shop").then(|| Arc::new(serde_json::from_value(schema).unwrap()))
+    }
+}
+
+impl Authenticator for Shop {
+    fn anonymous(&self) -> AnonymousAccess {
+        AnonymousAccess {
+            identity: Some("anybody".into()),
+            ..AnonymousAccess::default()
+        }
+    }
+}
+
+impl Service for Shop {
+    type Watching = Told;
+
+    async fn handle(&self, _: &Caller, request: Request) -> Result<Response, CallError> {
+        if self.0.denies.load(Ordering::Relaxed) {
+            return Err(Failure::new(FailureCode::PermissionDenied, "no rule").into());
+        }
+        match request {
+            Request::Commands => Ok(Response::Commands(Vec::new())),
+            Request::Call(call) => {
+                self.0.calls.lock().unwrap().push(call);
+                Ok(Response::Reply(Reply::Integer(7)))
+            }
+            _ => Err(Rejection::new(RejectionCode::UnknownCommand, "unknown").into()),
+        }
     }
 
     async fn catch_up(&self, _: u32) -> Result<(), CallError> {
@@ -86,14 +99,6 @@ impl Service for Shop {
         };
         Ok(stream::iter([Ok(WatchItem::Changed(changed))]).boxed())
     }
-
-    fn unproved(&self) -> Option<Arc<str>> {
-        Some("anybody".into())
-    }
-
-    fn prove(&self, _: SocketAddr, _: Option<&str>, _: &str) -> Option<Caller> {
-        None
-    }
 }
 
 struct Node {
@@ -107,12 +112,17 @@ const JSON: &str = "Content-Type: application/json\r\n";
 
 impl Node {
     async fn start() -> Self {
-        let (pki, cluster, doors) = open(Require::Nothing).await;
+        let (pki, cluster, listeners) = open(Require::Nothing).await;
         let (shop, peers) = (Shop::default(), Arc::new(|_, _| {}));
         Self {
             state: shop.0.clone(),
-            address: doors.quic.local_addr().unwrap(),
-            _gateway: Gateway::serve(doors, cluster, Limits::default(), shop, peers),
+            address: listeners.quic.local_addr().unwrap(),
+            _gateway: Gateway::serve(
+                listeners,
+                Settings::new(cluster, Limits::default()),
+                shop,
+                peers,
+            ),
             _pki: pki,
         }
     }

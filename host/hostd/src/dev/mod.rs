@@ -11,13 +11,13 @@ use std::time::Instant;
 
 use clap::Args;
 use futures_util::future::BoxFuture;
-use hostd_gateway::Doors;
+use hostd_gateway::Listeners;
 use hostd_machine::{Engine, Plugin};
 use hostd_protocol::{Activated, CallError};
 
 use crate::config::{Config, ConfigError, Pki};
 use crate::data_dir::{self, DataDir};
-use crate::ground::{self, Ground};
+use crate::environment::{self, Environment};
 use crate::node::Node;
 use crate::plugins::PROGRESS_EVERY;
 use crate::start_error::StartError;
@@ -90,13 +90,19 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
     config.pki = Pki::Directory(data.join("pki"));
 
     let engine = Arc::new(Engine::new()?.keep_compiled(data_dir::compiled(&data)));
-    let credentials = ground::credentials(&config)?;
+    let credentials = environment::credentials(&config)?;
     let directory = DataDir::open(&config.data, config.node_id)?;
-    let doors = Doors::bind(config.listen, &credentials, config.require).await?;
-    let mut ground =
-        Ground::of_system(&config, engine, credentials.into(), doors, &directory).await?;
-    ground.machine.develop(Box::new(print::call));
-    let node = Node::start_with(&config, Vec::new(), ground, Some(Arc::new(print::read))).await?;
+    let doors = Listeners::bind(config.listen, &credentials, config.require).await?;
+    let mut environment =
+        Environment::of_system(&config, engine, credentials.into(), doors, &directory).await?;
+    environment.machine.develop(Box::new(print::call));
+    let node = Node::start_with(
+        &config,
+        Vec::new(),
+        environment,
+        Some(Arc::new(print::read)),
+    )
+    .await?;
     let mut changes = source::watch(&sources)?;
     for source in &sources {
         take_up(&node, source).await;

@@ -1,8 +1,8 @@
-//! Certificates for nodes on other machines: `newcomer` asks for one with a join token, `desk` issues it. It must not
+//! Certificates for nodes on other machines: `client` asks for one with a join token, `issuer` issues it. It must not
 //! know the form of a certificate.
 
-mod desk;
-mod newcomer;
+mod client;
+mod issuer;
 
-pub(crate) use desk::Desk;
-pub(crate) use newcomer::enroll;
+pub(crate) use client::enroll;
+pub(crate) use issuer::Issuer;

@@ -15,7 +15,7 @@ use self::lines::Lines;
 use crate::options::{LogFormat, LogLevel};
 
 /// How long a process that ends waits for its last lines to be written.
-const LAST_LINES_PATIENCE: Duration = Duration::from_secs(1);
+const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Every line that this process writes to standard error goes through here. `None` where no thread could be started.
 static STANDARD_ERROR: OnceLock<Option<Lines>> = OnceLock::new();
@@ -101,6 +101,6 @@ pub fn last_words(text: &str) {
 /// Waits until what was logged is written, for a second at most.
 pub fn flush() {
     if let Some(lines) = standard_error() {
-        lines.flush(LAST_LINES_PATIENCE);
+        lines.flush(LAST_LINES_TIMEOUT);
     }
 }

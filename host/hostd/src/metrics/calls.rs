@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use hostd_machine::{View, Views};
-use hostd_protocol::{Call, CallError, Reply};
+use hostd_gateway::CallResult;
+use hostd_protocol::CallError;
 use hostd_replica::Distribution;
+use hostd_schema::ResolvedCall;
 use parking_lot::{Mutex, RwLock};
 
 /// The counters, by plugin and command. Clones share them.
@@ -26,9 +27,11 @@ pub(crate) struct CommandCalls {
 
 impl CommandCalls {
     /// Counts a call that has been answered.
-    pub(crate) fn ended(&self, took: Duration, outcome: Result<&Reply, &CallError>) {
+    fn ended(&self, took: Duration, result: &CallResult) {
         self.took.observe(took);
-        if let Err(error) = outcome {
+        if let Err(error) = result
+            && !matches!(error, CallError::Rejected(rejection) if rejection.is_would_block())
+        {
             let mut failed = self.failed.lock();
             match failed.get_mut(error.code()) {
                 Some(count) => *count += 1,
@@ -43,39 +46,22 @@ impl CommandCalls {
     }
 }
 
-/// Finds the counters for the calls of one pipeline. It remembers the last one, because most calls repeat the command before.
-pub(crate) struct Counters<'a> {
-    calls: &'a Calls,
-    views: &'a Views,
-    last: Option<(&'a Call, Arc<CommandCalls>)>,
-}
-
-impl<'a> Counters<'a> {
-    pub(crate) fn new(calls: &'a Calls, views: &'a Views) -> Self {
-        Self {
-            calls,
-            views,
-            last: None,
+impl Calls {
+    /// Counts calls that were answered together.
+    pub(crate) fn count(&self, calls: &[ResolvedCall], results: &[CallResult], took: Duration) {
+        // Most calls of a pipeline repeat the command before.
+        let mut last: Option<(_, Arc<CommandCalls>)> = None;
+        for (call, result) in calls.iter().zip(results) {
+            let command = call.spec().map(Arc::as_ptr);
+            let same = last.take().filter(|(before, _)| *before == command);
+            let counters = same.unwrap_or_else(|| (command, self.of(call)));
+            last.insert(counters).1.ended(took, result);
         }
     }
 
-    /// The counters of a call's command.
-    pub(crate) fn of(&mut self, call: &'a Call) -> &Arc<CommandCalls> {
-        let is_same = |last: &Call| (&last.plugin, &last.command) == (&call.plugin, &call.command);
-        let last = self.last.take().filter(|(last, _)| is_same(last));
-        let found = last.unwrap_or_else(|| (call, self.calls.of(&self.views.latest(), call)));
-        &self.last.insert(found).1
-    }
-}
-
-impl Calls {
-    /// The counters of a call's command.
-    pub(crate) fn of(&self, view: &View, call: &Call) -> Arc<CommandCalls> {
-        let described = view
-            .catalogue()
-            .described(call.plugin.as_deref(), &call.command);
-        let (plugin, command) = match described {
-            Some((plugin, described)) => (plugin, described.name.as_str()),
+    fn of(&self, call: &ResolvedCall) -> Arc<CommandCalls> {
+        let (plugin, command) = match call.spec() {
+            Some(spec) => (spec.plugin(), spec.description().name.as_str()),
             None => ("", ""),
         };
         let known = {

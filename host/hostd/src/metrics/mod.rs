@@ -9,7 +9,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use hostd_machine::View;
 use hostd_pki::{CertificateKind, CurrentCredentials};
 use hostd_protocol::{Health, NodeStatus};
-use hostd_replica::{Distribution, Replica, Room};
+use hostd_replica::{DiskSpace, Distribution, Replica};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{
     DescriptorEncoder, EncodeLabelSet, MetricEncoder, NoLabelSet, text,
@@ -17,7 +17,7 @@ use prometheus_client::encoding::{
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Registry;
 
-pub(crate) use calls::{Calls, CommandCalls, Counters};
+pub(crate) use calls::Calls;
 
 /// Where the figures come from.
 pub(crate) struct Sources<'a> {
@@ -26,7 +26,7 @@ pub(crate) struct Sources<'a> {
     pub(crate) calls: &'a Calls,
     pub(crate) credentials: &'a CurrentCredentials,
     /// Free space of the disk, if it is known.
-    pub(crate) room: Option<Room>,
+    pub(crate) room: Option<DiskSpace>,
 }
 
 /// All metrics at this moment. `status` is this node's.
@@ -79,7 +79,7 @@ struct Snapshot {
     failed_timers: Vec<(String, u64)>,
     calls: Calls,
     expiries: Vec<(CertificateKind, SystemTime)>,
-    room: Option<Room>,
+    room: Option<DiskSpace>,
 }
 
 impl fmt::Debug for Snapshot {

@@ -5,16 +5,13 @@
 
 use std::fmt::Write as _;
 
-use hostd_protocol::{Call, Command, Limits, Rejection, RejectionCode};
-use serde_bytes::ByteBuf;
+use hostd_protocol::{CallError, Limits, Rejection, RejectionCode};
+use hostd_schema::{ResolvedCall, arguments_bytes};
 
 use super::Service;
 
 const ARGUMENTS: &str = "arguments_bytes_max";
 const REPLY: &str = "reply_bytes_max";
-
-/// What each argument counts besides its bytes.
-const ARGUMENT_BYTES: usize = 32;
 
 /// How messages of the machine begin that are about a size, and the limit of it.
 const SIZES: [(&str, &str); 9] = [
@@ -40,57 +37,34 @@ const QUOTAS: [(&str, &str); 3] = [
 ];
 
 impl Service {
-    /// The refusal of a call, as its client gets it.
-    pub(crate) fn advised(&self, call: &Call, rejection: Rejection) -> Rejection {
-        self.with_limit_of(
-            call.plugin.as_deref(),
-            &call.command,
-            &call.arguments,
+    /// The error of a call, as its client gets it.
+    pub(super) fn with_hint(&self, call: &ResolvedCall, error: CallError) -> CallError {
+        let CallError::Rejected(rejection) = error else {
+            return error;
+        };
+        let Some(limit) = limit_of(&rejection) else {
+            return rejection.into();
+        };
+        let view = self.views.latest();
+        let plugin = call.spec().map(|spec| spec.plugin());
+        let limits = plugin.and_then(|plugin| view.catalogue().limits(plugin));
+        let bytes = (limit == ARGUMENTS).then(|| arguments_bytes(&call.call.arguments));
+        with_limit(
             rejection,
+            limit,
+            limits.unwrap_or(view.limits()),
+            plugin,
+            bytes,
         )
-    }
-
-    /// The refusal of a command of the log, as its client gets it.
-    pub(crate) fn advised_logged(&self, command: &Command, rejection: Rejection) -> Rejection {
-        match command {
-            Command::Call {
-                plugin,
-                command,
-                arguments,
-                ..
-            } => self.with_limit_of(plugin.as_deref(), command, arguments, rejection),
-            _ => rejection,
-        }
+        .into()
     }
 
     /// The refusal of a change of plugins. `bytes` is the size of the component that is uploaded.
-    pub(super) fn advised_change(&self, bytes: Option<u64>, rejection: Rejection) -> Rejection {
+    pub(super) fn change_with_hint(&self, bytes: Option<u64>, rejection: Rejection) -> Rejection {
         match limit_of(&rejection) {
             Some(limit) => with_limit(rejection, limit, self.views.latest().limits(), None, bytes),
             None => rejection,
         }
-    }
-
-    fn with_limit_of(
-        &self,
-        plugin: Option<&str>,
-        command: &str,
-        arguments: &[ByteBuf],
-        rejection: Rejection,
-    ) -> Rejection {
-        let Some(limit) = limit_of(&rejection) else {
-            return rejection;
-        };
-        let view = self.views.latest();
-        let (plugin, limits) = match view.catalogue().limits(plugin, command) {
-            Some((plugin, limits)) => (Some(plugin), limits),
-            None => (None, view.limits()),
-        };
-        let counted = arguments
-            .iter()
-            .map(|argument| argument.len() + ARGUMENT_BYTES);
-        let bytes = (limit == ARGUMENTS).then(|| counted.sum::<usize>() as u64);
-        with_limit(rejection, limit, limits, plugin, bytes)
     }
 }
 
@@ -235,7 +209,7 @@ mod tests {
     fn the_machine_refuses_sizes_in_these_words() {
         let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../machine/src");
         let files = [
-            "catalogue.rs",
+            "../../schema/src/call/mod.rs",
             "machine/plugins.rs",
             "sandbox/imports/events.rs",
             "sandbox/imports/state.rs",

@@ -46,7 +46,7 @@ impl Service {
             change,
         };
         let outcome = self.replica.write(command, deadline).await?;
-        Ok(outcome.map_err(|refused| self.advised_change(bytes, refused))?)
+        Ok(outcome.map_err(|refused| self.change_with_hint(bytes, refused))?)
     }
 
     /// Lets all nodes compile a version that was uploaded or is kept.

@@ -1,19 +1,18 @@
-//! Answers the requests of clients, for all protocols. It must not know protocols.
+//! Answers the requests of clients, for all frontends. Begin with `submit`, which every call passes. `requests` has all other
+//! requests, and `frontend` the traits that the gateway calls. It must not know protocols.
 
 mod advice;
-mod answer;
-mod between;
-mod calls;
 mod changes;
-mod door;
-mod log;
-mod numbered;
-mod order;
+mod deduplicate;
+mod frontend;
+mod key_versions;
+mod query;
+mod requests;
+mod scan;
 mod sessions;
-mod steps;
+mod submit;
 mod tables;
 mod timers;
-mod transaction;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
@@ -23,22 +22,22 @@ use hostd_gateway::Caller;
 use hostd_machine::Views;
 use hostd_pki::CurrentCredentials;
 use hostd_protocol::{Call, CallError, Failure, FailureCode, Outcome, Request};
-use hostd_replica::{MeasureRoom, Replica};
+use hostd_replica::{MeasureDiskSpace, Replica};
 use tokio::time::timeout;
 
-use crate::access::{Doorkeeper, check_proof};
+use crate::access::{Logins, check_credential};
 use crate::audit::AuditLog;
 use crate::certificates;
 use crate::config::{Config, Redirect};
-use crate::enroll::Desk;
+use crate::enroll::Issuer;
+use crate::fair_queue::FairQueue;
 use crate::metrics::Calls;
-use crate::turns::Turns;
 
 /// The longest that a client may ask a node to try.
 const TIMEOUT_MAX: Duration = Duration::from_mins(1);
 
 /// How long a request is held while this node is about to become a member.
-const JOIN_PATIENCE: Duration = Duration::from_secs(3);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Long queries that run at the same time. Their threads are apart from those that serve.
 const LONG_QUERIES_MAX: usize = 2;
@@ -50,23 +49,20 @@ pub(crate) struct Service {
     views: Views,
     open_reads: bool,
     redirect: Option<Redirect>,
-    redis_plugin: Option<Arc<str>>,
     /// This node has caught up with the leader since its start.
     caught_up: Arc<AtomicBool>,
-    /// The host name in `--advertise`.
-    host_name: Option<Arc<str>>,
-    doorkeeper: Doorkeeper,
-    desk: Desk,
+    logins: Logins,
+    issuer: Issuer,
     credentials: CurrentCredentials,
-    room: MeasureRoom,
+    room: MeasureDiskSpace,
     audit: AuditLog,
     /// A [`Serving`].
     serving: Arc<AtomicU8>,
-    long_queries: Turns,
+    long_queries: FairQueue,
     calls: Calls,
     sessions: Arc<sessions::Sessions>,
     /// Is told of each read, for `hostd dev`.
-    reads: Option<ReadSink>,
+    read_sink: Option<ReadSink>,
 }
 
 /// The clients that a node serves.
@@ -89,24 +85,20 @@ impl Service {
         config: &Config,
         audit: AuditLog,
         credentials: CurrentCredentials,
-        room: MeasureRoom,
+        room: MeasureDiskSpace,
     ) -> Self {
         let views = replica.views();
-        let desk = Desk::open(&replica, config);
-        let long_queries = Turns::new(LONG_QUERIES_MAX);
-        replica.answer_reads(between::reader(long_queries.clone()));
+        let issuer = Issuer::open(&replica, config);
+        let long_queries = FairQueue::new(LONG_QUERIES_MAX);
+        replica.answer_reads(query::pipelined_reader(long_queries.clone()));
         replica.answer_certificate_warnings(certificates::warner(config, credentials.clone()));
         Self {
             replica,
             views,
             open_reads: config.open_reads,
             caught_up: Arc::default(),
-            host_name: config
-                .advertise
-                .as_deref()
-                .and_then(|address| Some(address.rsplit_once(':')?.0.into())),
-            doorkeeper: Doorkeeper::new(config),
-            desk,
+            logins: Logins::new(config),
+            issuer,
             credentials,
             room,
             audit,
@@ -116,11 +108,10 @@ impl Service {
                 Serving::Nobody as u8
             })),
             redirect: config.redirect,
-            redis_plugin: config.redis_plugin.as_deref().map(Arc::from),
             long_queries,
             calls: Calls::default(),
             sessions: Arc::default(),
-            reads: None,
+            read_sink: None,
         }
     }
 
@@ -130,16 +121,11 @@ impl Service {
     }
 
     /// Passes each read to `sink`, too.
-    pub(crate) fn tell_reads(self, sink: ReadSink) -> Self {
+    pub(crate) fn with_read_sink(self, sink: ReadSink) -> Self {
         Self {
-            reads: Some(sink),
+            read_sink: Some(sink),
             ..self
         }
-    }
-
-    /// Whether this node answers reads and writes.
-    pub(crate) fn is_open(&self) -> bool {
-        self.serving() == Serving::Everybody && self.replica.has_joined()
     }
 
     fn serving(&self) -> Serving {
@@ -155,7 +141,7 @@ impl Service {
     pub(crate) async fn until_open(&self) -> Result<(), CallError> {
         if !self.replica.has_joined() {
             // If this fails, the error below says why.
-            drop(timeout(JOIN_PATIENCE, self.replica.until_joined()).await);
+            drop(timeout(JOIN_TIMEOUT, self.replica.until_joined()).await);
         }
         self.refuse_while_closed()
     }
@@ -192,16 +178,16 @@ impl Service {
     }
 
     /// Checks on the present state that a client's certificate or secret is still valid.
-    pub(crate) fn check_proof(&self, caller: &Caller) -> Result<(), Failure> {
-        if caller.proof.is_none() {
+    pub(crate) fn check_credential(&self, caller: &Caller) -> Result<(), Failure> {
+        if caller.credential.is_none() {
             return Ok(());
         }
-        check_proof(self.views.latest().policy(), caller)
+        check_credential(self.views.latest().policy(), caller)
     }
 
     /// Waits a moment until a request can be answered. Questions about this node are answered before it is a member, and
     /// requests that help to make the first access rule before there is any.
-    async fn admit(&self, request: &Request) -> Result<(), CallError> {
+    async fn until_served(&self, request: &Request) -> Result<(), CallError> {
         if self.serving() == Serving::WhoMakesRules && makes_rules(request) {
             return Ok(());
         }
@@ -241,7 +227,7 @@ fn makes_rules(request: &Request) -> bool {
 }
 
 /// How long this node tries, if the client asks for so many milliseconds.
-fn patience(timeout_ms: u32) -> Duration {
+fn timeout_of(timeout_ms: u32) -> Duration {
     Duration::from_millis(timeout_ms.into()).min(TIMEOUT_MAX)
 }
 

@@ -1,6 +1,6 @@
-//! The sessions in which this node numbers the writes of clients that have none.
+//! The node's one pool of client sessions. Writes of clients that have no session get their request ids from it.
 //!
-//! A session has one run of writes at a time, so each run acknowledges all before it. Nothing keeps a session alive.
+//! A session has one batch of writes at a time, so each batch acknowledges all before it. Nothing keeps a session alive.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,12 +20,7 @@ const IDLE_MAX: Duration = Duration::from_mins(5);
 pub(super) struct Sessions {
     /// By principal. The last one was used last.
     unused: Mutex<BTreeMap<String, Vec<Session>>>,
-    room: Arc<Semaphore>,
-}
-
-/// Room for one more session.
-pub(super) struct Room {
-    _permit: OwnedSemaphorePermit,
+    permits: Arc<Semaphore>,
 }
 
 /// An open session.
@@ -34,14 +29,14 @@ pub(super) struct Session {
     /// The number of its last write.
     sequence: u64,
     used: Instant,
-    _room: Room,
+    _permit: OwnedSemaphorePermit,
 }
 
 impl Default for Sessions {
     fn default() -> Self {
         Self {
             unused: Mutex::default(),
-            room: Arc::new(Semaphore::new(SESSIONS_MAX)),
+            permits: Arc::new(Semaphore::new(SESSIONS_MAX)),
         }
     }
 }
@@ -58,7 +53,7 @@ impl Sessions {
         session
     }
 
-    /// Returns a session for the next run.
+    /// Returns a session for the next batch.
     pub(super) fn put_back(&self, principal: &str, mut session: Session) {
         session.used = Instant::now();
         let mut unused = self.unused.lock();
@@ -69,31 +64,30 @@ impl Sessions {
     }
 
     /// `None` if this node has as many sessions as it may.
-    pub(super) fn room(&self) -> Option<Room> {
-        if self.room.available_permits() == 0 {
+    pub(super) fn permit(&self) -> Option<OwnedSemaphorePermit> {
+        if self.permits.available_permits() == 0 {
             self.unused.lock().retain(|_, own| {
                 own.retain(Session::is_fresh);
                 !own.is_empty()
             });
         }
-        let permit = Arc::clone(&self.room).try_acquire_owned().ok()?;
-        Some(Room { _permit: permit })
+        Arc::clone(&self.permits).try_acquire_owned().ok()
     }
 }
 
 impl Session {
     /// The session that the cluster has just opened with this number.
-    pub(super) fn new(number: u64, room: Room) -> Self {
+    pub(super) fn new(number: u64, permit: OwnedSemaphorePermit) -> Self {
         Self {
             number,
             sequence: 0,
             used: Instant::now(),
-            _room: room,
+            _permit: permit,
         }
     }
 
-    /// Begins a run. The result returns the number of each of its writes.
-    pub(super) fn begin_run(&mut self) -> impl FnMut() -> Once {
+    /// Begins a batch. The result returns the number of each of its writes.
+    pub(super) fn begin_batch(&mut self) -> impl FnMut() -> Once {
         let acknowledged = self.sequence;
         move || {
             self.sequence += 1;
@@ -115,11 +109,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_session_serves_its_own_principal_and_one_run_at_a_time() {
+    fn a_session_serves_its_own_principal_and_one_batch_at_a_time() {
         let sessions = Sessions::default();
-        let mut session = Session::new(7, sessions.room().unwrap());
+        let mut session = Session::new(7, sessions.permit().unwrap());
         assert_eq!(
-            std::iter::repeat_with(session.begin_run()).take(2).count(),
+            std::iter::repeat_with(session.begin_batch())
+                .take(2)
+                .count(),
             2
         );
         sessions.put_back("ada", session);
@@ -131,18 +127,18 @@ mod tests {
             sequence: 3,
             acknowledged: 2,
         };
-        assert_eq!(session.begin_run()(), third);
+        assert_eq!(session.begin_batch()(), third);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn sessions_are_limited_and_idle_ones_make_room() {
+    async fn sessions_are_limited_and_idle_ones_are_replaced() {
         let sessions = Sessions::default();
         for number in 0..SESSIONS_MAX as u64 {
-            sessions.put_back("ada", Session::new(number, sessions.room().unwrap()));
+            sessions.put_back("ada", Session::new(number, sessions.permit().unwrap()));
         }
-        assert!(sessions.room().is_none());
+        assert!(sessions.permit().is_none());
         tokio::time::advance(IDLE_MAX).await;
-        assert!(sessions.room().is_some());
+        assert!(sessions.permit().is_some());
         assert!(sessions.take("ada").is_none());
     }
 }

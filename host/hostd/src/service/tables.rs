@@ -40,7 +40,7 @@ impl Service {
         let deadline = Instant::now() + TIMEOUT_MAX / 6;
         let query = Arc::new(query);
         if query.consistency == Consistency::Stale {
-            match self.scan(caller, &query, deadline).await {
+            match self.read_page(caller, &query, deadline).await {
                 // The table, or the rule that allows reading it, may be newer than this node's state.
                 Err(CallError::Rejected(refused))
                     if matches!(refused.code, NotFound | PermissionDenied) => {}
@@ -48,11 +48,11 @@ impl Service {
             }
         }
         self.replica.read_barrier(deadline).await?;
-        self.scan(caller, &query, deadline).await
+        self.read_page(caller, &query, deadline).await
     }
 
     /// Reads a page as a long query, because even a page of one row can be megabytes from the disk.
-    async fn scan(
+    async fn read_page(
         &self,
         caller: &Caller,
         query: &Arc<TableQuery>,
@@ -68,7 +68,7 @@ impl Service {
                 "too many long queries are waiting; try again in a moment",
             ));
         };
-        self.check_proof(caller)?;
+        self.check_credential(caller)?;
         let view = self.views.latest();
         let (identity, query) = (Arc::clone(&caller.identity), Arc::clone(query));
         let read = move || {

@@ -7,7 +7,7 @@ use std::collections::btree_map;
 use std::sync::Arc;
 
 use hostd_planted::{self as planted, Bug};
-use hostd_protocol::{Access, Once, Outcome, Rejection, RejectionCode};
+use hostd_protocol::{Access, Once, Outcome, Rejection, RejectionCode, Reply};
 use hostd_schema::{Dates, Schema};
 use serde_bytes::ByteBuf;
 
@@ -23,7 +23,7 @@ use crate::sessions::{Admission, fingerprint};
 use crate::state::State;
 use crate::store::{Writes, writes_bytes};
 use crate::system::Dropping;
-use crate::{Fault, policy, writers};
+use crate::{Fault, writers};
 
 /// A call, as it is in the log.
 pub(super) struct Call<'a> {
@@ -76,7 +76,7 @@ impl Machine {
         let Some(once) = once else {
             return self.call_and_record(moment, call, events);
         };
-        let call_hash = matches!(once, Once::Key(_)).then(|| {
+        let call_hash = matches!(once, Once::Key(_) | Once::KeyAttempt(_)).then(|| {
             // The same words in another database are another call.
             match self.state.catalogue.locate(call.plugin, call.command) {
                 Ok((_, database @ 1..)) => {
@@ -97,6 +97,12 @@ impl Machine {
             Err(rejection) => return Ok(Err(rejection)),
         }
         let outcome = self.call_and_record(moment, call, events)?;
+        if once.is_attempt() && outcome == Ok(Reply::Nil) {
+            return Ok(Err(Rejection::would_block()));
+        }
+        if once.is_attempt() && planted::active(Bug::ForgetAttempt) {
+            return Ok(outcome);
+        }
         // A call that has to wait or is not allowed did not run. A retry may run.
         let did_not_run = matches!(&outcome, Err(rejection)
             if rejection.code.is_for_now() || rejection.code == RejectionCode::PermissionDenied);
@@ -170,7 +176,7 @@ impl Machine {
             &target.installed,
             target.description().access,
             events,
-            |instance, task| instance.call(task, &target.command, &arguments),
+            |instance, task| instance.call(task, &target.description().name, &arguments),
         )
     }
 
@@ -398,12 +404,7 @@ fn admitted<'a>(
     let (description, installed) = (target.description(), &target.installed);
     target.check_arguments(&call.arguments)?;
     if !planted::active(Bug::PolicyOnlyInFrontend) {
-        policy::judge_call(
-            &state.policy,
-            call.principal,
-            target.named(),
-            &call.arguments,
-        )?;
+        state.authorize(call.principal, &target.spec, &call.arguments)?;
     }
     if description.access == Access::Write && state.writes_wait(installed.id) {
         return Err(Rejection::new(

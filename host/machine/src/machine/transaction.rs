@@ -149,7 +149,7 @@ fn may_run(state: &State, command: &Command) -> Result<(), Rejection> {
     let target = state.catalogue.resolve(plugin.as_deref(), command)?;
     let description = target.description();
     target.check_arguments(arguments)?;
-    policy::judge_call(&state.policy, principal, target.named(), arguments)?;
+    state.authorize(principal, &target.spec, arguments)?;
     if description.access == Access::Write && state.writes_wait(target.installed.id) {
         return Err(migrating());
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use hostd_protocol::database::DATABASES_MAX;
 use hostd_protocol::{PluginDescription, codec};
-use hostd_schema::Schema;
+use hostd_schema::{CommandSpec, Schema};
 use wasmtime::component::{Component, InstancePre, Lift};
 use wit_component::ComponentEncoder;
 
@@ -89,7 +89,7 @@ impl Engine {
         let component_type = component.component_type();
         let has = |name| component_type.get_import(&self.wasmtime, name).is_some();
         let is_typed = has(imports::typed::INTERFACE);
-        let (schema, schema_problem) = match self.schema(&code, &description, is_typed)? {
+        let (mut schema, schema_problem) = match self.schema(&code, &description, is_typed)? {
             Ok(schema) => (schema, None),
             Err(problem) if is_typed => return Err(problem.into()),
             Err(problem) => {
@@ -98,7 +98,6 @@ impl Engine {
             }
         };
         mark_secrets(&mut description, &schema);
-        let schema = Arc::new(schema);
         let name = &description.name;
         let watched: Parts = self.declared(&code, name, "watched", |parts: Vec<WatchedPart>| {
             Parts::new(parts.into_iter().map(Into::into).collect())
@@ -109,12 +108,14 @@ impl Engine {
                 .then_some(count)
                 .ok_or_else(refusal)
         })?;
-        let waiting =
+        let blocking =
             self.declared(&code, name, "waiting-commands", |mut names: Vec<String>| {
                 names.retain(|name| description.commands.iter().any(|one| one.name == *name));
                 names.truncate(COMMANDS_MAX);
                 Ok(names)
             })?;
+        schema.declare_blocking(&blocking);
+        let schema = Arc::new(schema);
         let asks_caller = has(imports::caller::INTERFACE);
         let is_extended = asks_caller || has(imports::databases::INTERFACE);
         let cluster_version_min = match (is_typed, is_extended) {
@@ -124,13 +125,13 @@ impl Engine {
         };
         Ok(Plugin {
             digest,
+            commands: CommandSpec::all_of(&description, &schema),
             description,
             watched: Arc::new(watched.with_tables(&schema).map_err(PluginError::Schema)?),
             shapes: Shape::all_of(&schema),
             schema,
             schema_problem,
             database_count: database_count.max(1),
-            waiting,
             asks_caller,
             cluster_version_min,
             code,

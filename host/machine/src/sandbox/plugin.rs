@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use hostd_protocol::PluginDescription;
-use hostd_schema::Schema;
+use hostd_schema::{CommandSpec, Schema};
 use thiserror::Error;
 use wasmtime::component::InstancePre;
 
@@ -21,8 +21,8 @@ pub struct Plugin {
     pub(super) shapes: Vec<Shape>,
     pub(super) watched: Arc<Parts>,
     pub(super) database_count: u32,
-    /// The names of the commands that can wait.
-    pub(super) waiting: Vec<String>,
+    /// In the order of the description.
+    pub(super) commands: Vec<Arc<CommandSpec>>,
     /// Whether it imports `caller`.
     pub(super) asks_caller: bool,
     pub(super) cluster_version_min: u32,
@@ -134,14 +134,14 @@ impl Plugin {
         &self.watched
     }
 
+    /// Its commands.
+    pub fn commands(&self) -> &[Arc<CommandSpec>] {
+        &self.commands
+    }
+
     /// How many databases it declares.
     pub(crate) fn database_count(&self) -> u32 {
         self.database_count
-    }
-
-    /// Whether it declares that a command can wait.
-    pub(crate) fn can_wait(&self, command: &str) -> bool {
-        self.waiting.iter().any(|name| name == command)
     }
 
     /// A caller's identity for a command's task. It is empty if the plugin cannot ask for it, which saves the copy.

@@ -19,6 +19,11 @@ impl Sessions {
                 session,
                 sequence,
                 acknowledged,
+            }
+            | Once::SessionAttempt {
+                session,
+                sequence,
+                acknowledged,
             } => {
                 if acknowledged >= sequence {
                     let message = "a command cannot acknowledge its own reply";
@@ -26,7 +31,9 @@ impl Sessions {
                 }
                 self.admit_session((*session, *sequence), *acknowledged, principal, now, limits)
             }
-            Once::Key(key) => self.admit_key((key, of), principal, now, limits),
+            Once::Key(key) | Once::KeyAttempt(key) => {
+                self.admit_key((key, of), principal, now, limits)
+            }
         }
     }
 

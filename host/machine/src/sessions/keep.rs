@@ -27,13 +27,16 @@ impl Sessions {
         match once {
             Once::Session {
                 session, sequence, ..
+            }
+            | Once::SessionAttempt {
+                session, sequence, ..
             } => {
                 self.keep(Holder::Session((*session, *sequence)), &ran);
                 if let Some(session) = self.open.get_mut(session) {
                     session.ran.insert(*sequence, ran);
                 }
             }
-            Once::Key(key) => {
+            Once::Key(key) | Once::KeyAttempt(key) => {
                 let key = Arc::new(OnceKey {
                     principal: principal.to_owned(),
                     key: key.clone(),

@@ -29,7 +29,7 @@ use hostd_protocol::{
     Access, Command, CommandDescription, EngineIdentity, Limits, PluginDescription, PluginInfo,
     Policy, Rejection, TimeNs,
 };
-use hostd_schema::Report;
+use hostd_schema::{CommandSpec, Report};
 use serde_bytes::ByteBuf;
 
 pub use initial_snapshot::{InitialSnapshotCursor, InitialSnapshotPage};
@@ -40,7 +40,7 @@ use crate::dates::Dates;
 use crate::failed_timers::Groups;
 use crate::indexes::Indexes;
 use crate::migrations::Migrations;
-use crate::policy::{self, Action};
+use crate::policy;
 use crate::sandbox::{Engine, Plugin};
 use crate::state::State;
 use crate::store::Layers;
@@ -237,23 +237,30 @@ impl View {
         &self.policy
     }
 
-    /// Checks whether the policy allows an identity to call a command. Unknown commands are allowed, so that the
-    /// caller learns that they are unknown. So are calls with a wrong number of arguments, because it is not clear
-    /// which of these are keys.
-    pub fn may_call(
+    /// The cluster version in force; 0 before the cluster is bootstrapped.
+    pub fn cluster_version(&self) -> u32 {
+        self.runs().map_or(0, |runs| runs.rules)
+    }
+
+    /// Checks the access rules for a call. One with a wrong number of arguments passes, because it is not clear which of
+    /// these are keys. It is refused for its arity later.
+    pub fn authorize(
         &self,
         identity: &str,
-        plugin: Option<&str>,
-        command: &str,
+        spec: &CommandSpec,
         arguments: &[ByteBuf],
     ) -> Result<(), Rejection> {
-        policy::judge(&self.policy, identity, Action::Enter)?;
-        match self.catalogue.resolve(plugin, command) {
-            Ok(target) if target.description().check_arity(arguments.len()).is_ok() => {
-                policy::judge_call(&self.policy, identity, target.named(), arguments)
-            }
-            _ => Ok(()),
+        if self.policy.rules.is_empty() || spec.description().check_arity(arguments.len()).is_err()
+        {
+            return Ok(());
         }
+        policy::judge_call(
+            &self.policy,
+            self.cluster_version(),
+            identity,
+            spec,
+            arguments,
+        )
     }
 
     /// The plugins.
@@ -316,24 +323,6 @@ impl View {
         };
         let target = self.catalogue.resolve(plugin.as_deref(), command);
         target.is_ok_and(|target| target.description().access == Access::Read)
-    }
-
-    /// Whether an identity's call reads or writes: what [`View::may_call`] and [`View::resolve`] say together.
-    pub fn access(
-        &self,
-        identity: &str,
-        plugin: Option<&str>,
-        command: &str,
-        arguments: &[ByteBuf],
-    ) -> Result<Access, Rejection> {
-        policy::judge(&self.policy, identity, Action::Enter)?;
-        let target = self.catalogue.resolve(plugin, command)?;
-        let description = target.description();
-        if description.check_arity(arguments.len()).is_ok() {
-            policy::judge_call(&self.policy, identity, target.named(), arguments)?;
-        }
-        target.check_arguments(arguments)?;
-        Ok(description.access)
     }
 
     /// Size of the changes since the last checkpoint.

@@ -9,8 +9,9 @@ use serde_bytes::ByteBuf;
 
 use super::View;
 use crate::Fault;
-use crate::catalogue::Installed;
+use crate::catalogue::{Installed, Target};
 use crate::databases::Selection;
+use crate::policy::{self, Action};
 use crate::sandbox::{CommandTime, Generator, Message, Messages, QueryInstance, ReplyBudget, Task};
 
 /// A query may use this many times the fuel of a command. The log waits for commands, but not for queries.
@@ -79,8 +80,8 @@ impl Ran {
 
 impl View {
     /// Prepares for several reads: brings the rows that they probably need into the processor's cache.
-    pub fn prefetch(&self, calls: &[Call]) {
-        let keys = calls.iter().filter_map(|call| {
+    pub fn prefetch<'a>(&self, calls: impl Iterator<Item = &'a Call>) {
+        let keys = calls.filter_map(|call| {
             Some((
                 call.plugin.as_deref(),
                 call.command.as_str(),
@@ -108,11 +109,15 @@ impl View {
             command,
             arguments,
         };
-        let ran = self.run_query(query, budget, time, number)?;
+        let located = match self.catalogue.locate(plugin, command) {
+            Ok(located) => located,
+            Err(rejection) => return Ok(Err(rejection)),
+        };
+        let ran = self.run_query(located, query, budget, time, number)?;
         Ok(ran.ended(budget).0)
     }
 
-    /// Runs a read command at another time than the view's, and returns the fuel that it used too. `None` when the outcome
+    /// Runs a read command if the access rules allow it, at another time than the view's. Returns the fuel that it used too. `None` when the outcome
     /// depends on time that has passed since the view: the caller must log an entry and ask the newer view.
     ///
     /// A plugin that asked for the exact time is run twice, at both ends of the possible range. One that only checked that
@@ -123,11 +128,15 @@ impl View {
         query: Query<'_>,
         budget: Budget,
     ) -> Result<Option<(Outcome, u64)>, Fault> {
+        let located = match self.locate_permitted(query) {
+            Ok(located) => located,
+            Err(rejection) => return Ok(Some((Err(rejection), 0))),
+        };
         // Both runs draw the same random numbers: only the time may make a difference.
         let number = self.queries.fetch_add(1, Ordering::Relaxed);
         let run = |now, latest| {
             let time = CommandTime::new(now, latest, self.dates);
-            self.run_query(query, budget, time, number)
+            self.run_query(located, query, budget, time, number)
         };
         let (now, latest) = match time {
             QueryTime::OfView => (self.time, self.time),
@@ -145,8 +154,16 @@ impl View {
         }))
     }
 
+    fn locate_permitted(&self, query: Query<'_>) -> Result<(&Target, u32), Rejection> {
+        policy::judge(&self.policy, query.principal, Action::Enter)?;
+        let (target, database) = self.catalogue.locate(query.plugin, query.command)?;
+        self.authorize(query.principal, &target.spec, query.arguments)?;
+        Ok((target, database))
+    }
+
     fn run_query(
         &self,
+        (target, database): (&Target, u32),
         query: Query<'_>,
         budget: Budget,
         time: CommandTime,
@@ -159,10 +176,6 @@ impl View {
                 asked_time: false,
                 messages: Vec::new(),
             })
-        };
-        let (target, database) = match self.catalogue.locate(query.plugin, query.command) {
-            Ok(located) => located,
-            Err(rejection) => return refused(rejection),
         };
         if let Err(rejection) = target.check_arguments(query.arguments) {
             return refused(rejection);
@@ -206,7 +219,9 @@ impl View {
             },
             messages: Messages::Collected(Vec::new()),
         };
-        let finished = held.instance.call(task, &target.command, arguments);
+        let finished = held
+            .instance
+            .call(task, &target.description().name, arguments);
         target
             .installed
             .usage_metrics

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::common::{Disk, Log, Rig, call, call_once, code, hostile, integer, rig_with};
 use hostd_machine::{Input, Machine, Position};
 use hostd_protocol::{
-    Batch, Command, EngineIdentity, Entry, Limits, Outcome, RejectionCode, Reply,
+    Batch, Command, EngineIdentity, Entry, Limits, Once, Outcome, Rejection, RejectionCode, Reply,
 };
 
 fn rig() -> Rig {
@@ -579,4 +579,33 @@ fn a_call_names_its_plugin_or_not() {
         once: None,
     };
     assert!(rig.command(3, named).is_ok());
+}
+
+#[test]
+fn a_blocking_call_is_decided_by_the_first_attempt_that_finds_something_or_is_the_last() {
+    let mut rig = rig();
+    let mut time = 10;
+    let mut run = |line: &str, id: Option<Once>| {
+        let mut command = call(line);
+        if let Command::Call { once, .. } = &mut command {
+            *once = id;
+        }
+        time += 1;
+        rig.command(time, command)
+    };
+    let last = |key: &str| Some(Once::Key(key.into()));
+    let attempt = |key| last(key).map(Once::into_attempt);
+    assert_eq!(
+        run("get k", attempt("found")),
+        Err(Rejection::would_block())
+    );
+    assert_eq!(run("get k", attempt("over")), Err(Rejection::would_block()));
+    assert_eq!(run("get k", last("over")), Ok(Reply::Nil));
+    run("put k first", None).unwrap();
+    assert_eq!(run("get k", attempt("over")), Ok(Reply::Nil));
+    let first = Ok(Reply::Bytes(b"first".to_vec()));
+    assert_eq!(run("get k", attempt("found")), first);
+    run("put k second", None).unwrap();
+    assert_eq!(run("get k", attempt("found")), first);
+    assert_eq!(run("get k", last("found")), first);
 }

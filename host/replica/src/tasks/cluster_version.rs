@@ -37,7 +37,7 @@ pub(crate) async fn keep(replica: Replica) {
             if since.elapsed() >= SETTLED
                 && let Err(refusal) = raise(&replica, known).await
             {
-                tracing::debug!(reason = %refusal.failure, "the cluster cannot change to newer rules yet");
+                tracing::debug!(reason = %refusal.failure, "the cluster version cannot rise yet");
             }
             timeout(CHECK_INTERVAL, server.changed())
                 .await
@@ -68,7 +68,7 @@ async fn raise(replica: &Replica, known: (u64, Option<u64>)) -> Result<(), Refus
     if next(replica).await.as_ref() != Some(&engine) || term_and_membership(replica) != known {
         return Ok(());
     }
-    tracing::info!(%engine, "all members can follow newer rules: the cluster changes to them");
+    tracing::info!(%engine, "all members support a newer cluster version: the cluster changes to it");
     let mut proposal = replica
         .inner()
         .proposer

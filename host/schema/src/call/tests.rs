@@ -37,6 +37,19 @@ fn take() -> CommandDescription {
     }
 }
 
+/// `take` with these members in its schema, which are not validated.
+fn spec(members: &str) -> CommandSpec {
+    let schema = Schema {
+        commands: vec![command(members)],
+        ..Schema::default()
+    };
+    CommandSpec {
+        schema: Arc::new(schema),
+        position: 0,
+        description: take(),
+    }
+}
+
 fn words(line: &str) -> Vec<&str> {
     line.split_whitespace().collect()
 }
@@ -48,15 +61,15 @@ fn text<W: std::borrow::Borrow<[u8]>>(words: &[W]) -> String {
 /// The named keys, and `*` for any key.
 fn keys(members: &str, line: &str) -> String {
     let words = words(line);
-    let mut keys = command(members).keys_of(&take(), &words);
+    let mut keys = spec(members).keys(&words);
     keys.named.extend(keys.any.then_some(b"*".as_slice()));
     text(&keys.named)
 }
 
 /// The timeout and the keys.
 fn blocks(members: &str, line: &str) -> Option<(Option<Duration>, String)> {
-    let (command, words) = (command(members), words(line));
-    let call = command.blocking_of(&take(), &words)?;
+    let (command, words) = (spec(members), words(line));
+    let call = command.blocking(&words)?;
     Some((call.timeout, text(&call.keys)))
 }
 
@@ -127,7 +140,7 @@ fn long_declarations_are_not_followed() {
 
 #[test]
 fn a_shape_can_depend_on_the_number_of_arguments() {
-    let shape = |members, line| command(members).reply_shape(&words(line));
+    let shape = |members, line| spec(members).reply_shape(words(line).len());
     assert_eq!(shape("", "a"), ReplyShape::Plain);
     assert_eq!(shape(r#""redis_reply":"set""#, "a"), ReplyShape::Set);
     let pop = r#""redis_reply":{"if_arguments":2,"then":"set"}"#;
@@ -178,21 +191,60 @@ fn a_command_can_block_on_some_of_its_keys() {
 
 #[test]
 fn options_give_the_timeout_the_group_and_the_latest_ids() {
-    let command = command(&format!(
+    let command = spec(&format!(
         r#"{STREAMS},"blocks":{{"timeout":{{"milliseconds":"BLOCK"}},"queue":{{"group":"GROUP"}},
         "latest":{{"id":"$","call":"last {{key}}"}}}}"#
     ));
     let line = words("GROUP block c BLOCK 1 BLOCK 20 STREAMS a $ a $ 0 $");
+    let declared = command.declared().blocks.as_ref().unwrap();
     let expected = BlockedCall {
+        declared,
         timeout: Some(Duration::from_millis(20)),
         keys: vec![b"a", b"$"],
         queue: WaitQueue::Group(b"block"),
         latest: vec![(11, b"a"), (13, b"a")],
     };
-    assert_eq!(command.blocking_of(&take(), &line), Some(expected));
+    assert_eq!(command.blocking(&line), Some(expected));
     for line in ["GROUP block c STREAMS a 0", "BLOCK 1 STREAMS a 0"] {
-        assert_eq!(command.blocking_of(&take(), &words(line)), None, "{line}");
+        assert_eq!(command.blocking(&words(line)), None, "{line}");
     }
-    let latest = command.blocks.unwrap().latest.unwrap();
+    let latest = declared.latest.as_ref().unwrap();
     assert_eq!(text(&latest.lookup(b"a").unwrap()), "last a");
+}
+
+#[test]
+fn calls_that_differ_only_in_their_timeout_share_a_queue() {
+    let take = spec(r#""blocks":{}"#);
+    for line in ["a WAIT 1s", "a wait 2h"] {
+        let line = words(line);
+        assert_eq!(
+            take.blocking(&line).unwrap().queue,
+            WaitQueue::Call(vec![b"a"])
+        );
+    }
+}
+
+#[test]
+fn only_a_released_kv_gets_declarations_that_it_does_not_make() {
+    let shape = |name: &str, summary: &str, exported| {
+        let plugin = PluginDescription {
+            name: name.into(),
+            version: String::new(),
+            summary: summary.into(),
+            state_version: 1,
+            reads_state_versions: Vec::new(),
+            migrates_state_versions: Vec::new(),
+            migrates_by_key: false,
+            commands: vec![CommandDescription {
+                name: "zadd".into(),
+                ..take()
+            }],
+        };
+        let schema = Arc::new(Schema::new(&plugin, exported).unwrap());
+        CommandSpec::all_of(&plugin, &schema)[0].reply_shape(1)
+    };
+    assert_eq!(shape("kv", "Redis's keys", None), ReplyShape::Doubles);
+    assert_eq!(shape("kv", "Redis's keys", Some("{}")), ReplyShape::Plain);
+    assert_eq!(shape("kv", "My own", None), ReplyShape::Plain);
+    assert_eq!(shape("scores", "Redis's keys", None), ReplyShape::Plain);
 }

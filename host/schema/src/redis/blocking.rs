@@ -105,6 +105,8 @@ pub struct Latest {
 /// How one call blocks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BlockedCall<'a> {
+    /// The command's declaration.
+    pub declared: &'a Blocking,
     /// `None` means forever.
     pub timeout: Option<Duration>,
     /// The keys whose writes wake it, each once, in the order of the call.
@@ -116,10 +118,10 @@ pub struct BlockedCall<'a> {
 }
 
 /// The [`Queue`] of one call.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WaitQueue<'a> {
-    /// See [`Queue::Call`].
-    Call,
+    /// The arguments but for the timeout. See [`Queue::Call`].
+    Call(Vec<&'a [u8]>),
     /// See [`Queue::Client`].
     Client,
     /// The declared name.
@@ -139,13 +141,23 @@ impl Blocking {
     ) -> Option<BlockedCall<'a>> {
         let parsed = options.and_then(|options| options.parse(arguments));
         let locate = |locator: &Locator| locator.among(arguments, parsed.as_ref());
+        let text = match &self.timeout {
+            Timeout::Wait => arguments[description.position_of(WAIT, arguments)?].as_ref(),
+            Timeout::Seconds(locator) | Timeout::Milliseconds(locator) => locate(locator)?,
+        };
         let timeout = match &self.timeout {
-            Timeout::Wait => wait(description, arguments)?,
-            Timeout::Seconds(locator) => seconds(locate(locator)?)?,
-            Timeout::Milliseconds(locator) => Duration::from_millis(number(locate(locator)?)?),
+            Timeout::Wait => wait(text)?,
+            Timeout::Seconds(_) => seconds(text)?,
+            Timeout::Milliseconds(_) => Duration::from_millis(number(text)?),
         };
         let queue = match &self.queue {
-            Queue::Call => WaitQueue::Call,
+            Queue::Call => {
+                let mut words: Vec<&[u8]> = arguments.iter().map(AsRef::as_ref).collect();
+                let position = words.iter().position(|word| std::ptr::eq(*word, text))?;
+                let has_keyword = self.timeout == Timeout::Wait;
+                words.drain(position.saturating_sub(has_keyword.into())..=position);
+                WaitQueue::Call(words)
+            }
             Queue::Client => WaitQueue::Client,
             Queue::Shared(name) => WaitQueue::Shared(name),
             Queue::Group(locator) => WaitQueue::Group(locate(locator)?),
@@ -167,6 +179,7 @@ impl Blocking {
         let mut seen = BTreeSet::new();
         keys.retain(|key| seen.insert(*key));
         Some(BlockedCall {
+            declared: self,
             timeout: Some(timeout).filter(|timeout| !timeout.is_zero()),
             keys,
             queue,
@@ -209,9 +222,8 @@ impl Latest {
     }
 }
 
-fn wait<A: AsRef<[u8]>>(description: &CommandDescription, arguments: &[A]) -> Option<Duration> {
-    let text = arguments.get(description.position_of(WAIT, arguments)?)?;
-    let timeout = crate::parse_duration(str::from_utf8(text.as_ref()).ok()?);
+fn wait(text: &[u8]) -> Option<Duration> {
+    let timeout = crate::parse_duration(str::from_utf8(text).ok()?);
     timeout.filter(|timeout| !timeout.is_zero())
 }
 

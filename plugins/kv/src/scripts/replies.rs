@@ -1,7 +1,7 @@
 //! Converts replies of commands to values in Lua, and results of scripts to replies.
 //!
 //! Replies have no sets, booleans, big numbers, verbatim strings, or errors within arrays. Such a result becomes a map whose
-//! only key is a text that names the type, and the Redis door sends it as that type.
+//! only key is a text that names the type, and the Redis frontend sends it as that type.
 
 use hostd_lua::{Heap, TableId, Value, write_short};
 use hostd_sdk::prelude::*;

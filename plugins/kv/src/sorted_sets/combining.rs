@@ -20,7 +20,7 @@ impl Combining {
     ///
     /// The number of keys comes before the keys. WEIGHTS, with a factor for each key, multiplies its scores; AGGREGATE
     /// SUM, MIN or MAX says which score a member gets that has several. WITHSCORES adds the score after each member.
-    /// Members of sets have the score 1. The command needs the right to all keys.
+    /// Members of sets have the score 1.
     ///
     /// Cost grows with the number of members of all keys.
     #[read(
@@ -59,7 +59,7 @@ impl Combining {
 
     /// How many members all given sorted sets or sets have in common.
     ///
-    /// LIMIT stops the count at a number; 0 stands for none. The command needs the right to all keys.
+    /// LIMIT stops the count at a number; 0 stands for none.
     ///
     /// Same cost as ZINTER.
     #[read(

@@ -133,7 +133,7 @@ impl Geo {
     /// The places in a circle: GEOSEARCH with FROMLONLAT and BYRADIUS.
     ///
     /// After the key follow longitude, latitude, radius and unit, then options as in GEOSEARCH. `STORE key` and
-    /// `STOREDIST key` store the places as GEOSEARCHSTORE does. So this command needs the right to write all keys.
+    /// `STOREDIST key` store the places as GEOSEARCHSTORE does.
     ///
     /// Same cost as GEOSEARCH.
     #[write(

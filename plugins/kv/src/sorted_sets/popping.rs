@@ -40,8 +40,7 @@ impl Popping {
     /// Takes members from the first of several sorted sets that exists.
     ///
     /// After the number of keys and the keys, MIN or MAX says from which end. COUNT is how many members are taken, 1 by
-    /// default. The reply is the key and the members, each with its score, or nil if there is none. The command needs
-    /// the right to all keys.
+    /// default. The reply is the key and the members, each with its score, or nil if there is none.
     ///
     /// Cost grows with the number of keys and of removed members.
     #[write(
@@ -52,9 +51,9 @@ impl Popping {
         pop_many(ctx, "zmpop", numkeys, arguments)
     }
 
-    /// As ZMPOP, but a Redis client waits until there is a member or the time is over.
+    /// As ZMPOP, but the client waits until there is a member or the time is over.
     ///
-    /// The timeout is in seconds; 0 stands for no limit. Other callers get nil at once if there is nothing.
+    /// The timeout is in seconds; 0 stands for no limit.
     ///
     /// Same cost as ZMPOP.
     #[write(
@@ -78,9 +77,8 @@ impl Popping {
 
     /// Takes the member with the lowest score from the first of several sorted sets that exists.
     ///
-    /// The last argument is a timeout in seconds: a Redis client waits that long for a member; 0 stands for no limit.
-    /// Other callers get nil at once if there is nothing. The reply is the key, the member and its score. The command
-    /// needs the right to all keys.
+    /// The last argument is a timeout in seconds: the client waits that long for a member; 0 stands for no limit.
+    /// The reply is the key, the member and its score.
     ///
     /// Cost grows with the number of keys.
     #[write(

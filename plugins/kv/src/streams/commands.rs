@@ -213,8 +213,6 @@ impl Streams {
     /// each stream. BLOCK waits for new ones over the Redis protocol. A reply has 5000 entries or 4 MiB at most, and the
     /// next call gets the rest.
     ///
-    /// The keys are not known to access rules, so this command needs the right to read all keys.
-    ///
     /// Cost grows with the number of keys and the size of the reply.
     #[read(
         example = "xread COUNT 10 STREAMS orders 0",

@@ -127,8 +127,6 @@ impl Groups {
     /// pending. BLOCK waits for new ones over the Redis protocol. A reply has 5000 entries or 4 MiB at most, and the next
     /// call gets the rest.
     ///
-    /// The keys are not known to access rules, so this command needs the right to write all keys.
-    ///
     /// Cost grows with the number of keys and of entries in the reply.
     #[write(
         example = "xreadgroup GROUP billing alice COUNT 1 STREAMS orders >",

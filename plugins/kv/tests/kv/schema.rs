@@ -1,11 +1,4 @@
-//! The schema of `kv` says what the gateway knows by name: `resp/keys.rs`, `shape.rs`, `whole.rs` and
-//! `waiting/commands.rs`. These tables are private, so their answers are written down here.
-//!
-//! The schema differs on purpose in these points:
-//!
-//! - The timeout of `BLPOP` and `BRPOP` is no key, which it is for access rules.
-//! - Scripts, `SORT` with a pattern and malformed calls can reach any key. The tables only list the named keys.
-//! - The options of `XREADGROUP` may come in any order. `keys.rs` expects `GROUP` first.
+//! What the schema of `kv` says about calls: their keys, the Redis types of their replies, and how they block.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
@@ -31,17 +24,18 @@ static KV: LazyLock<(Arc<Schema>, Resolve)> = LazyLock::new(|| {
     let resolve = move |line: &str| {
         let words: Vec<_> = line.split(' ').collect();
         let (name, arguments) = words.split_first().unwrap();
-        let mut described = plugin.description().commands.iter();
-        let description = described.find(|command| command.name == *name).unwrap();
-        let command = plugin.schema().command(name).unwrap();
-        let mut keys = command.keys_of(description, arguments);
+        let mut commands = plugin.commands().iter();
+        let command = commands
+            .find(|spec| spec.description().name == *name)
+            .unwrap();
+        let mut keys = command.keys(arguments);
         keys.named.extend(keys.any.then_some(b"*".as_slice()));
-        let blocks = command.blocking_of(description, arguments).map(|call| {
+        let blocks = command.blocking(arguments).map(|call| {
             let timeout = call
                 .timeout
                 .map_or("forever".into(), |timeout| format!("{timeout:?}"));
             let queue = match call.queue {
-                WaitQueue::Call => "call".into(),
+                WaitQueue::Call(_) => "call".into(),
                 WaitQueue::Client => "client".into(),
                 WaitQueue::Shared(name) => name.into(),
                 WaitQueue::Group(name) => format!("group {}", name.escape_ascii()),
@@ -54,7 +48,7 @@ static KV: LazyLock<(Arc<Schema>, Resolve)> = LazyLock::new(|| {
         });
         Resolved {
             keys: text(&keys.named),
-            shape: command.reply_shape(arguments),
+            shape: command.reply_shape(arguments.len()),
             blocks,
         }
     };

@@ -48,7 +48,7 @@ impl Queue {
 
     /// Takes the first waiting job for this time, or replies nil if there is none.
     ///
-    /// With WAIT, a Redis client waits for a job.
+    /// With WAIT, the call blocks until there is a job.
     ///
     /// Cost grows with the length of the job, not with the number of waiting jobs.
     #[write(waits, example = "take mails 5m", example = "take mails 5m WAIT 30s")]

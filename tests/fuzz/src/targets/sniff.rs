@@ -13,7 +13,7 @@ pub(super) const TARGET: Target = Target {
     inputs: 40_000,
 };
 
-use self::protocols::{Spoken, sniff};
+use self::protocols::{Protocol, sniff};
 
 #[path = "../../../../host/gateway/src/tcp/sniff.rs"]
 #[allow(unreachable_pub)]
@@ -23,10 +23,10 @@ const LINE_BYTES_MAX: usize = 64;
 
 fn run(bytes: &[u8]) {
     let told = (0..=bytes.len()).find_map(|length| {
-        let spoken = sniff(&bytes[..length], LINE_BYTES_MAX)?;
-        Some((length, spoken))
+        let protocol = sniff(&bytes[..length], LINE_BYTES_MAX)?;
+        Some((length, protocol))
     });
-    let Some((length, spoken)) = told else {
+    let Some((length, protocol)) = told else {
         assert!(
             bytes.len() <= LINE_BYTES_MAX,
             "the protocol of a long line is not known"
@@ -37,12 +37,12 @@ fn run(bytes: &[u8]) {
         length <= LINE_BYTES_MAX + 1,
         "the protocol was known only after {length} bytes"
     );
-    assert_eq!(spoken == Spoken::Tls, bytes[0] == 0x16);
+    assert_eq!(protocol == Protocol::Tls, bytes[0] == 0x16);
     // A command of the Redis protocol is never mistaken for another protocol.
     if bytes[0] == b'*' {
-        assert_eq!(spoken, Spoken::Resp);
+        assert_eq!(protocol, Protocol::Resp);
     }
-    if spoken == Spoken::Http && length <= LINE_BYTES_MAX {
+    if protocol == Protocol::Http && length <= LINE_BYTES_MAX {
         let line = &bytes[..length];
         assert!(line.ends_with(b"\n"), "HTTP before the end of its line");
     }

@@ -1,5 +1,5 @@
 //! Jobs in a list of the plugin `kv`: each job that was added is taken exactly once, and nobody takes a producer's jobs
-//! in another order than it added them.
+//! in another order than it added them. Consumers poll or block.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -39,9 +39,12 @@ impl Notes {
     }
 
     fn take(&mut self, consumer: u64, reply: &Reply) {
-        if *reply == Reply::Nil {
-            return;
-        }
+        let reply = match reply {
+            Reply::Nil => return,
+            // BLPOP names the list first.
+            Reply::Array(both) if both.len() == 2 => &both[1],
+            reply => reply,
+        };
         let Some(job) = registers::text(reply).and_then(|text| parse(&text)) else {
             return self.complain(format!("{reply:?} is no job"));
         };
@@ -68,7 +71,7 @@ impl Workload for Jobs {
 
     fn step(self: Arc<Self>, mut user: User) -> Boxed<User> {
         Box::pin(async move {
-            if user.chance.percent(55) {
+            if user.chance.percent(45) {
                 let job = (user.number, user.done);
                 let text = format!("{}-{}", job.0, job.1);
                 let answer = user.call("kv.rpush", &[QUEUE, &text], None).await;
@@ -83,14 +86,18 @@ impl Workload for Jobs {
                     }
                 };
             } else {
-                let answer = user.call("kv.lpop", &[QUEUE], None).await;
+                let answer = if user.chance.percent(60) {
+                    user.call("kv.blpop", &[QUEUE, "0.5"], None).await
+                } else {
+                    user.call("kv.lpop", &[QUEUE], None).await
+                };
                 let mut notes = lock(&self.notes);
                 match answer {
                     CallResult::Reply(reply) => notes.take(user.number, &reply),
                     CallResult::Unknown => notes.maybe_taken += 1,
                     CallResult::Refused => {}
                     CallResult::Rejected(code) => {
-                        notes.complain(format!("LPOP was rejected: {code}"));
+                        notes.complain(format!("a pop was rejected: {code}"));
                     }
                 }
             }

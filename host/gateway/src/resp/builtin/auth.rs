@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use super::client::plain;
-use super::{Asking, Step};
+use super::{Invocation, Step};
 use crate::Service;
-use crate::resp::encode::{Value, Version};
-use crate::resp::failure::no_authentication;
-use crate::service::log_in;
+use crate::auth::log_in;
+use crate::resp::wire::encode::{Value, Version};
 
 /// Delay before a wrong password is answered, to slow down guessing. It grows with each try of a connection.
 const WRONG_PAUSE: Duration = Duration::from_millis(100);
@@ -19,31 +18,31 @@ const NO_PASSWORD: &str = "ERR AUTH <password> called without any password confi
                            your configuration is correct?";
 
 pub(super) fn auth<'a, S: Service>(
-    asking: &mut Asking<'_, 'a, S>,
+    invocation: &mut Invocation<'_, 'a, S>,
     arguments: &[Vec<u8>],
 ) -> Step<'a> {
-    let proved = match arguments {
-        [secret] => prove(asking, None, secret),
-        [name, secret] => prove(asking, Some(name), secret),
+    let is_authenticated = match arguments {
+        [secret] => authenticate(invocation, None, secret),
+        [name, secret] => authenticate(invocation, Some(name), secret),
         _ => return Step::Now(Value::error("syntax error")),
     };
-    let service = &asking.shared.service;
+    let anonymous = invocation.shared.service.anonymous();
     // A user with a wrong secret must not go on as anybody.
-    let needs_no_password = service.unproved().is_some() && !service.has_users();
+    let needs_no_password = anonymous.identity.is_some() && !anonymous.has_users;
     match arguments {
-        _ if proved => Step::Now(Value::OK),
-        [_] if needs_no_password => wrong(asking, NO_PASSWORD),
-        _ => wrong(asking, WRONG),
+        _ if is_authenticated => Step::Now(Value::OK),
+        [_] if needs_no_password => wrong(invocation, NO_PASSWORD),
+        _ => wrong(invocation, WRONG),
     }
 }
 
 /// `HELLO [version [AUTH name secret] [SETNAME name]]`
 pub(super) fn hello<'a, S: Service>(
-    asking: &mut Asking<'_, 'a, S>,
+    invocation: &mut Invocation<'_, 'a, S>,
     arguments: &[Vec<u8>],
 ) -> Step<'a> {
     let (version, mut rest) = match arguments.split_first() {
-        None => (asking.session.version, arguments),
+        None => (invocation.session.version, arguments),
         Some((version, rest)) => match version.as_slice() {
             b"2" => (Version::Two, rest),
             b"3" => (Version::Three, rest),
@@ -56,8 +55,8 @@ pub(super) fn hello<'a, S: Service>(
     while let Some((keyword, after)) = rest.split_first() {
         rest = match after {
             [user, secret, after @ ..] if keyword.eq_ignore_ascii_case(b"auth") => {
-                if !prove(asking, Some(user), secret) {
-                    return wrong(asking, WRONG);
+                if !authenticate(invocation, Some(user), secret) {
+                    return wrong(invocation, WRONG);
                 }
                 after
             }
@@ -71,7 +70,7 @@ pub(super) fn hello<'a, S: Service>(
             _ => return Step::Now(Value::error("syntax error in HELLO option")),
         };
     }
-    if asking.session.caller.is_none() {
+    if invocation.session.caller.is_none() {
         return Step::Now(Value::Error(
             "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO \
              <proto> AUTH <user> <pass> option can be used to authenticate the client and select the \
@@ -80,15 +79,15 @@ pub(super) fn hello<'a, S: Service>(
         ));
     }
     if let Some(name) = name {
-        asking.session.name = name;
+        invocation.session.name = name;
     }
-    asking.session.version = version;
+    invocation.session.version = version;
     let number = if version == Version::Three { 3 } else { 2 };
     let pairs = [
         ("server", Value::from("hostd")),
         ("version", Value::from(env!("CARGO_PKG_VERSION"))),
         ("proto", Value::Integer(number)),
-        ("id", Value::Integer(asking.session.id as i64)),
+        ("id", Value::Integer(invocation.session.id as i64)),
         ("mode", Value::from("standalone")),
         // Every node accepts writes, and forwards them to the leader.
         ("role", Value::from("master")),
@@ -102,30 +101,28 @@ pub(super) fn hello<'a, S: Service>(
     ))
 }
 
-fn prove<S: Service>(
-    asking: &mut Asking<'_, '_, S>,
+fn authenticate<S: Service>(
+    invocation: &mut Invocation<'_, '_, S>,
     name: Option<&Vec<u8>>,
     secret: &[u8],
 ) -> bool {
-    let (service, from) = (&asking.shared.service, asking.session.guest.from);
+    let (service, from) = (&invocation.shared.service, invocation.session.peer.from);
     let Some(caller) = log_in(service, from, name.map(Vec::as_slice), secret) else {
         return false;
     };
-    asking.session.is(caller);
+    invocation.session.is(caller);
     true
 }
 
 /// Answers a wrong password after a delay.
-fn wrong<'a, S: Service>(asking: &mut Asking<'_, 'a, S>, message: &'static str) -> Step<'a> {
-    asking.session.tries += 1;
-    let pause = WRONG_PAUSE * asking.session.tries;
+fn wrong<'a, S: Service>(
+    invocation: &mut Invocation<'_, 'a, S>,
+    message: &'static str,
+) -> Step<'a> {
+    invocation.session.tries += 1;
+    let pause = WRONG_PAUSE * invocation.session.tries;
     Step::Later(Box::pin(async move {
         tokio::time::sleep(pause).await;
         Value::Error(message.into())
     }))
-}
-
-/// Answer to a client that must log in first.
-pub(super) fn unproved<'a>() -> Step<'a> {
-    Step::Now(Value::Error(no_authentication().into()))
 }

@@ -1,13 +1,17 @@
-//! CLIENT: the number, the name and the options of a connection, and whether its commands are answered. `others` has
+//! CLIENT: the number, the name and the options of a connection, and whether its commands are answered. `client_list` has
 //! the subcommands about all connections, and `tracking` those for caches.
 
 use std::convert::identity;
 
-use super::{Asking, Step, help, others, subcommand, tracking, unknown_subcommand};
+use hostd_protocol::{Rejection, RejectionCode};
+
+use super::{
+    Invocation, Step, client_list, help, integer, subcommand, tracking, unknown_subcommand,
+};
 use crate::Service;
-use crate::resp::encode::Value;
 use crate::resp::session::{Replies, Session};
-use crate::resp::waiting::unblock;
+use crate::resp::wire::encode::Value;
+use crate::wait_queues::WaitQueues;
 
 /// Bytes of a connection's name, and of a library's name and version.
 const NAME_BYTES_MAX: usize = 256;
@@ -31,10 +35,10 @@ const HELP: &[&str] = &[
 ];
 
 pub(super) fn client<'a, S: Service>(
-    asking: &mut Asking<'_, 'a, S>,
+    invocation: &mut Invocation<'_, 'a, S>,
     arguments: &[Vec<u8>],
 ) -> Step<'a> {
-    let session = &mut *asking.session;
+    let session = &mut *invocation.session;
     let (wanted, arguments) = subcommand(arguments);
     Step::Now(match (wanted.as_str(), arguments) {
         ("id", []) => Value::Integer(session.id as i64),
@@ -48,14 +52,14 @@ pub(super) fn client<'a, S: Service>(
             Err(refusal) => refusal,
         },
         ("setinfo", [what, value]) => set_info(session, what, value),
-        ("info", []) => others::own(asking),
-        ("list", filter) => others::list(asking, filter).unwrap_or_else(identity),
-        ("kill", [_, ..]) => others::kill(asking, arguments).unwrap_or_else(identity),
+        ("info", []) => client_list::own(invocation),
+        ("list", filter) => client_list::list(invocation, filter).unwrap_or_else(identity),
+        ("kill", [_, ..]) => client_list::kill(invocation, arguments).unwrap_or_else(identity),
         ("reply", [choice]) => reply(session, choice),
         ("no-evict" | "no-touch", [choice]) if on(choice).is_some() => Value::OK,
         ("no-evict" | "no-touch", [_]) => Value::error("syntax error"),
         ("tracking", [choice, options @ ..]) => match on(choice) {
-            Some(true) => return tracking::turn_on(asking, options),
+            Some(true) => return tracking::turn_on(invocation, options),
             Some(false) => {
                 session.tracking = None;
                 Value::OK
@@ -65,13 +69,32 @@ pub(super) fn client<'a, S: Service>(
         ("caching", [choice]) => tracking::caching(session, choice),
         ("trackinginfo", []) => tracking::info(session),
         ("getredir", []) => tracking::redirect(session),
-        ("unblock", [_] | [_, _]) => unblock(&asking.door.waiting, session, arguments),
+        ("unblock", [_] | [_, _]) => unblock(&invocation.shared.wait_queues, session, arguments),
         ("pause" | "unpause", _) => Value::error(
             "hostd cannot pause clients: other nodes would go on serving theirs. Take rights away with `hostctl policy \
              revoke`, or stop the clients",
         ),
         ("help", []) => help(HELP),
         (wanted, _) => unknown_subcommand("client", wanted),
+    })
+}
+
+/// CLIENT UNBLOCK: unblocks another connection of the same user. Answers 1 if there was one.
+fn unblock(queues: &WaitQueues, session: &Session, arguments: &[Vec<u8>]) -> Value {
+    let reason = match arguments.get(1) {
+        None => Ok(()),
+        Some(how) if how.eq_ignore_ascii_case(b"timeout") => Ok(()),
+        Some(how) if how.eq_ignore_ascii_case(b"error") => {
+            let code = RejectionCode::Rejected("UNBLOCKED".into());
+            Err(Rejection::new(code, "client unblocked via CLIENT UNBLOCK").into())
+        }
+        Some(_) => return Value::error("CLIENT UNBLOCK reason should be TIMEOUT or ERROR"),
+    };
+    integer(&arguments[0]).map_or_else(identity, |id| {
+        let caller = session.caller.as_ref();
+        let was_blocked = caller
+            .is_some_and(|caller| queues.unblock(id.cast_unsigned(), &caller.identity, reason));
+        Value::Integer(was_blocked.into())
     })
 }
 

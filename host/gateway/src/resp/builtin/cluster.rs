@@ -9,10 +9,10 @@ use std::fmt::Write as _;
 
 use hostd_protocol::{Member, NodeId, RaftInfo, Request, Response, Role};
 
-use super::{Asking, Step, help, subcommand, unexpected, unknown_subcommand};
-use crate::resp::encode::Value;
+use super::{Invocation, Step, help, subcommand, unexpected, unknown_subcommand};
+use crate::resp::wire::encode::Value;
 use crate::shown::field;
-use crate::{Elsewhere, Service};
+use crate::{Redirection, Service};
 
 /// Slots of a Redis cluster.
 const SLOTS: i64 = 16_384;
@@ -31,7 +31,7 @@ const HELP: &[&str] = &[
 ];
 
 pub(super) fn cluster<'a, S: Service>(
-    asking: &Asking<'_, 'a, S>,
+    invocation: &Invocation<'_, 'a, S>,
     arguments: &[Vec<u8>],
 ) -> Step<'a> {
     let (wanted, rest) = subcommand(arguments);
@@ -46,13 +46,16 @@ pub(super) fn cluster<'a, S: Service>(
         (wanted, _) => return Step::Now(unknown_subcommand("cluster", wanted)),
     };
     // A node that redirects its clients has no slots.
-    let elsewhere = asking
+    let redirection = invocation
         .shared
         .service
-        .elsewhere(hostd_protocol::Access::Write);
-    let leads = matches!(elsewhere, Some(Elsewhere::Moved(_) | Elsewhere::Try(_)));
-    let Some(node) = asking.node() else {
-        return super::auth::unproved();
+        .redirection(hostd_protocol::Access::Write);
+    let leads = matches!(
+        redirection,
+        Some(Redirection::Moved(_) | Redirection::Try(_))
+    );
+    let Some(node) = invocation.node() else {
+        return super::not_logged_in();
     };
     // Only these say which nodes are down. To ask all nodes can take a second, and clients ask for the slots often.
     let with_health = matches!(wanted.as_str(), "nodes" | "shards");

@@ -8,10 +8,13 @@ use hostd_protocol::{
     Response,
 };
 
-use super::{ALL, Asking, Step, help, subcommand, unknown_subcommand};
+use hostd_schema::KeyRange;
+
+use super::{ALL, Invocation, Step, help, subcommand, unknown_subcommand};
 use crate::Service;
-use crate::resp::encode::Value;
-use crate::resp::keys::movable;
+use crate::context::Shared;
+use crate::resp::call::Lookup;
+use crate::resp::wire::encode::Value;
 
 /// Names in one COMMAND INFO or DOCS. Libraries send one name, or none to get all commands.
 const NAMES_MAX: usize = 1_024;
@@ -27,7 +30,7 @@ const HELP: &[&str] = &[
 ];
 
 pub(super) fn command<'a, S: Service>(
-    asking: &Asking<'_, 'a, S>,
+    invocation: &Invocation<'_, 'a, S>,
     arguments: &[Vec<u8>],
 ) -> Step<'a> {
     let (wanted, rest) = subcommand(arguments);
@@ -54,14 +57,16 @@ pub(super) fn command<'a, S: Service>(
             Value::Array(found.collect())
         },
         ("docs", _) => docs,
-        ("getkeys", [name, arguments @ ..]) => return Step::Now(keys_of(asking, name, arguments)),
+        ("getkeys", [name, arguments @ ..]) => {
+            return Step::Now(keys_of(invocation, name, arguments));
+        }
         ("help", []) => return Step::Now(help(HELP)),
         (wanted, _) => return Step::Now(unknown_subcommand("command", wanted)),
     };
-    let shared = asking.shared;
-    asking.ask(Request::Commands, move |response| match response {
+    let shared = invocation.shared;
+    invocation.ask(Request::Commands, move |response| match response {
         Response::Commands(plugins) => {
-            let commands = Commands::of(plugins, shared.service.redis_plugin());
+            let commands = Commands::of(plugins, shared);
             Some(render(&commands, &names))
         }
         _ => None,
@@ -79,27 +84,40 @@ enum What {
     Plugin {
         plugin: String,
         command: CommandDescription,
+        keys: Keys,
     },
 }
 
 impl Commands {
-    /// `chosen` is the plugin that a command's name alone means if several have it.
-    fn of(plugins: Vec<PluginDescription>, chosen: Option<&str>) -> Self {
+    fn of<S: Service>(plugins: Vec<PluginDescription>, shared: &Shared<S>) -> Self {
+        let chosen = shared.redis_plugin.as_deref();
         let mut counts = BTreeMap::new();
         for command in plugins.iter().flat_map(|plugin| &plugin.commands) {
             *counts.entry(command.name.clone()).or_insert(0) += 1;
         }
         let mut all = BTreeMap::new();
         for plugin in plugins {
+            let schema = shared.service.schema(&plugin.name);
             for command in plugin.commands {
-                let shared = counts.get(&command.name).is_some_and(|count| *count > 1);
-                let name = if shared && chosen != Some(&*plugin.name) {
+                let declared = schema
+                    .as_ref()
+                    .and_then(|schema| schema.command(&command.name));
+                let keys = Keys::of(&command, declared.map_or(&[], |declared| &declared.keys));
+                let is_shared = counts.get(&command.name).is_some_and(|count| *count > 1);
+                let name = if is_shared && chosen != Some(&*plugin.name) {
                     format!("{}.{}", plugin.name, command.name)
                 } else {
                     command.name.clone()
                 };
                 let plugin = plugin.name.clone();
-                all.insert(name, What::Plugin { plugin, command });
+                all.insert(
+                    name,
+                    What::Plugin {
+                        plugin,
+                        command,
+                        keys,
+                    },
+                );
             }
         }
         for about in ALL {
@@ -130,13 +148,12 @@ fn info(name: &str, what: &What) -> Value {
             simple(&["@connection"]),
             Keys::of_builtin(name),
         ),
-        What::Plugin { command, .. } => {
+        What::Plugin { command, keys, .. } => {
             let (flag, category) = match command.access {
                 Access::Read => ("readonly", "@read"),
                 Access::Write => ("write", "@write"),
             };
-            let keys = Keys::of(command);
-            (arity(command), simple(&[flag]), simple(&[category]), keys)
+            (arity(command), simple(&[flag]), simple(&[category]), *keys)
         }
     };
     Value::Array(vec![
@@ -199,23 +216,20 @@ impl Keys {
         }
     }
 
-    fn of(command: &CommandDescription) -> Self {
+    fn of(command: &CommandDescription, declared: &[hostd_schema::Keys]) -> Self {
+        if let [hostd_schema::Keys::Range(KeyRange { first, last, step })] = *declared {
+            let position = |of: i32| i64::from(of) + i64::from(of >= 0);
+            return Self {
+                first: position(first),
+                last: position(last),
+                step: step.into(),
+            };
+        }
         let arguments = &command.arguments;
         let is_repeated = |argument: &&Argument| argument.kind == ArgumentKind::Repeated;
         let Some(first) = arguments.iter().position(|argument| argument.is_key) else {
             return Self::NONE;
         };
-        if matches!(
-            command.name.as_str(),
-            "blpop" | "brpop" | "bzpopmax" | "bzpopmin"
-        ) {
-            // The last argument is the timeout.
-            return Self {
-                first: 1,
-                last: -2,
-                step: 1,
-            };
-        }
         let group = arguments.iter().filter(is_repeated).count() as i64;
         if arguments[first].kind == ArgumentKind::Repeated {
             let behind = group - 1;
@@ -234,38 +248,25 @@ impl Keys {
             step: 1,
         }
     }
-
-    /// The keys of a call with these arguments.
-    fn among(self, arguments: &[Vec<u8>]) -> Vec<Vec<u8>> {
-        let last = if self.last < 0 {
-            arguments.len() as i64 + 1 + self.last
-        } else {
-            self.last
-        };
-        let step = usize::try_from(self.step).unwrap_or(1).max(1);
-        (self.first..=last)
-            .step_by(step)
-            .filter(|position| *position > 0)
-            .filter_map(|position| arguments.get(usize::try_from(position).ok()? - 1).cloned())
-            .collect()
-    }
 }
 
-fn keys_of<S: Service>(asking: &Asking<'_, '_, S>, name: &[u8], arguments: &[Vec<u8>]) -> Value {
-    let name = String::from_utf8_lossy(name);
-    asking.shared.service.describe(&name, |found| {
-        let Some((_, command)) = found else {
-            return Value::error("Invalid command specified");
-        };
-        let keys = match movable(&command.name, arguments) {
-            Some(keys) => keys.into_iter().map(<[u8]>::to_vec).collect(),
-            None => Keys::of(command).among(arguments),
-        };
-        if keys.is_empty() {
-            return Value::error("The command has no key arguments");
-        }
-        Value::Array(keys.into_iter().map(Value::Bulk).collect())
-    })
+fn keys_of<S: Service>(
+    invocation: &Invocation<'_, '_, S>,
+    name: &[u8],
+    arguments: &[Vec<u8>],
+) -> Value {
+    let Ok(command) = Lookup::of(invocation.shared, 0, name).command else {
+        return Value::error("Invalid command specified");
+    };
+    let keys = command.spec.keys(arguments).named;
+    if keys.is_empty() {
+        return Value::error("The command has no key arguments");
+    }
+    Value::Array(
+        keys.into_iter()
+            .map(|key| Value::Bulk(key.to_vec()))
+            .collect(),
+    )
 }
 
 /// Summaries and arguments. Unknown names are left out.
@@ -278,7 +279,9 @@ fn docs(commands: &Commands, names: &[String]) -> Value {
                 ("summary", Value::from(*summary)),
                 ("group", Value::from("server")),
             ],
-            What::Plugin { plugin, command } => vec![
+            What::Plugin {
+                plugin, command, ..
+            } => vec![
                 ("summary", Value::from(command.summary.as_str())),
                 ("group", Value::from(plugin.as_str())),
             ],
@@ -359,9 +362,9 @@ mod tests {
         use ArgumentKind::{Flag, Repeated, Required};
         let of = |arguments: &[(&str, ArgumentKind, bool)], words: &[&str]| {
             let command = command(arguments);
-            let keys = Keys::of(&command);
+            let keys = Keys::of(&command, &[]);
             let words: Vec<Vec<u8>> = words.iter().map(|word| word.as_bytes().to_vec()).collect();
-            let found = keys.among(&words).into_iter();
+            let found = command.keys(&words).into_iter().map(<[u8]>::to_vec);
             let found: Vec<String> = found.map(|key| String::from_utf8(key).unwrap()).collect();
             (
                 (keys.first, keys.last, keys.step),

@@ -6,15 +6,16 @@
 
 use std::sync::atomic::Ordering;
 
-use hostd_protocol::{Access, Call, CallError, Reply};
+use hostd_protocol::{Access, CallError, Reply};
+use hostd_schema::ResolvedCall;
 
 use super::raft::patterns;
-use super::{Asking, Node, Step, help, sent, subcommand, unknown_subcommand};
-use crate::resp::call::call;
-use crate::resp::encode::Value;
-use crate::resp::failure::line;
+use super::{Invocation, Node, Step, help, redirect_error, subcommand, unknown_subcommand};
+use crate::resp::call::known;
+use crate::resp::wire::encode::Value;
+use crate::resp::wire::errors::line;
 use crate::shown::word;
-use crate::{Limits, Service};
+use crate::{Limits, Mode, Service};
 
 const HELP: &[&str] = &[
     "CONFIG GET pattern ...: the settings of Redis that match, with the values that hold for hostd",
@@ -67,26 +68,26 @@ struct Setting {
 }
 
 pub(super) fn config<'a, S: Service>(
-    asking: &Asking<'_, 'a, S>,
+    invocation: &Invocation<'_, 'a, S>,
     arguments: &[Vec<u8>],
 ) -> Step<'a> {
     let settings = || {
         settings(
-            &asking.shared.limits,
-            asking.shared.service.database_count(),
+            &invocation.shared.limits,
+            invocation.shared.service.cluster_info().database_count,
         )
     };
     let (wanted, arguments) = subcommand(arguments);
     Step::Now(match (wanted.as_str(), arguments) {
-        ("get", [_, ..]) => return with_events(asking, get(settings(), arguments)),
+        ("get", [_, ..]) => return with_events(invocation, get(settings(), arguments)),
         ("set", [_, ..]) if arguments.len().is_multiple_of(2) => {
             match set(&settings(), arguments) {
                 refusal @ Value::Error(_) => refusal,
-                _ => return set_events(asking, arguments),
+                _ => return set_events(invocation, arguments),
             }
         }
         ("resetstat", []) => {
-            asking.door.statistics.reset();
+            invocation.frontend.statistics.reset();
             Value::OK
         }
         ("rewrite", []) => Value::OK,
@@ -97,22 +98,23 @@ pub(super) fn config<'a, S: Service>(
 
 /// Puts the plugin's value of [`EVENTS`] into the answer of CONFIG GET. The setting is left out if it cannot be read, as
 /// in a transaction or without an access rule.
-fn with_events<'a, S: Service>(asking: &Asking<'_, 'a, S>, answer: Value) -> Step<'a> {
+fn with_events<'a, S: Service>(invocation: &Invocation<'_, 'a, S>, answer: Value) -> Step<'a> {
     let Value::Map(mut pairs) = answer else {
         return Step::Now(answer);
     };
     let place = pairs.iter().position(|(name, _)| *name == EVENTS.into());
-    let (Some(place), Some((node, call))) = (place, plugin_call(asking, &[GET_EVENTS.as_bytes()]))
+    let (Some(place), Some((node, call))) =
+        (place, plugin_call(invocation, &[GET_EVENTS.as_bytes()]))
     else {
         return Step::Now(Value::Map(pairs));
     };
     let (name, _) = pairs.remove(place);
-    if asking.session.transaction.is_some() {
+    if invocation.session.transaction.is_some() {
         return Step::Now(Value::Map(pairs));
     }
-    let has_written = asking.session.written.load(Ordering::Relaxed);
+    let has_written = invocation.session.written.load(Ordering::Relaxed);
     Step::Later(Box::pin(async move {
-        if let Some(Ok(Reply::Bytes(value))) = ask(&node, call, has_written).await {
+        if let Ok(Reply::Bytes(value)) = node.submit(call, Mode::Pipeline, has_written).await {
             pairs.insert(place, (name, Value::Bulk(value)));
         }
         Value::Map(pairs)
@@ -120,23 +122,23 @@ fn with_events<'a, S: Service>(asking: &Asking<'_, 'a, S>, answer: Value) -> Ste
 }
 
 /// Gives the plugin the value of [`EVENTS`], if that is among the pairs of CONFIG SET.
-fn set_events<'a, S: Service>(asking: &Asking<'_, 'a, S>, pairs: &[Vec<u8>]) -> Step<'a> {
+fn set_events<'a, S: Service>(invocation: &Invocation<'_, 'a, S>, pairs: &[Vec<u8>]) -> Step<'a> {
     let mut pairs = pairs.chunks_exact(2);
     let pair = pairs.rfind(|pair| pair[0].eq_ignore_ascii_case(EVENTS.as_bytes()));
-    let asked = pair.and_then(|pair| plugin_call(asking, &[SET_EVENTS.as_bytes(), &pair[1]]));
+    let asked = pair.and_then(|pair| plugin_call(invocation, &[SET_EVENTS.as_bytes(), &pair[1]]));
     let Some((node, call)) = asked else {
         return Step::Now(Value::OK);
     };
-    if asking.session.transaction.is_some() {
+    if invocation.session.transaction.is_some() {
         let advice = "set it before MULTI or after EXEC";
         return Step::Now(failed(EVENTS, advice));
     }
-    if let Some(elsewhere) = asking.shared.service.elsewhere(Access::Write) {
-        return Step::Now(sent(&elsewhere));
+    if let Some(redirection) = invocation.shared.service.redirection(Access::Write) {
+        return Step::Now(redirect_error(&redirection));
     }
-    asking.session.written.store(true, Ordering::Relaxed);
+    invocation.session.written.store(true, Ordering::Relaxed);
     Step::Later(Box::pin(async move {
-        let Some(Err(error)) = ask(&node, call, true).await else {
+        let Err(error) = node.submit(call, Mode::Pipeline, true).await else {
             return Value::OK;
         };
         let line = line(&error, true);
@@ -149,25 +151,10 @@ fn set_events<'a, S: Service>(asking: &Asking<'_, 'a, S>, pairs: &[Vec<u8>]) -> 
 
 /// The call of a command, if a plugin has it.
 fn plugin_call<'a, S: Service>(
-    asking: &Asking<'_, 'a, S>,
+    invocation: &Invocation<'_, 'a, S>,
     words: &[&[u8]],
-) -> Option<(Node<'a, S>, Call)> {
-    let service = &asking.shared.service;
-    let call = call(service, 0, words.iter().map(|word| word.to_vec()).collect())?;
-    let is_known = service.describe(&call.command, |found| found.is_some());
-    is_known.then_some((asking.node()?, call))
-}
-
-async fn ask<S: Service>(
-    node: &Node<'_, S>,
-    call: Call,
-    has_written: bool,
-) -> Option<Result<Reply, CallError>> {
-    let service = &node.shared.service;
-    let mut answers = service
-        .call_in_order(&node.caller, vec![call], has_written)
-        .await;
-    answers.pop()
+) -> Option<(Node<'a, S>, ResolvedCall)> {
+    invocation.node().zip(known(invocation.shared, 0, words))
 }
 
 fn failed(name: &str, reason: &str) -> Value {

@@ -1,16 +1,16 @@
 //! Commands about the connection itself: PING, SELECT, MONITOR, RESET.
 
-use super::{Asking, Rest, Step};
+use super::{Invocation, Rest, Step};
 use crate::Service;
-use crate::resp::encode::Value;
-use crate::resp::failure::{line, no_authentication};
-use crate::resp::mailbox::Mailbox;
+use crate::resp::clients::mailbox::Mailbox;
 use crate::resp::session::Session;
+use crate::resp::wire::encode::Value;
+use crate::resp::wire::errors::{line, no_authentication};
 
-pub(super) fn ping<S: Service>(asking: &Asking<'_, '_, S>, arguments: &[Vec<u8>]) -> Value {
+pub(super) fn ping<S: Service>(invocation: &Invocation<'_, '_, S>, arguments: &[Vec<u8>]) -> Value {
     match arguments {
         // In the form of a message, because the client expects nothing else.
-        [] | [_] if asking.session.is_confined() => {
+        [] | [_] if invocation.session.is_confined() => {
             let message = arguments.first().cloned().unwrap_or_default();
             Value::Array(vec!["pong".into(), Value::Bulk(message)])
         }
@@ -21,17 +21,17 @@ pub(super) fn ping<S: Service>(asking: &Asking<'_, '_, S>, arguments: &[Vec<u8>]
 }
 
 pub(super) fn select<'a, S: Service>(
-    asking: &mut Asking<'_, 'a, S>,
+    invocation: &mut Invocation<'_, 'a, S>,
     words: Vec<Vec<u8>>,
 ) -> Step<'a> {
-    let service = &asking.shared.service;
-    let may_be_behind = words[1] != b"0" && service.database_count() == 1;
-    let Some(caller) = asking.session.caller.clone().filter(|_| may_be_behind) else {
-        return Step::Now(end_select(asking, &words, None));
+    let service = &invocation.shared.service;
+    let may_be_behind = words[1] != b"0" && service.cluster_info().database_count == 1;
+    let Some(caller) = invocation.session.caller.clone().filter(|_| may_be_behind) else {
+        return Step::Now(end_select(invocation, &words, None));
     };
     // A node that has just started may not know the plugin yet. Looking at no keys makes it catch up.
     Step::First(Box::pin(async move {
-        let error = service.see(&caller, 0, Vec::new()).await.err();
+        let error = service.key_versions(&caller, 0, Vec::new()).await.err();
         let error = error.filter(|error| error.code() != "unsupported");
         Ok(Rest::Select(
             words,
@@ -42,12 +42,12 @@ pub(super) fn select<'a, S: Service>(
 
 /// After a refusal the connection accepts hardly anything but another SELECT, see [`Session::may_run`].
 pub(super) fn end_select<S: Service>(
-    asking: &mut Asking<'_, '_, S>,
+    invocation: &mut Invocation<'_, '_, S>,
     words: &[Vec<u8>],
     error: Option<Value>,
 ) -> Value {
-    let session: &mut Session = asking.session;
-    match error.map_or_else(|| database(&asking.shared.service, &words[1]), Err) {
+    let session: &mut Session = invocation.session;
+    match error.map_or_else(|| database(&invocation.shared.service, &words[1]), Err) {
         Ok(database) => {
             (session.database, session.select_refused) = (database, false);
             Value::OK
@@ -63,7 +63,10 @@ pub(super) fn end_select<S: Service>(
 pub(in crate::resp) fn database<S: Service>(service: &S, number: &[u8]) -> Result<u32, Value> {
     let number = std::str::from_utf8(number).ok();
     let number = number.and_then(|number| number.parse::<i64>().ok());
-    let refusal = match (number.map(u32::try_from), service.database_count()) {
+    let refusal = match (
+        number.map(u32::try_from),
+        service.cluster_info().database_count,
+    ) {
         (Some(Ok(number)), count) if number < count => return Ok(number),
         (Some(_), 1) => {
             "DB index is out of range: the installed plugins have only database 0".into()
@@ -76,23 +79,27 @@ pub(in crate::resp) fn database<S: Service>(service: &S, number: &[u8]) -> Resul
     )))
 }
 
-pub(super) fn monitor<S: Service>(asking: &mut Asking<'_, '_, S>) -> Value {
-    let permitted = match &asking.session.caller {
-        Some(caller) => asking.shared.service.may_monitor(caller),
-        None => return Value::Error(no_authentication().into()),
+pub(super) fn monitor<S: Service>(invocation: &mut Invocation<'_, '_, S>) -> Value {
+    let Some(caller) = &invocation.session.caller else {
+        return Value::Error(no_authentication().into());
     };
+    let service = &invocation.shared.service;
+    let permitted = service.may_monitor(caller);
+    service.audit(caller, "monitor", permitted.as_ref().map(drop));
     if let Err(error) = permitted {
         return Value::Error(line(&error, false));
     }
-    if asking.session.mailbox.is_none() {
+    if invocation.session.mailbox.is_none() {
         let mailbox = Mailbox::default();
-        asking.door.monitors.add(mailbox.sender());
-        asking.session.mailbox = Some(mailbox);
+        invocation.frontend.monitors.add(mailbox.sender());
+        invocation.session.mailbox = Some(mailbox);
     }
     Value::OK
 }
 
-pub(super) fn reset<S: Service>(asking: &mut Asking<'_, '_, S>) -> Value {
-    asking.session.reset(asking.shared.service.unproved());
+pub(super) fn reset<S: Service>(invocation: &mut Invocation<'_, '_, S>) -> Value {
+    invocation
+        .session
+        .reset(invocation.shared.service.anonymous().identity);
     Value::Simple("RESET")
 }

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::{Asking, Step, help, subcommand, unknown_subcommand};
+use super::{Invocation, Step, help, subcommand, unknown_subcommand};
 use crate::Service;
-use crate::resp::encode::{Value, Version};
+use crate::resp::wire::encode::{Value, Version};
 
 /// The longest DEBUG SLEEP.
 const SLEEP_MAX: Duration = Duration::from_mins(1);
@@ -31,18 +31,21 @@ const HELP: &[&str] = &[
      SET-DISABLE-DENY-SCRIPTS ...: does nothing",
 ];
 
-pub(super) fn debug<'a, S: Service>(asking: &Asking<'_, 'a, S>, arguments: &[Vec<u8>]) -> Step<'a> {
+pub(super) fn debug<'a, S: Service>(
+    invocation: &Invocation<'_, 'a, S>,
+    arguments: &[Vec<u8>],
+) -> Step<'a> {
     let (wanted, arguments) = subcommand(arguments);
     Step::Now(match (wanted.as_str(), arguments) {
-        ("sleep", [seconds]) => return sleep(asking, seconds),
-        ("protocol", [kind]) => example(kind, asking.session.version),
+        ("sleep", [seconds]) => return sleep(invocation, seconds),
+        ("protocol", [kind]) => example(kind, invocation.session.version),
         ("help", []) => help(HELP),
         (wanted, _) if WITHOUT_EFFECT.contains(&wanted) => Value::OK,
         (wanted, _) => unknown_subcommand("debug", wanted),
     })
 }
 
-fn sleep<'a, S: Service>(asking: &Asking<'_, 'a, S>, seconds: &[u8]) -> Step<'a> {
+fn sleep<'a, S: Service>(invocation: &Invocation<'_, 'a, S>, seconds: &[u8]) -> Step<'a> {
     let seconds = str::from_utf8(seconds)
         .ok()
         .and_then(|text| text.parse().ok());
@@ -53,7 +56,7 @@ fn sleep<'a, S: Service>(asking: &Asking<'_, 'a, S>, seconds: &[u8]) -> Step<'a>
             "invalid time; DEBUG SLEEP takes 0 to {most} seconds"
         )));
     };
-    let mut stop = asking.shared.stop.clone();
+    let mut stop = invocation.shared.stop.clone();
     Step::Later(Box::pin(async move {
         // A node that stops does not wait for it.
         let _ = timeout(time, stop.wait_for(|stop| *stop)).await;

@@ -4,22 +4,25 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use hostd_protocol::text::one_line;
-use hostd_protocol::{Call, Consistency, RaftInfo, Reply, Request, Response, Role};
+use hostd_protocol::{Consistency, RaftInfo, Reply, Request, Response, Role};
 
-use super::{Asking, Node, Step, unexpected};
-use crate::Service;
+use super::{Invocation, Node, Step, unexpected};
 use crate::context::Shared;
-use crate::resp::Door;
-use crate::resp::call::call;
+use crate::resp::Frontend;
+use crate::resp::call::known;
 use crate::resp::clients::Facts;
-use crate::resp::encode::Value;
+use crate::resp::wire::encode::Value;
+use crate::{Mode, Service};
 
 /// The version of Redis whose commands and replies hostd follows. Some libraries check it.
 const REDIS_VERSION: &str = "7.0.0";
 
-pub(super) fn info<'a, S: Service>(asking: &Asking<'_, 'a, S>, arguments: &[Vec<u8>]) -> Step<'a> {
-    let Some(node) = asking.node() else {
-        return super::auth::unproved();
+pub(super) fn info<'a, S: Service>(
+    invocation: &Invocation<'_, 'a, S>,
+    arguments: &[Vec<u8>],
+) -> Step<'a> {
+    let Some(node) = invocation.node() else {
+        return super::not_logged_in();
     };
     let wanted: Vec<String> = arguments
         .iter()
@@ -27,7 +30,7 @@ pub(super) fn info<'a, S: Service>(asking: &Asking<'_, 'a, S>, arguments: &[Vec<
         .collect();
     let all = ["default", "all", "everything"];
     let all = wanted.is_empty() || wanted.iter().any(|wanted| all.contains(&&**wanted));
-    let (shared, door) = (asking.shared, asking.door);
+    let (shared, frontend) = (invocation.shared, invocation.frontend);
     Step::Later(Box::pin(async move {
         // A client without the right to observe the node still gets the other sections, which libraries need.
         let raft = match node.ask(Request::Raft).await {
@@ -51,14 +54,14 @@ pub(super) fn info<'a, S: Service>(asking: &Asking<'_, 'a, S>, arguments: &[Vec<
             })
             .collect();
         let sections = [
-            ("server", server(shared.port, door.statistics.uptime())),
-            ("clients", clients(shared, door)),
+            ("server", server(shared.port, frontend.statistics.uptime())),
+            ("clients", clients(shared, frontend)),
             ("memory", memory()),
             ("persistence", PERSISTENCE.to_owned()),
-            ("stats", stats(door)),
+            ("stats", stats(frontend)),
             ("replication", replication(&cluster, raft.as_deref())),
             ("cpu", processor()),
-            ("errorstats", errors(door)),
+            ("errorstats", errors(frontend)),
             ("cluster", "cluster_enabled:1\r\n".to_owned()),
             ("plugins", plugins.concat()),
             ("keyspace", keyspace(&node).await),
@@ -91,8 +94,8 @@ fn server(port: Option<u16>, uptime: Duration) -> String {
     )
 }
 
-fn clients<S>(shared: &Shared<S>, door: &Door) -> String {
-    let all = door.clients.all();
+fn clients<S>(shared: &Shared<S>, frontend: &Frontend) -> String {
+    let all = frontend.clients.all();
     let count = |has: fn(&Facts) -> bool| {
         all.iter()
             .filter(|client| has(&client.facts.lock()))
@@ -102,7 +105,7 @@ fn clients<S>(shared: &Shared<S>, door: &Door) -> String {
         "connected_clients:{}\r\nmaxclients:{}\r\nblocked_clients:{}\r\ntracking_clients:{}\r\npubsub_clients:{}\r\n",
         shared.load.connections(),
         shared.limits.connections_max,
-        door.waiting.count(),
+        shared.wait_queues.count(),
         count(|facts| facts.redirect.is_some()),
         count(Facts::is_subscribed),
     )
@@ -146,8 +149,8 @@ fn human(bytes: u64) -> String {
     }
 }
 
-fn stats(door: &Door) -> String {
-    let (statistics, subscribers) = (&door.statistics, &door.subscribers);
+fn stats(frontend: &Frontend) -> String {
+    let (statistics, subscribers) = (&frontend.statistics, &frontend.subscribers);
     format!(
         "total_connections_received:{}\r\ntotal_commands_processed:{}\r\nevicted_keys:0\r\npubsub_channels:{}\r\n\
          pubsub_patterns:{}\r\ntracking_total_keys:{}\r\ntotal_error_replies:{}\r\n",
@@ -155,14 +158,14 @@ fn stats(door: &Door) -> String {
         statistics.commands(),
         subscribers.channels(),
         subscribers.patterns(),
-        door.tracked.count(),
+        frontend.tracked.count(),
         statistics.errors().all,
     )
 }
 
-fn errors(door: &Door) -> String {
+fn errors(frontend: &Frontend) -> String {
     let mut lines = String::new();
-    for (code, count) in door.statistics.errors().by_code {
+    for (code, count) in frontend.statistics.errors().by_code {
         // Writing to memory does not fail.
         let _ = write!(lines, "errorstat_{code}:count={count}\r\n");
     }
@@ -188,25 +191,15 @@ fn seconds(stat: &str) -> Option<[f64; 2]> {
 /// The number of keys in each database, if a plugin has Redis's DBSIZE. How many of them have a deadline is not known. Libraries expect at
 /// least two values, and 0 means in Redis that the average is not known.
 async fn keyspace<S: Service>(node: &Node<'_, S>) -> String {
-    let service = &node.shared.service;
-    if !service.describe("dbsize", |found| found.is_some()) {
-        return String::new();
-    }
     let mut lines = String::new();
-    for database in 0..service.database_count() {
-        let Some(call) = call(service, database, vec![b"dbsize".to_vec()]) else {
+    for database in 0..node.shared.service.cluster_info().database_count {
+        let Some(mut call) = known(node.shared, database, &[b"dbsize"]) else {
             break;
         };
         // This node's own state, so that INFO is answered without a leader too.
-        let call = Call {
-            consistency: Consistency::Stale,
-            ..call
-        };
-        match node.ask(Request::Read(call)).await {
-            Ok(Response::Read {
-                reply: Reply::Integer(keys @ 1..),
-                ..
-            }) => {
+        call.call.consistency = Consistency::Stale;
+        match node.submit(call, Mode::ReadOnly, false).await {
+            Ok(Reply::Integer(keys @ 1..)) => {
                 // Writing to memory does not fail.
                 let _ = write!(lines, "db{database}:keys={keys},avg_ttl=0\r\n");
             }

@@ -4,16 +4,16 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use hostd_protocol::{ClockInfo, Request, Response};
 
-use super::{Asking, Step, TIMEOUT_MS, subcommand, unknown_subcommand};
+use super::{Invocation, Step, TIMEOUT_MS, subcommand, unknown_subcommand};
 use crate::Service;
-use crate::resp::encode::Value;
+use crate::resp::wire::encode::Value;
 
 /// Logs an entry, and waits until this node has applied it and all earlier ones.
-pub(super) fn barrier<'a, S: Service>(asking: &Asking<'_, 'a, S>) -> Step<'a> {
+pub(super) fn barrier<'a, S: Service>(invocation: &Invocation<'_, 'a, S>) -> Step<'a> {
     let request = Request::Barrier {
         timeout_ms: TIMEOUT_MS,
     };
-    asking.ask(request, |response| match response {
+    invocation.ask(request, |response| match response {
         Response::Done => Some(Value::OK),
         _ => None,
     })
@@ -21,12 +21,15 @@ pub(super) fn barrier<'a, S: Service>(asking: &Asking<'_, 'a, S>) -> Step<'a> {
 
 /// The number of nodes that certainly have every answered write, besides the leader: a write is answered once most voters
 /// have it. So there is nothing to wait for, however many nodes the client asks for.
-pub(super) fn wait<'a, S: Service>(asking: &Asking<'_, 'a, S>, arguments: &[Vec<u8>]) -> Step<'a> {
+pub(super) fn wait<'a, S: Service>(
+    invocation: &Invocation<'_, 'a, S>,
+    arguments: &[Vec<u8>],
+) -> Step<'a> {
     let is_number = |word: &Vec<u8>| str::from_utf8(word).is_ok_and(|n| n.parse::<u64>().is_ok());
     if !arguments.iter().all(is_number) {
         return Step::Now(Value::error("value is not an integer or out of range"));
     }
-    asking.ask(Request::Members, |response| match response {
+    invocation.ask(Request::Members, |response| match response {
         Response::Members(members) => {
             let voters = members.iter().filter(|member| member.voter).count();
             Some(Value::Integer(voters as i64 / 2))
@@ -36,7 +39,7 @@ pub(super) fn wait<'a, S: Service>(asking: &Asking<'_, 'a, S>, arguments: &[Vec<
 }
 
 pub(super) fn machine<'a, S: Service>(
-    asking: &Asking<'_, 'a, S>,
+    invocation: &Invocation<'_, 'a, S>,
     arguments: &[Vec<u8>],
 ) -> Step<'a> {
     let (wanted, rest) = subcommand(arguments);
@@ -45,15 +48,15 @@ pub(super) fn machine<'a, S: Service>(
         ("human", []) => true,
         (wanted, _) => return Step::Now(unknown_subcommand("machine", wanted)),
     };
-    asking.ask(Request::Clock, move |response| match response {
+    invocation.ask(Request::Clock, move |response| match response {
         Response::Clock(clock) => Some(clock_of(&clock, human)),
         _ => None,
     })
 }
 
 /// As in Redis: seconds since the Unix epoch, and microseconds within the second.
-pub(super) fn time<'a, S: Service>(asking: &Asking<'_, 'a, S>) -> Step<'a> {
-    asking.ask(Request::Clock, |response| match response {
+pub(super) fn time<'a, S: Service>(invocation: &Invocation<'_, 'a, S>) -> Step<'a> {
+    invocation.ask(Request::Clock, |response| match response {
         Response::Clock(clock) => {
             let now = Duration::from_nanos(now(&clock));
             let parts = [now.as_secs(), now.subsec_micros().into()];

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use super::subscribe::check_lengths;
-use super::{Asking, Step, help, subcommand, unknown_subcommand};
+use super::{Invocation, Step, help, subcommand, unknown_subcommand};
 use crate::Service;
-use crate::resp::channel::Subscription;
-use crate::resp::encode::Value;
-use crate::resp::failure::no_authentication;
-use crate::share::BUSY;
+use crate::admission::BUSY;
+use crate::resp::pubsub::channel::Subscription;
+use crate::resp::wire::encode::Value;
+use crate::resp::wire::errors::no_authentication;
 
 /// Channels of one PUBSUB NUMSUB.
 const CHANNELS_MAX: usize = 1_024;
@@ -23,10 +23,10 @@ const HELP: &[&str] = &[
 ];
 
 pub(super) fn pubsub<'a, S: Service>(
-    asking: &Asking<'_, 'a, S>,
+    invocation: &Invocation<'_, 'a, S>,
     arguments: &[Vec<u8>],
 ) -> Step<'a> {
-    let subscribers = &asking.door.subscribers;
+    let subscribers = &invocation.frontend.subscribers;
     let (wanted, arguments) = subcommand(arguments);
     let counts = |count: &dyn Fn(&[u8]) -> usize| {
         let counts = arguments.iter().flat_map(|channel| {
@@ -36,8 +36,8 @@ pub(super) fn pubsub<'a, S: Service>(
         Value::Array(counts.collect())
     };
     Step::Now(match (wanted.as_str(), arguments) {
-        ("channels", []) => return channels(asking, b"*"),
-        ("channels", [pattern]) => return channels(asking, pattern),
+        ("channels", []) => return channels(invocation, b"*"),
+        ("channels", [pattern]) => return channels(invocation, pattern),
         ("numsub" | "shardnumsub", channels) if channels.len() > CHANNELS_MAX => {
             Value::error(format!(
                 "too_large the limit is {CHANNELS_MAX} channels, and these are {}",
@@ -54,11 +54,11 @@ pub(super) fn pubsub<'a, S: Service>(
 }
 
 /// Names of channels may be names of keys, so only those who may use MONITOR see them.
-fn channels<'a, S: Service>(asking: &Asking<'_, 'a, S>, pattern: &[u8]) -> Step<'a> {
-    let Some(caller) = &asking.session.caller else {
+fn channels<'a, S: Service>(invocation: &Invocation<'_, 'a, S>, pattern: &[u8]) -> Step<'a> {
+    let Some(caller) = &invocation.session.caller else {
         return Step::Now(Value::Error(no_authentication().into()));
     };
-    if !asking.shared.service.may_still_monitor(caller) {
+    if invocation.shared.service.may_monitor(caller).is_err() {
         let refusal = "NOPERM only administrators see which channels others subscribe to";
         return Step::Now(Value::Error(refusal.into()));
     }
@@ -69,12 +69,12 @@ fn channels<'a, S: Service>(asking: &Asking<'_, 'a, S>, pattern: &[u8]) -> Step<
     if let Err(reason) = pattern.check() {
         return Step::Now(Value::error(format!("too_large {reason}")));
     }
-    let subscribers = &asking.door.subscribers;
-    let seat = Arc::clone(&asking.session.guest.seat);
+    let subscribers = &invocation.frontend.subscribers;
+    let permit = Arc::clone(&invocation.session.peer.permit);
     Step::Later(Box::pin(async move {
         let found = subscribers.matching(&pattern).await;
         let bytes: usize = found.iter().map(|channel| channel.name().len()).sum();
-        if bytes > seat.room() {
+        if bytes > permit.budget() {
             return Value::Error(format!("BUSY {BUSY}"));
         }
         let names = found

@@ -4,10 +4,10 @@ use hostd_glob::Pattern;
 use hostd_protocol::{Member, MemberChange, RaftInfo, Request, Response, Role};
 
 use super::snapshot::snapshot;
-use super::{Asking, Step, help, subcommand, unknown_subcommand};
-use crate::resp::encode::Value;
+use super::{Invocation, Step, help, subcommand, unknown_subcommand};
+use crate::resp::wire::encode::Value;
 use crate::shown::field;
-use crate::{Elsewhere, Service};
+use crate::{Redirection, Service};
 
 /// Patterns of one RAFT INFO or CONFIG GET, and bytes of each. All names are much shorter.
 const PATTERNS_MAX: usize = 64;
@@ -28,10 +28,13 @@ const HELP: &[&str] = &[
     "RAFT SNAPSHOT READ id [RANGE start end]: the bytes of a snapshot, or those from start to end",
 ];
 
-pub(super) fn raft<'a, S: Service>(asking: &Asking<'_, 'a, S>, arguments: &[Vec<u8>]) -> Step<'a> {
+pub(super) fn raft<'a, S: Service>(
+    invocation: &Invocation<'_, 'a, S>,
+    arguments: &[Vec<u8>],
+) -> Step<'a> {
     let (wanted, rest) = subcommand(arguments);
     match (wanted.as_str(), rest) {
-        ("leader", []) => asking.ask(Request::Raft, |response| match response {
+        ("leader", []) => invocation.ask(Request::Raft, |response| match response {
             Response::Raft(info) => {
                 let address = info.leader.map(|(_, address)| address);
                 Some(Value::from(address.unwrap_or_default()))
@@ -39,14 +42,14 @@ pub(super) fn raft<'a, S: Service>(asking: &Asking<'_, 'a, S>, arguments: &[Vec<
             _ => None,
         }),
         ("info", wanted) => match patterns(wanted) {
-            Ok(patterns) => asking.ask(Request::Raft, move |response| match response {
+            Ok(patterns) => invocation.ask(Request::Raft, move |response| match response {
                 Response::Raft(info) => Some(info_of(&info, &patterns)),
                 _ => None,
             }),
             Err(refusal) => Step::Now(refusal),
         },
-        ("server", rest) => server(asking, rest),
-        ("snapshot", rest) => snapshot(asking, rest),
+        ("server", rest) => server(invocation, rest),
+        ("snapshot", rest) => snapshot(invocation, rest),
         ("help", []) => Step::Now(help(HELP)),
         (wanted, _) => Step::Now(unknown_subcommand("raft", wanted)),
     }
@@ -65,11 +68,11 @@ pub(super) fn patterns(wanted: &[Vec<u8>]) -> Result<Vec<Pattern>, Value> {
     Ok(wanted.map(|one| Pattern::new(&one)).collect())
 }
 
-fn server<'a, S: Service>(asking: &Asking<'_, 'a, S>, arguments: &[Vec<u8>]) -> Step<'a> {
+fn server<'a, S: Service>(invocation: &Invocation<'_, 'a, S>, arguments: &[Vec<u8>]) -> Step<'a> {
     let (wanted, rest) = subcommand(arguments);
     let change = match (wanted.as_str(), rest) {
         ("list", []) => {
-            return asking.ask(Request::Raft, |response| match response {
+            return invocation.ask(Request::Raft, |response| match response {
                 Response::Raft(info) => {
                     Some(Value::Array(info.members.iter().map(member).collect()))
                 }
@@ -88,25 +91,25 @@ fn server<'a, S: Service>(asking: &Asking<'_, 'a, S>, arguments: &[Vec<u8>]) -> 
             "invalid argument: a node's id must be a number, and its kind VOTER or NONVOTER";
         return Step::Now(Value::error(usage));
     };
-    let elsewhere = asking
+    let redirection = invocation
         .shared
         .service
-        .elsewhere(hostd_protocol::Access::Write);
-    if let Some(elsewhere) = elsewhere {
-        return Step::Now(sent(&elsewhere));
+        .redirection(hostd_protocol::Access::Write);
+    if let Some(redirection) = redirection {
+        return Step::Now(redirect_error(&redirection));
     }
-    asking.ask(Request::Member(change), |response| match response {
+    invocation.ask(Request::Member(change), |response| match response {
         Response::Done => Some(Value::from("1")),
         _ => None,
     })
 }
 
 /// The answer that redirects a client.
-pub(in crate::resp) fn sent(elsewhere: &Elsewhere) -> Value {
-    Value::Error(match elsewhere {
-        Elsewhere::Moved(address) => format!("MOVED 0 {address}"),
-        Elsewhere::Try(address) => format!("TRY {address}"),
-        Elsewhere::Nowhere => "CLUSTERDOWN no leader is known; try again shortly".into(),
+pub(in crate::resp) fn redirect_error(redirection: &Redirection) -> Value {
+    Value::Error(match redirection {
+        Redirection::Moved(address) => format!("MOVED 0 {address}"),
+        Redirection::Try(address) => format!("TRY {address}"),
+        Redirection::Nowhere => "CLUSTERDOWN no leader is known; try again shortly".into(),
     })
 }
 

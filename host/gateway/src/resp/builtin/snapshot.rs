@@ -5,9 +5,9 @@ use hostd_protocol::{
     SnapshotInfo, SnapshotRequest,
 };
 
-use super::{Asking, Node, Step, subcommand, unexpected, unknown_subcommand};
+use super::{Invocation, Node, Step, subcommand, unexpected, unknown_subcommand};
 use crate::Service;
-use crate::resp::encode::Value;
+use crate::resp::wire::encode::Value;
 
 /// Time limit for taking a snapshot.
 const TAKE_TIMEOUT_MS: u32 = 60_000;
@@ -16,11 +16,11 @@ const TAKE_TIMEOUT_MS: u32 = 60_000;
 const READ_BYTES_MAX: u64 = 64 << 20;
 
 pub(super) fn snapshot<'a, S: Service>(
-    asking: &Asking<'_, 'a, S>,
+    invocation: &Invocation<'_, 'a, S>,
     arguments: &[Vec<u8>],
 ) -> Step<'a> {
-    let Some(node) = asking.node() else {
-        return super::auth::unproved();
+    let Some(node) = invocation.node() else {
+        return super::not_logged_in();
     };
     let (wanted, rest) = subcommand(arguments);
     let text = |word: &[u8]| String::from_utf8_lossy(word).into_owned();

@@ -7,24 +7,24 @@ use futures_util::future::try_join_all;
 use futures_util::{FutureExt, StreamExt};
 use hostd_protocol::{CallError, Failure, FailureCode, Revision, WatchItem};
 
-use super::{Asking, Step};
+use super::{Invocation, Step};
+use crate::admission::ConnectionPermit;
 use crate::context::Shared;
-use crate::resp::channel::{NAME_BYTES_MAX, Subscription};
-use crate::resp::encode::Value;
-use crate::resp::failure::{line, no_authentication};
-use crate::resp::subscriptions::{Begun, SUBSCRIPTIONS_MAX, Source, Subscribers};
-use crate::share::Seat;
+use crate::resp::pubsub::channel::{NAME_BYTES_MAX, Subscription};
+use crate::resp::pubsub::subscriptions::{Begun, SUBSCRIPTIONS_MAX, Source, Subscribers};
+use crate::resp::wire::encode::Value;
+use crate::resp::wire::errors::{line, no_authentication};
 use crate::shown::word;
 use crate::{Caller, Service};
 
 /// Subscribes to all names or, if one is refused, to none. Answers when all watches have begun, so the client gets
 /// every change that is made after the answer.
 pub(super) fn subscribe<'a, S: Service>(
-    asking: &mut Asking<'_, 'a, S>,
+    invocation: &mut Invocation<'_, 'a, S>,
     names: &[Vec<u8>],
     is_pattern: bool,
 ) -> Step<'a> {
-    let Some(caller) = asking.session.caller.clone() else {
+    let Some(caller) = invocation.session.caller.clone() else {
         return Step::Now(Value::Error(no_authentication().into()));
     };
     if let Err(refusal) = check_lengths(names) {
@@ -34,7 +34,11 @@ pub(super) fn subscribe<'a, S: Service>(
         .iter()
         .map(|name| Subscription::new(name, is_pattern))
         .collect();
-    let held = asking.session.subscriptions.get_or_insert_default().clone();
+    let held = invocation
+        .session
+        .subscriptions
+        .get_or_insert_default()
+        .clone();
     let mut new: Vec<_> = wanted
         .iter()
         .filter(|one| !held.has(one))
@@ -48,12 +52,12 @@ pub(super) fn subscribe<'a, S: Service>(
             "too_large the limit of a connection is {SUBSCRIPTIONS_MAX} subscriptions, and these would be {together}"
         )));
     }
-    let (shared, subscribers) = (asking.shared, &asking.door.subscribers);
-    let seat = Arc::clone(&asking.session.guest.seat);
+    let (shared, subscribers) = (invocation.shared, &invocation.frontend.subscribers);
+    let permit = Arc::clone(&invocation.session.peer.permit);
     Step::Later(Box::pin(async move {
         let begun = new
             .into_iter()
-            .map(|one| begin(shared, subscribers, &caller, &seat, one));
+            .map(|one| begin(shared, subscribers, &caller, &permit, one));
         let begun = match try_join_all(begun).await {
             Ok(begun) => begun,
             Err(error) => {
@@ -92,7 +96,7 @@ pub(super) fn check_lengths(names: &[Vec<u8>]) -> Result<(), Value> {
 
 /// Ends the named subscriptions or, without names, all of this kind. There is an answer for each.
 pub(super) fn unsubscribe<S: Service>(
-    asking: &mut Asking<'_, '_, S>,
+    invocation: &mut Invocation<'_, '_, S>,
     names: &[Vec<u8>],
     is_pattern: bool,
 ) -> Value {
@@ -101,7 +105,7 @@ pub(super) fn unsubscribe<S: Service>(
     } else {
         "unsubscribe"
     };
-    let held = asking.session.subscriptions.get_or_insert_default();
+    let held = invocation.session.subscriptions.get_or_insert_default();
     let unwanted = if names.is_empty() {
         held.of_kind(is_pattern)
     } else {
@@ -133,7 +137,7 @@ async fn begin<S: Service>(
     shared: &Arc<Shared<S>>,
     subscribers: &Subscribers,
     caller: &Arc<Caller>,
-    seat: &Arc<Seat>,
+    permit: &Arc<ConnectionPermit>,
     subscription: Subscription,
 ) -> Result<Begun, CallError> {
     let watches = subscription.watches().map_err(|reason| {
@@ -144,7 +148,7 @@ async fn begin<S: Service>(
     let checked = covering.check();
     checked.map_err(|reason| Failure::new(FailureCode::TooLarge, reason))?;
     let bytes = subscription.name().len() + covering.size_bytes();
-    let Some(counted) = seat.watch(bytes) else {
+    let Some(counted) = permit.watch(bytes) else {
         let message = "the node has no memory for another subscription; subscribe at another node";
         return Err(Failure::new(FailureCode::Overloaded, message).into());
     };

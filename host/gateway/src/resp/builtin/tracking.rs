@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use super::{Asking, Rest, Step, integer};
+use super::{Invocation, Rest, Step, integer};
 use crate::Service;
-use crate::resp::encode::Value;
-use crate::resp::failure::line;
 use crate::resp::session::Session;
 use crate::resp::tracking::{Mode, Options, Prefixes, Subject, Tracking};
+use crate::resp::wire::encode::Value;
+use crate::resp::wire::errors::line;
 use crate::shown::word;
 
 /// Prefixes of one connection, and bytes of each.
@@ -16,11 +16,11 @@ const PREFIX_BYTES_MAX: usize = 1_024;
 
 /// `CLIENT TRACKING ON [REDIRECT id] [BCAST] [PREFIX prefix]… [OPTIN] [OPTOUT] [NOLOOP]`
 pub(super) fn turn_on<'a, S: Service>(
-    asking: &mut Asking<'_, 'a, S>,
+    invocation: &mut Invocation<'_, 'a, S>,
     words: &[Vec<u8>],
 ) -> Step<'a> {
-    let checked = parse(asking, words).and_then(|(options, names)| {
-        let names = check(asking.session.tracking.as_ref(), options.mode, names)?;
+    let checked = parse(invocation, words).and_then(|(options, names)| {
+        let names = check(invocation.session.tracking.as_ref(), options.mode, names)?;
         Ok((options, names))
     });
     let (options, names) = match checked {
@@ -28,15 +28,15 @@ pub(super) fn turn_on<'a, S: Service>(
         Err(refusal) => return Step::Now(refusal),
     };
     if options.mode != Mode::Broadcast {
-        return Step::Now(begin(asking, options, Prefixes::default()));
+        return Step::Now(begin(invocation, options, Prefixes::default()));
     }
-    let Some(caller) = asking.session.caller.clone() else {
-        return super::auth::unproved();
+    let Some(caller) = invocation.session.caller.clone() else {
+        return super::not_logged_in();
     };
-    let service = &asking.shared.service;
-    let seat = Arc::clone(&asking.session.guest.seat);
+    let service = &invocation.shared.service;
+    let permit = Arc::clone(&invocation.session.peer.permit);
     Step::First(Box::pin(async move {
-        match Prefixes::begin(service, &caller, &seat, names).await {
+        match Prefixes::begin(service, &caller, &permit, names).await {
             Ok(prefixes) => Ok(Rest::Tracking(options, prefixes)),
             Err(error) => Err(Value::Error(line(&error, false))),
         }
@@ -45,11 +45,11 @@ pub(super) fn turn_on<'a, S: Service>(
 
 /// Turns tracking on, or gives it other options and more prefixes.
 pub(super) fn begin<S: Service>(
-    asking: &mut Asking<'_, '_, S>,
+    invocation: &mut Invocation<'_, '_, S>,
     options: Options,
     prefixes: Prefixes,
 ) -> Value {
-    let session = &mut *asking.session;
+    let session = &mut *invocation.session;
     let subject = match session.tracking.take().map(|tracking| tracking.subject) {
         Some(Subject::Prefixes(mut earlier)) => {
             earlier.extend(prefixes);
@@ -58,8 +58,8 @@ pub(super) fn begin<S: Service>(
         Some(reads) => reads,
         None if options.mode == Mode::Broadcast => Subject::Prefixes(prefixes),
         None => {
-            let (service, table) = (&asking.shared.service, &asking.door.tracked);
-            Subject::Reads(table.join(service, &session.client, &session.guest.seat))
+            let (service, table) = (&invocation.shared.service, &invocation.frontend.tracked);
+            Subject::Reads(table.join(service, &session.client, &session.peer.permit))
         }
     };
     session.tracking = Some(Tracking::new(options, subject));
@@ -67,7 +67,7 @@ pub(super) fn begin<S: Service>(
 }
 
 fn parse<S: Service>(
-    asking: &Asking<'_, '_, S>,
+    invocation: &Invocation<'_, '_, S>,
     words: &[Vec<u8>],
 ) -> Result<(Options, Vec<Vec<u8>>), Value> {
     let (mut options, mut names) = (Options::default(), Vec::new());
@@ -87,8 +87,8 @@ fn parse<S: Service>(
             }
             b"redirect" => {
                 let id = integer(value()?)?.cast_unsigned();
-                let user = asking.session.user();
-                let target = asking.door.clients.get(id);
+                let user = invocation.session.user();
+                let target = invocation.frontend.clients.get(id);
                 let Some(target) = target.filter(|target| target.facts.lock().user == user) else {
                     return Err(Value::error(
                         "The client ID you want redirect to does not exist; it must be a connection of the same user to \

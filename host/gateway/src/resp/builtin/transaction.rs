@@ -2,16 +2,16 @@
 
 use std::sync::atomic::Ordering;
 
-use hostd_protocol::Access;
+use hostd_protocol::{Access, Reply};
 
-use super::{Asking, Builtin, Rest, Step, sent, unexpected};
-use crate::Service;
-use crate::resp::call::{Published, may_have_written};
-use crate::resp::encode::Value;
-use crate::resp::failure::{line, no_authentication};
+use super::{Builtin, Invocation, Rest, Step, redirect_error, unexpected};
+use crate::resp::call::{count_subscribers, may_have_written};
 use crate::resp::session::Session;
-use crate::resp::shape::Shapes;
-use crate::resp::transaction::{Own, Whole};
+use crate::resp::session::transaction::{Contents, Own};
+use crate::resp::wire::encode::Value;
+use crate::resp::wire::errors::{line, no_authentication};
+use crate::resp::wire::shape;
+use crate::{Mode, Service, Submission};
 
 /// Answers a command that has a wrong number of arguments. The transaction that it belongs to will not run.
 pub(super) fn refuse(session: &mut Session, words: &[Vec<u8>], message: String) -> Value {
@@ -25,47 +25,50 @@ pub(super) fn refuse(session: &mut Session, words: &[Vec<u8>], message: String) 
     Value::error(message)
 }
 
-pub(super) fn multi<S: Service>(asking: &mut Asking<'_, '_, S>) -> Value {
-    if asking.session.transaction.is_some() {
+pub(super) fn multi<S: Service>(invocation: &mut Invocation<'_, '_, S>) -> Value {
+    if invocation.session.transaction.is_some() {
         return Value::error("MULTI calls can not be nested");
     }
-    asking.session.begin_transaction();
+    invocation.session.begin_transaction();
     Value::OK
 }
 
-pub(super) fn discard<S: Service>(asking: &mut Asking<'_, '_, S>) -> Value {
-    match asking.session.transaction.take() {
+pub(super) fn discard<S: Service>(invocation: &mut Invocation<'_, '_, S>) -> Value {
+    match invocation.session.transaction.take() {
         Some(_) => Value::OK,
         None => Value::error("DISCARD without MULTI"),
     }
 }
 
-pub(super) fn unwatch<S: Service>(asking: &mut Asking<'_, '_, S>) -> Value {
-    asking.session.watched.take();
+pub(super) fn unwatch<S: Service>(invocation: &mut Invocation<'_, '_, S>) -> Value {
+    invocation.session.watched.take();
     Value::OK
 }
 
 /// If WATCH is refused, the next EXEC fails: it would run without the condition that the client relies on.
-pub(super) fn watch<'a, S: Service>(asking: &mut Asking<'_, 'a, S>, keys: &[Vec<u8>]) -> Step<'a> {
-    if asking.session.transaction.is_some() {
+pub(super) fn watch<'a, S: Service>(
+    invocation: &mut Invocation<'_, 'a, S>,
+    keys: &[Vec<u8>],
+) -> Step<'a> {
+    if invocation.session.transaction.is_some() {
         return Step::Now(Value::error("WATCH inside MULTI is not allowed"));
     }
-    let watched = asking.session.watched.clone();
+    let watched = invocation.session.watched.clone();
     if let Err(refusal) = watched.check_room(keys) {
         watched.refuse();
         return Step::Now(Value::error(refusal));
     }
-    let service = &asking.shared.service;
-    if let Some(elsewhere) = service.elsewhere(Access::Write) {
+    let service = &invocation.shared.service;
+    if let Some(redirection) = service.redirection(Access::Write) {
         watched.refuse();
-        return Step::Now(sent(&elsewhere));
+        return Step::Now(redirect_error(&redirection));
     }
-    let Some(caller) = asking.session.caller.clone() else {
+    let Some(caller) = invocation.session.caller.clone() else {
         return Step::Now(Value::Error(no_authentication().into()));
     };
-    let (database, keys) = (asking.session.database, keys.to_vec());
+    let (database, keys) = (invocation.session.database, keys.to_vec());
     Step::Later(Box::pin(async move {
-        match service.see(&caller, database, keys).await {
+        match service.key_versions(&caller, database, keys).await {
             Ok(seen) => {
                 watched.add(database, seen);
                 Value::OK
@@ -78,51 +81,59 @@ pub(super) fn watch<'a, S: Service>(asking: &mut Asking<'_, 'a, S>, keys: &[Vec<
     }))
 }
 
-pub(super) fn exec<'a, S: Service>(asking: &mut Asking<'_, 'a, S>) -> Step<'a> {
-    let Some(transaction) = asking.session.transaction.take() else {
+pub(super) fn exec<'a, S: Service>(invocation: &mut Invocation<'_, 'a, S>) -> Step<'a> {
+    let Some(transaction) = invocation.session.transaction.take() else {
         return Step::Now(Value::error("EXEC without MULTI"));
     };
-    let Whole { seen, calls, own } = match transaction.end() {
+    let Contents {
+        seen,
+        mut calls,
+        own,
+    } = match transaction.end() {
         Ok(whole) => whole,
         Err(reason) => return Step::Now(Value::Error(reason.into())),
     };
-    let Some(caller) = asking.session.caller.clone() else {
+    let Some(caller) = invocation.session.caller.clone() else {
         return Step::Now(Value::Error(no_authentication().into()));
     };
-    let (shared, subscribers) = (asking.shared, &asking.door.subscribers);
-    if let Some(elsewhere) = shared.service.elsewhere(Access::Write) {
-        return Step::Now(sent(&elsewhere));
+    let (shared, subscribers) = (invocation.shared, &invocation.frontend.subscribers);
+    if let Some(redirection) = shared.service.redirection(Access::Write) {
+        return Step::Now(redirect_error(&redirection));
     }
-    let written = asking.session.written.clone();
-    let published = Published::among(&calls);
-    let (mut shapes, version) = (Shapes::of(&calls), asking.session.version);
-    if let Some(tracking) = &mut asking.session.tracking {
+    let written = invocation.session.written.clone();
+    let version = invocation.session.version;
+    if let Some(tracking) = &mut invocation.session.tracking {
         tracking.begin(&shared.service, &calls, calls.len());
     }
     Step::First(Box::pin(async move {
-        let mut answers = match shared.service.transact(&caller, seen, calls).await {
-            Ok(Some(answers)) => answers,
-            Ok(None) => return Err(Value::NoArray),
-            Err(error) => {
+        let submission = Submission {
+            mode: Mode::Transaction(seen),
+            ..Submission::new(&caller)
+        };
+        let mut answers = shared.service.submit(&mut calls, submission).await.results;
+        match (!answers.is_empty()).then(|| answers.remove(0)) {
+            Some(Ok(Reply::Ok)) => {}
+            Some(Ok(_)) | None => return Err(Value::NoArray),
+            Some(Err(error)) => {
                 let told = Value::Error(line(&error, true));
                 if may_have_written(&Err(error)) {
                     written.store(true, Ordering::Relaxed);
                 }
                 return Err(told);
             }
-        };
+        }
         written.store(true, Ordering::Relaxed);
-        published.answer(&mut answers, subscribers).await;
+        count_subscribers(&calls, &mut answers, subscribers).await;
         let mut own = own.into_iter().peekable();
         let mut all = Vec::with_capacity(answers.len() + own.len());
         for (calls_before, answer) in answers.into_iter().enumerate() {
             while let Some((_, earlier)) = own.next_if(|(place, _)| *place <= calls_before) {
                 all.push(earlier);
             }
-            let shape = shapes.take();
+            let shape = calls[calls_before].reply_shape();
             all.push(Own::Answered(match answer {
-                Ok(reply) => shape.answer(reply, version),
-                Err(error) => Value::Error(shape.error(&error, true)),
+                Ok(reply) => shape::value(shape, reply, version),
+                Err(error) => Value::Error(shape::error(shape, &error, true)),
             }));
         }
         all.extend(own.map(|(_, last)| last));
@@ -131,10 +142,13 @@ pub(super) fn exec<'a, S: Service>(asking: &mut Asking<'_, 'a, S>) -> Step<'a> {
 }
 
 /// Runs the built-in commands of a transaction whose calls have run, and answers EXEC.
-pub(super) fn finish<'a, S: Service>(asking: &mut Asking<'_, 'a, S>, all: Vec<Own>) -> Step<'a> {
+pub(super) fn finish<'a, S: Service>(
+    invocation: &mut Invocation<'_, 'a, S>,
+    all: Vec<Own>,
+) -> Step<'a> {
     let steps = all.into_iter().map(|own| match own {
         Own::Answered(answer) => Step::Now(answer),
-        Own::Later(builtin, words) => super::answer(builtin, asking, words),
+        Own::Later(builtin, words) => super::answer(builtin, invocation, words),
     });
     let steps: Vec<Step<'a>> = steps.collect();
     Step::Later(Box::pin(async move {

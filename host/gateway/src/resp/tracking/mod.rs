@@ -13,14 +13,14 @@ mod table;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 
-use hostd_protocol::{Access, Call, CallError, ChangeEvent, Revision, WatchItem};
+use hostd_protocol::{CallError, ChangeEvent, Revision, WatchItem};
+use hostd_schema::ResolvedCall;
 
 pub(crate) use self::prefixes::Prefixes;
 pub(crate) use self::table::{Reads, Table};
-use super::clients::Client;
-use super::invalid::{Invalid, Key};
-use super::keys::movable;
 use crate::Service;
+use crate::resp::clients::Client;
+use crate::resp::clients::invalidations::{Invalid, Key};
 
 /// What a connection tracks.
 #[derive(Debug)]
@@ -74,7 +74,7 @@ impl Tracking {
     }
 
     /// Tracks the keys of the reads among calls that begin now. CLIENT CACHING holds for the first `chosen` of them.
-    pub(crate) fn begin<S: Service>(&mut self, service: &S, calls: &[Call], chosen: usize) {
+    pub(crate) fn begin<S: Service>(&mut self, service: &S, calls: &[ResolvedCall], chosen: usize) {
         let Subject::Reads(reads) = &self.subject else {
             return;
         };
@@ -82,8 +82,11 @@ impl Tracking {
         self.unanswered.clear();
         for (position, call) in calls.iter().enumerate() {
             let is_exception = is_exception && position < chosen;
-            if is_exception == (self.options.mode == Mode::OptIn) {
-                add_read_keys(service, call, &mut self.unanswered);
+            if is_exception == (self.options.mode == Mode::OptIn)
+                && let Some(spec) = call.spec().filter(|_| call.is_read())
+            {
+                let keys = spec.keys(&call.call.arguments).named;
+                self.unanswered.extend(keys.into_iter().map(Arc::from));
             }
         }
         reads.add(&self.unanswered, service.next_revision());
@@ -123,17 +126,6 @@ impl Tracking {
             Subject::Prefixes(prefixes) => prefixes.names(),
         }
     }
-}
-
-/// Adds the keys of a call that only reads.
-fn add_read_keys<S: Service>(service: &S, call: &Call, keys: &mut Vec<Key>) {
-    service.describe(&call.command, |found| {
-        if let Some((_, command)) = found.filter(|(_, command)| command.access == Access::Read) {
-            let read = movable(&command.name, &call.arguments);
-            let read = read.unwrap_or_else(|| command.keys(&call.arguments));
-            keys.extend(read.into_iter().map(Arc::from));
-        }
-    });
 }
 
 /// Whether a command has replaced all keys of a database.

@@ -11,8 +11,8 @@ use hostd_protocol::database::EVERY_DATABASE;
 use hostd_protocol::{CallError, Failure, FailureCode, Watch};
 
 use super::{changed_keys, renews};
-use crate::resp::invalid::Invalid;
-use crate::share::{Seat, Watching};
+use crate::admission::{ConnectionPermit, WatchPermit};
+use crate::resp::clients::invalidations::Invalid;
 use crate::{Caller, Service};
 
 /// The prefixes of a connection.
@@ -20,7 +20,7 @@ use crate::{Caller, Service};
 pub(crate) struct Prefixes {
     names: Vec<Vec<u8>>,
     changes: SelectAll<BoxStream<'static, Result<Invalid, CallError>>>,
-    counted: Vec<Watching>,
+    counted: Vec<WatchPermit>,
 }
 
 impl Prefixes {
@@ -28,12 +28,12 @@ impl Prefixes {
     pub(crate) async fn begin<S: Service>(
         service: &S,
         caller: &Arc<Caller>,
-        seat: &Arc<Seat>,
+        permit: &Arc<ConnectionPermit>,
         names: Vec<Vec<u8>>,
     ) -> Result<Self, CallError> {
         let mut prefixes = Self::default();
         for name in &names {
-            let Some(counted) = seat.watch(name.len()) else {
+            let Some(counted) = permit.watch(name.len()) else {
                 let message = "the node has no memory for another prefix; ask another node";
                 return Err(Failure::new(FailureCode::Overloaded, message).into());
             };

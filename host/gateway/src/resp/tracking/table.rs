@@ -12,9 +12,9 @@ use tokio::time::{Duration, sleep};
 
 use super::{changed_keys, renews};
 use crate::Service;
+use crate::admission::{ConnectionPermit, MemoryPermit};
 use crate::resp::clients::Client;
-use crate::resp::invalid::{Invalid, Key};
-use crate::share::{Seat, Taken};
+use crate::resp::clients::invalidations::{Invalid, Key};
 
 /// Keys of one connection. With one more, it is told to drop all of them.
 const KEYS_MAX: usize = 100_000;
@@ -33,10 +33,10 @@ type Keys = HashMap<Key, BTreeMap<u64, Revision>>;
 
 /// The tracked keys of a node. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Table(Arc<Mutex<Held>>);
+pub(crate) struct Table(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
-struct Held {
+struct State {
     keys: Keys,
     readers: HashMap<u64, Reader>,
     /// The task that watches all keys. It lives as long as there is a reader.
@@ -48,7 +48,7 @@ struct Reader {
     client: Arc<Client>,
     keys: HashSet<Key>,
     bytes: usize,
-    taken: Taken,
+    taken: MemoryPermit,
 }
 
 /// A connection's part of the table. Its keys are forgotten when this is dropped.
@@ -69,13 +69,13 @@ impl Table {
         &self,
         service: &S,
         client: &Arc<Client>,
-        seat: &Arc<Seat>,
+        permit: &Arc<ConnectionPermit>,
     ) -> Reads {
         let reader = Reader {
             client: Arc::clone(client),
             keys: HashSet::new(),
             bytes: 0,
-            taken: Taken::new(seat),
+            taken: MemoryPermit::new(permit),
         };
         let mut held = self.0.lock();
         held.readers.insert(client.id, reader);
@@ -113,7 +113,7 @@ impl Table {
 
     /// Tells the readers of changed keys, and forgets that they have read them.
     fn note(&self, items: &[WatchItem]) {
-        let Held { keys, readers, .. } = &mut *self.0.lock();
+        let State { keys, readers, .. } = &mut *self.0.lock();
         for (revision, key) in items.iter().flat_map(changed_keys) {
             let Some(of_key) = keys.get_mut(key) else {
                 continue;
@@ -131,7 +131,7 @@ impl Table {
     }
 
     fn invalidate_all(&self) {
-        let Held { keys, readers, .. } = &mut *self.0.lock();
+        let State { keys, readers, .. } = &mut *self.0.lock();
         *keys = HashMap::new();
         for reader in readers.values_mut() {
             if !reader.forget_all().is_empty() {
@@ -145,7 +145,7 @@ impl Reads {
     /// Tracks keys that the connection is about to read. If they are too many, it is told to drop all keys instead.
     /// It will see all changes before `unseen`, so these make nothing invalid, however late the watch gets to them.
     pub(crate) fn add(&self, read: &[Key], unseen: Revision) {
-        let Held { keys, readers, .. } = &mut *self.table.0.lock();
+        let State { keys, readers, .. } = &mut *self.table.0.lock();
         let Some(reader) = readers.get_mut(&self.id) else {
             return;
         };
@@ -166,7 +166,7 @@ impl Reads {
 
     /// Tells the connection to drop keys, whether they have changed or not.
     pub(crate) fn invalidate(&self, read: Vec<Key>) {
-        let Held { keys, readers, .. } = &mut *self.table.0.lock();
+        let State { keys, readers, .. } = &mut *self.table.0.lock();
         let Some(reader) = readers.get_mut(&self.id) else {
             return;
         };

@@ -8,7 +8,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::stream::{self, BoxStream, StreamExt};
-use hostd_gateway::{Caller, Doors, Gateway, Limits, Require, Service};
+use hostd_gateway::{
+    AnonymousAccess, Authenticator, Caller, Catalogue, Gateway, Limits, Listeners, Require,
+    Service, Settings,
+};
 use hostd_pki::{CertificateAuthority, Credentials};
 use hostd_protocol::codec::{decode, encode_frame};
 use hostd_protocol::{
@@ -33,15 +36,17 @@ pub struct World {
 }
 
 /// Certificates of a new cluster, its identity, and the open port of its first node.
-pub async fn open(require: Require) -> (TempDir, String, Doors) {
+pub async fn open(require: Require) -> (TempDir, String, Listeners) {
     let pki = TempDir::new().unwrap();
     let authority = CertificateAuthority::init(pki.path()).unwrap();
     authority.issue_node(1).unwrap();
     authority.issue_node(2).unwrap();
     let credentials = Credentials::from_dir_node(pki.path(), 1).unwrap();
     let any_port = "127.0.0.1:0".parse().unwrap();
-    let doors = Doors::bind(any_port, &credentials, require).await.unwrap();
-    (pki, authority.cluster().to_owned(), doors)
+    let listeners = Listeners::bind(any_port, &credentials, require)
+        .await
+        .unwrap();
+    (pki, authority.cluster().to_owned(), listeners)
 }
 
 impl World {
@@ -50,14 +55,13 @@ impl World {
     }
 
     pub async fn requiring(limits: Limits, require: Require) -> Self {
-        let (pki, cluster, doors) = open(require).await;
-        let address = doors.quic.local_addr().unwrap();
+        let (pki, cluster, listeners) = open(require).await;
+        let address = listeners.quic.local_addr().unwrap();
         let service = TestService::default();
         let (sender, peers) = mpsc::unbounded_channel();
         let gateway = Gateway::serve(
-            doors,
-            cluster.clone(),
-            limits,
+            listeners,
+            Settings::new(cluster.clone(), limits),
             service.clone(),
             Arc::new(move |id, connection| {
                 let _ = sender.send((id, connection));
@@ -124,7 +128,7 @@ pub struct RawClient {
     reader: FrameReader,
 }
 
-pub type Answer = (u64, Result<Response, CallError>);
+pub type ResponseFrame = (u64, Result<Response, CallError>);
 
 impl RawClient {
     pub async fn open(connection: Connection) -> Self {
@@ -146,7 +150,7 @@ impl RawClient {
     }
 
     /// The next answer; `None` when the stream has ended.
-    pub async fn answer(&mut self) -> Option<Answer> {
+    pub async fn answer(&mut self) -> Option<ResponseFrame> {
         loop {
             if let Next::Frame(payload) = self.reader.next() {
                 return Some(decode(payload).unwrap());
@@ -159,7 +163,7 @@ impl RawClient {
         }
     }
 
-    pub async fn answers(&mut self, count: usize) -> Vec<Answer> {
+    pub async fn answers(&mut self, count: usize) -> Vec<ResponseFrame> {
         let mut found = Vec::new();
         while found.len() < count {
             found.push(self.answer().await.expect("the stream goes on"));
@@ -201,6 +205,27 @@ impl TestService {
 /// The items of a watch of the test service.
 pub type Told = BoxStream<'static, Result<WatchItem, CallError>>;
 
+impl Catalogue for TestService {}
+
+impl Authenticator for TestService {
+    fn anonymous(&self) -> AnonymousAccess {
+        let closed = self.closed.load(Ordering::Relaxed);
+        AnonymousAccess {
+            closed: closed.then(|| "set a password".to_owned()),
+            ..AnonymousAccess::default()
+        }
+    }
+
+    fn authenticate(&self, from: SocketAddr, _: Option<&str>, secret: &str) -> Option<Caller> {
+        (secret == "right").then(|| Caller::new("tester".into(), from))
+    }
+
+    fn audit(&self, _: &Caller, _: &str, result: Result<(), &CallError>) {
+        let reason = result.err().map(|error| error.message().to_owned());
+        self.refusals.lock().unwrap().extend(reason);
+    }
+}
+
 impl Service for TestService {
     type Watching = Told;
 
@@ -238,7 +263,7 @@ impl Service for TestService {
             "hold" => {
                 let mut released = self.released.subscribe();
                 released.wait_for(|released| *released).await.unwrap();
-                Ok(Response::Done)
+                Ok(Response::Reply(Reply::Ok))
             }
             "big" => {
                 let length = std::str::from_utf8(&call.arguments[0]).unwrap();
@@ -257,23 +282,6 @@ impl Service for TestService {
             "panic" => panic!("asked to"),
             other => panic!("unexpected command {other}"),
         }
-    }
-
-    fn closed(&self) -> Option<String> {
-        let closed = self.closed.load(Ordering::Relaxed);
-        closed.then(|| "set a password".to_owned())
-    }
-
-    fn note_refused(&self, _: SocketAddr, _: &str, _: &str, reason: &str) {
-        self.refusals.lock().unwrap().push(reason.to_owned());
-    }
-
-    fn unproved(&self) -> Option<Arc<str>> {
-        None
-    }
-
-    fn prove(&self, from: SocketAddr, _: Option<&str>, secret: &str) -> Option<Caller> {
-        (secret == "right").then(|| Caller::new("tester".into(), from))
     }
 }
 

@@ -1,0 +1,175 @@
+//! Admission control: limits on connections, memory and calls in progress, the same for every protocol.
+//!
+//! One rule decides whether a connection gets more: what it has, plus what its address has, must stay below three times
+//! what is free. One address alone can take three quarters of everything, two addresses less each, and there is always
+//! room for another one. A small amount is free for every connection.
+//!
+//! A request for which there is no room is refused at once (`overloaded`). Answers that a client does not read, and
+//! requests that it does not finish, are [`Backlog`]s. The [`reaper`] disconnects clients that make no progress with
+//! them. When a request was refused, it also disconnects the client whose backlog takes the most room.
+//!
+//! It must not know what a client asks for.
+
+mod backlogs;
+mod connections;
+mod handshakes;
+mod memory;
+mod reaper;
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use hostd_planted::{self as planted, Bug};
+
+use crate::Limits;
+pub(crate) use backlogs::Backlog;
+use backlogs::Backlogs;
+pub use connections::ConnectionPermit;
+use connections::Connections;
+pub(crate) use connections::{BusyGuard, Transport, network};
+pub(crate) use handshakes::Handshakes;
+pub use memory::MemoryPermit;
+pub(crate) use memory::{RequestPermit, WatchPermit};
+pub(crate) use reaper::reap_slow_clients;
+
+/// Error message for a request for which there is no memory.
+pub(crate) const BUSY: &str =
+    "the node has no memory for further requests at present; try again shortly";
+
+/// Memory that every connection may take, however much others have: enough for a health check or a few small commands.
+pub(crate) const FREE_BYTES: usize = 16 << 10;
+
+/// Calls that every connection may have in progress.
+const FREE_CALLS: usize = 16;
+
+/// What a connection and its address have together may be this many times of what is free.
+const SHARE: usize = 3;
+
+/// What clients use at present.
+#[derive(Debug)]
+pub struct Load {
+    connections: Connections,
+    backlogs: Arc<Backlogs>,
+    usage: Usage,
+    memory_bytes_max: usize,
+    calls_max: usize,
+    connections_max: usize,
+    requests: AtomicUsize,
+    watches: AtomicUsize,
+}
+
+/// Memory and calls in progress, of a connection, of an address, or of all clients.
+#[derive(Debug, Default)]
+struct Usage {
+    bytes: AtomicUsize,
+    calls: AtomicUsize,
+}
+
+impl Load {
+    pub(crate) fn new(limits: &Limits) -> Self {
+        Self {
+            connections: Connections::default(),
+            backlogs: Arc::default(),
+            usage: Usage::default(),
+            memory_bytes_max: limits.memory_bytes_max,
+            calls_max: limits.calls_max,
+            connections_max: limits.connections_max,
+            requests: AtomicUsize::new(0),
+            watches: AtomicUsize::new(0),
+        }
+    }
+
+    /// Connections of clients.
+    pub fn connections(&self) -> usize {
+        self.connections.count()
+    }
+
+    /// Unanswered requests.
+    pub fn requests(&self) -> usize {
+        self.requests.load(Ordering::Relaxed)
+    }
+
+    /// Watches.
+    pub fn watches(&self) -> usize {
+        self.watches.load(Ordering::Relaxed)
+    }
+
+    /// Bytes of memory that clients hold.
+    pub fn memory_bytes(&self) -> usize {
+        self.usage.bytes.load(Ordering::Relaxed)
+    }
+
+    /// Registers a new connection.
+    pub(crate) fn permit(
+        self: &Arc<Self>,
+        from: IpAddr,
+        transport: Transport,
+    ) -> Arc<ConnectionPermit> {
+        Arc::new(ConnectionPermit::new(self, from, transport))
+    }
+}
+
+/// Whether a connection may take `more` of a resource. `own` is what it has, `address` what all connections of its
+/// address have, `all` what all clients have; there is `max` in total. Every connection may always have `free`.
+fn fits(more: usize, own: usize, address: usize, all: usize, max: usize, free: usize) -> bool {
+    let has_share = own + address + more <= budget(all, max);
+    own + more <= free || has_share || planted::active(Bug::TakeAll) && all + more <= max
+}
+
+fn budget(all: usize, max: usize) -> usize {
+    SHARE * max.saturating_sub(all)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Lets connections take as much as they may, a little at a time in turn, and returns what each has.
+    fn shares(addresses: usize, connections: usize, max: usize) -> Vec<usize> {
+        let mut own = vec![0; addresses * connections];
+        let mut moved = true;
+        while moved {
+            moved = false;
+            for taker in 0..own.len() {
+                let all = own.iter().sum();
+                let address = taker / connections * connections;
+                let address = own[address..address + connections].iter().sum();
+                if fits(1, own[taker], address, all, max, 0) {
+                    own[taker] += 1;
+                    moved = true;
+                }
+            }
+        }
+        own
+    }
+
+    #[test]
+    fn a_client_that_takes_most_leaves_room_for_the_next() {
+        for (addresses, connections) in [(1, 1), (1, 2), (1, 30), (2, 1), (2, 10), (20, 2)] {
+            const MAX: usize = 20_000;
+            let own = shares(addresses, connections, MAX);
+            let (least, most) = (own.iter().min().unwrap(), own.iter().max().unwrap());
+            assert!(
+                most - least <= most / 10 + 3,
+                "{addresses} {connections}: {own:?}"
+            );
+            let all: usize = own.iter().sum();
+            assert!(all < MAX);
+            // A new connection of the address that already uses most.
+            let address = own[..connections].iter().sum();
+            assert!(
+                fits(least / 2, 0, address, all, MAX, 0),
+                "{addresses} {connections}"
+            );
+        }
+    }
+
+    #[test]
+    fn one_address_gets_three_quarters_at_most() {
+        let all: usize = shares(1, 100, 10_000).iter().sum();
+        assert!((7_000..=7_500).contains(&all), "{all}");
+        let alone = shares(1, 1, 10_000)[0];
+        assert!((5_900..=6_000).contains(&alone), "{alone}");
+    }
+}

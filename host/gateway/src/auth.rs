@@ -1,0 +1,147 @@
+//! Who a client is, and what the gateway asks of the node to find that out. It must not know the protocols, nor access rules.
+
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+use hostd_protocol::{CallError, EnrollRequest, Enrolled, Failure, FailureCode};
+
+use crate::admission::network;
+
+/// The client that sent a request, and its address.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Caller {
+    /// The common name of its certificate, or the user that it logged in as.
+    pub identity: Arc<str>,
+    /// The other end of the connection.
+    pub from: SocketAddr,
+    /// Its credential, if that can be revoked while the connection is open.
+    pub credential: Option<Credential>,
+}
+
+/// What a client has authenticated with.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Credential {
+    /// A secret with this digest.
+    Secret([u8; 32]),
+    /// A certificate that was issued in this second since the Unix epoch.
+    Certificate(u64),
+}
+
+impl Caller {
+    /// A client whose credential cannot be revoked.
+    pub fn new(identity: Arc<str>, from: SocketAddr) -> Self {
+        Self {
+            identity,
+            from,
+            credential: None,
+        }
+    }
+
+    /// A client with a certificate, in which this name is, and the second in which it was issued.
+    pub(crate) fn certified(name: &str, issued: u64, from: SocketAddr) -> Self {
+        Self {
+            identity: name.into(),
+            from,
+            credential: Some(Credential::Certificate(issued)),
+        }
+    }
+
+    /// The address for which limits are counted. An IPv6 network (/64) counts as one address, because one client has
+    /// all of it.
+    pub fn network(&self) -> IpAddr {
+        network(self.from.ip())
+    }
+}
+
+/// How a node treats RESP and HTTP clients without a certificate. By default they must log in.
+#[derive(Clone, Debug, Default)]
+pub struct AnonymousAccess {
+    /// Why none of them is served, if that is so. `/livez` and `/readyz` answer them in any case.
+    pub closed: Option<String>,
+    /// The identity of one that has not logged in; `None` if it must log in first.
+    pub identity: Option<Arc<str>>,
+    /// Whether there are users with passwords or tokens.
+    pub has_users: bool,
+}
+
+/// Identifies clients. What they may do is checked with each request, by the [`Service`](crate::Service).
+pub trait Authenticator {
+    /// How clients without a certificate are treated at present.
+    fn anonymous(&self) -> AnonymousAccess {
+        AnonymousAccess::default()
+    }
+
+    /// The client that has this password and perhaps this user name, or this token.
+    fn authenticate(
+        &self,
+        _from: SocketAddr,
+        _name: Option<&str>,
+        _secret: &str,
+    ) -> Option<Caller> {
+        None
+    }
+
+    /// Checks that the certificate or the secret of a client is still valid.
+    fn verify(&self, _caller: &Caller) -> Result<(), Failure> {
+        Ok(())
+    }
+
+    /// Checks that a client may see the connections and calls of all other clients.
+    fn may_monitor(&self, _caller: &Caller) -> Result<(), CallError> {
+        Ok(())
+    }
+
+    /// Writes to the audit log what the gateway itself has allowed or refused.
+    fn audit(&self, _caller: &Caller, _what: &str, _result: Result<(), &CallError>) {}
+
+    /// Issues a certificate to a new node that has a valid join token. Anybody who can connect may ask.
+    fn enroll(
+        &self,
+        _from: SocketAddr,
+        _request: EnrollRequest,
+    ) -> impl Future<Output = Result<Enrolled, Failure>> + Send {
+        async {
+            Err(Failure::new(
+                FailureCode::Unsupported,
+                "this node issues no certificates",
+            ))
+        }
+    }
+}
+
+/// Authenticates a client by a name and a secret as it has sent them. Every failure is written to the audit log.
+pub(crate) fn log_in(
+    node: &impl Authenticator,
+    from: SocketAddr,
+    name: Option<&[u8]>,
+    secret: &[u8],
+) -> Option<Caller> {
+    let reason = match (name.map(str::from_utf8).transpose(), str::from_utf8(secret)) {
+        (Ok(name), Ok(secret)) => match node.authenticate(from, name, secret) {
+            Some(caller) => return Some(caller),
+            None => "no user has this name and password or token",
+        },
+        _ => "the name, password or token is not UTF-8",
+    };
+    let name = String::from_utf8_lossy(name.unwrap_or_default());
+    audit_refusal(node, from, &name, "authenticate", reason);
+    None
+}
+
+/// Writes to the audit log that a login or a connection was refused. `name` is who the client claims to be, and may be empty.
+pub(crate) fn audit_refusal(
+    node: &impl Authenticator,
+    from: SocketAddr,
+    name: &str,
+    what: &str,
+    reason: &str,
+) {
+    let refused = Failure::new(FailureCode::Unauthenticated, reason).into();
+    node.audit(&Caller::new(name.into(), from), what, Err(&refused));
+}
+
+/// Writes to the audit log that a client was refused because it had not logged in.
+pub(crate) fn audit_anonymous(node: &impl Authenticator, from: SocketAddr, what: &str) {
+    let reason = "the request has neither a certificate nor a password or token";
+    audit_refusal(node, from, "", what, reason);
+}

@@ -1,0 +1,48 @@
+//! What the layers of the frontend attach to a request and its answer, and the limits of a request's head.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use crate::admission::{Backlog, ConnectionPermit, RequestPermit};
+use crate::tcp_client::TcpClient;
+
+/// Header fields of one request.
+pub(super) const HEADERS_MAX: usize = 100;
+
+/// Bytes of all header fields of one request over HTTP/2, where each field counts 32 bytes more than its length. Over
+/// HTTP/1.1 `line_bytes_max` limits them together with the request line.
+pub(super) const HEADER_LIST_BYTES_MAX: u32 = 32 << 10;
+
+/// The connection that a request came on.
+#[derive(Clone, Debug)]
+pub(super) struct Connection {
+    pub(super) peer: TcpClient,
+    /// Answers that the client has not read.
+    pub(super) unread: Arc<Backlog>,
+}
+
+/// Marks an answer without an end, such as a watch.
+#[derive(Clone, Copy)]
+pub(super) struct Endless;
+
+/// Memory of a request in progress. Clones share it.
+#[derive(Clone, Debug)]
+pub(super) struct RequestMemory(pub(super) Arc<Mutex<RequestPermit>>);
+
+impl RequestMemory {
+    /// The permit of its connection.
+    pub(super) fn connection(&self) -> Arc<ConnectionPermit> {
+        Arc::clone(self.0.lock().connection())
+    }
+
+    /// Counts further bytes of the request. Returns whether there is memory for them.
+    pub(super) fn add(&self, bytes: usize) -> bool {
+        self.0.lock().add(bytes)
+    }
+
+    /// For the rest of the request, which the client still has to send.
+    pub(super) fn rest(&self) -> Backlog {
+        self.0.lock().rest()
+    }
+}

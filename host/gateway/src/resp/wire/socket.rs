@@ -1,0 +1,243 @@
+//! Reads from and writes to a connection, with a buffer for each direction.
+
+use std::io;
+use std::mem::MaybeUninit;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadBuf};
+use tokio::time::{Instant, Sleep, sleep_until, timeout};
+
+use super::decode::{Bounds, Decoder, Malformed, Next};
+use super::encode::{Value, Version, encode};
+use crate::Limits;
+use crate::admission::{Backlog, ConnectionPermit};
+use crate::tcp_client::Io;
+
+/// Bytes that are read at a time.
+const READ_BYTES: usize = 16 << 10;
+
+/// A buffer that has grown beyond this is freed when it is empty.
+const KEEP_BYTES: usize = 16 << 10;
+
+/// Written bytes are removed from the buffer once there are this many, even if the buffer is never empty.
+const RECLAIM_BYTES: usize = 64 << 10;
+
+/// How long to read and drop what a client still sends, so that it can read the last answer.
+const LINGER: Duration = Duration::from_secs(1);
+
+/// Why no more can be read or written.
+#[derive(Debug)]
+pub(crate) enum Broken {
+    /// The client is gone.
+    Gone,
+    /// The client reads its answers too slowly.
+    Stalled,
+}
+
+/// A connection's stream.
+pub(crate) struct Socket<'a, T> {
+    limits: &'a Limits,
+    permit: Arc<ConnectionPermit>,
+    stream: T,
+    decoder: Decoder,
+    output: Vec<u8>,
+    /// Bytes of `output` that are written.
+    written: usize,
+    /// The client may send more.
+    pub(crate) reading: bool,
+    /// The client has closed the connection, or its side of it.
+    pub(crate) is_peer_closed: bool,
+    /// The stream has not sent all that it has buffered.
+    flushing: bool,
+    /// Answers that the client has not read.
+    unread: Backlog,
+    /// The rest of a large command, or of a transaction.
+    rest: Backlog,
+    /// Bytes that have arrived since `rest` was updated.
+    come: usize,
+    /// When the last bytes arrived.
+    active: Instant,
+    idle: Pin<Box<Sleep>>,
+}
+
+impl<'a, T: Io> Socket<'a, T> {
+    /// `begun` are the first bytes, which have been read already.
+    pub(crate) fn new(
+        stream: T,
+        begun: &[u8],
+        limits: &'a Limits,
+        permit: &Arc<ConnectionPermit>,
+    ) -> Self {
+        let mut decoder = Decoder::default();
+        decoder.push(begun);
+        let active = Instant::now();
+        Self {
+            limits,
+            permit: Arc::clone(permit),
+            stream,
+            decoder,
+            output: Vec::new(),
+            written: 0,
+            reading: true,
+            is_peer_closed: false,
+            flushing: false,
+            unread: Backlog::new(permit),
+            rest: Backlog::new(permit),
+            come: 0,
+            active,
+            idle: Box::pin(sleep_until(active + limits.idle_timeout)),
+        }
+    }
+
+    /// Whether more answers may be queued. Many libraries send a whole pipeline before they read its first answer, so
+    /// answers may take as much memory as the client gets.
+    pub(crate) fn has_room(&self) -> bool {
+        self.has_room_for_messages() || self.pending() < self.permit.budget()
+    }
+
+    /// Whether more push messages may be queued. They wait in the node's history, which all clients share.
+    pub(crate) fn has_room_for_messages(&self) -> bool {
+        self.pending() < self.limits.backlog_bytes_max
+    }
+
+    /// Whether there is room for answers, and for messages too. More room is greater.
+    pub(crate) fn room(&self) -> (bool, bool) {
+        (self.has_room(), self.has_room_for_messages())
+    }
+
+    /// Bytes that are not written yet.
+    pub(crate) fn pending(&self) -> usize {
+        self.output.len() - self.written
+    }
+
+    /// Bytes of commands that have not arrived in full.
+    pub(crate) fn held(&self) -> usize {
+        self.decoder.held()
+    }
+
+    pub(crate) fn push(&mut self, value: &Value, version: Version) {
+        encode(value, version, &mut self.output);
+    }
+
+    /// Adds an encoded message.
+    pub(crate) fn push_encoded(&mut self, bytes: &[u8]) {
+        self.output.extend_from_slice(bytes);
+    }
+
+    /// The buffer that answers are encoded into.
+    pub(crate) fn output(&mut self) -> &mut Vec<u8> {
+        &mut self.output
+    }
+
+    /// Drops the command that is arriving, because there is no memory for it.
+    pub(crate) fn give_up_command(&mut self) {
+        self.decoder.give_up();
+    }
+
+    /// The name of the last command that was too large.
+    pub(crate) fn dropped(&self) -> &[u8] {
+        self.decoder.dropped()
+    }
+
+    /// The next command that has arrived.
+    pub(crate) fn next(&mut self, bounds: &Bounds) -> Result<Next, Malformed> {
+        self.decoder.next(bounds)
+    }
+
+    /// Reads more. Returns 0 when the client will send nothing more.
+    pub(crate) fn poll_fill(&mut self, context: &mut Context<'_>) -> Poll<Result<usize, Broken>> {
+        // On the stack, so that an idle connection needs no buffer.
+        let mut room = [const { MaybeUninit::uninit() }; READ_BYTES];
+        let mut read = ReadBuf::uninit(&mut room);
+        let filled = ready!(Pin::new(&mut self.stream).poll_read(context, &mut read));
+        filled.map_err(gone)?;
+        self.active = Instant::now();
+        self.is_peer_closed = read.filled().is_empty();
+        self.decoder.push(read.filled());
+        self.come += read.filled().len();
+        Poll::Ready(Ok(read.filled().len()))
+    }
+
+    /// Whether the rest of a large command or transaction arrives too slowly. `unfinished` bytes of it are here.
+    pub(crate) fn poll_rest(&mut self, context: &mut Context<'_>, unfinished: usize) -> bool {
+        self.rest.set(unfinished, std::mem::take(&mut self.come));
+        unfinished > 0 && self.rest.poll_given_up(context).is_ready()
+    }
+
+    /// Whether the client has sent nothing for too long.
+    pub(crate) fn poll_idle(&mut self, context: &mut Context<'_>) -> bool {
+        while self.idle.as_mut().poll(context).is_ready() {
+            let until = self.active + self.limits.idle_timeout;
+            if until <= Instant::now() {
+                return true;
+            }
+            self.idle.as_mut().reset(until);
+        }
+        false
+    }
+
+    /// Notes that the connection is in use although no bytes arrive.
+    pub(crate) fn reset_idle_timer(&mut self) {
+        self.active = Instant::now();
+    }
+
+    /// Writes answers until the stream accepts no more.
+    pub(crate) fn poll_flush(&mut self, context: &mut Context<'_>) -> Result<(), Broken> {
+        let before = self.pending();
+        if before == 0 && !self.flushing {
+            return Ok(());
+        }
+        if self.written >= RECLAIM_BYTES.max(before) {
+            // With a client that reads slowly the buffer may never be empty.
+            self.output.drain(..self.written);
+            self.written = 0;
+            // Only unread answers are counted as memory of the client.
+            self.output.shrink_to(2 * before.max(KEEP_BYTES));
+        }
+        let written = self.poll_write(context);
+        // TLS may hold bytes that the socket has not accepted.
+        self.flushing = written.is_pending();
+        let waits = self.pending().max(usize::from(self.flushing));
+        self.unread.set(waits, before - self.pending());
+        match written {
+            Poll::Ready(Err(error)) => Err(gone(error)),
+            Poll::Pending if self.unread.poll_given_up(context).is_ready() => Err(Broken::Stalled),
+            _ => Ok(()),
+        }
+    }
+
+    fn poll_write(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        while self.written < self.output.len() {
+            let rest = &self.output[self.written..];
+            let count = ready!(Pin::new(&mut self.stream).poll_write(context, rest))?;
+            if count == 0 {
+                return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
+            }
+            self.written += count;
+        }
+        self.written = 0;
+        self.output.clear();
+        self.output.shrink_to(KEEP_BYTES);
+        Pin::new(&mut self.stream).poll_flush(context)
+    }
+
+    /// Ends the connection so that its last answer arrives. If it were closed while bytes of the client are unread, the
+    /// operating system would reset it, and the client could lose the answer.
+    pub(crate) async fn finish(mut self) {
+        let drain = async {
+            self.stream.shutdown().await?;
+            let mut dropped = [0; 1 << 10];
+            while self.stream.read(&mut dropped).await? > 0 {}
+            Ok::<_, io::Error>(())
+        };
+        // If that fails, there is nothing more to do.
+        let _ = timeout(LINGER, drain).await;
+    }
+}
+
+fn gone(_: io::Error) -> Broken {
+    Broken::Gone
+}

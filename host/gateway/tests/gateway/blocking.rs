@@ -1,0 +1,378 @@
+//! Blocking commands, with a service that has a few lists and streams in memory.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::stream::{self, BoxStream};
+use hostd_gateway::{
+    AnonymousAccess, Authenticator, Caller, Catalogue, Gateway, Limits, Require, Service, Settings,
+};
+use hostd_protocol::{
+    Access, Call, CallError, Change, ChangeEvent, Changed, CommandDescription, PluginDescription,
+    Rejection, Reply, Request, Response, Revision, Watch, WatchItem,
+};
+use hostd_schema::{CommandSpec, ResolvedCommand, Schema};
+use tempfile::TempDir;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::TcpStream;
+use tokio::sync::watch;
+
+use crate::support::{eventually, open};
+
+/// Commands: `push key element…`, `blpop key… timeout`, `xread BLOCK ms STREAMS key id`, and `xrevrange`, whose entries have
+/// their places in the list as IDs.
+#[derive(Clone, Default)]
+struct Lists(Arc<Mutex<State>>);
+
+#[derive(Default)]
+struct State {
+    lists: BTreeMap<Vec<u8>, Vec<Vec<u8>>>,
+    /// Every change of a key, with whether the key exists after it.
+    changes: Vec<(Vec<u8>, bool)>,
+    changed: watch::Sender<()>,
+    /// How many calls of BLPOP and XREAD there were.
+    attempts: usize,
+}
+
+impl State {
+    fn run(&mut self, call: &Call) -> Reply {
+        let arguments: Vec<Vec<u8>> = call.arguments.iter().map(|word| word.to_vec()).collect();
+        let bytes = |bytes: &Vec<u8>| Reply::Bytes(bytes.clone());
+        match call.command.to_ascii_lowercase().as_str() {
+            "push" => {
+                let list = self.lists.entry(arguments[0].clone()).or_default();
+                list.extend_from_slice(&arguments[1..]);
+                let length = list.len() as i64;
+                self.note(&arguments[0], true);
+                Reply::Integer(length)
+            }
+            "blpop" => {
+                self.attempts += 1;
+                let (_, keys) = arguments.split_last().unwrap();
+                let Some(key) = keys.iter().find(|key| self.lists.contains_key(*key)) else {
+                    return Reply::Nil;
+                };
+                let list = self.lists.get_mut(key).unwrap();
+                let element = list.remove(0);
+                let is_left = !list.is_empty();
+                if !is_left {
+                    self.lists.remove(key);
+                }
+                self.note(key, is_left);
+                Reply::Array(vec![bytes(key), Reply::Bytes(element)])
+            }
+            "xread" => {
+                self.attempts += 1;
+                let after: usize = str::from_utf8(&arguments[4]).unwrap().parse().unwrap();
+                let stream = self.lists.get(&arguments[3]);
+                let entry = stream.and_then(|stream| stream.get(after));
+                entry.map_or(Reply::Nil, bytes)
+            }
+            "xrevrange" => {
+                let stream = self.lists.get(&arguments[0]);
+                let newest = stream.map(|stream| stream.len().to_string());
+                let entries = newest.map(|id| Reply::Array(vec![Reply::Text(id), Reply::Nil]));
+                Reply::Array(entries.into_iter().collect())
+            }
+            other => panic!("unexpected command {other}"),
+        }
+    }
+
+    fn note(&mut self, key: &[u8], exists: bool) {
+        self.changes.push((key.to_vec(), exists));
+        self.changed.send_replace(());
+    }
+}
+
+impl Lists {
+    fn state<T>(&self, look: impl FnOnce(&mut State) -> T) -> T {
+        look(&mut self.0.lock().unwrap())
+    }
+
+    /// Waits until clients have called so many times.
+    async fn attempts(&self, count: usize) {
+        eventually(|| self.state(|state| state.attempts) >= count).await;
+        assert_eq!(self.state(|state| state.attempts), count);
+    }
+}
+
+impl Catalogue for Lists {
+    fn resolve(&self, _: Option<&str>, name: &str) -> Result<ResolvedCommand, Rejection> {
+        let command = CommandDescription {
+            name: name.to_ascii_lowercase(),
+            access: if name.starts_with(['x', 'X']) {
+                Access::Read
+            } else {
+                Access::Write
+            },
+            arguments: Vec::new(),
+            summary: String::new(),
+            details: String::new(),
+            examples: Vec::new(),
+        };
+        // As a released build of kv, for which hostd has the declarations.
+        let plugin = PluginDescription {
+            name: "kv".into(),
+            version: String::new(),
+            summary: "Redis's lists".into(),
+            state_version: 1,
+            reads_state_versions: Vec::new(),
+            migrates_state_versions: Vec::new(),
+            migrates_by_key: false,
+            commands: vec![command],
+        };
+        let schema = Arc::new(Schema::new(&plugin, None).unwrap());
+        Ok(ResolvedCommand {
+            spec: CommandSpec::all_of(&plugin, &schema).remove(0),
+            database: 0,
+            arguments_bytes_max: u64::MAX,
+        })
+    }
+}
+
+impl Authenticator for Lists {
+    fn anonymous(&self) -> AnonymousAccess {
+        AnonymousAccess {
+            identity: Some("tester".into()),
+            ..AnonymousAccess::default()
+        }
+    }
+}
+
+impl Service for Lists {
+    type Watching = BoxStream<'static, Result<WatchItem, CallError>>;
+
+    async fn watch(&self, _: &Caller, _: Watch) -> Result<Self::Watching, CallError> {
+        Ok(stream::pending().boxed())
+    }
+
+    async fn handle(&self, _: &Caller, request: Request) -> Result<Response, CallError> {
+        let Request::Call(call) = request else {
+            panic!("unexpected request {request:?}");
+        };
+        Ok(Response::Reply(self.state(|state| state.run(&call))))
+    }
+
+    fn next_revision(&self) -> Revision {
+        Revision::start_of(self.state(|state| state.changes.len() as u64))
+    }
+
+    fn changes(
+        &self,
+        _: hostd_protocol::Subject,
+        from: Revision,
+    ) -> Result<BoxStream<'static, Result<WatchItem, CallError>>, CallError> {
+        let changed = self.state(|state| state.changed.subscribe());
+        let begin = (self.clone(), changed, from.index);
+        let next = |(lists, mut changed, index): (Self, watch::Receiver<()>, u64)| async move {
+            let (key, exists) = loop {
+                let found = lists.state(|state| state.changes.get(index as usize).cloned());
+                match found {
+                    Some(found) => break found,
+                    None => changed.changed().await.ok()?,
+                }
+            };
+            let key = key.into();
+            let event = if exists {
+                let value = b""[..].into();
+                ChangeEvent::Put { key, value }
+            } else {
+                let expired = false;
+                ChangeEvent::Delete { key, expired }
+            };
+            let item = WatchItem::Changed(Changed {
+                revision: Revision::start_of(index),
+                changes: vec![Change {
+                    plugin: "kv".into(),
+                    event,
+                }],
+            });
+            Some((Ok(item), (lists, changed, index + 1)))
+        };
+        Ok(stream::unfold(begin, next).boxed())
+    }
+}
+
+struct World {
+    lists: Lists,
+    address: SocketAddr,
+    gateway: Gateway,
+    _pki: TempDir,
+}
+
+impl World {
+    async fn new() -> Self {
+        let (pki, cluster, listeners) = open(Require::Nothing).await;
+        let address = listeners.quic.local_addr().unwrap();
+        let lists = Lists::default();
+        let gateway = Gateway::serve(
+            listeners,
+            Settings::new(cluster, Limits::default()),
+            lists.clone(),
+            Arc::new(|_, _| {}),
+        );
+        Self {
+            lists,
+            address,
+            gateway,
+            _pki: pki,
+        }
+    }
+
+    /// A client that has sent this.
+    async fn client(&self, sent: &str) -> Client {
+        let stream = TcpStream::connect(self.address).await.unwrap();
+        let mut client = Client(BufReader::new(stream));
+        client.send(sent).await;
+        client
+    }
+
+    async fn push(&self, list: &str) {
+        let mut client = self.client(&format!("push {list}")).await;
+        assert!(client.line().await.starts_with(':'));
+    }
+}
+
+struct Client(BufReader<TcpStream>);
+
+impl Client {
+    async fn send(&mut self, line: &str) {
+        let line = format!("{line}\r\n");
+        self.0.get_mut().write_all(line.as_bytes()).await.unwrap();
+    }
+
+    async fn line(&mut self) -> String {
+        let mut line = String::new();
+        self.0.read_line(&mut line).await.unwrap();
+        line.trim_end().to_owned()
+    }
+
+    /// The element in the answer to BLPOP.
+    async fn popped(&mut self) -> String {
+        assert_eq!(self.line().await, "*2");
+        for _ in 0..3 {
+            self.line().await;
+        }
+        self.line().await
+    }
+}
+
+#[tokio::test]
+async fn clients_are_served_in_their_order_and_only_the_first_one_tries() {
+    let world = World::new().await;
+    let mut clients = Vec::new();
+    for count in 1..=3 {
+        clients.push(world.client("BLPOP jobs 0").await);
+        world.lists.attempts(count).await;
+    }
+    world.push("jobs a").await;
+    assert_eq!(clients[0].popped().await, "a");
+    world.push("other x").await;
+    world.lists.attempts(4).await;
+    world.push("jobs b c").await;
+    assert_eq!(clients[1].popped().await, "b");
+    assert_eq!(clients[2].popped().await, "c");
+    world.lists.attempts(6).await;
+    assert_eq!(world.gateway.load().requests(), 0);
+}
+
+#[tokio::test]
+async fn a_client_that_is_gone_takes_nothing() {
+    let world = World::new().await;
+    let gone = world.client("BLPOP jobs 0").await;
+    world.lists.attempts(1).await;
+    let mut next = world.client("BLPOP jobs 0").await;
+    world.lists.attempts(2).await;
+    drop(gone);
+    eventually(|| world.gateway.load().requests() == 1).await;
+    world.push("jobs a").await;
+    assert_eq!(next.popped().await, "a");
+    world.lists.attempts(3).await;
+}
+
+#[tokio::test]
+async fn a_wait_ends_in_time_and_later_commands_wait_for_it() {
+    let world = World::new().await;
+    let mut client = world
+        .client("BLPOP jobs 0.05\r\nPING\r\nBLPOP jobs 0")
+        .await;
+    assert_eq!(client.line().await, "*-1");
+    assert_eq!(client.line().await, "+PONG");
+    world.lists.attempts(2).await;
+    world.push("jobs a").await;
+    assert_eq!(client.popped().await, "a");
+}
+
+#[tokio::test]
+async fn the_newest_entry_is_that_of_the_beginning() {
+    let world = World::new().await;
+    world.push("news old").await;
+    let mut clients = Vec::new();
+    for count in 1..=2 {
+        let client = world.client("XREAD BLOCK 0 STREAMS news $").await;
+        clients.push(client);
+        world.lists.attempts(count).await;
+    }
+    world.push("news one two").await;
+    for client in &mut clients {
+        assert_eq!(client.line().await, "$3");
+        assert_eq!(client.line().await, "one");
+    }
+}
+
+#[tokio::test]
+async fn a_node_that_stops_answers_those_that_wait() {
+    let world = World::new().await;
+    let mut client = world.client("BLPOP jobs 0").await;
+    world.lists.attempts(1).await;
+    world.gateway.shutdown(Duration::from_mins(1)).await;
+    assert!(client.line().await.starts_with("-UNBLOCKED "));
+    assert_eq!(client.line().await, "");
+}
+
+#[tokio::test]
+async fn a_client_can_unblock_another_one() {
+    let world = World::new().await;
+    let mut client = world
+        .client("CLIENT ID\r\nBLPOP jobs 0\r\nBLPOP jobs 0")
+        .await;
+    let id = client.line().await.replace(':', "");
+    world.lists.attempts(1).await;
+    let mut other = world.client(&format!("CLIENT UNBLOCK {id}")).await;
+    assert_eq!(other.line().await, ":1");
+    assert_eq!(client.line().await, "*-1");
+    world.lists.attempts(2).await;
+    other.send(&format!("CLIENT UNBLOCK {id} ERROR")).await;
+    assert_eq!(other.line().await, ":1");
+    let unblocked = "-UNBLOCKED client unblocked via CLIENT UNBLOCK";
+    assert_eq!(client.line().await, unblocked);
+    for (asked, answer) in [
+        (id.as_str(), ":0"),
+        ("x", "-ERR value is not an integer or out of range"),
+    ] {
+        other.send(&format!("CLIENT UNBLOCK {asked}")).await;
+        assert_eq!(other.line().await, answer);
+    }
+}
+
+#[tokio::test]
+async fn clients_of_http_and_resp_share_a_queue_and_one_that_is_gone_takes_nothing() {
+    let world = World::new().await;
+    let post = "POST /v1/call/kv/blpop?arg=jobs&arg=0 HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n";
+    let gone = world.client(post).await;
+    world.lists.attempts(1).await;
+    let mut http = world.client(post).await;
+    world.lists.attempts(2).await;
+    let mut resp = world.client("BLPOP jobs 0").await;
+    world.lists.attempts(3).await;
+    drop(gone);
+    eventually(|| world.gateway.load().requests() == 2).await;
+    world.push("jobs a b").await;
+    let mut answer = String::new();
+    http.0.read_to_string(&mut answer).await.unwrap();
+    assert!(answer.ends_with(r#"["jobs","a"]"#), "{answer}");
+    assert_eq!(resp.popped().await, "b");
+}

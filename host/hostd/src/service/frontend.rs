@@ -1,0 +1,188 @@
+//! The traits through which frontends use a node.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use futures_util::stream::BoxStream;
+use futures_util::{StreamExt, TryStreamExt};
+use hostd_gateway::{
+    AnonymousAccess, Authenticator, Caller, Catalogue, Check, ClusterInfo, Redirection, Submission,
+    Submitted,
+};
+use hostd_machine::VERSION_ATTEMPTS;
+use hostd_protocol::database::EVERY_DATABASE;
+use hostd_protocol::{
+    Access, CallError, EnrollRequest, Enrolled, Failure, Rejection, Request, Response, Revision,
+    SeenKey, Start, Subject, Watch, WatchItem,
+};
+use hostd_schema::{ResolvedCall, ResolvedCommand, Schema};
+use tokio::time::Instant;
+
+use super::{Service, timeout_of};
+use crate::access::permit_monitor;
+use crate::config::Redirect;
+use crate::watch::Watching;
+use crate::{audit, health};
+
+impl hostd_gateway::Service for Service {
+    type Watching = Watching;
+
+    fn submit(
+        &self,
+        calls: &mut [ResolvedCall],
+        submission: Submission<'_>,
+    ) -> impl Future<Output = Submitted> + Send {
+        Self::submit(self, calls, submission)
+    }
+
+    async fn handle(&self, caller: &Caller, request: Request) -> Result<Response, CallError> {
+        self.until_served(&request).await?;
+        let (subject, other) = (audit::subject(&request), audit::other(&request));
+        let answer = match self.permitted(caller, &request).await {
+            // Boxed because it is large, and shares its future with calls, of which thousands are under way at once.
+            Ok(()) => Box::pin(self.answer(caller, request)).await,
+            Err(refused) => Err(refused.into()),
+        };
+        match (&subject, &answer) {
+            // The request comes again, and its outcome is noted then.
+            (_, Err(error)) if error.is_still_compiling() => {}
+            (Some(what), _) => self.audit.note(caller, what, answer.as_ref().map(drop)),
+            (None, Err(error)) if audit::is_refusal(error) => {
+                self.audit.note(caller, other, Err(error));
+            }
+            _ => {}
+        }
+        answer
+    }
+
+    fn key_versions(
+        &self,
+        caller: &Caller,
+        database: u32,
+        keys: Vec<Vec<u8>>,
+    ) -> impl Future<Output = Result<Vec<SeenKey>, CallError>> + Send {
+        Self::key_versions(self, caller, database, keys)
+    }
+
+    async fn catch_up(&self, timeout_ms: u32) -> Result<(), CallError> {
+        self.until_open().await?;
+        let deadline = Instant::now() + timeout_of(timeout_ms);
+        Ok(self.replica.read_barrier(deadline).await?)
+    }
+
+    fn redirection(&self, access: Access) -> Option<Redirection> {
+        let redirect = self.redirect?;
+        if access == Access::Read && self.open_reads {
+            return None;
+        }
+        if self.replica.leadership().borrow().here {
+            return None;
+        }
+        Some(match (self.replica.heard_leader(), redirect) {
+            (None, _) => Redirection::Nowhere,
+            (Some((_, address)), Redirect::Moved) => Redirection::Moved(address),
+            (Some((_, address)), Redirect::Try) => Redirection::Try(address),
+        })
+    }
+
+    async fn watch(&self, caller: &Caller, watch: Watch) -> Result<Watching, CallError> {
+        self.until_open().await?;
+        let watching = Watching::begin(&self.replica, caller, watch).await;
+        if let Err(error) = &watching
+            && audit::is_refusal(error)
+        {
+            self.audit.note(caller, "watch", Err(error));
+        }
+        watching
+    }
+
+    fn next_revision(&self) -> Revision {
+        Revision::start_of(self.replica.applied_index() + 1)
+    }
+
+    fn changes(
+        &self,
+        subject: Subject,
+        from: Revision,
+    ) -> Result<BoxStream<'static, Result<WatchItem, CallError>>, CallError> {
+        let watch = Watch {
+            plugin: Some(EVERY_DATABASE.into()),
+            subject,
+            start: Start::From(from),
+            progress_ms: 0,
+        };
+        Ok(self.replica.watch(watch)?.map_err(CallError::from).boxed())
+    }
+
+    fn checks(&self) -> Vec<Check> {
+        let mut checks = health::checks(&self.replica, &self.credentials);
+        if let Err(closed) = self.refuse_while_unguarded() {
+            checks.push(Check {
+                name: "policy",
+                problem: Some(closed.message().to_owned()),
+            });
+        }
+        checks
+    }
+}
+
+impl Catalogue for Service {
+    fn resolve(&self, plugin: Option<&str>, command: &str) -> Result<ResolvedCommand, Rejection> {
+        self.views.latest().catalogue().command(plugin, command)
+    }
+
+    fn schema(&self, plugin: &str) -> Option<Arc<Schema>> {
+        self.views.latest().catalogue().schema(plugin).cloned()
+    }
+
+    fn cluster_info(&self) -> ClusterInfo {
+        let view = self.views.latest();
+        ClusterInfo {
+            database_count: view.catalogue().database_count(),
+            dates: view.schema_dates(),
+            has_attempts: view.cluster_version() >= VERSION_ATTEMPTS,
+        }
+    }
+}
+
+impl Authenticator for Service {
+    fn anonymous(&self) -> AnonymousAccess {
+        let view = self.views.latest();
+        AnonymousAccess {
+            closed: self.logins.closed(view.policy()),
+            identity: self.logins.anonymous_identity(view.policy()),
+            has_users: !view.policy().users.is_empty(),
+        }
+    }
+
+    fn authenticate(&self, from: SocketAddr, name: Option<&str>, secret: &str) -> Option<Caller> {
+        let view = self.views.latest();
+        self.logins.authenticate(view.policy(), from, name, secret)
+    }
+
+    fn verify(&self, caller: &Caller) -> Result<(), Failure> {
+        self.check_credential(caller)
+    }
+
+    fn may_monitor(&self, caller: &Caller) -> Result<(), CallError> {
+        self.refuse_while_closed()?;
+        Ok(permit_monitor(
+            self.views.latest().policy(),
+            &caller.identity,
+        )?)
+    }
+
+    fn audit(&self, caller: &Caller, what: &str, result: Result<(), &CallError>) {
+        self.audit.note(caller, what, result);
+    }
+
+    async fn enroll(&self, from: SocketAddr, request: EnrollRequest) -> Result<Enrolled, Failure> {
+        let what = format!("certificate for node {}", request.node);
+        let caller = Caller::new("join token".into(), from);
+        let answer = self.issuer.answer(request).await;
+        let refused = answer.as_ref().err().cloned().map(CallError::from);
+        self.audit
+            .note(&caller, &what, refused.as_ref().map_or(Ok(()), Err));
+        answer
+    }
+}

@@ -1,0 +1,72 @@
+//! The versions of the keys that a transaction watches. The machine compares them when it applies the transaction.
+
+use hostd_gateway::Caller;
+use hostd_machine::policy::{Action, decide};
+use hostd_protocol::{CallError, Failure, FailureCode, SeenKey};
+use tokio::time::{Duration, Instant};
+
+use super::query::SLICE;
+use super::{Service, TIMEOUT_MAX, failure};
+
+/// How long reading the versions may take.
+const TIMEOUT: Duration = TIMEOUT_MAX.checked_div(6).expect("six is not zero");
+
+/// How often timers are fired before watched keys are read. A plugin can set another timer each time.
+const WAKES_MAX: u32 = 16;
+
+impl Service {
+    /// The present state of keys, which a transaction compares later.
+    pub(super) async fn key_versions(
+        &self,
+        caller: &Caller,
+        database: u32,
+        keys: Vec<Vec<u8>>,
+    ) -> Result<Vec<SeenKey>, CallError> {
+        self.until_open().await?;
+        let deadline = Instant::now() + TIMEOUT;
+        self.replica.read_barrier(deadline).await?;
+        self.fire_due_timers(deadline).await?;
+        let view = self.views.latest();
+        let mut seen = Vec::with_capacity(keys.len());
+        let mut resumed = Instant::now();
+        for key in keys {
+            if resumed.elapsed() > SLICE {
+                tokio::task::yield_now().await;
+                resumed = Instant::now();
+            }
+            let action = Action::See { key: &key };
+            if let Err(reason) = decide(view.policy(), &caller.identity, action) {
+                let refused = failure(FailureCode::PermissionDenied, &reason);
+                self.audit.note(caller, "watch", Err(&refused));
+                return Err(refused);
+            }
+            let found = view.see(database, &key).map_err(|fault| {
+                tracing::error!(%fault, "a key cannot be read");
+                failure(
+                    FailureCode::Fault,
+                    "this node cannot read its data; ask another one",
+                )
+            });
+            seen.push(found?.ok_or_else(|| {
+                let message = "this key cannot be watched: no plugin publishes keys of this form";
+                failure(FailureCode::InvalidArgument, message)
+            })?);
+        }
+        Ok(seen)
+    }
+
+    /// Fires the timers that are due. They remove expired keys, and that must not look like a later change.
+    async fn fire_due_timers(&self, deadline: Instant) -> Result<(), Failure> {
+        let now = self.replica.now();
+        for _ in 0..WAKES_MAX {
+            let view = self.views.latest();
+            // A plugin that has more to remove sets a timer for the next nanosecond.
+            let by = now.max(view.time() + 1);
+            if view.next_timer().is_none_or(|due| due > by) {
+                break;
+            }
+            self.replica.log_time(deadline).await?;
+        }
+        Ok(())
+    }
+}

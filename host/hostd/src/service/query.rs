@@ -1,0 +1,261 @@
+//! Runs a read command on a view: briefly on the thread that serves its client, and on another thread if it takes longer.
+
+use std::net::{IpAddr, Ipv6Addr};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use hostd_gateway::Caller;
+use hostd_machine::{Budget, Fault, QueryTime, View};
+use hostd_protocol::{
+    Call, CallError, Command, Consistency, Failure, FailureCode, Outcome, RejectionCode, Reply,
+};
+use hostd_replica::Reader;
+use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::time::{Duration, Instant, timeout_at};
+
+use super::failure;
+use crate::fair_queue::FairQueue;
+
+/// How long reads run before other tasks get the thread.
+pub(super) const SLICE: Duration = Duration::from_micros(500);
+
+/// Memory for the replies to pipelined reads: of one pipeline, and of all.
+const REPLIES_BYTES_MAX: usize = 64 << 20;
+const ALL_REPLIES_BYTES_MAX: usize = 256 << 20;
+
+/// Memory that each pipeline can always use.
+const REPLIES_BYTES_MIN: usize = 64 << 10;
+
+/// The leader does not know the clients' addresses, so all pipelined reads count as those of one client when long queries take
+/// turns.
+const FROM: IpAddr = IpAddr::V6(Ipv6Addr::UNSPECIFIED);
+
+/// A read to run.
+pub(super) struct Query<'a> {
+    principal: &'a str,
+    /// Addresses take turns with long queries.
+    from: IpAddr,
+    call: &'a Call,
+    deadline: Instant,
+}
+
+impl<'a> Query<'a> {
+    pub(super) fn of(caller: &'a Caller, call: &'a Call, deadline: Instant) -> Self {
+        Self {
+            principal: &caller.identity,
+            from: caller.network(),
+            call,
+            deadline,
+        }
+    }
+
+    /// Runs it on a view; `None` when the outcome depends on time that is not logged yet.
+    pub(super) async fn run(
+        &self,
+        time: QueryTime,
+        view: impl Fn() -> Arc<View>,
+        fair_queue: &FairQueue,
+    ) -> Result<Option<Found>, CallError> {
+        let Query {
+            principal,
+            from,
+            call,
+            deadline,
+        } = *self;
+        let found = run_query(&view(), time, principal, call, Budget::Short)?;
+        let is_long = found.as_ref().is_some_and(|found| {
+            matches!(&found.outcome, Err(rejection) if rejection.code == RejectionCode::FuelExhausted)
+        });
+        if !is_long {
+            return Ok(found);
+        }
+        let turn = timeout_at(deadline, fair_queue.take(from));
+        let Ok(_turn) = turn.await else {
+            return Err(failure(
+                FailureCode::Overloaded,
+                "too many long queries are waiting; try again in a moment",
+            ));
+        };
+        let view = view();
+        if Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
+            // A simulator has one thread and must not get others.
+            return run_query(&view, time, principal, call, Budget::Full);
+        }
+        let (principal, call) = (principal.to_owned(), call.clone());
+        tokio::task::spawn_blocking(move || run_query(&view, time, &principal, &call, Budget::Full))
+            .await
+            .unwrap_or_else(|_| {
+                Err(failure(
+                    FailureCode::Fault,
+                    "the thread of the query has crashed",
+                ))
+            })
+    }
+}
+
+/// The result of a query.
+pub(super) struct Found {
+    pub(super) outcome: Outcome,
+    pub(super) fuel: u64,
+    /// Log index of the last entry that the query saw.
+    pub(super) revision: u64,
+}
+
+/// `None` when the outcome depends on time that is not logged yet.
+fn run_query(
+    view: &View,
+    time: QueryTime,
+    principal: &str,
+    call: &Call,
+    budget: Budget,
+) -> Result<Option<Found>, CallError> {
+    let query = hostd_machine::Query {
+        principal,
+        plugin: call.plugin.as_deref(),
+        command: &call.command,
+        arguments: &call.arguments,
+    };
+    let answered = view.query_at(time, query, budget);
+    let answered = answered.map_err(|fault| match fault {
+        Fault::Instances(_) => failure(
+            FailureCode::Overloaded,
+            "this node has no memory for the query; try again in a moment",
+        ),
+        fault => {
+            tracing::error!(%fault, "a query failed");
+            failure(
+                FailureCode::Fault,
+                "this node cannot read its data; ask another one",
+            )
+        }
+    })?;
+    Ok(answered.map(|(outcome, fuel)| Found {
+        outcome,
+        fuel,
+        revision: view.position().map_or(0, |position| position.index),
+    }))
+}
+
+/// Answers the reads between the writes of pipelines. The leader does this for the clients of all nodes.
+pub(super) fn pipelined_reader(long_queries: FairQueue) -> Reader {
+    let all = Arc::<AtomicUsize>::default();
+    Arc::new(move |reads, deadline| {
+        let fair_queue = long_queries.clone();
+        let replies = Replies {
+            all: Arc::clone(&all),
+            bytes: 0,
+        };
+        Box::pin(async move { answer_all(reads, deadline, &fair_queue, replies).await })
+    })
+}
+
+/// The memory of one pipeline's replies.
+struct Replies {
+    /// The sum for all pipelines.
+    all: Arc<AtomicUsize>,
+    bytes: usize,
+}
+
+impl Replies {
+    fn has_budget(&self) -> bool {
+        self.bytes < REPLIES_BYTES_MIN
+            || (self.bytes < REPLIES_BYTES_MAX
+                && self.all.load(Ordering::Relaxed) < ALL_REPLIES_BYTES_MAX)
+    }
+
+    fn add(&mut self, bytes: usize) {
+        self.bytes += bytes;
+        self.all.fetch_add(bytes, Ordering::Relaxed);
+    }
+}
+
+impl Drop for Replies {
+    fn drop(&mut self) {
+        self.all.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}
+
+async fn answer_all(
+    reads: Vec<(Arc<View>, Command)>,
+    deadline: Instant,
+    fair_queue: &FairQueue,
+    mut replies: Replies,
+) -> Vec<Result<Outcome, Failure>> {
+    let mut answers = Vec::with_capacity(reads.len());
+    let mut resumed = Instant::now();
+    for (view, read) in reads {
+        if resumed.elapsed() > SLICE {
+            tokio::task::yield_now().await;
+            resumed = Instant::now();
+        }
+        let answer = if replies.has_budget() {
+            answer(&view, read, deadline, fair_queue).await
+        } else {
+            Err(Failure::new(
+                FailureCode::Overloaded,
+                "the replies to this pipeline are too large; send reads and writes in separate pipelines",
+            ))
+        };
+        let reply = answer
+            .as_ref()
+            .ok()
+            .and_then(|outcome| outcome.as_ref().ok());
+        replies.add(reply.map_or(0, Reply::size_bytes));
+        answers.push(answer);
+    }
+    answers
+}
+
+/// Runs a read at the time of its view, which is the time of the writes before it.
+async fn answer(
+    view: &Arc<View>,
+    read: Command,
+    deadline: Instant,
+    fair_queue: &FairQueue,
+) -> Result<Outcome, Failure> {
+    let Some((principal, call)) = call_of(read) else {
+        return Err(Failure::new(
+            FailureCode::Fault,
+            "this command is not a read",
+        ));
+    };
+    let query = Query {
+        principal: &principal,
+        from: FROM,
+        call: &call,
+        deadline,
+    };
+    let found = query.run(QueryTime::OfView, || Arc::clone(view), fair_queue);
+    match found.await {
+        Ok(Some(found)) => Ok(found.outcome),
+        Ok(None) => Err(Failure::new(
+            FailureCode::Fault,
+            "the time of a view is not known",
+        )),
+        Err(CallError::Rejected(rejection)) => Ok(Err(rejection)),
+        Err(CallError::Failed(failure)) => Err(failure),
+    }
+}
+
+/// The call in a command of the log, and its client.
+fn call_of(command: Command) -> Option<(String, Call)> {
+    let Command::Call {
+        principal,
+        plugin,
+        command,
+        arguments,
+        once,
+    } = command
+    else {
+        return None;
+    };
+    let call = Call {
+        plugin,
+        command,
+        arguments,
+        consistency: Consistency::Linearizable,
+        once,
+        timeout_ms: 0,
+    };
+    Some((principal, call))
+}

@@ -1,0 +1,209 @@
+//! The answer to each request that is not a call.
+
+use std::time::Duration;
+
+use hostd_gateway::Caller;
+use hostd_protocol::text::check_address;
+use hostd_protocol::{
+    CallError, Command, Failure, FailureCode, MemberChange, Policy, Reply, Request, Response,
+};
+use tokio::time::Instant;
+
+use super::{Service, TIMEOUT_MAX, failure, timeout_of};
+use crate::access::{is_administration, permit};
+use crate::metrics;
+
+/// The longest time for `hostctl verify`, which reads all data of every member.
+const VERIFY_MAX: Duration = Duration::from_mins(10);
+
+/// Lines of one page of the log.
+const LINES_MAX: usize = 10_000;
+
+impl Service {
+    /// Checks the client's certificate, and the access rules for a request that is not a call.
+    pub(super) async fn permitted(
+        &self,
+        caller: &Caller,
+        request: &Request,
+    ) -> Result<(), Failure> {
+        self.check_credential(caller)?;
+        let identity = &*caller.identity;
+        let latest = permit(self.views.latest().policy(), identity, request);
+        if latest.is_ok() && !is_administration(request) {
+            return Ok(());
+        }
+        // A node without a majority can save its data by the rules that it knows: both are equally old.
+        if latest.is_ok() && matches!(request, Request::Snapshot(_)) && self.is_cut_off() {
+            return Ok(());
+        }
+        // The rule that allows it, or that was revoked, may be newer than what this node has applied. A new node knows no rules
+        // at all.
+        self.replica
+            .read_barrier(Instant::now() + TIMEOUT_MAX / 6)
+            .await?;
+        self.check_credential(caller)?;
+        permit(self.views.latest().policy(), identity, request)
+    }
+
+    fn is_cut_off(&self) -> bool {
+        self.replica.indecision().is_some()
+    }
+
+    pub(super) async fn answer(
+        &self,
+        caller: &Caller,
+        request: Request,
+    ) -> Result<Response, CallError> {
+        let principal = &caller.identity;
+        match request {
+            Request::Call(_) | Request::Read(_) | Request::Block { .. } => Err(failure(
+                FailureCode::Fault,
+                "a frontend has not resolved a call; this is a fault in hostd, please report it",
+            )),
+            Request::Metrics => {
+                let own = self.replica.own_status();
+                let sources = metrics::Sources {
+                    replica: &self.replica,
+                    view: &self.views.latest(),
+                    calls: &self.calls,
+                    credentials: &self.credentials,
+                    room: (self.room)(),
+                };
+                Ok(Response::Metrics(metrics::render(own, &sources)))
+            }
+            Request::OpenSession => self.open_session(principal).await.map(Response::Session),
+            Request::CloseSession { session } => {
+                let command = Command::CloseSession {
+                    principal: principal.to_string(),
+                    session,
+                };
+                self.replica
+                    .write(command, Instant::now() + TIMEOUT_MAX / 6)
+                    .await??;
+                Ok(Response::Done)
+            }
+            Request::Commands => Ok(Response::Commands(self.views.latest().descriptions())),
+            Request::Status { all } => Ok(Response::Status(self.replica.status(all).await)),
+            Request::Members => Ok(Response::Members(self.replica.members())),
+            Request::Plugin { change, timeout_ms } => {
+                let deadline = Instant::now() + timeout_of(timeout_ms);
+                self.change_plugins(principal, change, deadline)
+                    .await
+                    .map(Response::Reply)
+            }
+            Request::Plugins => {
+                let deadline = Instant::now() + TIMEOUT_MAX / 6;
+                self.replica.read_barrier(deadline).await?;
+                let view = self.views.latest();
+                Ok(Response::Plugins(
+                    view.plugins(),
+                    Box::new(view.limits().clone()),
+                ))
+            }
+            Request::Log {
+                from,
+                plugin,
+                count,
+            } => {
+                let count = (count as usize).min(LINES_MAX);
+                let mut page = self
+                    .replica
+                    .with_history(move |history| history.show(from, plugin.as_deref(), count))
+                    .await?;
+                let view = self.views.latest();
+                for time in page.lines.iter_mut().filter_map(|line| line.time.as_mut()) {
+                    *time = view.date(*time);
+                }
+                Ok(Response::Log(page))
+            }
+            Request::DryRun { component, last } => {
+                self.replica.compile(&component).await?;
+                let run = self
+                    .replica
+                    .with_history(move |history| history.dry_run(&component, last as usize))
+                    .await?;
+                Ok(Response::DryRun(Box::new(run)))
+            }
+            Request::Verify { timeout_ms } => {
+                let timeout = Duration::from_millis(u64::from(timeout_ms)).min(VERIFY_MAX);
+                let verified = self.replica.verify(Instant::now() + timeout).await?;
+                Ok(Response::Verified(Box::new(verified)))
+            }
+            Request::Policy => {
+                let deadline = Instant::now() + TIMEOUT_MAX / 6;
+                self.replica.read_barrier(deadline).await?;
+                let policy = Policy::clone(self.views.latest().policy());
+                Ok(Response::Policy(Box::new(policy)))
+            }
+            Request::Revoked => {
+                let deadline = Instant::now() + TIMEOUT_MAX / 6;
+                self.replica.read_barrier(deadline).await?;
+                let revoked = self.views.latest().policy().revoked.clone();
+                Ok(Response::Revoked(revoked))
+            }
+            Request::ChangePolicy { change, timeout_ms } => {
+                let deadline = Instant::now() + timeout_of(timeout_ms);
+                self.change_policy(principal, change, deadline)
+                    .await
+                    .map(Response::Reply)
+            }
+            Request::FailedTimerCounts => Ok(Response::FailedTimerCounts(
+                self.views.latest().failed_timer_counts(),
+            )),
+            Request::FailedTimers {
+                plugin,
+                from,
+                count,
+            } => self.failed_timers(plugin.as_deref(), &from, count).await,
+            Request::ChangeTimers(change) => self.change_timers(principal, change).await,
+            Request::Token(request) => self.tokens(principal, request).await,
+            Request::Snapshot(request) => crate::snapshots::answer(&self.replica, request).await,
+            Request::Watch(_) => Err(failure(
+                FailureCode::InvalidArgument,
+                "a watch must be the first request of its own stream",
+            )),
+            Request::Member(change) => {
+                if let MemberChange::Add { address, .. } = &change
+                    && let Err(message) = check_address(address)
+                {
+                    return Err(failure(FailureCode::InvalidArgument, &message));
+                }
+                self.replica
+                    .change_membership(change, Instant::now() + TIMEOUT_MAX / 2)
+                    .await?;
+                Ok(Response::Done)
+            }
+            Request::Barrier { timeout_ms } => {
+                self.barrier(Instant::now() + timeout_of(timeout_ms))
+                    .await?;
+                Ok(Response::Done)
+            }
+            Request::Raft => Ok(Response::Raft(Box::new(self.replica.raft_info()))),
+            Request::Clock => Ok(Response::Clock(self.replica.clock_info())),
+            Request::Clocks => Ok(Response::Clocks(self.replica.clocks())),
+            Request::Certificates { nodes } => Ok(Response::Certificates(
+                self.replica.certificate_warnings(&nodes).await,
+            )),
+            Request::Schema {
+                plugin,
+                consistency,
+            } => self
+                .schema_text(&plugin, consistency)
+                .await
+                .map(Response::Schema),
+            Request::Rows(query) => self.table_page(caller, *query).await.map(Response::Rows),
+            Request::CheckUpgrade {
+                candidate,
+                timeout_ms,
+            } => {
+                let deadline = Instant::now() + timeout_of(timeout_ms);
+                let check = self.check_upgrade(principal, candidate, deadline).await?;
+                Ok(Response::UpgradeCheck(Box::new(check)))
+            }
+            Request::Cluster => {
+                let identity = self.replica.cluster().unwrap_or_default();
+                Ok(Response::Reply(Reply::Text(identity)))
+            }
+        }
+    }
+}

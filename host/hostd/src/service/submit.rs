@@ -1,0 +1,520 @@
+//! The one way of calls through a node: single ones, pipelines and transactions, of every frontend, at the leader and at
+//! followers.
+//!
+//! [`Service::submit`] cuts calls into batches. A batch is either a write with the writes and reads after it, which
+//! [`Service::write`] proposes as one piece of the log, or consecutive reads, which [`Service::read`] answers on this node.
+
+use std::mem::take;
+use std::sync::atomic::Ordering;
+
+use hostd_gateway::{CallResult, Caller, Mode, Submission, Submitted};
+use hostd_machine::{QueryTime, View};
+use hostd_planted::{self as planted, Bug};
+use hostd_protocol::{
+    CallError, Command, Consistency, Failure, FailureCode, Health, Once, Rejection, RejectionCode,
+    Reply,
+};
+use hostd_schema::ResolvedCall;
+use tokio::time::{Duration, Instant, sleep};
+
+use super::deduplicate::{Proposed, must_wait};
+use super::query::{Found, Query, SLICE};
+use super::{Service, failure, timeout_of};
+use crate::access::{check_credential, permit_entry};
+use crate::audit;
+
+/// Reads whose rows are fetched ahead. Large replies end a batch early, and the work for the others is lost.
+const PREFETCHED_MAX: usize = 64;
+
+/// The pause before a write that could not run, as during a migration, is proposed again.
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
+
+/// Writes of a batch are not proposed again once its replies have this size. The client repeats them.
+const RETRIED_BYTES_MAX: usize = 64 << 20;
+
+/// The time of a transaction without calls, which only compares its watched keys.
+const EMPTY_TIMEOUT_MS: u32 = 10_000;
+
+impl Service {
+    /// See [`hostd_gateway::Service::submit`].
+    pub(crate) async fn submit(
+        &self,
+        calls: &mut [ResolvedCall],
+        mut submission: Submission<'_>,
+    ) -> Submitted {
+        let mut done = Submitted::with_capacity(calls.len());
+        let is_transaction = matches!(submission.mode, Mode::Transaction(_));
+        if let Err(closed) = self.until_open().await {
+            let count = if is_transaction { 1 } else { calls.len() };
+            done.results.resize(count, Err(closed));
+            return done;
+        }
+        if is_transaction {
+            done.results = Box::pin(self.transact(calls, &submission)).await;
+            return done;
+        }
+        while done.results.len() < calls.len() && done.reply_bytes < submission.reply_bytes_max {
+            let (first, begun) = (done.results.len(), Instant::now());
+            let rest = &mut calls[first..];
+            let deadline = begun + timeout_of(rest[0].call.timeout_ms);
+            match self.admit(&mut rest[0], &submission, deadline).await {
+                Err(refused) => done.results.push(Err(refused)),
+                Ok(()) if rest[0].is_read() => {
+                    self.read(rest, &submission, deadline, &mut done).await;
+                }
+                Ok(()) => {
+                    let count = self.batch_length(rest, &submission);
+                    let written = self.write(&mut rest[..count], &submission, deadline).await;
+                    done.results.extend(written);
+                    submission.has_written = true;
+                }
+            }
+            self.record(
+                submission.caller,
+                &calls[first..],
+                &done.results[first..],
+                begun,
+            );
+        }
+        done
+    }
+
+    /// A transaction is one batch, whatever its calls do. It is refused here only for access: the machine decides the rest,
+    /// on the state that the transaction meets.
+    async fn transact(
+        &self,
+        calls: &mut [ResolvedCall],
+        submission: &Submission<'_>,
+    ) -> Vec<CallResult> {
+        let (caller, begun) = (submission.caller, Instant::now());
+        let timeout_ms = calls.first().map(|first| first.call.timeout_ms);
+        let deadline = begun + timeout_of(timeout_ms.unwrap_or(EMPTY_TIMEOUT_MS));
+        for call in calls.iter_mut() {
+            match self.admit(call, submission, deadline).await {
+                Err(error) if audit::is_refusal(&error) => {
+                    self.audit.note(caller, &audit::name(call), Err(&error));
+                    return vec![Err(error)];
+                }
+                Err(error @ CallError::Failed(_)) => return vec![Err(error)],
+                _ => {}
+            }
+        }
+        let mut results = self.write(calls, submission, deadline).await;
+        match &results[0] {
+            Ok(Reply::Ok) => {
+                self.record(caller, calls, &results[1..], begun);
+                return results;
+            }
+            Err(error) if audit::is_refusal(error) => {
+                self.audit.note(caller, "transaction", Err(error));
+            }
+            _ => {}
+        }
+        results.truncate(1);
+        results
+    }
+
+    /// Checks a call. A command or an access rule that is missing may be newer than this node's state, so the node catches up
+    /// and looks again before it refuses.
+    async fn admit(
+        &self,
+        call: &mut ResolvedCall,
+        submission: &Submission<'_>,
+        deadline: Instant,
+    ) -> Result<(), CallError> {
+        let mut checked = check(&self.views.latest(), call, submission);
+        if matches!(&checked, Err(error) if matches!(error.code(), "unknown_command" | "permission_denied"))
+        {
+            self.replica.read_barrier(deadline).await?;
+            self.resolve_again(call);
+            checked = check(&self.views.latest(), call, submission);
+        }
+        checked.map_err(|error| self.with_hint(call, error))
+    }
+
+    /// How many calls go through the log together with the first one, which writes.
+    fn batch_length(&self, calls: &[ResolvedCall], submission: &Submission<'_>) -> usize {
+        let view = self.views.latest();
+        // `hostd dev` sees only the reads that run by themselves.
+        let takes_reads = self.read_sink.is_none();
+        let joins = |call: &&ResolvedCall| {
+            (takes_reads || !call.is_read()) && check(&view, call, submission).is_ok()
+        };
+        1 + calls[1..].iter().take_while(joins).count()
+    }
+
+    /// Sends calls through the log, in their order and with nothing between them. The leader answers the reads among them
+    /// from snapshots that it takes while it applies the writes.
+    async fn write(
+        &self,
+        calls: &mut [ResolvedCall],
+        submission: &Submission<'_>,
+        deadline: Instant,
+    ) -> Vec<CallResult> {
+        let (caller, mode) = (submission.caller, &submission.mode);
+        let (commands, is_read) = take_commands(calls, caller, mode);
+        let mut proposed: Vec<Proposed> = Vec::new();
+        if let Err(refused) = self.confirm_credential(caller, deadline).await {
+            proposed.resize(commands.len(), Err(refused));
+        }
+        // Why the commands that are left could not run.
+        let mut reason: Option<Rejection> = None;
+        while proposed.len() < commands.len() {
+            let first = proposed.len();
+            let (commands, is_read) = (&commands[first..], &is_read[first..]);
+            let is_attempt = matches!(mode, Mode::Attempt);
+            let mut round = self
+                .propose_once(commands, is_read, is_attempt, deadline)
+                .await;
+            if let (Some(reason), [Command::Call { once: Some(_), .. }], [result @ Err(_)]) =
+                (&reason, commands, &mut round[..])
+            {
+                // No session remembers a call that had to wait, so an earlier copy of it may still run.
+                *result = Err(waited_too_long(reason.clone()));
+            }
+            let again = match mode {
+                Mode::Transaction(_) if round.first().is_some_and(must_wait) => round.len(),
+                Mode::Transaction(_) => 0,
+                _ => tail_length(&round, is_read, must_wait),
+            };
+            proposed.append(&mut round);
+            if again > 0 && may_retry(&proposed, deadline) {
+                let mut left = proposed.drain(proposed.len() - again..);
+                reason = left.find_map(|result| result.ok()?.err());
+                drop(left);
+                sleep(RETRY_PAUSE).await;
+            }
+        }
+        restore_calls(calls, commands);
+        let mut proposed = proposed.into_iter();
+        let begin = proposed.by_ref().take(is_read.len() - calls.len());
+        let mut results: Vec<CallResult> = begin.map(|result| Ok(result??)).collect();
+        let finished = calls.iter().zip(proposed);
+        results.extend(finished.map(|(call, result)| self.finish(call, result)));
+        let not_logged = tail_length(&results, &is_read, was_not_logged);
+        if is_read[is_read.len() - not_logged..].contains(&true) {
+            let has_written = submission.has_written || not_logged < calls.len();
+            let tail = calls
+                .iter()
+                .zip(&mut results)
+                .skip(calls.len() - not_logged);
+            Box::pin(self.read_instead(caller, tail.collect(), has_written, deadline)).await;
+        }
+        if let [result @ Err(CallError::Failed(_))] = &mut results[..]
+            && planted::active(Bug::AckUnknown)
+        {
+            *result = Ok(Reply::Integer(1));
+        }
+        results
+    }
+
+    /// Answers the reads at the start of `calls` on this node, after one read barrier for all. It ends early when the replies
+    /// are large, or before a call that must be admitted anew.
+    async fn read(
+        &self,
+        calls: &mut [ResolvedCall],
+        submission: &Submission<'_>,
+        deadline: Instant,
+        done: &mut Submitted,
+    ) {
+        let count = calls.iter().take_while(|call| call.is_read()).count();
+        let consistency = calls[0].call.consistency;
+        if consistency == Consistency::Linearizable
+            && let Err(failure) = self.read_barrier(deadline, submission.has_written).await
+        {
+            let length = done.results.len() + count;
+            return done.results.resize(length, Err(failure.into()));
+        }
+        if count > 1 {
+            let ahead = calls[..count.min(PREFETCHED_MAX)].iter();
+            self.views.latest().prefetch(ahead.map(|call| &call.call));
+        }
+        // All have the same time, so at most one entry is logged for it.
+        let time = self.read_time(consistency);
+        let mut resumed = Instant::now();
+        for (position, call) in calls[..count].iter_mut().enumerate() {
+            if done.reply_bytes >= submission.reply_bytes_max {
+                return;
+            }
+            if position > 0 && resumed.elapsed() > SLICE {
+                tokio::task::yield_now().await;
+                resumed = Instant::now();
+            }
+            let found = self.query(submission.caller, call, time, deadline).await;
+            let mut result = found.and_then(|found| {
+                done.revision = found.revision;
+                Ok(found.outcome?)
+            });
+            if let Err(error) = &result {
+                let was_replaced = may_be_outdated(error) && self.resolve_again(call);
+                if was_replaced || (position > 0 && may_be_outdated(error)) {
+                    return;
+                }
+                let scan = Box::pin(self.scan(call, error, submission, &mut done.revision));
+                result = scan.await.unwrap_or(result);
+            }
+            done.reply_bytes += result.as_ref().map_or(0, Reply::size_bytes);
+            done.results
+                .push(result.map_err(|error| self.with_hint(call, error)));
+        }
+    }
+
+    /// Answers the reads between writes that were not logged, as on a full disk.
+    async fn read_instead(
+        &self,
+        caller: &Caller,
+        calls: Vec<(&ResolvedCall, &mut CallResult)>,
+        has_written: bool,
+        deadline: Instant,
+    ) {
+        let barrier = self.read_barrier(deadline, has_written).await;
+        let time = self.read_time(Consistency::Linearizable);
+        for (call, result) in calls.into_iter().filter(|(call, _)| call.is_read()) {
+            let found = match &barrier {
+                Ok(()) => self.query(caller, call, time, deadline).await,
+                Err(failure) => Err(failure.clone().into()),
+            };
+            let found = found.and_then(|found| Ok(found.outcome?));
+            *result = found.map_err(|error| self.with_hint(call, error));
+        }
+    }
+
+    /// Waits until this node has applied everything that a read must see. With `--open-reads` it only waits until it has
+    /// caught up once since its start, unless the client `has_written` and must see its own write.
+    async fn read_barrier(&self, deadline: Instant, has_written: bool) -> Result<(), Failure> {
+        if has_written || !self.open_reads || !self.caught_up.load(Ordering::Relaxed) {
+            // Other nodes may have written while this one was down.
+            self.replica.read_barrier(deadline).await?;
+            self.caught_up.store(true, Ordering::Relaxed);
+        } else if self.replica.health() == Health::Lagging {
+            return Err(Failure::new(
+                FailureCode::NoLeader,
+                "this node is behind the leader and is catching up; ask another one, or try again in a moment",
+            ));
+        }
+        Ok(())
+    }
+
+    /// The time for a read that begins now. A stale one uses this node's estimate.
+    fn read_time(&self, consistency: Consistency) -> QueryTime {
+        let is_exact = consistency == Consistency::Linearizable
+            && !self.open_reads
+            && !planted::active(Bug::UnloggedTime);
+        if is_exact {
+            self.replica.read_time()
+        } else {
+            QueryTime::At(self.replica.now())
+        }
+    }
+
+    /// Runs a read on the newest view, which also checks the access rules.
+    async fn query(
+        &self,
+        caller: &Caller,
+        call: &ResolvedCall,
+        mut time: QueryTime,
+        deadline: Instant,
+    ) -> Result<Found, CallError> {
+        self.check_credential(caller)?;
+        if self.replica.quarantined() {
+            return Err(hostd_replica::quarantined().into());
+        }
+        let query = Query::of(caller, &call.call, deadline);
+        loop {
+            let latest = || self.views.latest();
+            if let Some(found) = query.run(time, latest, &self.long_queries).await? {
+                if let Some(sink) = &self.read_sink {
+                    sink(&caller.identity, &call.call, &found.outcome, found.fuel);
+                }
+                return Ok(found);
+            }
+            // The outcome depends on time that has passed since the last entry. This time is logged first, so that a key
+            // that a read saw as expired stays expired under the next leader.
+            self.replica.log_time(deadline).await?;
+            time = QueryTime::OfView;
+        }
+    }
+
+    /// A node that has not caught up since its start may not know that a client's certificate or secret was revoked, so it
+    /// catches up before the client's first write.
+    async fn confirm_credential(&self, caller: &Caller, deadline: Instant) -> Result<(), Failure> {
+        if caller.credential.is_none() || self.caught_up.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        self.read_barrier(deadline, true).await?;
+        self.check_credential(caller)
+    }
+
+    /// Resolves a call on the newest view. Returns whether it has another command now.
+    fn resolve_again(&self, call: &mut ResolvedCall) -> bool {
+        let before = call.spec().cloned();
+        let view = self.views.latest();
+        let (plugin, name) = (call.call.plugin.as_deref(), &call.call.command);
+        call.command = view.catalogue().command(plugin, name);
+        before.as_ref().map(std::sync::Arc::as_ptr) != call.spec().map(std::sync::Arc::as_ptr)
+    }
+
+    /// The result of a call that went through the log, as its client gets it.
+    fn finish(&self, call: &ResolvedCall, proposed: Proposed) -> CallResult {
+        match proposed? {
+            Ok(reply) => Ok(reply),
+            Err(rejection) if rejection.code == RejectionCode::Migrating => {
+                Err(waited_too_long(rejection).into())
+            }
+            Err(rejection) => Err(self.with_hint(call, rejection.into())),
+        }
+    }
+
+    /// Counts calls that have ended, and writes refused ones to the audit log.
+    fn record(
+        &self,
+        caller: &Caller,
+        calls: &[ResolvedCall],
+        results: &[CallResult],
+        begun: Instant,
+    ) {
+        self.calls.count(calls, results, begun.elapsed());
+        for (call, result) in calls.iter().zip(results) {
+            if let Err(error) = result
+                && audit::is_refusal(error)
+            {
+                self.audit.note(caller, &audit::name(call), Err(error));
+            }
+        }
+    }
+}
+
+/// Checks all that can be checked without running a call. The machine checks a write again when it applies it, and that
+/// result counts.
+fn check(view: &View, call: &ResolvedCall, submission: &Submission<'_>) -> Result<(), CallError> {
+    let (caller, arguments) = (submission.caller, &call.call.arguments);
+    check_credential(view.policy(), caller)?;
+    permit_entry(view.policy(), &caller.identity)?;
+    let command = call.command.as_ref().map_err(Rejection::clone)?;
+    view.authorize(&caller.identity, &command.spec, arguments)?;
+    command
+        .spec
+        .check_sizes(arguments, command.arguments_bytes_max)?;
+    if call.call.once.as_ref().is_some_and(Once::is_attempt) {
+        let message = "a client cannot send the request id of an attempt";
+        return Err(failure(FailureCode::InvalidArgument, message));
+    }
+    if matches!(submission.mode, Mode::ReadOnly) && !call.is_read() {
+        return Err(Rejection::new(RejectionCode::ReadOnly, "the command writes").into());
+    }
+    Ok(())
+}
+
+/// Whether a read may have failed because its plugin or the access rules have changed since it was admitted.
+fn may_be_outdated(error: &CallError) -> bool {
+    use RejectionCode::{PermissionDenied, ReadOnly, UnknownCommand};
+    matches!(error, CallError::Rejected(rejection)
+        if matches!(rejection.code, PermissionDenied | ReadOnly | UnknownCommand))
+}
+
+/// The commands for the log, and which of them are reads that need not be logged. They hold the names and arguments of the
+/// calls until [`restore_calls`], so that nothing is copied.
+fn take_commands(
+    calls: &mut [ResolvedCall],
+    caller: &Caller,
+    mode: &Mode,
+) -> (Vec<Command>, Vec<bool>) {
+    let mut commands = Vec::with_capacity(calls.len() + 1);
+    let mut is_read = Vec::with_capacity(calls.len() + 1);
+    if let Mode::Transaction(watched) = mode {
+        let count = u32::try_from(calls.len()).unwrap_or(u32::MAX);
+        commands.push(Command::transaction(
+            caller.identity.to_string(),
+            count,
+            watched.clone(),
+        ));
+        is_read.push(false);
+    }
+    for resolved in calls {
+        is_read.push(resolved.is_read() && !matches!(mode, Mode::Transaction(_)));
+        let call = &mut resolved.call;
+        commands.push(Command::Call {
+            principal: caller.identity.to_string(),
+            plugin: call.plugin.take(),
+            command: take(&mut call.command),
+            arguments: take(&mut call.arguments),
+            once: match mode {
+                Mode::Attempt => call.once.clone().map(Once::into_attempt),
+                _ => call.once.clone(),
+            },
+        });
+    }
+    (commands, is_read)
+}
+
+fn restore_calls(calls: &mut [ResolvedCall], commands: Vec<Command>) {
+    for (resolved, lent) in calls.iter_mut().rev().zip(commands.into_iter().rev()) {
+        if let Command::Call {
+            plugin,
+            command,
+            arguments,
+            ..
+        } = lent
+        {
+            let call = &mut resolved.call;
+            (call.plugin, call.command, call.arguments) = (plugin, command, arguments);
+        }
+    }
+}
+
+fn may_retry(proposed: &[Proposed], deadline: Instant) -> bool {
+    let replies = proposed.iter().flatten().flatten();
+    Instant::now() + RETRY_PAUSE < deadline
+        && replies.map(Reply::size_bytes).sum::<usize>() <= RETRIED_BYTES_MAX
+}
+
+/// The error for a write that has waited for a migration until its deadline.
+fn waited_too_long(rejection: Rejection) -> Failure {
+    Failure::new(FailureCode::Timeout, rejection.message)
+}
+
+/// The length of the longest tail that starts with a write, and in which `such` is true of every write.
+fn tail_length<T>(results: &[T], is_read: &[bool], such: impl Fn(&T) -> bool) -> usize {
+    let mut length = 0;
+    let from_the_end = results.iter().zip(is_read).rev();
+    for (behind, (result, is_read)) in from_the_end.enumerate() {
+        match (*is_read, such(result)) {
+            (true, _) => {}
+            (false, true) => length = behind + 1,
+            (false, false) => break,
+        }
+    }
+    length
+}
+
+/// Whether it is certain that a write was not logged.
+fn was_not_logged(result: &CallResult) -> bool {
+    use FailureCode::{NoLeader, NoQuorum, NoSpace, Overloaded};
+    matches!(result, Err(CallError::Failed(failure))
+        if matches!(failure.code, NoLeader | NoQuorum | NoSpace | Overloaded))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn writes_are_tried_again_with_the_reads_after_them() {
+        // W and R are calls that were done, w and r those that were not.
+        let again = |ended: &str| {
+            let ended: Vec<char> = ended.chars().collect();
+            let is_read: Vec<_> = ended.iter().map(|one| "rR".contains(*one)).collect();
+            tail_length(&ended, &is_read, |one| *one == 'w')
+        };
+        assert_eq!(again("WRW"), 0);
+        assert_eq!(again("WRWR"), 0);
+        assert_eq!(again("WRwRw"), 3);
+        assert_eq!(again("WRwrwR"), 4);
+        assert_eq!(
+            again("wRWrw"),
+            1,
+            "never past a write that has taken effect"
+        );
+        assert_eq!(again("wr"), 2);
+    }
+}
