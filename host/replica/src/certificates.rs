@@ -23,8 +23,7 @@ impl Replica {
         members.retain(|id, _| *id != own && nodes.contains(id));
         let is_asked = nodes.contains(&own);
         // Members of an older hostd do not know the question.
-        let cluster_version = self.views().latest().runs().map_or(0, |runs| runs.rules);
-        if cluster_version < VERSION_CERTIFICATES {
+        if self.views().latest().cluster_version() < VERSION_CERTIFICATES {
             members.clear();
         }
         Box::pin(async move {

@@ -12,7 +12,7 @@ use openraft::{
     impls::{BoxedErrorSource, InlineBatch, leader_id_std},
     raft::responder::Responder,
 };
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// The only Raft group so far.
 pub(crate) const GROUP: u64 = 0;
@@ -182,23 +182,8 @@ impl Serialize for Payload {
 
 impl<'de> Deserialize<'de> for Payload {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Visitor;
-        impl de::Visitor<'_> for Visitor {
-            type Value = Payload;
-
-            fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-                formatter.write_str("an encoded entry")
-            }
-
-            fn visit_bytes<E: de::Error>(self, bytes: &[u8]) -> Result<Payload, E> {
-                Ok(Payload::from_bytes(Bytes::copy_from_slice(bytes)))
-            }
-
-            fn visit_byte_buf<E: de::Error>(self, bytes: Vec<u8>) -> Result<Payload, E> {
-                Ok(Payload::from_bytes(bytes.into()))
-            }
-        }
-        deserializer.deserialize_byte_buf(Visitor)
+        let bytes = serde_bytes::ByteBuf::deserialize(deserializer)?;
+        Ok(Self::from_bytes(bytes.into_vec().into()))
     }
 }
 

@@ -13,8 +13,8 @@ pub(crate) const CHUNK_BYTES_MAX: usize = 64 << 20;
 /// A file being filled. It is removed when this is dropped before [`Spool::finish`].
 #[derive(Debug)]
 pub(crate) struct Spool {
-    writer: Option<BufWriter<File>>,
-    path: PathBuf,
+    writer: BufWriter<File>,
+    file: SpoolFile,
 }
 
 impl Spool {
@@ -23,32 +23,22 @@ impl Spool {
         let path = new_path(directory);
         let writer = BufWriter::new(File::create(&path)?);
         Ok(Self {
-            writer: Some(writer),
-            path,
+            writer,
+            file: SpoolFile(path),
         })
     }
 
     /// Adds a chunk.
     pub(crate) fn push(&mut self, chunk: &[u8]) -> io::Result<()> {
-        let writer = self.writer.as_mut().expect("only finishing takes it");
         let length = u32::try_from(chunk.len()).map_err(io::Error::other)?;
-        writer.write_all(&length.to_le_bytes())?;
-        writer.write_all(chunk)
+        self.writer.write_all(&length.to_le_bytes())?;
+        self.writer.write_all(chunk)
     }
 
     /// Ends the file after the last chunk.
     pub(crate) fn finish(mut self) -> io::Result<SpoolFile> {
-        let mut writer = self.writer.take().expect("only finishing takes it");
-        writer.flush()?;
-        Ok(SpoolFile(std::mem::take(&mut self.path)))
-    }
-}
-
-impl Drop for Spool {
-    fn drop(&mut self) {
-        if self.writer.is_some() {
-            remove(&self.path);
-        }
+        self.writer.flush()?;
+        Ok(self.file)
     }
 }
 
@@ -76,13 +66,9 @@ impl SpoolFile {
 
 impl Drop for SpoolFile {
     fn drop(&mut self) {
-        remove(&self.0);
-    }
-}
-
-fn remove(path: &Path) {
-    if let Err(error) = std::fs::remove_file(path) {
-        tracing::warn!(path = %path.display(), %error, "cannot remove a received snapshot");
+        if let Err(error) = std::fs::remove_file(&self.0) {
+            tracing::warn!(path = %self.0.display(), %error, "cannot remove a received snapshot");
+        }
     }
 }
 

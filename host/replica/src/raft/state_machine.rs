@@ -36,14 +36,6 @@ pub(crate) struct StateMachine {
     log: LogStore,
 }
 
-impl fmt::Debug for StateMachine {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter
-            .debug_struct("StateMachine")
-            .finish_non_exhaustive()
-    }
-}
-
 /// The content of a snapshot, depending on its stage.
 pub enum SnapshotData {
     /// To be sent: the chunks, as the machine reads them.

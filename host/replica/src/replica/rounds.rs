@@ -61,8 +61,6 @@ impl<T: Clone + Send + 'static> Rounds<T> {
     }
 }
 
-impl<T> Rounds<T> {}
-
 /// The rounds of one task. If it panics, the waiting callers get an error, and the next caller starts a new task.
 struct Task<T>(Arc<Rounds<T>>);
 

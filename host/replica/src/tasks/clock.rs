@@ -98,7 +98,7 @@ impl Keeper {
         let correction = view.dates().correction();
         let voters = replica.voters();
         let off = majority_off(&ahead, &voters, correction);
-        let can_correct = cluster_version(&view) >= VERSION_DATES;
+        let can_correct = view.cluster_version() >= VERSION_DATES;
         let is_small = off.unwrap_or(0).unsigned_abs() <= STEERED_MAX_NS;
         clock.steer(if is_small || !can_correct {
             off.unwrap_or(0)
@@ -126,7 +126,7 @@ impl Keeper {
         let clock = &replica.inner().clock;
         let applied = view.time();
         // Members of an older hostd cannot be asked.
-        if cluster_version(view) < VERSION_DATES {
+        if view.cluster_version() < VERSION_DATES {
             return Some(clock.wall().max(applied));
         }
         let uptime = clock.uptime();
@@ -162,7 +162,7 @@ impl Keeper {
         let clock = &replica.inner().clock;
         (self.unknown_since, self.off) = (None, None);
         let view = replica.views().latest();
-        if cluster_version(&view) < VERSION_DATES {
+        if view.cluster_version() < VERSION_DATES {
             // The leader may be of an older hostd, which cannot be asked. A new node does not know yet.
             if clock.now().is_none() && view.runs().is_some() {
                 clock.begin(clock.wall().max(view.time()));
@@ -198,10 +198,6 @@ impl Keeper {
             _ => RETRY,
         }
     }
-}
-
-fn cluster_version(view: &View) -> u32 {
-    view.runs().map_or(0, |runs| runs.rules)
 }
 
 /// By how much the wall clocks of a majority of the voters are ahead of the date.

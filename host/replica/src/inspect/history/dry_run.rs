@@ -33,101 +33,93 @@ fn call_position(record: &CallRecord) -> CallPosition {
 impl History {
     /// Replays the last `last` calls of a plugin on another version of it.
     pub fn dry_run(&self, component: &[u8], last: usize) -> Result<DryRun, HistoryError> {
-        compare(self, component, last)
-    }
-}
-
-fn compare(history: &History, component: &[u8], last: usize) -> Result<DryRun, HistoryError> {
-    let mut present = history.replay_source.begin(0)?;
-    let checkpoint = present.position().map_or(0, |position| position.index);
-    let described = present
-        .describe(component)?
-        .map_err(|rejection| HistoryError::Absent(rejection.message))?;
-    let name = described.name.clone();
-    let mut available = 0;
-    let mut calls: VecDeque<Run> = VecDeque::new();
-    history.play(&mut present, history.last, |_, entry, replay| {
-        for run in Run::all_of(replay, entry, &name)? {
-            available += 1;
-            calls.push_back(run);
-            if calls.len() > last {
-                calls.pop_front();
+        let mut present = self.replay_source.begin(0)?;
+        let checkpoint = present.position().map_or(0, |position| position.index);
+        let described = present
+            .describe(component)?
+            .map_err(|rejection| HistoryError::Absent(rejection.message))?;
+        let name = described.name.clone();
+        let mut available = 0;
+        let mut calls: VecDeque<Run> = VecDeque::new();
+        self.play(&mut present, self.last, |entry, replay| {
+            for run in Run::all_of(replay, entry, &name)? {
+                available += 1;
+                calls.push_back(run);
+                if calls.len() > last {
+                    calls.pop_front();
+                }
             }
-        }
-        Ok(true)
-    })?;
-    let plugins = present.catalogue();
-    let dates = present.view().schema_dates();
-    let Some((running, layout)) = plugins.version(&name) else {
-        return Err(HistoryError::Absent(format!(
-            "no plugin named '{name}' runs; add it with `hostctl plugin install`"
-        )));
-    };
-    let mut report = DryRun {
-        plugin: name.clone(),
-        present: running,
-        candidate: described.version,
-        same_layout: described.state_version == layout,
-        checkpoint,
-        available,
-        calls: calls.len() as u64,
-        takes_over: String::new(),
-        differing: 0,
-        differences: Vec::new(),
-        fuel_present: calls.iter().map(|run| run.record.fuel).sum(),
-        fuel_candidate: 0,
-    };
-    // An upgrade takes over the state as it is now.
-    report.takes_over = take_over(&mut present, component, &name, &report.candidate)?;
-    drop(present);
-    let Some(first) = calls.front() else {
-        return Ok(report);
-    };
+            Ok(true)
+        })?;
+        let plugins = present.catalogue();
+        let dates = present.view().schema_dates();
+        let Some((running, layout)) = plugins.version(&name) else {
+            return Err(HistoryError::Absent(format!(
+                "no plugin named '{name}' runs; add it with `hostctl plugin install`"
+            )));
+        };
+        let mut report = DryRun {
+            plugin: name.clone(),
+            present: running,
+            candidate: described.version,
+            same_layout: described.state_version == layout,
+            checkpoint,
+            available,
+            calls: calls.len() as u64,
+            takes_over: String::new(),
+            differing: 0,
+            differences: Vec::new(),
+            fuel_present: calls.iter().map(|run| run.record.fuel).sum(),
+            fuel_candidate: 0,
+        };
+        // An upgrade takes over the state as it is now.
+        report.takes_over = take_over(&mut present, component, &name, &report.candidate)?;
+        drop(present);
+        let Some(first) = calls.front() else {
+            return Ok(report);
+        };
 
-    // To repeat the calls, the other version takes over the state as it was before the first of them.
-    let start = first.record.index + u64::from(planted::active(Bug::TryLate));
-    let mut candidate = history.replay_source.begin(0)?;
-    let now = candidate.position().map_or(0, |position| position.index);
-    if now != checkpoint {
-        return Err(HistoryError::Moved);
-    }
-    history.play(
-        &mut candidate,
-        start.saturating_sub(1),
-        |_, entry, replay| {
+        // To repeat the calls, the other version takes over the state as it was before the first of them.
+        let start = first.record.index + u64::from(planted::active(Bug::TryLate));
+        let mut candidate = self.replay_source.begin(0)?;
+        let now = candidate.position().map_or(0, |position| position.index);
+        if now != checkpoint {
+            return Err(HistoryError::Moved);
+        }
+        self.play(&mut candidate, start.saturating_sub(1), |entry, replay| {
             apply(replay, entry)?;
             Ok(true)
-        },
-    )?;
-    take_over(&mut candidate, component, &name, &report.candidate)?;
-    let mut others: BTreeMap<CallPosition, Run> = BTreeMap::new();
-    let wanted: BTreeSet<CallPosition> =
-        calls.iter().map(|run| call_position(&run.record)).collect();
-    let mut candidate_only = Vec::new();
-    history.play(&mut candidate, history.last, |_, entry, replay| {
-        for run in Run::all_of(replay, entry, &name)? {
-            let at = call_position(&run.record);
-            if wanted.contains(&at) {
-                others.insert(at, run);
-            } else if at >= call_position(&first.record) {
-                // Others come before the first call that is compared, in the same entry.
-                candidate_only.push(run);
+        })?;
+        take_over(&mut candidate, component, &name, &report.candidate)?;
+        let mut others: BTreeMap<CallPosition, Run> = BTreeMap::new();
+        let wanted: BTreeSet<CallPosition> =
+            calls.iter().map(|run| call_position(&run.record)).collect();
+        let mut candidate_only = Vec::new();
+        self.play(&mut candidate, self.last, |entry, replay| {
+            for run in Run::all_of(replay, entry, &name)? {
+                let at = call_position(&run.record);
+                if wanted.contains(&at) {
+                    others.insert(at, run);
+                } else if at >= call_position(&first.record) {
+                    // Others come before the first call that is compared, in the same entry.
+                    candidate_only.push(run);
+                }
+            }
+            Ok(true)
+        })?;
+        for run in &calls {
+            let other = others.get(&call_position(&run.record));
+            report.fuel_candidate += other.map_or(0, |other| other.record.fuel);
+            if let Some(difference) = difference(run, other, report.same_layout, dates) {
+                note(&mut report, difference);
             }
         }
-        Ok(true)
-    })?;
-    for run in &calls {
-        let other = others.get(&call_position(&run.record));
-        report.fuel_candidate += other.map_or(0, |other| other.record.fuel);
-        if let Some(difference) = difference(run, other, report.same_layout, dates) {
-            note(&mut report, difference);
+        for run in candidate_only {
+            report.fuel_candidate += run.record.fuel;
+            note(&mut report, only_candidate(&run, dates));
         }
+        Ok(report)
     }
-    for run in candidate_only {
-        report.fuel_candidate += run.record.fuel;
-        note(&mut report, only_candidate(&run, dates));
-    }
-    Ok(report)
 }
 
 /// Lets the other version take over the state of a replay. Returns a text that says what was done.

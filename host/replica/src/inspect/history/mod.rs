@@ -154,7 +154,7 @@ impl History {
                 self.last
             )));
         }
-        self.play(&mut replay, until, |_, entry, replay| {
+        self.play(&mut replay, until, |entry, replay| {
             progress(entry.log_id.index());
             apply(replay, entry)?;
             Ok(true)
@@ -167,13 +167,13 @@ impl History {
         &self,
         replay: &mut Replay,
         until: u64,
-        mut visit: impl FnMut(&Self, &LogEntry, &mut Replay) -> Result<bool, HistoryError>,
+        mut visit: impl FnMut(&LogEntry, &mut Replay) -> Result<bool, HistoryError>,
     ) -> Result<(), HistoryError> {
         let start = match replay.position() {
             Some(position) => position.index + 1,
             None => self.reader.first().unwrap_or(0),
         };
-        self.walk(start, until, |entry| visit(self, entry, replay))
+        self.walk(start, until, |entry| visit(entry, replay))
     }
 
     /// Visits the entries from `start` to `until`. Ends early if `visit` returns `false`.

@@ -25,61 +25,52 @@ impl History {
         plugin: Option<&str>,
         count: usize,
     ) -> Result<LogPage, HistoryError> {
-        page(self, from, plugin, count)
-    }
-}
-
-fn page(
-    history: &History,
-    from: u64,
-    plugin: Option<&str>,
-    count: usize,
-) -> Result<LogPage, HistoryError> {
-    let mut replay = history.replay_source.begin(from)?;
-    let position = replay.position().map(|position| position.index);
-    let first = history.reader.first().unwrap_or(0);
-    let mut page = LogPage {
-        first,
-        last: history.last,
-        checkpoint: position.unwrap_or_default(),
-        ..LogPage::default()
-    };
-    let mut bytes = 0;
-    let mut take = |entry: &LogEntry, lines: Vec<LogLine>| {
-        let wanted = lines
-            .into_iter()
-            .filter(|line| plugin.is_none_or(|plugin| concerns(line, plugin)));
-        for line in wanted {
-            bytes += line_bytes(&line);
-            page.lines.push(line);
-        }
-        let full = page.lines.len() >= count || bytes >= PAGE_BYTES;
-        page.next =
-            (full && entry.log_id.index() < history.last).then_some(entry.log_id.index() + 1);
-        !full
-    };
-    let start = from.max(first);
-    let mut goes_on = true;
-    // Entries that the checkpoint includes are not replayed, so they are shown without outcomes.
-    let before = replay.catalogue();
-    if let Some(checkpoint) = position.filter(|checkpoint| start <= *checkpoint) {
-        history.walk(start, checkpoint.min(history.last), |entry| {
-            goes_on = take(entry, lines(entry, &before, None)?);
-            Ok(goes_on)
-        })?;
-    }
-    if goes_on {
-        history.play(&mut replay, history.last, |_, entry, replay| {
-            // The plugin that a command's name means depends on the plugins at that time.
-            let seen = (entry.log_id.index() >= start).then(|| replay.catalogue());
-            let (applied, _) = apply(replay, entry)?;
-            match seen {
-                Some(plugins) => Ok(take(entry, lines(entry, &plugins, Some(applied))?)),
-                None => Ok(true),
+        let mut replay = self.replay_source.begin(from)?;
+        let position = replay.position().map(|position| position.index);
+        let first = self.reader.first().unwrap_or(0);
+        let mut page = LogPage {
+            first,
+            last: self.last,
+            checkpoint: position.unwrap_or_default(),
+            ..LogPage::default()
+        };
+        let mut bytes = 0;
+        let mut take = |entry: &LogEntry, lines: Vec<LogLine>| {
+            let wanted = lines
+                .into_iter()
+                .filter(|line| plugin.is_none_or(|plugin| concerns(line, plugin)));
+            for line in wanted {
+                bytes += line_bytes(&line);
+                page.lines.push(line);
             }
-        })?;
+            let full = page.lines.len() >= count || bytes >= PAGE_BYTES;
+            page.next =
+                (full && entry.log_id.index() < self.last).then_some(entry.log_id.index() + 1);
+            !full
+        };
+        let start = from.max(first);
+        let mut goes_on = true;
+        // Entries that the checkpoint includes are not replayed, so they are shown without outcomes.
+        let before = replay.catalogue();
+        if let Some(checkpoint) = position.filter(|checkpoint| start <= *checkpoint) {
+            self.walk(start, checkpoint.min(self.last), |entry| {
+                goes_on = take(entry, lines(entry, &before, None)?);
+                Ok(goes_on)
+            })?;
+        }
+        if goes_on {
+            self.play(&mut replay, self.last, |entry, replay| {
+                // The plugin that a command's name means depends on the plugins at that time.
+                let seen = (entry.log_id.index() >= start).then(|| replay.catalogue());
+                let (applied, _) = apply(replay, entry)?;
+                match seen {
+                    Some(plugins) => Ok(take(entry, lines(entry, &plugins, Some(applied))?)),
+                    None => Ok(true),
+                }
+            })?;
+        }
+        Ok(page)
     }
-    Ok(page)
 }
 
 /// The lines of one entry.
@@ -194,20 +185,12 @@ pub(super) fn logged(plugins: &Catalogue, command: Command) -> Logged {
             principal,
             calls,
             seen,
-        } => own(
-            &principal,
-            "transaction",
-            transaction_words(calls, seen.len()),
-        ),
+        } => transaction(&principal, calls, seen.len()),
         Command::TransactionOfDatabases {
             principal,
             calls,
             seen,
-        } => own(
-            &principal,
-            "transaction",
-            transaction_words(calls, seen.len()),
-        ),
+        } => transaction(&principal, calls, seen.len()),
         Command::Timers { principal, change } => {
             let detail = format!("{} {}", change.verb(), change.subject());
             own(&principal, "timer", detail)
@@ -223,14 +206,15 @@ pub(super) fn logged(plugins: &Catalogue, command: Command) -> Logged {
     }
 }
 
-/// The name and details of a change of tokens, without secrets.
-fn transaction_words(calls: u32, seen: usize) -> String {
-    match seen {
+fn transaction(principal: &str, calls: u32, seen: usize) -> Logged {
+    let detail = match seen {
         0 => format!("of the next {calls} calls"),
         keys => format!("of the next {calls} calls, if {keys} keys are as they were"),
-    }
+    };
+    own(principal, "transaction", detail)
 }
 
+/// The name and details of a change of tokens, without secrets.
 fn token_words(change: &TokenChange) -> (&'static str, String) {
     match change {
         TokenChange::Create { id, .. } => ("token-create", id.clone()),

@@ -16,7 +16,6 @@ mod serve;
 mod snapshot;
 
 use std::{
-    fmt,
     future::Future,
     sync::{
         Arc,
@@ -59,14 +58,6 @@ use crate::{
 #[derive(Clone)]
 pub struct QuicTransport(Arc<Pool>);
 
-impl fmt::Debug for QuicTransport {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter
-            .debug_struct("QuicTransport")
-            .finish_non_exhaustive()
-    }
-}
-
 impl QuicTransport {
     /// A transport that dials from `endpoint`, with certificates and settings from `dial`.
     pub fn new(endpoint: quinn::Endpoint, dial: Dial) -> Self {
@@ -93,13 +84,12 @@ impl Transport for QuicTransport {
         self.0.service.send_replace(Some(service));
     }
 
-    fn network(&self, target: NodeId, node: &Node, lane: Lane) -> QuicNetwork {
+    fn network(&self, target: NodeId, node: &Node, _lane: Lane) -> QuicNetwork {
         QuicNetwork {
             pool: Arc::clone(&self.0),
             target,
             incarnation: node.incarnation,
             peer: self.0.member(target, node),
-            lane,
             append: None,
         }
     }
@@ -202,18 +192,7 @@ pub struct QuicNetwork {
     /// The incarnation of the target's data directory, according to Raft's membership.
     incarnation: u64,
     peer: Arc<Peer>,
-    lane: Lane,
     append: Option<AppendStream>,
-}
-
-impl fmt::Debug for QuicNetwork {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter
-            .debug_struct("QuicNetwork")
-            .field("target", &self.target)
-            .field("lane", &self.lane)
-            .finish_non_exhaustive()
-    }
 }
 
 impl Clone for QuicNetwork {

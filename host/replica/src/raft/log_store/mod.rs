@@ -22,7 +22,7 @@ mod tail;
 mod tests;
 mod writer;
 
-use std::{fmt, io, sync::Arc};
+use std::{io, sync::Arc};
 
 use hostd_protocol::NodeId;
 use openraft::{
@@ -54,15 +54,6 @@ use crate::{
 pub(crate) struct LogStore {
     group: Arc<Group>,
     writer: Arc<LogWriter>,
-}
-
-impl fmt::Debug for LogStore {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter
-            .debug_struct("LogStore")
-            .field("group", &self.group.id)
-            .finish_non_exhaustive()
-    }
 }
 
 impl LogStore {

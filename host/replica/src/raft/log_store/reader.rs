@@ -2,7 +2,6 @@
 
 use std::{
     collections::VecDeque,
-    fmt,
     fmt::Debug,
     io,
     ops::{Bound, Range, RangeBounds},
@@ -23,15 +22,6 @@ const READ_BYTES_MAX: usize = 1 << 20;
 #[derive(Clone)]
 pub(crate) struct LogReader {
     group: Arc<Group>,
-}
-
-impl fmt::Debug for LogReader {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter
-            .debug_struct("LogReader")
-            .field("group", &self.group.id)
-            .finish_non_exhaustive()
-    }
 }
 
 impl LogReader {

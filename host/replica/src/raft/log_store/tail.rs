@@ -62,25 +62,17 @@ impl Tail {
 
     /// Removes the entries from `index` on.
     pub(crate) fn truncate(&mut self, index: u64) {
-        while self
-            .entries
-            .back()
-            .is_some_and(|last| last.entry.log_id.index() >= index)
-        {
-            if let Some(last) = self.entries.pop_back() {
-                self.bytes -= entry_bytes(&last.entry);
-            }
+        let is_cut = |last: &mut CachedEntry| last.entry.log_id.index() >= index;
+        while let Some(last) = self.entries.pop_back_if(is_cut) {
+            self.bytes -= entry_bytes(&last.entry);
         }
     }
 
     /// Removes the entries up to `index`.
     pub(crate) fn purge(&mut self, index: u64) {
-        while self
-            .entries
-            .front()
-            .is_some_and(|first| first.entry.log_id.index() <= index)
-        {
-            self.pop_front();
+        let is_purged = |first: &mut CachedEntry| first.entry.log_id.index() <= index;
+        while let Some(first) = self.entries.pop_front_if(is_purged) {
+            self.bytes -= entry_bytes(&first.entry);
         }
     }
 
@@ -88,17 +80,8 @@ impl Tail {
     pub(crate) fn evict(&mut self, write: u64) {
         while self.bytes > self.bytes_max
             && self.entries.len() > 1
-            && self
-                .entries
-                .front()
-                .is_some_and(|first| first.write <= write)
+            && let Some(first) = self.entries.pop_front_if(|first| first.write <= write)
         {
-            self.pop_front();
-        }
-    }
-
-    fn pop_front(&mut self) {
-        if let Some(first) = self.entries.pop_front() {
             self.bytes -= entry_bytes(&first.entry);
         }
     }

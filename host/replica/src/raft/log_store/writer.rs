@@ -189,7 +189,7 @@ impl LogWriter {
 
     /// Queues a write, to be committed when [`LogWriter::commit_soon`] is called the next time. The
     /// order of calls is the order on disk.
-    pub(crate) fn push(&self, #[cfg_attr(not(test), allow(unused_mut))] mut write: Write) {
+    pub(crate) fn push(&self, mut write: Write) {
         let mut queue = self.shared.queue.lock();
         if let Some(reason) = &queue.fault {
             let error = fault_error(reason);

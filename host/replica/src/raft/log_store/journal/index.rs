@@ -128,12 +128,8 @@ impl JournalIndex {
     /// Saves that the entries before a position are now in `log.redb`.
     pub(crate) fn moved(&mut self, position: u64) {
         for group_index in self.0.values_mut() {
-            while group_index
-                .locations
-                .front()
-                .is_some_and(|location| location.position < position)
-            {
-                group_index.locations.pop_front();
+            let is_moved = |location: &mut RowLocation| location.position < position;
+            while group_index.locations.pop_front_if(is_moved).is_some() {
                 group_index.first += 1;
             }
         }

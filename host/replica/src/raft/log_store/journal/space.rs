@@ -114,13 +114,8 @@ impl Space {
     /// Frees the space before this place.
     pub(crate) fn free(&mut self, start: Boundary) {
         self.start = start.position;
-        while self
-            .boundaries
-            .front()
-            .is_some_and(|boundary| boundary.position <= start.position)
-        {
-            self.boundaries.pop_front();
-        }
+        let is_freed = |boundary: &mut Boundary| boundary.position <= start.position;
+        while self.boundaries.pop_front_if(is_freed).is_some() {}
     }
 }
 
