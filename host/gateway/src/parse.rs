@@ -217,18 +217,11 @@ impl<'de> Visitor<'de> for ArgumentVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Argument, A::Error> {
-        let encoded = match map.next_entry::<String, String>()? {
-            Some((key, encoded)) if key == "base64" => encoded,
-            _ => {
-                return Err(A::Error::custom(
-                    "an object must have the single key \"base64\"",
-                ));
-            }
-        };
+        let wrong = || A::Error::custom("an object must have the single key \"base64\"");
+        let entry = map.next_entry::<String, String>()?;
+        let (_, encoded) = entry.filter(|(key, _)| key == "base64").ok_or_else(wrong)?;
         if map.next_key::<String>()?.is_some() {
-            return Err(A::Error::custom(
-                "an object must have the single key \"base64\"",
-            ));
+            return Err(wrong());
         }
         let bytes = STANDARD.decode(encoded).map_err(A::Error::custom)?;
         Ok(Argument::Bytes(bytes.into()))

@@ -75,31 +75,20 @@ impl ConnectionPermit {
         }
     }
 
-    fn has_budget(&self, bytes: usize) -> bool {
-        let count = |usage: &Usage| usage.bytes.load(Ordering::Relaxed);
-        let (own, address, all) = (
-            count(&self.usage),
-            count(&self.address),
-            count(&self.load.usage),
-        );
-        fits(
-            bytes,
-            own,
-            address,
-            all,
-            self.load.memory_bytes_max,
-            FREE_BYTES,
-        )
+    /// Whether `more` fits, for the connection, its address and all.
+    fn fits(&self, of: fn(&Usage) -> &AtomicUsize, more: usize, max: usize, free: usize) -> bool {
+        let usages = [&self.usage, &*self.address, &self.load.usage];
+        let [own, address, all] = usages.map(|usage| of(usage).load(Ordering::Relaxed));
+        fits(more, own, address, all, max, free)
     }
 
-    fn may_call(&self, calls: usize) -> bool {
-        let count = |usage: &Usage| usage.calls.load(Ordering::Relaxed);
-        let (own, address, all) = (
-            count(&self.usage),
-            count(&self.address),
-            count(&self.load.usage),
-        );
-        fits(calls, own, address, all, self.load.calls_max, FREE_CALLS)
+    fn has_budget(&self, bytes: usize) -> bool {
+        let max = self.load.memory_bytes_max;
+        self.fits(|usage| &usage.bytes, bytes, max, FREE_BYTES)
+    }
+
+    fn may_call(&self) -> bool {
+        self.fits(|usage| &usage.calls, 1, self.load.calls_max, FREE_CALLS)
     }
 
     /// Counts for the connection, its address and all.
@@ -196,7 +185,7 @@ impl RequestPermit {
     /// Counts a call, which others may have to wait for. Returns `false` when the connection has as many under way as
     /// it may.
     pub(crate) fn add_call(&mut self) -> bool {
-        let may = self.memory.permit.may_call(1);
+        let may = self.memory.permit.may_call();
         if may {
             self.force_call();
         }

@@ -8,8 +8,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use hyper::body::Body as _;
 use hyper::header::{
-    CACHE_CONTROL, CONTENT_TYPE, ETAG, HeaderMap, HeaderValue, IF_NONE_MATCH,
-    X_CONTENT_TYPE_OPTIONS,
+    CACHE_CONTROL, CONTENT_TYPE, ETAG, HeaderValue, IF_NONE_MATCH, X_CONTENT_TYPE_OPTIONS,
 };
 use hyper::{StatusCode, Version};
 use parking_lot::Mutex;
@@ -150,7 +149,6 @@ fn is_known(known: Option<&HeaderValue>, response: &Response) -> bool {
 fn unchanged(response: Response) -> Response {
     let (mut parts, _) = response.into_parts();
     parts.status = StatusCode::NOT_MODIFIED;
-    let of_the_body = |headers: &mut HeaderMap| headers.remove(CONTENT_TYPE);
-    of_the_body(&mut parts.headers);
+    parts.headers.remove(CONTENT_TYPE);
     Response::from_parts(parts, Body::empty())
 }

@@ -1,38 +1,29 @@
 //! `/v1/call/{plugin}/{command}`: calls a plugin's command.
 
-use std::sync::Arc;
-
 use axum::Json;
-use axum::extract::{Extension, Request, State};
+use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 use hostd_protocol::json::of_reply;
-use hostd_protocol::{
-    Access, Call, ONCE_KEY_BYTES_MAX, Once, Request as NodeRequest, Response as NodeResponse,
-    database,
-};
+use hostd_protocol::{Access, Call, ONCE_KEY_BYTES_MAX, Once, Response as NodeResponse, database};
 use hyper::StatusCode;
 use hyper::header::{ALLOW, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 
+use super::client::HttpClient;
 use super::refused::{Refused, other_method};
-use super::request::RequestMemory;
-use super::submit::submit;
-use super::{answer, body, named};
-use crate::context::Shared;
+use super::{answer, named};
 use crate::parse::{self, CallQuery};
-use crate::{Caller, Mode, Service};
+use crate::{Mode, Service};
 
 /// Identifies a retry (draft-ietf-httpapi-idempotency-key-header).
 const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 
 /// GET: a command that only reads.
 pub(super) async fn read<S: Service>(
-    State(shared): State<Arc<Shared<S>>>,
-    Extension(caller): Extension<Caller>,
-    Extension(memory): Extension<RequestMemory>,
+    client: HttpClient<S>,
     request: Request,
 ) -> Result<Response, Refused> {
     let call = call_of(&request)?;
-    match submit(&shared, &caller, &memory, call, Mode::ReadOnly).await? {
+    match client.submit(call, Mode::ReadOnly).await? {
         NodeResponse::Read { reply, revision } => Ok(answer::read(&of_reply(&reply), revision)),
         NodeResponse::Writes => Ok(writes()),
         _ => Err(Refused::misunderstood()),
@@ -41,19 +32,17 @@ pub(super) async fn read<S: Service>(
 
 /// POST: any command.
 pub(super) async fn call<S: Service>(
-    State(shared): State<Arc<Shared<S>>>,
-    Extension(caller): Extension<Caller>,
-    Extension(memory): Extension<RequestMemory>,
+    client: HttpClient<S>,
     request: Request,
 ) -> Result<Response, Refused> {
     let mut call = call_of(&request)?;
     call.once = once(request.headers())?;
     let kind = BodyKind::of(request.headers());
-    let body = body::read(request.into_body(), &shared.limits, &memory).await?;
+    let body = client.body(request).await?;
     match kind {
         _ if body.is_empty() => {}
         BodyKind::Arguments if named::is_object(&body) => {
-            let reply = named::call(&shared, &caller, &memory, call, &body).await?;
+            let reply = named::call(&client, call, &body).await?;
             return Ok(Json(reply).into_response());
         }
         BodyKind::Arguments => call.arguments.append(&mut parse::arguments(&body)?),
@@ -67,26 +56,17 @@ pub(super) async fn call<S: Service>(
             ));
         }
     }
-    match submit(&shared, &caller, &memory, call, Mode::Pipeline).await? {
-        NodeResponse::Reply(reply) => Ok(Json(of_reply(&reply)).into_response()),
-        _ => Err(Refused::misunderstood()),
-    }
+    let reply = client.call(call).await?;
+    Ok(Json(of_reply(&reply)).into_response())
 }
 
 /// Any other method. Which ones are allowed depends on the command.
 pub(super) async fn other<S: Service>(
-    State(shared): State<Arc<Shared<S>>>,
-    Extension(caller): Extension<Caller>,
+    client: HttpClient<S>,
     request: Request,
 ) -> Result<Response, Refused> {
     let (plugin, command) = target(&request)?;
-    let answer = shared
-        .service
-        .handle(&caller, NodeRequest::Commands)
-        .await?;
-    let NodeResponse::Commands(plugins) = answer else {
-        return Err(Refused::misunderstood());
-    };
+    let plugins = client.commands().await?;
     let reads = plugins
         .iter()
         .filter(|known| known.name.eq_ignore_ascii_case(database::split(&plugin).0))

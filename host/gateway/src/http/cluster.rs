@@ -1,36 +1,29 @@
 //! The routes that describe the cluster: members, commands and plugins.
 
-use std::sync::Arc;
-
-use axum::extract::{Extension, State};
 use axum::response::Response;
 use hostd_protocol::json::{of_command, of_plugin};
 use hostd_protocol::{Request as NodeRequest, Response as NodeResponse};
 use serde_json::json;
 
 use super::answer;
+use super::client::HttpClient;
 use super::refused::Refused;
-use crate::context::Shared;
-use crate::{Caller, Service};
+use crate::Service;
 
 /// `GET /v1/status`: a row for each member.
-pub(super) async fn status<S: Service>(
-    State(shared): State<Arc<Shared<S>>>,
-    Extension(caller): Extension<Caller>,
-) -> Result<Response, Refused> {
+pub(super) async fn status<S: Service>(client: HttpClient<S>) -> Result<Response, Refused> {
     let asked = NodeRequest::Status { all: true };
-    let NodeResponse::Status(rows) = shared.service.handle(&caller, asked).await? else {
+    let NodeResponse::Status(rows) = client.ask(asked).await? else {
         return Err(Refused::misunderstood());
     };
-    let NodeResponse::Clocks(clocks) = shared.service.handle(&caller, NodeRequest::Clocks).await?
-    else {
+    let NodeResponse::Clocks(clocks) = client.ask(NodeRequest::Clocks).await? else {
         return Err(Refused::misunderstood());
     };
     let reachable = rows.iter().filter(|row| row.reachable);
     let asked = NodeRequest::Certificates {
         nodes: reachable.map(|row| row.id).collect(),
     };
-    match shared.service.handle(&caller, asked).await? {
+    match client.ask(asked).await? {
         NodeResponse::Certificates(warnings) => {
             Ok(answer::document(&clocks.rows(&rows, &warnings)))
         }
@@ -39,35 +32,21 @@ pub(super) async fn status<S: Service>(
 }
 
 /// `GET /v1/commands`: the commands of all plugins.
-pub(super) async fn commands<S: Service>(
-    State(shared): State<Arc<Shared<S>>>,
-    Extension(caller): Extension<Caller>,
-) -> Result<Response, Refused> {
-    match shared
-        .service
-        .handle(&caller, NodeRequest::Commands)
-        .await?
-    {
-        NodeResponse::Commands(plugins) => {
-            let commands = plugins.iter().flat_map(|plugin| {
-                plugin.commands.iter().map(|command| {
-                    let mut value = of_command(command);
-                    value["plugin"] = json!(plugin.name);
-                    value
-                })
-            });
-            Ok(answer::document(&commands.collect::<Vec<_>>()))
-        }
-        _ => Err(Refused::misunderstood()),
-    }
+pub(super) async fn commands<S: Service>(client: HttpClient<S>) -> Result<Response, Refused> {
+    let plugins = client.commands().await?;
+    let commands = plugins.iter().flat_map(|plugin| {
+        plugin.commands.iter().map(|command| {
+            let mut value = of_command(command);
+            value["plugin"] = json!(plugin.name);
+            value
+        })
+    });
+    Ok(answer::document(&commands.collect::<Vec<_>>()))
 }
 
 /// `GET /v1/plugins`: each plugin with its versions, and the limits.
-pub(super) async fn plugins<S: Service>(
-    State(shared): State<Arc<Shared<S>>>,
-    Extension(caller): Extension<Caller>,
-) -> Result<Response, Refused> {
-    match shared.service.handle(&caller, NodeRequest::Plugins).await? {
+pub(super) async fn plugins<S: Service>(client: HttpClient<S>) -> Result<Response, Refused> {
+    match client.ask(NodeRequest::Plugins).await? {
         NodeResponse::Plugins(plugins, limits) => {
             let plugins: Vec<_> = plugins.iter().map(of_plugin).collect();
             Ok(answer::document(

@@ -3,10 +3,8 @@
 //! The key is everything after `/keys/`, percent-decoded. Slashes, dots and `..` are ordinary bytes of it; it is never
 //! used as a path.
 
-use std::sync::Arc;
-
 use axum::Json;
-use axum::extract::{Extension, Request, State};
+use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -15,14 +13,12 @@ use hyper::StatusCode;
 use hyper::header::CONTENT_TYPE;
 use serde_json::{Value, json};
 
+use super::answer;
 use super::calls::once;
+use super::client::HttpClient;
 use super::refused::Refused;
-use super::request::RequestMemory;
-use super::submit::submit;
-use super::{answer, body};
-use crate::context::Shared;
 use crate::parse::{self, CallQuery};
-use crate::{Caller, Mode, Service};
+use crate::{Mode, Service};
 
 /// The plugin that has the keys.
 const PLUGIN: &str = "kv";
@@ -53,14 +49,9 @@ impl IntoResponse for YzmaRefused {
 type YzmaResult = Result<Response, YzmaRefused>;
 
 /// GET: the value with its media type.
-pub(super) async fn get<S: Service>(
-    State(shared): State<Arc<Shared<S>>>,
-    Extension(caller): Extension<Caller>,
-    Extension(memory): Extension<RequestMemory>,
-    request: Request,
-) -> YzmaResult {
+pub(super) async fn get<S: Service>(client: HttpClient<S>, request: Request) -> YzmaResult {
     let call = call(&request, "getmedia", None)?;
-    match submit(&shared, &caller, &memory, call, Mode::ReadOnly).await? {
+    match client.submit(call, Mode::ReadOnly).await? {
         NodeResponse::Read { reply, revision } => match reply {
             Reply::Nil => Err(missing()),
             reply => Ok(answer::read(&ok(&shown(reply)?), revision)),
@@ -70,36 +61,23 @@ pub(super) async fn get<S: Service>(
 }
 
 /// POST and PUT: sets the value, with the media type of the request's body.
-pub(super) async fn set<S: Service>(
-    State(shared): State<Arc<Shared<S>>>,
-    Extension(caller): Extension<Caller>,
-    Extension(memory): Extension<RequestMemory>,
-    request: Request,
-) -> YzmaResult {
+pub(super) async fn set<S: Service>(client: HttpClient<S>, request: Request) -> YzmaResult {
     let mut call = call(&request, "setmedia", once(request.headers())?)?;
     let media = request.headers().get(CONTENT_TYPE);
     let media = media.map_or(&b""[..], |media| media.as_bytes()).to_vec();
-    let value = body::read(request.into_body(), &shared.limits, &memory).await?;
+    let value = client.body(request).await?;
     call.arguments.push(media.into());
     call.arguments.push(value.to_vec().into());
-    match submit(&shared, &caller, &memory, call, Mode::Pipeline).await? {
-        NodeResponse::Reply(_) => Ok(Json(ok(&Value::Null)).into_response()),
-        _ => Err(Refused::misunderstood().into()),
-    }
+    client.call(call).await?;
+    Ok(done(&Value::Null))
 }
 
 /// DELETE: removes the key.
-pub(super) async fn delete<S: Service>(
-    State(shared): State<Arc<Shared<S>>>,
-    Extension(caller): Extension<Caller>,
-    Extension(memory): Extension<RequestMemory>,
-    request: Request,
-) -> YzmaResult {
+pub(super) async fn delete<S: Service>(client: HttpClient<S>, request: Request) -> YzmaResult {
     let call = call(&request, "del", once(request.headers())?)?;
-    match submit(&shared, &caller, &memory, call, Mode::Pipeline).await? {
-        NodeResponse::Reply(Reply::Integer(0)) => Err(missing()),
-        NodeResponse::Reply(_) => Ok(Json(ok(&Value::Null)).into_response()),
-        _ => Err(Refused::misunderstood().into()),
+    match client.call(call).await? {
+        Reply::Integer(0) => Err(missing()),
+        _ => Ok(done(&Value::Null)),
     }
 }
 
@@ -126,6 +104,10 @@ fn call(request: &Request, command: &str, once: Option<Once>) -> Result<Call, Re
 
 fn ok(data: &Value) -> Value {
     json!({ "Status": "ok", "Error": "", "Data": data })
+}
+
+pub(super) fn done(data: &Value) -> Response {
+    Json(ok(data)).into_response()
 }
 
 fn missing() -> YzmaRefused {

@@ -3,25 +3,21 @@
 //! A node of hostd joins when it is started with `--join`. Two clusters that both have data cannot become one. So
 //! `/cluster/join` adds no node: it waits until the given nodes are members, and says whether they are.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Json;
-use axum::extract::{Extension, Request, State};
-use axum::response::{IntoResponse, Response};
+use axum::extract::Request;
+use axum::response::Response;
 use hostd_protocol::{MemberChange, Request as NodeRequest, Response as NodeResponse};
 use hyper::StatusCode;
 use serde::Deserialize;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use super::body;
-use super::keys::YzmaRefused;
+use super::client::HttpClient;
+use super::keys::{YzmaRefused, done};
 use super::refused::Refused;
-use super::request::RequestMemory;
-use crate::context::Shared;
+use crate::Service;
 use crate::shown::word;
-use crate::{Caller, Service};
 
 /// How long to wait for peers that are joining, and the interval between two looks.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -39,12 +35,10 @@ struct Join {
 
 /// `POST /cluster/join`: waits until all peers are members.
 pub(super) async fn join<S: Service>(
-    State(shared): State<Arc<Shared<S>>>,
-    Extension(caller): Extension<Caller>,
-    Extension(memory): Extension<RequestMemory>,
+    client: HttpClient<S>,
     request: Request,
 ) -> Result<Response, YzmaRefused> {
-    let body = body::read(request.into_body(), &shared.limits, &memory).await?;
+    let body = client.body(request).await?;
     let Join { peers } = serde_json::from_slice(&body).map_err(|error| {
         Refused::invalid(format!(
             "the body must be {{\"Peers\": [\"host:port\", …]}}: {error}"
@@ -55,9 +49,7 @@ pub(super) async fn join<S: Service>(
     }
     let deadline = Instant::now() + PATIENCE;
     loop {
-        let NodeResponse::Members(members) =
-            shared.service.handle(&caller, NodeRequest::Members).await?
-        else {
+        let NodeResponse::Members(members) = client.ask(NodeRequest::Members).await? else {
             return Err(Refused::misunderstood().into());
         };
         let missing = peers
@@ -68,7 +60,7 @@ pub(super) async fn join<S: Service>(
             let data = json!({ "Members": members.collect::<Vec<_>>() });
             return Ok(done(&data));
         };
-        if Instant::now() + LOOK >= deadline || *shared.stop.borrow() {
+        if Instant::now() + LOOK >= deadline || *client.shared.stop.borrow() {
             let message = format!(
                 "{} is not a member of this cluster; start that node with an empty data directory and --join ADDRESS, \
                  where ADDRESS is a member's",
@@ -81,23 +73,16 @@ pub(super) async fn join<S: Service>(
 }
 
 /// `POST /cluster/leave`: removes this node from its cluster permanently.
-pub(super) async fn leave<S: Service>(
-    State(shared): State<Arc<Shared<S>>>,
-    Extension(caller): Extension<Caller>,
-) -> Result<Response, YzmaRefused> {
+pub(super) async fn leave<S: Service>(client: HttpClient<S>) -> Result<Response, YzmaRefused> {
     let own = NodeRequest::Status { all: false };
-    let own = match shared.service.handle(&caller, own).await? {
+    let own = match client.ask(own).await? {
         NodeResponse::Status(rows) => rows.first().map(|row| row.id),
         _ => None,
     };
     let own = own.ok_or_else(Refused::misunderstood)?;
     let remove = NodeRequest::Member(MemberChange::Remove(own));
-    match shared.service.handle(&caller, remove).await? {
+    match client.ask(remove).await? {
         NodeResponse::Done => Ok(done(&json!({ "Left": own }))),
         _ => Err(Refused::misunderstood().into()),
     }
-}
-
-fn done(data: &serde_json::Value) -> Response {
-    Json(json!({ "Status": "ok", "Error": "", "Data": data })).into_response()
 }

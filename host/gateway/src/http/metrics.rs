@@ -2,16 +2,14 @@
 
 use std::collections::HashSet;
 use std::fmt::Write as _;
-use std::sync::Arc;
 
-use axum::extract::{Extension, State};
 use axum::response::{IntoResponse, Response};
 use hostd_protocol::{Request as NodeRequest, Response as NodeResponse};
 use hyper::header::{ACCEPT, CONTENT_TYPE, HeaderMap, HeaderValue};
 
+use super::client::HttpClient;
 use super::refused::Refused;
-use crate::context::Shared;
-use crate::{Caller, Service};
+use crate::Service;
 
 const OPEN_METRICS: HeaderValue =
     HeaderValue::from_static("application/openmetrics-text; version=1.0.0; charset=utf-8");
@@ -19,12 +17,10 @@ const OPEN_METRICS: HeaderValue =
 const PLAIN: HeaderValue = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
 
 pub(super) async fn metrics<S: Service>(
-    State(shared): State<Arc<Shared<S>>>,
-    Extension(caller): Extension<Caller>,
+    client: HttpClient<S>,
     headers: HeaderMap,
 ) -> Result<Response, Refused> {
-    let NodeResponse::Metrics(told) = shared.service.handle(&caller, NodeRequest::Metrics).await?
-    else {
+    let NodeResponse::Metrics(told) = client.ask(NodeRequest::Metrics).await? else {
         return Err(Refused::misunderstood());
     };
     let accepted = headers.get(ACCEPT).and_then(|kinds| kinds.to_str().ok());

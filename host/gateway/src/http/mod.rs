@@ -10,6 +10,7 @@ mod admit;
 mod answer;
 mod body;
 mod calls;
+mod client;
 mod cluster;
 mod connection;
 mod dashboard;
@@ -26,7 +27,6 @@ mod refused;
 mod request;
 mod router;
 mod schemas;
-mod submit;
 mod unreadable;
 mod watch;
 

@@ -3,19 +3,16 @@
 
 use std::sync::Arc;
 
-use hostd_protocol::{
-    ARGUMENTS_MAX, Call, Consistency, Request as NodeRequest, Response as NodeResponse, database,
-};
+use hostd_protocol::{ARGUMENTS_MAX, Call, Consistency, Request as NodeRequest, database};
 use hostd_schema::{Command, Invalid, Schema};
 use hyper::StatusCode;
 use serde_bytes::ByteBuf;
 use serde_json::{Map, Value};
 
+use super::client::HttpClient;
 use super::refused::Refused;
 use super::request::RequestMemory;
-use super::submit::submit;
-use crate::context::Shared;
-use crate::{Caller, Mode, Service};
+use crate::{Mode, Service};
 
 /// Values of one body, at any depth. This bounds the time that parsing takes from the connection's task.
 const VALUES_MAX: usize = 4 * ARGUMENTS_MAX;
@@ -38,9 +35,7 @@ pub(super) fn schema_of(service: &impl Service, plugin: &str) -> Option<Arc<Sche
 
 /// Makes a call with the arguments in `body`, and returns its typed reply.
 pub(super) async fn call<S: Service>(
-    shared: &Shared<S>,
-    caller: &Caller,
-    memory: &RequestMemory,
+    client: &HttpClient<S>,
     mut call: Call,
     body: &[u8],
 ) -> Result<Value, Refused> {
@@ -49,33 +44,28 @@ pub(super) async fn call<S: Service>(
             "the parameter arg cannot be combined with named arguments; put all arguments into the JSON object",
         ));
     }
-    let (schema, arguments) =
-        positional(shared, caller, memory, &call, parse(body, memory)?).await?;
+    let (schema, arguments) = positional(client, &call, parse(body, &client.memory)?).await?;
     call.arguments = arguments;
     let name = call.command.clone();
-    let reply = match submit(shared, caller, memory, call, Mode::Pipeline).await {
-        Ok(NodeResponse::Reply(reply)) => reply,
-        Ok(_) => return Err(Refused::misunderstood()),
-        Err(refused) => return Err(with_field(refused, schema.command(&name))),
-    };
+    let reply = client.call(call).await;
+    let reply = reply.map_err(|refused| with_field(refused, schema.command(&name)))?;
     // The node may have applied an upgrade while the call ran. Then the reply is that of the new version.
-    let newest = shared.service.schema(&schema.name);
+    let newest = client.shared.service.schema(&schema.name);
     let newest = newest.filter(|newest| newest.command(&name).is_some());
     let schema = newest.unwrap_or(schema);
     let command = schema.command(&name).ok_or_else(Refused::misunderstood)?;
-    Ok(schema.reply_json(&command.reply, &reply, shared.service.cluster_info().dates))
+    let dates = client.shared.service.cluster_info().dates;
+    Ok(schema.reply_json(&command.reply, &reply, dates))
 }
 
 /// The arguments in the command's order, and the schema that gave it.
 async fn positional<S: Service>(
-    shared: &Shared<S>,
-    caller: &Caller,
-    memory: &RequestMemory,
+    client: &HttpClient<S>,
     call: &Call,
     named: Map<String, Value>,
 ) -> Result<(Arc<Schema>, Vec<ByteBuf>), Refused> {
     let convert = || -> Option<Result<_, Invalid>> {
-        let schema = schema_of(&shared.service, call.plugin.as_deref()?)?;
+        let schema = schema_of(&client.shared.service, call.plugin.as_deref()?)?;
         let command = schema.command(&call.command)?;
         let arguments = schema.positional(command, &named);
         Some(arguments.map(|arguments| (schema, arguments)))
@@ -86,26 +76,21 @@ async fn positional<S: Service>(
         None => false,
     };
     // An error about arguments tells of the schema, so it needs the right to list commands.
-    shared.service.handle(caller, NodeRequest::Commands).await?;
+    client.ask(NodeRequest::Commands).await?;
     // The command or an argument may be newer than this node's state. A stale read must not need a leader to be refused.
     if !is_known || call.consistency != Consistency::Stale {
-        shared.service.catch_up(call.timeout_ms).await?;
+        client.shared.service.catch_up(call.timeout_ms).await?;
     }
     match convert() {
         Some(converted) => Ok(converted?),
-        None => Err(unknown(shared, caller, memory, call).await),
+        None => Err(unknown(client, call).await),
     }
 }
 
 /// The error for a command without a schema, as other calls get it. It is asked for as a read, so that a command that
 /// is installed at this moment cannot write without its arguments.
-async fn unknown<S: Service>(
-    shared: &Shared<S>,
-    caller: &Caller,
-    memory: &RequestMemory,
-    call: &Call,
-) -> Refused {
-    match submit(shared, caller, memory, call.clone(), Mode::ReadOnly).await {
+async fn unknown<S: Service>(client: &HttpClient<S>, call: &Call) -> Refused {
+    match client.submit(call.clone(), Mode::ReadOnly).await {
         Err(refused) if refused.code != "wrong_arity" => refused,
         _ => Refused::new(
             StatusCode::NOT_IMPLEMENTED,

@@ -8,18 +8,18 @@ mod types;
 
 use std::sync::Arc;
 
-use axum::extract::{Extension, Request, State};
+use axum::extract::Request;
 use axum::response::Response;
 use hostd_schema::{Argument, Command, Kind, Schema, Type};
 use serde_json::{Map, Value, json};
 
 use self::names::Names;
 use self::types::Types;
+use super::client::HttpClient;
 use super::refused::Refused;
 use super::{answer, schemas};
-use crate::context::Shared;
 use crate::shown::word;
-use crate::{Caller, Service, parse};
+use crate::{Service, parse};
 
 /// The document without plugins.
 const FIXED: &str = include_str!("openapi/fixed.json");
@@ -36,15 +36,14 @@ const KEPT: [(&str, &[&str]); 3] = [
 
 /// `GET /openapi.json`, and `GET /openapi.json?plugin=NAME`.
 pub(super) async fn document<S: Service>(
-    State(shared): State<Arc<Shared<S>>>,
-    Extension(caller): Extension<Caller>,
+    client: HttpClient<S>,
     request: Request,
 ) -> Result<Response, Refused> {
     // Other parameters are ignored: tools add some to get past caches.
     let plugin = parse::pairs(request.uri().query()).find(|(name, _)| name == b"plugin");
     let document = match plugin {
-        Some((_, name)) => of_plugin(schemas::one(&shared.service, &caller, &word(&name)).await?),
-        None => with(fixed(), &schemas::all(&shared.service, &caller).await?),
+        Some((_, name)) => of_plugin(schemas::one(&client, &word(&name)).await?),
+        None => with(fixed(), &schemas::all(&client).await?),
     };
     Ok(answer::document(&document))
 }

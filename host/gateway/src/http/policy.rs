@@ -1,21 +1,17 @@
 //! `/v1/policy`: shows and changes the cluster's access rules.
 
-use std::sync::Arc;
-
 use axum::Json;
-use axum::extract::{Extension, Request, State};
+use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 use hostd_protocol::{PolicyChange, Reply, Request as NodeRequest, Response as NodeResponse, Rule};
 use serde::Deserialize;
 use serde_json::json;
 
 use super::answer;
-use super::body;
+use super::client::HttpClient;
 use super::refused::Refused;
-use super::request::RequestMemory;
-use crate::context::Shared;
+use crate::Service;
 use crate::shown::word;
-use crate::{Caller, Service};
 
 /// Time limit of a change, in milliseconds.
 const TIMEOUT_MS: u32 = 10_000;
@@ -29,11 +25,8 @@ enum Change {
 }
 
 /// `GET /v1/policy`: the rules, a line each.
-pub(super) async fn show<S: Service>(
-    State(shared): State<Arc<Shared<S>>>,
-    Extension(caller): Extension<Caller>,
-) -> Result<Response, Refused> {
-    match shared.service.handle(&caller, NodeRequest::Policy).await? {
+pub(super) async fn show<S: Service>(client: HttpClient<S>) -> Result<Response, Refused> {
+    match client.ask(NodeRequest::Policy).await? {
         NodeResponse::Policy(policy) => {
             let lines: Vec<String> = policy.lines().map(|rule| rule.to_string()).collect();
             Ok(answer::document(&json!({ "rules": lines })))
@@ -44,12 +37,10 @@ pub(super) async fn show<S: Service>(
 
 /// `POST /v1/policy`: adds or removes rules, all of them or none.
 pub(super) async fn change<S: Service>(
-    State(shared): State<Arc<Shared<S>>>,
-    Extension(caller): Extension<Caller>,
-    Extension(memory): Extension<RequestMemory>,
+    client: HttpClient<S>,
     request: Request,
 ) -> Result<Response, Refused> {
-    let body = body::read(request.into_body(), &shared.limits, &memory).await?;
+    let body = client.body(request).await?;
     let change = match serde_json::from_slice(&body) {
         Ok(Change::Allow(lines)) => PolicyChange::Allow(rules(&lines)?),
         Ok(Change::Revoke(lines)) => PolicyChange::Revoke(rules(&lines)?),
@@ -63,7 +54,7 @@ pub(super) async fn change<S: Service>(
         change,
         timeout_ms: TIMEOUT_MS,
     };
-    match shared.service.handle(&caller, asked).await? {
+    match client.ask(asked).await? {
         NodeResponse::Reply(Reply::Array(lines)) => {
             let lines = lines.iter().filter_map(|line| match line {
                 Reply::Text(line) => Some(line),

@@ -2,52 +2,45 @@
 
 use std::sync::Arc;
 
-use axum::extract::{Extension, Request, State};
+use axum::extract::Request;
 use axum::response::Response;
-use hostd_protocol::{Request as NodeRequest, Response as NodeResponse};
+use hostd_protocol::Request as NodeRequest;
 use hostd_schema::Schema;
 use hyper::StatusCode;
 
 use super::answer;
+use super::client::HttpClient;
 use super::named::schema_of;
 use super::refused::Refused;
-use crate::context::Shared;
 use crate::shown::word;
-use crate::{Caller, Service, parse};
+use crate::{Service, parse};
 
 /// `GET /v1/schema/{plugin}`.
 pub(super) async fn show<S: Service>(
-    State(shared): State<Arc<Shared<S>>>,
-    Extension(caller): Extension<Caller>,
+    client: HttpClient<S>,
     request: Request,
 ) -> Result<Response, Refused> {
     let plugin = request.uri().path().strip_prefix("/v1/schema/");
     let plugin = parse::name(plugin.unwrap_or_default())?;
-    let schema = one(&shared.service, &caller, &plugin).await?;
+    let schema = one(&client, &plugin).await?;
     Ok(answer::document(&*schema))
 }
 
 /// The schemas of all plugins.
-pub(super) async fn all(
-    service: &impl Service,
-    caller: &Caller,
-) -> Result<Vec<Arc<Schema>>, Refused> {
-    let NodeResponse::Commands(plugins) = service.handle(caller, NodeRequest::Commands).await?
-    else {
-        return Err(Refused::misunderstood());
-    };
+pub(super) async fn all<S: Service>(client: &HttpClient<S>) -> Result<Vec<Arc<Schema>>, Refused> {
+    let (service, plugins) = (&client.shared.service, client.commands().await?);
     let schemas = plugins.iter().map(|plugin| service.schema(&plugin.name));
     Ok(schemas.flatten().collect())
 }
 
 /// The schema of one plugin.
-pub(super) async fn one(
-    service: &impl Service,
-    caller: &Caller,
+pub(super) async fn one<S: Service>(
+    client: &HttpClient<S>,
     plugin: &str,
 ) -> Result<Arc<Schema>, Refused> {
+    let service = &client.shared.service;
     // This request checks the caller's rights.
-    service.handle(caller, NodeRequest::Commands).await?;
+    client.ask(NodeRequest::Commands).await?;
     if let Some(schema) = schema_of(service, plugin) {
         return Ok(schema);
     }

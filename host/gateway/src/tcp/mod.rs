@@ -149,11 +149,12 @@ impl std::fmt::Debug for TcpFrontend {
     }
 }
 
-/// What the connections of each protocol share.
-#[derive(Clone)]
-struct Protocols {
+/// What all connections share.
+struct Server<S> {
+    shared: Arc<Shared<S>>,
+    require: Require,
     http: http::Frontend,
-    resp: Arc<resp::Frontend>,
+    resp: resp::Frontend,
 }
 
 /// Accepts connections until the node stops.
@@ -164,10 +165,12 @@ pub(crate) async fn accept<S: Service>(listener: TcpFrontend, shared: Arc<Shared
         require,
     } = listener;
     let mut stop = shared.stop.clone();
-    let protocols = Protocols {
+    let server = Arc::new(Server {
         http: http::Frontend::new(&shared),
-        resp: Arc::default(),
-    };
+        resp: resp::Frontend::default(),
+        shared,
+        require,
+    });
     loop {
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
@@ -176,10 +179,7 @@ pub(crate) async fn accept<S: Service>(listener: TcpFrontend, shared: Arc<Shared
         match accepted {
             Ok((stream, from)) => {
                 let tls = tls.read().clone();
-                let (shared, protocols) = (shared.clone(), protocols.clone());
-                tokio::spawn(async move {
-                    serve(stream, from, tls, require, &shared, protocols).await;
-                });
+                tokio::spawn(serve(stream, from, tls, Arc::clone(&server)));
             }
             Err(error) => {
                 warn!(%error, "a connection could not be accepted");
@@ -189,14 +189,8 @@ pub(crate) async fn accept<S: Service>(listener: TcpFrontend, shared: Arc<Shared
     }
 }
 
-async fn serve<S: Service>(
-    stream: Stream,
-    from: SocketAddr,
-    tls: Tls,
-    require: Require,
-    shared: &Arc<Shared<S>>,
-    protocols: Protocols,
-) {
+async fn serve<S: Service>(stream: Stream, from: SocketAddr, tls: Tls, server: Arc<Server<S>>) {
+    let shared = &server.shared;
     let permit = shared.load.permit(from.ip(), Transport::Tcp);
     let _alive = shared.alive.clone();
     let peer = TcpClient {
@@ -212,21 +206,14 @@ async fn serve<S: Service>(
         }
     };
     tokio::select! {
-        () = negotiate(stream, peer, tls, require, shared, protocols) => {}
+        () = negotiate(stream, peer, tls, &server) => {}
         () = permit.evicted() => info!(%from, "connection closed: the limit of connections is reached, and a new one took its place"),
         () = visit => debug!(%from, "connection closed: the limit of connections is reached"),
     }
 }
 
-async fn negotiate<S: Service>(
-    mut stream: Stream,
-    peer: TcpClient,
-    tls: Tls,
-    require: Require,
-    shared: &Arc<Shared<S>>,
-    protocols: Protocols,
-) {
-    let from = peer.from;
+async fn negotiate<S: Service>(mut stream: Stream, peer: TcpClient, tls: Tls, server: &Server<S>) {
+    let (from, shared) = (peer.from, &server.shared);
     let mut stop = shared.stop.clone();
     let time_limit = shared.limits.idle_timeout;
     let note = |reason: &str| audit_refusal(&shared.service, from, "", "connect", reason);
@@ -279,14 +266,14 @@ async fn negotiate<S: Service>(
                 certificate,
                 ..peer
             };
-            dispatch(protocol, prefix, Box::new(stream), peer, shared, protocols).await;
+            dispatch(protocol, prefix, Box::new(stream), peer, server).await;
         }
-        _ if require > Require::Nothing => {
+        _ if server.require > Require::Nothing => {
             note("the client does not use TLS");
             let reason = "this port requires TLS; with redis-cli add --tls --cacert ca.pem, with curl use https://";
             refuse(protocol, &mut stream, reason).await;
         }
-        protocol => dispatch(protocol, prefix, Box::new(stream), peer, shared, protocols).await,
+        protocol => dispatch(protocol, prefix, Box::new(stream), peer, server).await,
     }
 }
 
@@ -302,9 +289,9 @@ async fn dispatch<S: Service>(
     prefix: BytesMut,
     mut stream: Box<dyn Io>,
     peer: TcpClient,
-    shared: &Arc<Shared<S>>,
-    protocols: Protocols,
+    server: &Server<S>,
 ) {
+    let shared = &server.shared;
     match protocol {
         Protocol::Resp if peer.permit.is_over_limit() => {
             debug!(from = %peer.from, "connection refused: the limit of connections is reached");
@@ -323,12 +310,12 @@ async fn dispatch<S: Service>(
                 audit_refusal(&shared.service, peer.from, name, "connect", &reason);
                 return refuse(protocol, &mut stream, &reason).await;
             }
-            resp::serve(prefix, stream, peer, shared, &protocols.resp).await;
+            resp::serve(prefix, stream, peer, shared, &server.resp).await;
         }
         Protocol::Http => {
             let stream = Box::new(Prefixed::new(prefix, stream));
             let (limits, stop) = (shared.limits.clone(), shared.stop.clone());
-            protocols.http.serve(stream, peer, limits, stop).await;
+            server.http.clone().serve(stream, peer, limits, stop).await;
         }
         Protocol::Tls => debug!(from = %peer.from, "connection closed: TLS within TLS"),
     }

@@ -1,5 +1,6 @@
 //! AUTH and HELLO: log in, and choose the version of the protocol.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::client::plain;
@@ -93,12 +94,7 @@ pub(super) fn hello<'a, S: Service>(
         ("role", Value::from("master")),
         ("modules", Value::Array(Vec::new())),
     ];
-    let pairs = pairs.into_iter();
-    Step::Now(Value::Map(
-        pairs
-            .map(|(key, value)| (Value::from(key), value))
-            .collect(),
-    ))
+    Step::Now(Value::map(pairs))
 }
 
 fn authenticate<S: Service>(
@@ -110,7 +106,7 @@ fn authenticate<S: Service>(
     let Some(caller) = log_in(service, from, name.map(Vec::as_slice), secret) else {
         return false;
     };
-    invocation.session.is(caller);
+    invocation.session.caller = Some(Arc::new(caller));
     true
 }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use tracing::info;
 
-use super::{Invocation, integer};
+use super::{Invocation, integer, number};
 use crate::Service;
 use crate::admission::BUSY;
 use crate::resp::clients::{Client, Facts};
@@ -46,7 +46,7 @@ impl Filter<'_> {
     }
 
     fn of_ids(ids: &[Vec<u8>], refusal: &str) -> Result<Self, Value> {
-        let ids = ids.iter().map(|id| str::from_utf8(id).ok()?.parse().ok());
+        let ids = ids.iter().map(|id| number(id));
         let mut ids = ids
             .collect::<Option<Vec<u64>>>()
             .ok_or_else(|| Value::error(refusal))?;

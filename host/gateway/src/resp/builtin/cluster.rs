@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
-use hostd_protocol::{Member, NodeId, RaftInfo, Request, Response, Role};
+use hostd_protocol::{Access, Member, NodeId, RaftInfo, Request, Response, Role};
 
 use super::{Invocation, Step, help, subcommand, unexpected, unknown_subcommand};
 use crate::resp::wire::encode::Value;
@@ -46,10 +46,7 @@ pub(super) fn cluster<'a, S: Service>(
         (wanted, _) => return Step::Now(unknown_subcommand("cluster", wanted)),
     };
     // A node that redirects its clients has no slots.
-    let redirection = invocation
-        .shared
-        .service
-        .redirection(hostd_protocol::Access::Write);
+    let redirection = invocation.shared.service.redirection(Access::Write);
     let leads = matches!(
         redirection,
         Some(Redirection::Moved(_) | Redirection::Try(_))
@@ -216,7 +213,7 @@ fn shards(nodes: &Nodes) -> Value {
             ("replication-offset", Value::Integer(0)),
             ("health", Value::from(health)),
         ];
-        map(pairs)
+        Value::map(pairs)
     };
     let range = vec![Value::Integer(0), Value::Integer(SLOTS - 1)];
     let members = nodes.members.iter().enumerate().map(member).collect();
@@ -224,16 +221,7 @@ fn shards(nodes: &Nodes) -> Value {
         ("slots", Value::Array(range)),
         ("nodes", Value::Array(members)),
     ];
-    Value::Array(vec![map(shard)])
-}
-
-fn map<const N: usize>(pairs: [(&str, Value); N]) -> Value {
-    let pairs = pairs.into_iter();
-    Value::Map(
-        pairs
-            .map(|(key, value)| (Value::from(key), value))
-            .collect(),
-    )
+    Value::Array(vec![Value::map(shard)])
 }
 
 /// The slot of a key. If the key has text between its first `{` and the next `}`, only that counts.

@@ -45,10 +45,9 @@ pub(super) fn command<'a, S: Service>(
         .map(|name| String::from_utf8_lossy(name).to_ascii_lowercase())
         .collect();
     let render: fn(&Commands, &[String]) -> Value = match (wanted.as_str(), rest) {
-        ("", []) => |commands, _| commands.all(info),
+        ("" | "info", []) => |commands, _| commands.all(info),
         ("count", []) => |commands, _| Value::Integer(commands.0.len() as i64),
         ("list", []) => |commands, _| commands.all(|name, _| Value::from(name)),
-        ("info", []) => |commands, _| commands.all(info),
         ("info", _) => |commands, names| {
             let found = names.iter().map(|name| match commands.0.get(name) {
                 Some(what) => info(name, what),
@@ -274,27 +273,20 @@ fn docs(commands: &Commands, names: &[String]) -> Value {
     let all = commands.0.iter();
     let wanted = all.filter(|(name, _)| names.is_empty() || names.contains(name));
     let pairs = wanted.map(|(name, what)| {
-        let mut about = match what {
-            What::Builtin { summary, .. } => vec![
-                ("summary", Value::from(*summary)),
-                ("group", Value::from("server")),
-            ],
+        let (summary, group, arguments) = match what {
+            What::Builtin { summary, .. } => (*summary, "server", &[][..]),
             What::Plugin {
                 plugin, command, ..
-            } => vec![
-                ("summary", Value::from(command.summary.as_str())),
-                ("group", Value::from(plugin.as_str())),
-            ],
+            } => (&*command.summary, &**plugin, &*command.arguments),
         };
-        if let What::Plugin { command, .. } = what
-            && !command.arguments.is_empty()
-        {
-            let arguments = command.arguments.iter().map(argument).collect();
+        let mut about = vec![("summary", summary.into()), ("group", group.into())];
+        if !arguments.is_empty() {
+            let arguments = arguments.iter().map(argument).collect();
             about.push(("arguments", Value::Array(arguments)));
         }
-        (Value::from(name.as_str()), map(about))
+        (name.as_str(), Value::map(about))
     });
-    Value::Map(pairs.collect())
+    Value::map(pairs)
 }
 
 fn argument(argument: &Argument) -> Value {
@@ -321,16 +313,7 @@ fn argument(argument: &Argument) -> Value {
     if let Some(flag) = flag {
         about.push(("flags", Value::Set(vec![Value::Simple(flag)])));
     }
-    map(about)
-}
-
-fn map(pairs: Vec<(&str, Value)>) -> Value {
-    let pairs = pairs.into_iter();
-    Value::Map(
-        pairs
-            .map(|(key, value)| (Value::from(key), value))
-            .collect(),
-    )
+    Value::map(about)
 }
 
 #[cfg(test)]

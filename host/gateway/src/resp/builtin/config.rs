@@ -133,8 +133,8 @@ fn set_events<'a, S: Service>(invocation: &Invocation<'_, 'a, S>, pairs: &[Vec<u
         let advice = "set it before MULTI or after EXEC";
         return Step::Now(failed(EVENTS, advice));
     }
-    if let Some(redirection) = invocation.shared.service.redirection(Access::Write) {
-        return Step::Now(redirect_error(&redirection));
+    if let Some(redirection) = redirect_error(&invocation.shared.service, Access::Write) {
+        return Step::Now(redirection);
     }
     invocation.session.written.store(true, Ordering::Relaxed);
     Step::Later(Box::pin(async move {
@@ -218,11 +218,7 @@ fn get(settings: Vec<Setting>, wanted: &[Vec<u8>]) -> Value {
         patterns.iter().any(|pattern| pattern.matches(name))
     };
     let found = settings.into_iter().filter(matches);
-    Value::Map(
-        found
-            .map(|setting| (setting.name.into(), setting.value.into()))
-            .collect(),
-    )
+    Value::map(found.map(|setting| (setting.name, setting.value)))
 }
 
 fn set(settings: &[Setting], pairs: &[Vec<u8>]) -> Value {

@@ -5,7 +5,7 @@ use crate::Service;
 use crate::resp::clients::mailbox::Mailbox;
 use crate::resp::session::Session;
 use crate::resp::wire::encode::Value;
-use crate::resp::wire::errors::{line, no_authentication};
+use crate::resp::wire::errors::{NO_AUTH, line};
 
 pub(super) fn ping<S: Service>(invocation: &Invocation<'_, '_, S>, arguments: &[Vec<u8>]) -> Value {
     match arguments {
@@ -61,8 +61,7 @@ pub(super) fn end_select<S: Service>(
 
 /// The database that the argument of SELECT names, or the refusal.
 pub(in crate::resp) fn database<S: Service>(service: &S, number: &[u8]) -> Result<u32, Value> {
-    let number = std::str::from_utf8(number).ok();
-    let number = number.and_then(|number| number.parse::<i64>().ok());
+    let number = super::number::<i64>(number);
     let refusal = match (
         number.map(u32::try_from),
         service.cluster_info().database_count,
@@ -81,7 +80,7 @@ pub(in crate::resp) fn database<S: Service>(service: &S, number: &[u8]) -> Resul
 
 pub(super) fn monitor<S: Service>(invocation: &mut Invocation<'_, '_, S>) -> Value {
     let Some(caller) = &invocation.session.caller else {
-        return Value::Error(no_authentication().into());
+        return Value::Error(NO_AUTH.into());
     };
     let service = &invocation.shared.service;
     let permitted = service.may_monitor(caller);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::{Invocation, Step, help, subcommand, unknown_subcommand};
+use super::{Invocation, Step, help, number, subcommand, unknown_subcommand};
 use crate::Service;
 use crate::resp::wire::encode::{Value, Version};
 
@@ -46,10 +46,7 @@ pub(super) fn debug<'a, S: Service>(
 }
 
 fn sleep<'a, S: Service>(invocation: &Invocation<'_, 'a, S>, seconds: &[u8]) -> Step<'a> {
-    let seconds = str::from_utf8(seconds)
-        .ok()
-        .and_then(|text| text.parse().ok());
-    let time = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+    let time = number(seconds).and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
     let Some(time) = time.filter(|time| *time <= SLEEP_MAX) else {
         let most = SLEEP_MAX.as_secs();
         return Step::Now(Value::error(format!(

@@ -18,6 +18,7 @@ mod subscribe;
 mod tracking;
 mod transaction;
 
+use std::str::FromStr;
 use std::sync::Arc;
 
 pub(super) use self::raft::redirect_error;
@@ -32,7 +33,7 @@ use crate::resp::session::Session;
 use crate::resp::session::transaction::Own;
 use crate::resp::tracking::{Options, Prefixes};
 use crate::resp::wire::encode::Value;
-use crate::resp::wire::errors::line;
+use crate::resp::wire::errors::{NO_AUTH, line};
 use crate::resp::{Frontend, Later};
 use crate::shown::word;
 use crate::{CallResult, Caller, Mode, Service, Submission};
@@ -189,9 +190,7 @@ impl<S: Service> Node<'_, S> {
 
 /// Answer to a client that must log in first.
 fn not_logged_in<'a>() -> Step<'a> {
-    Step::Now(Value::Error(
-        crate::resp::wire::errors::no_authentication().into(),
-    ))
+    Step::Now(Value::Error(NO_AUTH.into()))
 }
 
 fn unexpected() -> Value {
@@ -200,8 +199,11 @@ fn unexpected() -> Value {
 
 /// Reads a number. An error is the answer for the client.
 fn integer(text: &[u8]) -> Result<i64, Value> {
-    let number = str::from_utf8(text).ok().and_then(|text| text.parse().ok());
-    number.ok_or_else(|| Value::error("value is not an integer or out of range"))
+    number(text).ok_or_else(|| Value::error("value is not an integer or out of range"))
+}
+
+fn number<T: FromStr>(text: &[u8]) -> Option<T> {
+    str::from_utf8(text).ok()?.parse().ok()
 }
 
 /// Answer to a subcommand that is unknown or has a wrong number of arguments.

@@ -3,12 +3,11 @@
 use std::sync::Arc;
 
 use super::subscribe::check_lengths;
-use super::{Invocation, Step, help, subcommand, unknown_subcommand};
+use super::{Invocation, Step, help, not_logged_in, subcommand, unknown_subcommand};
 use crate::Service;
 use crate::admission::BUSY;
 use crate::resp::pubsub::channel::Subscription;
 use crate::resp::wire::encode::Value;
-use crate::resp::wire::errors::no_authentication;
 
 /// Channels of one PUBSUB NUMSUB.
 const CHANNELS_MAX: usize = 1_024;
@@ -56,7 +55,7 @@ pub(super) fn pubsub<'a, S: Service>(
 /// Names of channels may be names of keys, so only those who may use MONITOR see them.
 fn channels<'a, S: Service>(invocation: &Invocation<'_, 'a, S>, pattern: &[u8]) -> Step<'a> {
     let Some(caller) = &invocation.session.caller else {
-        return Step::Now(Value::Error(no_authentication().into()));
+        return not_logged_in();
     };
     if invocation.shared.service.may_monitor(caller).is_err() {
         let refusal = "NOPERM only administrators see which channels others subscribe to";

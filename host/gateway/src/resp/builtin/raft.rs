@@ -1,10 +1,10 @@
 //! RAFT: shows the leader, the members and the state of this node, and changes the members.
 
 use hostd_glob::Pattern;
-use hostd_protocol::{Member, MemberChange, RaftInfo, Request, Response, Role};
+use hostd_protocol::{Access, Member, MemberChange, RaftInfo, Request, Response, Role};
 
 use super::snapshot::snapshot;
-use super::{Invocation, Step, help, subcommand, unknown_subcommand};
+use super::{Invocation, Step, help, number, subcommand, unknown_subcommand};
 use crate::resp::wire::encode::Value;
 use crate::shown::field;
 use crate::{Redirection, Service};
@@ -91,12 +91,8 @@ fn server<'a, S: Service>(invocation: &Invocation<'_, 'a, S>, arguments: &[Vec<u
             "invalid argument: a node's id must be a number, and its kind VOTER or NONVOTER";
         return Step::Now(Value::error(usage));
     };
-    let redirection = invocation
-        .shared
-        .service
-        .redirection(hostd_protocol::Access::Write);
-    if let Some(redirection) = redirection {
-        return Step::Now(redirect_error(&redirection));
+    if let Some(redirection) = redirect_error(&invocation.shared.service, Access::Write) {
+        return Step::Now(redirection);
     }
     invocation.ask(Request::Member(change), |response| match response {
         Response::Done => Some(Value::from("1")),
@@ -104,17 +100,13 @@ fn server<'a, S: Service>(invocation: &Invocation<'_, 'a, S>, arguments: &[Vec<u
     })
 }
 
-/// The answer that redirects a client.
-pub(in crate::resp) fn redirect_error(redirection: &Redirection) -> Value {
-    Value::Error(match redirection {
+/// The answer that redirects a client, if another node must serve it.
+pub(in crate::resp) fn redirect_error(service: &impl Service, access: Access) -> Option<Value> {
+    Some(Value::Error(match service.redirection(access)? {
         Redirection::Moved(address) => format!("MOVED 0 {address}"),
         Redirection::Try(address) => format!("TRY {address}"),
         Redirection::Nowhere => "CLUSTERDOWN no leader is known; try again shortly".into(),
-    })
-}
-
-fn number(text: &[u8]) -> Option<u64> {
-    std::str::from_utf8(text).ok()?.parse().ok()
+    }))
 }
 
 fn add(id: &[u8], address: &[u8], kind: &[u8]) -> Option<MemberChange> {

@@ -5,7 +5,7 @@ use hostd_protocol::{
     SnapshotInfo, SnapshotRequest,
 };
 
-use super::{Invocation, Node, Step, subcommand, unexpected, unknown_subcommand};
+use super::{Invocation, Node, Step, number, subcommand, unexpected, unknown_subcommand};
 use crate::Service;
 use crate::resp::wire::encode::Value;
 
@@ -25,17 +25,15 @@ pub(super) fn snapshot<'a, S: Service>(
     let (wanted, rest) = subcommand(arguments);
     let text = |word: &[u8]| String::from_utf8_lossy(word).into_owned();
     match (wanted.as_str(), rest) {
-        ("now", []) => Step::Later(Box::pin(async move { answered(now(&node).await) })),
-        ("list", []) => Step::Later(Box::pin(async move { answered(list(&node).await) })),
+        ("now", []) => later(async move { now(&node).await }),
+        ("list", []) => later(async move { list(&node).await }),
         ("file", [id]) => {
             let id = text(id);
-            Step::Later(Box::pin(async move { answered(file(&node, &id).await) }))
+            later(async move { file(&node, &id).await })
         }
         ("read", [id]) => {
             let id = text(id);
-            Step::Later(Box::pin(
-                async move { answered(read(&node, id, 0, None).await) },
-            ))
+            later(async move { read(&node, id, 0, u64::MAX).await })
         }
         ("read", [id, range, start, end]) if range.eq_ignore_ascii_case(b"range") => {
             let (Some(start), Some(end)) = (number(start), number(end)) else {
@@ -43,21 +41,17 @@ pub(super) fn snapshot<'a, S: Service>(
                 return Step::Now(Value::error(message));
             };
             let id = text(id);
-            Step::Later(Box::pin(async move {
-                answered(read(&node, id, start, Some(end)).await)
-            }))
+            later(async move { read(&node, id, start, end).await })
         }
         (wanted, _) => Step::Now(unknown_subcommand("raft", wanted)),
     }
 }
 
 /// An error is an answer too.
-fn answered(result: Result<Value, Value>) -> Value {
-    result.unwrap_or_else(|error| error)
-}
-
-fn number(text: &[u8]) -> Option<u64> {
-    std::str::from_utf8(text).ok()?.parse().ok()
+fn later<'a>(result: impl Future<Output = Result<Value, Value>> + Send + 'a) -> Step<'a> {
+    Step::Later(Box::pin(async {
+        result.await.unwrap_or_else(|error| error)
+    }))
 }
 
 async fn now<S: Service>(node: &Node<'_, S>) -> Result<Value, Value> {
@@ -86,9 +80,8 @@ async fn read<S: Service>(
     node: &Node<'_, S>,
     id: String,
     start: u64,
-    end: Option<u64>,
+    end: u64,
 ) -> Result<Value, Value> {
-    let end = end.unwrap_or(u64::MAX);
     let mut bytes = Vec::new();
     let mut from = start;
     while from < end {

@@ -7,13 +7,13 @@ use futures_util::future::try_join_all;
 use futures_util::{FutureExt, StreamExt};
 use hostd_protocol::{CallError, Failure, FailureCode, Revision, WatchItem};
 
-use super::{Invocation, Step};
+use super::{Invocation, Step, not_logged_in};
 use crate::admission::ConnectionPermit;
 use crate::context::Shared;
 use crate::resp::pubsub::channel::{NAME_BYTES_MAX, Subscription};
 use crate::resp::pubsub::subscriptions::{Begun, SUBSCRIPTIONS_MAX, Source, Subscribers};
 use crate::resp::wire::encode::Value;
-use crate::resp::wire::errors::{line, no_authentication};
+use crate::resp::wire::errors::line;
 use crate::shown::word;
 use crate::{Caller, Service};
 
@@ -25,7 +25,7 @@ pub(super) fn subscribe<'a, S: Service>(
     is_pattern: bool,
 ) -> Step<'a> {
     let Some(caller) = invocation.session.caller.clone() else {
-        return Step::Now(Value::Error(no_authentication().into()));
+        return not_logged_in();
     };
     if let Err(refusal) = check_lengths(names) {
         return Step::Now(refusal);

@@ -197,12 +197,11 @@ pub(super) fn info(session: &Session) -> Value {
     let flags = tracking.map_or_else(|| vec!["off".into()], flags);
     let prefixes = tracking.map_or(&[][..], Tracking::prefixes).iter();
     let prefixes = prefixes.cloned().map(Value::Bulk);
-    let pairs = [
+    Value::map([
         ("flags", Value::Set(flags)),
         ("redirect", redirect(session)),
         ("prefixes", Value::Array(prefixes.collect())),
-    ];
-    Value::Map(pairs.map(|(key, value)| (key.into(), value)).into())
+    ])
 }
 
 fn flags(tracking: &Tracking) -> Vec<Value> {

@@ -4,12 +4,12 @@ use std::sync::atomic::Ordering;
 
 use hostd_protocol::{Access, Reply};
 
-use super::{Builtin, Invocation, Rest, Step, redirect_error, unexpected};
+use super::{Builtin, Invocation, Rest, Step, not_logged_in, redirect_error, unexpected};
 use crate::resp::call::{count_subscribers, may_have_written};
 use crate::resp::session::Session;
 use crate::resp::session::transaction::{Contents, Own};
 use crate::resp::wire::encode::Value;
-use crate::resp::wire::errors::{line, no_authentication};
+use crate::resp::wire::errors::line;
 use crate::resp::wire::shape;
 use crate::{Mode, Service, Submission};
 
@@ -59,12 +59,12 @@ pub(super) fn watch<'a, S: Service>(
         return Step::Now(Value::error(refusal));
     }
     let service = &invocation.shared.service;
-    if let Some(redirection) = service.redirection(Access::Write) {
+    if let Some(redirection) = redirect_error(service, Access::Write) {
         watched.refuse();
-        return Step::Now(redirect_error(&redirection));
+        return Step::Now(redirection);
     }
     let Some(caller) = invocation.session.caller.clone() else {
-        return Step::Now(Value::Error(no_authentication().into()));
+        return not_logged_in();
     };
     let (database, keys) = (invocation.session.database, keys.to_vec());
     Step::Later(Box::pin(async move {
@@ -94,11 +94,11 @@ pub(super) fn exec<'a, S: Service>(invocation: &mut Invocation<'_, 'a, S>) -> St
         Err(reason) => return Step::Now(Value::Error(reason.into())),
     };
     let Some(caller) = invocation.session.caller.clone() else {
-        return Step::Now(Value::Error(no_authentication().into()));
+        return not_logged_in();
     };
     let (shared, subscribers) = (invocation.shared, &invocation.frontend.subscribers);
-    if let Some(redirection) = shared.service.redirection(Access::Write) {
-        return Step::Now(redirect_error(&redirection));
+    if let Some(redirection) = redirect_error(&shared.service, Access::Write) {
+        return Step::Now(redirection);
     }
     let written = invocation.session.written.clone();
     let version = invocation.session.version;

@@ -479,8 +479,8 @@ impl<'a, S: Service, T: Io> Connection<'a, S, T> {
                 } else {
                     Access::Write
                 };
-                match self.shared.service.redirection(access) {
-                    Some(redirection) => self.answer(&redirect_error(&redirection)),
+                match redirect_error(&self.shared.service, access) {
+                    Some(redirection) => self.answer(&redirection),
                     None => self.begin_calls(caller, call, request_permit),
                 }
             }
@@ -571,7 +571,7 @@ impl<'a, S: Service, T: Io> Connection<'a, S, T> {
             self.session.is_noted = true;
         }
         self.session.refuse(words);
-        self.answer(&Value::Error(errors::no_authentication().into()));
+        self.answer(&Value::Error(errors::NO_AUTH.into()));
     }
 
     /// Looks the name of a command up. That happens once, and only when the commands before it cannot change the database.

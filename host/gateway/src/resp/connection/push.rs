@@ -106,7 +106,7 @@ impl<S: Service, T: Io> Connection<'_, S, T> {
         }
     }
 
-    /// Ends the connection because a subscription has ended. The reason is redirect_error between answers, so that the client
+    /// Ends the connection because a subscription has ended. The reason is sent between answers, so that the client
     /// does not take it for the answer to a command.
     pub(super) fn end_for(&mut self, error: &CallError) {
         let reason = line(error, false);
@@ -134,7 +134,7 @@ impl<S: Service, T: Io> Connection<'_, S, T> {
                     {
                         return Err(REVOKED);
                     }
-                    self.socket.push_encoded(&message);
+                    self.socket.output().extend_from_slice(&message);
                 }
                 Poll::Ready(Err(_)) => return Err(UNREAD),
             }

@@ -116,8 +116,8 @@ impl<S: Service, T: Io> Connection<'_, S, T> {
 
     fn queue_call(&mut self, lookup: Lookup, words: Vec<Vec<u8>>, bytes: usize) {
         let service = &self.shared.service;
-        if let Some(redirection) = service.redirection(Access::Write) {
-            return self.refuse_within_transaction(&redirect_error(&redirection));
+        if let Some(redirection) = redirect_error(service, Access::Write) {
+            return self.refuse_within_transaction(&redirection);
         }
         if let Ok(command) = &lookup.command
             && let Err(reason) = command.spec.description().check_arity(words.len() - 1)

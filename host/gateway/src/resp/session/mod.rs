@@ -149,7 +149,7 @@ impl Session {
         self.replies == Replies::Skip
     }
 
-    /// Whether the present command is not answered. Push messages are redirect_error in any case.
+    /// Whether the present command is not answered. Push messages are sent in any case.
     pub(crate) fn is_silent(&self) -> bool {
         matches!(self.replies, Replies::Off | Replies::Skip)
     }
@@ -199,11 +199,6 @@ impl Session {
     pub(crate) fn kept_bytes(&self) -> usize {
         let transaction = self.transaction.as_ref();
         transaction.map_or(0, Transaction::bytes) + self.watched.bytes()
-    }
-
-    /// Notes that the client has logged in.
-    pub(crate) fn is(&mut self, caller: Caller) {
-        self.caller = Some(Arc::new(caller));
     }
 
     /// RESET: everything as in a new connection, except the count of wrong passwords.

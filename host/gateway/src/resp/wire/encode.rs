@@ -82,12 +82,15 @@ impl Value {
     ) -> Self {
         let mut pairs: Vec<(K, V)> = pairs.into_iter().collect();
         pairs.sort_by(|one, other| one.0.cmp(&other.0));
-        let pairs = pairs.into_iter();
-        Self::Map(
-            pairs
-                .map(|(key, value)| (key.into(), value.into()))
-                .collect(),
-        )
+        Self::map(pairs)
+    }
+
+    /// Pairs in the given order.
+    pub(crate) fn map<K: Into<Self>, V: Into<Self>>(
+        pairs: impl IntoIterator<Item = (K, V)>,
+    ) -> Self {
+        let pair = |(key, value): (K, V)| (key.into(), value.into());
+        Self::Map(pairs.into_iter().map(pair).collect())
     }
 }
 
@@ -138,32 +141,15 @@ pub(crate) fn encode(value: &Value, version: Version, output: &mut Vec<u8>) {
         Value::Boolean(truth) if version == Version::Two => integer(output, b':', (*truth).into()),
         Value::Boolean(truth) => line(output, b'#', if *truth { "t" } else { "f" }),
         Value::Attribute(_) if version == Version::Two => {}
-        Value::Array(items) => {
-            count(output, b'*', items.len());
+        Value::Array(items) | Value::Set(items) | Value::Push(items) | Value::Several(items) => {
+            match (value, version) {
+                (Value::Several(_), _) => {}
+                (Value::Push(_), _) => push(output, version, items.len()),
+                (Value::Set(_), Version::Three) => count(output, b'~', items.len()),
+                _ => count(output, b'*', items.len()),
+            }
             for item in items {
                 encode(item, version, output);
-            }
-        }
-        Value::Set(items) => {
-            let kind = if version == Version::Three {
-                b'~'
-            } else {
-                b'*'
-            };
-            count(output, kind, items.len());
-            for item in items {
-                encode(item, version, output);
-            }
-        }
-        Value::Push(items) => {
-            push(output, version, items.len());
-            for item in items {
-                encode(item, version, output);
-            }
-        }
-        Value::Several(answers) => {
-            for answer in answers {
-                encode(answer, version, output);
             }
         }
         Value::Map(pairs) | Value::Attribute(pairs) => {

@@ -43,7 +43,7 @@ fn rejected(rejection: &Rejection) -> String {
 fn failed(failure: &Failure, writes: bool) -> String {
     let Failure { code, message, .. } = failure;
     match code {
-        FailureCode::Unauthenticated => no_authentication().into(),
+        FailureCode::Unauthenticated => NO_AUTH.into(),
         FailureCode::PermissionDenied => format!("NOPERM {message}"),
         FailureCode::InvalidArgument => beginning("invalid", message),
         FailureCode::NoLeader | FailureCode::NoQuorum | FailureCode::Unreachable => {
@@ -66,9 +66,7 @@ pub(crate) fn wrong_arity(reason: &str) -> String {
 }
 
 /// Answer to a client that must log in first.
-pub(crate) fn no_authentication() -> &'static str {
-    "NOAUTH Authentication required."
-}
+pub(crate) const NO_AUTH: &str = "NOAUTH Authentication required.";
 
 fn beginning(with: &str, message: &str) -> String {
     if message.starts_with(with) {

@@ -122,11 +122,6 @@ impl<'a, T: Io> Socket<'a, T> {
         encode(value, version, &mut self.output);
     }
 
-    /// Adds an encoded message.
-    pub(crate) fn push_encoded(&mut self, bytes: &[u8]) {
-        self.output.extend_from_slice(bytes);
-    }
-
     /// The buffer that answers are encoded into.
     pub(crate) fn output(&mut self) -> &mut Vec<u8> {
         &mut self.output
@@ -153,7 +148,7 @@ impl<'a, T: Io> Socket<'a, T> {
         let mut room = [const { MaybeUninit::uninit() }; READ_BYTES];
         let mut read = ReadBuf::uninit(&mut room);
         let filled = ready!(Pin::new(&mut self.stream).poll_read(context, &mut read));
-        filled.map_err(gone)?;
+        filled.map_err(|_| Broken::Gone)?;
         self.active = Instant::now();
         self.is_peer_closed = read.filled().is_empty();
         self.decoder.push(read.filled());
@@ -203,7 +198,7 @@ impl<'a, T: Io> Socket<'a, T> {
         let waits = self.pending().max(usize::from(self.flushing));
         self.unread.set(waits, before - self.pending());
         match written {
-            Poll::Ready(Err(error)) => Err(gone(error)),
+            Poll::Ready(Err(_)) => Err(Broken::Gone),
             Poll::Pending if self.unread.poll_given_up(context).is_ready() => Err(Broken::Stalled),
             _ => Ok(()),
         }
@@ -236,8 +231,4 @@ impl<'a, T: Io> Socket<'a, T> {
         // If that fails, there is nothing more to do.
         let _ = timeout(LINGER, drain).await;
     }
-}
-
-fn gone(_: io::Error) -> Broken {
-    Broken::Gone
 }
