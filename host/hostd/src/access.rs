@@ -180,8 +180,7 @@ pub(crate) fn permit_watch(policy: &Policy, identity: &str, watch: &Watch) -> Re
             Subject::Topics(prefix) => prefix.strip_prefix(KEY_EVENTS).unwrap_or(prefix).as_bytes(),
         },
     };
-    decide(policy, identity, action)
-        .map_err(|reason| Failure::new(FailureCode::PermissionDenied, reason))
+    permit_action(policy, identity, action)
 }
 
 #[cfg(test)]

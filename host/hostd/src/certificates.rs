@@ -103,20 +103,18 @@ fn warnings(
     let not_renewed = current.not_renewed();
     let warning = |(kind, end): (CertificateKind, SystemTime)| {
         let left = end.duration_since(now).unwrap_or_default();
-        let (name, needs_operator) = match (kind, pki) {
-            (CertificateKind::Node, Pki::Directory(_)) => (
-                format!("the certificate of node {id}"),
-                not_renewed.is_some() && left < RENEWED_BEFORE,
-            ),
-            (CertificateKind::Node, Pki::Files { .. }) => (
-                format!("the certificate of node {id}"),
-                left < warn_before(kind),
-            ),
-            (CertificateKind::Authority, _) => (AUTHORITY.to_owned(), left < warn_before(kind)),
-            (CertificateKind::Client, _) => (
-                format!("the certificate that RESP and HTTP clients of node {id} see"),
-                left < warn_before(kind),
-            ),
+        let name = match kind {
+            CertificateKind::Node => format!("the certificate of node {id}"),
+            CertificateKind::Authority => AUTHORITY.to_owned(),
+            CertificateKind::Client => {
+                format!("the certificate that RESP and HTTP clients of node {id} see")
+            }
+        };
+        let needs_operator = match (kind, pki) {
+            (CertificateKind::Node, Pki::Directory(_)) => {
+                not_renewed.is_some() && left < RENEWED_BEFORE
+            }
+            _ => left < warn_before(kind),
         };
         needs_operator.then(|| {
             let advice = advice(pki, id, kind, not_renewed.as_deref().unwrap_or_default());

@@ -1,7 +1,8 @@
 //! The configuration of a node. It must not know where the values come from: `options` reads them.
 
+use std::fmt::Display;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -100,10 +101,7 @@ impl Config {
     /// Refuses addresses that nobody can dial. A node that has data only warns: it may have run with them, alone or
     /// with other members in its list, and an upgrade must not stop it.
     pub(crate) fn check_addresses(&self, has_data: bool) -> Result<(), ConfigError> {
-        let members = match &self.formation {
-            Formation::Found => &[][..],
-            Formation::Join(members) | Formation::Expect { members, .. } => members,
-        };
+        let members = self.formation.members();
         let own = self.advertise.iter().map(|own| ("--advertise", own));
         for (flag, address) in own.chain(members.iter().map(|member| ("--join", member))) {
             if let Err(detail) = check_address(address) {
@@ -119,23 +117,37 @@ impl Config {
 
     /// The files of this node's certificates.
     pub(crate) fn certificate_files(&self) -> PkiFiles {
+        let (ca, cert, key) = match &self.pki {
+            Pki::Directory(directory) => {
+                let stem = node_stem(self.node_id);
+                (
+                    directory.join(CA_FILE),
+                    certificate_file(directory, &stem),
+                    key_file(directory, &stem),
+                )
+            }
+            Pki::Files { ca, cert, key } => (ca.clone(), cert.clone(), key.clone()),
+        };
         PkiFiles {
+            ca,
+            cert,
+            key,
             client: self.client_certificate.clone(),
-            ..self.pki.files(self.node_id)
         }
     }
 
     /// The names that this node's certificate needs for clients that check them.
     pub(crate) fn server_names(&self) -> ServerNames {
         let local = ServerNames::local().with_host(&self.listen.ip().to_string());
-        match self
-            .advertise
-            .as_deref()
-            .and_then(|told| told.rsplit_once(':'))
-        {
-            Some((host, _)) => local.with_host(host),
+        match self.advertised_host() {
+            Some(host) => local.with_host(host),
             None => local,
         }
+    }
+
+    /// The host of `--advertise`.
+    pub(crate) fn advertised_host(&self) -> Option<&str> {
+        Some(self.advertise.as_deref()?.rsplit_once(':')?.0)
     }
 }
 
@@ -156,9 +168,7 @@ impl Secret {
         // Comparing hashes takes a time that tells nothing about the secret.
         blake3::hash(self.0.as_bytes()) == blake3::hash(without_line_end(other).as_bytes())
     }
-}
 
-impl Secret {
     /// The secret itself.
     pub(crate) fn expose(&self) -> &str {
         &self.0
@@ -243,25 +253,6 @@ pub(crate) struct PkiFiles {
     pub(crate) client: Option<CertificateFiles>,
 }
 
-impl Pki {
-    fn files(&self, node: NodeId) -> PkiFiles {
-        match self {
-            Self::Directory(directory) => PkiFiles {
-                ca: directory.join(CA_FILE),
-                cert: certificate_file(directory, &node_stem(node)),
-                key: key_file(directory, &node_stem(node)),
-                client: None,
-            },
-            Self::Files { ca, cert, key } => PkiFiles {
-                ca: ca.clone(),
-                cert: cert.clone(),
-                key: key.clone(),
-                client: None,
-            },
-        }
-    }
-}
-
 impl PkiFiles {
     pub(crate) fn load(&self) -> Result<Credentials, PkiError> {
         let own = Credentials::load(&self.ca, &self.cert, &self.key)?;
@@ -299,4 +290,26 @@ pub enum ConfigError {
         /// What is wrong.
         detail: String,
     },
+}
+
+impl ConfigError {
+    pub(crate) fn flag(flag: &'static str, detail: impl Into<String>) -> Self {
+        let detail = detail.into();
+        Self::Flag { flag, detail }
+    }
+
+    pub(crate) fn plugin(path: &Path, detail: impl Display) -> Self {
+        let (path, detail) = (path.to_owned(), detail.to_string());
+        Self::Plugin { path, detail }
+    }
+}
+
+impl Formation {
+    /// The addresses of `--join`.
+    pub(crate) fn members(&self) -> &[String] {
+        match self {
+            Self::Found => &[],
+            Self::Join(members) | Self::Expect { members, .. } => members,
+        }
+    }
 }

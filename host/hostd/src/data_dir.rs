@@ -24,7 +24,7 @@ pub(crate) fn has_state(data: &Path, node: NodeId) -> bool {
     of_node(data, node).join(STATE_FILE).exists()
 }
 
-fn of_node(data: &Path, node: NodeId) -> PathBuf {
+pub(crate) fn of_node(data: &Path, node: NodeId) -> PathBuf {
     data.join(format!("node-{node}"))
 }
 
@@ -139,7 +139,7 @@ fn successor(path: &Path) -> PathBuf {
     path.with_extension("new")
 }
 
-fn remove(directory: &Path) -> io::Result<()> {
+pub(crate) fn remove(directory: &Path) -> io::Result<()> {
     match std::fs::remove_dir_all(directory) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => Ok(()),

@@ -47,15 +47,10 @@ fn limit_files(groups: &str) -> impl Iterator<Item = PathBuf> {
             ("/sys/fs/cgroup/memory", "memory.limit_in_bytes")
         };
         let counts = controllers.is_empty() || controllers.split(',').any(|one| one == "memory");
-        let path = path
-            .filter(|_| counts)
-            .map(|path| Path::new(path).to_owned());
-        let above = path.into_iter().flat_map(|path| {
-            let groups: Vec<PathBuf> = path.ancestors().map(Path::to_owned).collect();
-            groups
-        });
+        let path = path.filter(|_| counts).map(Path::new);
+        let above = path.into_iter().flat_map(Path::ancestors);
         above.map(move |group| {
-            let group = group.strip_prefix("/").unwrap_or(&group);
+            let group = group.strip_prefix("/").unwrap_or(group);
             Path::new(root).join(group).join(file)
         })
     })

@@ -152,10 +152,6 @@ impl Node {
             service = service.with_read_sink(sink);
         }
         let peers = replica.clone();
-        let advertised = config
-            .advertise
-            .as_deref()
-            .and_then(|address| address.rsplit_once(':'));
         let gateway = Gateway::serve(
             doors,
             Settings {
@@ -164,7 +160,7 @@ impl Node {
                     memory_bytes_max: config.client_memory_bytes,
                     ..Limits::default()
                 },
-                host_name: advertised.map(|(host, _)| host.to_owned()),
+                host_name: config.advertised_host().map(str::to_owned),
                 redis_plugin: config.redis_plugin.clone(),
             },
             service.clone(),

@@ -306,14 +306,12 @@ impl Options {
     }
 
     fn or(self, file: Self) -> Self {
-        let list = |own: Vec<_>, other| if own.is_empty() { other } else { own };
+        fn list<T>(own: Vec<T>, other: Vec<T>) -> Vec<T> {
+            if own.is_empty() { other } else { own }
+        }
         Self {
             command: None,
-            plugin: if self.plugin.is_empty() {
-                file.plugin
-            } else {
-                self.plugin
-            },
+            plugin: list(self.plugin, file.plugin),
             node_id: self.node_id.or(file.node_id),
             listen: self.listen.or(file.listen),
             advertise: self.advertise.or(file.advertise),
@@ -507,10 +505,7 @@ impl Options {
 
 /// Reads a password: the value itself, or with `@FILE` the first line of a file.
 fn secret(given: String) -> Result<Secret, ConfigError> {
-    let bad = |detail: String| ConfigError::Flag {
-        flag: "--auth",
-        detail,
-    };
+    let bad = |detail: String| ConfigError::flag("--auth", detail);
     let secret = match given.strip_prefix('@') {
         None => given,
         Some(path) => {

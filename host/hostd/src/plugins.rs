@@ -36,13 +36,10 @@ pub struct PluginFile {
 /// # Errors
 /// Names the file, which cannot be read or is larger than a component may be.
 pub fn read_plugin(path: &Path) -> Result<Vec<u8>, ConfigError> {
-    let bad = |error: &dyn std::fmt::Display| ConfigError::Plugin {
-        path: path.to_owned(),
-        detail: error.to_string(),
-    };
-    let file = hostd_install::plugin_file(path).map_err(|error| bad(&error))?;
+    let file =
+        hostd_install::plugin_file(path).map_err(|error| ConfigError::plugin(path, error))?;
     let limit = Limits::default().component_bytes_max;
-    hostd_files::read(&file, limit).map_err(|error| bad(&error))
+    hostd_files::read(&file, limit).map_err(|error| ConfigError::plugin(path, error))
 }
 
 /// Reads and compiles every file, so that a bad one is reported before anything starts.
@@ -50,13 +47,12 @@ pub fn load(engine: &Engine, paths: &[PathBuf]) -> Result<Vec<PluginFile>, Confi
     paths
         .iter()
         .map(|path| {
-            let bad = |error: &dyn std::fmt::Display| ConfigError::Plugin {
-                path: path.clone(),
-                detail: error.to_string(),
-            };
             let file = read_plugin(path)?;
-            let component = Plugin::component_bytes(&file).map_err(|error| bad(&error))?;
-            let plugin = engine.compile(&component).map_err(|error| bad(&error))?;
+            let component =
+                Plugin::component_bytes(&file).map_err(|error| ConfigError::plugin(path, error))?;
+            let plugin = engine
+                .compile(&component)
+                .map_err(|error| ConfigError::plugin(path, error))?;
             Ok(PluginFile {
                 path: path.clone(),
                 component,

@@ -26,7 +26,8 @@ const PAUSE: Duration = Duration::from_millis(200);
 
 /// Reads a file of rules, see [`read_rules`].
 pub(crate) fn read(path: &Path) -> Result<Vec<Rule>, ConfigError> {
-    let bad = |detail: String| refused(format!("{}: {detail}", path.display()));
+    let bad =
+        |detail: String| ConfigError::flag("--policy", format!("{}: {detail}", path.display()));
     let file =
         hostd_files::read(path, RULES_FILE_BYTES_MAX).map_err(|error| bad(error.to_string()))?;
     let rules = read_rules(&file).map_err(|error| bad(error.to_string()))?;
@@ -54,7 +55,7 @@ pub(crate) async fn bootstrap(
     while guarded && !service.has_rules() {
         match step(service, rules, starts_cluster).await {
             Ok(()) => continue,
-            Err(Problem::Rules(reason)) => return Err(refused(reason)),
+            Err(Problem::Rules(reason)) => return Err(ConfigError::flag("--policy", reason)),
             Err(Problem::ForNow(failure)) => {
                 if told.as_ref() != Some(&failure) {
                     tracing::info!(%failure, "the cluster does not have the rules of --policy yet; trying again");
@@ -124,12 +125,5 @@ async fn step(service: &Service, rules: &[Rule], starts_cluster: bool) -> Result
                 rules.len()
             ))),
         },
-    }
-}
-
-fn refused(detail: String) -> ConfigError {
-    ConfigError::Flag {
-        flag: "--policy",
-        detail,
     }
 }

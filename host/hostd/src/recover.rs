@@ -46,11 +46,14 @@ pub(crate) fn resume(config: Config, data: &DataDir) -> Result<Config, StartErro
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed(&path, &error)),
         Err(_) if config.recover && data.is_empty() => match &config.formation {
             // After the loss of a disk, a second, empty cluster would be wrong.
-            Formation::Found => Err(flag(format!(
-                "{} has no data, and there is no --join to copy it from: add --join with the address of a member, or start a new \
-                 cluster without --recover",
-                data.path().display()
-            ))),
+            Formation::Found => {
+                let detail = format!(
+                    "{} has no data, and there is no --join to copy it from: add --join with the address of a member, or start a new \
+                     cluster without --recover",
+                    data.path().display()
+                );
+                Err(ConfigError::flag("--recover", detail).into())
+            }
             Formation::Join(_) | Formation::Expect { .. } => Ok(config),
         },
         Err(_) => Ok(config),
@@ -59,7 +62,7 @@ pub(crate) fn resume(config: Config, data: &DataDir) -> Result<Config, StartErro
 
 /// The configuration of a node that joins again, through the members in --join and these ones.
 fn rejoining(config: Config, others: impl Iterator<Item = String>) -> Config {
-    let mut through = told(&config.formation);
+    let mut through = config.formation.members().to_vec();
     for other in others {
         if !other.is_empty() && !through.contains(&other) {
             through.push(other);
@@ -69,13 +72,6 @@ fn rejoining(config: Config, others: impl Iterator<Item = String>) -> Config {
         formation: Formation::Join(through),
         recover: true,
         ..config
-    }
-}
-
-fn told(formation: &Formation) -> Vec<String> {
-    match formation {
-        Formation::Found => Vec::new(),
-        Formation::Join(members) | Formation::Expect { members, .. } => members.clone(),
     }
 }
 
@@ -115,7 +111,7 @@ pub(crate) fn set_aside(
         let others = others.into_iter().map(|member| member.address.clone());
         rejoining(config, others)
     };
-    let through = told(&config.formation);
+    let through = config.formation.members().to_vec();
     if through.is_empty() {
         return refuse(
             "this node does not know the other members; add --join with the address of one",
@@ -213,13 +209,6 @@ fn failed(path: &Path, error: &io::Error) -> StartError {
         path: path.to_owned(),
         detail: error.to_string(),
     }
-}
-
-fn flag(detail: String) -> StartError {
-    StartError::Config(ConfigError::Flag {
-        flag: "--recover",
-        detail,
-    })
 }
 
 #[cfg(test)]

@@ -13,15 +13,14 @@ use hostd_machine::Engine;
 use hostd_protocol::text::terminal;
 use hostd_protocol::{ALPN_PEER, DEFAULT_ADDRESS, NodeId};
 use hostd_quic::{Ended, Profile};
-use hostd_replica::{HistoryError, LOG_FILE, Restoration, Survivor, begin_from_survivor};
+use hostd_replica::{HistoryError, LOG_FILE, Survivor, begin_from_survivor};
 use quinn::rustls;
 use thiserror::Error;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 
-use crate::data_dir::DataDir;
-use crate::environment::system_entropy;
-use crate::replication::new_cluster_id;
+use crate::data_dir::{DataDir, of_node};
+use crate::restore::restoration;
 use crate::start_error::StartError;
 
 /// How long another member may take to answer.
@@ -98,7 +97,7 @@ pub async fn run(options: RecoverClusterOptions) -> Result<(), RecoverClusterErr
         Some(node) => node,
         None => only_node(&options.data)?,
     };
-    if !directory(&options.data, node).join(LOG_FILE).exists() {
+    if !of_node(&options.data, node).join(LOG_FILE).exists() {
         return Err(RecoverClusterError::Usage(format!(
             "{} has no data of node {node}; choose another directory with --data, or another node with --node-id",
             options.data.display()
@@ -124,7 +123,10 @@ pub async fn run(options: RecoverClusterOptions) -> Result<(), RecoverClusterErr
     if !options.yes {
         confirm()?;
     }
-    let restoration = restoration(&survivor, node);
+    // The node corrects its address when it starts.
+    let own = survivor.members.iter().find(|(id, ..)| *id == node);
+    let address = own.map_or(DEFAULT_ADDRESS, |(_, address, _)| address);
+    let restoration = restoration(node, address.to_owned());
     let make = |into: &Path| begin_from_survivor(&path, into, Arc::clone(&engine), &restoration);
     let (aside, _) = data.replace(make).map_err(unusable)?;
     say(&format!(
@@ -136,10 +138,6 @@ pub async fn run(options: RecoverClusterOptions) -> Result<(), RecoverClusterErr
         restoration.address,
     ))?;
     Ok(())
-}
-
-fn directory(data: &Path, node: NodeId) -> PathBuf {
-    data.join(format!("node-{node}"))
 }
 
 /// The only node that has data in a directory.
@@ -256,24 +254,6 @@ fn confirm() -> Result<(), RecoverClusterError> {
         return Ok(());
     }
     Err(RecoverClusterError::Refused("not confirmed".into()))
-}
-
-/// The new cluster's id and its only member.
-fn restoration(survivor: &Survivor, node: NodeId) -> Restoration {
-    let entropy = system_entropy();
-    let mut incarnation = [0; 8];
-    entropy(&mut incarnation);
-    let own = survivor.members.iter().find(|(id, ..)| *id == node);
-    Restoration {
-        node,
-        // The node corrects its address when it starts.
-        address: own.map_or_else(
-            || DEFAULT_ADDRESS.to_owned(),
-            |(_, address, _)| address.clone(),
-        ),
-        cluster: new_cluster_id(&entropy),
-        incarnation: u64::from_le_bytes(incarnation),
-    }
 }
 
 fn say(text: &str) -> io::Result<()> {

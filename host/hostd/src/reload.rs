@@ -104,7 +104,9 @@ async fn watch(
         seen.clone_from(&found);
         if asked || (settled && found != taken) {
             taken = found;
-            report(take_up(&files, &current, &doors));
+            if let Err(error) = take_up(&files, &current, &doors) {
+                tracing::warn!(%error, "the new certificates cannot be used; the node keeps the present ones");
+            }
         }
     }
 }
@@ -114,7 +116,7 @@ fn take_up(
     files: &PkiFiles,
     current: &CurrentCredentials,
     doors: &Listeners,
-) -> Result<Vec<String>, PkiError> {
+) -> Result<(), PkiError> {
     let next = files.load()?;
     current.get().fit_successor(&next)?;
     next.peer_config(None)?;
@@ -122,16 +124,8 @@ fn take_up(
     let warnings = next.warnings().to_vec();
     tracing::info!(until = %next.not_after(), "certificates read again: new connections use them");
     current.replace(next);
-    Ok(warnings)
-}
-
-fn report(taken: Result<Vec<String>, PkiError>) {
-    match taken {
-        Ok(warnings) => warnings
-            .iter()
-            .for_each(|warning| tracing::warn!("{warning}")),
-        Err(error) => {
-            tracing::warn!(%error, "the new certificates cannot be used; the node keeps the present ones");
-        }
+    for warning in warnings {
+        tracing::warn!("{warning}");
     }
+    Ok(())
 }

@@ -96,12 +96,7 @@ pub(crate) async fn outdated(config: &Config, replica: &Replica) -> Option<Start
     if replica.was_contradicted() {
         return Some(StartError::Contradicted);
     }
-    let told = match &config.formation {
-        config::Formation::Found => Vec::new(),
-        config::Formation::Join(members) | config::Formation::Expect { members, .. } => {
-            members.clone()
-        }
-    };
+    let told = config.formation.members().to_vec();
     if replica.is_removed(told.clone()).await {
         return outdated("this node was removed from its cluster");
     }

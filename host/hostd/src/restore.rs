@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use hostd_machine::Engine;
+use hostd_protocol::NodeId;
 use hostd_replica::{Restoration, SnapshotError, SnapshotFile};
 
 use crate::config::{Config, ConfigError};
@@ -31,15 +32,7 @@ pub(crate) fn restore(
     let Some(file) = &config.restore else {
         return Ok(());
     };
-    let entropy = system_entropy();
-    let mut incarnation = [0; 8];
-    entropy(&mut incarnation);
-    let restoration = Restoration {
-        node: config.node_id,
-        address: config.address(listening),
-        cluster: new_cluster_id(&entropy),
-        incarnation: u64::from_le_bytes(incarnation),
-    };
+    let restoration = restoration(config.node_id, config.address(listening));
     let header = SnapshotFile::open(file)
         .and_then(|snapshot| {
             hostd_replica::restore(snapshot, data.path(), Arc::clone(engine), &restoration)
@@ -54,16 +47,22 @@ pub(crate) fn restore(
     Ok(())
 }
 
-fn refusal(error: SnapshotError) -> StartError {
-    match error {
-        error if error.is_missing() => StartError::Config(ConfigError::Flag {
-            flag: "--restore",
-            detail: error.to_string(),
-        }),
-        SnapshotError::Io { .. } => StartError::Fault(format!("--restore: {error}")),
-        _ => StartError::Config(ConfigError::Flag {
-            flag: "--restore",
-            detail: error.to_string(),
-        }),
+/// The first node of a new cluster, with new random identities.
+pub(crate) fn restoration(node: NodeId, address: String) -> Restoration {
+    let entropy = system_entropy();
+    let mut incarnation = [0; 8];
+    entropy(&mut incarnation);
+    Restoration {
+        node,
+        address,
+        cluster: new_cluster_id(&entropy),
+        incarnation: u64::from_le_bytes(incarnation),
     }
+}
+
+fn refusal(error: SnapshotError) -> StartError {
+    if matches!(error, SnapshotError::Io { .. }) && !error.is_missing() {
+        return StartError::Fault(format!("--restore: {error}"));
+    }
+    ConfigError::flag("--restore", error.to_string()).into()
 }

@@ -15,7 +15,7 @@ use hostd_gateway::Listeners;
 use hostd_machine::{Engine, Plugin};
 use hostd_protocol::{Activated, CallError};
 
-use crate::config::{Config, ConfigError, Pki};
+use crate::config::Config;
 use crate::data_dir::{self, DataDir};
 use crate::environment::{self, Environment};
 use crate::node::Node;
@@ -83,11 +83,11 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
         None => beside(&options.plugin[0])?,
     };
     if options.fresh {
-        forget(&data)?;
+        // Certificates stay.
+        data_dir::remove(&data_dir::of_node(&data, 1))?;
     }
     let mut config = Config::new(&data);
     config.listen = options.listen;
-    config.pki = Pki::Directory(data.join("pki"));
 
     let engine = Arc::new(Engine::new()?.keep_compiled(data_dir::compiled(&data)));
     let credentials = environment::credentials(&config)?;
@@ -158,22 +158,6 @@ fn beside(plugin: &Path) -> Result<PathBuf, StartError> {
         plugin.parent().map(Path::to_owned).unwrap_or_default()
     };
     Ok(directory.join(DATA))
-}
-
-/// Removes the node's state of an earlier start; certificates stay.
-fn forget(data: &Path) -> Result<(), StartError> {
-    match std::fs::remove_dir_all(data.join("node-1")) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error.into()),
-        _ => Ok(()),
-    }
-}
-
-/// The error about a plugin's path.
-fn bad(path: &Path, detail: impl Into<String>) -> ConfigError {
-    ConfigError::Plugin {
-        path: path.to_owned(),
-        detail: detail.into(),
-    }
 }
 
 /// Advice for an upgrade that the cluster refuses.

@@ -10,7 +10,6 @@ use hostd_protocol::text::one_line;
 use notify::{EventKind, RecursiveMode, Watcher as _};
 use tokio::sync::mpsc;
 
-use super::bad;
 use crate::config::ConfigError;
 use crate::start_error::StartError;
 
@@ -30,9 +29,9 @@ impl Source {
     pub(super) fn new(path: &Path) -> Result<Self, ConfigError> {
         let path = path
             .canonicalize()
-            .map_err(|error| bad(path, error.to_string()))?;
+            .map_err(|error| ConfigError::plugin(path, error))?;
         if path.is_dir() && !path.join("Cargo.toml").is_file() {
-            return Err(bad(
+            return Err(ConfigError::plugin(
                 &path,
                 "the directory has no Cargo.toml; create a plugin's crate with `hostctl plugin new DIR`",
             ));

@@ -37,12 +37,7 @@ pub(crate) async fn enroll(config: &Config) -> Result<(), StartError> {
     let Some(token) = &config.token else {
         return Ok(());
     };
-    let bad = |detail: &str| {
-        StartError::Config(ConfigError::Flag {
-            flag: "--token",
-            detail: detail.to_owned(),
-        })
-    };
+    let bad = |detail: &str| StartError::Config(ConfigError::flag("--token", detail));
     let Pki::Directory(directory) = &config.pki else {
         return Err(bad(
             "cannot be used with --ca, --cert and --key: the node gets its certificate with the token",

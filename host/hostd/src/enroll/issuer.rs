@@ -72,7 +72,7 @@ impl Issuer {
             ));
         };
         let deadline = Instant::now() + TIMEOUT;
-        if self.has_key() {
+        if self.directory_with_key().is_ok() {
             self.issue(request).await
         } else {
             self.replica.enroll_elsewhere(request, deadline).await
@@ -92,12 +92,8 @@ impl Issuer {
             .check_token(self.replica.now(), &request.id, digest, node)
             .map_err(|fault| Failure::new(FailureCode::Fault, fault.to_string()))?;
         known.map_err(denied)?;
-        if self
-            .replica
-            .members()
-            .iter()
-            .any(|member| member.id == node)
-        {
+        let members = self.replica.members();
+        if members.iter().any(|member| member.id == node) {
             return Err(Failure::new(
                 FailureCode::PermissionDenied,
                 format!(
@@ -106,8 +102,8 @@ impl Issuer {
             ));
         }
         // Everything that can fail comes before the token is used up.
-        let authority = CertificateAuthority::open(&directory).map_err(|error| refused(&error))?;
-        let enrolled = authority.sign(&request).map_err(|error| refused(&error))?;
+        let authority = CertificateAuthority::open(&directory).map_err(refused)?;
+        let enrolled = authority.sign(&request).map_err(refused)?;
         let change = TokenChange::Use {
             id: request.id.clone(),
             digest,
@@ -121,9 +117,7 @@ impl Issuer {
             .write(command, deadline)
             .await?
             .map_err(denied)?;
-        authority
-            .keep_issued(node, &enrolled)
-            .map_err(|error| refused(&error))?;
+        authority.keep_issued(node, &enrolled).map_err(refused)?;
         tracing::info!(node, "issued a certificate to a new node with a join token");
         Ok(enrolled)
     }
@@ -140,17 +134,11 @@ impl Issuer {
                 format!("node {node} is not a member of the cluster"),
             ));
         }
-        let authority = CertificateAuthority::open(&directory).map_err(|error| refused(&error))?;
-        let renewed = authority.renew(&request).map_err(|error| refused(&error))?;
-        authority
-            .keep_issued(node, &renewed)
-            .map_err(|error| refused(&error))?;
+        let authority = CertificateAuthority::open(&directory).map_err(refused)?;
+        let renewed = authority.renew(&request).map_err(refused)?;
+        authority.keep_issued(node, &renewed).map_err(refused)?;
         tracing::info!(node, "renewed the certificate of another node");
         Ok(renewed)
-    }
-
-    fn has_key(&self) -> bool {
-        self.directory_with_key().is_ok()
     }
 
     fn directory_with_key(&self) -> Result<PathBuf, Failure> {
@@ -168,7 +156,7 @@ fn denied(rejection: Rejection) -> Failure {
     Failure::new(FailureCode::PermissionDenied, rejection.message)
 }
 
-fn refused(error: &PkiError) -> Failure {
+fn refused(error: PkiError) -> Failure {
     let code = match error {
         PkiError::Exists { .. } => FailureCode::PermissionDenied,
         PkiError::Generate(_) | PkiError::NodeId => FailureCode::InvalidArgument,

@@ -7,7 +7,7 @@ use hostd_protocol::{
 };
 use tokio::time::Instant;
 
-use super::{Service, TIMEOUT_MAX, failure};
+use super::{Service, TIMEOUT, failure, unreadable};
 use crate::config::DEFAULT_IDENTITY;
 
 impl Service {
@@ -93,7 +93,7 @@ impl Service {
         if self.views.latest().runs().is_none() {
             self.replica.read_barrier(deadline).await?;
         }
-        Ok(self.views.latest().runs().map_or(0, |runs| runs.rules))
+        Ok(self.views.latest().cluster_version())
     }
 
     /// Changes the access rules. All nodes must support the change.
@@ -133,7 +133,7 @@ impl Service {
         principal: &str,
         request: TokenRequest,
     ) -> Result<Response, CallError> {
-        let deadline = Instant::now() + TIMEOUT_MAX / 6;
+        let deadline = Instant::now() + TIMEOUT;
         match request {
             // Only the node that checked a token may mark it as used.
             TokenRequest::Change(TokenChange::Use { .. }) => Err(failure(
@@ -152,13 +152,7 @@ impl Service {
                     .views
                     .latest()
                     .tokens(self.replica.now())
-                    .map_err(|fault| {
-                        tracing::error!(%fault, "the tokens cannot be read");
-                        failure(
-                            FailureCode::Fault,
-                            "this node cannot read its data; ask another one",
-                        )
-                    })?;
+                    .map_err(|fault| unreadable(fault, "the tokens cannot be read"))?;
                 Ok(Response::Tokens(tokens))
             }
         }
@@ -170,7 +164,7 @@ impl Service {
         };
         match self
             .replica
-            .write(command, Instant::now() + TIMEOUT_MAX / 6)
+            .write(command, Instant::now() + TIMEOUT)
             .await??
         {
             Reply::Integer(session) => Ok(session as u64),

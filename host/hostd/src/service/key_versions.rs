@@ -3,13 +3,10 @@
 use hostd_gateway::Caller;
 use hostd_machine::policy::{Action, decide};
 use hostd_protocol::{CallError, Failure, FailureCode, SeenKey};
-use tokio::time::{Duration, Instant};
+use tokio::time::Instant;
 
 use super::query::SLICE;
-use super::{Service, TIMEOUT_MAX, failure};
-
-/// How long reading the versions may take.
-const TIMEOUT: Duration = TIMEOUT_MAX.checked_div(6).expect("six is not zero");
+use super::{Service, TIMEOUT, failure, unreadable};
 
 /// How often timers are fired before watched keys are read. A plugin can set another timer each time.
 const WAKES_MAX: u32 = 16;
@@ -40,13 +37,9 @@ impl Service {
                 self.audit.note(caller, "watch", Err(&refused));
                 return Err(refused);
             }
-            let found = view.see(database, &key).map_err(|fault| {
-                tracing::error!(%fault, "a key cannot be read");
-                failure(
-                    FailureCode::Fault,
-                    "this node cannot read its data; ask another one",
-                )
-            });
+            let found = view
+                .see(database, &key)
+                .map_err(|fault| unreadable(fault, "a key cannot be read"));
             seen.push(found?.ok_or_else(|| {
                 let message = "this key cannot be watched: no plugin publishes keys of this form";
                 failure(FailureCode::InvalidArgument, message)

@@ -19,11 +19,11 @@ use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::time::Duration;
 
 use hostd_gateway::Caller;
-use hostd_machine::Views;
+use hostd_machine::{Fault, View, Views};
 use hostd_pki::CurrentCredentials;
 use hostd_protocol::{Call, CallError, Failure, FailureCode, Outcome, Request};
 use hostd_replica::{MeasureDiskSpace, Replica};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::access::{Logins, check_credential};
 use crate::audit::AuditLog;
@@ -35,6 +35,9 @@ use crate::metrics::Calls;
 
 /// The longest that a client may ask a node to try.
 const TIMEOUT_MAX: Duration = Duration::from_mins(1);
+
+/// Time limit of a request that brings none.
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a request is held while this node is about to become a member.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(3);
@@ -126,6 +129,12 @@ impl Service {
             read_sink: Some(sink),
             ..self
         }
+    }
+
+    /// The state with every write that was answered before now.
+    async fn current_view(&self) -> Result<Arc<View>, Failure> {
+        self.replica.read_barrier(Instant::now() + TIMEOUT).await?;
+        Ok(self.views.latest())
     }
 
     fn serving(&self) -> Serving {
@@ -233,4 +242,13 @@ fn timeout_of(timeout_ms: u32) -> Duration {
 
 fn failure(code: FailureCode, message: &str) -> CallError {
     Failure::new(code, message).into()
+}
+
+/// Logs a fault of the state, and returns the error for the client.
+fn unreadable(fault: Fault, what: &str) -> CallError {
+    tracing::error!(%fault, "{what}");
+    failure(
+        FailureCode::Fault,
+        "this node cannot read its data; ask another one",
+    )
 }

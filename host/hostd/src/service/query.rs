@@ -13,7 +13,7 @@ use hostd_replica::Reader;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::time::{Duration, Instant, timeout_at};
 
-use super::failure;
+use super::{failure, unreadable};
 use crate::fair_queue::FairQueue;
 
 /// How long reads run before other tasks get the thread.
@@ -70,12 +70,7 @@ impl<'a> Query<'a> {
             return Ok(found);
         }
         let turn = timeout_at(deadline, fair_queue.take(from));
-        let Ok(_turn) = turn.await else {
-            return Err(failure(
-                FailureCode::Overloaded,
-                "too many long queries are waiting; try again in a moment",
-            ));
-        };
+        let _turn = turn.await.map_err(|_| too_many_long_queries())?;
         let view = view();
         if Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
             // A simulator has one thread and must not get others.
@@ -84,12 +79,7 @@ impl<'a> Query<'a> {
         let (principal, call) = (principal.to_owned(), call.clone());
         tokio::task::spawn_blocking(move || run_query(&view, time, &principal, &call, Budget::Full))
             .await
-            .unwrap_or_else(|_| {
-                Err(failure(
-                    FailureCode::Fault,
-                    "the thread of the query has crashed",
-                ))
-            })
+            .map_err(|_| crashed())?
     }
 }
 
@@ -121,13 +111,7 @@ fn run_query(
             FailureCode::Overloaded,
             "this node has no memory for the query; try again in a moment",
         ),
-        fault => {
-            tracing::error!(%fault, "a query failed");
-            failure(
-                FailureCode::Fault,
-                "this node cannot read its data; ask another one",
-            )
-        }
+        fault => unreadable(fault, "a query failed"),
     })?;
     Ok(answered.map(|(outcome, fuel)| Found {
         outcome,
@@ -258,4 +242,13 @@ fn call_of(command: Command) -> Option<(String, Call)> {
         timeout_ms: 0,
     };
     Some((principal, call))
+}
+
+pub(super) fn too_many_long_queries() -> CallError {
+    let message = "too many long queries are waiting; try again in a moment";
+    failure(FailureCode::Overloaded, message)
+}
+
+pub(super) fn crashed() -> CallError {
+    failure(FailureCode::Fault, "the thread of the query has crashed")
 }

@@ -9,7 +9,7 @@ use hostd_protocol::{
 };
 use tokio::time::Instant;
 
-use super::{Service, TIMEOUT_MAX, failure, timeout_of};
+use super::{Service, TIMEOUT, TIMEOUT_MAX, failure, timeout_of};
 use crate::access::{is_administration, permit};
 use crate::metrics;
 
@@ -33,20 +33,15 @@ impl Service {
             return Ok(());
         }
         // A node without a majority can save its data by the rules that it knows: both are equally old.
-        if latest.is_ok() && matches!(request, Request::Snapshot(_)) && self.is_cut_off() {
+        let is_cut_off = || self.replica.indecision().is_some();
+        if latest.is_ok() && matches!(request, Request::Snapshot(_)) && is_cut_off() {
             return Ok(());
         }
         // The rule that allows it, or that was revoked, may be newer than what this node has applied. A new node knows no rules
         // at all.
-        self.replica
-            .read_barrier(Instant::now() + TIMEOUT_MAX / 6)
-            .await?;
+        self.replica.read_barrier(Instant::now() + TIMEOUT).await?;
         self.check_credential(caller)?;
         permit(self.views.latest().policy(), identity, request)
-    }
-
-    fn is_cut_off(&self) -> bool {
-        self.replica.indecision().is_some()
     }
 
     pub(super) async fn answer(
@@ -78,7 +73,7 @@ impl Service {
                     session,
                 };
                 self.replica
-                    .write(command, Instant::now() + TIMEOUT_MAX / 6)
+                    .write(command, Instant::now() + TIMEOUT)
                     .await??;
                 Ok(Response::Done)
             }
@@ -92,9 +87,7 @@ impl Service {
                     .map(Response::Reply)
             }
             Request::Plugins => {
-                let deadline = Instant::now() + TIMEOUT_MAX / 6;
-                self.replica.read_barrier(deadline).await?;
-                let view = self.views.latest();
+                let view = self.current_view().await?;
                 Ok(Response::Plugins(
                     view.plugins(),
                     Box::new(view.limits().clone()),
@@ -130,15 +123,11 @@ impl Service {
                 Ok(Response::Verified(Box::new(verified)))
             }
             Request::Policy => {
-                let deadline = Instant::now() + TIMEOUT_MAX / 6;
-                self.replica.read_barrier(deadline).await?;
-                let policy = Policy::clone(self.views.latest().policy());
+                let policy = Policy::clone(self.current_view().await?.policy());
                 Ok(Response::Policy(Box::new(policy)))
             }
             Request::Revoked => {
-                let deadline = Instant::now() + TIMEOUT_MAX / 6;
-                self.replica.read_barrier(deadline).await?;
-                let revoked = self.views.latest().policy().revoked.clone();
+                let revoked = self.current_view().await?.policy().revoked.clone();
                 Ok(Response::Revoked(revoked))
             }
             Request::ChangePolicy { change, timeout_ms } => {

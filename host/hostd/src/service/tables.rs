@@ -12,7 +12,8 @@ use serde::Serialize;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::time::{Instant, timeout_at};
 
-use super::{Service, TIMEOUT_MAX, failure};
+use super::query::{crashed, too_many_long_queries};
+use super::{Service, TIMEOUT, failure, unreadable};
 
 impl Service {
     /// The schema of a running plugin, as JSON.
@@ -24,7 +25,7 @@ impl Service {
         // An unknown plugin may be newer than this node's state.
         let is_known = self.views.latest().schema_named(plugin).is_ok();
         if consistency == Consistency::Linearizable || !is_known {
-            let deadline = Instant::now() + TIMEOUT_MAX / 6;
+            let deadline = Instant::now() + TIMEOUT;
             self.replica.read_barrier(deadline).await?;
         }
         json(self.views.latest().schema_named(plugin)?)
@@ -37,7 +38,7 @@ impl Service {
         query: TableQuery,
     ) -> Result<TablePage, CallError> {
         use RejectionCode::{NotFound, PermissionDenied};
-        let deadline = Instant::now() + TIMEOUT_MAX / 6;
+        let deadline = Instant::now() + TIMEOUT;
         let query = Arc::new(query);
         if query.consistency == Consistency::Stale {
             match self.read_page(caller, &query, deadline).await {
@@ -62,25 +63,22 @@ impl Service {
             return Err(hostd_replica::quarantined().into());
         }
         let turn = timeout_at(deadline, self.long_queries.take(caller.network()));
-        let Ok(turn) = turn.await else {
-            return Err(failure(
-                FailureCode::Overloaded,
-                "too many long queries are waiting; try again in a moment",
-            ));
-        };
+        let turn = turn.await.map_err(|_| too_many_long_queries())?;
         self.check_credential(caller)?;
         let view = self.views.latest();
         let (identity, query) = (Arc::clone(&caller.identity), Arc::clone(query));
         let read = move || {
             let _turn = turn;
-            Ok(view.table_page(&identity, &query).map_err(unreadable)??)
+            Ok(view
+                .table_page(&identity, &query)
+                .map_err(unreadable_state)??)
         };
         if Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
             // A simulator has one thread and must not get others.
             return read();
         }
         let read = tokio::task::spawn_blocking(read).await;
-        read.map_err(|_| failure(FailureCode::Fault, "the thread of the query has crashed"))?
+        read.map_err(|_| crashed())?
     }
 
     /// Compares a version's schema with those of the running version and of the stored rows. While the version is
@@ -103,7 +101,7 @@ impl Service {
         };
         let plugin = self.replica.compiled_plugin(digest).await?;
         let view = self.views.latest();
-        let report = view.check_upgrade(&plugin).map_err(unreadable)?;
+        let report = view.check_upgrade(&plugin).map_err(unreadable_state)?;
         let next = plugin.schema();
         let schemas = view
             .catalogue()
@@ -127,10 +125,6 @@ fn json(document: &impl Serialize) -> Result<String, CallError> {
     serde_json::to_string(document).map_err(|error| failure(FailureCode::Fault, &error.to_string()))
 }
 
-fn unreadable(fault: Fault) -> CallError {
-    tracing::error!(%fault, "the state cannot be read");
-    failure(
-        FailureCode::Fault,
-        "this node cannot read its data; ask another one",
-    )
+fn unreadable_state(fault: Fault) -> CallError {
+    unreadable(fault, "the state cannot be read")
 }

@@ -5,7 +5,7 @@ use hostd_protocol::timers::TIMERS_MAX;
 use hostd_protocol::{CallError, Command, FailureCode, Response, TimerChange};
 use tokio::time::Instant;
 
-use super::{Service, TIMEOUT_MAX, failure};
+use super::{Service, TIMEOUT, failure, unreadable};
 
 impl Service {
     pub(super) async fn failed_timers(
@@ -14,17 +14,9 @@ impl Service {
         from: &[u8],
         count: u32,
     ) -> Result<Response, CallError> {
-        let deadline = Instant::now() + TIMEOUT_MAX / 6;
-        self.replica.read_barrier(deadline).await?;
-        let view = self.views.latest();
+        let view = self.current_view().await?;
         let page = view.failed_timers(plugin, from, count as usize);
-        let page = page.map_err(|fault| {
-            tracing::error!(%fault, "the failed timers cannot be read");
-            failure(
-                FailureCode::Fault,
-                "this node cannot read its data; ask another one",
-            )
-        })?;
+        let page = page.map_err(|fault| unreadable(fault, "the failed timers cannot be read"))?;
         Ok(Response::FailedTimers(page?))
     }
 
@@ -33,7 +25,7 @@ impl Service {
         principal: &str,
         change: TimerChange,
     ) -> Result<Response, CallError> {
-        let deadline = Instant::now() + TIMEOUT_MAX / 6;
+        let deadline = Instant::now() + TIMEOUT;
         // An older node could not read the log entry.
         if self.cluster_version(deadline).await? < VERSION_FAILED_TIMERS {
             return Err(failure(
