@@ -515,6 +515,10 @@ impl Client {
             else {
                 return reply(answer);
             };
+            if self.inner.one_shot {
+                // It may know only this node, which may be lost during the wait. Without the list it just has fewer to ask.
+                let _ = self.members().await;
+            }
             call.timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
             let wait = wait_ms.map_or(FOREVER, Duration::from_millis).min(FOREVER);
             let deadline = Instant::now() + wait + Duration::from_millis(call.timeout_ms.into());

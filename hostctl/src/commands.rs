@@ -3,13 +3,16 @@
 use std::io;
 
 use hostd_protocol::json::of_command;
-use hostd_protocol::{Access, CommandDescription, PluginDescription, Rejection, RejectionCode};
+use hostd_protocol::{
+    Access, CommandDescription, Consistency, PluginDescription, Rejection, RejectionCode,
+};
+use hostd_schema::{Keys, Schema};
 use serde_json::{Value, json};
 
 use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::output::{self, Page};
-use crate::{advice, connect};
+use crate::{advice, connect, schemas};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -30,6 +33,19 @@ type Match<'a> = (&'a PluginDescription, &'a CommandDescription);
 pub(crate) async fn run(global: &Global, arguments: Arguments) -> Result<(), Exit> {
     let client = connect::one_shot(global).await?;
     let plugins = client.commands().await;
+    let mut declared = Vec::new();
+    if let (Format::Text, Some(name), Ok(plugins)) = (global.output, &arguments.command, &plugins) {
+        for plugin in plugins {
+            if plugin
+                .commands
+                .iter()
+                .any(|command| is_named((plugin, command), name))
+            {
+                // An older cluster has no schemas, and its access rules use none.
+                declared.extend(schemas::fetch(&client, &plugin.name, Consistency::Stale).await);
+            }
+        }
+    }
     client.close().await;
     let plugins = plugins?;
     let found: Vec<Match<'_>> = plugins
@@ -55,7 +71,7 @@ pub(crate) async fn run(global: &Global, arguments: Arguments) -> Result<(), Exi
             output::json(&found.into_iter().map(to_json).collect::<Vec<_>>())?;
         }
         (Format::Text, None) => list(&plugins)?,
-        (Format::Text, Some(_)) => explain(&found)?,
+        (Format::Text, Some(_)) => explain(&found, &declared)?,
     }
     Ok(())
 }
@@ -108,7 +124,27 @@ pub(crate) fn list_commands(commands: &[CommandDescription], page: &mut Page) {
     }
 }
 
-fn explain(found: &[Match<'_>]) -> io::Result<()> {
+/// Which access rule a command needs. `declared` are the key specifications in its schema.
+fn needed_rule(command: &CommandDescription, declared: &[Keys]) -> String {
+    let keys = command.arguments.iter().filter(|argument| argument.is_key);
+    let keys: Vec<&str> = keys.map(|argument| argument.name.as_str()).collect();
+    if declared.contains(&Keys::Any) {
+        "it can reach any key, so callers need a rule for all keys".into()
+    } else if declared
+        .iter()
+        .any(|keys| matches!(keys, Keys::Patterns(_)))
+    {
+        "callers need a rule for each key of a call, and for all keys if it has a pattern".into()
+    } else if !declared.is_empty() {
+        "callers need a rule for each key of a call".into()
+    } else if keys.is_empty() {
+        "no argument is a key, so callers need a rule for all keys".into()
+    } else {
+        format!("callers need a rule for the keys in: {}", keys.join(", "))
+    }
+}
+
+fn explain(found: &[Match<'_>], schemas: &[Schema]) -> io::Result<()> {
     let mut page = Page::default();
     for (position, (plugin, command)) in found.iter().enumerate() {
         if position > 0 {
@@ -131,20 +167,13 @@ fn explain(found: &[Match<'_>]) -> io::Result<()> {
                 Access::Write => "writes",
             }
         ));
-        let keys: Vec<&str> = command
-            .arguments
-            .iter()
-            .filter(|argument| argument.is_key)
-            .map(|argument| argument.name.as_str())
-            .collect();
-        page.line(&match keys.as_slice() {
-            [] => "Access rules: no argument is a key, so callers need a rule for all keys."
-                .to_owned(),
-            keys => format!(
-                "Access rules: callers need a rule for the keys in: {}.",
-                keys.join(", ")
-            ),
-        });
+        let schema = schemas.iter().find(|schema| schema.name == plugin.name);
+        let declared = schema.and_then(|schema| schema.command(&command.name));
+        let declared = declared.map_or(&[][..], |declared| &declared.keys);
+        page.line(&format!(
+            "Access rules: {}.",
+            needed_rule(command, declared)
+        ));
         if !command.examples.is_empty() {
             page.line("");
             page.line("Examples:");

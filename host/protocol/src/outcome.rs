@@ -106,7 +106,8 @@ impl Rejection {
 
     /// Whether this is [`Rejection::would_block`].
     pub fn is_would_block(&self) -> bool {
-        self.code.as_str() == WOULD_BLOCK && *self == Self::would_block()
+        matches!(&self.code, RejectionCode::Rejected(code) if code == WOULD_BLOCK)
+            && *self == Self::would_block()
     }
 
     /// A rejection with this code and message.

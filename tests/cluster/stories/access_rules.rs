@@ -401,6 +401,8 @@ fn rules_apply_to_the_keys_that_a_command_declares() {
                 "{line}: {refusal}"
             );
         }
+        let help = cluster.hostctl().ok(["commands", "xread"])?;
+        ensure!(help.contains("a rule for each key of a call."), "{help}");
         Ok(())
     });
 }

@@ -425,3 +425,36 @@ fn a_retry_gets_what_its_first_copy_has_taken_although_no_write_wakes_it() {
         })
     });
 }
+
+#[test]
+fn a_key_of_another_type_ends_only_some_waits() {
+    story(1, |cluster| {
+        let mut kv = Resp::to(cluster, 1)?;
+        ensure!(kv.ask(&["XGROUP", "CREATE", "s", "g", "$", "MKSTREAM"])? == "+OK");
+        let mut single = waiting(cluster, 1, 0, "BLPOP a 0")?;
+        let mut several = waiting(cluster, 1, 1, "BLPOP b c 0")?;
+        let mut group = waiting(cluster, 1, 2, "XREADGROUP GROUP g c BLOCK 0 STREAMS s >")?;
+        ensure!(kv.ask(&["MSET", "a", "1", "b", "1", "s", "1"])? == "+OK");
+        ensure!(several.answer()?.starts_with("-WRONGTYPE "));
+        next_is(&mut group, "-UNBLOCKED the stream key no longer exists")?;
+        ensure!(kv.ask(&["DEL", "a"])? == ":1" && kv.ask(&["RPUSH", "a", "x"])? == ":1");
+        next_is(&mut single, r#"["a" "x"]"#)
+    });
+}
+
+#[test]
+fn hostctl_goes_on_at_a_node_that_it_was_not_told_of() {
+    story(3, |cluster| {
+        let (hostctl, at) = (cluster.hostctl(), cluster.follower()?);
+        let only_one = cluster.hostctl_directly_at(at)?;
+        thread::scope(|scope| {
+            let blocked = scope.spawn(|| only_one.call(&["blpop", "jobs", "60"]));
+            wait_blocked(cluster, at, 1)?;
+            cluster.node(at)?.kill()?;
+            hostctl.call(&["rpush", "jobs", "a"])?;
+            let reply = blocked.join().ok().context("panicked")??;
+            ensure!(reply == "jobs\na", "{reply}");
+            Ok(())
+        })
+    });
+}

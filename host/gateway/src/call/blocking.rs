@@ -233,7 +233,9 @@ impl Plan {
 
     /// A client with several keys gets every error: there may be something in its other keys, for the next client.
     fn ignores(&self, error: &CallError) -> bool {
-        self.queues.len() == 1 && self.ignores.iter().any(|code| code == error.code())
+        let is_listed = matches!(error, CallError::Rejected(Rejection { code: RejectionCode::Rejected(code), .. })
+            if self.ignores.contains(code));
+        self.queues.len() == 1 && is_listed
     }
 }
 

@@ -52,7 +52,7 @@ pub enum Require {
     /// TLS.
     Tls,
     /// TLS with a certificate of the cluster's CA. Without one only `/livez` and `/readyz` answer:
-    /// [`Service::closed`] refuses everything else.
+    /// [`AnonymousAccess::closed`](crate::AnonymousAccess::closed) refuses everything else.
     Certificate,
 }
 

@@ -19,7 +19,7 @@ use tokio::time::{Duration, Instant, sleep};
 
 use super::deduplicate::{Proposed, must_wait};
 use super::query::{Found, Query, SLICE};
-use super::{Service, failure, timeout_of};
+use super::{Service, TIMEOUT, failure, timeout_of};
 use crate::access::{check_credential, permit_entry};
 use crate::audit;
 
@@ -31,9 +31,6 @@ const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// Writes of a batch are not proposed again once its replies have this size. The client repeats them.
 const RETRIED_BYTES_MAX: usize = 64 << 20;
-
-/// The time of a transaction without calls, which only compares its watched keys.
-const EMPTY_TIMEOUT_MS: u32 = 10_000;
 
 impl Service {
     /// See [`hostd_gateway::Service::submit`].
@@ -87,8 +84,7 @@ impl Service {
         submission: &Submission<'_>,
     ) -> Vec<CallResult> {
         let (caller, begun) = (submission.caller, Instant::now());
-        let timeout_ms = calls.first().map(|first| first.call.timeout_ms);
-        let deadline = begun + timeout_of(timeout_ms.unwrap_or(EMPTY_TIMEOUT_MS));
+        let deadline = begun + TIMEOUT;
         for call in calls.iter_mut() {
             match self.admit(call, submission, deadline).await {
                 Err(error) if audit::is_refusal(&error) => {
@@ -186,11 +182,7 @@ impl Service {
             }
         }
         restore_calls(calls, commands);
-        let mut proposed = proposed.into_iter();
-        let begin = proposed.by_ref().take(is_read.len() - calls.len());
-        let mut results: Vec<CallResult> = begin.map(|result| Ok(result??)).collect();
-        let finished = calls.iter().zip(proposed);
-        results.extend(finished.map(|(call, result)| self.finish(call, result)));
+        let mut results = self.results(calls, proposed);
         let not_logged = tail_length(&results, &is_read, was_not_logged);
         if is_read[is_read.len() - not_logged..].contains(&true) {
             let has_written = submission.has_written || not_logged < calls.len();
@@ -354,15 +346,21 @@ impl Service {
         before.as_ref().map(std::sync::Arc::as_ptr) != call.spec().map(std::sync::Arc::as_ptr)
     }
 
-    /// The result of a call that went through the log, as its client gets it.
-    fn finish(&self, call: &ResolvedCall, proposed: Proposed) -> CallResult {
-        match proposed? {
-            Ok(reply) => Ok(reply),
-            Err(rejection) if rejection.code == RejectionCode::Migrating => {
-                Err(waited_too_long(rejection).into())
-            }
-            Err(rejection) => Err(self.with_hint(call, rejection.into())),
-        }
+    /// The results of a transaction's beginning, if there is one, and of calls that went through the log.
+    fn results(&self, calls: &[ResolvedCall], proposed: Vec<Proposed>) -> Vec<CallResult> {
+        let begins = proposed.len() - calls.len();
+        let calls = std::iter::repeat_n(None, begins).chain(calls.iter().map(Some));
+        let results = calls
+            .zip(proposed)
+            .map(|(call, proposed)| match (call, proposed?) {
+                (_, Ok(reply)) => Ok(reply),
+                (None, Err(rejection)) => Err(rejection.into()),
+                (Some(_), Err(rejection)) if rejection.code == RejectionCode::Migrating => {
+                    Err(waited_too_long(rejection).into())
+                }
+                (Some(call), Err(rejection)) => Err(self.with_hint(call, rejection.into())),
+            });
+        results.collect()
     }
 
     /// Counts calls that have ended, and writes refused ones to the audit log.

@@ -210,7 +210,7 @@ impl Streams {
     ///
     /// The arguments are options, STREAMS, the keys, then an ID for each key. `$` is the last ID of the stream. The
     /// reply has the keys that have newer entries, with these; it is nil if there are none. COUNT limits the entries of
-    /// each stream. BLOCK waits for new ones over the Redis protocol. A reply has 5000 entries or 4 MiB at most, and the
+    /// each stream. BLOCK waits for new ones. A reply has 5000 entries or 4 MiB at most, and the
     /// next call gets the rest.
     ///
     /// Cost grows with the number of keys and the size of the reply.

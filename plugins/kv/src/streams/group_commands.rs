@@ -124,7 +124,7 @@ impl Groups {
     /// The arguments are `GROUP group consumer`, options, STREAMS, the keys, then `>` for each key, which gives entries
     /// that nobody in the group got yet. They are pending until XACK. An ID in place of `>` gives the consumer's own
     /// pending entries after this ID once more. COUNT limits the entries of each stream. With NOACK they do not become
-    /// pending. BLOCK waits for new ones over the Redis protocol. A reply has 5000 entries or 4 MiB at most, and the next
+    /// pending. BLOCK waits for new ones. A reply has 5000 entries or 4 MiB at most, and the next
     /// call gets the rest.
     ///
     /// Cost grows with the number of keys and of entries in the reply.
