@@ -11,6 +11,9 @@ use crate::world::World;
 
 const QUEUE: &str = "jobs";
 
+/// Longer than a client needs to notice that its node is gone, so that blocked calls are sent again.
+const BLOCK_SECONDS: &str = "8";
+
 /// A job: who added it, and the number of the step in which that happened.
 type Job = (u64, u64);
 
@@ -71,7 +74,8 @@ impl Workload for Jobs {
 
     fn step(self: Arc<Self>, mut user: User) -> Boxed<User> {
         Box::pin(async move {
-            if user.chance.percent(45) {
+            // One client never blocks, so that the others get jobs.
+            if user.number.is_multiple_of(3) || user.chance.percent(10) {
                 let job = (user.number, user.done);
                 let text = format!("{}-{}", job.0, job.1);
                 let answer = user.call("kv.rpush", &[QUEUE, &text], None).await;
@@ -86,8 +90,8 @@ impl Workload for Jobs {
                     }
                 };
             } else {
-                let answer = if user.chance.percent(60) {
-                    user.call("kv.blpop", &[QUEUE, "0.5"], None).await
+                let answer = if user.chance.percent(90) {
+                    user.call("kv.blpop", &[QUEUE, BLOCK_SECONDS], None).await
                 } else {
                     user.call("kv.lpop", &[QUEUE], None).await
                 };
