@@ -115,10 +115,10 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let address = arguments.next().ok_or("usage: echo_server ADDR PKI-DIR")?;
     let pki = PathBuf::from(arguments.next().ok_or("usage: echo_server ADDR PKI-DIR")?);
     let credentials = hostd_pki::provision(&pki, 1, &hostd_pki::ServerNames::local())?;
-    let doors = Listeners::bind_quic(address.parse()?, &credentials)?;
+    let listeners = Listeners::bind_quic(address.parse()?, &credentials)?;
     let cluster = credentials.cluster().unwrap_or_default().to_owned();
     let gateway = Gateway::serve(
-        doors,
+        listeners,
         Settings::new(cluster, Limits::default()),
         Echo::default(),
         Arc::new(|_, _| {}),

@@ -129,12 +129,12 @@ impl FakeNode {
         address: SocketAddr,
     ) -> Self {
         let credentials = Credentials::from_dir_node(pki.path(), id).unwrap();
-        let doors = Listeners::bind_quic(address, &credentials).unwrap();
-        let endpoint = doors.quic.clone();
+        let listeners = Listeners::bind_quic(address, &credentials).unwrap();
+        let endpoint = listeners.quic.clone();
         let address = endpoint.local_addr().unwrap();
         let seen = Arc::new(Seen::default());
         let gateway = Gateway::serve(
-            doors,
+            listeners,
             Settings::new(credentials.cluster().unwrap().to_owned(), Limits::default()),
             FakeService {
                 id,

@@ -273,7 +273,7 @@ mod tests {
     use crate::Limits;
     use crate::admission::{Load, Transport};
 
-    const PATIENCE: Duration = Duration::from_secs(30);
+    const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
     fn permit(load: &Arc<Load>, last: u8) -> Arc<ConnectionPermit> {
         load.permit([192, 0, 2, last].into(), Transport::Tcp)
@@ -289,7 +289,7 @@ mod tests {
         for second in 1..=seconds {
             act();
             load.backlogs
-                .look(begin + Duration::from_secs(second), PATIENCE);
+                .look(begin + Duration::from_secs(second), STALL_TIMEOUT);
         }
         begin + Duration::from_secs(seconds)
     }
@@ -330,11 +330,11 @@ mod tests {
         small.add(1 << 20);
         let now = pass(&load, 3, || {});
         fresh.add(40 << 20);
-        load.backlogs.look(now, PATIENCE);
+        load.backlogs.look(now, STALL_TIMEOUT);
         let given_up = || [&others, &large, &small, &fresh].map(is_given_up);
         assert_eq!(given_up(), [false; 4], "nobody was refused");
         assert!(many.take(usize::MAX >> 8).is_none());
-        load.backlogs.look(now, PATIENCE);
+        load.backlogs.look(now, STALL_TIMEOUT);
         assert_eq!(given_up(), [false, true, false, false]);
         drop(usage);
     }
@@ -351,12 +351,12 @@ mod tests {
         wait.add(9 << 20);
         let now = pass(&load, 3, || {});
         assert!(greedy.take(usize::MAX >> 8).is_none());
-        load.backlogs.look(now, PATIENCE);
+        load.backlogs.look(now, STALL_TIMEOUT);
         assert!(!is_given_up(&wait));
         // The refusal of a client that holds nothing counts, whatever else was refused.
         assert!(permit(&load, 3).take(usize::MAX >> 8).is_none());
         assert!(greedy.take(usize::MAX >> 8).is_none());
-        load.backlogs.look(now, PATIENCE);
+        load.backlogs.look(now, STALL_TIMEOUT);
         assert!(is_given_up(&wait));
         drop(usage);
     }

@@ -49,17 +49,20 @@ impl<S: Service> Client<'_, S> {
         if_blocking: IfBlocking,
     ) -> Result<Response, CallError> {
         let only_reads = matches!(mode, Mode::ReadOnly);
-        if matches!(if_blocking, IfBlocking::Announced(_)) {
-            Box::pin(self.shared.service.catch_up(call.timeout_ms)).await?;
-        }
         let mut call = self.resolve(call).await?;
         let has_attempts = || self.shared.service.cluster_info().has_attempts;
-        let may_block =
-            || call.is_read() || (!only_reads && (call.call.once.is_none() || has_attempts()));
-        let wait = call
-            .blocking()
-            .filter(|_| may_block())
-            .map(|blocked| blocked.timeout);
+        let wait_of = |call: &ResolvedCall| {
+            let timeout = call.blocking()?.timeout;
+            let may_block =
+                call.is_read() || (!only_reads && (call.call.once.is_none() || has_attempts()));
+            may_block.then_some(timeout)
+        };
+        let mut wait = wait_of(&call);
+        if wait.is_none() && matches!(if_blocking, IfBlocking::Announced(_)) {
+            Box::pin(self.shared.service.catch_up(call.call.timeout_ms)).await?;
+            call = self.resolve(call.call).await?;
+            wait = wait_of(&call);
+        }
         let result = match (wait, if_blocking) {
             // In an older cluster, the client's retry could reach a node that does not know the request.
             (Some(wait), IfBlocking::Announce) if has_attempts() => {

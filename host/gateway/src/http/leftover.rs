@@ -15,7 +15,7 @@ use tokio::runtime::Handle;
 use tokio::time::timeout;
 
 /// How long a client may take for the rest. A client that reads while it sends has the answer much earlier.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A request's body. If it is dropped before its end, the rest is received and dropped in the background.
 pub(super) struct Received {
@@ -68,7 +68,7 @@ impl Drop for Received {
         {
             runtime.spawn(async move {
                 let rest = async { while let Some(Ok(_)) = body.frame().await {} };
-                let _ = timeout(PATIENCE, rest).await;
+                let _ = timeout(TIMEOUT, rest).await;
             });
         }
     }

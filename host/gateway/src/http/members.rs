@@ -20,7 +20,7 @@ use crate::Service;
 use crate::shown::word;
 
 /// How long to wait for peers that are joining, and the interval between two looks.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 const LOOK: Duration = Duration::from_millis(100);
 
 /// Peers that one request may name.
@@ -47,7 +47,7 @@ pub(super) async fn join<S: Service>(
     if peers.is_empty() || peers.len() > PEERS_MAX {
         return Err(Refused::invalid(format!("name 1 to {PEERS_MAX} peers")).into());
     }
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let NodeResponse::Members(members) = client.ask(NodeRequest::Members).await? else {
             return Err(Refused::misunderstood().into());

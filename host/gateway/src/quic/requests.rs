@@ -412,8 +412,9 @@ fn misplaced_block(bytes: usize) -> CallError {
         // There was no memory to wait for the rest of the stream's first frame.
         return overloaded();
     }
-    let message =
-        format!("a blocking call can have {BUFFER_BYTES} bytes, and this one has {bytes}");
+    let message = format!(
+        "a blocking call can have {BUFFER_BYTES} bytes, and this one has {bytes}; block on fewer or shorter keys"
+    );
     Failure::new(FailureCode::TooLarge, message).into()
 }
 
