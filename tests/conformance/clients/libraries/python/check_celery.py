@@ -25,11 +25,15 @@ def check_tasks():
 
 
 def main():
+    broker = redis.Redis.from_url(URL)
     with workers(["-m", "celery", "--app", "check_celery", "worker", "--concurrency", "2"]):
         check_tasks()
         # Celery's connection for results is not for several threads.
         serve(record.delay, threads=1)
-    expect(redis.Redis.from_url(URL).exists("celery", "unacked"), 0, "keys with waiting and unconfirmed tasks")
+        # A child process runs a task before its parent acknowledges it. A worker that is stopped in between puts the
+        # task back into the queue, with Redis too.
+        wait_for("all tasks are acknowledged", lambda: not broker.exists("celery", "unacked"))
+    expect(broker.exists("celery", "unacked"), 0, "keys with waiting and unacknowledged tasks")
 
 
 if __name__ == "__main__":
