@@ -4,12 +4,13 @@
 // Connections are shared as etcd's own benchmark tool does it (tools/benchmark, --conns and
 // --clients): client i uses connection i modulo the number of connections.
 //
-// It prints one JSON object on standard output.
+// It prints one JSON value on standard output.
 package main
 
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -24,6 +25,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 )
+
+// requestTimeout is the time after which a request counts as failed.
+const requestTimeout = 10 * time.Second
 
 // result is what hostd-bench reads; all but Total cover the measured time only.
 type result struct {
@@ -45,18 +49,26 @@ type options struct {
 	connections      int
 	keys             int
 	valueBytes       int
+	accounts         int
+	balance          int
+	amountMax        int64
+	zipf             float64
 	warmup, duration time.Duration
 }
 
 func main() {
 	o := options{}
 	endpoints := flag.String("endpoints", "127.0.0.1:2379", "client addresses, comma separated")
-	flag.StringVar(&o.operation, "op", "put", "put, range (linearizable), fill (put every key once), or leader (print its address)")
+	flag.StringVar(&o.operation, "op", "put", "put, range (linearizable), transfer, fill (put every key once), open (all accounts), sum (of all balances), or leader (print its address)")
 	flag.IntVar(&o.clients, "clients", 1, "clients")
 	flag.IntVar(&o.inFlight, "in-flight", 1, "requests in flight per client")
 	flag.IntVar(&o.connections, "conns", 1, "connections, shared by the clients")
 	flag.IntVar(&o.keys, "keys", 10000, "number of keys")
 	flag.IntVar(&o.valueBytes, "value-bytes", 64, "size of a value")
+	flag.IntVar(&o.accounts, "accounts", 100000, "number of accounts")
+	flag.IntVar(&o.balance, "balance", 1000, "opening balance of an account")
+	flag.Int64Var(&o.amountMax, "amount-max", 1, "largest amount of a transfer")
+	flag.Float64Var(&o.zipf, "zipf", 0, "exponent, above 1, of the Zipf distribution of accounts; 0 is uniform")
 	flag.DurationVar(&o.warmup, "warmup", time.Second, "time before measuring")
 	flag.DurationVar(&o.duration, "duration", 3*time.Second, "measured time")
 	flag.Parse()
@@ -108,7 +120,7 @@ func leader(endpoints []string) (string, error) {
 	}
 }
 
-func measure(o options) (*result, error) {
+func measure(o options) (any, error) {
 	connections := make([]*clientv3.Client, min(o.connections, o.clients))
 	for i := range connections {
 		c, err := clientv3.New(clientv3.Config{
@@ -122,14 +134,23 @@ func measure(o options) (*result, error) {
 		defer c.Close()
 		connections[i] = c
 	}
-	if o.operation == "fill" {
+	switch o.operation {
+	case "fill":
 		return fill(o, connections)
+	case "open":
+		return nil, openAccounts(o, connections[0])
+	case "sum":
+		return sumBalances(connections[0])
+	default:
+		return load(o, connections)
 	}
-	return load(o, connections)
 }
 
 // operation returns what one lane repeats.
-func operation(o options, c *clientv3.Client, random *rand.Rand, value string) func(context.Context) error {
+func operation(o options, c *clientv3.Client, random *rand.Rand, value string, until time.Time) func(context.Context) error {
+	if o.operation == "transfer" {
+		return transfers(o, c, random, until)
+	}
 	key := func() string { return fmt.Sprintf("key:%012d", random.IntN(o.keys)) }
 	if o.operation == "range" {
 		return func(ctx context.Context) error {
@@ -154,7 +175,7 @@ func load(o options, connections []*clientv3.Client) (*result, error) {
 	for i := range lanes {
 		client := connections[(i/o.inFlight)%len(connections)]
 		random := rand.New(rand.NewPCG(uint64(i), uint64(time.Now().UnixNano())))
-		do := operation(o, client, random, value)
+		do := operation(o, client, random, value, until)
 		group.Add(1)
 		go func() {
 			defer group.Done()
@@ -194,12 +215,13 @@ func (l *lane) run(do func(context.Context) error, from, until time.Time) (first
 		if !start.Before(until) {
 			return first
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 		err := do(ctx)
 		cancel()
 		end := time.Now()
 		measured := !end.Before(from) && end.Before(until)
 		switch {
+		case errors.Is(err, errUnfinished):
 		case err != nil:
 			if first == nil {
 				first = err
@@ -229,7 +251,7 @@ func fill(o options, connections []*clientv3.Client) (*result, error) {
 			defer group.Done()
 			c := connections[i%len(connections)]
 			for k := next.Add(1) - 1; k < int64(o.keys); k = next.Add(1) - 1 {
-				ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+				ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 				_, err := c.Put(ctx, fmt.Sprintf("key:%012d", k), value)
 				cancel()
 				if err != nil {

@@ -1,8 +1,11 @@
 //! A load on one system, which is repeated in each round.
 
+use std::time::Duration;
+
+use clap::ValueEnum;
 use serde::Serialize;
 
-use crate::options::{Options, System};
+use crate::options::{Options, System, Timing};
 use crate::shape::Shape;
 use crate::system::hostd::Via;
 use crate::system::peer::Peer;
@@ -41,6 +44,31 @@ pub(crate) enum Contender {
     Redis,
     /// A server that runs already, over the Redis protocol.
     Peer(Peer),
+    /// hostd with the plugin of the transfers.
+    Plugin(Cluster, Protocol),
+    /// PostgreSQL alone.
+    Postgres,
+    /// PostgreSQL with a synchronous standby.
+    PostgresStandby,
+}
+
+/// A hostd cluster for transfers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
+pub(crate) struct Cluster {
+    /// One or three.
+    pub(crate) nodes: usize,
+    /// Whether it runs the binary of `--baseline`.
+    pub(crate) baseline: bool,
+}
+
+/// How clients reach hostd.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, ValueEnum)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Protocol {
+    /// The Redis protocol, without TLS
+    Resp,
+    /// The client library, with mutual TLS
+    Quic,
 }
 
 impl Case {
@@ -65,7 +93,10 @@ impl Case {
             | Contender::HostdApart
             | Contender::HostdFollower
             | Contender::HostdResp
-            | Contender::HostdRespAlone => Some(System::Hostd),
+            | Contender::HostdRespAlone
+            | Contender::Plugin(..) => Some(System::Hostd),
+            Contender::Postgres => Some(System::Postgres),
+            Contender::PostgresStandby => Some(System::PostgresStandby),
             Contender::Etcd | Contender::EtcdApart => Some(System::Etcd),
             Contender::Redis => Some(System::Redis),
             Contender::Peer(_) => None,
@@ -78,12 +109,37 @@ impl Case {
         system.is_none_or(|system| options.includes(system))
             && (options.wants_shape(self.shape) || options.wants_shape(like))
     }
+
+    /// How long it runs if others get `usual`. With thousands of transfers in flight, etcd and PostgreSQL need up to seconds
+    /// for each, so a short load would measure only their start.
+    pub(crate) fn timing(&self, usual: Timing) -> Timing {
+        let is_slow = matches!(
+            self.contender,
+            Contender::Etcd | Contender::Postgres | Contender::PostgresStandby
+        );
+        if !(is_slow && matches!(self.work, Work::Transfer(_)) && self.shape.in_flight > 1) {
+            return usual;
+        }
+        Timing {
+            warmup: usual.warmup.max(Duration::from_millis(1_200)),
+            duration: usual.duration.max(Duration::from_millis(1_600)),
+        }
+    }
+
+    /// Whether its clients share connections. Those of transfers never do, so that all systems get the same load.
+    pub(crate) fn shares_connections(&self) -> bool {
+        !matches!(self.work, Work::Transfer(_))
+            && matches!(
+                self.contender,
+                Contender::Hostd | Contender::HostdFollower | Contender::Etcd
+            )
+    }
 }
 
 impl Contender {
     /// The name in the tables.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
+    pub(crate) fn name(self) -> String {
+        let name = match self {
             Contender::Hostd => "hostd",
             Contender::HostdApart => "hostd, a connection each",
             Contender::HostdFollower => "hostd, through a follower",
@@ -92,11 +148,46 @@ impl Contender {
             Contender::Etcd => "etcd",
             Contender::EtcdApart => "etcd, a connection each",
             Contender::Redis => "Redis",
+            Contender::Plugin(_, Protocol::Resp) => return format!("{}, RESP", self.system()),
+            Contender::Plugin(_, Protocol::Quic) => return format!("{}, QUIC", self.system()),
+            Contender::Peer(_) | Contender::Postgres | Contender::PostgresStandby => self.system(),
+        };
+        name.to_owned()
+    }
+
+    /// The name of the servers with their number, whatever the clients are.
+    pub(crate) fn system(self) -> &'static str {
+        match self {
+            Contender::Redis => "Redis, one node",
+            Contender::Etcd | Contender::EtcdApart => "etcd, three nodes",
+            Contender::Postgres => "PostgreSQL, one node",
+            Contender::PostgresStandby => "PostgreSQL, synchronous standby",
             Contender::Peer(peer) => peer.name,
+            _ => match (self.is_baseline(), self.is_replicated()) {
+                (false, false) => "hostd, one node",
+                (false, true) => "hostd, three nodes",
+                (true, false) => "baseline, one node",
+                (true, true) => "baseline, three nodes",
+            },
         }
     }
 
-    /// Whether the load uses the Redis protocol.
+    /// Whether the system has more than one node.
+    pub(crate) fn is_replicated(self) -> bool {
+        match self {
+            Contender::Plugin(cluster, _) => cluster.nodes > 1,
+            Contender::Peer(peer) => !peer.followers.is_empty(),
+            Contender::HostdRespAlone | Contender::Redis | Contender::Postgres => false,
+            _ => true,
+        }
+    }
+
+    /// Whether it is the hostd of `--baseline`.
+    pub(crate) fn is_baseline(self) -> bool {
+        matches!(self, Contender::Plugin(cluster, _) if cluster.baseline)
+    }
+
+    /// Whether its loads of SET and GET use the Redis protocol.
     pub(crate) fn speaks_resp(self) -> bool {
         matches!(
             self,
@@ -115,14 +206,6 @@ impl Contender {
                 | Contender::HostdApart
                 | Contender::HostdFollower
                 | Contender::HostdResp
-        )
-    }
-
-    /// Whether its clients share connections.
-    pub(crate) fn shares_connections(self) -> bool {
-        matches!(
-            self,
-            Contender::Hostd | Contender::HostdFollower | Contender::Etcd
         )
     }
 

@@ -1,6 +1,7 @@
 //! CPU time, from `/proc/PID/stat` and `/proc/stat`.
 
 use std::fs;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
@@ -9,12 +10,16 @@ use anyhow::{Context, Result};
 /// hostd is built for (`man 5 proc_pid_stat`).
 const TICKS_PER_SECOND: f64 = 100.0;
 
+/// The name of the thread in which hostd applies its log.
+const APPLY_THREAD: &str = "apply";
+
 /// Measures the CPU time of the servers under load, of this process, and of the whole machine.
 #[derive(Debug)]
 pub(crate) struct Meter {
     pids: Vec<u32>,
     start: Instant,
     servers: Vec<f64>,
+    applying: Vec<f64>,
     own: f64,
     machine: f64,
 }
@@ -22,8 +27,10 @@ pub(crate) struct Meter {
 /// The result of a [`Meter`], in seconds of CPU time.
 #[derive(Clone, Debug)]
 pub(crate) struct Used {
-    /// Of each server, in the given order.
+    /// Of each server with its child processes, in the given order.
     pub(crate) servers: Vec<f64>,
+    /// Of each server's [`APPLY_THREAD`]; 0 if it has none.
+    applying: Vec<f64>,
     /// Of this process and the load generators that it started.
     pub(crate) own: f64,
     /// The share of the machine's CPUs that other processes used: from 0 to 1.
@@ -37,6 +44,15 @@ impl Used {
     pub(crate) fn all_servers(&self) -> f64 {
         self.servers.iter().sum()
     }
+
+    /// The time to apply the log: the mean of the followers, which do little else, or that of the only server.
+    pub(crate) fn applying(&self) -> f64 {
+        match &self.applying[..] {
+            [] => 0.0,
+            [alone] => *alone,
+            [_leader, followers @ ..] => followers.iter().sum::<f64>() / followers.len() as f64,
+        }
+    }
 }
 
 impl Meter {
@@ -46,6 +62,7 @@ impl Meter {
             pids: pids.to_vec(),
             start: Instant::now(),
             servers: each(pids)?,
+            applying: pids.iter().copied().map(applying).collect(),
             own: own()?,
             machine: machine()?,
         })
@@ -62,8 +79,12 @@ impl Meter {
         let own = own()? - self.own;
         let foreign = machine()? - self.machine - servers.iter().sum::<f64>() - own;
         let cores = std::thread::available_parallelism().map_or(1, usize::from) as f64;
+        let before = self.pids.iter().zip(&self.applying);
         Ok(Used {
             servers,
+            applying: before
+                .map(|(pid, before)| applying(*pid) - before)
+                .collect(),
             own,
             foreign_share: (foreign / elapsed.as_secs_f64() / cores).clamp(0.0, 1.0),
             elapsed,
@@ -74,7 +95,7 @@ impl Meter {
 /// Waits until the processes are nearly idle, so that their work after a load, such as compaction, does not disturb the next
 /// measurement. Gives up after a while, because some are never idle.
 pub(crate) async fn settle(pids: &[u32]) -> Result<()> {
-    const WINDOW: Duration = Duration::from_millis(300);
+    const WINDOW: Duration = Duration::from_millis(200);
     const IDLE_SHARE: f64 = 0.15;
     let deadline = Instant::now() + Duration::from_secs(5);
     while Instant::now() < deadline {
@@ -92,17 +113,49 @@ fn each(pids: &[u32]) -> Result<Vec<f64>> {
     pids.iter().map(|pid| of(*pid)).collect()
 }
 
+/// The CPU time of a process and its children, living or ended. PostgreSQL has a child for each connection.
 fn of(pid: u32) -> Result<f64> {
-    let path = format!("/proc/{pid}/stat");
-    let stat = fs::read_to_string(&path).with_context(|| format!("read {path}"))?;
-    let fields = fields(&stat).with_context(|| format!("{path} is not as expected"))?;
-    Ok((fields[0] + fields[1]) / TICKS_PER_SECOND)
+    let total = |pid: &str| Ok(ticks(&Path::new("/proc").join(pid))?.iter().sum::<f64>());
+    let parent = Path::new("/proc").join(pid.to_string());
+    loop {
+        let before = ticks(&parent)?;
+        let children = fs::read_to_string(parent.join(format!("task/{pid}/children")));
+        let children = children.unwrap_or_default();
+        let living = children.split_whitespace().map(total);
+        let living: f64 = living.filter_map(|ticks: Result<f64>| ticks.ok()).sum();
+        let after = ticks(&parent)?;
+        // The time of a child that ends moves to its parent. If that happened meanwhile, it may have been counted twice.
+        if before[2..] == after[2..] {
+            return Ok((after.iter().sum::<f64>() + living) / TICKS_PER_SECOND);
+        }
+    }
+}
+
+/// The CPU time of a process's [`APPLY_THREAD`].
+fn applying(pid: u32) -> f64 {
+    let threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter();
+    threads
+        .flatten()
+        .filter_map(|thread| Some(thread.ok()?.path()))
+        .filter(|thread| {
+            fs::read_to_string(thread.join("comm"))
+                .is_ok_and(|name| name.trim_end() == APPLY_THREAD)
+        })
+        .filter_map(|thread| ticks(&thread).ok())
+        .fold(0.0, |sum, [user, system, ..]| {
+            sum + (user + system) / TICKS_PER_SECOND
+        })
 }
 
 fn own() -> Result<f64> {
-    let stat = fs::read_to_string("/proc/self/stat").context("read /proc/self/stat")?;
-    let fields = fields(&stat).context("/proc/self/stat is not as expected")?;
-    Ok(fields.iter().sum::<f64>() / TICKS_PER_SECOND)
+    Ok(ticks(Path::new("/proc/self"))?.iter().sum::<f64>() / TICKS_PER_SECOND)
+}
+
+/// The [`fields`] of a process or thread, given its directory in `/proc`.
+fn ticks(dir: &Path) -> Result<[f64; 4]> {
+    let path = dir.join("stat");
+    let stat = fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))?;
+    fields(&stat).with_context(|| format!("{} is not as expected", path.display()))
 }
 
 /// utime, stime, cutime and cstime of a `/proc/PID/stat` line. The process's name stands in
@@ -152,6 +205,19 @@ mod tests {
     fn idle_and_waiting_for_the_disk_are_not_busy() {
         let stat = "cpu  100 10 50 99999 88888 5 15 20 3 0\ncpu0 1 2 3\n";
         assert_eq!(busy(stat), Some(2.0));
+    }
+
+    #[test]
+    fn work_of_a_child_counts_after_it_has_ended() {
+        let script = "(i=0; while [ $i -lt 50000 ]; do i=$((i+1)); done); echo done; exec sleep 60";
+        let dir = tempfile::tempdir().unwrap();
+        let mut command = std::process::Command::new("sh");
+        let parent = crate::process::Process::start("sh", command.args(["-c", script]), dir.path());
+        let parent = parent.unwrap();
+        while parent.printed().is_empty() {
+            std::thread::sleep(Duration::from_millis(10));
+        }
+        assert!(of(parent.pid()).unwrap() > 0.0);
     }
 
     #[test]

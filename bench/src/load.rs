@@ -1,6 +1,7 @@
-//! Generates load in this process: lanes that each send a request when the one before is answered.
+//! Generates load in this process: lanes that each send a request when the one before is answered, or pipelines.
 
 use std::future::Future;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -15,6 +16,14 @@ use crate::options::Timing;
 pub(crate) trait Lane: Send + 'static {
     /// Sends one request and waits for its answer.
     fn once(&mut self) -> impl Future<Output = Result<()>> + Send;
+}
+
+/// Several requests in flight on one connection, which are answered in their order.
+pub(crate) trait Pipeline: Send + 'static {
+    /// Sends so many requests.
+    fn send(&mut self, requests: usize) -> impl Future<Output = Result<()>> + Send;
+    /// Waits for the next answer. The inner error is a failed request, the outer one a broken connection.
+    fn receive(&mut self) -> impl Future<Output = Result<Result<()>>> + Send;
 }
 
 /// The result of a load. All figures but `total` are those of the measured time only.
@@ -48,15 +57,36 @@ impl Measured {
 
 /// Runs the lanes side by side for the warm-up and the measured time.
 pub(crate) async fn run<L: Lane>(lanes: Vec<L>, timing: Timing) -> Result<Measured> {
+    side_by_side(lanes, timing, repeat).await
+}
+
+/// Runs the clients side by side. Each sends so many requests, waits for all answers, and sends the next ones, as
+/// redis-benchmark does.
+pub(crate) async fn run_pipelines<P: Pipeline>(
+    clients: Vec<P>,
+    in_flight: usize,
+    timing: Timing,
+) -> Result<Measured> {
+    let drive = |client, window| repeat_pipeline(client, in_flight, window);
+    side_by_side(clients, timing, drive).await
+}
+
+async fn side_by_side<C, F>(
+    clients: Vec<C>,
+    timing: Timing,
+    drive: impl Fn(C, Range<Instant>) -> F,
+) -> Result<Measured>
+where
+    F: Future<Output = Result<Tally>> + Send + 'static,
+{
     let from = Instant::now() + timing.warmup;
-    let until = from + timing.duration;
     let mut tasks = JoinSet::new();
-    for lane in lanes {
-        tasks.spawn(repeat(lane, from, until));
+    for client in clients {
+        tasks.spawn(drive(client, from..from + timing.duration));
     }
     let mut sum = Tally::default();
     while let Some(tally) = tasks.join_next().await {
-        sum.add(tally.context("a lane of the load panicked")?);
+        sum.add(tally.context("a lane of the load panicked")??);
     }
     Ok(sum.finish(timing.duration))
 }
@@ -99,37 +129,66 @@ struct Tally {
     total: u64,
 }
 
-async fn repeat<L: Lane>(mut lane: L, from: Instant, until: Instant) -> Tally {
+/// Repeats requests until the end of the measured time, which is `window`.
+async fn repeat<L: Lane>(mut lane: L, window: Range<Instant>) -> Result<Tally> {
     let mut tally = Tally::default();
     loop {
         let start = Instant::now();
-        if start >= until {
-            return tally;
+        if start >= window.end {
+            return Ok(tally);
         }
-        let result = lane.once().await;
-        let end = Instant::now();
-        let measured = from <= end && end < until;
-        match result {
-            Ok(()) => {
-                tally.total += 1;
-                if measured {
-                    let latency = end.duration_since(start).as_micros();
-                    tally
-                        .latencies_us
-                        .push(u32::try_from(latency).unwrap_or(u32::MAX));
-                }
-            }
-            Err(error) => {
-                if tally.first_error.is_empty() {
-                    tally.first_error = format!("{error:#}");
-                }
-                tally.errors += u64::from(measured);
-            }
+        tally.record(lane.once().await, start, &window);
+    }
+}
+
+async fn repeat_pipeline<P: Pipeline>(
+    mut client: P,
+    in_flight: usize,
+    window: Range<Instant>,
+) -> Result<Tally> {
+    let mut tally = Tally::default();
+    loop {
+        let start = Instant::now();
+        if start >= window.end {
+            return Ok(tally);
+        }
+        client.send(in_flight).await?;
+        for _ in 0..in_flight {
+            tally.record(client.receive().await?, start, &window);
         }
     }
 }
 
+/// A quantile of sorted latencies; 0 if there are none.
+pub(crate) fn quantile(sorted_us: &[u32], q: f64) -> f64 {
+    let index = (q * sorted_us.len() as f64) as usize;
+    let found = sorted_us.get(index).or(sorted_us.last());
+    found.copied().map_or(0.0, f64::from)
+}
+
 impl Tally {
+    /// Counts a request that was sent at `start` and ends now.
+    fn record(&mut self, result: Result<()>, start: Instant, window: &Range<Instant>) {
+        let end = Instant::now();
+        let measured = window.contains(&end);
+        match result {
+            Ok(()) => {
+                self.total += 1;
+                if measured {
+                    let latency = end.duration_since(start).as_micros();
+                    self.latencies_us
+                        .push(u32::try_from(latency).unwrap_or(u32::MAX));
+                }
+            }
+            Err(error) => {
+                if self.first_error.is_empty() {
+                    self.first_error = format!("{error:#}");
+                }
+                self.errors += u64::from(measured);
+            }
+        }
+    }
+
     fn add(&mut self, other: Tally) {
         self.latencies_us.extend(other.latencies_us);
         self.errors += other.errors;
@@ -141,16 +200,11 @@ impl Tally {
 
     fn finish(mut self, duration: Duration) -> Measured {
         self.latencies_us.sort_unstable();
-        let quantile = |q: f64| {
-            let index = (q * self.latencies_us.len() as f64) as usize;
-            let last = self.latencies_us.len().checked_sub(1);
-            last.map_or(0.0, |last| f64::from(self.latencies_us[index.min(last)]))
-        };
         Measured {
             operations: self.latencies_us.len() as u64,
             errors: self.errors,
-            p50_us: quantile(0.5),
-            p99_us: quantile(0.99),
+            p50_us: quantile(&self.latencies_us, 0.5),
+            p99_us: quantile(&self.latencies_us, 0.99),
             first_error: self.first_error,
             seconds: duration.as_secs_f64(),
             total: self.total,

@@ -1,5 +1,5 @@
-//! Measures hostd on this machine, beside the disk's own fsync, etcd, Redis and any server that speaks the Redis protocol;
-//! see `hostd-bench --help`. `cargo xtask bench` builds everything and starts it.
+//! Measures hostd on this machine, beside the disk's own fsync, etcd, Redis, PostgreSQL and any server that speaks the
+//! Redis protocol; see `hostd-bench --help`. `cargo xtask bench` builds everything and starts it.
 //!
 //! `scenario` says what is measured, `system` starts and stops the systems, `load` generates the load, `rounds` lets the
 //! `systems` take turns, `target` compares the figures with what they must reach, and `report` prints them. It must not know
@@ -7,6 +7,7 @@
 
 #![forbid(unsafe_code)]
 
+mod accounts;
 mod case;
 mod cpu;
 mod fsync;
@@ -34,7 +35,7 @@ mod tool;
 
 use std::process::ExitCode;
 
-use anyhow::{Result, bail};
+use anyhow::{Context, Result, bail};
 use clap::Parser;
 use tokio::runtime;
 use tokio::signal::unix::{SignalKind, signal};
@@ -69,6 +70,11 @@ fn start(options: &Options) -> Result<()> {
         Output::Text => println!("{}", report.text()),
         Output::Markdown => println!("{}", report.markdown()),
         Output::Json => println!("{}", serde_json::to_string_pretty(&report)?),
+    }
+    // The tables come first, so that neither failure loses the figures.
+    report.check_sums()?;
+    if let Some((file, chart)) = options.chart.as_ref().zip(report.chart()) {
+        std::fs::write(file, chart).with_context(|| format!("write {}", file.display()))?;
     }
     Ok(())
 }

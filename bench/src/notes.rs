@@ -1,12 +1,15 @@
 //! Notes below the tables: how the figures were made, and what disturbed them.
 
+use anyhow::Result;
+
 use crate::case::Case;
+use crate::progress::say;
 use crate::sample::Series;
 
 /// Other processes that use more than this share of the CPUs disturb the figures.
 const DISTURBING_SHARE: f64 = 0.05;
 
-/// How to read the loads.
+/// How to read all figures.
 pub(crate) fn method() -> Vec<String> {
     [
         "All servers and clients share this machine's CPUs. hostd: mutual TLS between nodes and with \
@@ -14,6 +17,14 @@ pub(crate) fn method() -> Vec<String> {
         "Figures are medians over rounds in which the systems take turns; ratios are medians of \
          each round's ratio. CPU µs is CPU time per request, of each server, the leader first, and \
          of the load generator.",
+    ]
+    .map(str::to_owned)
+    .to_vec()
+}
+
+/// How to read the loads other than transfers.
+pub(crate) fn loads() -> Vec<String> {
+    [
         "Redis, peers, and hostd in rows that say `redis-benchmark` have a connection for each \
          client. For SET and GET by turns, one client checks every answer. Redis runs with \
          appendfsync always, without snapshots and rewrites of its log.",
@@ -28,6 +39,40 @@ pub(crate) fn method() -> Vec<String> {
     ]
     .map(str::to_owned)
     .to_vec()
+}
+
+/// How to read the scenario `transfer`.
+pub(crate) fn transfers() -> Vec<String> {
+    [
+        "Transfers: hostd runs plugins/recipes/bank, Redis a Lua script, and PostgreSQL a PL/pgSQL \
+         function that locks its two rows in the order of their names. etcd's clients read both \
+         accounts and write them by compare-and-swap, again and again until that succeeds; what still has conflicts \
+         at the end of a load does not count. All \
+         sync before they answer.",
+        "Every client of the transfers has a connection of its own. Over RESP (the Redis protocol) \
+         and to PostgreSQL it sends a pipeline and waits for all answers; over QUIC and to etcd it \
+         sends a new transfer for each answer.",
+        "PostgreSQL gets its load from pgbench, which reports the latency of whole pipelines. Each \
+         transfer in a pipeline has its own BEGIN and COMMIT. Its CPU time includes the start of a \
+         process for each client.",
+        "`apply` is the CPU time per transfer of the thread that applies hostd's log: the mean of \
+         the followers, or of the only node.",
+    ]
+    .map(str::to_owned)
+    .to_vec()
+}
+
+/// Leaves out a system that cannot be started, and notes why.
+pub(crate) fn kept<T>(started: Result<T>, name: &str, notes: &mut Vec<String>) -> Option<T> {
+    match started {
+        Ok(system) => Some(system),
+        Err(error) => {
+            let note = format!("No comparison with {name}: {error:#}.");
+            say(&note);
+            notes.push(note);
+            None
+        }
+    }
 }
 
 /// Errors, and load by other processes.
@@ -74,6 +119,14 @@ mod tests {
     use crate::sample::tests::series;
     use crate::shape::Shape;
     use crate::system::Work;
+
+    #[test]
+    fn a_missing_system_is_left_out_with_its_reason() {
+        let mut notes = Vec::new();
+        let missing = Err(anyhow::anyhow!("install etcd-server"));
+        assert!(kept::<()>(missing, "etcd", &mut notes).is_none());
+        assert!(notes[0].contains("install etcd-server"));
+    }
 
     #[test]
     fn failures_and_load_of_other_processes_are_reported() {

@@ -4,14 +4,17 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Parser, ValueEnum};
 use serde::Serialize;
 
+use crate::accounts::Distribution;
+use crate::case::Protocol;
 use crate::shape::Shape;
 use crate::system::Rows;
 use crate::system::peer::Peer;
 
-/// Measures hostd on this machine, next to the disk's own fsync, etcd and Redis.
+/// Measures hostd on this machine, next to the disk's own fsync, etcd, Redis and PostgreSQL.
 ///
 /// Three hostd nodes run on loopback with mutual TLS and fsync, and the client on the same cores. The systems take turns in
 /// short rounds, so that other load on the machine disturbs them equally. Figures are medians of the rounds.
@@ -21,23 +24,62 @@ pub(crate) struct Options {
     /// What to measure [default: everything but growth and mixed]
     pub(crate) scenarios: Vec<Scenario>,
 
-    /// About a minute in all: one short round, fewer repetitions; its ratios are rough
+    /// One short round, fewer repetitions; its ratios are rough
     #[arg(long)]
     pub(crate) quick: bool,
 
-    /// Only loads of this shape, such as 64x16; repeatable
+    /// Only loads of this shape, such as 64x16; repeatable. transfer takes any shape
     #[arg(long = "shape", value_name = "CLIENTSxIN_FLIGHT")]
     pub(crate) shapes: Vec<Shape>,
 
-    /// Leave out a system; repeatable
-    #[arg(long, value_name = "SYSTEM")]
+    /// Leave out a system; repeatable, or with commas
+    #[arg(long, value_name = "SYSTEM", value_delimiter = ',')]
     pub(crate) without: Vec<System>,
 
-    /// resp: compare with a running server that speaks the Redis protocol, too; repeatable. ADDR is IP:PORT. For a cluster, name
-    /// the leader first and then the others, with commas between them, so that their CPU time counts. The load overwrites keys
-    /// that begin with `key:` there
+    /// transfer, resp: compare with a running server that speaks the Redis protocol, too; repeatable. ADDR is IP:PORT. For a cluster, name
+    /// the leader first and then the others, with commas between them, so that their CPU time counts. resp overwrites keys
+    /// that begin with `key:` there. transfer needs the commands `open NAME BALANCE`, `transfer FROM TO AMOUNT` and
+    /// `balance NAME` of plugins/recipes/bank, and overwrites accounts that begin with `account:`
     #[arg(long = "peer", value_name = "NAME=ADDR")]
     pub(crate) peers: Vec<Peer>,
+
+    /// transfer: the number of accounts. With several, as in 100000,1000000, all systems get the first, and hostd gets each of
+    /// the others too, in the same rounds
+    #[arg(
+        long,
+        value_name = "N",
+        value_delimiter = ',',
+        default_value = "100000"
+    )]
+    #[arg(value_parser = clap::value_parser!(u64).range(2..=100_000_000))]
+    pub(crate) accounts: Vec<u64>,
+
+    /// transfer: how often each account is chosen
+    #[arg(long = "distribution", value_name = "NAME", value_delimiter = ',')]
+    #[arg(default_value = "uniform,zipf")]
+    pub(crate) distributions: Vec<Distribution>,
+
+    /// transfer: the sizes of hostd's clusters
+    #[arg(long, value_name = "N", value_delimiter = ',', default_value = "3,1")]
+    #[arg(value_parser = PossibleValuesParser::new(["1", "3"]).try_map(|it| it.parse::<usize>()))]
+    pub(crate) nodes: Vec<usize>,
+
+    /// transfer: how clients reach hostd
+    #[arg(long = "protocol", value_name = "NAME", value_delimiter = ',')]
+    #[arg(default_value = "resp,quic")]
+    pub(crate) protocols: Vec<Protocol>,
+
+    /// transfer: a second hostd binary, which takes turns with the first
+    #[arg(long, value_name = "FILE")]
+    pub(crate) baseline: Option<PathBuf>,
+
+    /// transfer: directory of the plugins for --baseline [default: as --plugins]
+    #[arg(long, value_name = "DIR", requires = "baseline")]
+    pub(crate) baseline_plugins: Option<PathBuf>,
+
+    /// transfer: draw the throughput as SVG into this file
+    #[arg(long, value_name = "FILE")]
+    pub(crate) chart: Option<PathBuf>,
 
     /// growth: numbers of rows
     #[arg(
@@ -62,15 +104,15 @@ pub(crate) struct Options {
     #[arg(long, value_name = "N", default_value = "2", value_parser = minutes)]
     pub(crate) minutes: Duration,
 
-    /// Rounds over all loads [default: 5, quick: 1]
+    /// Rounds over all loads [default: 5, transfer: 3, quick: 1]
     #[arg(long, value_name = "N")]
     pub(crate) rounds: Option<usize>,
 
-    /// Measured seconds of one load in one round [default: 3, quick: 1]
+    /// Measured seconds of one load in one round [default: 3, transfer: 0.8, quick: 1]
     #[arg(long, value_name = "SECONDS", value_parser = seconds)]
     pub(crate) seconds: Option<Duration>,
 
-    /// Seconds before each measurement [default: 1, quick: 0.4]
+    /// Seconds before each measurement [default: 1, transfer: 0.2, quick: 0.4]
     #[arg(long, value_name = "SECONDS", value_parser = seconds)]
     pub(crate) warmup: Option<Duration>,
 
@@ -95,6 +137,9 @@ pub(crate) struct Options {
 /// What can be measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Scenario {
+    /// A user's own logic: transfers between accounts, as a plugin, in Redis's Lua, in PL/pgSQL, by etcd's compare-and-swap
+    /// and on every --peer
+    Transfer,
     /// TICKET: the smallest write
     Ticket,
     /// kv SET of 64 bytes over 10 000 keys; etcd PUT; Redis SET and INCR
@@ -131,6 +176,10 @@ pub(crate) enum System {
     Etcd,
     /// One Redis server with appendfsync always
     Redis,
+    /// One PostgreSQL server
+    Postgres,
+    /// PostgreSQL with a synchronous standby
+    PostgresStandby,
 }
 
 /// The format of standard output.
@@ -158,8 +207,12 @@ impl Options {
     /// Refuses options without effect, and two columns with the same name.
     pub(crate) fn check(&self) -> Result<()> {
         ensure!(
-            self.peers.is_empty() || self.wants(Scenario::Resp),
-            "--peer is for the scenario resp: `cargo xtask bench resp --peer …`"
+            self.peers.is_empty() || self.wants(Scenario::Resp) || self.wants(Scenario::Transfer),
+            "--peer is for the scenarios transfer and resp: `cargo xtask bench resp --peer …`"
+        );
+        ensure!(
+            self.wants(Scenario::Transfer) || (self.baseline.is_none() && self.chart.is_none()),
+            "--baseline and --chart are for the scenario transfer: `cargo xtask bench transfer …`"
         );
         for (index, peer) in self.peers.iter().enumerate() {
             let others = &self.peers[..index];
@@ -195,6 +248,16 @@ impl Options {
     /// Rounds over all loads.
     pub(crate) fn rounds(&self) -> usize {
         self.rounds.unwrap_or(if self.quick { 1 } else { 5 }).max(1)
+    }
+
+    /// Rounds and timing of the scenario `transfer`. It has some fifty loads, so each gets less time.
+    pub(crate) fn transfer_rounds(&self) -> (usize, Timing) {
+        let rounds = self.rounds.unwrap_or(if self.quick { 1 } else { 3 });
+        let timing = Timing {
+            warmup: self.warmup.unwrap_or(Duration::from_millis(200)),
+            duration: self.seconds.unwrap_or(Duration::from_millis(800)),
+        };
+        (rounds.max(1), timing)
     }
 
     /// Warm-up and measured time of one load in one round.

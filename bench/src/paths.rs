@@ -1,6 +1,7 @@
-//! Where things are in the repository.
+//! Where things are in the repository, and directories for the servers.
 
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 /// This crate's directory.
 pub(crate) fn bench() -> &'static Path {
@@ -14,4 +15,11 @@ pub(crate) fn target() -> PathBuf {
         // target/PROFILE/hostd-bench
         .and_then(|file| Some(file.parent()?.parent()?.to_owned()))
         .unwrap_or_else(|| bench().join("../target"))
+}
+
+/// Makes a directory in `dir`.
+pub(crate) fn sub(dir: impl AsRef<Path>, name: &str) -> io::Result<PathBuf> {
+    let path = dir.as_ref().join(name);
+    fs::create_dir(&path)?;
+    Ok(path)
 }

@@ -1,5 +1,7 @@
 //! Random numbers to choose keys, by a generator that takes hardly any time.
 
+use std::sync::atomic::{AtomicU64, Ordering};
+
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 
@@ -12,6 +14,18 @@ impl Random {
         Self(SplitMix64::seed_from_u64(
             seed.wrapping_mul(0xd134_2543_de82_ef95),
         ))
+    }
+
+    /// A generator that differs from all earlier ones of this function.
+    pub(crate) fn fresh() -> Self {
+        static SEED: AtomicU64 = AtomicU64::new(0);
+        Self::new(SEED.fetch_add(1, Ordering::Relaxed))
+    }
+
+    /// A number from 0 to below 1.
+    pub(crate) fn fraction(&mut self) -> f64 {
+        const STEPS: u64 = 1 << f64::MANTISSA_DIGITS;
+        self.below(STEPS) as f64 / STEPS as f64
     }
 
     /// A number below `bound`, which is not 0. The bias of the multiplication is far below what a

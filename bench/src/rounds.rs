@@ -6,7 +6,7 @@ use std::path::Path;
 use anyhow::{Context, Result};
 
 use crate::case::Case;
-use crate::options::Options;
+use crate::options::Timing;
 use crate::progress::say;
 use crate::report::format::count;
 use crate::sample::Series;
@@ -16,19 +16,19 @@ use crate::systems::Systems;
 pub(crate) async fn run(
     systems: &Systems,
     cases: &[Case],
-    options: &Options,
+    rounds: usize,
+    timing: Timing,
     dir: &Path,
 ) -> Result<Vec<Series>> {
     let mut all: Vec<Series> = cases
         .iter()
-        .filter(|case| systems.has(case.contender))
+        .filter(|case| systems.can_run(**case))
         .map(|case| Series {
             case: *case,
             connections: None,
             rounds: Vec::new(),
         })
         .collect();
-    let rounds = options.rounds();
     for round in 1..=rounds {
         for series in &mut all {
             let Case {
@@ -36,14 +36,12 @@ pub(crate) async fn run(
                 shape,
                 contender,
             } = series.case;
-            if round == 1 && contender.shares_connections() {
-                systems
-                    .try_connections(series.case, options.timing())
-                    .await?;
+            if round == 1 && series.case.shares_connections() {
+                systems.try_connections(series.case, timing).await?;
             }
             let name = format!("{} {shape} on {}", work.name(), contender.name());
             let sample = systems
-                .sample(series.case, options.timing(), dir)
+                .sample(series.case, series.case.timing(timing), dir)
                 .await
                 .with_context(|| name.clone())?;
             say(&format!(
@@ -51,7 +49,7 @@ pub(crate) async fn run(
                 count(sample.per_second)
             ));
             series.rounds.push(sample);
-            if contender.shares_connections() {
+            if series.case.shares_connections() {
                 series.connections = Some(systems.connections(series.case));
             }
         }

@@ -9,13 +9,16 @@ use tempfile::TempDir;
 
 use crate::case::Contender;
 use crate::machine::{self, Machine, load_average};
+use crate::notes::kept;
 use crate::options::{Options, Scenario, System};
+use crate::paths::sub;
 use crate::progress::say;
 use crate::report::Report;
 use crate::report::format::count;
 use crate::sample::Series;
 use crate::scenario::commands::{self, Rates};
 use crate::scenario::growth::{self, Growth};
+use crate::scenario::transfer::{self, Transfers};
 use crate::scenario::{self, failover, idle, log, memory, mixed};
 use crate::system::hostd::{Binaries, Hostd, NODES};
 use crate::system::redis::Redis;
@@ -31,8 +34,13 @@ const FSYNC_WRITES: usize = 1_000;
 pub(crate) async fn run(options: &Options) -> Result<Report> {
     options.check()?;
     for peer in &options.peers {
-        peer.check().await?;
-        resp::fill(peer.address, Rows::USUAL).await?;
+        if options.wants(Scenario::Transfer) {
+            peer.check_bank().await?;
+        }
+        if options.wants(Scenario::Resp) {
+            peer.check().await?;
+            resp::fill(peer.address, Rows::USUAL).await?;
+        }
     }
     let binaries = if options.includes(System::Hostd) {
         Some(Binaries::find(options)?)
@@ -57,15 +65,18 @@ pub(crate) async fn run(options: &Options) -> Result<Report> {
     let fsync_before = fsync::measure(dir.path(), FSYNC_WRITES).await?;
     let mut notes = notes::method();
     let (idle, memory) = quiet(options, binaries, dir.path()).await?;
+    let transfers = transfers(options, binaries, dir.path(), &mut notes).await?;
     let loads = loads(options, binaries, dir.path(), &mut notes).await?;
     let commands = commands(options, binaries, dir.path(), &mut notes).await?;
     let log = log(options, binaries, dir.path()).await?;
     let failover = failover(options, binaries, dir.path()).await?;
     let growth = growth(options, binaries, dir.path(), &mut notes).await?;
     let mixed = mixed(options, binaries, dir.path()).await?;
-    notes.extend(notes::disturbances(&loads));
+    let transfer_loads = transfers.as_ref().map_or(&[][..], |it| &it.loads);
+    notes.extend(notes::disturbances(&[transfer_loads, &loads].concat()));
 
-    let mut checks = target::of_loads(&loads);
+    let mut checks: Vec<_> = transfers.iter().flat_map(target::of_transfers).collect();
+    checks.extend(target::of_loads(&loads));
     checks.extend(failover.iter().flat_map(target::of_failover));
     checks.extend(idle.iter().flat_map(target::of_idle));
     checks.extend(memory.iter().flat_map(target::of_memory));
@@ -76,6 +87,7 @@ pub(crate) async fn run(options: &Options) -> Result<Report> {
         fsync_before,
         fsync_after: fsync::measure(dir.path(), FSYNC_WRITES).await?,
         checks,
+        transfers,
         loads,
         commands,
         growth,
@@ -118,7 +130,21 @@ async fn quiet(
     Ok(results)
 }
 
-/// All loads, on all systems.
+async fn transfers(
+    options: &Options,
+    binaries: Option<&Binaries>,
+    base: &Path,
+    notes: &mut Vec<String>,
+) -> Result<Option<Transfers>> {
+    if !options.wants(Scenario::Transfer) {
+        return Ok(None);
+    }
+    let dir = own(base)?;
+    let transfers = transfer::run(options, binaries, dir.path(), notes).await;
+    Ok(Some(transfers.context("transfer")?))
+}
+
+/// All other loads, on all systems.
 async fn loads(
     options: &Options,
     binaries: Option<&Binaries>,
@@ -127,7 +153,10 @@ async fn loads(
 ) -> Result<Vec<Series>> {
     let cases = scenario::cases(options);
     let concerns = |of: &dyn Fn(Contender) -> bool| cases.iter().any(|case| of(case.contender));
-    let mut systems = Systems::new(Rows::USUAL);
+    if !cases.is_empty() {
+        notes.extend(notes::loads());
+    }
+    let mut systems = Systems::new(Rows::USUAL).with_peers(&options.peers);
     let dir = own(base)?;
     if concerns(&Contender::speaks_resp) {
         systems.benchmark = kept(Benchmark::find(), "redis-benchmark", notes);
@@ -142,11 +171,12 @@ async fn loads(
     }
     if concerns(&|contender| matches!(contender, Contender::Etcd | Contender::EtcdApart)) {
         say("starting etcd");
-        let started = match etcd::Tools::find() {
-            Ok(tools) => etcd::Etcd::start(&tools, &sub(&dir, "etcd")?).await,
-            Err(missing) => Err(missing),
+        let started = async {
+            let etcd = etcd::Etcd::start(&etcd::Tools::find()?, &sub(&dir, "etcd")?).await?;
+            etcd.fill().await?;
+            Ok(etcd)
         };
-        systems.etcd = kept(started, "etcd", notes);
+        systems.etcd = kept(started.await, "etcd", notes);
     }
     if concerns(&|contender| contender == Contender::Redis) {
         say("starting Redis");
@@ -164,7 +194,14 @@ async fn loads(
         say(&format!("Redis runs as {:?}", redis.pids()));
         notes.push(format!("Redis: {}, one node.", redis.version));
     }
-    rounds::run(&systems, &cases, options, dir.path()).await
+    rounds::run(
+        &systems,
+        &cases,
+        options.rounds(),
+        options.timing(),
+        dir.path(),
+    )
+    .await
 }
 
 /// redis-benchmark's default list, on servers of its own: its lists and sets would be in the way of other loads.
@@ -275,33 +312,14 @@ async fn mixed(
     Ok(Some(mixed.context("mixed")?))
 }
 
-/// Leaves out a system that cannot be started, and notes why.
-fn kept<T>(started: Result<T>, name: &str, notes: &mut Vec<String>) -> Option<T> {
-    match started {
-        Ok(system) => Some(system),
-        Err(error) => {
-            let note = format!("No comparison with {name}: {error:#}.");
-            say(&note);
-            notes.push(note);
-            None
-        }
-    }
-}
-
 /// A temporary directory for one scenario.
 fn own(base: &Path) -> Result<TempDir> {
     Ok(tempfile::tempdir_in(base)?)
 }
 
-fn sub(dir: &TempDir, name: &str) -> Result<std::path::PathBuf> {
-    let path = dir.path().join(name);
-    fs::create_dir(&path)?;
-    Ok(path)
-}
-
 /// The command line as a user would type it.
 fn command() -> String {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let arguments: Vec<String> = std::env::args().skip(1).map(quoted).collect();
     ["cargo xtask bench".to_owned()]
         .into_iter()
         .chain(arguments)
@@ -309,15 +327,11 @@ fn command() -> String {
         .join(" ")
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_missing_system_is_left_out_with_its_reason() {
-        let mut notes = Vec::new();
-        let missing = Err(anyhow::anyhow!("install etcd-server"));
-        assert!(kept::<()>(missing, "etcd", &mut notes).is_none());
-        assert!(notes[0].contains("install etcd-server"));
+/// An argument for a shell. The name of a peer can have spaces.
+fn quoted(argument: String) -> String {
+    let is_plain = |it: char| it.is_alphanumeric() || "-_=,.:/".contains(it);
+    if argument.chars().all(is_plain) {
+        return argument;
     }
+    format!("'{}'", argument.replace('\'', r"'\''"))
 }

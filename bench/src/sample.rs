@@ -24,6 +24,9 @@ pub(crate) struct Sample {
     /// CPU time of each server per request, of the leader first; empty for a peer on
     /// another machine.
     pub(crate) servers_cpu_us: Vec<f64>,
+    /// CPU time per request of the thread that applies hostd's log: the mean of the followers, or of the only node. 0 for
+    /// other systems.
+    pub(crate) apply_cpu_us: f64,
     /// CPU time of the load generator per request.
     pub(crate) client_cpu_us: f64,
     /// Share of the machine's CPUs that others used meanwhile.
@@ -70,8 +73,13 @@ impl Series {
 
     /// Requests per second, divided by the other's: the median of each round's ratio.
     pub(crate) fn ratio(&self, other: &Series) -> f64 {
+        self.ratio_of(other, |sample| sample.per_second)
+    }
+
+    /// A figure, divided by the other's: the median of each round's ratio.
+    pub(crate) fn ratio_of(&self, other: &Series, get: impl Fn(&Sample) -> f64) -> f64 {
         let rounds = self.rounds.iter().zip(&other.rounds);
-        median(rounds.map(|(own, other)| own.per_second / other.per_second))
+        median(rounds.map(|(own, other)| get(own) / get(other)))
     }
 
     /// A time, divided by the disk's own fsync: the median of each round's ratio.

@@ -8,15 +8,19 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 
-use crate::case::{Case, Contender};
+use crate::accounts::Accounts;
+use crate::case::{Case, Cluster, Contender, Protocol};
 use crate::cpu::{self, Meter};
 use crate::fsync;
 use crate::load::{self, Measured};
 use crate::options::Timing;
 use crate::sample::Sample;
 use crate::shape::Shape;
+use crate::system::bank::{Bank, QuicPayer, RespPayer};
 use crate::system::etcd::Etcd;
 use crate::system::hostd::{Caller, Hostd};
+use crate::system::peer::Peer;
+use crate::system::postgres::Postgres;
 use crate::system::redis::Redis;
 use crate::system::redis_benchmark::Benchmark;
 use crate::system::{Rows, Work, pairs};
@@ -27,6 +31,8 @@ const FSYNC_WRITES: usize = 200;
 /// Numbers of shared connections that are tried. Each system gets its fastest one.
 const CONNECTIONS_TRIED: [usize; 3] = [1, 8, 64];
 
+const GONE: &str = "the system does not run";
+
 /// What runs during the rounds. A system that is `None` is left out.
 #[derive(Debug)]
 pub(crate) struct Systems {
@@ -35,6 +41,12 @@ pub(crate) struct Systems {
     pub(crate) alone: Option<Hostd>,
     pub(crate) etcd: Option<Etcd>,
     pub(crate) redis: Option<Redis>,
+    /// hostd with the plugin of the transfers, by its number of accounts.
+    pub(crate) banks: HashMap<(Cluster, u64), Hostd>,
+    /// PostgreSQL, alone and with a standby.
+    pub(crate) postgres: HashMap<Contender, Postgres>,
+    /// The processes of the peers.
+    peers: Vec<u32>,
     /// For all systems that speak the Redis protocol.
     pub(crate) benchmark: Option<Benchmark>,
     /// The rows that redis-benchmark reads and writes.
@@ -51,29 +63,50 @@ impl Systems {
             alone: None,
             etcd: None,
             redis: None,
+            banks: HashMap::new(),
+            postgres: HashMap::new(),
+            peers: Vec::new(),
             benchmark: None,
             rows,
             connections: Mutex::default(),
         }
     }
 
-    /// Whether a load on this one can run.
+    /// Lets each load wait for these peers too, which may still be busy with an earlier one.
+    pub(crate) fn with_peers(mut self, peers: &[Peer]) -> Self {
+        self.peers = peers.iter().copied().flat_map(Peer::pids).collect();
+        self
+    }
+
+    /// Whether the system of this load runs, and its load generator exists.
+    pub(crate) fn can_run(&self, case: Case) -> bool {
+        let needs_benchmark =
+            case.contender.speaks_resp() && !matches!(case.work, Work::Transfer(_));
+        self.has(case.contender) && (self.benchmark.is_some() || !needs_benchmark)
+    }
+
+    /// Whether this system runs.
     pub(crate) fn has(&self, contender: Contender) -> bool {
-        let runs = match contender {
+        match contender {
             _ if contender.is_hostd_cluster() => self.hostd.is_some(),
             Contender::HostdRespAlone => self.alone.is_some(),
             Contender::Etcd | Contender::EtcdApart => self.etcd.is_some(),
             Contender::Redis => self.redis.is_some(),
+            Contender::Postgres | Contender::PostgresStandby => {
+                self.postgres.contains_key(&contender)
+            }
             _ => true,
-        };
-        runs && (self.benchmark.is_some() || !contender.speaks_resp())
+        }
     }
 
     /// The processes of all systems. Each may still be busy with an earlier load.
     fn pids(&self) -> Vec<u32> {
         let hostd = [&self.hostd, &self.alone].into_iter().flatten();
         hostd
+            .chain(self.banks.values())
             .flat_map(Hostd::pids)
+            .chain(self.postgres.values().flat_map(Postgres::pids))
+            .chain(self.peers.iter().copied())
             .chain(self.etcd.iter().flat_map(Etcd::pids))
             .chain(self.redis.iter().flat_map(Redis::pids))
             .collect()
@@ -117,7 +150,7 @@ impl Systems {
     /// Puts one system under one load.
     pub(crate) async fn sample(&self, case: Case, timing: Timing, dir: &Path) -> Result<Sample> {
         cpu::settle(&self.pids()).await?;
-        let single = case.shape == Shape::SINGLE;
+        let single = case.shape == Shape::SINGLE && !matches!(case.work, Work::Transfer(_));
         let Ready { load, servers } = self.ready(case, self.connections(case)).await?;
         let before = fsync_us(dir, single).await?;
         let meter = Meter::start(&servers)?;
@@ -131,6 +164,7 @@ impl Systems {
             p99_us: measured.p99_us,
             errors: measured.errors,
             servers_cpu_us: used.servers.iter().copied().map(per_request).collect(),
+            apply_cpu_us: per_request(used.applying()),
             client_cpu_us: per_request(used.own),
             // If the peer's processes are unknown, their CPU time counts as that of other processes.
             foreign_share: if servers.is_empty() {
@@ -160,6 +194,54 @@ impl Systems {
         Ok(measured.await?.per_second())
     }
 
+    /// The sum of all balances of a system with so many accounts.
+    pub(crate) async fn sum(&self, contender: Contender, accounts: u64) -> Result<i64> {
+        if let Some(postgres) = self.postgres.get(&contender) {
+            return postgres.sum().await;
+        }
+        if contender == Contender::Etcd {
+            return self.etcd.as_ref().context(GONE)?.sum().await;
+        }
+        let (bank, _) = self.bank(contender, accounts).await?;
+        bank.sum(accounts).await
+    }
+
+    /// Where a system serves transfers over the Redis protocol, and its processes.
+    async fn bank(&self, contender: Contender, accounts: u64) -> Result<(Bank, Vec<u32>)> {
+        match contender {
+            Contender::Plugin(cluster, _) => {
+                let hostd = self.banks.get(&(cluster, accounts)).context(GONE)?;
+                let (leader, servers) = hostd.leader_first().await?;
+                Ok((Bank::at(leader), servers))
+            }
+            Contender::Redis => {
+                let redis = self.redis.as_ref().context(GONE)?;
+                Ok((Bank::in_redis(redis.address).await?, redis.pids()))
+            }
+            Contender::Peer(peer) => Ok((Bank::at(peer.address), peer.pids())),
+            _ => bail!(
+                "{} has no transfers over the Redis protocol",
+                contender.name()
+            ),
+        }
+    }
+
+    /// Prepares transfers on any system but etcd, whose load generator runs all of its loads.
+    async fn ready_transfers(&self, case: Case, accounts: Accounts) -> Result<Ready<'_>> {
+        if let Some(postgres) = self.postgres.get(&case.contender) {
+            let (load, servers) = (Load::Postgres(postgres, accounts), postgres.pids());
+            return Ok(Ready { load, servers });
+        }
+        let (bank, servers) = self.bank(case.contender, accounts.count).await?;
+        let load = if let Contender::Plugin(cluster, Protocol::Quic) = case.contender {
+            let hostd = self.banks.get(&(cluster, accounts.count)).context(GONE)?;
+            Load::QuicTransfers(QuicPayer::lanes(hostd, accounts, case.shape).await?)
+        } else {
+            Load::RespTransfers(bank.clients(accounts, case.shape.clients).await?)
+        };
+        Ok(Ready { load, servers })
+    }
+
     /// Prepares a load without measuring: finds the leader, connects hostd's clients.
     async fn ready(&self, case: Case, connections: usize) -> Result<Ready<'_>> {
         let Case {
@@ -167,29 +249,33 @@ impl Systems {
             shape,
             contender,
         } = case;
-        let gone = "the system does not run";
+        if let Work::Transfer(accounts) = work
+            && contender != Contender::Etcd
+        {
+            return self.ready_transfers(case, accounts).await;
+        }
         let hostd = match contender {
             Contender::HostdRespAlone => self.alone.as_ref(),
             _ => self.hostd.as_ref(),
         };
         let (address, servers) = match contender {
             Contender::Etcd | Contender::EtcdApart => {
-                let etcd = self.etcd.as_ref().context(gone)?;
+                let etcd = self.etcd.as_ref().context(GONE)?;
                 let load = Load::Etcd(etcd, connections);
                 let servers = etcd.pids();
                 return Ok(Ready { load, servers });
             }
             Contender::Redis => {
-                let redis = self.redis.as_ref().context(gone)?;
+                let redis = self.redis.as_ref().context(GONE)?;
                 (redis.address, redis.pids())
             }
             Contender::Peer(peer) => (peer.address, peer.pids()),
-            _ => hostd.context(gone)?.leader_first().await?,
+            _ => hostd.context(GONE)?.leader_first().await?,
         };
         let load = if !contender.speaks_resp() {
             let (via, keys) = (contender.via(), Rows::USUAL.count);
             let lanes = hostd
-                .context(gone)?
+                .context(GONE)?
                 .lanes(work, shape, connections, via, keys);
             Load::Hostd(lanes.await?)
         } else if work == Work::Pairs {
@@ -218,6 +304,9 @@ enum Load<'a> {
     Etcd(&'a Etcd, usize),
     Pairs(SocketAddr),
     Benchmark(&'a Benchmark, SocketAddr, Rows),
+    QuicTransfers(Vec<QuicPayer>),
+    RespTransfers(Vec<RespPayer>),
+    Postgres(&'a Postgres, Accounts),
 }
 
 impl Load<'_> {
@@ -227,6 +316,11 @@ impl Load<'_> {
             Load::Etcd(etcd, connections) => {
                 etcd.run(case.work, case.shape, connections, timing).await
             }
+            Load::QuicTransfers(lanes) => load::run(lanes, timing).await,
+            Load::RespTransfers(clients) => {
+                load::run_pipelines(clients, case.shape.in_flight, timing).await
+            }
+            Load::Postgres(postgres, accounts) => postgres.run(accounts, case.shape, timing).await,
             Load::Pairs(address) => pairs::run(address, case.shape.in_flight, timing).await,
             Load::Benchmark(benchmark, address, rows) => {
                 benchmark.run(case, address, rows, timing).await

@@ -2,14 +2,17 @@
 
 use serde::Serialize;
 
-use crate::case::Contender;
-use crate::report::format::{seconds, times};
+use crate::accounts::{Accounts, Distribution};
+use crate::case::{Cluster, Contender, Protocol};
+use crate::report::format::{exact_times, seconds, times};
 use crate::sample::{Series, find};
 use crate::scenario::failover::Failover;
 use crate::scenario::idle::Idle;
 use crate::scenario::memory::Memory;
+use crate::scenario::transfer::{self, Transfers};
 use crate::shape::Shape;
 use crate::system::Work;
+use crate::system::hostd::NODES;
 
 /// A target and the measured value.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -24,6 +27,11 @@ pub(crate) struct Check {
     pub(crate) ok: bool,
 }
 
+/// Transfers per second at each of [`transfer::SHAPES`]: of three nodes over uhaha's three, and of one node over Redis's.
+const OVER_UHAHA: [f64; 3] = [1.5, 1.2, 1.1];
+const OVER_REDIS: [f64; 3] = [0.9, 1.2, 2.0];
+/// Transfers per second between a million accounts, over those between 100 000.
+const MILLION_OVER_USUAL: f64 = 0.7;
 /// Writes per second, over etcd's.
 const OVER_ETCD: [(Shape, f64); 2] = [(Shape::MANY, 5.0), (Shape::PIPELINED, 20.0)];
 /// Median and 99th percentile of a lone write, in fsyncs.
@@ -39,6 +47,53 @@ const EMPTY_MIB: f64 = 150.0;
 const FLAT_SHARE: f64 = 0.10;
 /// From the kill to the next acknowledged write.
 const FAILOVER_SECONDS: f64 = 2.0;
+
+/// Targets for uniform transfers over the Redis protocol. A peer counts as uhaha if its name begins with that.
+pub(crate) fn of_transfers(transfers: &Transfers) -> Vec<Check> {
+    let uniform = |count| Accounts {
+        count,
+        distribution: Distribution::Uniform,
+    };
+    let (usual, million) = (uniform(100_000), uniform(1_000_000));
+    let hostd = |nodes| {
+        let baseline = false;
+        Contender::Plugin(Cluster { nodes, baseline }, Protocol::Resp)
+    };
+    let mut contenders = transfers.loads.iter().map(|series| series.case.contender);
+    let uhaha = contenders.find(|it| it.system().starts_with("uhaha"));
+    let comparisons = [
+        (hostd(NODES), usual, uhaha, OVER_UHAHA),
+        (hostd(1), usual, Some(Contender::Redis), OVER_REDIS),
+        (
+            hostd(NODES),
+            million,
+            Some(hostd(NODES)),
+            [MILLION_OVER_USUAL; 3],
+        ),
+        (hostd(1), million, Some(hostd(1)), [MILLION_OVER_USUAL; 3]),
+    ];
+    let mut checks = Vec::new();
+    for (own, accounts, other, targets) in comparisons {
+        let check = |(shape, target): (Shape, f64)| {
+            let other = other?;
+            let series = transfers.find(own, accounts, shape)?;
+            let ratio = series.ratio(transfers.find(other, usual, shape)?);
+            let over = if own == other {
+                ": a million accounts over 100 000".to_owned()
+            } else {
+                format!(" over {}", other.system())
+            };
+            Some(Check {
+                what: format!("transfer {shape}, {}{over}", own.system()),
+                target: format!("≥ {target}×"),
+                measured: exact_times(ratio),
+                ok: ratio >= target,
+            })
+        };
+        checks.extend(transfer::SHAPES.into_iter().zip(targets).filter_map(check));
+    }
+    checks
+}
 
 /// Targets for the loads that ran.
 pub(crate) fn of_loads(series: &[Series]) -> Vec<Check> {
@@ -181,6 +236,16 @@ mod tests {
             ),
         ];
         assert_eq!(verdicts(&all), expected);
+    }
+
+    #[test]
+    fn transfers_have_a_target_for_each_shape() {
+        let transfers = transfer::tests::results("--peer uhaha=127.0.0.1:1", |case| {
+            let is_hostd = matches!(case.contender, Contender::Plugin(..));
+            if is_hostd { 130.0 } else { 100.0 }
+        });
+        let verdicts: Vec<bool> = of_transfers(&transfers).iter().map(|it| it.ok).collect();
+        assert_eq!(verdicts, [false, true, true, true, true, false]);
     }
 
     #[test]

@@ -31,11 +31,11 @@ pub(crate) fn table(loads: &[Series]) -> Table {
         .collect();
 
     let mut header = vec!["a second".to_owned()];
-    header.extend(columns.iter().map(|column| head(*column).to_owned()));
+    header.extend(columns.iter().map(|column| column.system().to_owned()));
     header.extend(
         ratios
             .iter()
-            .map(|(own, other)| format!("{} / {}", head(*own), head(*other))),
+            .map(|(own, other)| format!("{} / {}", own.system(), other.system())),
     );
     let mut table = Table::new(1, header);
     let empty = String::new;
@@ -77,17 +77,6 @@ fn own(other: Contender) -> Option<Contender> {
         Contender::Redis => Some(Contender::HostdRespAlone),
         Contender::Peer(_) | Contender::Etcd => Some(Contender::HostdResp),
         _ => None,
-    }
-}
-
-/// The heading of a system's column.
-pub(super) fn head(contender: Contender) -> &'static str {
-    match contender {
-        Contender::Redis => "Redis, one node",
-        Contender::Etcd => "etcd, three nodes",
-        Contender::HostdRespAlone => "hostd, one node",
-        Contender::HostdResp => "hostd, three nodes",
-        other => other.name(),
     }
 }
 

@@ -1,6 +1,5 @@
 //! The table of redis-benchmark's default list.
 
-use super::beside::head;
 use super::format::{count, times};
 use super::table::Table;
 use crate::case::Contender;
@@ -11,8 +10,13 @@ pub(crate) fn table(all: &[Rates]) -> Table {
     let rows = || all.chunk_by(|a, b| (a.test, a.shape) == (b.test, b.shape));
     let first = rows().next().unwrap_or_default();
     let mut header = vec!["a second".to_owned()];
-    header.extend(first.iter().map(|rates| head(rates.contender).to_owned()));
-    header.extend(beside_redis(first).map(|(own, _)| format!("{} / Redis", head(own.contender))));
+    header.extend(
+        first
+            .iter()
+            .map(|rates| rates.contender.system().to_owned()),
+    );
+    header
+        .extend(beside_redis(first).map(|(own, _)| format!("{} / Redis", own.contender.system())));
     let mut table = Table::new(1, header);
     for row in rows() {
         let mut cells = vec![format!("{} {}", row[0].test, row[0].shape)];

@@ -50,6 +50,17 @@ pub(crate) fn times(value: f64) -> String {
     }
 }
 
+/// A factor with two decimals, for ratios near their target. Empty if the divisor was 0.
+pub(crate) fn exact_times(value: f64) -> String {
+    if value < 10.0 {
+        format!("{value:.2}×")
+    } else if value.is_finite() {
+        times(value)
+    } else {
+        String::new()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

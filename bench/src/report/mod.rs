@@ -1,13 +1,16 @@
 //! Prints the results: tables for a terminal, Markdown, or JSON for programs.
 
 mod beside;
+mod chart;
 mod commands;
 pub(crate) mod format;
 mod stories;
 mod table;
+mod transfers;
 
 use std::fmt::Write;
 
+use anyhow::{Result, bail};
 use serde::Serialize;
 
 use crate::case::{Case, Contender};
@@ -21,11 +24,23 @@ use crate::scenario::idle::Idle;
 use crate::scenario::log::Log;
 use crate::scenario::memory::Memory;
 use crate::scenario::mixed::Mixed;
+use crate::scenario::transfer::Transfers;
 use crate::shape::Shape;
 use crate::system::{REDIS_CLIENTS, Work};
 use crate::target::Check;
 use format::{count, cpu, micros, seconds, times};
 use table::Table;
+use transfers::Grid;
+
+/// The headings of [`figures`].
+const FIGURES: [&str; 6] = [
+    "per second",
+    "least to most",
+    "median",
+    "p99",
+    "CPU µs: servers",
+    "client",
+];
 
 /// Everything that was measured.
 #[derive(Clone, Debug, Serialize)]
@@ -42,7 +57,9 @@ pub(crate) struct Report {
     pub(crate) fsync_after: Fsync,
     /// Targets.
     pub(crate) checks: Vec<Check>,
-    /// Loads.
+    /// Transfers between accounts.
+    pub(crate) transfers: Option<Transfers>,
+    /// Other loads.
     pub(crate) loads: Vec<Series>,
     /// redis-benchmark's default list.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -76,6 +93,22 @@ impl Report {
         format!("`{}`\n{body}", self.command)
     }
 
+    /// The chart of the transfers as SVG, if they ran.
+    pub(crate) fn chart(&self) -> Option<String> {
+        let Machine { cpus, cpu, .. } = &self.machine;
+        let machine = format!("All servers and clients share {cpus} CPUs ({cpu}).");
+        Some(chart::draw(self.transfers.as_ref()?, &machine))
+    }
+
+    /// Fails if a system has lost or made money.
+    pub(crate) fn check_sums(&self) -> Result<()> {
+        let mut sums = self.transfers.iter().flat_map(|transfers| &transfers.sums);
+        match sums.find(|sum| !sum.is_right()) {
+            Some(sum) => bail!("the sum of all balances is not confirmed: {}", sum.of),
+            None => Ok(()),
+        }
+    }
+
     fn render(&self, table: fn(&Table) -> String, title: fn(&str) -> String) -> String {
         let mut text = String::new();
         let mut section = |name: &str, body: Table| {
@@ -83,6 +116,12 @@ impl Report {
                 let _ = writeln!(text, "{}{}", title(name), table(&body).trim_end());
             }
         };
+        if let Some(grid) = self.transfers.as_ref().map(Grid::new) {
+            section("Transfers", grid.rates());
+            section("Transfers: ratios", grid.ratios());
+            section("Transfers: latency and CPU time", grid.details());
+            section("Transfers: sum of all balances", grid.sums());
+        }
         section("Beside others", beside::table(&self.loads));
         section("Redis's commands", commands::table(&self.commands));
         section("Growth", stories::growth(&self.growth));
@@ -115,41 +154,22 @@ impl Report {
     }
 
     fn loads(&self) -> Table {
-        let mut table = Table::new(
-            2,
-            [
-                "load",
-                "system",
-                "per second",
-                "least to most",
-                "median",
-                "p99",
-                "CPU µs: servers",
-                "client",
-                "hostd is",
-            ],
-        );
+        let header = ["load", "system"].into_iter().chain(FIGURES);
+        let mut table = Table::new(2, header.chain(["hostd is"]));
         for series in &self.loads {
-            let (least, most) = series.range();
             let system = match series.connections {
                 Some(connections) if series.case.shape.clients > 1 => {
                     let plural = if connections == 1 { "" } else { "s" };
                     let name = series.case.contender.name();
                     format!("{name}, {connections} connection{plural}")
                 }
-                _ => series.case.contender.name().to_owned(),
+                _ => series.case.contender.name(),
             };
-            table.row(vec![
-                format!("{} {}", series.case.work.name(), series.case.shape),
-                system,
-                count(series.median(|sample| sample.per_second)),
-                format!("{} – {}", count(least), count(most)),
-                micros(series.median(|sample| sample.p50_us)),
-                micros(series.median(|sample| sample.p99_us)),
-                cpu(&series.servers_cpu_us()),
-                format!("{:.1}", series.median(|sample| sample.client_cpu_us)),
-                self.hostd_is(series).map_or_else(String::new, times),
-            ]);
+            let load = format!("{} {}", series.case.work.name(), series.case.shape);
+            let mut cells = vec![load, system];
+            cells.extend(figures(series));
+            cells.push(self.hostd_is(series).map_or_else(String::new, times));
+            table.row(cells);
         }
         table
     }
@@ -262,6 +282,19 @@ impl Report {
         );
         table
     }
+}
+
+/// What every table of loads shows of one.
+fn figures(series: &Series) -> [String; FIGURES.len()] {
+    let (least, most) = series.range();
+    [
+        count(series.median(|sample| sample.per_second)),
+        format!("{} – {}", count(least), count(most)),
+        micros(series.median(|sample| sample.p50_us)),
+        micros(series.median(|sample| sample.p99_us)),
+        cpu(&series.servers_cpu_us()),
+        format!("{:.1}", series.median(|sample| sample.client_cpu_us)),
+    ]
 }
 
 fn list(values: &[f64], format: fn(f64) -> String) -> String {

@@ -22,7 +22,7 @@ pub(crate) fn growth(all: &[Growth]) -> Table {
         table.row(vec![
             count(growth.rows as f64),
             format!("{} B", growth.value_bytes),
-            growth.contender.name().to_owned(),
+            growth.contender.name(),
             count(growth.sets_per_second),
             count(growth.gets_per_second),
             format!("{} B", count(growth.memory_per_row)),

@@ -4,7 +4,7 @@
 use std::fs;
 use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use anyhow::{Result, ensure};
 use serde::Serialize;
@@ -12,6 +12,7 @@ use tokio::time::Instant;
 
 use crate::case::{Case, Contender};
 use crate::options::{Options, System};
+use crate::paths::sub;
 use crate::progress::say;
 use crate::report::format::count;
 use crate::rounds;
@@ -102,7 +103,7 @@ pub(crate) async fn run(
             contenders.map(move |contender| Case::new(work, SHAPE, contender))
         })
         .collect();
-    let loads = rounds::run(&systems, &cases, options, dir).await?;
+    let loads = rounds::run(&systems, &cases, options.rounds(), options.timing(), dir).await?;
     let per_second = |work, contender| {
         find(&loads, work, SHAPE, contender)
             .map_or(0.0, |series| series.median(|sample| sample.per_second))
@@ -229,12 +230,6 @@ fn disk_bytes(dir: &Path) -> Result<u64> {
         };
     }
     Ok(bytes)
-}
-
-fn sub(dir: &Path, name: &str) -> Result<PathBuf> {
-    let path = dir.join(name);
-    fs::create_dir(&path)?;
-    Ok(path)
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ pub(crate) mod mixed;
 pub(crate) mod resp;
 pub(crate) mod set;
 pub(crate) mod ticket;
+pub(crate) mod transfer;
 
 use crate::case::Case;
 use crate::options::{Options, Scenario};

@@ -3,15 +3,16 @@
 //! etcd runs with its defaults and without TLS, so it does not do the work that hostd does for mutual TLS. Its clients
 //! connect to the leader, as hostd's do.
 
+use std::ffi::OsStr;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command as StdCommand;
-use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use tokio::process::Command;
 
 use super::{Rows, Work};
+use crate::accounts::{AMOUNT_MAX, Distribution, OPENING_BALANCE, ZIPF_EXPONENT};
 use crate::load::Measured;
 use crate::options::Timing;
 use crate::process::Process;
@@ -89,10 +90,30 @@ impl Etcd {
             version,
         };
         etcd.leader = etcd.find_leader().await?;
-        etcd.generate(&["-op", "fill", "-clients", "64", "-conns", "8"])
-            .await
-            .context("fill etcd")?;
         Ok(etcd)
+    }
+
+    /// Writes every row once.
+    pub(crate) async fn fill(&self) -> Result<()> {
+        let filled = self
+            .generate(&["-op", "fill", "-clients", "64", "-conns", "8"])
+            .await;
+        filled.map(drop).context("fill etcd")
+    }
+
+    /// Gives so many accounts their opening balance.
+    pub(crate) async fn open(&self, accounts: u64) -> Result<()> {
+        let accounts = format!("-accounts={accounts}");
+        let balance = format!("-balance={OPENING_BALANCE}");
+        self.generate(&["-op=open", &accounts, &balance])
+            .await
+            .map(drop)
+    }
+
+    /// The sum of all balances.
+    pub(crate) async fn sum(&self) -> Result<i64> {
+        let printed = self.generate(&["-op=sum"]).await?;
+        serde_json::from_str(&printed).context("understand etcd's load generator")
     }
 
     /// The nodes' process ids, the leader's first.
@@ -110,34 +131,33 @@ impl Etcd {
         connections: usize,
         timing: Timing,
     ) -> Result<Measured> {
-        let operation = match work {
-            Work::Set => "put",
-            Work::Get => "range",
+        let mut arguments = match work {
+            Work::Set => vec!["-op=put".to_owned()],
+            Work::Get => vec!["-op=range".to_owned()],
+            Work::Transfer(accounts) => vec![
+                "-op=transfer".to_owned(),
+                format!("-accounts={}", accounts.count),
+                format!("-amount-max={AMOUNT_MAX}"),
+                match accounts.distribution {
+                    Distribution::Uniform => "-zipf=0".to_owned(),
+                    Distribution::Zipf => format!("-zipf={ZIPF_EXPONENT}"),
+                },
+            ],
             Work::Ticket | Work::Pairs | Work::Incr => bail!("etcd has no {}", work.name()),
         };
-        let number = |number: usize| number.to_string();
-        let milliseconds = |duration: Duration| format!("{}ms", duration.as_millis());
-        let printed = self
-            .generate(&[
-                "-op",
-                operation,
-                "-clients",
-                &number(shape.clients),
-                "-in-flight",
-                &number(shape.in_flight),
-                "-conns",
-                &number(connections),
-                "-warmup",
-                &milliseconds(timing.warmup),
-                "-duration",
-                &milliseconds(timing.duration),
-            ])
-            .await?;
+        arguments.extend([
+            format!("-clients={}", shape.clients),
+            format!("-in-flight={}", shape.in_flight),
+            format!("-conns={connections}"),
+            format!("-warmup={}ms", timing.warmup.as_millis()),
+            format!("-duration={}ms", timing.duration.as_millis()),
+        ]);
+        let printed = self.generate(&arguments).await?;
         serde_json::from_str(&printed).context("understand etcd's load generator")
     }
 
     /// Runs the load generator against the leader.
-    async fn generate(&self, arguments: &[&str]) -> Result<String> {
+    async fn generate(&self, arguments: &[impl AsRef<OsStr>]) -> Result<String> {
         let mut command = Command::new(&self.generator);
         command
             .args(["-endpoints", &self.leader])

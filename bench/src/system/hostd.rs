@@ -70,6 +70,27 @@ impl Binaries {
             plugins: vec![plugin],
         })
     }
+
+    /// The hostd of `--baseline`, if there is one, with its builds of the same plugins.
+    pub(crate) fn baseline(&self, options: &Options) -> Result<Option<Self>> {
+        let Some(hostd) = options.baseline.clone() else {
+            return Ok(None);
+        };
+        let mut plugins = self.plugins.clone();
+        if let Some(dir) = &options.baseline_plugins {
+            for plugin in &mut plugins {
+                *plugin = dir.join(plugin.file_name().unwrap_or_default());
+            }
+        }
+        for file in plugins.iter().chain([&hostd]) {
+            ensure!(
+                file.is_file(),
+                "{} is missing: correct --baseline or --baseline-plugins",
+                file.display()
+            );
+        }
+        Ok(Some(Self { hostd, plugins }))
+    }
 }
 
 /// A running cluster.
@@ -125,6 +146,11 @@ impl Hostd {
     /// The nodes' numbers and processes.
     pub(crate) fn processes(&self) -> impl Iterator<Item = (u64, &Process)> {
         self.nodes.iter().map(|node| (node.id, &node.process))
+    }
+
+    /// The nodes' numbers and addresses.
+    pub(crate) fn addresses(&self) -> impl Iterator<Item = (u64, SocketAddr)> {
+        self.nodes.iter().map(|node| (node.id, node.address))
     }
 
     /// A client that connects to the leader.
@@ -207,19 +233,7 @@ impl Hostd {
         via: Via,
         keys: u64,
     ) -> Result<Vec<Caller>> {
-        let follower = match via {
-            Via::Leader => None,
-            Via::Follower => Some(self.follower().await?),
-        };
-        let mut shared = Vec::new();
-        for _ in 0..connections {
-            let client = match follower {
-                None => self.client().await?,
-                Some(address) => self.client_at(address).await?,
-            };
-            client.prepare().await?;
-            shared.push(client);
-        }
+        let shared = self.clients(connections, via).await?;
         let lanes = (0..shape.clients * shape.in_flight).map(|lane| Caller {
             client: shared[lane % connections].clone(),
             work,
@@ -227,6 +241,24 @@ impl Hostd {
             random: Random::new(lane as u64),
         });
         Ok(lanes.collect())
+    }
+
+    /// Clients with a connection and an open session each.
+    pub(crate) async fn clients(&self, count: usize, via: Via) -> Result<Vec<Client>> {
+        let follower = match via {
+            Via::Leader => None,
+            Via::Follower => Some(self.follower().await?),
+        };
+        let mut clients = Vec::new();
+        for _ in 0..count {
+            let client = match follower {
+                None => self.client().await?,
+                Some(address) => self.client_at(address).await?,
+            };
+            client.prepare().await?;
+            clients.push(client);
+        }
+        Ok(clients)
     }
 
     async fn follower(&self) -> Result<SocketAddr> {
@@ -320,7 +352,9 @@ impl Lane for Caller {
             Work::Ticket => self.client.call("ticket", [""; 0]).await?,
             Work::Set => self.client.call("set", [key.as_bytes(), &value]).await?,
             Work::Get => self.client.call("get", [key]).await?,
-            Work::Pairs | Work::Incr => bail!("the client library is not for {}", self.work.name()),
+            Work::Pairs | Work::Incr | Work::Transfer(_) => {
+                bail!("this lane is not for {}", self.work.name())
+            }
         };
         let expected = match (self.work, &reply) {
             (Work::Ticket, Reply::Integer(_)) | (Work::Set, Reply::Ok) => true,

@@ -1,14 +1,19 @@
 //! The systems under load, each with a file that starts, loads and stops it.
 
+pub(crate) mod bank;
 pub(crate) mod etcd;
 pub(crate) mod hostd;
 pub(crate) mod pairs;
 pub(crate) mod peer;
+mod pgbench;
+pub(crate) mod postgres;
 pub(crate) mod redis;
 pub(crate) mod redis_benchmark;
 pub(crate) mod resp;
 
 use serde::Serialize;
+
+use crate::accounts::Accounts;
 
 /// The operation of a load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
@@ -24,6 +29,8 @@ pub(crate) enum Work {
     Pairs,
     /// Redis only: increment one of as many keys.
     Incr,
+    /// Move an amount between two of these accounts.
+    Transfer(Accounts),
 }
 
 /// Clients of redis-benchmark, which is its own default.
@@ -31,13 +38,19 @@ pub(crate) const REDIS_CLIENTS: usize = 50;
 
 impl Work {
     /// The name in the tables.
-    pub(crate) fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> String {
         match self {
-            Work::Ticket => "ticket",
-            Work::Set => "set",
-            Work::Get => "get",
-            Work::Pairs => "set, get by turns",
-            Work::Incr => "incr",
+            Work::Ticket => "ticket".to_owned(),
+            Work::Set => "set".to_owned(),
+            Work::Get => "get".to_owned(),
+            Work::Pairs => "set, get by turns".to_owned(),
+            Work::Incr => "incr".to_owned(),
+            Work::Transfer(Accounts {
+                count,
+                distribution,
+            }) => {
+                format!("transfer ({count} accounts, {})", distribution.name())
+            }
         }
     }
 }

@@ -43,8 +43,8 @@ impl Lane for Pairs {
             let value = value(self.written);
             self.written += 1;
             let set: [&[u8]; 3] = [b"SET", key.as_bytes(), value.as_bytes()];
-            self.connection.add(&set).await?;
-            self.connection.add(&[b"GET", key.as_bytes()]).await?;
+            self.connection.add(&set);
+            self.connection.add(&[b"GET", key.as_bytes()]);
         }
         self.connection.flush().await?;
         let mut wrong = None;

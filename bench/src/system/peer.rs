@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use super::resp::{Connection, RespReply};
 use super::{Rows, key};
+use crate::accounts::{self, OPENING_BALANCE};
 use crate::listener;
 
 /// A server to compare with.
@@ -56,9 +57,6 @@ impl Peer {
     /// Checks that it answers SET and GET as the loads need, or says what to do.
     pub(crate) async fn check(self) -> Result<()> {
         let Self { name, address, .. } = self;
-        let mut connection = Connection::open(address).await.with_context(|| {
-            format!("{name} does not listen on {address}; start it first, or correct --peer")
-        })?;
         let row = key(0);
         let value = vec![b'x'; Rows::USUAL.value_bytes];
         let commands: [&[&[u8]]; 2] =
@@ -68,23 +66,61 @@ impl Peer {
             RespReply::Value(Some(value.clone())),
         ];
         for (command, expected) in commands.into_iter().zip(expected) {
-            let answer = connection.ask(command).await.with_context(|| {
-                format!("{name} at {address} must speak the Redis protocol, without TLS")
-            })?;
-            match answer {
-                RespReply::Error(error) => bail!(self.refusal(&error)),
-                answer => ensure!(
-                    answer == expected,
-                    "{name} at {address} answered {answer:?} where Redis answers {expected:?}; \
-                     leave it out"
-                ),
+            let answer = self.ask(command, "SET and GET").await?;
+            ensure!(
+                answer == expected,
+                "{name} at {address} answered {answer:?} where Redis answers {expected:?}; \
+                 leave it out"
+            );
+        }
+        Ok(())
+    }
+
+    /// Checks that a transfer moves its amount, or says what to do. The sum of all balances alone would be right on a server
+    /// that does nothing.
+    pub(crate) async fn check_bank(self) -> Result<()> {
+        const NEEDED: &str = "`open NAME BALANCE`, `transfer FROM TO AMOUNT` and `balance NAME`";
+        let (from, to) = (accounts::name(0), accounts::name(1));
+        let balance = OPENING_BALANCE.to_string();
+        let opening = i64::from(OPENING_BALANCE);
+        let steps: [(&[&str], _); 4] = [
+            (&["open", &from, &balance], None),
+            (&["open", &to, &balance], None),
+            (&["transfer", &from, &to, "1"], Some(opening - 1)),
+            (&["balance", &to], Some(opening + 1)),
+        ];
+        for (command, expected) in steps {
+            let words: Vec<&[u8]> = command.iter().map(|word| word.as_bytes()).collect();
+            let answer = self.ask(&words, NEEDED).await?;
+            if let Some(expected) = expected {
+                ensure!(
+                    answer.number() == Some(expected),
+                    "{} answered `{}` with {answer:?} instead of {expected}; leave it out",
+                    self.name,
+                    command.join(" ")
+                );
             }
         }
         Ok(())
     }
 
+    /// Sends one of the `needed` commands. An error says what to do.
+    async fn ask(self, command: &[&[u8]], needed: &str) -> Result<RespReply> {
+        let Self { name, address, .. } = self;
+        let mut connection = Connection::open(address).await.with_context(|| {
+            format!("{name} does not listen on {address}; start it first, or correct --peer")
+        })?;
+        let answer = connection.ask(command).await.with_context(|| {
+            format!("{name} at {address} must speak the Redis protocol, without TLS")
+        })?;
+        match answer {
+            RespReply::Error(error) => bail!(self.refusal(&error, needed)),
+            answer => Ok(answer),
+        }
+    }
+
     /// What to do about an error.
-    fn refusal(self, error: &str) -> String {
+    fn refusal(self, error: &str, needed: &str) -> String {
         let Self { name, address, .. } = self;
         let mut words = error.split(' ');
         let elsewhere = match words.next() {
@@ -98,8 +134,8 @@ impl Peer {
                  --peer '{name}={leader}'"
             ),
             None => format!(
-                "{name} at {address} answered `{error}`; it must take SET and GET from \
-                 redis-benchmark, which does not log in"
+                "{name} at {address} answered `{error}`; it must take {needed} from a \
+                 client that does not log in"
             ),
         }
     }
@@ -154,6 +190,18 @@ mod tests {
             ("", "must speak the Redis protocol"),
         ] {
             let complaint = complaint(saying(answer).await).await;
+            assert!(complaint.contains(advice), "{answer:?}: {complaint}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_server_without_transfers_is_refused() {
+        for (answer, advice) in [
+            ("-ERR unknown command\r\n", "`transfer FROM TO AMOUNT`"),
+            (":1000000000\r\n", "instead of 999999999"),
+        ] {
+            let peer: Peer = format!("it={}", saying(answer).await).parse().unwrap();
+            let complaint = peer.check_bank().await.unwrap_err().to_string();
             assert!(complaint.contains(advice), "{answer:?}: {complaint}");
         }
     }

@@ -50,7 +50,8 @@ impl Benchmark {
             // One client alone may need a millisecond for each.
             None => 500.0 * case.shape.clients.min(8) as f64,
         };
-        let run = |count| self.run_many(case.work.name(), case.shape, address, rows, count);
+        let test = case.work.name();
+        let run = |count| self.run_many(&test, case.shape, address, rows, count);
         let pilot = run(at_least_one(pilot)).await?;
         let rate = known.unwrap_or_else(|| pilot.per_second());
         let mut measured = run(at_least_one(rate * timing.duration.as_secs_f64())).await?;

@@ -1,12 +1,13 @@
 //! A client of the Redis protocol with pipelines, which checks every answer. It does what redis-benchmark cannot do.
 
+use std::io::Write;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufStream};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -16,15 +17,21 @@ use super::{Rows, key};
 /// A server that takes longer for an answer counts as broken.
 const ANSWER_WITHIN: Duration = Duration::from_secs(30);
 
-/// Connections that fill a server, and the bytes of values that each has in flight.
+/// Connections that fill or read a whole server, and the bytes of values that each has in flight.
 const FILLERS: usize = 8;
 const FILL_BYTES: usize = 64 << 10;
 
 /// A connection.
 #[derive(Debug)]
-pub(crate) struct Connection(BufStream<TcpStream>);
+pub(crate) struct Connection {
+    stream: BufReader<TcpStream>,
+    /// Commands that are not sent yet.
+    unsent: Vec<u8>,
+    /// The first line of the last answer. The load shares the cores with the servers, so it reuses its buffers.
+    line: Vec<u8>,
+}
 
-/// An answer to SET or GET.
+/// An answer that is no array.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum RespReply {
     /// A status, such as OK.
@@ -33,6 +40,19 @@ pub(crate) enum RespReply {
     Value(Option<Vec<u8>>),
     /// An error, with its code in front.
     Error(String),
+    /// An integer.
+    Integer(i64),
+}
+
+impl RespReply {
+    /// An integer, or a value that is one.
+    pub(crate) fn number(&self) -> Option<i64> {
+        match self {
+            RespReply::Integer(number) => Some(*number),
+            RespReply::Value(Some(value)) => str::from_utf8(value).ok()?.parse().ok(),
+            _ => None,
+        }
+    }
 }
 
 impl Connection {
@@ -42,23 +62,29 @@ impl Connection {
             .await
             .with_context(|| format!("connect to {address}"))?;
         stream.set_nodelay(true)?;
-        Ok(Self(BufStream::new(stream)))
+        Ok(Self {
+            stream: BufReader::new(stream),
+            unsent: Vec::new(),
+            line: Vec::new(),
+        })
     }
 
     /// Adds a command. [`flush`](Self::flush) sends all added commands.
-    pub(crate) async fn add(&mut self, words: &[&[u8]]) -> Result<()> {
-        let mut command = format!("*{}\r\n", words.len()).into_bytes();
+    pub(crate) fn add(&mut self, words: &[&[u8]]) {
+        // Writing to a vector cannot fail.
+        let _ = write!(self.unsent, "*{}\r\n", words.len());
         for word in words {
-            command.extend_from_slice(format!("${}\r\n", word.len()).as_bytes());
-            command.extend_from_slice(word);
-            command.extend_from_slice(b"\r\n");
+            let _ = write!(self.unsent, "${}\r\n", word.len());
+            self.unsent.extend_from_slice(word);
+            self.unsent.extend_from_slice(b"\r\n");
         }
-        Ok(self.0.write_all(&command).await?)
     }
 
     /// Sends what was added.
     pub(crate) async fn flush(&mut self) -> Result<()> {
-        Ok(self.0.flush().await?)
+        self.stream.write_all(&self.unsent).await?;
+        self.unsent.clear();
+        Ok(())
     }
 
     /// The next answer.
@@ -70,26 +96,29 @@ impl Connection {
 
     /// Sends one command and waits for its answer.
     pub(crate) async fn ask(&mut self, words: &[&[u8]]) -> Result<RespReply> {
-        self.add(words).await?;
+        self.add(words);
         self.flush().await?;
         self.answer().await
     }
 
     async fn read(&mut self) -> Result<RespReply> {
-        let mut line = Vec::new();
-        self.0.read_until(b'\n', &mut line).await?;
-        let line = String::from_utf8_lossy(&line);
+        self.line.clear();
+        self.stream.read_until(b'\n', &mut self.line).await?;
+        let line = String::from_utf8_lossy(&self.line);
         ensure!(!line.is_empty(), "the server closed the connection");
         let foreign = || format!("`{}` is no answer of the Redis protocol", line.trim_end());
         let line = line.strip_suffix("\r\n").with_context(foreign)?;
         match line.split_at_checked(1) {
             Some(("+", status)) => Ok(RespReply::Status(status.to_owned())),
             Some(("-", error)) => Ok(RespReply::Error(error.to_owned())),
+            Some((":", number)) => Ok(RespReply::Integer(
+                number.parse().ok().with_context(foreign)?,
+            )),
             Some(("$", "-1")) => Ok(RespReply::Value(None)),
             Some(("$", length)) => {
                 let length: usize = length.parse().ok().with_context(foreign)?;
                 let mut value = vec![0; length + 2];
-                self.0.read_exact(&mut value).await?;
+                self.stream.read_exact(&mut value).await?;
                 value.truncate(length);
                 Ok(RespReply::Value(Some(value)))
             }
@@ -100,41 +129,59 @@ impl Connection {
 
 /// Writes every row once.
 pub(crate) async fn fill(address: SocketAddr, rows: Rows) -> Result<()> {
-    let next = Arc::new(AtomicU64::new(0));
-    let mut fillers = JoinSet::new();
-    for _ in 0..FILLERS {
-        fillers.spawn(fill_some(address, rows, Arc::clone(&next)));
-    }
-    while let Some(filled) = fillers.join_next().await {
-        filled?.with_context(|| format!("fill the server at {address}"))?;
-    }
-    Ok(())
-}
-
-/// Takes rows from `next` until all are written.
-async fn fill_some(address: SocketAddr, rows: Rows, next: Arc<AtomicU64>) -> Result<()> {
-    let mut connection = Connection::open(address).await?;
     let value = vec![b'x'; rows.value_bytes];
     let at_once = (FILL_BYTES / rows.value_bytes.max(1)).clamp(1, 128) as u64;
-    loop {
-        let first = next.fetch_add(at_once, Ordering::Relaxed);
-        let numbers = first..rows.count.min(first + at_once);
-        if numbers.is_empty() {
-            return Ok(());
-        }
-        for number in numbers.clone() {
-            let key = key(number);
-            connection.add(&[b"SET", key.as_bytes(), &value]).await?;
-        }
-        connection.flush().await?;
-        for _ in numbers {
-            let answer = connection.answer().await?;
-            ensure!(
-                answer == RespReply::Status("OK".to_owned()),
-                "SET answered {answer:?}"
-            );
-        }
+    let add = move |connection: &mut Connection, number| {
+        connection.add(&[b"SET", key(number).as_bytes(), &value]);
+    };
+    let check = |answer| match answer {
+        RespReply::Status(status) if status == "OK" => Ok(0),
+        _ => bail!("SET answered {answer:?}"),
+    };
+    let filled = for_each(address, rows.count, at_once, add, check).await;
+    filled
+        .map(drop)
+        .with_context(|| format!("fill the server at {address}"))
+}
+
+/// Sends a command for each number below `count`, in pipelines of `at_once` on several connections. `add` adds the command,
+/// and `value` checks its answer. Returns the sum of the values.
+pub(crate) async fn for_each(
+    address: SocketAddr,
+    count: u64,
+    at_once: u64,
+    add: impl Fn(&mut Connection, u64) + Clone + Send + 'static,
+    value: impl Fn(RespReply) -> Result<i64> + Clone + Send + 'static,
+) -> Result<i64> {
+    let next = Arc::new(AtomicU64::new(0));
+    let mut connections = JoinSet::new();
+    for _ in 0..FILLERS {
+        let (next, add, value) = (Arc::clone(&next), add.clone(), value.clone());
+        connections.spawn(async move {
+            let mut connection = Connection::open(address).await?;
+            let mut sum = 0_i128;
+            loop {
+                let first = next.fetch_add(at_once, Ordering::Relaxed);
+                let numbers = first..count.min(first + at_once);
+                if numbers.is_empty() {
+                    return anyhow::Ok(sum);
+                }
+                for number in numbers.clone() {
+                    add(&mut connection, number);
+                }
+                connection.flush().await?;
+                for _ in numbers {
+                    let answer = connection.answer().await?;
+                    sum += i128::from(value(answer)?);
+                }
+            }
+        });
     }
+    let mut sum = 0;
+    while let Some(part) = connections.join_next().await {
+        sum += part??;
+    }
+    i64::try_from(sum).context("the sum is too large")
 }
 
 #[cfg(test)]

@@ -1,0 +1,237 @@
+//! PostgreSQL on loopback with the accounts of `transfer.sql`: alone, or with a synchronous standby.
+//!
+//! A commit is synced before it is answered, which is the default; with a standby, on both servers.
+
+use std::fs;
+use std::net::SocketAddr;
+use std::os::unix::fs::{MetadataExt, chown};
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use tokio::time::{Instant, sleep};
+
+use super::pgbench;
+use crate::accounts::{Accounts, OPENING_BALANCE};
+use crate::load::Measured;
+use crate::options::Timing;
+use crate::process::Process;
+use crate::shape::Shape;
+use crate::{ports, tool};
+
+/// A server that starts more slowly counts as broken.
+const START_WITHIN: Duration = Duration::from_mins(1);
+
+/// The user and group `nobody`. PostgreSQL refuses to run as root.
+const NOBODY: u32 = 65_534;
+
+/// What differs from the defaults. The table stays in memory, as in the other systems, and only time starts a checkpoint.
+const SETTINGS: [&str; 5] = [
+    "listen_addresses=127.0.0.1",
+    "unix_socket_directories=",
+    "max_connections=300",
+    "shared_buffers=512MB",
+    "max_wal_size=4GB",
+];
+
+/// A running primary, and its standby if it has one.
+#[derive(Debug)]
+pub(crate) struct Postgres {
+    programs: Programs,
+    dir: PathBuf,
+    /// The primary first.
+    servers: Vec<(Process, PathBuf)>,
+    primary: SocketAddr,
+    /// PostgreSQL's version.
+    pub(crate) version: String,
+}
+
+impl Postgres {
+    /// Finds PostgreSQL, or says what to install. Starts it in `dir` with so many accounts.
+    pub(crate) async fn start(dir: &Path, accounts: u64, standby: bool) -> Result<Self> {
+        let programs = Programs::find()?;
+        if let Some(user) = programs.user {
+            chown(dir, Some(user), Some(user))?;
+        }
+        let addresses = ports::free(2)?;
+        let mut postgres = Self {
+            version: tool::version(&programs.dir.join("postgres")).await?,
+            programs,
+            dir: dir.to_owned(),
+            servers: Vec::new(),
+            primary: addresses[0],
+        };
+        let mut initdb = postgres.programs.command("initdb");
+        initdb.args([
+            "--username=postgres",
+            "--auth=trust",
+            "--no-locale",
+            "--no-sync",
+        ]);
+        initdb.arg(dir.join("primary"));
+        tool::run(&mut initdb.into()).await?;
+        postgres.serve("primary", addresses[0])?;
+        postgres.wait_for("SELECT true").await?;
+        postgres.open(accounts).await?;
+        if standby {
+            postgres.add_standby(addresses[1]).await?;
+        }
+        Ok(postgres)
+    }
+
+    /// The servers' process ids, the primary's first. Their children do the work.
+    pub(crate) fn pids(&self) -> Vec<u32> {
+        let servers = self.servers.iter();
+        servers.map(|(process, _)| process.pid()).collect()
+    }
+
+    /// Puts the primary under load.
+    pub(crate) async fn run(
+        &self,
+        accounts: Accounts,
+        shape: Shape,
+        timing: Timing,
+    ) -> Result<Measured> {
+        pgbench::run(self.client("pgbench"), &self.dir, accounts, shape, timing).await
+    }
+
+    /// The sum of all balances.
+    pub(crate) async fn sum(&self) -> Result<i64> {
+        let sum = self.sql("SELECT sum(balance) FROM accounts").await?;
+        sum.parse().with_context(|| format!("the sum is `{sum}`"))
+    }
+
+    async fn open(&self, accounts: u64) -> Result<()> {
+        let fill = format!(
+            "INSERT INTO accounts SELECT 'account:' || number, {OPENING_BALANCE} \
+             FROM generate_series(0, {accounts} - 1) AS number"
+        );
+        for sql in [
+            include_str!("transfer.sql"),
+            &fill,
+            "VACUUM ANALYZE accounts",
+        ] {
+            self.sql(sql).await?;
+        }
+        Ok(())
+    }
+
+    async fn add_standby(&mut self, address: SocketAddr) -> Result<()> {
+        let mut copy = self.client("pg_basebackup");
+        copy.args(["--write-recovery-conf", "--checkpoint=fast", "--no-sync"]);
+        copy.arg("--pgdata").arg(self.dir.join("standby"));
+        tool::run(&mut copy.into()).await?;
+        self.serve("standby", address)?;
+        self.sql("ALTER SYSTEM SET synchronous_standby_names = '*'")
+            .await?;
+        self.sql("SELECT pg_reload_conf()").await?;
+        self.wait_for("SELECT sync_state = 'sync' FROM pg_stat_replication")
+            .await
+    }
+
+    /// Starts a server on the data directory with this name.
+    fn serve(&mut self, name: &str, address: SocketAddr) -> Result<()> {
+        let data = self.dir.join(name);
+        let mut command = self.programs.command("postgres");
+        command.arg("-D").arg(&data);
+        command.args(["-p", &address.port().to_string()]);
+        command.args(SETTINGS.iter().flat_map(|setting| ["-c", setting]));
+        let process = Process::start(&format!("postgres-{name}"), &mut command, &self.dir)?;
+        self.servers.push((process, data));
+        Ok(())
+    }
+
+    /// Waits until the primary answers a query with true.
+    async fn wait_for(&mut self, query: &str) -> Result<()> {
+        let deadline = Instant::now() + START_WITHIN;
+        loop {
+            let answer = self.sql(query).await;
+            if matches!(answer.as_deref(), Ok("t")) {
+                return Ok(());
+            }
+            for (process, _) in &mut self.servers {
+                process.check_running()?;
+            }
+            ensure!(
+                Instant::now() < deadline,
+                "`{query}` is not true within {START_WITHIN:?}: {answer:?}"
+            );
+            sleep(Duration::from_millis(100)).await;
+        }
+    }
+
+    async fn sql(&self, sql: &str) -> Result<String> {
+        let mut psql = self.client("psql");
+        psql.args([
+            "--no-psqlrc",
+            "--no-align",
+            "--tuples-only",
+            "--command",
+            sql,
+        ]);
+        Ok(tool::run(&mut psql.into()).await?.trim().to_owned())
+    }
+
+    /// A program that connects to the primary.
+    fn client(&self, name: &str) -> Command {
+        let mut command = self.programs.command(name);
+        command
+            .env("PGHOST", self.primary.ip().to_string())
+            .env("PGPORT", self.primary.port().to_string())
+            .env("PGUSER", "postgres");
+        command
+    }
+}
+
+impl Drop for Postgres {
+    /// SIGKILL alone would leave the server's children and its shared memory behind.
+    fn drop(&mut self) {
+        for (_, data) in &self.servers {
+            let mut stop = self.programs.command("pg_ctl");
+            // If this fails, the server still gets SIGKILL.
+            let _ = stop
+                .args(["stop", "-m", "immediate", "-D"])
+                .arg(data)
+                .output();
+        }
+    }
+}
+
+/// PostgreSQL's programs, and the user who runs them if this process is root's.
+#[derive(Debug)]
+struct Programs {
+    dir: PathBuf,
+    user: Option<u32>,
+}
+
+impl Programs {
+    fn find() -> Result<Self> {
+        // Debian keeps the server off the path, in a directory for each version.
+        let debian = || {
+            let versions = fs::read_dir("/usr/lib/postgresql").ok()?.flatten();
+            let servers = versions.map(|version| version.path().join("bin/postgres"));
+            servers.filter(|server| server.is_file()).max()
+        };
+        let server = tool::find("postgres", &[]).or_else(debian).context(
+            "PostgreSQL is missing: `apt-get install --no-install-recommends postgresql` installs \
+             it (14 or later)",
+        )?;
+        let mut dir = server.canonicalize()?;
+        dir.pop();
+        let is_root = fs::metadata("/proc/self")?.uid() == 0;
+        let user = is_root.then_some(NOBODY);
+        Ok(Self { dir, user })
+    }
+
+    fn command(&self, name: &str) -> Command {
+        let mut command = Command::new(self.dir.join(name));
+        // Variables such as PGSERVICE and PGHOSTADDR would send a client to the user's own database.
+        command.env_clear().current_dir("/");
+        if let Some(user) = self.user {
+            command.uid(user).gid(user);
+        }
+        command
+    }
+}
