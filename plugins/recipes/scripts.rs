@@ -11,6 +11,11 @@ fn tell(recipe: &str) {
 }
 
 #[test]
+fn bank() {
+    tell("bank");
+}
+
+#[test]
 fn election() {
     tell("election");
 }
