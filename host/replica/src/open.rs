@@ -45,6 +45,9 @@ use crate::{
     watch::Hub,
 };
 
+/// Rounds of the read index that may overlap. A read waits for this part of a round trip at most until its own begins.
+const READ_ROUNDS_MAX: u32 = 16;
+
 /// Pause between two log lines about a slow start.
 const NEWS_PERIOD: Duration = Duration::from_secs(3);
 
@@ -197,8 +200,8 @@ impl Replica {
             taking_snapshot: tokio::sync::Mutex::default(),
             measures,
             replaying: tokio::sync::Mutex::default(),
-            reads: Rounds::new(),
-            ticks: Rounds::new(),
+            reads: Rounds::new(READ_ROUNDS_MAX),
+            ticks: Rounds::new(1),
             log,
             writer,
             apply,
