@@ -124,16 +124,24 @@ impl<P: Plugin> Guest for P {
     }
 
     fn apply(command: String, arguments: Vec<Vec<u8>>) -> Result<Tokens> {
-        start();
-        let mut arguments = Arguments::new(arguments, P::ERRORS);
-        P::apply(&mut Context::new(), &command, &mut arguments)
-            .unwrap_or_else(|| Err(unknown(&command)))
+        call::<P>(true, &command, arguments)
     }
 
     fn query(command: String, arguments: Vec<Vec<u8>>) -> Result<Tokens> {
-        start();
-        let mut arguments = Arguments::new(arguments, P::ERRORS);
-        P::query(&View::new(), &command, &mut arguments).unwrap_or_else(|| Err(unknown(&command)))
+        call::<P>(false, &command, arguments)
+    }
+
+    fn call_packed(writes: bool, packed: Vec<u8>) -> Result<Tokens> {
+        let mut rest = packed.as_slice();
+        let mut words = core::iter::from_fn(|| {
+            let (length, after) = rest.split_first_chunk()?;
+            let word;
+            (word, rest) = after.split_at_checked(u32::from_le_bytes(*length) as usize)?;
+            Some(word)
+        });
+        let command = words.next().and_then(|name| str::from_utf8(name).ok());
+        let arguments = words.map(<[u8]>::to_vec).collect();
+        call::<P>(writes, command.unwrap_or_default(), arguments)
     }
 
     fn wake(id: Vec<u8>) -> Result<()> {
@@ -151,6 +159,19 @@ impl<P: Plugin> Guest for P {
         start();
         P::migrate_key(from_version, key, value)
     }
+}
+
+/// Runs a write command or a read command. Not inlined, so that a plugin has its commands' code once.
+#[inline(never)]
+fn call<P: Plugin>(writes: bool, command: &str, arguments: Vec<Vec<u8>>) -> Result<Tokens> {
+    start();
+    let arguments = &mut Arguments::new(arguments, P::ERRORS);
+    let outcome = if writes {
+        P::apply(&mut Context::new(), command, arguments)
+    } else {
+        P::query(&View::new(), command, arguments)
+    };
+    outcome.unwrap_or_else(|| Err(unknown(command)))
 }
 
 /// The host calls only commands that `describe` has returned.

@@ -4,6 +4,8 @@
 //   * default-bindings-module: "::hostd_sdk::bindings"
 //   * export-macro-name: export_plugin
 //   * pub-export-macro
+pub type Token = hostd::plugin::types::Token;
+pub type Error = hostd::plugin::types::Rejection;
 pub type Description = hostd::plugin::types::Description;
 pub type WatchedPart = hostd::plugin::types::WatchedPart;
 pub type Reply = hostd::plugin::types::Reply;
@@ -31,6 +33,281 @@ pub unsafe fn __post_return_schema<T_: Guest>(arg0: *mut u8) {
         let l0 = *arg0.add(0).cast::<*mut u8>();
         let l1 = *arg0.add(::core::mem::size_of::<*const u8>()).cast::<usize>();
         _rt::cabi_dealloc(l0, l1, 1);
+    }
+}
+#[doc(hidden)]
+#[allow(non_snake_case, unused_unsafe)]
+pub unsafe fn _export_call_packed_cabi<T_: Guest>(
+    arg0: i32,
+    arg1: *mut u8,
+    arg2: usize,
+) -> *mut u8 {
+    unsafe {
+        #[cfg(target_arch = "wasm32")] _rt::run_ctors_once();
+        let result1 = {
+            let len0 = arg2;
+            T_::call_packed(
+                _rt::bool_lift(arg0 as u8),
+                <_ as From<
+                    _rt::Vec<_>,
+                >>::from(_rt::Vec::from_raw_parts(arg1.cast(), len0, len0)),
+            )
+        };
+        let ptr2 = (&raw mut _RET_AREA.0).cast::<u8>();
+        match result1 {
+            Ok(e) => {
+                *ptr2.add(0).cast::<u8>() = (0i32) as u8;
+                let vec6 = e;
+                let len6 = vec6.len();
+                let layout6 = _rt::alloc::Layout::from_size_align(
+                        vec6.len() * (8 + 2 * ::core::mem::size_of::<*const u8>()),
+                        8,
+                    )
+                    .unwrap();
+                let (result6, _cleanup6) = wit_bindgen::rt::Cleanup::new(layout6);
+                if let Some(cleanup) = _cleanup6 {
+                    cleanup.forget();
+                }
+                for (i, e) in vec6.into_iter().enumerate() {
+                    let base = result6
+                        .add(i * (8 + 2 * ::core::mem::size_of::<*const u8>()));
+                    {
+                        use hostd::plugin::types::Token as V5;
+                        match e {
+                            V5::Nil => {
+                                *base.add(0).cast::<u8>() = (0i32) as u8;
+                            }
+                            V5::Ok => {
+                                *base.add(0).cast::<u8>() = (1i32) as u8;
+                            }
+                            V5::Integer(e) => {
+                                *base.add(0).cast::<u8>() = (2i32) as u8;
+                                *base.add(8).cast::<i64>() = _rt::as_i64(e);
+                            }
+                            V5::Double(e) => {
+                                *base.add(0).cast::<u8>() = (3i32) as u8;
+                                *base.add(8).cast::<f64>() = _rt::as_f64(e);
+                            }
+                            V5::Text(e) => {
+                                *base.add(0).cast::<u8>() = (4i32) as u8;
+                                let vec3 = (e.into_bytes()).into_boxed_slice();
+                                let ptr3 = vec3.as_ptr().cast::<u8>();
+                                let len3 = vec3.len();
+                                ::core::mem::forget(vec3);
+                                *base
+                                    .add(8 + 1 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>() = len3;
+                                *base.add(8).cast::<*mut u8>() = ptr3.cast_mut();
+                            }
+                            V5::Bytes(e) => {
+                                *base.add(0).cast::<u8>() = (5i32) as u8;
+                                let vec4 = <_ as Into<_rt::Vec<_>>>::into(e)
+                                    .into_boxed_slice();
+                                let ptr4 = vec4.as_ptr().cast::<u8>();
+                                let len4 = vec4.len();
+                                ::core::mem::forget(vec4);
+                                *base
+                                    .add(8 + 1 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>() = len4;
+                                *base.add(8).cast::<*mut u8>() = ptr4.cast_mut();
+                            }
+                            V5::Array(e) => {
+                                *base.add(0).cast::<u8>() = (6i32) as u8;
+                                *base.add(8).cast::<i32>() = _rt::as_i32(e);
+                            }
+                            V5::Map(e) => {
+                                *base.add(0).cast::<u8>() = (7i32) as u8;
+                                *base.add(8).cast::<i32>() = _rt::as_i32(e);
+                            }
+                        }
+                    }
+                }
+                *ptr2.add(2 * ::core::mem::size_of::<*const u8>()).cast::<usize>() = len6;
+                *ptr2.add(::core::mem::size_of::<*const u8>()).cast::<*mut u8>() = result6;
+            }
+            Err(e) => {
+                *ptr2.add(0).cast::<u8>() = (1i32) as u8;
+                use hostd::plugin::types::Rejection as V13;
+                match e {
+                    V13::NotFound(e) => {
+                        *ptr2.add(::core::mem::size_of::<*const u8>()).cast::<u8>() = (0i32)
+                            as u8;
+                        let vec7 = (e.into_bytes()).into_boxed_slice();
+                        let ptr7 = vec7.as_ptr().cast::<u8>();
+                        let len7 = vec7.len();
+                        ::core::mem::forget(vec7);
+                        *ptr2
+                            .add(3 * ::core::mem::size_of::<*const u8>())
+                            .cast::<usize>() = len7;
+                        *ptr2
+                            .add(2 * ::core::mem::size_of::<*const u8>())
+                            .cast::<*mut u8>() = ptr7.cast_mut();
+                    }
+                    V13::InvalidArgument(e) => {
+                        *ptr2.add(::core::mem::size_of::<*const u8>()).cast::<u8>() = (1i32)
+                            as u8;
+                        let vec8 = (e.into_bytes()).into_boxed_slice();
+                        let ptr8 = vec8.as_ptr().cast::<u8>();
+                        let len8 = vec8.len();
+                        ::core::mem::forget(vec8);
+                        *ptr2
+                            .add(3 * ::core::mem::size_of::<*const u8>())
+                            .cast::<usize>() = len8;
+                        *ptr2
+                            .add(2 * ::core::mem::size_of::<*const u8>())
+                            .cast::<*mut u8>() = ptr8.cast_mut();
+                    }
+                    V13::WrongArity(e) => {
+                        *ptr2.add(::core::mem::size_of::<*const u8>()).cast::<u8>() = (2i32)
+                            as u8;
+                        let vec9 = (e.into_bytes()).into_boxed_slice();
+                        let ptr9 = vec9.as_ptr().cast::<u8>();
+                        let len9 = vec9.len();
+                        ::core::mem::forget(vec9);
+                        *ptr2
+                            .add(3 * ::core::mem::size_of::<*const u8>())
+                            .cast::<usize>() = len9;
+                        *ptr2
+                            .add(2 * ::core::mem::size_of::<*const u8>())
+                            .cast::<*mut u8>() = ptr9.cast_mut();
+                    }
+                    V13::Rejected(e) => {
+                        *ptr2.add(::core::mem::size_of::<*const u8>()).cast::<u8>() = (3i32)
+                            as u8;
+                        let hostd::plugin::types::Refusal {
+                            code: code10,
+                            message: message10,
+                        } = e;
+                        let vec11 = (code10.into_bytes()).into_boxed_slice();
+                        let ptr11 = vec11.as_ptr().cast::<u8>();
+                        let len11 = vec11.len();
+                        ::core::mem::forget(vec11);
+                        *ptr2
+                            .add(3 * ::core::mem::size_of::<*const u8>())
+                            .cast::<usize>() = len11;
+                        *ptr2
+                            .add(2 * ::core::mem::size_of::<*const u8>())
+                            .cast::<*mut u8>() = ptr11.cast_mut();
+                        let vec12 = (message10.into_bytes()).into_boxed_slice();
+                        let ptr12 = vec12.as_ptr().cast::<u8>();
+                        let len12 = vec12.len();
+                        ::core::mem::forget(vec12);
+                        *ptr2
+                            .add(5 * ::core::mem::size_of::<*const u8>())
+                            .cast::<usize>() = len12;
+                        *ptr2
+                            .add(4 * ::core::mem::size_of::<*const u8>())
+                            .cast::<*mut u8>() = ptr12.cast_mut();
+                    }
+                }
+            }
+        };
+        ptr2
+    }
+}
+#[doc(hidden)]
+#[allow(non_snake_case)]
+pub unsafe fn __post_return_call_packed<T_: Guest>(arg0: *mut u8) {
+    unsafe {
+        let l0 = i32::from(*arg0.add(0).cast::<u8>());
+        match l0 {
+            0 => {
+                let l1 = *arg0
+                    .add(::core::mem::size_of::<*const u8>())
+                    .cast::<*mut u8>();
+                let l2 = *arg0
+                    .add(2 * ::core::mem::size_of::<*const u8>())
+                    .cast::<usize>();
+                let base9 = l1;
+                let len9 = l2;
+                for i in 0..len9 {
+                    let base = base9
+                        .add(i * (8 + 2 * ::core::mem::size_of::<*const u8>()));
+                    {
+                        let l3 = i32::from(*base.add(0).cast::<u8>());
+                        match l3 {
+                            0 => {}
+                            1 => {}
+                            2 => {}
+                            3 => {}
+                            4 => {
+                                let l4 = *base.add(8).cast::<*mut u8>();
+                                let l5 = *base
+                                    .add(8 + 1 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                _rt::cabi_dealloc(l4, l5, 1);
+                            }
+                            5 => {
+                                let l6 = *base.add(8).cast::<*mut u8>();
+                                let l7 = *base
+                                    .add(8 + 1 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let base8 = l6;
+                                let len8 = l7;
+                                _rt::cabi_dealloc(base8, len8 * 1, 1);
+                            }
+                            6 => {}
+                            _ => {}
+                        }
+                    }
+                }
+                _rt::cabi_dealloc(
+                    base9,
+                    len9 * (8 + 2 * ::core::mem::size_of::<*const u8>()),
+                    8,
+                );
+            }
+            _ => {
+                let l10 = i32::from(
+                    *arg0.add(::core::mem::size_of::<*const u8>()).cast::<u8>(),
+                );
+                match l10 {
+                    0 => {
+                        let l11 = *arg0
+                            .add(2 * ::core::mem::size_of::<*const u8>())
+                            .cast::<*mut u8>();
+                        let l12 = *arg0
+                            .add(3 * ::core::mem::size_of::<*const u8>())
+                            .cast::<usize>();
+                        _rt::cabi_dealloc(l11, l12, 1);
+                    }
+                    1 => {
+                        let l13 = *arg0
+                            .add(2 * ::core::mem::size_of::<*const u8>())
+                            .cast::<*mut u8>();
+                        let l14 = *arg0
+                            .add(3 * ::core::mem::size_of::<*const u8>())
+                            .cast::<usize>();
+                        _rt::cabi_dealloc(l13, l14, 1);
+                    }
+                    2 => {
+                        let l15 = *arg0
+                            .add(2 * ::core::mem::size_of::<*const u8>())
+                            .cast::<*mut u8>();
+                        let l16 = *arg0
+                            .add(3 * ::core::mem::size_of::<*const u8>())
+                            .cast::<usize>();
+                        _rt::cabi_dealloc(l15, l16, 1);
+                    }
+                    _ => {
+                        let l17 = *arg0
+                            .add(2 * ::core::mem::size_of::<*const u8>())
+                            .cast::<*mut u8>();
+                        let l18 = *arg0
+                            .add(3 * ::core::mem::size_of::<*const u8>())
+                            .cast::<usize>();
+                        _rt::cabi_dealloc(l17, l18, 1);
+                        let l19 = *arg0
+                            .add(4 * ::core::mem::size_of::<*const u8>())
+                            .cast::<*mut u8>();
+                        let l20 = *arg0
+                            .add(5 * ::core::mem::size_of::<*const u8>())
+                            .cast::<usize>();
+                        _rt::cabi_dealloc(l19, l20, 1);
+                    }
+                }
+            }
+        }
     }
 }
 #[doc(hidden)]
@@ -1775,6 +2052,11 @@ pub trait Guest {
     /// numbers.
     #[allow(async_fn_in_trait)]
     fn schema() -> _rt::String;
+    /// Does what `apply` does if `writes` is true, and otherwise what `query` does. `call` is the command's name and then
+    /// its arguments, each after its length (u32, little-endian). The host enters the plugin once to allocate for all of
+    /// them, instead of once for each. It uses this export, if there is one, for calls of up to 4 KiB.
+    #[allow(async_fn_in_trait)]
+    fn call_packed(writes: bool, call: _rt::Vec<u8>) -> Result<_rt::Vec<Token>, Error>;
     /// Returns how many databases the plugin has, from 1 to 64. Clients choose one with Redis's `SELECT`, or as
     /// `plugin@3`. Without this export there is only database 0.
     #[allow(async_fn_in_trait)]
@@ -1842,12 +2124,17 @@ macro_rules! __export_world_typed_plugin_cabi {
         _export_schema_cabi::<$ty > () } } #[unsafe (export_name = "cabi_post_schema")]
         unsafe extern "C" fn _post_return_schema(arg0 : * mut u8,) { unsafe {
         $($path_to_types)*:: __post_return_schema::<$ty > (arg0) } } #[unsafe
-        (export_name = "database-count")] unsafe extern "C" fn export_database_count() ->
-        i32 { unsafe { $($path_to_types)*:: _export_database_count_cabi::<$ty > () } }
-        #[unsafe (export_name = "waiting-commands")] unsafe extern "C" fn
-        export_waiting_commands() -> * mut u8 { unsafe { $($path_to_types)*::
-        _export_waiting_commands_cabi::<$ty > () } } #[unsafe (export_name =
-        "cabi_post_waiting-commands")] unsafe extern "C" fn
+        (export_name = "call-packed")] unsafe extern "C" fn export_call_packed(arg0 :
+        i32, arg1 : * mut u8, arg2 : usize,) -> * mut u8 { unsafe { $($path_to_types)*::
+        _export_call_packed_cabi::<$ty > (arg0, arg1, arg2) } } #[unsafe (export_name =
+        "cabi_post_call-packed")] unsafe extern "C" fn _post_return_call_packed(arg0 : *
+        mut u8,) { unsafe { $($path_to_types)*:: __post_return_call_packed::<$ty > (arg0)
+        } } #[unsafe (export_name = "database-count")] unsafe extern "C" fn
+        export_database_count() -> i32 { unsafe { $($path_to_types)*::
+        _export_database_count_cabi::<$ty > () } } #[unsafe (export_name =
+        "waiting-commands")] unsafe extern "C" fn export_waiting_commands() -> * mut u8 {
+        unsafe { $($path_to_types)*:: _export_waiting_commands_cabi::<$ty > () } }
+        #[unsafe (export_name = "cabi_post_waiting-commands")] unsafe extern "C" fn
         _post_return_waiting_commands(arg0 : * mut u8,) { unsafe { $($path_to_types)*::
         __post_return_waiting_commands::<$ty > (arg0) } } #[unsafe (export_name =
         "describe")] unsafe extern "C" fn export_describe() -> * mut u8 { unsafe {
@@ -2065,7 +2352,8 @@ pub mod hostd {
         /// write it. A command sees its own writes.
         ///
         /// Each call costs fuel: 500 units, one for each byte of keys and values, and 64 for each row of a
-        /// range. Stepping over a row that was removed a short while ago costs 16.
+        /// range. Stepping over a row that the same command has removed costs 16. Before cluster version 12, so does
+        /// each row that was removed since the last checkpoint.
         ///
         /// Keys and values over the cluster's limits end the command with `too_large`; a write in a
         /// query ends it with `read_only`.
@@ -3309,6 +3597,17 @@ mod _rt {
     pub fn run_ctors_once() {
         wit_bindgen::rt::run_ctors_once();
     }
+    pub unsafe fn bool_lift(val: u8) -> bool {
+        if cfg!(debug_assertions) {
+            match val {
+                0 => false,
+                1 => true,
+                _ => panic!("invalid bool discriminant"),
+            }
+        } else {
+            val != 0
+        }
+    }
     pub fn as_f64<T: AsF64>(t: T) -> f64 {
         t.as_f64()
     }
@@ -3357,10 +3656,10 @@ macro_rules! __export_typed_plugin_impl {
         "wasm32")] #[unsafe (link_section =
         "component-type:wit-bindgen:0.60.0:hostd:plugin@0.1.0:typed-plugin:imports and exports")]
         #[doc(hidden)] #[allow(clippy::octal_escapes)] pub static
-        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 2205] = *
+        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 2281] = *
         b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\x9a\x10\x01A\x02\x01\
-A:\x01B\x02\x01@\0\x01\0\x04\0\x07require\x01\0\x03\0\x18hostd:plugin/typed@0.1.\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xe6\x10\x01A\x02\x01\
+AA\x01B\x02\x01@\0\x01\0\x04\0\x07require\x01\0\x03\0\x18hostd:plugin/typed@0.1.\
 0\x05\0\x01B\x02\x01@\0\0s\x04\0\x08identity\x01\0\x03\0\x19hostd:plugin/caller@\
 0.1.0\x05\x01\x01B\x08\x01@\0\0y\x04\0\x08selected\x01\0\x01@\x01\x06numbery\x01\
 \0\x04\0\x06select\x01\x01\x01@\0\x01\0\x04\0\x05clear\x01\x02\x01@\x02\x03oney\x05\
@@ -3397,19 +3696,21 @@ rguments\x16\x07summarys\x07detailss\x08examples\x17\x04\0\x07command\x03\0\x18\
 py\x01p\x19\x01r\x08\x04names\x07versions\x07summarys\x0dstate-versiony\x14reads\
 -state-versions\x1a\x17migrates-state-versions\x1a\x0fmigrates-by-key\x7f\x08com\
 mands\x1b\x04\0\x0bdescription\x03\0\x1c\x03\0\x18hostd:plugin/types@0.1.0\x05\x09\
-\x02\x03\0\x09\x0bdescription\x03\0\x0bdescription\x03\0\x0a\x02\x03\0\x09\x0cwa\
-tched-part\x03\0\x0cwatched-part\x03\0\x0c\x02\x03\0\x09\x05reply\x03\0\x05reply\
-\x03\0\x0e\x02\x03\0\x09\x09rejection\x03\0\x09rejection\x03\0\x10\x01@\0\0s\x04\
-\0\x06schema\x01\x12\x01@\0\0y\x04\0\x0edatabase-count\x01\x13\x01ps\x01@\0\0\x14\
-\x04\0\x10waiting-commands\x01\x15\x01@\0\0\x0b\x04\0\x08describe\x01\x16\x01p\x0d\
-\x01@\0\0\x17\x04\0\x07watched\x01\x18\x01p}\x01p\x19\x01j\x01\x0f\x01\x11\x01@\x02\
-\x07commands\x09arguments\x1a\0\x1b\x04\0\x05apply\x01\x1c\x04\0\x05query\x01\x1c\
-\x01j\0\x01\x11\x01@\x01\x02id\x19\0\x1d\x04\0\x04wake\x01\x1e\x01k\x19\x01j\x01\
-\x1f\x01\x11\x01@\x02\x0cfrom-versiony\x06cursor\x19\0\x20\x04\0\x07migrate\x01!\
-\x01o\x02\x19\x19\x01p\"\x01j\x01#\x01\x11\x01@\x03\x0cfrom-versiony\x03key\x19\x05\
-value\x19\0$\x04\0\x0bmigrate-key\x01%\x04\0\x1fhostd:plugin/typed-plugin@0.1.0\x04\
-\0\x0b\x12\x01\0\x0ctyped-plugin\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\
-\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
+\x02\x03\0\x09\x05token\x03\0\x05token\x03\0\x0a\x02\x03\0\x09\x09rejection\x03\0\
+\x05error\x03\0\x0c\x02\x03\0\x09\x0bdescription\x03\0\x0bdescription\x03\0\x0e\x02\
+\x03\0\x09\x0cwatched-part\x03\0\x0cwatched-part\x03\0\x10\x02\x03\0\x09\x05repl\
+y\x03\0\x05reply\x03\0\x12\x03\0\x09rejection\x03\0\x0c\x01@\0\0s\x04\0\x06schem\
+a\x01\x15\x01p}\x01p\x0b\x01j\x01\x17\x01\x0d\x01@\x02\x06writes\x7f\x04call\x16\
+\0\x18\x04\0\x0bcall-packed\x01\x19\x01@\0\0y\x04\0\x0edatabase-count\x01\x1a\x01\
+ps\x01@\0\0\x1b\x04\0\x10waiting-commands\x01\x1c\x01@\0\0\x0f\x04\0\x08describe\
+\x01\x1d\x01p\x11\x01@\0\0\x1e\x04\0\x07watched\x01\x1f\x01p\x16\x01j\x01\x13\x01\
+\x14\x01@\x02\x07commands\x09arguments\x20\0!\x04\0\x05apply\x01\"\x04\0\x05quer\
+y\x01\"\x01j\0\x01\x14\x01@\x01\x02id\x16\0#\x04\0\x04wake\x01$\x01k\x16\x01j\x01\
+%\x01\x14\x01@\x02\x0cfrom-versiony\x06cursor\x16\0&\x04\0\x07migrate\x01'\x01o\x02\
+\x16\x16\x01p(\x01j\x01)\x01\x14\x01@\x03\x0cfrom-versiony\x03key\x16\x05value\x16\
+\0*\x04\0\x0bmigrate-key\x01+\x04\0\x1fhostd:plugin/typed-plugin@0.1.0\x04\0\x0b\
+\x12\x01\0\x0ctyped-plugin\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwi\
+t-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
         };
     };
 }
@@ -3422,9 +3723,9 @@ pub use __export_typed_plugin_impl as export_plugin;
 )]
 #[doc(hidden)]
 #[allow(clippy::octal_escapes)]
-pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 1973] = *b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\x92\x0e\x01A\x02\x01\
-A\x1c\x01B\x02\x01@\0\x01\0\x04\0\x07require\x01\0\x03\0\x18hostd:plugin/typed@0\
+pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 2005] = *b"\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xb2\x0e\x01A\x02\x01\
+A\x1f\x01B\x02\x01@\0\x01\0\x04\0\x07require\x01\0\x03\0\x18hostd:plugin/typed@0\
 .1.0\x05\0\x01B\x02\x01@\0\0s\x04\0\x08identity\x01\0\x03\0\x19hostd:plugin/call\
 er@0.1.0\x05\x01\x01B\x08\x01@\0\0y\x04\0\x08selected\x01\0\x01@\x01\x06numbery\x01\
 \0\x04\0\x06select\x01\x01\x01@\0\x01\0\x04\0\x05clear\x01\x02\x01@\x02\x03oney\x05\
@@ -3461,12 +3762,13 @@ rguments\x16\x07summarys\x07detailss\x08examples\x17\x04\0\x07command\x03\0\x18\
 py\x01p\x19\x01r\x08\x04names\x07versions\x07summarys\x0dstate-versiony\x14reads\
 -state-versions\x1a\x17migrates-state-versions\x1a\x0fmigrates-by-key\x7f\x08com\
 mands\x1b\x04\0\x0bdescription\x03\0\x1c\x03\0\x18hostd:plugin/types@0.1.0\x05\x09\
-\x02\x03\0\x09\x0bdescription\x03\0\x0bdescription\x03\0\x0a\x02\x03\0\x09\x0cwa\
-tched-part\x03\0\x0cwatched-part\x03\0\x0c\x02\x03\0\x09\x05reply\x03\0\x05reply\
-\x03\0\x0e\x02\x03\0\x09\x09rejection\x03\0\x09rejection\x03\0\x10\x04\0?hostd:p\
-lugin/typed-plugin-with-all-of-its-exports-removed@0.1.0\x04\0\x0b2\x01\0,typed-\
-plugin-with-all-of-its-exports-removed\x03\0\0\0G\x09producers\x01\x0cprocessed-\
-by\x02\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
+\x02\x03\0\x09\x05token\x03\0\x05token\x03\0\x0a\x02\x03\0\x09\x09rejection\x03\0\
+\x05error\x03\0\x0c\x02\x03\0\x09\x0bdescription\x03\0\x0bdescription\x03\0\x0e\x02\
+\x03\0\x09\x0cwatched-part\x03\0\x0cwatched-part\x03\0\x10\x02\x03\0\x09\x05repl\
+y\x03\0\x05reply\x03\0\x12\x03\0\x09rejection\x03\0\x0c\x04\0?hostd:plugin/typed\
+-plugin-with-all-of-its-exports-removed@0.1.0\x04\0\x0b2\x01\0,typed-plugin-with\
+-all-of-its-exports-removed\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dw\
+it-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
 #[inline(never)]
 #[doc(hidden)]
 pub fn __link_custom_section_describing_imports() {

@@ -50,9 +50,14 @@ impl Keys {
 /// Writes a row in the place of `old`. If it is a duplicate, nothing is written.
 pub(super) fn store(table: &TableInfo, old: Option<&Keys>, new: &Keys, row: &[u8]) -> Result<()> {
     let state = State::<ReadWrite>::new();
+    let moved = old.filter(|old| old.row != new.row);
+    if new.entries.is_empty() && moved.is_none() {
+        WRITES.fetch_add(1, Ordering::Relaxed);
+        state.put(&new.row, row);
+        return Ok(());
+    }
     let primary_key = table.primary_key(&new.row);
     let mut batch = Vec::with_capacity(2 + 2 * new.entries.len());
-    let moved = old.filter(|old| old.row != new.row);
     if let Some(old) = moved {
         check_free(table, &new.row)?;
         batch.push((&*old.row, None));

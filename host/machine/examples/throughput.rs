@@ -1,13 +1,14 @@
 //! Measures how much processor time the machine takes to apply a command, without network and consensus.
 //!
 //! ```text
-//! cargo run --release -p hostd-machine --example throughput -- PLUGIN.wasm KEYS BATCH COMMAND [ARG]...
+//! cargo run --release -p hostd-machine --example throughput -- PLUGIN.wasm KEYS BATCH COMMAND [ARG]... [then COMMAND [ARG]...]
 //! cargo run --release -p hostd-machine --example throughput -- kv.wasm 1000000 400 set key:{} value
+//! cargo run --release -p hostd-machine --example throughput -- bank.wasm 100000 400 open {} 1000 then transfer {} {} 1
 //! ```
 //!
-//! `{}` in an argument becomes a number below KEYS. The command first runs once with each number, then with random
-//! ones, BATCH commands in an entry. Checkpoints are made as a node makes them, on another thread and on disk. The
-//! digest at the end is the same for every build that applies alike.
+//! `{}` in an argument becomes a number below KEYS. The first command runs once with each number, then the last one with
+//! random numbers, BATCH commands in an entry. Checkpoints are made as a node makes them, on another thread and on disk.
+//! The digest at the end is the same for every build that applies alike.
 #![allow(missing_docs)]
 
 use std::process::ExitCode;
@@ -89,21 +90,16 @@ impl Bench {
 fn main() -> ExitCode {
     let words: Vec<String> = std::env::args().skip(1).collect();
     let [file, keys, batch, words @ ..] = &words[..] else {
-        eprintln!("usage: throughput PLUGIN.wasm KEYS BATCH COMMAND [ARG]...");
+        eprintln!(
+            "usage: throughput PLUGIN.wasm KEYS BATCH COMMAND [ARG]... [then COMMAND [ARG]...]"
+        );
         return ExitCode::FAILURE;
     };
     let keys: u32 = keys.parse().expect("a number of keys");
     let batch: usize = batch.parse().expect("a number of commands");
-    let call = |number: u32| Command::Call {
-        principal: "me".into(),
-        plugin: None,
-        command: words[0].clone(),
-        arguments: words[1..]
-            .iter()
-            .map(|word| word.replace("{}", &number.to_string()).into_bytes().into())
-            .collect(),
-        once: None,
-    };
+    let mut commands = words.split(|word| word == "then");
+    let fill = commands.next().expect("a split has a first part");
+    let measured = commands.next().unwrap_or(fill);
 
     let component = Plugin::component_bytes(&std::fs::read(file).expect("a readable file"))
         .expect("a component");
@@ -128,20 +124,29 @@ fn main() -> ExitCode {
         component,
     };
     println!("{:?}", bench.apply(vec![found, install]).outcomes);
-    let first = bench.apply(vec![call(0)]);
+    let first = bench.apply(vec![call(fill, || 0)]);
     println!("{:?}, fuel {:?}", first.outcomes, first.fuel);
 
     let numbers: Vec<u32> = (1..keys).collect();
     let begun = on_cpu();
     for numbers in numbers.chunks(batch) {
-        bench.apply(numbers.iter().copied().map(call).collect());
+        bench.apply(
+            numbers
+                .iter()
+                .map(|number| call(fill, || *number))
+                .collect(),
+        );
     }
     report("new keys", on_cpu().saturating_sub(begun), numbers.len());
 
     let mut random = Pcg64::seed_from_u64(1);
     let (mut spent, mut applied) = (Duration::ZERO, 0);
     while applied < COMMANDS {
-        let mut commands = || (0..batch).map(|_| call(random.next_u32() % keys)).collect();
+        let mut commands = || {
+            (0..batch)
+                .map(|_| call(measured, || random.next_u32() % keys))
+                .collect()
+        };
         let entries: Vec<Vec<Command>> = (0..ENTRIES).map(|_| commands()).collect();
         let begun = on_cpu();
         for commands in entries {
@@ -156,6 +161,22 @@ fn main() -> ExitCode {
     let digest = bench.machine.durable().digest;
     println!("digest {:x?}", &digest[..8]);
     ExitCode::SUCCESS
+}
+
+/// A call of these words, with a number in the place of each `{}`.
+fn call(words: &[String], mut number: impl FnMut() -> u32) -> Command {
+    let argument = |word: &String| {
+        word.replace("{}", &number().to_string())
+            .into_bytes()
+            .into()
+    };
+    Command::Call {
+        principal: "me".into(),
+        plugin: None,
+        command: words[0].clone(),
+        arguments: words[1..].iter().map(argument).collect(),
+        once: None,
+    }
 }
 
 fn report(what: &str, spent: Duration, commands: usize) {

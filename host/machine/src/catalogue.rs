@@ -16,9 +16,12 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
 use crate::databases::Database;
+use crate::prefetch::KeyPatterns;
 use crate::sandbox::{CompileError, Engine, InstancePool, Plugin, UsageMetrics};
 use crate::store::usage::{Usage, Usages};
-use crate::store::{Key, Layers, Table, decode_with, encode_with, prefix_end, space_prefix};
+use crate::store::{
+    Key, KeyHashes, Layers, Table, Value, decode_with, encode_with, prefix_end, space_prefix,
+};
 use crate::{Fault, uploads};
 
 /// A plugin's row in the state.
@@ -85,14 +88,12 @@ pub struct Catalogue {
     commands: HashMap<Arc<str>, Vec<Target>, DefaultHashBuilder>,
 }
 
-/// A longer argument is probably not a key.
-const LIKELY_KEY_BYTES: usize = 128;
-
 /// A command of a plugin.
 #[derive(Clone)]
 pub(crate) struct Target {
     pub(crate) installed: Arc<Installed>,
     pub(crate) spec: Arc<CommandSpec>,
+    pub(crate) key_patterns: Arc<KeyPatterns>,
 }
 
 impl Target {
@@ -155,7 +156,7 @@ impl Record {
     }
 
     /// The row that holds it.
-    pub(crate) fn row(&self, name: &str) -> (Key, Option<Arc<[u8]>>) {
+    pub(crate) fn row(&self, name: &str) -> (Key, Option<Value>) {
         let databases = Some(&self.databases).filter(|all| !all.is_empty());
         (
             Table::Catalogue.key(&[name.as_bytes()]),
@@ -311,6 +312,7 @@ impl Catalogue {
             let target = Target {
                 installed: Arc::clone(&installed),
                 spec: Arc::clone(spec),
+                key_patterns: Arc::default(),
             };
             let upper = self.commands.entry(command.to_ascii_uppercase().into());
             upper.or_default().push(target.clone());
@@ -449,29 +451,20 @@ impl Catalogue {
         })
     }
 
-    /// The rows that calls probably read: those that their plugin shows under their first argument. A call is given by its
-    /// plugin, its command and this argument. The first one decides which plugin is meant.
+    /// The rows that calls probably need. A call is given by its plugin and command, and its arguments.
     pub(crate) fn likely_rows<'a>(
         &self,
-        calls: impl Iterator<Item = (Option<&'a str>, &'a str, &'a [u8])>,
-    ) -> Vec<Key> {
+        calls: impl Iterator<Item = ((Option<&'a str>, &'a str), &'a [ByteBuf])>,
+    ) -> KeyHashes {
+        let mut rows = KeyHashes::with_capacity(2 * calls.size_hint().1.unwrap_or(0));
         let mut calls = calls.peekable();
-        let prefix = calls.peek().and_then(|(plugin, command, _)| {
-            let (Target { installed, .. }, database) = self.locate(*plugin, command).ok()?;
-            let space = space_prefix(installed.databases[database as usize].space);
-            let mut parts = installed.plugin.watched().iter();
-            let part = parts.find(|part| part.shown.is_empty() && !part.escaped)?;
-            Some([&space[..], &part.prefix].concat())
-        });
-        let Some(mut row) = prefix else {
-            return Vec::new();
-        };
-        let prefix_bytes = row.len();
-        let mut rows = Vec::with_capacity(calls.size_hint().1.unwrap_or(0));
-        for (_, _, key) in calls.filter(|(_, _, key)| key.len() <= LIKELY_KEY_BYTES) {
-            row.truncate(prefix_bytes);
-            row.extend_from_slice(key);
-            rows.push(Key::from(&row[..]));
+        while let Some((name @ (plugin, command), arguments)) = calls.next() {
+            if let Ok((target, database)) = self.locate(plugin, command) {
+                let space = target.installed.databases[database as usize].space;
+                let same = std::iter::from_fn(|| Some(calls.next_if(|next| next.0 == name)?.1));
+                let all = std::iter::once(arguments).chain(same);
+                target.key_patterns.predict(space, all, &mut rows);
+            }
         }
         rows
     }

@@ -59,3 +59,9 @@ pub(crate) const VERSION_TRAP_FUEL: u32 = 10;
 
 /// From this version on, a transaction begins only if its session lets all of its calls run.
 pub(crate) const VERSION_WHOLE_TRANSACTIONS: u32 = 12;
+
+/// From this version on, scans pay no fuel for rows that earlier commands have removed.
+pub(crate) const VERSION_FREE_TOMBSTONES: u32 = 12;
+
+/// From this version on, calls go to a plugin's export `call-packed`, if it has one.
+pub(crate) const VERSION_PACKED_CALLS: u32 = 12;

@@ -6,12 +6,12 @@
 //!
 //! It must not know: migrations, and when a version takes over.
 
-use std::sync::Arc;
-
 use hostd_schema::{Dates, INDEX_TAG, Index, Schema};
 
 use crate::Fault;
-use crate::store::{Key, Layers, Span, Table, Writes, decode, encode, prefix_end, space_prefix};
+use crate::store::{
+    Key, Layers, Span, Table, Value, Writes, decode, encode, prefix_end, space_prefix,
+};
 
 /// Entries that one step of a sweep deletes. Fixed by the cluster version.
 const SWEEP_ROWS: usize = 2_000;
@@ -204,7 +204,7 @@ pub(crate) fn sweep_some(layers: &Layers) -> Result<Writes, Fault> {
     let last = writes
         .last_key_value()
         .filter(|_| writes.len() == SWEEP_ROWS);
-    let last = last.map(|(last, _)| Arc::from(&last[..]));
+    let last = last.map(|(last, _)| Value::from(&last[..]));
     writes.insert(key, last);
     Ok(writes)
 }

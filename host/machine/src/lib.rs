@@ -36,6 +36,7 @@ mod migrations;
 mod moment;
 pub mod policy;
 mod position;
+mod prefetch;
 mod removals;
 mod replay;
 mod restore;

@@ -7,7 +7,7 @@ use hostd_protocol::TimeNs;
 
 use crate::Fault;
 use crate::failed_timers::{self, Failure};
-use crate::store::{Key, Layers, Span, Table, Writes, encode};
+use crate::store::{Key, Layers, Span, Table, Value, Writes, encode};
 
 /// A timer that is set.
 pub(crate) struct Timer {
@@ -75,10 +75,10 @@ pub(crate) fn set(
 pub(crate) fn insert(writes: &mut Writes, plugin: u32, id: &[u8], at: TimeNs, attempts: u32) {
     let time = at.to_be_bytes();
     let row = match attempts {
-        0 => time.into(),
+        0 => time[..].into(),
         _ => [&time[..], &attempts.to_be_bytes()].concat().into(),
     };
-    writes.insert(by_time(at, plugin, id), Some([].into()));
+    writes.insert(by_time(at, plugin, id), Some(Value::default()));
     writes.insert(by_id(plugin, id), Some(row));
 }
 

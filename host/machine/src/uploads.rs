@@ -31,7 +31,7 @@ fn row_key(digest: &[u8; 32]) -> Key {
 /// The bytes of the component with this digest, if the state has it.
 pub(crate) fn component(layers: &Layers, digest: &[u8; 32]) -> Result<Option<Arc<[u8]>>, Fault> {
     let row = layers.get(&Table::Component.key(&[digest]))?;
-    Ok(row.map(|row| row.value))
+    Ok(row.map(|row| row.value.into()))
 }
 
 /// Whether a new upload has to replace another one.

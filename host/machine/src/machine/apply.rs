@@ -96,7 +96,7 @@ impl Machine {
         let (mut calls_to_skip, mut calls_to_run) = (0, 0);
         let mut offset = 0;
         while let Some(command) = commands.next() {
-            if (offset as usize).is_multiple_of(FETCHED_TOGETHER) {
+            if (offset as usize).is_multiple_of(FETCHED_TOGETHER) && commands.len() > 0 {
                 self.fetch_rows(commands.as_slice());
             }
             let moment = Moment {
@@ -343,18 +343,18 @@ impl Machine {
     /// Brings the rows that the next commands probably need into the processor's cache.
     fn fetch_rows(&self, next: &[Command]) {
         let next = next.iter().take(FETCHED_TOGETHER);
-        let keys = next.filter_map(|command| match command {
+        let calls = next.filter_map(|command| match command {
             Command::Call {
                 plugin,
                 command,
                 arguments,
                 ..
-            } => Some((plugin.as_deref(), command.as_str(), &arguments.first()?[..])),
+            } => Some(((plugin.as_deref(), command.as_str()), &arguments[..])),
             _ => None,
         });
         self.state
             .layers
-            .prefetch(&self.state.catalogue.likely_rows(keys));
+            .prefetch(self.state.catalogue.likely_rows(calls));
     }
 
     /// The size that the next reply may have. All replies of a batch are in memory at the same

@@ -176,7 +176,14 @@ impl Machine {
             &target.installed,
             target.description().access,
             events,
-            |instance, task| instance.call(task, &target.description().name, &arguments),
+            |instance, task| {
+                instance.call(
+                    task,
+                    &target.description().name,
+                    &arguments,
+                    &target.key_patterns,
+                )
+            },
         )
     }
 

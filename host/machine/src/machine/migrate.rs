@@ -16,7 +16,7 @@ use crate::indexes::{self, Indexes};
 use crate::migrations::{Migration, Moving, Others, Phase, row_key};
 use crate::moment::Moment;
 use crate::sandbox::{Finished, GuestPair, Instance, Plugin, Task};
-use crate::store::{Key, Layers, Span, Writes, data_key, prefix_end, space_prefix, usage};
+use crate::store::{Key, Layers, Span, Value, Writes, data_key, prefix_end, space_prefix, usage};
 use crate::system::Dropping;
 
 /// Rows and bytes of one step. Steps are small, so that other commands are not delayed. Fixed by the cluster version.
@@ -27,10 +27,10 @@ const STEP_BYTES: usize = 1 << 20;
 const DROP_ROWS: usize = 2_000;
 
 /// A key as the plugin knows it, and its value.
-pub(super) type Pair = (Arc<[u8]>, Arc<[u8]>);
+pub(super) type Pair = (Key, Value);
 
 /// The rows of the new key space that an old pair becomes.
-type NewRows = Vec<(Key, Arc<[u8]>)>;
+type NewRows = Vec<(Key, Value)>;
 
 impl Machine {
     /// Begins to migrate a plugin's state to the schema version of `plugin`.
@@ -180,7 +180,7 @@ impl Machine {
                 continue;
             }
             if moving.row.phase != Phase::Keys {
-                writes.insert(new_key(space, key), Some(Arc::clone(value)));
+                writes.insert(new_key(space, key), Some(value.clone()));
                 continue;
             }
             let added = match self.translated(
@@ -298,13 +298,13 @@ impl Machine {
         moment: &Moment<'_>,
         installed: &Installed,
         moving: &Moving,
-        (space, key, value): (u32, &Arc<[u8]>, &Arc<[u8]>),
+        (space, key, value): (u32, &Key, &Value),
         fuel: &mut u64,
     ) -> Result<Result<NewRows, String>, Fault> {
         let mut pairs: Vec<GuestPair> = Vec::new();
         let before = self.state.system.running.fuel;
         let from = installed.record.state_version;
-        let pair = (Arc::clone(key), Arc::clone(value));
+        let pair = (key.clone().into(), value.clone().into());
         let finished =
             self.migrating(moment, installed, moving, Access::Read, |instance, task| {
                 instance.migrate_key(task, from, pair, &mut pairs)
@@ -408,7 +408,7 @@ impl Machine {
                 continue;
             }
             let space = moving.row.space_of(database).expect("it is migrated");
-            let own: Arc<[u8]> = own.into();
+            let own = Key::from(own);
             if moving.row.phase == Phase::Copy {
                 mirrored.insert(new_key(space, &own), write.clone());
                 continue;

@@ -158,7 +158,7 @@ fn changes(installed: &Installed, writes: &Writes) -> Vec<Change> {
                 0 => key,
                 _ => [format!("@{database} ").into_bytes(), key].concat(),
             },
-            value: value.clone(),
+            value: value.clone().map(Arc::from),
         })
     });
     changes.collect()

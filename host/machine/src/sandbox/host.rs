@@ -10,9 +10,10 @@ use super::output::{Level, Messages, Output};
 use super::random::Generator;
 use super::reply::ReplyBudget;
 use crate::Fault;
+use crate::cluster_version::VERSION_FREE_TOMBSTONES;
 use crate::databases::Selection;
 use crate::dates::Dates;
-use crate::store::{Layers, Writes};
+use crate::store::{Key, Layers, Span, Writes};
 
 /// Fuel of each host call, in addition to its bytes. It corresponds to the call's time, at one unit for each
 /// instruction. Fixed by the cluster version: see [`hostd_protocol::EngineIdentity`].
@@ -49,6 +50,8 @@ pub(super) struct Scope {
     pub(super) output: Output,
     /// Reused for building keys.
     pub(super) buffer: Vec<u8>,
+    /// The first keys that the command has read or written, if they are asked for.
+    pub(super) used_keys: Option<Vec<Key>>,
     /// Random numbers for code that runs before the first command.
     beginning: Generator,
 }
@@ -72,6 +75,16 @@ pub(crate) struct Task {
     pub(crate) cluster_version: u32,
     pub(crate) reply_budget: ReplyBudget,
     pub(crate) messages: Messages,
+}
+
+impl Task {
+    /// A range of rows whose scan has the steps for which the cluster version takes fuel.
+    pub(super) fn span<'a>(&self, start: &'a [u8], end: &'a [u8]) -> Span<'a> {
+        Span {
+            counts_tombstones: self.cluster_version < VERSION_FREE_TOMBSTONES,
+            ..Span::new(start, end)
+        }
+    }
 }
 
 /// The time for a command. It stands still while the command runs.
@@ -127,6 +140,7 @@ impl Scope {
             event_bytes: 0,
             output: Output::default(),
             buffer: Vec::new(),
+            used_keys: None,
             beginning: Generator::new(&[0; 16], 0, 0),
         }
     }

@@ -12,16 +12,25 @@ use super::errors::{loses_fuel, sort, sorted};
 use super::host::{Event, HostState, MemoryLimiter, Scope, Task};
 use super::output::Message;
 use super::slots::{Purpose, Slot};
-use super::types::{Description, Refused, Token};
+use super::types::{Description, Refused, Token, pack};
 use super::{Engine, Plugin, reply};
 use crate::Fault;
-use crate::cluster_version::VERSION_TRAP_FUEL;
+use crate::cluster_version::{VERSION_PACKED_CALLS, VERSION_TRAP_FUEL};
 use crate::databases::Selection;
+use crate::prefetch::KeyPatterns;
 use crate::store::{Layers, Writes};
 
 /// Bytes that may be copied out of a guest for one call, so that a list whose items all point at
 /// the same memory cannot become gigabytes here. Fixed by the cluster version.
 const LIFTED_BYTES_MAX: usize = 64 << 20;
+
+/// Size up to which a call is packed. A plugin copies packed arguments once more, which costs larger ones more than
+/// it saves. Fixed by the cluster version.
+const PACKED_BYTES_MAX: usize = 4 << 10;
+
+/// One of so many calls shows which keys its command uses. A prime, so that each command of a repeated sequence has
+/// its turn.
+const SAMPLED_EVERY: u32 = 127;
 
 /// The result of a command.
 pub(crate) struct Finished {
@@ -42,6 +51,7 @@ pub(crate) struct Finished {
 }
 
 type CallParameters<'a> = (&'a str, &'a [&'a [u8]]);
+type PackedParameters<'a> = (bool, &'a [u8]);
 type CallResults = (Result<Vec<Token>, Refused>,);
 
 type StepResults = (Result<Option<Vec<u8>>, Refused>,);
@@ -56,9 +66,13 @@ pub(crate) struct Instance {
     store: Store<HostState>,
     apply: TypedFunc<CallParameters<'static>, CallResults>,
     query: TypedFunc<CallParameters<'static>, CallResults>,
+    call_packed: Option<TypedFunc<PackedParameters<'static>, CallResults>>,
     wake: TypedFunc<(Vec<u8>,), (Result<(), Refused>,)>,
     migrate: TypedFunc<(u32, Vec<u8>), StepResults>,
     migrate_key: TypedFunc<PairParameters, PairResults>,
+    /// Reused for packing calls.
+    packed: Vec<u8>,
+    calls: u32,
     /// Set after a trap: the plugin's memory is then undefined, and the instance must be dropped.
     pub(crate) poisoned: bool,
     /// Declared last: free once the store is gone.
@@ -91,10 +105,13 @@ impl Instance {
             Ok(Self {
                 apply: instance.get_typed_func(&mut store, "apply")?,
                 query: instance.get_typed_func(&mut store, "query")?,
+                call_packed: instance.get_typed_func(&mut store, "call-packed").ok(),
                 wake: instance.get_typed_func(&mut store, "wake")?,
                 migrate: instance.get_typed_func(&mut store, "migrate")?,
                 migrate_key: instance.get_typed_func(&mut store, "migrate-key")?,
                 store,
+                packed: Vec::new(),
+                calls: 0,
                 poisoned: false,
                 slot,
             })
@@ -102,21 +119,46 @@ impl Instance {
         sorted(make())
     }
 
-    /// Runs a command: `apply` or `query`, as the task's access says.
-    pub(crate) fn call(&mut self, task: Task, command: &str, arguments: &[ByteBuf]) -> Finished {
-        let function = match task.access {
-            Access::Write => self.apply,
-            Access::Read => self.query,
-        };
-        let reply_budget = task.reply_budget;
-        let handed = arguments.iter().map(|argument| argument.len()).sum();
-        let arguments: Vec<&[u8]> = arguments.iter().map(|argument| &argument[..]).collect();
-        self.run(task, handed, |store| {
-            match function.call(store, (command, &arguments))? {
-                (Ok(tokens),) => Ok(reply::assemble(tokens, reply_budget)),
-                (Err(refused),) => Ok(Err(refused.into())),
-            }
-        })
+    /// Runs a command. Now and then, `patterns` learns which keys it uses.
+    pub(crate) fn call(
+        &mut self,
+        task: Task,
+        command: &str,
+        arguments: &[ByteBuf],
+        patterns: &KeyPatterns,
+    ) -> Finished {
+        let is_sampled = self.calls.is_multiple_of(SAMPLED_EVERY);
+        self.calls = self.calls.wrapping_add(1);
+        self.store.data_mut().scope.used_keys = is_sampled.then(Vec::new);
+
+        let (reply_budget, writes) = (task.reply_budget, task.access == Access::Write);
+        let handed: usize = arguments.iter().map(|argument| argument.len()).sum();
+        let packed_bytes = 4 * (1 + arguments.len()) + command.len() + handed;
+        let packs =
+            task.cluster_version >= VERSION_PACKED_CALLS && packed_bytes <= PACKED_BYTES_MAX;
+        let call_packed = self.call_packed.filter(|_| packs);
+        let function = if writes { self.apply } else { self.query };
+        let mut packed = std::mem::take(&mut self.packed);
+        let finished = self.run(task, handed, |store| {
+            let arguments = arguments.iter().map(|argument| &argument[..]);
+            let (result,) = if let Some(function) = call_packed {
+                packed.clear();
+                pack(&mut packed, command.as_bytes());
+                arguments.for_each(|argument| pack(&mut packed, argument));
+                function.call(store, (writes, &packed))?
+            } else {
+                function.call(store, (command, &arguments.collect::<Vec<_>>()))?
+            };
+            Ok(match result {
+                Ok(tokens) => reply::assemble(tokens, reply_budget),
+                Err(refused) => Err(refused.into()),
+            })
+        });
+        self.packed = packed;
+        if let Some(keys) = self.store.data_mut().scope.used_keys.take() {
+            patterns.learn(arguments, &keys);
+        }
+        finished
     }
 
     /// Runs the timer handler.

@@ -1,8 +1,8 @@
 //! The shapes in which a version of a plugin stores rows: one for each table and each kind of jobs.
 
-use std::sync::Arc;
-
 use hostd_schema::Schema;
+
+use crate::store::Value;
 
 /// How a version stores one table or one kind of jobs. The state keeps it, so its JSON is part of the cluster version.
 pub(crate) struct Shape {
@@ -11,7 +11,7 @@ pub(crate) struct Shape {
     /// The same for all versions that store these rows in the same way.
     pub(crate) digest: [u8; 16],
     /// A schema that has only this table or kind of jobs, and the version.
-    pub(crate) json: Arc<[u8]>,
+    pub(crate) json: Value,
 }
 
 impl Shape {

@@ -182,6 +182,13 @@ impl From<Refused> for protocol::Rejection {
     }
 }
 
+/// Appends bytes after their length, as `scan` and `call-packed` have them.
+pub(super) fn pack(buffer: &mut Vec<u8>, bytes: &[u8]) {
+    // Keys, values and arguments are bounded far below 4 GiB.
+    buffer.extend_from_slice(&(bytes.len() as u32).to_le_bytes());
+    buffer.extend_from_slice(bytes);
+}
+
 /// How much is kept of a plugin's own error code and message.
 const CODE_BYTES_MAX: usize = 64;
 const MESSAGE_BYTES_MAX: usize = 1 << 10;

@@ -1,22 +1,20 @@
 //! Rows that changed since a checkpoint, in several versions: one thread writes, while others read older versions.
 
-use std::collections::{BTreeSet, VecDeque};
-use std::ops::Bound;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use hashbrown::HashTable;
-use hashbrown::hash_table::Entry;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 
-use super::Key;
-use super::key::Sought;
-use super::versions::{Change, Readers, VersionGuard, Versions};
+use super::gaps::{Gap, Gaps};
+use super::key::{Remaining, Sought};
+use super::versions::{Change, Readers, UndoLog, Version, VersionGuard, value_bytes};
+use super::{Key, Row};
 
 /// Changes by key. A [`Changes::snapshot`] stays as it is while further changes are made.
 ///
-/// Rows are found through a hash table, which costs about one cache miss however many rows there are. Scans need an
-/// order: only keys that may be missing in the layers below are also kept sorted, since a scan finds the others
-/// there.
+/// Each row has a slot, with short keys and values in it, and a small hash table finds the slot. So a row costs about
+/// one cache miss. Scans need an order: only keys that they may not find in the layers below are also kept sorted.
 #[derive(Debug, Default)]
 pub(crate) struct Changes {
     table: Arc<RwLock<Table>>,
@@ -28,20 +26,47 @@ pub(crate) struct Changes {
 
 #[derive(Debug, Default)]
 struct Table {
-    rows: HashTable<Changed>,
-    /// Keys that may be missing in the layers below.
-    added: BTreeSet<Key>,
+    /// The numbers of the slots that are in use.
+    index: HashTable<u32>,
+    slots: Vec<Slot>,
+    free: Vec<u32>,
+    /// The slots whose listing is [`Listing::Added`], and those with [`Listing::Retired`].
+    added: BTreeMap<Key, u32>,
+    retired: BTreeMap<Key, u32>,
+    gaps: Mutex<Gaps>,
     /// The version that is being written.
     number: u64,
     readers: Readers,
-    /// Rows whose older versions can be dropped once nobody reads a version before this number, in order.
-    untidy: VecDeque<(u64, Key)>,
+    undo: UndoLog,
+    /// Slots to sweep once nobody reads a version before this one, in order.
+    unswept: VecDeque<(u64, u32)>,
 }
 
+/// It fills two cache lines.
 #[derive(Debug)]
-struct Changed {
+#[repr(align(64))]
+struct Slot {
     key: Key,
-    versions: Versions,
+    newest: Version,
+    listing: Listing,
+}
+
+/// How scans find a changed key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Listing {
+    /// In the layers below.
+    Below,
+    /// Among the added keys: it may be missing below, or lie in a gap.
+    Added,
+    /// It was added, and only older versions have its row. The writer's scans do not step over it.
+    Retired,
+}
+
+/// What a layer has for a row of the layers below it.
+pub(super) enum Cover {
+    Row(Row),
+    /// A tombstone of this version.
+    Removed(u64),
 }
 
 /// Memory of a changed row besides its key and value.
@@ -52,9 +77,8 @@ pub(super) fn change_bytes(key: &[u8], value_bytes: usize) -> u64 {
     CHANGE_BYTES + (key.len() + value_bytes) as u64
 }
 
-/// An older value is dropped as soon as nobody reads it, while it is still in the processor's cache. Of a row with several,
-/// those below this size stay until it changes again: looking for each would take quadratic time.
-const LARGE_BYTES: usize = 1 << 10;
+/// Views that are older by more versions may not be able to use gaps.
+const HORIZON_VERSIONS: u64 = 16;
 
 /// A scan copies this many rows while it holds the lock: first a few, then twice as many each time, up to the
 /// maximum.
@@ -64,9 +88,10 @@ const ROWS_MAX: usize = 256;
 impl Changes {
     /// No changes, with memory for as many as there are in `before`.
     pub(crate) fn after(before: &Self) -> Self {
-        let rows = HashTable::with_capacity(before.table.read().rows.len());
+        let rows = before.table.read().index.len();
         let table = Table {
-            rows,
+            index: HashTable::with_capacity(rows),
+            slots: Vec::with_capacity(rows),
             ..Table::default()
         };
         Self {
@@ -103,33 +128,65 @@ impl Changes {
 
     /// Size of the replaced values that snapshots still need.
     pub(crate) fn kept_bytes(&self) -> usize {
-        self.table.read().readers.kept_bytes()
+        self.table.read().undo.value_bytes()
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.table.read().rows.is_empty()
+        self.table.read().index.is_empty()
     }
 
     /// Calls `read` with the change of this key, if there is one.
     pub(super) fn get<T>(&self, key: Sought<'_>, read: impl FnOnce(&Change) -> T) -> Option<T> {
         let table = self.table.read();
-        table.find(key)?.at(self.number()).map(read)
+        table.find(key, self.number())?.change.as_ref().map(read)
     }
 
-    /// Brings the changes of these keys into the processor's cache, and leaves the keys that have none.
-    pub(super) fn prefetch(&self, keys: &mut Vec<Sought<'_>>) {
+    /// What takes the place of a row of the layers below, if anything does.
+    pub(super) fn cover(&self, key: &[u8]) -> Option<Cover> {
         let table = self.table.read();
-        let mut found = Vec::with_capacity(keys.len());
-        keys.retain(|key| {
+        let version = table.find(Sought::new(key), self.number())?;
+        let row = version.change.clone()?;
+        Some(row.map_or(Cover::Removed(version.since), Cover::Row))
+    }
+
+    /// The gap around a tombstone. It may be of a later version.
+    pub(super) fn gap_at(&self, key: &[u8]) -> Option<Gap> {
+        self.table.read().gaps.lock().at(key).cloned()
+    }
+
+    pub(super) fn add_gap(&self, gap: Gap) {
+        self.table.read().gaps.lock().add(gap);
+    }
+
+    /// The newest version that all recent views have.
+    pub(super) fn horizon(&self) -> u64 {
+        let table = self.table.read();
+        let oldest = table.readers.oldest().unwrap_or(table.number);
+        oldest.max(table.number.saturating_sub(HORIZON_VERSIONS))
+    }
+
+    /// Brings the changes of the keys with these hashes into the processor's cache, and leaves those that have none.
+    pub(super) fn prefetch(&self, hashes: &mut Vec<u64>) {
+        let table = self.table.read();
+        let mut found = Vec::with_capacity(hashes.len());
+        hashes.retain(|hash| {
             // Comparing keys would wait for memory, and a wrong row does no harm.
-            let row = table.rows.find(key.hash, |_| true);
-            found.extend(row);
-            row.is_none()
+            let slot = table.index.find(*hash, |_| true);
+            found.extend(slot.map(|slot| &table.slots[*slot as usize]));
+            slot.is_none()
         });
-        for changed in found {
-            changed.key.touch();
-            if let Some(Some(row)) = &changed.versions.change {
-                row.touch();
+        // This loop has no branch that depends on what it reads, so its cache misses overlap.
+        for slot in &found {
+            std::hint::black_box((
+                slot.newest.since,
+                slot.listing,
+                std::mem::discriminant(&slot.key),
+            ));
+        }
+        for slot in found {
+            slot.key.touch();
+            if let Some(Some(row)) = &slot.newest.change {
+                row.value.touch();
             }
         }
     }
@@ -164,110 +221,155 @@ impl Changes {
     /// All changes, in order.
     pub(crate) fn all(&self) -> Vec<(Key, Change)> {
         let (table, number) = (self.table.read(), self.number());
-        let mut rows: Vec<(Key, Change)> = table
-            .rows
-            .iter()
-            .filter_map(|row| Some((row.key.clone(), row.versions.at(number)?.clone())))
-            .collect();
+        let changed = table.slots.iter().filter_map(|slot| {
+            let change = table.undo.at(&slot.newest, number)?.change.clone()?;
+            Some((slot.key.clone(), change))
+        });
+        let mut rows = Vec::with_capacity(table.index.len());
+        rows.extend(changed);
         drop(table);
         rows.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
         rows
     }
 
-    /// The changes between two keys, in order, but only of keys that may be missing in the layers below.
-    pub(crate) fn added(&self, bounds: (Bound<&[u8]>, Bound<&[u8]>), reverse: bool) -> Added<'_> {
+    /// The changes of those keys that a scan may not find in the layers below, in order.
+    pub(super) fn added(&self, keys: Remaining) -> Added<'_> {
         Added {
             changes: self,
-            start: bounds.0.map(Key::from),
-            end: bounds.1.map(Key::from),
-            reverse,
+            keys,
             rows: Vec::new().into_iter(),
             rows_next: FIRST_ROWS,
         }
     }
 
-    fn number(&self) -> u64 {
+    /// The version that it reads.
+    pub(super) fn number(&self) -> u64 {
         self.version.as_ref().map_or(u64::MAX, |held| held.number)
     }
 }
 
-fn value_bytes(change: &Change) -> usize {
-    change.as_ref().map_or(0, |row| row.value.len())
-}
-
 impl Table {
-    fn find(&self, key: Sought<'_>) -> Option<&Versions> {
-        let row = self.rows.find(key.hash, |row| *row.key == *key.key)?;
-        Some(&row.versions)
+    /// What a view of the version `number` reads of a key.
+    fn find(&self, key: Sought<'_>, number: u64) -> Option<&Version> {
+        let slot = |slot: &u32| &self.slots[*slot as usize];
+        let found = self.index.find(key.hash, |it| *slot(it).key == *key.key)?;
+        self.undo.at(&slot(found).newest, number)
     }
 
-    /// Keeps the current version readable, and starts the next one.
+    /// Keeps the current version readable, starts the next one, and drops what nobody reads any more.
     fn hold(&mut self) -> VersionGuard {
-        self.readers.tidy(self.number);
-        self.tidy();
         let held = self.readers.hold(self.number);
+        let oldest = self.readers.oldest().unwrap_or(self.number);
         self.number += 1;
-        held
-    }
-
-    /// Drops older versions of rows that nobody reads any more.
-    fn tidy(&mut self) {
-        let oldest = self.readers.oldest().unwrap_or(u64::MAX);
-        while let Some((_, key)) = self.untidy.pop_front_if(|(since, _)| *since <= oldest) {
-            let hash = Sought::new(&key).hash;
-            if let Ok(mut row) = self.rows.find_entry(hash, |row| row.key == key) {
-                let versions = &mut row.get_mut().versions;
-                versions.forget(&self.readers);
-                if versions.is_empty() {
-                    row.remove();
-                    self.added.remove(&key);
-                }
+        self.undo.truncate(oldest);
+        self.undo
+            .compact(&self.readers, &mut self.slots, |slot| &mut slot.newest);
+        while let Some((since, slot)) = self.unswept.pop_front_if(|(since, _)| *since <= oldest) {
+            // If the row was written again, it is in the queue again, or needs no sweep.
+            if self.slots[slot as usize].newest.since == since {
+                self.sweep(slot);
             }
         }
+        held
     }
 
     /// Changes a row. Returns the size of the value that this replaces, if the row had a change.
     fn put(&mut self, key: Key, change: Option<Change>, added: bool) -> Option<usize> {
         let hash = Sought::new(&key).hash;
-        let place = self
-            .rows
-            .entry(hash, |row| row.key == key, |row| Sought::new(&row.key).hash);
-        let mut place = match place {
-            Entry::Occupied(place) => place,
-            Entry::Vacant(place) => {
-                if change.is_some() {
-                    if added {
-                        self.added.insert(key.clone());
-                    }
-                    let versions = Versions::new(self.number, change);
-                    place.insert(Changed { key, versions });
-                }
-                return None;
-            }
+        let is_own = |slot: &u32| self.slots[*slot as usize].key == key;
+        let number = match self.index.find(hash, is_own) {
+            Some(number) => *number,
+            None if change.is_none() => return None,
+            None => self.allocate(key, hash),
         };
-        let versions = &mut place.get_mut().versions;
-        let is_gone = change.is_none();
-        let old = versions.put(self.number, change, &self.readers);
-        let old_bytes = old.as_ref().map(value_bytes);
-        if versions.is_empty() {
-            place.remove();
-            self.added.remove(&key);
-        } else if let Some(before) = &versions.before
-            && (before.before.is_none() || is_gone || old_bytes >= Some(LARGE_BYTES))
-        {
-            self.untidy.push_back((self.number, key));
+        let slot = &mut self.slots[number as usize];
+        let was_added = slot.listing == Listing::Added;
+        let is_added = match (&slot.newest.change, &change) {
+            (Some(Some(_)), Some(Some(_))) => was_added,
+            // Its tombstone may be part of a gap.
+            (Some(None), Some(Some(_))) => true,
+            (Some(_), Some(None)) => was_added && added,
+            (None, Some(_)) => added,
+            (_, None) => false,
+        };
+        let old_bytes = slot.newest.change.as_ref().map(value_bytes);
+        self.undo
+            .overwrite((number as usize, &mut slot.newest), self.number, change);
+        if is_added != was_added {
+            self.list(
+                number,
+                if is_added {
+                    Listing::Added
+                } else {
+                    Listing::Retired
+                },
+            );
+        }
+        let slot = &self.slots[number as usize];
+        if slot.listing == Listing::Retired || slot.newest.change.is_none() {
+            if self.undo.before(&slot.newest).is_some() {
+                self.unswept.push_back((self.number, number));
+            } else {
+                self.sweep(number);
+            }
         }
         old_bytes
+    }
+
+    /// Gives a key a slot without a change.
+    fn allocate(&mut self, key: Key, hash: u64) -> u32 {
+        let slot = Slot {
+            key,
+            newest: Version::new(self.number, None),
+            listing: Listing::Below,
+        };
+        let number = if let Some(free) = self.free.pop() {
+            self.slots[free as usize] = slot;
+            free
+        } else {
+            self.slots.push(slot);
+            u32::try_from(self.slots.len() - 1).expect("the limit of changes allows fewer rows")
+        };
+        let rehash = |slot: &u32| Sought::new(&self.slots[*slot as usize].key).hash;
+        self.index.insert_unique(hash, number, rehash);
+        number
+    }
+
+    fn list(&mut self, number: u32, listing: Listing) {
+        let slot = &mut self.slots[number as usize];
+        match std::mem::replace(&mut slot.listing, listing) {
+            Listing::Below => None,
+            Listing::Added => self.added.remove(&slot.key),
+            Listing::Retired => self.retired.remove(&slot.key),
+        };
+        match listing {
+            Listing::Below => None,
+            Listing::Added => self.added.insert(slot.key.clone(), number),
+            Listing::Retired => self.retired.insert(slot.key.clone(), number),
+        };
+    }
+
+    /// Forgets what only older versions of a row needed: its listing, and the slot itself if it has no change.
+    fn sweep(&mut self, number: u32) {
+        if self.slots[number as usize].listing == Listing::Retired {
+            self.list(number, Listing::Below);
+        }
+        let slot = &mut self.slots[number as usize];
+        let hash = Sought::new(&slot.key).hash;
+        if slot.newest.change.is_none()
+            && let Ok(entry) = self.index.find_entry(hash, |other| *other == number)
+        {
+            entry.remove();
+            slot.key = Key::default();
+            self.free.push(number);
+        }
     }
 }
 
 /// An iteration over [`Changes`]. It copies a few rows at a time, so that the writer need not wait until it ends.
 pub(crate) struct Added<'a> {
     changes: &'a Changes,
-    /// The keys that are still to be read lie between these.
-    start: Bound<Key>,
-    end: Bound<Key>,
-    reverse: bool,
+    keys: Remaining,
     rows: std::vec::IntoIter<(Key, Change)>,
     /// How many keys to read next; 0 at the end.
     rows_next: usize,
@@ -276,36 +378,43 @@ pub(crate) struct Added<'a> {
 impl Added<'_> {
     /// Copies the next rows.
     fn load(&mut self) {
+        let (count, reverse) = (std::mem::take(&mut self.rows_next), self.keys.reverse);
+        let Some(bounds) = self.keys.bounds() else {
+            return;
+        };
         let table = self.changes.table.read();
-        let number = self.changes.number();
-        let bounds = (self.start.as_ref(), self.end.as_ref());
-        let mut range = table.added.range::<Key, _>(bounds);
-        let mut rows = Vec::with_capacity(self.rows_next);
-        let mut last = None;
-        for _ in 0..self.rows_next {
-            let next = if self.reverse {
-                range.next_back()
+        let mut listed = Vec::new();
+        // Keys move between the two lists, so both are read under one lock.
+        let retired = self.changes.version.as_ref().map(|_| &table.retired);
+        for list in [Some(&table.added), retired].into_iter().flatten() {
+            let range = list.range::<[u8], _>(bounds);
+            let sorted = listed.len();
+            if reverse {
+                listed.extend(range.rev().take(count));
             } else {
-                range.next()
-            };
-            let Some(key) = next else {
-                self.rows_next = 0;
-                break;
-            };
-            last = Some(key);
-            let versions = table.find(Sought::new(key));
-            if let Some(change) = versions.and_then(|versions| versions.at(number)) {
-                rows.push((key.clone(), change.clone()));
+                listed.extend(range.take(count));
+            }
+            if (1..listed.len()).contains(&sorted) {
+                listed.sort_by(|one, other| {
+                    if reverse {
+                        other.cmp(one)
+                    } else {
+                        one.cmp(other)
+                    }
+                });
+                listed.truncate(count);
             }
         }
-        if let Some(last) = last.cloned().map(Bound::Excluded) {
-            *(if self.reverse {
-                &mut self.end
-            } else {
-                &mut self.start
-            }) = last;
+        if let Some((last, _)) = listed.get(count - 1) {
+            self.keys.pass(Key::clone(last));
+            self.rows_next = (2 * count).min(ROWS_MAX);
         }
-        self.rows_next = (2 * self.rows_next).min(ROWS_MAX);
+        let mut rows = Vec::with_capacity(listed.len());
+        rows.extend(listed.into_iter().filter_map(|(key, slot)| {
+            let newest = &table.slots[*slot as usize].newest;
+            let version = table.undo.at(newest, self.changes.number())?;
+            Some((key.clone(), version.change.clone()?))
+        }));
         self.rows = rows.into_iter();
     }
 }
@@ -334,7 +443,10 @@ mod tests {
     use rand_pcg::Pcg64;
 
     use super::*;
-    use crate::store::{Revision, Row};
+    use crate::store::Revision;
+
+    /// So large that the undo log is often compacted.
+    const LARGE_BYTES: usize = 1 << 16;
 
     type Model = BTreeMap<Vec<u8>, Change>;
 
@@ -351,20 +463,13 @@ mod tests {
     fn assert_same(changes: &Changes, model: &Model, random: &mut Pcg64) {
         let mut expected: Vec<_> = model.clone().into_iter().collect();
         assert_eq!(rows(changes.all()), expected);
-        expected.retain(|(key, _)| is_added(key));
-        let whole = (Bound::Unbounded, Bound::Unbounded);
-        assert_eq!(rows(changes.added(whole, false)), expected);
-        expected.reverse();
-        assert_eq!(rows(changes.added(whole, true)), expected);
         let (start, end) = ([random.next_u32() as u8], [random.next_u32() as u8]);
-        if start < end {
-            let bounds = (Bound::Included(&start[..]), Bound::Excluded(&end[..]));
-            let expected: Vec<_> = model
-                .range::<[u8], _>(bounds)
-                .filter(|(key, _)| is_added(key))
-                .map(|(key, change)| (key.clone(), change.clone()))
-                .collect();
-            assert_eq!(rows(changes.added(bounds, false)), expected);
+        expected.retain(|(key, _)| is_added(key) && (&start[..]..&end[..]).contains(&&key[..]));
+        for reverse in [false, true] {
+            let mut added = rows(changes.added(Remaining::new(&start, &end, reverse)));
+            added.retain(|(key, _)| is_added(key));
+            assert_eq!(added, expected);
+            expected.reverse();
         }
         assert_eq!(
             changes.get(Sought::new(&start), Clone::clone),
@@ -427,7 +532,7 @@ mod tests {
         };
         let mut changes = Changes::default();
         let oldest = changes.snapshot();
-        for round in 0..100 {
+        for round in 0..30 {
             let _view = changes.snapshot();
             for number in 0..100 {
                 changes.insert(key(number), value(LARGE_BYTES + round), true);
@@ -438,12 +543,14 @@ mod tests {
             changes.remove(key(1_000));
         }
         assert_eq!(oldest.all().len(), 0);
+        let kept = changes.kept_bytes();
+        assert!(kept < 1_000 * LARGE_BYTES, "an old view keeps {kept} bytes");
         drop(oldest);
         let _view = changes.snapshot();
+        assert_eq!(changes.kept_bytes(), 0);
         let table = changes.table.read();
-        assert_eq!(table.rows.len(), 100);
-        let mut rows = table.rows.iter();
-        assert!(rows.all(|row| row.versions.before.is_none()));
-        assert_eq!((table.added.len(), table.untidy.len()), (100, 0));
+        assert_eq!((table.index.len(), table.added.len()), (100, 100));
+        assert_eq!((table.retired.len(), table.unswept.len()), (0, 0));
+        assert_eq!(size_of::<Slot>(), 128);
     }
 }

@@ -141,7 +141,7 @@ mod tests {
     use redb::{ReadableTable, StorageBackend};
 
     use super::*;
-    use crate::store::Revision;
+    use crate::store::{Revision, Value};
 
     /// A state whose changes are written to disk.
     struct State {
@@ -163,7 +163,7 @@ mod tests {
             }
         }
 
-        fn set(&mut self, key: &[u8], value: Option<Arc<[u8]>>) {
+        fn set(&mut self, key: &[u8], value: Option<Value>) {
             let revision = Revision {
                 index: self.index,
                 position: 0,
@@ -190,11 +190,11 @@ mod tests {
         let file = tempfile::tempfile().unwrap();
         let mut state = State::open(FileBackend::new(file.try_clone().unwrap()).unwrap());
         for round in 0..10 {
-            let value: Arc<[u8]> = vec![round; value_bytes].into();
+            let value: Value = vec![round; value_bytes].into();
             for row in 0..rows {
                 // Keys are in another order than their numbers.
                 let key = row.wrapping_mul(0x9E37_79B1).to_be_bytes();
-                state.set(&key, Some(Arc::clone(&value)));
+                state.set(&key, Some(value.clone()));
             }
             state.flush();
         }
@@ -218,7 +218,7 @@ mod tests {
     fn the_disk_has_the_rows_and_their_digest_however_many_change() {
         let mut random = Pcg64::seed_from_u64(5);
         let mut state = State::open(InMemoryBackend::new());
-        let mut model: BTreeMap<Vec<u8>, Arc<[u8]>> = BTreeMap::new();
+        let mut model: BTreeMap<Vec<u8>, Value> = BTreeMap::new();
         // Many rows, few of many, all of a range, large ones, and removals.
         for (changes, keys, value_bytes, removed_percent) in [
             (20_000, 40_000, 20, 0),
@@ -230,12 +230,12 @@ mod tests {
         ] {
             for _ in 0..changes {
                 let key = (random.next_u32() % keys).to_be_bytes();
-                let value: Arc<[u8]> = vec![random.next_u32() as u8; value_bytes].into();
+                let value: Value = vec![random.next_u32() as u8; value_bytes].into();
                 if random.next_u32() % 100 < removed_percent {
                     state.set(&key, None);
                     model.remove(&key[..]);
                 } else {
-                    state.set(&key, Some(Arc::clone(&value)));
+                    state.set(&key, Some(value.clone()));
                     model.insert(key.to_vec(), value);
                 }
             }

@@ -1,93 +1,57 @@
 //! Row keys: a table number, then the table's own key.
 
 use std::hash::{BuildHasher, Hasher};
-use std::sync::{Arc, LazyLock};
-use std::{borrow::Borrow, cmp::Ordering, fmt, ops::Deref};
+use std::ops::Bound;
+use std::sync::LazyLock;
 
 use hashbrown::DefaultHashBuilder;
 
-/// The key of a row. Cloning is cheap.
-///
-/// Most keys are short and are stored in the nodes of the maps themselves, so that a search touches no other memory.
-#[derive(Clone)]
-pub(crate) enum Key {
-    /// A short key: its length, and its bytes, padded with zeros.
-    Short(u8, [u8; SHORT_BYTES]),
-    /// A longer key.
-    Long(Arc<[u8]>),
+use super::bytes::SmallBytes;
+
+/// The key of a row.
+pub(crate) type Key = SmallBytes;
+
+/// The keys that a scan has not reached yet.
+#[derive(Clone, Debug)]
+pub(super) struct Remaining {
+    start: Bound<Key>,
+    end: Bound<Key>,
+    pub(super) reverse: bool,
 }
 
-/// The longest key that needs no memory of its own. With it, a `Key` takes 40 bytes.
-const SHORT_BYTES: usize = 38;
-
-impl Key {
-    /// Brings the key into the processor's cache.
-    pub(super) fn touch(&self) {
-        std::hint::black_box(self.last().copied());
+impl Remaining {
+    /// From `start` on and before `end`.
+    pub(super) fn new(start: &[u8], end: &[u8], reverse: bool) -> Self {
+        Self {
+            start: Bound::Included(start.into()),
+            end: Bound::Excluded(end.into()),
+            reverse,
+        }
     }
 
-    /// Memory that the key has on the heap.
-    pub(super) fn heap_bytes(&self) -> usize {
-        match self {
-            Self::Short(..) => 0,
-            Self::Long(bytes) => bytes.len() + 16,
+    /// Goes on behind a key.
+    pub(super) fn pass(&mut self, key: Key) {
+        if self.reverse {
+            self.end = Bound::Excluded(key);
+        } else {
+            self.start = Bound::Excluded(key);
+        }
+    }
+
+    /// `None` if no key is left.
+    pub(super) fn bounds(&self) -> Option<Bounds<'_>> {
+        let bounds = [&self.start, &self.end].map(|bound| bound.as_ref().map(|key| &**key));
+        match bounds {
+            [
+                Bound::Included(start) | Bound::Excluded(start),
+                Bound::Excluded(end),
+            ] if start >= end => None,
+            [start, end] => Some((start, end)),
         }
     }
 }
 
-impl Deref for Key {
-    type Target = [u8];
-
-    fn deref(&self) -> &[u8] {
-        match self {
-            Self::Short(length, bytes) => &bytes[..usize::from(*length)],
-            Self::Long(bytes) => bytes,
-        }
-    }
-}
-
-impl Borrow<[u8]> for Key {
-    fn borrow(&self) -> &[u8] {
-        self
-    }
-}
-
-impl From<&[u8]> for Key {
-    fn from(key: &[u8]) -> Self {
-        if key.len() > SHORT_BYTES {
-            return Self::Long(key.into());
-        }
-        let mut bytes = [0; SHORT_BYTES];
-        bytes[..key.len()].copy_from_slice(key);
-        Self::Short(key.len() as u8, bytes)
-    }
-}
-
-impl PartialEq for Key {
-    fn eq(&self, other: &Self) -> bool {
-        **self == **other
-    }
-}
-
-impl Eq for Key {}
-
-impl PartialOrd for Key {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl Ord for Key {
-    fn cmp(&self, other: &Self) -> Ordering {
-        (**self).cmp(&**other)
-    }
-}
-
-impl fmt::Debug for Key {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        (**self).fmt(formatter)
-    }
-}
+pub(super) type Bounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
 
 /// A key with its hash, to look it up in several hash tables.
 #[derive(Clone, Copy, Debug)]
@@ -105,6 +69,20 @@ impl<'a> Sought<'a> {
         hasher.write(key);
         let hash = hasher.finish();
         Self { key, hash }
+    }
+}
+
+/// The keys of rows to prefetch.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct KeyHashes(pub(super) Vec<u64>);
+
+impl KeyHashes {
+    pub(crate) fn with_capacity(keys: usize) -> Self {
+        Self(Vec::with_capacity(keys))
+    }
+
+    pub(crate) fn push(&mut self, key: &[u8]) {
+        self.0.push(Sought::new(key).hash);
     }
 }
 
@@ -152,7 +130,7 @@ impl Table {
         for part in parts {
             key.extend_from_slice(part);
         }
-        key.as_slice().into()
+        key.into()
     }
 
     /// First key of the table, and the first key behind it.
@@ -195,19 +173,6 @@ pub(crate) fn prefix_end(prefix: &[u8]) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn keys_of_any_length_are_what_they_are_made_of_and_in_order() {
-        let whole: Vec<u8> = (1..=2 * SHORT_BYTES as u8).collect();
-        let keys: Vec<Key> = (0..=whole.len()).map(|end| whole[..end].into()).collect();
-        for (length, key) in keys.iter().enumerate() {
-            assert_eq!(**key, whole[..length]);
-        }
-        assert!(keys.is_sorted());
-        // Zeros at the end count.
-        assert!(Key::from([7].as_slice()) < Key::from([7, 0].as_slice()));
-        assert_eq!(size_of::<Key>(), 40);
-    }
 
     #[test]
     fn the_end_of_a_prefix_carries_over() {

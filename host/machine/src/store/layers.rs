@@ -1,21 +1,20 @@
 //! Reads rows through all layers, the newest first.
 
 use std::collections::BTreeMap;
-use std::ops::{Bound, RangeBounds};
+use std::ops::RangeBounds;
 use std::sync::Arc;
 
 use redb::ReadOnlyTable;
 
 use super::changes::{Changes, change_bytes};
-use super::key::Sought;
-use super::merge::{LayerRow, Merge, Source};
+use super::key::{KeyHashes, Sought};
 use super::row_cache::RowCache;
 use super::versions::Change;
-use super::{Key, Revision, Row, Table};
+use super::{Key, Revision, Row, Value};
 use crate::Fault;
 
 /// What the running command has written so far; `None` for a removed row.
-pub(crate) type Writes = BTreeMap<Key, Option<Arc<[u8]>>>;
+pub(crate) type Writes = BTreeMap<Key, Option<Value>>;
 
 /// The rows of one durable checkpoint: a redb read transaction, which later commits do not
 /// disturb.
@@ -60,14 +59,18 @@ impl Base {
     }
 
     fn get(&self, key: Sought<'_>) -> Result<Option<Row>, Fault> {
-        if let Some(row) = self.row_cache.get(key, self.number, Clone::clone) {
+        let copy = |revision, value: &[u8]| Row {
+            revision,
+            value: value.into(),
+        };
+        if let Some(row) = self.row_cache.get(key, self.number, copy) {
             return Ok(row);
         }
         let row = match self.rows.get(key.key)? {
             Some(bytes) => Some(Row::decode(key.key, bytes.value())?.0),
             None => None,
         };
-        self.row_cache.add(key, self.number, row.clone());
+        self.row_cache.add(key, self.number, row.as_ref());
         Ok(row)
     }
 
@@ -76,10 +79,9 @@ impl Base {
     fn read<T>(
         &self,
         key: Sought<'_>,
-        read: impl FnOnce(&Row) -> T,
+        read: impl FnOnce(Revision, &[u8]) -> T,
         read_stored: impl FnOnce(&[u8]) -> Option<T>,
     ) -> Result<Option<T>, Fault> {
-        let read = |row: &Change| row.as_ref().map(read);
         if let Some(seen) = self.row_cache.get(key, self.number, read) {
             return Ok(seen);
         }
@@ -93,47 +95,12 @@ impl Base {
     /// Size of the value at a key.
     fn value_bytes(&self, key: Sought<'_>) -> Result<Option<usize>, Fault> {
         let stored = |bytes: &[u8]| Some(Row::value_bytes(bytes));
-        self.read(key, |row| row.value.len(), stored)
+        self.read(key, |_, value| value.len(), stored)
     }
 
     /// The revision of the row at a key.
     fn revision(&self, key: Sought<'_>) -> Result<Option<Revision>, Fault> {
-        self.read(key, |row| row.revision, Row::stored_revision)
-    }
-
-    /// The keys of a span, in order, each with the change that `newer` finds for it, or else with its row here.
-    fn range<F: Fn(&Key) -> Option<LayerRow>>(
-        &self,
-        span: Span<'_>,
-        newer: F,
-    ) -> Result<impl Iterator<Item = Result<LayerRow, Fault>> + use<F>, Fault> {
-        let Span {
-            reverse, keys_only, ..
-        } = span;
-        let mut range = self.rows.range::<&[u8]>(span.bounds())?;
-        Ok(std::iter::from_fn(move || {
-            let item = if reverse {
-                range.next_back()
-            } else {
-                range.next()
-            }?;
-            Some(item.map_err(Fault::from).and_then(|(key, bytes)| {
-                let key = Key::from(key.value());
-                if let Some(row) = newer(&key) {
-                    return Ok(row);
-                }
-                let row = if keys_only {
-                    Row::default()
-                } else {
-                    Row::decode(&key, bytes.value())?.0
-                };
-                Ok(LayerRow {
-                    key,
-                    row: Some(row),
-                    replicated: false,
-                })
-            }))
-        }))
+        self.read(key, |revision, _| revision, Row::stored_revision)
     }
 }
 
@@ -159,32 +126,6 @@ pub(crate) fn writes_bytes(writes: &Writes) -> u64 {
         .iter()
         .map(|(key, write)| change_bytes(key, write.as_ref().map_or(0, |value| value.len())))
         .sum()
-}
-
-/// A range of keys: `start` inclusive, `end` exclusive.
-#[derive(Clone, Copy)]
-pub(crate) struct Span<'a> {
-    pub(crate) start: &'a [u8],
-    pub(crate) end: &'a [u8],
-    pub(crate) reverse: bool,
-    /// Values are not needed: those on disk are neither copied nor verified.
-    pub(crate) keys_only: bool,
-}
-
-impl<'a> Span<'a> {
-    /// From the first key to the last, with values.
-    pub(crate) fn new(start: &'a [u8], end: &'a [u8]) -> Self {
-        Self {
-            start,
-            end,
-            reverse: false,
-            keys_only: false,
-        }
-    }
-
-    fn bounds(self) -> (Bound<&'a [u8]>, Bound<&'a [u8]>) {
-        (Bound::Included(self.start), Bound::Excluded(self.end))
-    }
 }
 
 impl Layers {
@@ -244,12 +185,14 @@ impl Layers {
             .or_else(|| self.frozen(key, &read))
     }
 
-    /// Brings those of these rows that are in memory into the processor's cache. Finding a row takes three cache misses in a
-    /// row; in a short loop, those of many rows overlap.
-    pub(crate) fn prefetch(&self, keys: &[Key]) {
-        let mut keys: Vec<_> = keys.iter().map(|key| Sought::new(key)).collect();
-        self.active.prefetch(&mut keys);
-        self.base.row_cache.prefetch(&keys);
+    /// Brings those of these rows that are in memory into the processor's cache. In a short loop, the cache misses of many
+    /// rows overlap.
+    pub(crate) fn prefetch(&self, KeyHashes(mut hashes): KeyHashes) {
+        self.active.prefetch(&mut hashes);
+        if let Some(frozen) = &self.frozen {
+            frozen.prefetch(&mut hashes);
+        }
+        self.base.row_cache.prefetch(&hashes);
     }
 
     /// The row at `key`.
@@ -295,91 +238,11 @@ impl Layers {
     }
 
     /// The value at `key`, as the command that made `writes` sees it.
-    pub(crate) fn get_with(&self, writes: &Writes, key: &[u8]) -> Result<Option<Arc<[u8]>>, Fault> {
+    pub(crate) fn get_with(&self, writes: &Writes, key: &[u8]) -> Result<Option<Value>, Fault> {
         match writes.get(key) {
             Some(write) => Ok(write.clone()),
             None => Ok(self.get(key)?.map(|row| row.value)),
         }
-    }
-
-    /// Existing rows of a span, in order, as the command that made `writes` sees them. Rows that
-    /// the command wrote itself carry the default revision.
-    pub(crate) fn scan<'a>(
-        &'a self,
-        writes: &'a Writes,
-        span: Span<'_>,
-    ) -> Result<Merge<'a>, Fault> {
-        if span.start >= span.end {
-            return Ok(Merge::new(Vec::new(), span.reverse));
-        }
-        let bounds = span.bounds();
-        let mut sources: Vec<Source<'a>> = Vec::with_capacity(4);
-        if !writes.is_empty() {
-            let range = writes.range::<[u8], _>(bounds).map(|(key, write)| {
-                let row = write.as_ref().map(|value| Row {
-                    revision: Revision::default(),
-                    value: Arc::clone(value),
-                });
-                Ok(LayerRow {
-                    key: Key::clone(key),
-                    row,
-                    replicated: true,
-                })
-            });
-            sources.push(directed(range, span.reverse));
-        }
-        // Each layer lists only the keys that may be missing below it. For keys that a lower layer lists, the layers
-        // above are asked for a newer change.
-        let active = Some(&self.active).filter(|active| !active.is_empty());
-        let newest = move |key: &Key| change_in(active?, key, true);
-        if let Some(active) = active {
-            let added = active.added(bounds, span.reverse);
-            sources.push(Box::new(added.map(|(key, row)| {
-                let replicated = true;
-                Ok(LayerRow {
-                    key,
-                    row,
-                    replicated,
-                })
-            })));
-        }
-        // How rows are spread over the layers below depends on when this node has finished writing the checkpoint.
-        let frozen = self.frozen.as_ref().filter(|frozen| !frozen.is_empty());
-        if let Some(frozen) = frozen {
-            let added = frozen.added(bounds, span.reverse);
-            sources.push(Box::new(added.map(move |(key, row)| {
-                let replicated = false;
-                Ok(newest(&key).unwrap_or(LayerRow {
-                    key,
-                    row,
-                    replicated,
-                }))
-            })));
-        }
-        let newer = move |key: &Key| newest(key).or_else(|| change_in(frozen?, key, false));
-        sources.push(Box::new(self.base.range(span, newer)?));
-        Ok(Merge::new(sources, span.reverse))
-    }
-
-    /// Existing rows of a span, in order.
-    pub(crate) fn rows(&self, span: Span<'_>) -> Result<Merge<'_>, Fault> {
-        static NONE: Writes = Writes::new();
-        self.scan(&NONE, span)
-    }
-
-    /// All rows of a table, in order.
-    pub(crate) fn table(&self, table: Table) -> Result<Merge<'_>, Fault> {
-        let (start, end) = table.bounds();
-        self.rows(Span::new(&start, &end))
-    }
-
-    /// Whether there is a row from `start` on and before `end`.
-    pub(crate) fn has_rows(&self, start: &[u8], end: &[u8]) -> Result<bool, Fault> {
-        let span = Span {
-            keys_only: true,
-            ..Span::new(start, end)
-        };
-        Ok(self.rows(span)?.next().transpose()?.is_some())
     }
 
     /// Makes a command's writes part of the state.
@@ -417,34 +280,12 @@ impl Layers {
     }
 
     /// Sets or removes one row outside of any command's scope.
-    pub(crate) fn set(&mut self, key: Key, value: Option<Arc<[u8]>>, revision: Revision) {
+    pub(crate) fn set(&mut self, key: Key, value: Option<Value>, revision: Revision) {
         let change = value.map(|value| Row { revision, value });
         self.active.insert(key, change, true);
     }
 }
 
-/// The change of a key in a layer, if there is one.
-fn change_in(changes: &Changes, key: &Key, replicated: bool) -> Option<LayerRow> {
-    let row = changes.get(Sought::new(key), Clone::clone)?;
-    let key = Key::clone(key);
-    Some(LayerRow {
-        key,
-        row,
-        replicated,
-    })
-}
-
 fn value_bytes(change: &Change) -> Option<usize> {
     change.as_ref().map(|row| row.value.len())
-}
-
-fn directed<'a, I>(range: I, reverse: bool) -> Source<'a>
-where
-    I: DoubleEndedIterator<Item = Result<LayerRow, Fault>> + 'a,
-{
-    if reverse {
-        Box::new(range.rev())
-    } else {
-        Box::new(range)
-    }
 }

@@ -13,17 +13,19 @@
 //!
 //! It must not know: plugins, sessions, the log. The module that owns a [`Table`] decides what its rows mean.
 
+mod bytes;
 mod changes;
 mod database;
 mod digest;
 mod encoding;
 mod flush;
+mod gaps;
 mod key;
 mod layers;
-mod merge;
 mod retained;
 mod row;
 mod row_cache;
+mod scan;
 mod snapshot;
 pub(crate) mod usage;
 mod versions;
@@ -38,11 +40,11 @@ pub(crate) use encoding::{decode, decode_with, encode, encode_with};
 pub(crate) use flush::Beside;
 pub use flush::{FlushJob, Flushed, Frozen};
 pub(crate) use hostd_protocol::Revision;
-pub(crate) use key::{Key, Table, data_key, prefix_end, space_prefix};
-pub(crate) use layers::{Base, Layers, Old, Span, Writes, writes_bytes};
-pub(crate) use merge::Step;
+pub(crate) use key::{Key, KeyHashes, Table, data_key, prefix_end, space_prefix};
+pub(crate) use layers::{Base, Layers, Old, Writes, writes_bytes};
 pub(crate) use retained::RetainedCheckpoints;
-pub(crate) use row::Row;
+pub(crate) use row::{Row, Value};
 pub use row_cache::set_row_cache_bytes;
+pub(crate) use scan::{Span, Step};
 pub(crate) use snapshot::read_rows;
 pub use snapshot::{InstallError, SnapshotReader};

@@ -1,19 +1,21 @@
 //! A row's value and its form on disk.
 
-use std::sync::Arc;
-
 use hostd_planted::{self as planted, Bug};
 use hostd_protocol::Revision;
 
 use super::Table;
+use super::bytes::SmallBytes;
 use super::digest::row_hash;
 use crate::Fault;
+
+/// The value of a row.
+pub(crate) type Value = SmallBytes;
 
 /// A row: a value, and when it was written.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Row {
     pub(crate) revision: Revision,
-    pub(crate) value: Arc<[u8]>,
+    pub(crate) value: Value,
 }
 
 /// `index` (8 bytes, little-endian), `position` (4), checksum (4), then the value.
@@ -32,11 +34,6 @@ impl Row {
         (bytes, digest_share(key, hash))
     }
 
-    /// Brings both ends of the value into the processor's cache.
-    pub(super) fn touch(&self) {
-        std::hint::black_box((Arc::strong_count(&self.value), self.value.last().copied()));
-    }
-
     /// The same row with another revision. For tests: no client sees the difference, only the digest does.
     pub(crate) fn altered(&self) -> Self {
         let position = self.revision.position ^ (1 << 31);
@@ -46,7 +43,7 @@ impl Row {
         };
         Self {
             revision,
-            value: Arc::clone(&self.value),
+            value: self.value.clone(),
         }
     }
 
@@ -114,7 +111,7 @@ mod tests {
                 index: 9,
                 position: 2,
             },
-            value: Arc::from(*b"value"),
+            value: b"value".to_vec().into(),
         };
         let (bytes, hash) = row.encode(b"key");
         assert_eq!(Row::decode(b"key", &bytes).unwrap(), (row, hash));

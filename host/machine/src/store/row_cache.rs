@@ -9,7 +9,7 @@ use parking_lot::{Mutex, MutexGuard};
 
 use super::key::Sought;
 use super::versions::Change;
-use super::{Key, Row};
+use super::{Key, Revision, Row};
 
 /// Memory for the rows of one state.
 static BYTES_MAX: AtomicUsize = AtomicUsize::new(128 << 20);
@@ -27,8 +27,8 @@ const SHARDS: usize = 64;
 /// The largest value that is cached. A larger one takes longer to copy than to find on disk.
 const VALUE_BYTES_MAX: usize = 64 << 10;
 
-/// Memory of a value besides its bytes.
-const VALUE_BYTES: usize = 24;
+/// What the allocator adds to a row on average.
+const ROUNDING_BYTES: usize = 16;
 
 /// A cache of rows on disk, shared by all checkpoints of a state. Each checkpoint has a number and reads with it.
 #[derive(Debug)]
@@ -53,14 +53,19 @@ struct Rows {
     bytes: usize,
 }
 
+/// What is known about a key, in one allocation: a [`Header`], the key, and the value.
 #[derive(Debug)]
-struct CachedRow {
-    key: Key,
-    /// `None` if there is no such row.
-    row: Change,
-    /// The first checkpoint for which this is known. All later ones have the same row.
-    since: u32,
-}
+struct CachedRow(Box<[u8]>);
+
+/// The first checkpoint for which this is known, the key's length, the revision's position, and the two halves of its
+/// index. All later checkpoints have the same row. If there is none, the revision is [`MISSING`].
+type Header = [[u8; 4]; 5];
+
+/// No row has this revision.
+const MISSING: Revision = Revision {
+    index: u64::MAX,
+    position: 0,
+};
 
 impl Default for RowCache {
     fn default() -> Self {
@@ -72,38 +77,39 @@ impl Default for RowCache {
 }
 
 impl RowCache {
-    /// Calls `read` with what the checkpoint `number` has for this key, a row or none, if that is in the cache.
+    /// Calls `read` with the row that the checkpoint `number` has for this key. `None` if the cache does not know
+    /// whether there is one.
+    #[expect(clippy::option_option, reason = "that a row is missing is known too")]
     pub(super) fn get<T>(
         &self,
         key: Sought<'_>,
         number: u32,
-        read: impl FnOnce(&Change) -> T,
-    ) -> Option<T> {
-        let mut shard = self.shard(key);
-        let known = |cached: &&CachedRow| cached.since <= number;
+        read: impl FnOnce(Revision, &[u8]) -> T,
+    ) -> Option<Option<T>> {
+        let mut shard = self.shard(key.hash);
+        let known = |cached: &&CachedRow| cached.since() <= number;
         if let Some(cached) = shard.young.find(key) {
-            return Some(cached).filter(known).map(|cached| read(&cached.row));
+            return Some(cached).filter(known).map(|cached| cached.read(read));
         }
         shard.old.find(key).filter(known)?;
         let cached = shard.old.remove(key)?;
-        let seen = read(&cached.row);
+        let seen = cached.read(read);
         shard.put(key, cached);
         Some(seen)
     }
 
-    /// Brings the rows of these keys into the processor's cache.
-    pub(super) fn prefetch(&self, keys: &[Sought<'_>]) {
-        for key in keys {
-            if let Some(cached) = self.shard(*key).young.rows.find(key.hash, |_| true) {
-                cached.key.touch();
-                cached.row.iter().for_each(Row::touch);
+    /// Brings the rows of the keys with these hashes into the processor's cache.
+    pub(super) fn prefetch(&self, hashes: &[u64]) {
+        for hash in hashes {
+            if let Some(CachedRow(bytes)) = self.shard(*hash).young.rows.find(*hash, |_| true) {
+                std::hint::black_box((bytes.first().copied(), bytes.last().copied()));
             }
         }
     }
 
     /// Caches what the checkpoint `number` has for a key.
-    pub(super) fn add(&self, key: Sought<'_>, number: u32, row: Change) {
-        let mut shard = self.shard(key);
+    pub(super) fn add(&self, key: Sought<'_>, number: u32, row: Option<&Row>) {
+        let mut shard = self.shard(key.hash);
         // A later checkpoint may have another row than an older one.
         if shard.newest == number {
             shard.cache(key, row);
@@ -117,31 +123,26 @@ impl RowCache {
         }
         for (key, change) in changes {
             let key = Sought::new(key);
-            self.shard(key).cache(key, change.clone());
+            self.shard(key.hash).cache(key, change.as_ref());
         }
     }
 
-    fn shard(&self, key: Sought<'_>) -> MutexGuard<'_, Shard> {
+    fn shard(&self, hash: u64) -> MutexGuard<'_, Shard> {
         // Not the bits of the hash that the shard's own table uses.
-        self.shards[(key.hash >> 40) as usize % SHARDS].lock()
+        self.shards[(hash >> 40) as usize % SHARDS].lock()
     }
 }
 
 impl Shard {
     /// Caches what the newest checkpoint has for a key.
-    fn cache(&mut self, key: Sought<'_>, row: Change) {
+    fn cache(&mut self, key: Sought<'_>, row: Option<&Row>) {
         let is_large = |row: &Row| row.value.len() > VALUE_BYTES_MAX;
-        if row.as_ref().is_some_and(is_large) {
+        if row.is_some_and(is_large) {
             self.young.remove(key);
             self.old.remove(key);
             return;
         }
-        let cached = CachedRow {
-            key: key.key.into(),
-            row,
-            since: self.newest,
-        };
-        self.put(key, cached);
+        self.put(key, CachedRow::new(key.key, row, self.newest));
     }
 
     fn put(&mut self, key: Sought<'_>, cached: CachedRow) {
@@ -162,15 +163,15 @@ impl Rows {
     }
 
     fn find(&self, key: Sought<'_>) -> Option<&CachedRow> {
-        self.rows.find(key.hash, |cached| *cached.key == *key.key)
+        self.rows.find(key.hash, |cached| cached.key() == key.key)
     }
 
     fn put(&mut self, key: Sought<'_>, cached: CachedRow) {
         self.bytes += cached.bytes();
         let entry = self.rows.entry(
             key.hash,
-            |cached| *cached.key == *key.key,
-            |cached| Sought::new(&cached.key).hash,
+            |cached| cached.key() == key.key,
+            |cached| Sought::new(cached.key()).hash,
         );
         match entry {
             Entry::Occupied(mut entry) => {
@@ -185,7 +186,7 @@ impl Rows {
     fn remove(&mut self, key: Sought<'_>) -> Option<CachedRow> {
         let entry = self
             .rows
-            .find_entry(key.hash, |cached| *cached.key == *key.key);
+            .find_entry(key.hash, |cached| cached.key() == key.key);
         let (cached, _) = entry.ok()?.remove();
         self.bytes -= cached.bytes();
         Some(cached)
@@ -193,17 +194,55 @@ impl Rows {
 }
 
 impl CachedRow {
-    /// Memory that key and value have on the heap.
+    fn new(key: &[u8], row: Option<&Row>, since: u32) -> Self {
+        let (revision, value) = row.map_or((MISSING, &[][..]), |row| (row.revision, &row.value));
+        let Revision { index, position } = revision;
+        let numbers = [
+            since,
+            key.len() as u32,
+            position,
+            index as u32,
+            (index >> 32) as u32,
+        ];
+        let header: Header = numbers.map(u32::to_ne_bytes);
+        Self([header.as_flattened(), key, value].concat().into())
+    }
+
+    /// A number of the header.
+    fn number(&self, index: usize) -> u32 {
+        u32::from_ne_bytes(self.0.as_chunks().0[index])
+    }
+
+    fn since(&self) -> u32 {
+        self.number(0)
+    }
+
+    fn key_and_value(&self) -> (&[u8], &[u8]) {
+        self.0[size_of::<Header>()..].split_at(self.number(1) as usize)
+    }
+
+    fn key(&self) -> &[u8] {
+        self.key_and_value().0
+    }
+
+    /// Calls `read` with its revision and value, if there is a row.
+    fn read<T>(&self, read: impl FnOnce(Revision, &[u8]) -> T) -> Option<T> {
+        let revision = Revision {
+            position: self.number(2),
+            index: u64::from(self.number(3)) | u64::from(self.number(4)) << 32,
+        };
+        (revision != MISSING).then(|| read(revision, self.key_and_value().1))
+    }
+
+    /// Its memory on the heap.
     fn bytes(&self) -> usize {
-        let value = |row: &Row| VALUE_BYTES + row.value.len();
-        self.key.heap_bytes() + self.row.as_ref().map_or(0, value)
+        self.0.len() + ROUNDING_BYTES
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::Revision;
 
     #[expect(clippy::unnecessary_wraps, reason = "a change can also be a removal")]
     fn row(bytes: usize) -> Change {
@@ -215,8 +254,7 @@ mod tests {
 
     #[expect(clippy::option_option, reason = "that a row was removed is known too")]
     fn size(row_cache: &RowCache, key: &[u8], number: u32) -> Option<Option<usize>> {
-        let size = |row: &Change| row.as_ref().map(|row| row.value.len());
-        row_cache.get(Sought::new(key), number, size)
+        row_cache.get(Sought::new(key), number, |_, value| value.len())
     }
 
     #[test]
@@ -227,7 +265,7 @@ mod tests {
         row_cache.update(2, &change(b"a", row(2)));
         assert_eq!(size(&row_cache, b"a", 1), None);
         assert_eq!(size(&row_cache, b"a", 2), Some(Some(2)));
-        row_cache.add(Sought::new(b"b"), 1, row(1));
+        row_cache.add(Sought::new(b"b"), 1, row(1).as_ref());
         assert_eq!(size(&row_cache, b"b", 2), None, "it may have changed since");
         row_cache.add(Sought::new(b"b"), 2, None);
         row_cache.update(3, &change(b"a", None));
@@ -238,13 +276,26 @@ mod tests {
     }
 
     #[test]
+    fn a_cached_row_is_the_one_that_was_written() {
+        let revision = Revision {
+            index: 7 << 32 | 9,
+            position: 3,
+        };
+        let value = b"value".to_vec().into();
+        let cached = CachedRow::new(b"key", Some(&Row { revision, value }), 5);
+        assert_eq!((cached.key(), cached.since()), (&b"key"[..], 5));
+        let read = cached.read(|revision, value| (revision, value.to_vec()));
+        assert_eq!(read, Some((revision, b"value".to_vec())));
+    }
+
+    #[test]
     fn rows_that_are_read_stay_and_memory_is_bounded() {
         let row_cache = RowCache::default();
-        row_cache.add(Sought::new(b"read"), 0, row(1));
+        row_cache.add(Sought::new(b"read"), 0, row(1).as_ref());
         for (rows, value_bytes) in [(2_000_000_u32, 0), (50_000, 5_000)] {
             for number in 0..rows {
                 let key = number.to_le_bytes();
-                row_cache.add(Sought::new(&key), 0, row(value_bytes));
+                row_cache.add(Sought::new(&key), 0, row(value_bytes).as_ref());
                 assert!(size(&row_cache, b"read", 0).is_some());
             }
             let bytes = |rows: &Rows| rows.bytes + rows.rows.allocation_size();

@@ -1,7 +1,8 @@
-//! The versions of one row. Views read the one that was current when they were made.
+//! Multi-version concurrency control with an undo log: the newest version of a row is overwritten in place, and the one
+//! that it replaces is appended to a log. Views follow a row's chain into the log. Entries leave the log from its front,
+//! without a look at their rows, once no view is old enough to read them.
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
 use super::Row;
@@ -9,9 +10,8 @@ use super::Row;
 /// The new row, or `None` if it was removed.
 pub(crate) type Change = Option<Row>;
 
-fn value_bytes(change: Option<&Change>) -> usize {
-    let row = change.and_then(Option::as_ref);
-    row.map_or(0, |row| row.value.len())
+pub(super) fn value_bytes(change: &Change) -> usize {
+    change.as_ref().map_or(0, |row| row.value.len())
 }
 
 /// A version that a view reads.
@@ -27,19 +27,17 @@ pub(super) struct VersionGuard {
 pub(super) struct Readers {
     held: VecDeque<(u64, Weak<()>)>,
     /// When there are this many, all of them are checked: a pipeline can hold thousands.
-    tidy_at: usize,
-    /// How many versions have been dropped since `gone_at`.
-    gone: usize,
-    /// The version that was being written when so many had been dropped that it is worth tidying rows. A row that
-    /// changed last before it is tidied at its next change.
-    gone_at: u64,
-    /// Size of the replaced values that are kept for views.
-    kept_bytes: AtomicUsize,
+    prune_at: usize,
 }
 
 impl Readers {
     /// Adds a version, which must be the newest.
     pub(super) fn hold(&mut self, number: u64) -> VersionGuard {
+        while self.held.pop_front_if(|held| !is_alive(held)).is_some() {}
+        if self.held.len() >= self.prune_at {
+            self.held.retain(is_alive);
+            self.prune_at = 2 * self.held.len() + 16;
+        }
         let alive = Arc::default();
         self.held.push_back((number, Arc::downgrade(&alive)));
         VersionGuard {
@@ -48,122 +46,159 @@ impl Readers {
         }
     }
 
-    /// Drops versions that nobody reads any more. `number` is the version that is being written.
-    pub(super) fn tidy(&mut self, number: u64) {
-        let is_read = |(_, alive): &(u64, Weak<()>)| alive.strong_count() > 0;
-        let before = self.held.len();
-        while self.held.pop_front_if(|held| !is_read(held)).is_some() {}
-        if self.held.len() >= self.tidy_at {
-            self.held.retain(is_read);
-            self.tidy_at = 2 * self.held.len() + 16;
-        }
-        self.gone += before - self.held.len();
-        if self.gone > self.held.len() {
-            (self.gone, self.gone_at) = (0, number);
-        }
-    }
-
-    /// Size of the replaced values that a view may still read.
-    pub(super) fn kept_bytes(&self) -> usize {
-        self.kept_bytes.load(Ordering::Relaxed)
-    }
-
-    /// The oldest version that may be read.
+    /// The oldest version that is read.
     pub(super) fn oldest(&self) -> Option<u64> {
-        self.held.front().map(|(number, _)| *number)
+        let oldest = self.held.iter().find(|held| is_alive(held));
+        oldest.map(|(number, _)| *number)
     }
 
     /// Whether a view reads a version from `since` to before `until`.
     fn read(&self, since: u64, until: u64) -> bool {
         let first = self.held.partition_point(|(number, _)| *number < since);
         let between = self.held.range(first..);
-        let mut between = between.take_while(|(number, _)| *number < until);
-        between.any(|(_, alive)| alive.strong_count() > 0)
+        between
+            .take_while(|(number, _)| *number < until)
+            .any(is_alive)
     }
 }
 
-/// The versions of one key: the newest, and earlier ones that a view may still read.
-#[derive(Debug)]
-pub(super) struct Versions {
-    /// The first version with this change.
-    since: u64,
-    /// `None` if the key has no change in this version: the layers below decide.
-    pub(super) change: Option<Change>,
-    pub(super) before: Option<Box<Versions>>,
+fn is_alive((_, alive): &(u64, Weak<()>)) -> bool {
+    alive.strong_count() > 0
 }
 
-impl Versions {
+/// What a key has from one version on.
+#[derive(Debug)]
+pub(super) struct Version {
+    pub(super) since: u64,
+    /// `None` if the key has no change in this version: the layers below decide.
+    pub(super) change: Option<Change>,
+    /// The position of the version before it in the undo log.
+    older: u64,
+}
+
+/// A position that no entry of the undo log has.
+const NOWHERE: u64 = u64::MAX;
+
+impl Version {
+    /// The first version of a key.
     pub(super) fn new(since: u64, change: Option<Change>) -> Self {
         Self {
             since,
             change,
-            before: None,
+            older: NOWHERE,
         }
     }
 
-    /// The change of this key in a version, if it has one.
-    pub(super) fn at(&self, number: u64) -> Option<&Change> {
-        let mut version = self;
-        while version.since > number {
-            version = version.before.as_deref()?;
-        }
-        version.change.as_ref()
-    }
-
-    pub(super) fn is_empty(&self) -> bool {
-        self.change.is_none() && self.before.is_none()
-    }
-
-    /// Sets the change in version `number`, and returns the one before it.
-    pub(super) fn put(
-        &mut self,
-        number: u64,
-        change: Option<Change>,
-        readers: &Readers,
-    ) -> Option<Change> {
-        let old = std::mem::replace(&mut self.change, change);
-        let since = std::mem::replace(&mut self.since, number);
-        if readers.read(since, number) {
-            readers
-                .kept_bytes
-                .fetch_add(value_bytes(old.as_ref()), Ordering::Relaxed);
-            self.before = Some(Box::new(Self {
-                since,
-                change: old.clone(),
-                before: self.before.take(),
-            }));
-        }
-        if readers.gone_at >= since {
-            self.forget(readers);
-        }
-        old
-    }
-
-    /// Drops older versions that nobody reads any more.
-    pub(super) fn forget(&mut self, readers: &Readers) {
-        let mut until = self.since;
-        let mut place = &mut self.before;
-        while let Some(mut version) = place.take() {
-            let since = version.since;
-            if readers.read(since, until) {
-                place = &mut place.insert(version).before;
-            } else {
-                readers
-                    .kept_bytes
-                    .fetch_sub(value_bytes(version.change.as_ref()), Ordering::Relaxed);
-                *place = version.before.take();
-            }
-            until = since;
-        }
+    fn value_bytes(&self) -> usize {
+        self.change.as_ref().map_or(0, value_bytes)
     }
 }
 
-/// A loop, because a pipeline can hold so many versions of a row that a recursive drop would overflow the stack.
-impl Drop for Versions {
-    fn drop(&mut self) {
-        let mut next = self.before.take();
-        while let Some(mut version) = next {
-            next = version.before.take();
+/// The versions that were replaced and that views may still read, the oldest first.
+#[derive(Debug, Default)]
+pub(super) struct UndoLog {
+    entries: VecDeque<Replaced>,
+    /// The position of the first entry.
+    first: u64,
+    /// Size of the values in it.
+    value_bytes: usize,
+    /// The least memory that it had since it was last compacted.
+    memory_min: usize,
+}
+
+#[derive(Debug)]
+struct Replaced {
+    /// Where the row's newest version is.
+    slot: usize,
+    version: Version,
+    /// The version that replaced it.
+    until: u64,
+}
+
+/// The log is compacted when it has doubled, and grown by this much.
+const COMPACT_ABOVE_BYTES: usize = 4 << 20;
+
+impl UndoLog {
+    /// Size of the replaced values.
+    pub(super) fn value_bytes(&self) -> usize {
+        self.value_bytes
+    }
+
+    /// The version before this one, if it is still there.
+    pub(super) fn before(&self, version: &Version) -> Option<&Version> {
+        let index = usize::try_from(version.older.checked_sub(self.first)?).ok()?;
+        Some(&self.entries.get(index)?.version)
+    }
+
+    /// What a view of the version `number` reads of a row.
+    pub(super) fn at<'a>(&'a self, mut version: &'a Version, number: u64) -> Option<&'a Version> {
+        while version.since > number {
+            version = self.before(version)?;
         }
+        Some(version)
+    }
+
+    /// Changes the row in `slot` in the version `number`, which no view reads yet.
+    pub(super) fn overwrite(
+        &mut self,
+        (slot, newest): (usize, &mut Version),
+        number: u64,
+        change: Option<Change>,
+    ) {
+        if newest.since == number {
+            newest.change = change;
+            return;
+        }
+        let version = std::mem::replace(newest, Version::new(number, change));
+        let replaced = Replaced {
+            slot,
+            version,
+            until: number,
+        };
+        self.push(replaced, newest);
+    }
+
+    fn push(&mut self, replaced: Replaced, newest: &mut Version) {
+        newest.older = self.first + self.entries.len() as u64;
+        self.value_bytes += replaced.version.value_bytes();
+        self.entries.push_back(replaced);
+    }
+
+    /// Drops the entries that only views before the version `oldest` could read.
+    pub(super) fn truncate(&mut self, oldest: u64) {
+        while let Some(entry) = self.entries.pop_front_if(|entry| entry.until <= oldest) {
+            self.first += 1;
+            self.value_bytes -= entry.version.value_bytes();
+        }
+        self.memory_min = self.memory_min.min(self.memory());
+    }
+
+    /// Drops the entries in the middle that no view reads, if the log has grown: one old view must not keep all that
+    /// came after it. `newest` finds the newest version in a slot.
+    pub(super) fn compact<S>(
+        &mut self,
+        readers: &Readers,
+        slots: &mut [S],
+        newest: impl Fn(&mut S) -> &mut Version,
+    ) {
+        if self.memory() <= 2 * self.memory_min + COMPACT_ABOVE_BYTES {
+            return;
+        }
+        // The entries that stay get new positions, so all links to the old ones lead nowhere.
+        let entries = std::mem::take(&mut self.entries);
+        self.first += entries.len() as u64;
+        self.value_bytes = 0;
+        for mut entry in entries {
+            if readers.read(entry.version.since, entry.until) {
+                let newest = newest(&mut slots[entry.slot]);
+                entry.version.older = newest.older;
+                self.push(entry, newest);
+            }
+        }
+        self.memory_min = self.memory();
+    }
+
+    fn memory(&self) -> usize {
+        self.value_bytes + self.entries.len() * size_of::<Replaced>()
     }
 }

@@ -85,9 +85,9 @@ impl View {
                 // Rows that are passed over count too, so that a page takes a bounded time.
                 bytes += key.as_ref().map_or(state_key.len(), |key| key.len());
                 if let Some(key) = key.filter(|key| key.starts_with(prefix)) {
-                    let value = match part.show_value(&row.value, self.schema_dates()) {
+                    let value: Arc<[u8]> = match part.show_value(&row.value, self.schema_dates()) {
                         Cow::Borrowed(all) if all.len() == row.value.len() => {
-                            Arc::clone(&row.value)
+                            row.value.clone().into()
                         }
                         shown => shown.into(),
                     };

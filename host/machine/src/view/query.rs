@@ -81,14 +81,11 @@ impl Ran {
 impl View {
     /// Prepares for several reads: brings the rows that they probably need into the processor's cache.
     pub fn prefetch<'a>(&self, calls: impl Iterator<Item = &'a Call>) {
-        let keys = calls.filter_map(|call| {
-            Some((
-                call.plugin.as_deref(),
-                call.command.as_str(),
-                &call.arguments.first()?[..],
-            ))
+        let calls = calls.map(|call| {
+            let name = (call.plugin.as_deref(), call.command.as_str());
+            (name, &call.arguments[..])
         });
-        self.layers.prefetch(&self.catalogue.likely_rows(keys));
+        self.layers.prefetch(self.catalogue.likely_rows(calls));
     }
 
     /// Runs a read command at the view's time, for nobody. Takes as long as the command does, in the caller's thread.
@@ -219,9 +216,12 @@ impl View {
             },
             messages: Messages::Collected(Vec::new()),
         };
-        let finished = held
-            .instance
-            .call(task, &target.description().name, arguments);
+        let finished = held.instance.call(
+            task,
+            &target.description().name,
+            arguments,
+            &target.key_patterns,
+        );
         target
             .installed
             .usage_metrics

@@ -172,7 +172,6 @@ fn each_argument_counts_some_bytes_more() {
 fn each_row_of_a_range_costs_fuel_in_memory_and_on_disk() {
     let mut rig = rig_with(Limits::default());
     let nothing = fuel(&mut rig, 1, "walk");
-    let again = fuel(&mut rig, 1, "walk");
     for row in 0..20u64 {
         let line = format!("put {row:04000} {}", "v".repeat(10_000));
         rig.call(2 + row, &line).unwrap();
@@ -187,10 +186,55 @@ fn each_row_of_a_range_costs_fuel_in_memory_and_on_disk() {
         rig.checkpoint(time + 2);
     }
     assert!(fuel(&mut rig, 300, "wipe") > keys);
-    // Removed rows are still passed until the next checkpoint.
-    assert_eq!(fuel(&mut rig, 301, "walk"), again + 20 * 16);
-    rig.checkpoint(302);
-    assert_eq!(fuel(&mut rig, 303, "walk"), nothing);
+}
+
+/// A cluster of this version with the hostile plugin.
+fn rig_of_version(cluster_version: u32) -> Rig {
+    let mut rig = Rig::new();
+    rig.follow(&Log::bootstrapped(vec![hostile()]).with_cluster_version(cluster_version));
+    rig
+}
+
+#[test]
+fn rows_that_earlier_commands_have_removed_cost_fuel_only_before_version_12() {
+    for (cluster_version, each) in [(11, 16), (12, 0)] {
+        let mut rig = rig_of_version(cluster_version);
+        let nothing = fuel(&mut rig, 1, "walk");
+        let again = fuel(&mut rig, 2, "walk");
+        fuel(&mut rig, 3, "fill 100");
+        rig.checkpoint(4);
+        fuel(&mut rig, 5, "wipe");
+        // The first scan must not make the second one cheaper: not every node remembers it.
+        for time in [6, 7] {
+            assert_eq!(fuel(&mut rig, time, "walk"), again + 100 * each);
+        }
+        rig.checkpoint(8);
+        assert_eq!(fuel(&mut rig, 9, "walk"), nothing);
+    }
+}
+
+#[test]
+fn small_calls_are_packed_from_version_12_on() {
+    // With the command's name and four lengths, 4 KiB.
+    for (bytes, is_packed) in [(4_075, true), (4_076, false)] {
+        let arguments = [vec![], vec![0xFF; bytes], vec![0]];
+        let [old, new] = [11, 12].map(|cluster_version| {
+            let mut log = Log::default();
+            let echo = Command::Call {
+                principal: "test".into(),
+                plugin: None,
+                command: "echo".into(),
+                arguments: arguments.iter().cloned().map(Into::into).collect(),
+                once: None,
+            };
+            log.batch(1, vec![echo]);
+            let applied = rig_of_version(cluster_version).apply(&log.0[0]);
+            let echoed = Reply::Array(arguments.iter().cloned().map(Reply::Bytes).collect());
+            assert_eq!(applied.outcomes, [Ok(echoed)]);
+            applied.fuel[0]
+        });
+        assert_eq!(old != new, is_packed, "{bytes} bytes: {old}, {new}");
+    }
 }
 
 #[test]

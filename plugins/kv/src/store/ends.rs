@@ -1,9 +1,9 @@
 //! Where the members of a large sorted set begin and end.
 //!
-//! A scan pays for each row that was removed since the last checkpoint and that it steps over. A queue leaves many of
-//! these beyond the end that is consumed. So the head has the sort keys of the first and the last member, and scans
-//! stay between them. If a member is added beyond the consumed end, as an urgent job is, the removed rows come to lie
-//! inside. The head then notes them as a *gap*, which scans jump over.
+//! A scan pays for each row that its command has removed, and before cluster version 12 for each that was removed since
+//! the last checkpoint. A queue leaves many of these beyond the end that is consumed. So the head has the sort keys of
+//! the first and the last member, and scans stay between them. If a member is added beyond the consumed end, as an urgent
+//! job is, the removed rows come to lie inside. The head then notes them as a *gap*, which scans jump over.
 //!
 //! A set gets its ends when a member is first removed from it. Without them, scans are not narrowed.
 

@@ -1,8 +1,8 @@
 //! A list of the members of a set, from which `SPOP` draws.
 //!
-//! A draw among the rows of members steps over those that were removed since the last checkpoint. So it costs more and
-//! more while a set is emptied. The *pile* has the hashes of the members without any holes: a member is drawn by its
-//! index, and the last hash takes its place.
+//! Before cluster version 12, a draw among the rows of members pays for those that were removed since the last
+//! checkpoint. So it costs more and more while a set is emptied. The *pile* has the hashes of the members without any
+//! holes: a member is drawn by its index, and the last hash takes its place.
 //!
 //! Only `SPOP` makes a pile, a few members with each draw, in the order of their hashes. Other sets pay nothing for it.
 //! The hashes are in rows `p` number, except for the last few, which are in the head.

@@ -100,7 +100,7 @@ fn list(
     let end = prefix_end(prefix);
     let span = Span {
         keys_only: true,
-        ..Span::new(prefix, &end)
+        ..task.span(prefix, &end)
     };
     let mut rows = task.layers.scan(writes, span)?;
     while keys.len() <= REMOVED_MAX

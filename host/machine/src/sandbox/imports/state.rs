@@ -7,9 +7,11 @@ use hostd_planted::{self as planted, Bug};
 use wasmtime::StoreContextMut;
 use wasmtime::component::{ComponentType, Lift, Linker, WasmList};
 
+use crate::prefetch;
 use crate::sandbox::errors::too_large;
 use crate::sandbox::host::{HostState, Meter, Scope, charge, charge_bytes, metered};
-use crate::store::{Key, Row, Span, Step, data_key, prefix_end, space_prefix};
+use crate::sandbox::types::pack;
+use crate::store::{Key, Row, Span, Step, Value, data_key, prefix_end, space_prefix};
 
 pub(super) const INTERFACE: &str = "hostd:plugin/state@0.1.0";
 
@@ -19,10 +21,8 @@ const SCAN_BUFFER_BYTES: usize = 64 << 10;
 /// Fuel of each row of a range, on top of its key's bytes and of its value's where that is read.
 pub(super) const ROW_FUEL: u64 = 64;
 
-/// Fuel of stepping over a row that was removed since the last checkpoint.
+/// Fuel of stepping over a removed row.
 pub(super) const REMOVED_FUEL: u64 = 16;
-
-type Value = Arc<[u8]>;
 
 /// A key with its new value, or none to remove it, where the guest has them.
 type GuestWrite = (WasmList<u8>, Option<WasmList<u8>>);
@@ -111,13 +111,22 @@ fn own_key(
     let mut buffer = std::mem::take(&mut scope.buffer);
     let space = scope.task()?.databases.get().space;
     data_key(&mut buffer, space, key.as_le_slice(&*store));
+    if let Some(used) = &mut store.data_mut().scope.used_keys
+        && used.len() < prefetch::KEYS_MAX
+        && key.len() <= prefetch::KEY_BYTES_MAX
+    {
+        let key = Key::from(&buffer[buffer.len() - key.len()..]);
+        if !used.contains(&key) {
+            used.push(key);
+        }
+    }
     Ok(buffer)
 }
 
 fn get(
     store: &mut StoreContextMut<'_, HostState>,
     key: &WasmList<u8>,
-) -> wasmtime::Result<Option<Value>> {
+) -> wasmtime::Result<Option<Arc<[u8]>>> {
     charge(store, key.len())?;
     let key = own_key(store, key)?;
     let scope = &mut store.data_mut().scope;
@@ -125,7 +134,7 @@ fn get(
     let value = task.layers.get_with(writes, &key)?;
     scope.buffer = key;
     charge_bytes(store, value.as_ref().map_or(0, |value| value.len()))?;
-    Ok(value)
+    Ok(value.map(Arc::from))
 }
 
 fn write(
@@ -147,12 +156,7 @@ fn write(
     let row_key = own_key(store, key)?;
     let value: Option<Value> = value.map(|value| value.as_le_slice(&*store).into());
     let scope = &mut store.data_mut().scope;
-    match scope.writes.get_mut(row_key.as_slice()) {
-        Some(write) => *write = value,
-        None => {
-            scope.writes.insert(Key::from(row_key.as_slice()), value);
-        }
-    }
+    scope.writes.insert(Key::from(row_key.as_slice()), value);
     scope.buffer = row_key;
     Ok(())
 }
@@ -179,9 +183,8 @@ fn span(space: u32, range: &Range) -> (Vec<u8>, Vec<u8>) {
     (start, end)
 }
 
-/// Gives `visit` the existing rows of a range, in order, until it has enough. Each costs fuel before
-/// it is given, and so does each removed row on the way. Removed rows of what is being written to
-/// disk cost nothing: how long they are there is this node's own affair.
+/// Gives `visit` the existing rows of a range, in order, until it has enough. Each costs fuel before it is given, and so
+/// does each removed row that is a step of the scan.
 fn visit_rows(
     scope: &Scope,
     range: &Range,
@@ -193,7 +196,7 @@ fn visit_rows(
     let span = Span {
         reverse: range.reverse,
         keys_only: range.keys_only,
-        ..Span::new(&start, &end)
+        ..task.span(&start, &end)
     };
     let mut rows = task.layers.scan(writes, span)?;
     let mut left = match range.limit {
@@ -241,12 +244,6 @@ fn scan(scope: &Scope, range: &Range, meter: &mut Meter) -> wasmtime::Result<Vec
         ControlFlow::Continue(())
     })?;
     Ok(buffer)
-}
-
-fn pack(buffer: &mut Vec<u8>, bytes: &[u8]) {
-    // Keys and values are bounded far below 4 GiB.
-    buffer.extend_from_slice(&(bytes.len() as u32).to_le_bytes());
-    buffer.extend_from_slice(bytes);
 }
 
 fn delete_range(scope: &mut Scope, range: Range, meter: &mut Meter) -> wasmtime::Result<u64> {

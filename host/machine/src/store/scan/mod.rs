@@ -1,91 +1,128 @@
-//! Merges several layers into one ordered iteration.
+//! Scans a range of keys through all layers, in order.
+//!
+//! A layer in memory is two sources of a merge: the keys that it adds, and the rows of the layers below as it
+//! [covers](Covered) them. The layers below are such a merge again, down to the rows on disk.
 
 use std::iter::Peekable;
 
-use super::{Key, Row};
+use redb::AccessGuard;
+
+use super::changes::{Changes, Cover};
+use super::gaps::{Gap, Run};
+use super::key::Remaining;
+use super::{Base, Key, Layers, Revision, Row, Table, Writes};
 use crate::Fault;
 
-/// A key with its row in one layer.
-#[derive(Clone)]
-pub(crate) struct LayerRow {
-    pub(crate) key: Key,
-    /// `None` if the row was removed.
-    pub(crate) row: Option<Row>,
-    /// Whether every replica has this change in the same layer.
-    pub(crate) replicated: bool,
+/// A range of keys: `start` inclusive, `end` exclusive.
+#[derive(Clone, Copy)]
+pub(crate) struct Span<'a> {
+    pub(crate) start: &'a [u8],
+    pub(crate) end: &'a [u8],
+    pub(crate) reverse: bool,
+    /// Values are not needed: those on disk are neither copied nor verified.
+    pub(crate) keys_only: bool,
+    /// Each row that was removed since the last checkpoint is a step. Otherwise only those are that the running command
+    /// has removed.
+    pub(crate) counts_tombstones: bool,
 }
 
-/// The rows of one layer, in order.
-pub(crate) type Source<'a> = Box<dyn Iterator<Item = Result<LayerRow, Fault>> + 'a>;
-
-/// Merges layers, newest first. If several have a key, the newest decides.
-pub(crate) struct Merge<'a> {
-    sources: Vec<Peekable<Source<'a>>>,
-    reverse: bool,
+impl<'a> Span<'a> {
+    /// From the first key to the last, with values.
+    pub(crate) fn new(start: &'a [u8], end: &'a [u8]) -> Self {
+        Self {
+            start,
+            end,
+            reverse: false,
+            keys_only: false,
+            counts_tombstones: false,
+        }
+    }
 }
 
-/// One step of a merge.
+/// One step of a scan. Every replica takes the same steps.
 pub(crate) enum Step {
     /// A row that is there.
     Row(Key, Row),
-    /// A row that was removed, in a layer that is the same on every replica.
+    /// A row that was removed.
     Removed,
 }
 
-impl<'a> Merge<'a> {
-    pub(crate) fn new(sources: Vec<Source<'a>>, reverse: bool) -> Self {
-        Self {
-            sources: sources.into_iter().map(Iterator::peekable).collect(),
-            reverse,
+/// The rows of a span, in order.
+pub(crate) struct Scan<'a> {
+    merge: Merge<'a>,
+    keys_only: bool,
+}
+
+impl Layers {
+    /// Existing rows of a span, in order, as the command that made `writes` sees them. Rows that
+    /// the command wrote itself carry the default revision.
+    pub(crate) fn scan<'a>(
+        &'a self,
+        writes: &'a Writes,
+        span: Span<'_>,
+    ) -> Result<Scan<'a>, Fault> {
+        let keys = Remaining::new(span.start, span.end, span.reverse);
+        let mut merge = Merge::new(span.reverse);
+        if let Some(bounds) = keys.bounds().filter(|_| !writes.is_empty()) {
+            let written = writes.range::<[u8], _>(bounds).map(|(key, write)| {
+                let revision = Revision::default();
+                let row = write.clone().map(|value| Row { revision, value });
+                Ok((key.clone(), Found::of(row, true)))
+            });
+            merge.add(directed(written, span.reverse));
         }
+        let stack = Stack {
+            changes: [Some(&self.active), self.frozen.as_ref()],
+            base: &self.base,
+        };
+        stack.add_to(&mut merge, keys, span.counts_tombstones)?;
+        let keys_only = span.keys_only;
+        Ok(Scan { merge, keys_only })
     }
 
-    /// The next row, or one that was removed. Every replica takes the same steps.
-    pub(crate) fn step(&mut self) -> Option<Result<Step, Fault>> {
-        loop {
-            match self.advance()? {
-                Ok(LayerRow {
-                    key,
-                    row: Some(row),
-                    ..
-                }) => return Some(Ok(Step::Row(key, row))),
-                Ok(row) if row.replicated => return Some(Ok(Step::Removed)),
-                Ok(_) => {}
-                Err(fault) => return Some(Err(fault)),
-            }
-        }
+    /// Existing rows of a span, in order.
+    pub(crate) fn rows(&self, span: Span<'_>) -> Result<Scan<'_>, Fault> {
+        static NONE: Writes = Writes::new();
+        self.scan(&NONE, span)
     }
 
-    /// The next key of any layer, with its newest change.
-    fn advance(&mut self) -> Option<Result<LayerRow, Fault>> {
-        let mut first: Option<(usize, Key)> = None;
-        for (index, source) in self.sources.iter_mut().enumerate() {
-            match source.peek() {
-                None => {}
-                Some(Err(_)) => return source.next(),
-                Some(Ok(LayerRow { key, .. })) => {
-                    let earlier = first.as_ref().is_none_or(|(_, best)| {
-                        if self.reverse { key > best } else { key < best }
-                    });
-                    if earlier {
-                        first = Some((index, Key::clone(key)));
-                    }
-                }
-            }
-        }
-        let (index, key) = first?;
-        let row = self.sources[index].next()?;
-        for source in &mut self.sources[index + 1..] {
-            while source
-                .next_if(|next| matches!(next, Ok(other) if other.key == key))
-                .is_some()
-            {}
-        }
-        Some(row)
+    /// All rows of a table, in order.
+    pub(crate) fn table(&self, table: Table) -> Result<Scan<'_>, Fault> {
+        let (start, end) = table.bounds();
+        self.rows(Span::new(&start, &end))
+    }
+
+    /// Whether there is a row from `start` on and before `end`.
+    pub(crate) fn has_rows(&self, start: &[u8], end: &[u8]) -> Result<bool, Fault> {
+        let span = Span {
+            keys_only: true,
+            ..Span::new(start, end)
+        };
+        Ok(self.rows(span)?.next().transpose()?.is_some())
     }
 }
 
-impl Iterator for Merge<'_> {
+impl Scan<'_> {
+    /// The next row, or one that was removed.
+    pub(crate) fn step(&mut self) -> Option<Result<Step, Fault>> {
+        loop {
+            let (key, found) = match self.merge.next()? {
+                Ok(next) => next,
+                Err(fault) => return Some(Err(fault)),
+            };
+            let row = match found {
+                Found::Row(row) => Ok(row),
+                Found::Stored(_) if self.keys_only => Ok(Row::default()),
+                Found::Stored(bytes) => Row::decode(&key, bytes.value()).map(|(row, _)| row),
+                Found::Tombstone { is_step: true } => return Some(Ok(Step::Removed)),
+                Found::Tombstone { is_step: false } => continue,
+            };
+            return Some(row.map(|row| Step::Row(key, row)));
+        }
+    }
+}
+
+impl Iterator for Scan<'_> {
     type Item = Result<(Key, Row), Fault>;
 
     fn next(&mut self) -> Option<Self::Item> {
@@ -99,74 +136,219 @@ impl Iterator for Merge<'_> {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::store::Revision;
+/// What a layer has for a key.
+enum Found {
+    Row(Row),
+    /// A row on disk. It is decoded only if no layer covers it.
+    Stored(AccessGuard<'static, &'static [u8]>),
+    Tombstone {
+        is_step: bool,
+    },
+}
 
-    fn layer(rows: &[(&str, Option<&str>)], replicated: bool, reverse: bool) -> Source<'static> {
-        let mut rows: Vec<_> = rows
-            .iter()
-            .map(|(key, value)| {
-                let row = value.map(|value| Row {
-                    revision: Revision::default(),
-                    value: value.as_bytes().into(),
-                });
-                let key = Key::from(key.as_bytes());
-                Ok(LayerRow {
-                    key,
-                    row,
-                    replicated,
-                })
-            })
-            .collect();
-        if reverse {
-            rows.reverse();
-        }
-        Box::new(rows.into_iter())
-    }
-
-    fn merged(reverse: bool) -> String {
-        let newest = [("b", None), ("c", Some("new"))];
-        let middle = [("a", Some("mid")), ("b", Some("mid")), ("e", None)];
-        let oldest = [
-            ("a", Some("old")),
-            ("b", Some("old")),
-            ("d", Some("old")),
-            ("e", Some("old")),
-        ];
-        let sources = vec![
-            layer(&newest, true, reverse),
-            layer(&middle, false, reverse),
-            layer(&oldest, false, reverse),
-        ];
-        let rows: Vec<String> = Merge::new(sources, reverse)
-            .map(|item| {
-                let (key, row) = item.unwrap();
-                let text = String::from_utf8_lossy;
-                format!("{}={}", text(&key), text(&row.value))
-            })
-            .collect();
-        rows.join(" ")
-    }
-
-    #[test]
-    fn the_newest_layer_decides_and_removed_rows_are_skipped() {
-        assert_eq!(merged(false), "a=mid c=new d=old");
-        assert_eq!(merged(true), "d=old c=new a=mid");
-    }
-
-    #[test]
-    fn removed_rows_of_layers_that_may_differ_are_no_steps() {
-        let steps = |newest, oldest| {
-            let sources = vec![
-                layer(&[("a", None), ("b", Some("new"))], newest, false),
-                layer(&[("c", None), ("d", Some("old"))], oldest, false),
-            ];
-            let mut merge = Merge::new(sources, false);
-            std::iter::from_fn(|| merge.step()).count()
-        };
-        let steps = [steps(false, false), steps(true, false), steps(true, true)];
-        assert_eq!(steps, [2, 3, 4]);
+impl Found {
+    fn of(row: Option<Row>, is_step: bool) -> Self {
+        row.map_or(Self::Tombstone { is_step }, Self::Row)
     }
 }
+
+type Item = Result<(Key, Found), Fault>;
+
+/// Keys in the order of the scan.
+type Source<'a> = Box<dyn Iterator<Item = Item> + 'a>;
+
+fn directed<'a>(items: impl DoubleEndedIterator<Item = Item> + 'a, reverse: bool) -> Source<'a> {
+    if reverse {
+        Box::new(items.rev())
+    } else {
+        Box::new(items)
+    }
+}
+
+/// Layers in memory, the newest first, and the rows on disk below them.
+#[derive(Clone, Copy)]
+struct Stack<'a> {
+    changes: [Option<&'a Changes>; 2],
+    base: &'a Base,
+}
+
+impl<'a> Stack<'a> {
+    /// Its newest layer that has changes, and the stack below that.
+    fn split(mut self) -> Option<(&'a Changes, Self)> {
+        let mut layers = self.changes.iter_mut().filter_map(Option::take);
+        let top = layers.find(|changes| !changes.is_empty())?;
+        Some((top, self))
+    }
+
+    /// Adds the sources that make up its rows.
+    fn add_to(
+        self,
+        merge: &mut Merge<'a>,
+        keys: Remaining,
+        counts_tombstones: bool,
+    ) -> Result<(), Fault> {
+        let Some((changes, below)) = self.split() else {
+            merge.add(self.rows(&keys)?);
+            return Ok(());
+        };
+        // Whether a frozen layer is still there depends on when this node has finished writing the checkpoint.
+        let is_frozen = below.changes[1].is_none() && self.changes[1].is_some();
+        let is_step = counts_tombstones && !is_frozen;
+        let added = changes.added(keys.clone());
+        merge.add(Box::new(
+            added.map(move |(key, row)| Ok((key, Found::of(row, is_step)))),
+        ));
+        merge.add(Box::new(Covered {
+            changes,
+            rows: below.rows(&keys)?,
+            below,
+            keys,
+            counts_tombstones: is_step,
+            run: None,
+        }));
+        Ok(())
+    }
+
+    /// Its rows, and some tombstones.
+    fn rows(self, keys: &Remaining) -> Result<Source<'a>, Fault> {
+        let Some(bounds) = keys.bounds() else {
+            return Ok(Box::new(std::iter::empty()));
+        };
+        if self.split().is_some() {
+            let mut merge = Merge::new(keys.reverse);
+            self.add_to(&mut merge, keys.clone(), false)?;
+            return Ok(Box::new(merge));
+        }
+        let stored = self.base.stored(bounds)?.map(|item| {
+            let (key, bytes) = item?;
+            Ok((key.value().into(), Found::Stored(bytes)))
+        });
+        Ok(directed(stored, keys.reverse))
+    }
+}
+
+/// The rows of the layers below one, with its changes. It seeks past the [gaps](super::gaps) that are known, and notes
+/// those that it finds.
+struct Covered<'a> {
+    changes: &'a Changes,
+    below: Stack<'a>,
+    rows: Source<'a>,
+    keys: Remaining,
+    counts_tombstones: bool,
+    run: Option<Run>,
+}
+
+impl Covered<'_> {
+    fn next_row(&mut self) -> Result<Option<(Key, Found)>, Fault> {
+        while let Some((key, found)) = self.rows.next().transpose()? {
+            if matches!(found, Found::Tombstone { .. }) {
+                continue;
+            }
+            let found = match self.changes.cover(&key) {
+                None => found,
+                Some(Cover::Row(row)) => Found::Row(row),
+                Some(Cover::Removed(_)) if self.counts_tombstones => Found::of(None, true),
+                Some(Cover::Removed(since)) => {
+                    self.pass(key, since)?;
+                    continue;
+                }
+            };
+            return Ok(Some((key, found)));
+        }
+        Ok(None)
+    }
+
+    /// Passes a tombstone, and the gap around it.
+    fn pass(&mut self, key: Key, since: u64) -> Result<(), Fault> {
+        #[cfg(test)]
+        tests::PASSED.set(tests::PASSED.get() + 1);
+        let gap = match self.changes.gap_at(&key) {
+            None => Gap::of(key, since),
+            Some(gap) if gap.since > self.changes.number() => {
+                self.end_run();
+                return Ok(());
+            }
+            Some(gap) => {
+                let far_end = if self.keys.reverse {
+                    &gap.first
+                } else {
+                    &gap.last
+                };
+                self.keys.pass(far_end.clone());
+                self.rows = self.below.rows(&self.keys)?;
+                gap
+            }
+        };
+        if let Some(run) = self.run.as_mut().filter(|run| run.takes(&gap)) {
+            run.push(gap);
+        } else {
+            self.end_run();
+            self.run = Some(Run::new(gap, self.changes.horizon()));
+        }
+        Ok(())
+    }
+
+    fn end_run(&mut self) {
+        if let Some(gap) = self.run.take().and_then(Run::end) {
+            self.changes.add_gap(gap);
+        }
+    }
+}
+
+impl Iterator for Covered<'_> {
+    type Item = Item;
+
+    fn next(&mut self) -> Option<Item> {
+        let next = self.next_row();
+        self.end_run();
+        next.transpose()
+    }
+}
+
+/// Merges sources. If several have a key, the first one decides.
+struct Merge<'a> {
+    sources: Vec<Peekable<Source<'a>>>,
+    reverse: bool,
+}
+
+impl<'a> Merge<'a> {
+    fn new(reverse: bool) -> Self {
+        let sources = Vec::with_capacity(3);
+        Self { sources, reverse }
+    }
+
+    fn add(&mut self, source: Source<'a>) {
+        self.sources.push(source.peekable());
+    }
+}
+
+impl Iterator for Merge<'_> {
+    type Item = Item;
+
+    fn next(&mut self) -> Option<Item> {
+        let mut first: Option<(usize, &Key)> = None;
+        for (index, source) in self.sources.iter_mut().enumerate() {
+            match source.peek() {
+                None => {}
+                Some(Err(_)) => return self.sources[index].next(),
+                Some(Ok((key, _))) => {
+                    let is_earlier = |best| if self.reverse { key > best } else { key < best };
+                    if first.is_none_or(|(_, best)| is_earlier(best)) {
+                        first = Some((index, key));
+                    }
+                }
+            }
+        }
+        let (index, _) = first?;
+        let next = self.sources[index].next()?;
+        if let Ok((key, _)) = &next {
+            for source in &mut self.sources[index + 1..] {
+                source.next_if(|other| matches!(other, Ok((other, _)) if other == key));
+            }
+        }
+        Some(next)
+    }
+}
+
+#[cfg(test)]
+mod tests;

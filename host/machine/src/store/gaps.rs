@@ -1,0 +1,110 @@
+//! Remembers ranges in which all rows were removed, so that scans seek past them. They do what range tombstones do in an
+//! LSM tree, but scans find them: the first one that steps over a long run of tombstones notes it for the later ones.
+//!
+//! Each node has its own. They change no result, only the time that a scan takes.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+
+use super::Key;
+
+/// Seeking takes as long as stepping over so many tombstones.
+const SEEK_STEPS: usize = 16;
+
+/// A range in which every row of the layers below had a tombstone. A row that is written there again does not end the
+/// gap: scans find it among the added rows.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Gap {
+    pub(super) first: Key,
+    pub(super) last: Key,
+    /// The version that has all of these tombstones. Older views cannot use the gap.
+    pub(super) since: u64,
+}
+
+impl Gap {
+    /// The gap of one tombstone.
+    pub(super) fn of(key: Key, since: u64) -> Self {
+        Self {
+            first: key.clone(),
+            last: key,
+            since,
+        }
+    }
+
+    /// Adds a gap that overlaps this one, or that has no row between itself and this one.
+    fn join(&mut self, other: Self) {
+        self.since = self.since.max(other.since);
+        if other.first < self.first {
+            self.first = other.first;
+        }
+        if other.last > self.last {
+            self.last = other.last;
+        }
+    }
+}
+
+/// Gaps that do not overlap, by their last keys.
+#[derive(Debug, Default)]
+pub(super) struct Gaps(BTreeMap<Key, Gap>);
+
+impl Gaps {
+    /// The gap that contains a key.
+    pub(super) fn at(&self, key: &[u8]) -> Option<&Gap> {
+        self.from(key).filter(|gap| *gap.first <= *key)
+    }
+
+    /// Adds a gap, and joins it with those that it overlaps.
+    pub(super) fn add(&mut self, mut gap: Gap) {
+        while let Some(other) = self.from(&gap.first).filter(|it| it.first <= gap.last) {
+            let other = other.clone();
+            self.0.remove(&other.last);
+            gap.join(other);
+        }
+        self.0.insert(gap.last.clone(), gap);
+    }
+
+    /// The first gap that does not end before a key.
+    fn from(&self, key: &[u8]) -> Option<&Gap> {
+        let bounds = (Bound::Included(key), Bound::Unbounded);
+        self.0.range::<[u8], _>(bounds).next().map(|(_, gap)| gap)
+    }
+}
+
+/// The tombstones and gaps that a scan has passed since its last row.
+#[derive(Debug)]
+pub(super) struct Run {
+    gap: Gap,
+    steps: usize,
+    /// Tombstones of later versions are kept apart from the others, or one of them would make a long gap useless to the
+    /// views that are being read.
+    horizon: u64,
+}
+
+impl Run {
+    pub(super) fn new(gap: Gap, horizon: u64) -> Self {
+        Self {
+            steps: steps(&gap),
+            gap,
+            horizon,
+        }
+    }
+
+    /// Whether the next gap can become part of it.
+    pub(super) fn takes(&self, next: &Gap) -> bool {
+        next.since.max(self.horizon) == self.gap.since.max(self.horizon)
+    }
+
+    pub(super) fn push(&mut self, next: Gap) {
+        self.steps += steps(&next);
+        self.gap.join(next);
+    }
+
+    /// Its gap, if that saves the next scan time.
+    pub(super) fn end(self) -> Option<Gap> {
+        (self.steps > SEEK_STEPS).then_some(self.gap)
+    }
+}
+
+fn steps(gap: &Gap) -> usize {
+    if gap.first == gap.last { 1 } else { SEEK_STEPS }
+}

@@ -1,0 +1,187 @@
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
+
+use rand_core::{Rng as _, SeedableRng as _};
+use rand_pcg::Pcg64;
+use redb::backends::InMemoryBackend;
+
+use super::*;
+use crate::Position;
+use crate::store::{FlushJob, StateDigest, Store};
+
+thread_local! {
+    /// How many tombstones and gaps the scans of this thread have passed.
+    pub(super) static PASSED: Cell<usize> = const { Cell::new(0) };
+}
+
+type Model = BTreeMap<u16, u8>;
+
+/// A state with keys of two bytes and values of one, and what it must contain.
+struct State {
+    store: Store,
+    layers: Layers,
+    flush: Option<FlushJob>,
+    digest: [u8; 32],
+    model: Model,
+    /// The keys at the last checkpoint.
+    checkpoint: BTreeSet<u16>,
+}
+
+impl State {
+    fn with_rows(rows: u16) -> Self {
+        let (store, _) = Store::open(InMemoryBackend::new()).unwrap();
+        let mut state = Self {
+            layers: Layers::new(store.base().unwrap().into()),
+            store,
+            flush: None,
+            digest: StateDigest::default().to_bytes(),
+            model: Model::new(),
+            checkpoint: BTreeSet::new(),
+        };
+        state.write(0..rows, Some(0));
+        state.freeze();
+        state.finish_flush();
+        state
+    }
+
+    fn write(&mut self, keys: impl IntoIterator<Item = u16>, value: Option<u8>) {
+        let mut writes = Writes::new();
+        for key in keys {
+            writes.insert(
+                key.to_be_bytes()[..].into(),
+                value.map(|it| vec![it].into()),
+            );
+            match value {
+                Some(value) => self.model.insert(key, value),
+                None => self.model.remove(&key),
+            };
+        }
+        self.layers.merge(writes, Revision::default()).unwrap();
+    }
+
+    fn freeze(&mut self) {
+        self.finish_flush();
+        let position = Position { term: 1, index: 1 };
+        let job = FlushJob::new(&self.store, &mut self.layers, position, &self.digest, None);
+        self.flush = Some(job);
+        self.checkpoint = self.model.keys().copied().collect();
+    }
+
+    fn finish_flush(&mut self) {
+        if let Some(job) = self.flush.take() {
+            let flushed = job.run().unwrap();
+            self.digest = flushed.checkpoint.digest;
+            self.layers.base = flushed.base.into();
+            self.layers.frozen = None;
+        }
+    }
+}
+
+fn scan(layers: &Layers, [start, end]: [u16; 2], reverse: bool, limit: usize) -> Vec<(u16, u8)> {
+    let (start, end) = (start.to_be_bytes(), end.to_be_bytes());
+    let span = Span {
+        reverse,
+        ..Span::new(&start, &end)
+    };
+    let rows = layers.rows(span).unwrap().take(limit).map(Result::unwrap);
+    rows.map(|(key, row)| (u16::from_be_bytes([key[0], key[1]]), row.value[0]))
+        .collect()
+}
+
+fn tombstones(layers: &Layers, writes: &Writes, counts_tombstones: bool) -> usize {
+    let span = Span {
+        counts_tombstones,
+        ..Span::new(&[], &[255])
+    };
+    let mut scan = layers.scan(writes, span).unwrap();
+    let steps = std::iter::from_fn(|| scan.step());
+    steps
+        .filter(|step| matches!(step, Ok(Step::Removed)))
+        .count()
+}
+
+#[test]
+fn the_writer_and_all_views_scan_their_own_rows() {
+    const KEYS: u16 = 300;
+    let mut random = Pcg64::seed_from_u64(11);
+    let mut below = |limit: u16| random.next_u32() as u16 % limit;
+    let mut state = State::with_rows(KEYS);
+    let mut views: Vec<(Layers, Model)> = Vec::new();
+    for step in 0..12_000_u32 {
+        let (first, value) = (below(KEYS), Some(step as u8));
+        match below(100) {
+            0..10 => state.write(first..first + below(60), None),
+            10..20 => state.write([first], None),
+            20..26 => state.write(first..first + below(100), value),
+            26..36 => state.write([first], value),
+            36..46 if views.len() < 5 => views.push((state.layers.snapshot(), state.model.clone())),
+            46..54 if !views.is_empty() => {
+                drop(views.swap_remove(below(views.len() as u16).into()))
+            }
+            54 => state.freeze(),
+            55 | 56 => state.finish_flush(),
+            57 => {
+                let removed = state
+                    .checkpoint
+                    .iter()
+                    .filter(|key| !state.model.contains_key(key));
+                assert_eq!(
+                    tombstones(&state.layers, &Writes::new(), true),
+                    removed.count()
+                );
+            }
+            _ => {
+                let view = views.get(usize::from(below(7)));
+                let (layers, model) =
+                    view.map_or((&state.layers, &state.model), |it| (&it.0, &it.1));
+                let (end, reverse) = (first + below(KEYS), below(2) == 0);
+                let mut expected: Vec<_> = model.range(first..end).map(|(k, v)| (*k, *v)).collect();
+                if reverse {
+                    expected.reverse();
+                }
+                assert_eq!(
+                    scan(layers, [first, end], reverse, usize::MAX),
+                    expected,
+                    "step {step}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn only_a_commands_own_removals_are_steps() {
+    let mut state = State::with_rows(10);
+    state.write(0..3, None);
+    let writes = Writes::from([(vec![0, 7].into(), None)]);
+    assert_eq!(tombstones(&state.layers, &writes, false), 1);
+    assert_eq!(tombstones(&state.layers, &writes, true), 4);
+}
+
+#[test]
+fn a_queue_does_not_step_over_the_rows_that_it_has_taken() {
+    const ROWS: u16 = 4_000;
+    for reverse in [false, true] {
+        let mut state = State::with_rows(ROWS);
+        let mut view = (state.layers.snapshot(), 0);
+        let key = |taken| if reverse { ROWS - 1 - taken } else { taken };
+        PASSED.set(0);
+        for taken in 0..ROWS {
+            // The view is read while the writer is ahead of it.
+            for (layers, taken) in [(&state.layers, taken), (&view.0, view.1)] {
+                assert_eq!(scan(layers, [0, ROWS], reverse, 1), [(key(taken), 0)]);
+            }
+            state.write([key(taken)], None);
+            if taken % 50 == 0 {
+                view = (state.layers.snapshot(), taken + 1);
+            }
+            match taken {
+                2_000 => state.freeze(),
+                3_000 => state.finish_flush(),
+                _ => {}
+            }
+        }
+        let each = PASSED.get() / usize::from(ROWS);
+        assert!(each < 16, "{each} steps for each row");
+    }
+}
