@@ -149,7 +149,6 @@ pub(crate) enum Scenario {
     /// kv SET and GET through a follower
     Follower,
     /// SET and GET with redis-benchmark on one hostd node, on three, on Redis and on every --peer; a similar load on etcd.
-    /// Includes `commands`
     Resp,
     /// redis-benchmark's whole default list, from PING_INLINE to MSET, on Redis, on one hostd node and on three
     Commands,
@@ -200,7 +199,6 @@ impl Options {
             !matches!(scenario, Scenario::Growth | Scenario::Mixed)
         } else {
             self.scenarios.contains(&scenario)
-                || (scenario == Scenario::Commands && self.scenarios.contains(&Scenario::Resp))
         }
     }
 
@@ -332,7 +330,7 @@ mod tests {
         assert!(parse(&["growth"]).wants(Scenario::Growth));
         assert!(!parse(&["set", "get"]).wants(Scenario::Idle));
         assert!(parse(&["set", "get"]).wants(Scenario::Get));
-        assert!(parse(&["resp"]).wants(Scenario::Commands));
+        assert!(!parse(&["resp"]).wants(Scenario::Commands));
         assert!(!parse(&["commands"]).wants(Scenario::Resp));
     }
 }
