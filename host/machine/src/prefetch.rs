@@ -1,4 +1,4 @@
-//! Predicts which rows a call needs, so that they can be fetched from memory while other calls run.
+//! Predicts which rows a call needs, so that those of many calls can be fetched from memory at once.
 //!
 //! Most keys are an argument between fixed bytes. Now and then a call's keys are compared with its arguments, and later
 //! calls of the same command are expected to make theirs in the same way. So this works for any plugin in any language.

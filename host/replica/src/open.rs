@@ -45,7 +45,7 @@ use crate::{
     watch::Hub,
 };
 
-/// Rounds of the read index that may overlap. A read waits for this part of a round trip at most until its own begins.
+/// Rounds of the read index that may overlap. A read waits about a sixteenth of a round trip for its round to begin.
 const READ_ROUNDS_MAX: u32 = 16;
 
 /// Pause between two log lines about a slow start.

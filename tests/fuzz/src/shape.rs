@@ -41,6 +41,8 @@ pub const EXPORTS: &[(&str, &str, &str)] = &[
     ("cabi_post_migrate-key", "i", ""),
     ("cabi_realloc", "iiii", "i"),
     ("cabi_realloc_wit_bindgen_0_60_0", "iiii", "i"),
+    ("call-packed", "iii", "i"),
+    ("cabi_post_call-packed", "i", ""),
     ("database-count", "", "i"),
     ("waiting-commands", "", "i"),
     ("cabi_post_waiting-commands", "i", ""),

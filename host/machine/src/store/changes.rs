@@ -58,7 +58,7 @@ enum Listing {
     Below,
     /// Among the added keys: it may be missing below, or lie in a gap.
     Added,
-    /// It was added, and only older versions have its row. The writer's scans do not step over it.
+    /// It was added, and only older versions have its row. Only snapshots look at these.
     Retired,
 }
 
@@ -76,9 +76,6 @@ const CHANGE_BYTES: u64 = 64;
 pub(super) fn change_bytes(key: &[u8], value_bytes: usize) -> u64 {
     CHANGE_BYTES + (key.len() + value_bytes) as u64
 }
-
-/// Views that are older by more versions may not be able to use gaps.
-const HORIZON_VERSIONS: u64 = 16;
 
 /// A scan copies this many rows while it holds the lock: first a few, then twice as many each time, up to the
 /// maximum.
@@ -158,11 +155,14 @@ impl Changes {
         self.table.read().gaps.lock().add(gap);
     }
 
-    /// The newest version that all recent views have.
-    pub(super) fn horizon(&self) -> u64 {
+    /// The oldest version that is read.
+    pub(super) fn oldest(&self) -> u64 {
         let table = self.table.read();
-        let oldest = table.readers.oldest().unwrap_or(table.number);
-        oldest.max(table.number.saturating_sub(HORIZON_VERSIONS))
+        table.readers.oldest().unwrap_or(table.number)
+    }
+
+    pub(super) fn is_snapshot(&self) -> bool {
+        self.version.is_some()
     }
 
     /// Brings the changes of the keys with these hashes into the processor's cache, and leaves those that have none.
@@ -293,8 +293,9 @@ impl Table {
             (_, None) => false,
         };
         let old_bytes = slot.newest.change.as_ref().map(value_bytes);
+        let newest = (number as usize, &mut slot.newest);
         self.undo
-            .overwrite((number as usize, &mut slot.newest), self.number, change);
+            .overwrite(newest, self.number, change, &self.readers);
         if is_added != was_added {
             self.list(
                 number,
@@ -519,6 +520,31 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn an_old_view_does_not_walk_through_versions_that_nobody_reads() {
+        let mut changes = Changes::default();
+        let mut views = VecDeque::new();
+        for index in 0..1_000 {
+            let revision = Revision { index, position: 0 };
+            let row = Row {
+                revision,
+                ..Row::default()
+            };
+            changes.insert(Key::default(), Some(row), true);
+            views.push_back(changes.snapshot());
+            // The first view and the two newest stay.
+            if views.len() > 3 {
+                views.remove(1);
+            }
+        }
+        let table = changes.table.read();
+        let chain = std::iter::successors(Some(&table.slots[0].newest), |it| table.undo.before(it));
+        assert_eq!(
+            chain.map(|it| it.since).collect::<Vec<_>>(),
+            [999, 998, 997, 0]
+        );
     }
 
     #[test]

@@ -73,35 +73,47 @@ impl Gaps {
 /// The tombstones and gaps that a scan has passed since its last row.
 #[derive(Debug)]
 pub(super) struct Run {
+    /// The last of them, joined, and how many steps they took.
     gap: Gap,
-    steps: usize,
-    /// Tombstones of later versions are kept apart from the others, or one of them would make a long gap useless to the
-    /// views that are being read.
-    horizon: u64,
+    gap_steps: usize,
+    all_steps: usize,
+    /// The oldest version that is read. Tombstones of later ones are kept apart, or one of them would make a long gap
+    /// useless to the views that do not have it.
+    oldest: u64,
 }
 
+/// After so many steps, the rest of a run becomes one gap whatever its versions are. Commands pay no fuel for these
+/// steps, so no order of removals may make them many.
+const APART_STEPS_MAX: usize = 2 * SEEK_STEPS;
+
 impl Run {
-    pub(super) fn new(gap: Gap, horizon: u64) -> Self {
+    pub(super) fn new(gap: Gap, oldest: u64) -> Self {
         Self {
-            steps: steps(&gap),
+            gap_steps: steps(&gap),
+            all_steps: steps(&gap),
             gap,
-            horizon,
+            oldest,
         }
     }
 
-    /// Whether the next gap can become part of it.
-    pub(super) fn takes(&self, next: &Gap) -> bool {
-        next.since.max(self.horizon) == self.gap.since.max(self.horizon)
+    /// Adds what the scan passes next. Returns a gap that ends before it, if that saves the next scan time.
+    pub(super) fn push(&mut self, next: Gap) -> Option<Gap> {
+        let steps = steps(&next);
+        let joins = self.all_steps >= APART_STEPS_MAX
+            || next.since.max(self.oldest) == self.gap.since.max(self.oldest);
+        self.all_steps += steps;
+        if joins {
+            self.gap_steps += steps;
+            self.gap.join(next);
+            return None;
+        }
+        let ended = std::mem::replace(&mut self.gap, next);
+        (std::mem::replace(&mut self.gap_steps, steps) > SEEK_STEPS).then_some(ended)
     }
 
-    pub(super) fn push(&mut self, next: Gap) {
-        self.steps += steps(&next);
-        self.gap.join(next);
-    }
-
-    /// Its gap, if that saves the next scan time.
+    /// Its last gap, if that saves the next scan time.
     pub(super) fn end(self) -> Option<Gap> {
-        (self.steps > SEEK_STEPS).then_some(self.gap)
+        (self.gap_steps > SEEK_STEPS).then_some(self.gap)
     }
 }
 

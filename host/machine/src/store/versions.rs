@@ -118,6 +118,9 @@ struct Replaced {
 /// The log is compacted when it has doubled, and grown by this much.
 const COMPACT_ABOVE_BYTES: usize = 4 << 20;
 
+/// A write looks at so many versions of its row that are still read. A pipeline can have thousands.
+const KEPT_CHECKED_MAX: usize = 8;
+
 impl UndoLog {
     /// Size of the replaced values.
     pub(super) fn value_bytes(&self) -> usize {
@@ -126,8 +129,12 @@ impl UndoLog {
 
     /// The version before this one, if it is still there.
     pub(super) fn before(&self, version: &Version) -> Option<&Version> {
-        let index = usize::try_from(version.older.checked_sub(self.first)?).ok()?;
-        Some(&self.entries.get(index)?.version)
+        Some(&self.entries[self.index(version.older)?].version)
+    }
+
+    fn index(&self, position: u64) -> Option<usize> {
+        let index = usize::try_from(position.checked_sub(self.first)?).ok()?;
+        (index < self.entries.len()).then_some(index)
     }
 
     /// What a view of the version `number` reads of a row.
@@ -144,6 +151,7 @@ impl UndoLog {
         (slot, newest): (usize, &mut Version),
         number: u64,
         change: Option<Change>,
+        readers: &Readers,
     ) {
         if newest.since == number {
             newest.change = change;
@@ -156,6 +164,23 @@ impl UndoLog {
             until: number,
         };
         self.push(replaced, newest);
+        self.unlink_unread(self.entries.len() - 1, readers);
+    }
+
+    /// Takes versions that nobody reads out of the chain behind an entry. Otherwise an old view would walk through all
+    /// versions of a row that changes all the time.
+    fn unlink_unread(&mut self, mut newer: usize, readers: &Readers) {
+        let mut kept = 0;
+        while kept < KEPT_CHECKED_MAX
+            && let Some(index) = self.index(self.entries[newer].version.older)
+        {
+            let Replaced { version, until, .. } = &self.entries[index];
+            if readers.read(version.since, *until) {
+                (newer, kept) = (index, kept + 1);
+            } else {
+                self.entries[newer].version.older = version.older;
+            }
+        }
     }
 
     fn push(&mut self, replaced: Replaced, newest: &mut Version) {

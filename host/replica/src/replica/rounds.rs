@@ -16,7 +16,7 @@ use crate::{messages::Refusal, refusal::stopped};
 /// Shorter rounds do not overlap: timers are too coarse for it.
 const OVERLAP_FROM: Duration = Duration::from_millis(2);
 
-/// The longest time between the beginnings of two overlapping rounds.
+/// The longest pause before the next round, unless as many are under way as may be.
 const PAUSE_MAX: Duration = Duration::from_millis(20);
 
 /// Asks one question in shared rounds.

@@ -1,5 +1,4 @@
-//! Tests that a collection costs the same while it is emptied, although scans pay for the rows that were removed since
-//! the last checkpoint.
+//! Tests that a collection costs the same while it is emptied, with no checkpoint that would drop the removed rows.
 
 use hostd_testing::{Host, host};
 

@@ -21,8 +21,7 @@ pub(crate) struct Span<'a> {
     pub(crate) reverse: bool,
     /// Values are not needed: those on disk are neither copied nor verified.
     pub(crate) keys_only: bool,
-    /// Each row that was removed since the last checkpoint is a step. Otherwise only those are that the running command
-    /// has removed.
+    /// Each row that was removed since the last checkpoint is a step, and no gap is used.
     pub(crate) counts_tombstones: bool,
 }
 
@@ -39,12 +38,22 @@ impl<'a> Span<'a> {
     }
 }
 
-/// One step of a scan. Every replica takes the same steps.
+/// One step of a scan. The writer of every replica takes the same steps.
 pub(crate) enum Step {
     /// A row that is there.
     Row(Key, Row),
-    /// A row that was removed.
+    /// A row that the running command has removed, or a tombstone that [`Steps`] counts.
     Removed,
+}
+
+/// Which tombstones of a layer are steps of a scan.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Steps {
+    All,
+    /// Those that it does not seek past. This differs between nodes, so it is only for views. They cannot use the gaps of
+    /// later versions, and their steps must be limited.
+    Passed,
+    None,
 }
 
 /// The rows of a span, in order.
@@ -75,7 +84,14 @@ impl Layers {
             changes: [Some(&self.active), self.frozen.as_ref()],
             base: &self.base,
         };
-        stack.add_to(&mut merge, keys, span.counts_tombstones)?;
+        let steps = if span.counts_tombstones {
+            Steps::All
+        } else if self.active.is_snapshot() {
+            Steps::Passed
+        } else {
+            Steps::None
+        };
+        stack.add_to(&mut merge, keys, steps)?;
         let keys_only = span.keys_only;
         Ok(Scan { merge, keys_only })
     }
@@ -181,19 +197,15 @@ impl<'a> Stack<'a> {
     }
 
     /// Adds the sources that make up its rows.
-    fn add_to(
-        self,
-        merge: &mut Merge<'a>,
-        keys: Remaining,
-        counts_tombstones: bool,
-    ) -> Result<(), Fault> {
+    fn add_to(self, merge: &mut Merge<'a>, keys: Remaining, steps: Steps) -> Result<(), Fault> {
         let Some((changes, below)) = self.split() else {
             merge.add(self.rows(&keys)?);
             return Ok(());
         };
         // Whether a frozen layer is still there depends on when this node has finished writing the checkpoint.
         let is_frozen = below.changes[1].is_none() && self.changes[1].is_some();
-        let is_step = counts_tombstones && !is_frozen;
+        let steps = if is_frozen { Steps::None } else { steps };
+        let is_step = steps != Steps::None;
         let added = changes.added(keys.clone());
         merge.add(Box::new(
             added.map(move |(key, row)| Ok((key, Found::of(row, is_step)))),
@@ -203,7 +215,7 @@ impl<'a> Stack<'a> {
             rows: below.rows(&keys)?,
             below,
             keys,
-            counts_tombstones: is_step,
+            steps,
             run: None,
         }));
         Ok(())
@@ -216,7 +228,7 @@ impl<'a> Stack<'a> {
         };
         if self.split().is_some() {
             let mut merge = Merge::new(keys.reverse);
-            self.add_to(&mut merge, keys.clone(), false)?;
+            self.add_to(&mut merge, keys.clone(), Steps::None)?;
             return Ok(Box::new(merge));
         }
         let stored = self.base.stored(bounds)?.map(|item| {
@@ -234,7 +246,7 @@ struct Covered<'a> {
     below: Stack<'a>,
     rows: Source<'a>,
     keys: Remaining,
-    counts_tombstones: bool,
+    steps: Steps,
     run: Option<Run>,
 }
 
@@ -247,12 +259,17 @@ impl Covered<'_> {
             let found = match self.changes.cover(&key) {
                 None => found,
                 Some(Cover::Row(row)) => Found::Row(row),
-                Some(Cover::Removed(_)) if self.counts_tombstones => Found::of(None, true),
                 Some(Cover::Removed(since)) => {
-                    self.pass(key, since)?;
-                    continue;
+                    if self.steps != Steps::All {
+                        self.pass(key.clone(), since)?;
+                    }
+                    if self.steps == Steps::None {
+                        continue;
+                    }
+                    return Ok(Some((key, Found::Tombstone { is_step: true })));
                 }
             };
+            self.end_run();
             return Ok(Some((key, found)));
         }
         Ok(None)
@@ -279,11 +296,13 @@ impl Covered<'_> {
                 gap
             }
         };
-        if let Some(run) = self.run.as_mut().filter(|run| run.takes(&gap)) {
-            run.push(gap);
-        } else {
-            self.end_run();
-            self.run = Some(Run::new(gap, self.changes.horizon()));
+        match &mut self.run {
+            None => self.run = Some(Run::new(gap, self.changes.oldest())),
+            Some(run) => {
+                if let Some(ended) = run.push(gap) {
+                    self.changes.add_gap(ended);
+                }
+            }
         }
         Ok(())
     }
@@ -299,9 +318,13 @@ impl Iterator for Covered<'_> {
     type Item = Item;
 
     fn next(&mut self) -> Option<Item> {
-        let next = self.next_row();
+        self.next_row().transpose()
+    }
+}
+
+impl Drop for Covered<'_> {
+    fn drop(&mut self) {
         self.end_run();
-        next.transpose()
     }
 }
 

@@ -116,7 +116,7 @@ fn the_writer_and_all_views_scan_their_own_rows() {
             26..36 => state.write([first], value),
             36..46 if views.len() < 5 => views.push((state.layers.snapshot(), state.model.clone())),
             46..54 if !views.is_empty() => {
-                drop(views.swap_remove(below(views.len() as u16).into()))
+                drop(views.swap_remove(below(views.len() as u16).into()));
             }
             54 => state.freeze(),
             55 | 56 => state.finish_flush(),
@@ -184,4 +184,32 @@ fn a_queue_does_not_step_over_the_rows_that_it_has_taken() {
         let each = PASSED.get() / usize::from(ROWS);
         assert!(each < 16, "{each} steps for each row");
     }
+}
+
+#[test]
+fn tombstones_of_alternating_versions_are_passed_once() {
+    const ROWS: u16 = 4_000;
+    for together in [1, 17] {
+        let mut state = State::with_rows(ROWS + 1);
+        let keys = |odd| (0..ROWS).filter(move |key| key / together % 2 == odd);
+        state.write(keys(0), None);
+        let _view = state.layers.snapshot();
+        state.write(keys(1), None);
+        for passed_max in [usize::from(ROWS), 40] {
+            PASSED.set(0);
+            assert_eq!(scan(&state.layers, [0, ROWS + 1], false, 1), [(ROWS, 0)]);
+            assert!(PASSED.get() <= passed_max, "{} steps", PASSED.get());
+        }
+    }
+}
+
+#[test]
+fn what_a_view_passes_are_steps_and_a_scan_that_ends_early_notes_its_gap() {
+    let mut state = State::with_rows(1_001);
+    state.write(0..1_000, None);
+    let (view, writes) = (state.layers.snapshot(), Writes::new());
+    let mut short = view.rows(Span::new(&[], &[255])).unwrap();
+    assert!((0..600).all(|_| matches!(short.step(), Some(Ok(Step::Removed)))));
+    drop(short);
+    assert_eq!([0; 2].map(|_| tombstones(&view, &writes, false)), [401, 1]);
 }
