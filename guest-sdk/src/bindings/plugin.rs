@@ -2352,8 +2352,8 @@ pub mod hostd {
         /// write it. A command sees its own writes.
         ///
         /// Each call costs fuel: 500 units, one for each byte of keys and values, and 64 for each row of a
-        /// range. Stepping over a row that the same command has removed costs 16. Before cluster version 12, so does
-        /// each row that was removed since the last checkpoint.
+        /// range. Stepping over a removed row costs 16. From cluster version 12 on, a write pays that only for rows
+        /// that it has removed itself, and a query once for a long run of removed rows that a scan has passed before.
         ///
         /// Keys and values over the cluster's limits end the command with `too_large`; a write in a
         /// query ends it with `read_only`.
