@@ -1,4 +1,4 @@
-//! The table that compares all systems under the same load: the first one of `RESULTS.md`.
+//! The table that compares all systems under the same load.
 
 use super::format::{count, cpu, times};
 use super::table::Table;

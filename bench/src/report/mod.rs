@@ -87,7 +87,7 @@ impl Report {
         self.render(Table::text, |title| format!("\n{title}\n"))
     }
 
-    /// To copy from into `RESULTS.md`, where the sections have the same titles.
+    /// To copy from into `RESULTS.md`.
     pub(crate) fn markdown(&self) -> String {
         let body = self.render(Table::markdown, |title| format!("\n## {title}\n\n"));
         format!("`{}`\n{body}", self.command)
