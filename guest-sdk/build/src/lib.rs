@@ -1,5 +1,5 @@
 //! Builds a Rust crate into a hostd plugin: finds a toolchain that can make WebAssembly, runs
-//! cargo, and turns the module into a component.
+//! cargo, and turns the module into a component. [`Language`] builds plugins in Go and TypeScript too.
 //!
 //! ```no_run
 //! # fn main() -> anyhow::Result<()> {
@@ -9,7 +9,7 @@
 //! # }
 //! ```
 //!
-//! Only cargo and a linker are started; `wit-component` makes the component in this process.
+//! For Rust, only cargo and a linker are started; `wit-component` makes the component in this process.
 //! Several processes may build at the same time. They wait for cargo's lock, and a finished file
 //! replaces the old one in one step.
 
@@ -19,7 +19,11 @@ mod cargo;
 mod component;
 mod environment;
 mod getrandom;
+mod go;
+mod language;
 mod toolchain;
+mod typescript;
+pub mod wit;
 
 use std::ffi::OsStr;
 use std::io::Write as _;
@@ -29,6 +33,7 @@ use anyhow::{Context as _, Result};
 
 use cargo::advice::{self, Failure};
 pub use component::componentize;
+pub use language::{Language, NoManifest};
 pub use toolchain::{Toolchain, find, install};
 
 /// The Rust target that plugins are built for.
@@ -121,10 +126,13 @@ impl Plugin {
 
     /// Writes the component to this file, as [`Plugin::write`] does.
     pub fn write_to(&self, path: impl AsRef<Path>) -> Result<()> {
-        let path = path.as_ref();
-        replace_file(path, &self.component)
-            .with_context(|| format!("cannot write {}", path.display()))
+        write_component(path.as_ref(), &self.component)
     }
+}
+
+/// Writes a component to a file, as [`Plugin::write`] does.
+pub fn write_component(path: &Path, component: &[u8]) -> Result<()> {
+    replace_file(path, component).with_context(|| format!("cannot write {}", path.display()))
 }
 
 /// Replaces a file's content in one step. If the content is the same, the file is not touched. So

@@ -1,4 +1,4 @@
-//! `hostctl plugin build`: builds a plugin's crate into a component.
+//! `hostctl plugin build`: builds a plugin's directory into a component.
 
 use std::path::PathBuf;
 
@@ -13,36 +13,38 @@ Examples:
   hostctl plugin build
   hostctl plugin build ~/votes --out votes.wasm
 
-Needs Rust with the target wasm32-unknown-unknown, and says what to type where that is missing. Checks the \
-component as `hostctl plugin check` does.
+The directory has a Cargo.toml, a go.mod or a package.json. Needs Rust with the target wasm32-unknown-unknown, Go, or \
+Node.js, and says what to type where that is missing. Checks the component as `hostctl plugin check` does.
 
-Exit codes: 0 built; 1 the crate does not compile; 3 it compiles, and is not a plugin.")]
+Exit codes: 0 built; 1 it does not compile; 3 it compiles, and is not a plugin.")]
 pub(crate) struct Build {
-    /// Directory of the crate
+    /// Directory of the plugin
     #[arg(value_name = "DIR", default_value = ".")]
     directory: PathBuf,
 
-    /// File to write [default: plugins/NAME.wasm in the crate's target directory]
+    /// File to write [default: target/plugins/NAME.wasm in DIR, or in its Cargo workspace]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 
-    /// Do not optimise: compiles faster, and makes a large and slow plugin
+    /// Do not optimise Rust: compiles faster, and makes a large and slow plugin
     #[arg(long)]
     debug: bool,
 }
 
 pub(super) fn run(global: &Global, arguments: Build) -> Result<(), Exit> {
-    let plugin = package::build(&arguments.directory, !arguments.debug)?;
-    let failed = |error| Exit::Build(format!("{error:#}"));
-    let file = match arguments.out {
-        Some(file) => {
-            plugin.write_to(&file).map_err(failed)?;
-            file
-        }
-        None => plugin.write(&plugin.directory).map_err(failed)?,
-    };
+    let built = package::build(&arguments.directory, !arguments.debug)?;
+    let report = Report::of(&built.component)?;
+    let file = arguments.out.or(built.file).unwrap_or_else(|| {
+        let name = report.name().unwrap_or("plugin");
+        let directory = arguments
+            .directory
+            .strip_prefix(".")
+            .unwrap_or(&arguments.directory);
+        directory.join(format!("target/plugins/{name}.wasm"))
+    });
+    hostd_plugin_build::write_component(&file, &built.component)
+        .map_err(|error| Exit::Build(format!("{error:#}")))?;
     let file = package::from_here(&file);
-    let report = Report::of(&plugin.component)?;
     report.print(global.output, &file)?;
     report.verdict(&file)
 }

@@ -17,7 +17,6 @@ mod schema;
 mod sdk;
 mod show;
 mod test;
-mod wit;
 mod world;
 
 use std::io;
@@ -34,7 +33,7 @@ use crate::{connect, run_here};
 #[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\
 Examples:
-  hostctl plugin new ~/votes           make a crate to start from
+  hostctl plugin new ~/votes           make a plugin to start from
   hostctl plugin test ~/votes          build it and run its test scripts
   hostctl plugin build ~/votes         build the component votes.wasm
   hostctl plugin check votes.wasm      find everything that is wrong with a file
@@ -64,13 +63,13 @@ pub(crate) enum Command {
     Remove(remove::Remove),
     /// Show and change how much plugins may use
     Limits(limits::Limits),
-    /// Make the crate of a new plugin, with code and tests to start from
+    /// Make a new plugin in Rust, Go or TypeScript, with code and tests to start from
     New(new::New),
-    /// Update the SDK in a plugin's crate to the one of this hostctl
+    /// Update the SDK in a plugin's directory to the one of this hostctl
     Sdk(sdk::Sdk),
-    /// Build a plugin's crate into a component
+    /// Build a plugin into a component
     Build(build::Build),
-    /// Build a plugin's crate and run its test scripts
+    /// Build a plugin and run its test scripts
     Test(test::Test),
     /// Find everything that is wrong with a plugin file
     Check(check::Check),

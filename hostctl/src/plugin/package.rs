@@ -1,33 +1,52 @@
-//! Builds the crate of a plugin into a component.
+//! Builds the directory of a plugin into a component.
 
 use std::path::{Path, PathBuf};
 
-use hostd_plugin_build::{Options, Plugin};
+use hostd_plugin_build::{Language, Options};
 
 use crate::exit::Exit;
 use crate::output;
 
-/// Builds the crate in a directory. Cargo writes to standard error meanwhile.
-pub(super) fn build(directory: &Path, release: bool) -> Result<Plugin, Exit> {
-    if !directory.join("Cargo.toml").is_file() {
-        return Err(Exit::Usage(format!(
-            "{} has no Cargo.toml; name a plugin's directory, or make one with `hostctl plugin new DIR`",
-            directory.display()
-        )));
-    }
+/// A component that was built.
+pub(super) struct Built {
+    pub(super) component: Vec<u8>,
+    /// The file that it belongs in, if its build tool has a place for it.
+    pub(super) file: Option<PathBuf>,
+}
+
+/// The language of the plugin in a directory.
+pub(super) fn language(directory: &Path) -> Result<Language, Exit> {
+    Language::of(directory).map_err(|error| Exit::Usage(format!("{} {error}", directory.display())))
+}
+
+/// Builds the plugin in a directory. Its compiler writes to standard error meanwhile.
+pub(super) fn build(directory: &Path, release: bool) -> Result<Built, Exit> {
+    let language = language(directory)?;
     super::sdk::note_other_version(directory);
     let failed = |error| Exit::Build(format!("{error:#}").trim().to_owned());
-    let toolchain = hostd_plugin_build::find(directory).map_err(failed)?;
-    output::note(&format!("building with {toolchain}"));
-    let options = Options {
+    let mut options = Options {
         release,
         verbose: true,
         // As with `cargo build`, a dependency that the author has just added gets into Cargo.lock.
         locked: false,
-        toolchain: Some(toolchain),
         ..Options::default()
     };
-    hostd_plugin_build::build(directory, &options).map_err(failed)
+    if language != Language::Rust {
+        output::note(&format!("building the plugin in {language}"));
+        let component = language.build(directory, &options).map_err(failed)?;
+        return Ok(Built {
+            component,
+            file: None,
+        });
+    }
+    let toolchain = hostd_plugin_build::find(directory).map_err(failed)?;
+    output::note(&format!("building with {toolchain}"));
+    options.toolchain = Some(toolchain);
+    let plugin = hostd_plugin_build::build(directory, &options).map_err(failed)?;
+    Ok(Built {
+        file: Some(plugin.directory.join(plugin.name).with_extension("wasm")),
+        component: plugin.component,
+    })
 }
 
 /// A path relative to the current directory, if it is below it.

@@ -15,7 +15,7 @@ use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::output::{self, Page};
 
-/// Where a crate has its scripts.
+/// Where a plugin has its scripts.
 const SCRIPTS: &str = "tests/scripts";
 
 /// How a script's file is called.
@@ -37,7 +37,7 @@ Exit codes: 0 all replies are as expected; 1 some are not.
 
 The JSON is {\"ok\": …, \"scripts\": [{\"name\", \"ok\", \"blessed\", \"error\", \"diff\"}]}.")]
 pub(crate) struct Test {
-    /// Directory of the crate
+    /// Directory of the plugin
     #[arg(value_name = "DIR", default_value = ".")]
     directory: PathBuf,
 
@@ -45,7 +45,7 @@ pub(crate) struct Test {
     #[arg(value_name = "SCRIPT")]
     scripts: Vec<PathBuf>,
 
-    /// Test this component instead of building the crate
+    /// Test this component instead of building the plugin
     #[arg(long, value_name = "FILE")]
     component: Option<PathBuf>,
 
@@ -59,8 +59,8 @@ pub(super) fn run(global: &Global, arguments: Test) -> Result<(), Exit> {
     let (file, component) = if let Some(file) = &arguments.component {
         (file.clone(), super::read(file)?)
     } else {
-        let plugin = package::build(&arguments.directory, true)?;
-        (plugin.name.into(), plugin.component)
+        let built = package::build(&arguments.directory, true)?;
+        (arguments.directory.clone(), built.component)
     };
     // Kept, so that it is compiled only once, for the report and all scripts. The report says what is wrong with it.
     let engine = hostd_testing::engine();
@@ -113,7 +113,7 @@ fn chosen(arguments: &Test) -> Result<Vec<PathBuf>, Exit> {
     let shown = directory.display();
     let all = scripts_in(&directory).map_err(|error| {
         Exit::Usage(format!(
-            "cannot read {shown}: {error}; name the directory of a crate that has golden scripts in {SCRIPTS}"
+            "cannot read {shown}: {error}; name the directory of a plugin that has golden scripts in {SCRIPTS}"
         ))
     })?;
     if all.is_empty() {

@@ -2,10 +2,11 @@
 
 use std::path::PathBuf;
 
+use hostd_plugin_build::wit;
 use serde_json::json;
 use wit_bindgen_core::Files;
 
-use super::{wit, write_file};
+use super::write_file;
 use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::output;

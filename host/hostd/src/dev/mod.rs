@@ -1,5 +1,5 @@
-//! `hostd dev`: one node for the author of a plugin. It builds the crate, runs it, prints each call with what it did,
-//! and builds and activates the crate again when its source changes. It must not know the log or other nodes.
+//! `hostd dev`: one node for the author of a plugin. It builds the plugin, runs it, prints each call with what it did,
+//! and builds and activates it again when its source changes. It must not know the log or other nodes.
 
 mod print;
 mod source;
@@ -23,22 +23,22 @@ use crate::plugins::PROGRESS_EVERY;
 use crate::start_error::StartError;
 use source::Source;
 
-/// The default directory of the node's data, inside the crate's directory.
+/// The default directory of the node's data, inside the plugin's directory.
 const DATA: &str = "target/hostd-dev";
 
 /// Options of `hostd dev`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  hostd dev --plugin ~/votes             the crate of a plugin, built when it changes
+  hostd dev --plugin ~/votes             the directory of a plugin, built when it changes
   hostd dev --plugin votes.wasm          a component, activated again when the file changes
   hostctl call vote cats                 in another terminal, with the HOSTCTL_PKI that is printed
 
 Prints each call with its outcome, its changes and the fuel that it used. The plugin's memory is dropped after \
 each call, as a real node may do at any time: keep data in the state. The state stays when hostd dev is \
-started again, in target/hostd-dev of the crate; --fresh deletes it.")]
+started again, in target/hostd-dev of the plugin; --fresh deletes it.")]
 pub struct DevOptions {
-    /// The directory of a plugin's crate, or a component; repeatable
+    /// The directory of a plugin in Rust, Go or TypeScript, or a component; repeatable
     #[arg(long, value_name = "PATH", required = true)]
     plugin: Vec<PathBuf>,
 
@@ -149,7 +149,7 @@ async fn take_up(node: &Node, source: &Source) {
     }
 }
 
-/// The directory for a node's data that goes with a crate, or with a component.
+/// The directory for a node's data that goes with a plugin's directory, or with a component.
 fn beside(plugin: &Path) -> Result<PathBuf, StartError> {
     let plugin = plugin.canonicalize()?;
     let directory = if plugin.is_dir() {

@@ -1,10 +1,10 @@
-//! Builds the author's crate, and notices when its files change.
+//! Builds the author's plugin, and notices when its files change.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use hostd_machine::Plugin;
-use hostd_plugin_build::Options;
+use hostd_plugin_build::{Language, Options};
 use hostd_protocol::Limits;
 use hostd_protocol::text::one_line;
 use notify::{EventKind, RecursiveMode, Watcher as _};
@@ -16,13 +16,15 @@ use crate::start_error::StartError;
 /// The build begins after this time without further changes: an editor writes several files.
 const QUIET: Duration = Duration::from_millis(150);
 
-/// Directories of a crate that contain no sources.
-const OTHERS: [&str; 2] = ["target", ".git"];
+/// Directories of a plugin that contain no sources.
+const OTHERS: [&str; 3] = ["target", "node_modules", ".git"];
 
-/// A crate, or a component.
+/// A plugin's directory, or a component.
 #[derive(Clone)]
 pub(super) struct Source {
     path: PathBuf,
+    /// `None` for a component.
+    language: Option<Language>,
 }
 
 impl Source {
@@ -30,29 +32,26 @@ impl Source {
         let path = path
             .canonicalize()
             .map_err(|error| ConfigError::plugin(path, error))?;
-        if path.is_dir() && !path.join("Cargo.toml").is_file() {
-            return Err(ConfigError::plugin(
-                &path,
-                "the directory has no Cargo.toml; create a plugin's crate with `hostctl plugin new DIR`",
-            ));
-        }
-        Ok(Self { path })
+        let language = path.is_dir().then(|| Language::of(&path)).transpose();
+        let language = language
+            .map_err(|error| ConfigError::plugin(&path, format!("the directory {error}")))?;
+        Ok(Self { path, language })
     }
 
     pub(super) fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The component. A crate is built first.
+    /// The component. A directory is built first.
     pub(super) fn build(&self) -> Result<Vec<u8>, String> {
-        if self.path.is_dir() {
+        if let Some(language) = self.language {
             let options = Options {
                 locked: false,
                 verbose: true,
                 ..Options::default()
             };
-            let built = hostd_plugin_build::build(&self.path, &options);
-            return Ok(built.map_err(|error| format!("{error:#}"))?.component);
+            let built = language.build(&self.path, &options);
+            return built.map_err(|error| format!("{error:#}"));
         }
         let limit = Limits::default().component_bytes_max;
         let file = hostd_files::read(&self.path, limit).map_err(|error| error.to_string())?;

@@ -78,6 +78,11 @@ impl Report {
         self.plugin.map(|plugin| plugin.description)
     }
 
+    /// The plugin's name, if it has a usable description.
+    pub(crate) fn name(&self) -> Option<&str> {
+        Some(&self.plugin.as_ref()?.description.name)
+    }
+
     /// The plugin's schema, if it has a usable one.
     pub(crate) fn into_schema(self) -> Option<Schema> {
         self.schema

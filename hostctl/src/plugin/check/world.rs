@@ -1,10 +1,9 @@
 //! Explains where a component's functions have other types than in the plugin world (`wit/`). The machine decides whether
 //! they fit.
 
+use hostd_plugin_build::wit;
 use wit_parser::decoding::{DecodedWasm, decode};
 use wit_parser::{Function, Handle, Resolve, Type, TypeDefKind, WorldId, WorldItem};
-
-use crate::plugin::wit;
 
 /// What is different, one line for each function. Empty as well when the component cannot be
 /// read as a world.

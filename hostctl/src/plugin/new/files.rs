@@ -1,6 +1,8 @@
-//! The files of a new crate. They are in `templates/plugin` as they come out, but for the names.
+//! The files of a new plugin. They are in `templates` as they come out, but for the names.
 
 use std::path::Path;
+
+use hostd_plugin_build::Language;
 
 use super::name::Name;
 use super::sdk::Sdk;
@@ -8,52 +10,75 @@ use crate::exit::Exit;
 use crate::plugin::sdk::sources;
 use crate::plugin::write_file;
 
-const FILES: [(&str, &str); 7] = [
-    (
-        "Cargo.toml",
-        include_str!("../../../templates/plugin/Cargo.toml.in"),
-    ),
-    (
-        "src/lib.rs",
-        include_str!("../../../templates/plugin/lib.rs.in"),
-    ),
-    (
-        "tests/golden.rs",
-        include_str!("../../../templates/plugin/golden.rs.in"),
-    ),
-    (
-        "tests/scripts/visits_are_counted.script",
-        include_str!("../../../templates/plugin/visits_are_counted.script"),
-    ),
-    (
-        "tests/scripts/pages_are_forgotten.script",
-        include_str!("../../../templates/plugin/pages_are_forgotten.script"),
-    ),
-    (
-        "README.md",
-        include_str!("../../../templates/plugin/README.md.in"),
-    ),
-    (".gitignore", "/target\n/data\n"),
-];
+/// A file's path in the plugin's directory, and its text.
+type Template = (&'static str, &'static str);
+
+macro_rules! templates {
+    ($($path:literal: $template:literal,)*) => {
+        &[$(($path, include_str!(concat!("../../../templates/", $template)))),*]
+    };
+}
+
+const RUST: &[Template] = templates! {
+    "Cargo.toml": "plugin/Cargo.toml.in",
+    "src/lib.rs": "plugin/lib.rs.in",
+    "tests/golden.rs": "plugin/golden.rs.in",
+    "README.md": "plugin/README.md.in",
+};
+
+const GO: &[Template] = templates! {
+    "go.mod": "go/go.mod.in",
+    "main.go": "go/main.go.in",
+    "README.md": "go/README.md.in",
+};
+
+const TYPESCRIPT: &[Template] = templates! {
+    "package.json": "typescript/package.json.in",
+    "tsconfig.json": "typescript/tsconfig.json.in",
+    "src/plugin.ts": "typescript/plugin.ts.in",
+    "README.md": "typescript/README.md.in",
+};
+
+/// The plugin passes the same scripts in every language.
+const SCRIPTS: &[Template] = templates! {
+    "tests/scripts/visits_are_counted.script": "plugin/visits_are_counted.script",
+    "tests/scripts/pages_are_forgotten.script": "plugin/pages_are_forgotten.script",
+};
 
 /// Writes them, and tells which they are.
-pub(super) fn write(directory: &Path, name: &Name, sdk: &Sdk) -> Result<Vec<&'static str>, Exit> {
-    let [sdk_itself, testing] = sdk.dependencies();
-    for (path, template) in FILES {
+pub(super) fn write(
+    directory: &Path,
+    name: &Name,
+    language: Language,
+    sdk: &Sdk,
+) -> Result<Vec<&'static str>, Exit> {
+    let [rust_sdk, testing] = sdk.dependencies();
+    let path = sdk.path(language).to_string_lossy().into_owned();
+    let (own, dependency, ignored) = match language {
+        Language::Rust => (RUST, rust_sdk, "/target\n/data\n"),
+        Language::Go if path.contains(' ') => (GO, format!("{path:?}"), "/target\n/data\n"),
+        Language::Go => (GO, path, "/target\n/data\n"),
+        Language::TypeScript => (TYPESCRIPT, path, "/target\n/data\nnode_modules\n"),
+    };
+    let mut files = Vec::new();
+    for &(path, template) in [own, SCRIPTS, &[(".gitignore", ignored)]]
+        .into_iter()
+        .flatten()
+    {
         let text = template
             .replace("@NAME@", name.as_str())
             .replace("@TYPE@", &name.type_name())
-            .replace("@SDK@", &sdk_itself)
+            .replace("@SDK@", &dependency)
             .replace("@TESTING@", &testing);
         write_file(&directory.join(path), text.as_bytes())?;
+        files.push(path);
     }
-    let mut files: Vec<_> = FILES.iter().map(|(path, _)| *path).collect();
-    if let Some(lock) = sdk.lock_file() {
+    if let (Language::Rust, Some(lock)) = (language, sdk.lock_file()) {
         write_file(&directory.join("Cargo.lock"), lock.as_bytes())?;
         files.push("Cargo.lock");
     }
     if let Sdk::Copy = sdk {
-        sources::copy_into(directory)?;
+        sources::copy_into(directory, language)?;
     }
     Ok(files)
 }

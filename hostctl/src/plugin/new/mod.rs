@@ -1,4 +1,4 @@
-//! `hostctl plugin new`: the crate of a small plugin that works, to change into one's own.
+//! `hostctl plugin new`: the directory of a small plugin that works, to change into one's own.
 
 mod files;
 mod name;
@@ -6,6 +6,7 @@ mod sdk;
 
 use std::path::{Path, PathBuf};
 
+use hostd_plugin_build::Language;
 use serde_json::json;
 
 use crate::args::{Format, Global};
@@ -18,10 +19,11 @@ use sdk::Sdk;
 #[command(after_help = "\
 Examples:
   hostctl plugin new ~/votes
+  hostctl plugin new ~/votes --lang go
   hostctl plugin new . --name votes
   hostctl plugin new ~/votes --sdk ~/src/hostd
 
-The crate gets a copy of the SDK in DIR/hostd-sdk, so it builds wherever it is cloned. `hostctl plugin sdk` updates \
+The plugin gets a copy of the SDK in DIR/hostd-sdk, so it builds wherever it is cloned. `hostctl plugin sdk` updates \
 that copy.")]
 pub(crate) struct New {
     /// The directory, which is made, or is empty
@@ -32,28 +34,45 @@ pub(crate) struct New {
     #[arg(long)]
     name: Option<String>,
 
+    /// The plugin's language
+    #[arg(long, value_enum, default_value = "rust")]
+    lang: Lang,
+
     /// Use the SDK in this checkout of hostd instead of a copy
     #[arg(long, value_name = "PATH")]
     sdk: Option<PathBuf>,
 }
 
+/// The values of `--lang`.
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+enum Lang {
+    Rust,
+    #[value(alias = "golang")]
+    Go,
+    #[value(alias = "ts")]
+    Typescript,
+}
+
 pub(super) fn run(global: &Global, new: New) -> Result<(), Exit> {
     let directory = std::path::absolute(&new.directory)?;
-    let name = match &new.name {
-        Some(name) => Name::new(name)?,
-        None => Name::new(&directory.file_name().unwrap_or_default().to_string_lossy())?,
+    let language = match new.lang {
+        Lang::Rust => Language::Rust,
+        Lang::Go => Language::Go,
+        Lang::Typescript => Language::TypeScript,
     };
+    let of_directory = directory.file_name().unwrap_or_default().to_string_lossy();
+    let name = Name::new(new.name.as_deref().unwrap_or(&of_directory), language)?;
     is_free(&directory)?;
     let sdk = match &new.sdk {
         Some(path) => Sdk::at(path)?,
         None => Sdk::Copy,
     };
-    let files = files::write(&directory, &name, &sdk)?;
+    let files = files::write(&directory, &name, language, &sdk)?;
     match global.output {
         Format::Json => output::json(&json!({
             "directory": directory.to_string_lossy(),
             "name": name.as_str(),
-            "sdk": sdk.to_json(&directory),
+            "sdk": sdk.to_json(&directory, language),
             "files": files,
         }))?,
         Format::Text => output::lines(&next_steps(&new.directory, &name, &sdk, &files))?,

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use hostd_plugin_build::Language;
+
 use crate::exit::Exit;
 
 /// Longest name that hostd takes.
@@ -71,8 +73,8 @@ const RESERVED_TOO: [&str; 9] = [
 pub(super) struct Name(String);
 
 impl Name {
-    /// Takes what both hostd and cargo take.
-    pub(super) fn new(name: &str) -> Result<Self, Exit> {
+    /// Takes what both hostd and the language's build tool take.
+    pub(super) fn new(name: &str, language: Language) -> Result<Self, Exit> {
         let mut bytes = name.bytes();
         let is_well_formed = bytes.next().is_some_and(|first| first.is_ascii_lowercase())
             && bytes.all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-')
@@ -82,7 +84,8 @@ impl Name {
                 "{name:?} cannot be a plugin's name: a lowercase letter, then lowercase letters, digits and dashes, {BYTES_MAX} at most; choose one with --name"
             )));
         }
-        if RESERVED.contains(&name) || RESERVED_TOO.contains(&name) {
+        if language == Language::Rust && (RESERVED.contains(&name) || RESERVED_TOO.contains(&name))
+        {
             return Err(Exit::Usage(format!(
                 "{name:?} cannot be a crate's name: Rust keeps it for itself; choose another with --name"
             )));
@@ -122,13 +125,17 @@ mod tests {
             ("page-votes2", "PageVotes2"),
             ("a--b-", "AB"),
         ] {
-            assert_eq!(Name::new(name).unwrap().type_name(), type_name);
+            assert_eq!(
+                Name::new(name, Language::Rust).unwrap().type_name(),
+                type_name
+            );
         }
         let long = "x".repeat(65);
         for name in [
             "", "Votes", "2nd", "-a", "my_votes", "é", "a b", "fn", "std", &long,
         ] {
-            assert!(Name::new(name).is_err(), "{name}");
+            assert!(Name::new(name, Language::Rust).is_err(), "{name}");
         }
+        assert!(Name::new("match", Language::Go).is_ok());
     }
 }

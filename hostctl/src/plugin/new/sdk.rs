@@ -1,8 +1,9 @@
-//! Which hostd-sdk a new crate depends on.
+//! Which SDK a new plugin depends on.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use hostd_plugin_build::Language;
 use serde_json::{Value, json};
 
 use crate::exit::Exit;
@@ -11,7 +12,7 @@ use crate::plugin::sdk::{is_checkout, sources};
 /// Where the SDK comes from.
 #[derive(Debug)]
 pub(super) enum Sdk {
-    /// A copy of this program's own, in the crate.
+    /// A copy of this program's own, in the plugin's directory.
     Copy,
     /// The root of a checkout of hostd, for work on the SDK itself.
     Checkout(PathBuf),
@@ -30,18 +31,21 @@ impl Sdk {
         Ok(Self::Checkout(root.canonicalize()?))
     }
 
-    /// The directory of the package `hostd-sdk`, seen from the crate.
-    fn path(&self) -> PathBuf {
-        match self {
-            Self::Copy => Path::new(sources::DIRECTORY),
-            Self::Checkout(root) => root,
+    /// The directory of the SDK's package, seen from the plugin.
+    pub(super) fn path(&self, language: Language) -> PathBuf {
+        let copy = Path::new(sources::DIRECTORY);
+        match (self, language) {
+            (Self::Copy, Language::Rust) => copy.join(language.sdk_directory()),
+            // Go takes only such a path for a directory.
+            (Self::Copy, _) => Path::new(".").join(copy),
+            (Self::Checkout(root), _) => root.join(language.sdk_directory()),
         }
-        .join("guest-sdk")
     }
 
     /// What `Cargo.toml` says of the SDK and of its test harness.
     pub(super) fn dependencies(&self) -> [String; 2] {
-        [self.path(), self.path().join("testing")]
+        let path = self.path(Language::Rust);
+        [path.clone(), path.join("testing")]
             // JSON's strings are TOML's as well.
             .map(|path| format!("{{ path = {} }}", json!(path.to_string_lossy())))
     }
@@ -54,8 +58,9 @@ impl Sdk {
         }
     }
 
-    pub(super) fn to_json(&self, directory: &Path) -> Value {
-        let mut sdk = json!({ "path": directory.join(self.path()).to_string_lossy() });
+    pub(super) fn to_json(&self, directory: &Path, language: Language) -> Value {
+        let path: PathBuf = directory.join(self.path(language)).components().collect();
+        let mut sdk = json!({ "path": path.to_string_lossy() });
         if let Self::Copy = self {
             sdk["version"] = sources::VERSION.into();
         }
@@ -68,11 +73,11 @@ impl fmt::Display for Sdk {
         match self {
             Self::Copy => write!(
                 f,
-                "SDK: {}, copied to {}/; commit it with the crate",
+                "SDK: {}, copied to {}/; commit it with the plugin",
                 sources::VERSION,
                 sources::DIRECTORY
             ),
-            Self::Checkout(_) => write!(f, "SDK: {}, as --sdk says", self.path().display()),
+            Self::Checkout(root) => write!(f, "SDK: in {}, as --sdk says", root.display()),
         }
     }
 }

@@ -1,16 +1,17 @@
-//! `hostctl plugin sdk`: gives a plugin's crate a copy of the SDK that this program was built with.
+//! `hostctl plugin sdk`: gives a plugin's directory a copy of the SDK that this program was built with.
 //!
-//! hostd's crates are in no registry. With a copy, a plugin builds wherever it is cloned, also without hostd.
+//! hostd's packages are in no registry. With a copy, a plugin builds wherever it is cloned, also without hostd.
 
 mod manifest;
 pub(super) mod sources;
 
 use std::path::{Path, PathBuf};
 
+use hostd_plugin_build::Language;
 use serde_json::json;
 use toml_edit::DocumentMut;
 
-use super::write_file;
+use super::{package, write_file};
 use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::output;
@@ -22,33 +23,21 @@ Examples:
   hostctl plugin sdk
   hostctl plugin sdk ~/votes
 
-Replaces DIR/hostd-sdk by the SDK that is part of this hostctl, and points the dependencies in DIR/Cargo.toml to it. \
-Changes in DIR/hostd-sdk are lost. For plugins in a workspace, name the workspace's directory.")]
+Replaces DIR/hostd-sdk by the SDK that is part of this hostctl, in the plugin's language. Changes in DIR/hostd-sdk are \
+lost. In Rust it also points the dependencies in DIR/Cargo.toml to it; for plugins in a workspace, name the workspace's \
+directory.")]
 pub(crate) struct Sdk {
-    /// Directory of the crate
+    /// Directory of the plugin
     #[arg(value_name = "DIR", default_value = ".")]
     directory: PathBuf,
 }
 
 pub(super) fn run(global: &Global, Sdk { directory }: Sdk) -> Result<(), Exit> {
-    let mut manifest = read_manifest(&directory)?;
-    let original = manifest.to_string();
-    check_directory(&directory, &manifest)?;
-    let file = directory.join("Cargo.toml");
-    if !manifest::use_copy(&mut manifest) {
-        return Err(Exit::Usage(format!(
-            "{} does not depend on hostd-sdk; name a plugin's directory, or make one with `hostctl plugin new DIR`",
-            file.display()
-        )));
-    }
-
     let before = sources::version_in(&directory);
-    let mut changed = sources::copy_into(&directory)?;
-    let manifest = manifest.to_string();
-    if manifest != original {
-        write_file(&file, manifest.as_bytes())?;
-        changed = true;
-    }
+    let changed = match package::language(&directory)? {
+        Language::Rust => update_crate(&directory)?,
+        language => update(&directory, language)?,
+    };
 
     let copy = directory.join(DIRECTORY);
     let shown = copy.display();
@@ -62,7 +51,7 @@ pub(super) fn run(global: &Global, Sdk { directory }: Sdk) -> Result<(), Exit> {
         Format::Text if changed => {
             let before = before.map_or_else(String::new, |before| format!(" (it was {before})"));
             output::line(&format!(
-                "the crate uses SDK {VERSION} in {shown} now{before}; test it, and commit the changes"
+                "the plugin uses SDK {VERSION} in {shown} now{before}; test it, and commit the changes"
             ))?;
         }
         Format::Text => output::line(&format!("{shown} is up to date: SDK {VERSION}"))?,
@@ -70,11 +59,47 @@ pub(super) fn run(global: &Global, Sdk { directory }: Sdk) -> Result<(), Exit> {
     Ok(())
 }
 
-/// Tells the author if a crate has the SDK of another hostctl.
+/// Replaces the copy, and makes the crate depend on it. Returns whether anything has changed.
+fn update_crate(directory: &Path) -> Result<bool, Exit> {
+    let mut manifest = read_manifest(directory)?;
+    let original = manifest.to_string();
+    check_directory(directory, &manifest)?;
+    let file = directory.join("Cargo.toml");
+    if !manifest::use_copy(&mut manifest) {
+        return Err(Exit::Usage(format!(
+            "{} does not depend on hostd-sdk; name a plugin's directory, or make one with `hostctl plugin new DIR`",
+            file.display()
+        )));
+    }
+    let copied = sources::copy_into(directory, Language::Rust)?;
+    let manifest = manifest.to_string();
+    if manifest != original {
+        write_file(&file, manifest.as_bytes())?;
+    }
+    Ok(copied || manifest != original)
+}
+
+/// Replaces the copy in Go or TypeScript, if the plugin depends on it. Returns whether it has changed.
+fn update(directory: &Path, language: Language) -> Result<bool, Exit> {
+    let file = directory.join(language.manifest());
+    if std::fs::read_to_string(&file)?.contains(DIRECTORY) {
+        return sources::copy_into(directory, language);
+    }
+    let line = match language {
+        Language::Go => format!("replace hostd.local/sdk => ./{DIRECTORY}"),
+        _ => format!(r#""@hostd/sdk": "file:./{DIRECTORY}""#),
+    };
+    Err(Exit::Usage(format!(
+        "{} does not use a copy of the SDK; if this is a plugin, give it `{line}` first",
+        file.display()
+    )))
+}
+
+/// Tells the author if a plugin has the SDK of another hostctl.
 pub(super) fn note_other_version(directory: &Path) {
     if let Some(version) = sources::version_in(directory).filter(|version| version != VERSION) {
         output::note(&format!(
-            "the crate has SDK {version}; `hostctl plugin sdk {}` replaces it by {VERSION}",
+            "the plugin has SDK {version}; `hostctl plugin sdk {}` replaces it by {VERSION}",
             directory.display()
         ));
     }

@@ -1,15 +1,16 @@
-//! The SDK's sources, which are part of this program, and their copy in a plugin's crate.
+//! The sources of the SDKs, which are part of this program, and the copy of one in a plugin's directory.
 
 use std::borrow::Cow;
 use std::io;
 use std::path::Path;
 
+use hostd_plugin_build::Language;
 use toml_edit::{Array, DocumentMut, value};
 
 use crate::exit::Exit;
 use crate::plugin::write_file;
 
-/// The directory of the copy, in the directory of the crate.
+/// The directory of the copy, in the directory of the plugin.
 pub(in crate::plugin) const DIRECTORY: &str = "hostd-sdk";
 
 /// The version of these sources.
@@ -28,15 +29,19 @@ const ADDED: [(&str, &str); 3] = [
         include_str!("../../../templates/sdk-README.md"),
     ),
     (".gitattributes", "* linguist-generated\n"),
-    // `cargo fmt --all` also formats dependencies that have a path.
-    ("rustfmt.toml", "disable_all_formatting = true\n"),
+    (VERSION_FILE, VERSION),
 ];
 
-/// Makes the copy in a crate's directory equal to the sources. Returns whether it had to be written.
-pub(in crate::plugin) fn copy_into(directory: &Path) -> Result<bool, Exit> {
+const VERSION_FILE: &str = "VERSION";
+
+/// `cargo fmt --all` also formats dependencies that have a path.
+const NO_FORMATTING: (&str, &str) = ("rustfmt.toml", "disable_all_formatting = true\n");
+
+/// Makes the copy in a plugin's directory equal to the sources. Returns whether it had to be written.
+pub(in crate::plugin) fn copy_into(directory: &Path, language: Language) -> Result<bool, Exit> {
     let copy = directory.join(DIRECTORY);
     let read = |path: &str| std::fs::read_to_string(copy.join(path));
-    if files().all(|(path, text)| read(path).is_ok_and(|found| found == text)) {
+    if files(language).all(|(path, text)| read(path).is_ok_and(|found| found == text)) {
         return Ok(false);
     }
     if copy.symlink_metadata().is_ok() {
@@ -50,16 +55,19 @@ pub(in crate::plugin) fn copy_into(directory: &Path) -> Result<bool, Exit> {
             io::Error::new(error.kind(), format!("cannot remove {shown}: {error}"))
         })?;
     }
-    for (path, text) in files() {
+    for (path, text) in files(language) {
         write_file(&copy.join(path), text.as_bytes())?;
     }
     Ok(true)
 }
 
-/// The version of the copy in a crate's directory, if there is one.
+/// The version of the copy in a plugin's directory, if there is one. Older copies have it only in their Cargo.toml.
 pub(super) fn version_in(directory: &Path) -> Option<String> {
-    let manifest = std::fs::read_to_string(directory.join(DIRECTORY).join("Cargo.toml")).ok()?;
-    let manifest: DocumentMut = manifest.parse().ok()?;
+    let read = |file| std::fs::read_to_string(directory.join(DIRECTORY).join(file)).ok();
+    if let Some(version) = read(VERSION_FILE) {
+        return Some(version.trim().to_owned());
+    }
+    let manifest: DocumentMut = read("Cargo.toml")?.parse().ok()?;
     let version = manifest.get("workspace")?.get("package")?.get("version")?;
     version.as_str().map(str::to_owned)
 }
@@ -78,11 +86,29 @@ pub(in crate::plugin) fn lock_file() -> &'static str {
 }
 
 /// The files of a copy.
-fn files() -> impl Iterator<Item = (&'static str, Cow<'static, str>)> {
-    ADDED.iter().chain(SOURCES).map(|&(path, text)| match path {
+fn files(language: Language) -> impl Iterator<Item = (&'static str, Cow<'static, str>)> {
+    let sources = SOURCES.iter();
+    let sources = sources.filter_map(move |&(path, text)| Some((place(path, language)?, text)));
+    let for_cargo = (language == Language::Rust).then_some(NO_FORMATTING);
+    let all = ADDED.into_iter().chain(for_cargo).chain(sources);
+    all.map(|(path, text)| match path {
         "Cargo.toml" => (path, workspace(text).into()),
         _ => (path, text.into()),
     })
+}
+
+/// Where a file of hostd's workspace is in the copy for a language, if it belongs there. Rust's SDK is several crates,
+/// which keep their places. Each of the others is one directory.
+fn place(path: &str, language: Language) -> Option<&str> {
+    let inside = |other: Language| path.strip_prefix(other.sdk_directory())?.strip_prefix('/');
+    match language {
+        _ if path.starts_with("LICENSE") => Some(path),
+        Language::Rust => {
+            let other = inside(Language::Go).or(inside(Language::TypeScript));
+            other.is_none().then_some(path)
+        }
+        _ => inside(language).filter(|path| *path != "README.md"),
+    }
 }
 
 /// The directory and the manifest of each crate.

@@ -3,7 +3,7 @@
 use wit_parser::{Resolve, SourceMap, WorldId};
 
 /// Each file's name and its text.
-pub(super) const FILES: [(&str, &str); 11] = [
+pub const FILES: [(&str, &str); 11] = [
     ("caller.wit", include_str!("../../../wit/caller.wit")),
     ("clock.wit", include_str!("../../../wit/clock.wit")),
     ("databases.wit", include_str!("../../../wit/databases.wit")),
@@ -18,7 +18,7 @@ pub(super) const FILES: [(&str, &str); 11] = [
 ];
 
 /// The files, read, and one of their worlds: `plugin`, `extended` or `typed-plugin`.
-pub(super) fn parsed(world: &str) -> (Resolve, WorldId) {
+pub fn parsed(world: &str) -> (Resolve, WorldId) {
     let mut sources = SourceMap::new();
     for (path, text) in FILES {
         sources.push_str(path, text);
