@@ -1,0 +1,91 @@
+/// <reference lib="esnext.disposable" preserve="true" />
+/** The client. It must not know whether it runs in Node.js or in a browser. */
+
+import { Caller } from "./call.js";
+import { Cluster } from "./cluster.js";
+import { failure } from "./errors.js";
+import { decodeReply, encode, encodeArguments } from "./json.js";
+import type { View } from "./protocol.js";
+import { ask } from "./retry.js";
+import { checkTimeout, type Settings } from "./settings.js";
+import { Tasks } from "./task.js";
+import type { Argument, CallOptions, Json, Member, Reply, TypedCallOptions, WatchOptions } from "./types.js";
+import { Watch } from "./watch.js";
+
+/** A client of one cluster, made by `connect` or `createClient`. Share it: its calls and watches run concurrently. */
+export class Client {
+  readonly #cluster: Cluster;
+  readonly #caller: Caller;
+  readonly #tasks = new Tasks();
+  readonly #timeoutMs: number;
+  #closing: Promise<void> | undefined;
+
+  /** @internal */
+  constructor(settings: Settings) {
+    this.#timeoutMs = settings.timeoutMs;
+    this.#cluster = new Cluster(settings);
+    this.#caller = new Caller(this.#cluster, this.#tasks, settings.timeoutMs);
+  }
+
+  /** Calls a command, such as `"incr"` or `"kv.incr"`, with positional arguments. */
+  async call(command: string, args: readonly Argument[] = [], options: CallOptions = {}): Promise<Reply> {
+    return decodeReply(await this.#caller.call(options.plugin, command, encodeArguments(args), options));
+  }
+
+  /** Calls a command with named arguments. They and the reply are typed JSON. Generated clients use this. */
+  async callTyped(
+    plugin: string,
+    command: string,
+    args: { readonly [name: string]: Json | undefined } = {},
+    options: TypedCallOptions = {},
+  ): Promise<Json> {
+    const encoded = encode(args);
+    if (!encoded.startsWith("{")) throw failure("invalid_argument", "give named arguments as an object");
+    return this.#caller.call(plugin, command, encoded, options);
+  }
+
+  /** Watches keys or topics. Resolves when the watch has begun, so it reports every later change. */
+  async watch(options: WatchOptions): Promise<Watch> {
+    const timeoutMs = checkTimeout(options.timeoutMs ?? this.#timeoutMs);
+    return Watch.begin(this.#cluster, this.#tasks.start(timeoutMs, options.signal), options);
+  }
+
+  /** The members, as the node that answers knows them. Empty if this client may not list them. */
+  async members(options: { signal?: AbortSignal } = {}): Promise<Member[]> {
+    const task = this.#tasks.start(this.#timeoutMs, options.signal);
+    try {
+      const { result } = await ask(this.#cluster, task, '"op":"members"');
+      const { members, leader } = result as unknown as View;
+      return members.map(({ id, address, voter }) => ({ id, address, voter, leader: id === leader }));
+    } finally {
+      task.end();
+    }
+  }
+
+  /** Ends the watches, fails running calls with the code `closed`, and closes sessions and connections. */
+  close(): Promise<void> {
+    this.#closing ??= this.#close();
+    return this.#closing;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  async #close(): Promise<void> {
+    this.#tasks.close();
+    await this.#caller.closeSessions();
+    this.#cluster.close();
+  }
+}
+
+/** @internal Returns the client once a node has accepted it. */
+export async function connected(client: Client): Promise<Client> {
+  try {
+    await client.members();
+    return client;
+  } catch (error) {
+    await client.close();
+    throw error;
+  }
+}
