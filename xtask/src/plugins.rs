@@ -1,15 +1,15 @@
 //! Plugins and fixtures, from crates to WebAssembly components.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
 use cluster_tests::{target_directory, workspace_root};
-use hostd_plugin_build::{Options as BuildOptions, Toolchain};
+use hostd_plugin_build::{Language, Options as BuildOptions, Toolchain};
 
 /// `cargo xtask plugins`
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// Which ones; all of plugins/ when none is named
+    /// Which ones; all of plugins/ when none is named. NAME-go and NAME-typescript are examples of these SDKs
     names: Vec<String>,
     /// The fixtures of tests/fixtures too
     #[arg(long)]
@@ -22,25 +22,32 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     if options.all || !options.names.is_empty() {
         crates.extend(crates_in("tests/fixtures")?);
     }
-    if !options.names.is_empty() {
-        let known = crates.clone();
-        crates.retain(|path| options.names.iter().any(|name| path.ends_with(name)));
-        if let Some(name) = options
-            .names
-            .iter()
-            .find(|name| !crates.iter().any(|path| path.ends_with(name)))
-        {
-            let names: Vec<_> = known
-                .iter()
-                .filter_map(|path| path.file_name()?.to_str())
-                .collect();
-            bail!(
-                "there is no plugin `{name}`; there are: {}",
-                names.join(", ")
-            );
+    if options.names.is_empty() {
+        return build(&crates);
+    }
+    let mut chosen = Vec::new();
+    for name in &options.names {
+        if let Some(path) = crates.iter().find(|path| path.ends_with(name)) {
+            chosen.push(path.clone());
+        } else if let Some((language, directory)) = twin(name) {
+            let component = language.build(&directory, &BuildOptions::default())?;
+            let file = target_directory().join(format!("plugins/{name}.wasm"));
+            hostd_plugin_build::write_component(&file, &component)?;
+            report(&file, &component);
+        } else {
+            let names = crates.iter().filter_map(|path| path.file_name()?.to_str());
+            let names = names.collect::<Vec<_>>().join(", ");
+            bail!("there is no plugin `{name}`; there are: {names}");
         }
     }
-    build(&crates)
+    build(&chosen)
+}
+
+/// The language and the directory of an example such as `bank-go`.
+fn twin(name: &str) -> Option<(Language, PathBuf)> {
+    let (name, language) = name.rsplit_once('-')?;
+    let directory = workspace_root().join(format!("guest-sdk/{language}/examples/{name}"));
+    Some((Language::of(&directory).ok()?, directory))
 }
 
 /// Builds some plugins of plugins/ by name, and prints nothing unless that fails.
@@ -94,15 +101,14 @@ fn build(crates: &[PathBuf]) -> Result<()> {
         };
         let plugin = hostd_plugin_build::build(directory, &options)?;
         let file = plugin.write(target_directory().join("plugins"))?;
-        eprintln!(
-            "{} ({} KB)",
-            file.strip_prefix(workspace_root())
-                .unwrap_or(&file)
-                .display(),
-            plugin.component.len() / 1000
-        );
+        report(&file, &plugin.component);
     }
     Ok(())
+}
+
+fn report(file: &Path, component: &[u8]) {
+    let shown = file.strip_prefix(workspace_root()).unwrap_or(file);
+    eprintln!("{} ({} KB)", shown.display(), component.len() / 1000);
 }
 
 /// The libraries in a directory of the workspace, sorted.

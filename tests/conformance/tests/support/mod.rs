@@ -1,6 +1,8 @@
 //! Installs and runs the programs that tests need.
 
-use std::path::PathBuf;
+#![allow(dead_code, reason = "each file of tests uses a part")]
+
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result, bail};
@@ -15,6 +17,18 @@ pub(crate) fn empty_directory(name: &str) -> Result<PathBuf> {
     }
     std::fs::create_dir_all(&directory)?;
     Ok(directory)
+}
+
+/// Copies a directory as a fresh clone has it, without what was built or installed in it.
+pub(crate) fn copy_sources(from: &Path, to: &Path) -> Result<()> {
+    let mut list = Command::new("git");
+    list.args(["ls-files", "--cached", "--others", "--exclude-standard"]);
+    for file in String::from_utf8(list.current_dir(from).output()?.stdout)?.lines() {
+        let copy = to.join(file);
+        std::fs::create_dir_all(copy.parent().unwrap_or(to))?;
+        std::fs::copy(from.join(file), copy).with_context(|| format!("cannot copy {file}"))?;
+    }
+    Ok(())
 }
 
 /// Runs a command and prints its output. If it fails, the error contains `how`, which says what is

@@ -1,0 +1,226 @@
+//! Plugins in Go and TypeScript, from an empty directory outside of this checkout to a running cluster.
+
+mod support;
+
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use anyhow::{Context as _, Result, ensure};
+use cluster_tests::{
+    Artifacts, CHECKPOINT_PATIENCE, Cluster, Hostctl, PATIENCE, Signal, Tool, free_address, has,
+    target_directory, wait_for, workspace_root,
+};
+use support::run;
+use tempfile::TempDir;
+
+/// A language with an SDK.
+#[derive(Clone, Copy)]
+struct Sdk {
+    name: &'static str,
+    tool: Tool,
+    /// The file with the template's code.
+    source: &'static str,
+}
+
+const GO: Sdk = Sdk {
+    name: "go",
+    tool: Tool::GO,
+    source: "main.go",
+};
+const TYPESCRIPT: Sdk = Sdk {
+    name: "typescript",
+    tool: Tool::NODE,
+    source: "src/plugin.ts",
+};
+
+/// Runs `hostctl plugin …` in a directory.
+fn plugin(directory: &Path, words: &[&str]) -> Result<()> {
+    let mut hostctl = Command::new(Artifacts::locate()?.hostctl);
+    hostctl.arg("plugin").args(words).current_dir(directory);
+    // The Rust twin shares what was compiled for the other plugins.
+    hostctl.env("CARGO_TARGET_DIR", target_directory());
+    run(&mut hostctl, "see docs/plugins")
+}
+
+/// Makes the plugin `votes` in a directory that is named after its language.
+fn template(place: &TempDir, language: &str, more: &[&str]) -> Result<PathBuf> {
+    let words = ["new", language, "--name", "votes", "--lang", language];
+    plugin(place.path(), &[&words, more].concat())?;
+    Ok(place.path().join(language))
+}
+
+fn build(directory: &Path, place: &Path) -> Result<String> {
+    let file = place.join("built.wasm").to_string_lossy().into_owned();
+    plugin(directory, &["build", "--out", &file])?;
+    Ok(file)
+}
+
+#[test]
+fn a_running_plugin_in_rust_is_upgraded_to_its_twins_without_a_migration() -> Result<()> {
+    if !has(&[GO.tool, TYPESCRIPT.tool]) {
+        return Ok(());
+    }
+    let place = TempDir::new()?;
+    let cluster = Cluster::of(1, &[])?;
+    let hostctl = cluster.hostctl().timeout("2m");
+    let rust = template(
+        &place,
+        "rust",
+        &["--sdk", &workspace_root().to_string_lossy()],
+    )?;
+    hostctl.ok(["plugin", "install", &build(&rust, place.path())?])?;
+    hostctl.call(&["visit", "home", "BY", "300"])?;
+    hostctl.call(&["visit", "über/uns"])?;
+    let schema = || hostctl.json(&["plugin", "schema", "votes"]);
+    let in_rust = schema()?;
+
+    for (sdk, home) in [(GO, "301"), (TYPESCRIPT, "302")] {
+        let directory = template(&place, sdk.name, &[])?;
+        plugin(&directory, &["build"])?;
+        let file = directory.join("target/plugins/votes.wasm");
+        let bytes = file.metadata()?.len();
+        ensure!(
+            sdk.name == "go" || bytes < 3_000_000,
+            "it has {bytes} bytes"
+        );
+        let file = file.to_string_lossy();
+        plugin(&directory, &["test", "--component", &file])?;
+
+        // A dry run ends with 0 only if all replies and writes are the same.
+        hostctl.ok(["plugin", "upgrade", &file, "--dry-run"])?;
+        let said = hostctl.ok(["plugin", "upgrade", &file])?;
+        ensure!(!said.contains("migrat"), "{said}");
+        let now = schema()?;
+        ensure!(now["tables"] == in_rust["tables"], "{now}");
+        ensure!(hostctl.call(&["visit", "home"])? == home);
+        let top = hostctl.json(&["call", "top"])?.to_string();
+        ensure!(
+            top == format!(r#"[["home",{home}],["über/uns",1]]"#),
+            "{top}"
+        );
+    }
+    Ok(())
+}
+
+fn examples_and_fixtures_pass_their_scripts(sdk: Sdk) -> Result<()> {
+    let mut tested = 0;
+    for parent in ["guest-sdk/{}/examples", "tests/fixtures/{}"] {
+        for entry in workspace_root()
+            .join(parent.replace("{}", sdk.name))
+            .read_dir()?
+        {
+            let directory = entry?.path();
+            if directory.join("tests/scripts").is_dir() {
+                plugin(&directory, &["test"])?;
+                tested += 1;
+            }
+        }
+    }
+    ensure!(tested >= 2, "only {tested} plugins have scripts");
+    Ok(())
+}
+
+fn hostd_dev_takes_up_an_edit(sdk: Sdk) -> Result<()> {
+    let (place, artifacts) = (TempDir::new()?, Artifacts::locate()?);
+    let directory = template(&place, sdk.name, &[])?;
+    let address = free_address()?.to_string();
+    let mut dev = Command::new(&artifacts.hostd);
+    dev.args(["dev", "--plugin", ".", "-a", &address]);
+    let mut dev = dev.current_dir(&directory).stdout(Stdio::null()).spawn()?;
+    let pki = directory.join("target/hostd-dev/pki");
+    let hostctl = Hostctl::new(&artifacts.hostctl, vec![address], &pki);
+    let is_refused_with = |text: &str| {
+        let said = || hostctl.run(["call", "forget", "home"]);
+        wait_for(text, PATIENCE, || {
+            said().is_ok_and(|said| said.stderr.contains(text))
+        })
+    };
+    let edited = is_refused_with("nobody visited").and_then(|_| {
+        let file = directory.join(sdk.source);
+        let code = std::fs::read_to_string(&file)?;
+        std::fs::write(file, code.replace("nobody visited", "no one has seen"))?;
+        is_refused_with("no one has seen")
+    });
+    Signal::Term.send(dev.id())?;
+    dev.wait()?;
+    println!("the edit was live after {:?}", edited?);
+    Ok(())
+}
+
+/// `churn` stores what the language's clock, random numbers, maps and garbage give it. One node applies all calls without a
+/// break, one is killed between checkpoints, and one gets a snapshot. `HOSTD_TEST_CALLS` sets the number of calls.
+fn all_nodes_compute_the_same(sdk: Sdk) -> Result<()> {
+    let calls =
+        std::env::var("HOSTD_TEST_CALLS").map_or(Ok(24_000), |calls| calls.parse::<u64>())?;
+    let mut cluster = Cluster::of(3, &["kv"])?;
+    let fixture = workspace_root().join(format!("tests/fixtures/{}/stress", sdk.name));
+    let file = build(&fixture, cluster.directory())?;
+    cluster
+        .hostctl()
+        .timeout("2m")
+        .ok(["plugin", "install", &file])?;
+    let churn = |cluster: &Cluster| {
+        let count = (calls / 4).to_string();
+        let words = ["bench", "churn", "--in-flight", "200", "--count", &count];
+        cluster.hostctl().timeout("2m").ok(words)
+    };
+
+    churn(&cluster)?;
+    let failed = cluster.hostctl().timeout("40s").run(["call", "fail"])?;
+    let message = failed.refused(6, "trapped")?;
+    let place = message.split_once(sdk.source.trim_start_matches("src/"));
+    let line = place.and_then(|(_, rest)| rest.strip_prefix(':')?.chars().next());
+    ensure!(
+        line.is_some_and(|digit| digit.is_ascii_digit()),
+        "no file and line: {message}"
+    );
+    churn(&cluster)?;
+    let restarted = cluster.follower()?;
+    cluster.node(restarted)?.kill()?;
+    cluster.restart(restarted)?;
+    churn(&cluster)?;
+    cluster.compare_digests()?;
+
+    cluster.make_checkpoint_due()?;
+    cluster.wait_status_for(CHECKPOINT_PATIENCE, "a purged log", |rows| {
+        rows.iter().all(|row| row.first_log > 2)
+    })?;
+
+    cluster.start(cluster.launch_joining(4)?)?;
+    cluster.wait_voters(4)?;
+    ensure!(cluster.node(4)?.log_since_start().contains("snapshot"));
+    churn(&cluster)?;
+    let (_, digest) = cluster.compare_digests()?;
+    let counted = cluster.hostctl().call(&["calls"])?;
+    ensure!(
+        counted == (calls / 4 * 4).to_string(),
+        "{counted} calls have run"
+    );
+    println!("{counted} calls, and all nodes have the digest {digest}");
+    Ok(())
+}
+
+macro_rules! for_each_sdk {
+    ($($test:ident),*) => {
+        for_each_sdk!(@ go GO $($test)*);
+        for_each_sdk!(@ typescript TYPESCRIPT $($test)*);
+    };
+    (@ $module:ident $sdk:ident $($test:ident)*) => {
+        mod $module {
+            use super::*;
+            $(#[test]
+            fn $test() -> Result<()> {
+                if !has(&[$sdk.tool]) {
+                    return Ok(());
+                }
+                super::$test($sdk).context($sdk.name)
+            })*
+        }
+    };
+}
+
+for_each_sdk!(
+    examples_and_fixtures_pass_their_scripts,
+    hostd_dev_takes_up_an_edit,
+    all_nodes_compute_the_same
+);

@@ -1,0 +1,274 @@
+//! What every client must do, also while nodes are killed, frozen and stopped.
+
+use std::process::Command;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use cluster_tests::{Cluster, PATIENCE, Signal, free_address, wait_for};
+use serde_json::{Value, json};
+
+use crate::adapter::{Adapter, Pending};
+
+/// Callers that write at the same time.
+const WRITERS: usize = 8;
+
+/// How a client proves its identity.
+#[derive(Clone, Copy)]
+pub(crate) enum Login {
+    Certificate,
+    SecretOverTls,
+    Secret,
+}
+
+/// Runs the scenario on three new nodes with these flags.
+pub(crate) fn run(program: &dyn Fn() -> Command, login: Login, flags: &[&str]) -> Result<()> {
+    let mut cluster = Cluster::empty(&["kv"])?;
+    for id in 1..=3 {
+        let mut launch = cluster.launch_joining(id)?;
+        launch.flags = flags.iter().map(ToString::to_string).collect();
+        cluster.start(launch)?;
+    }
+    cluster.wait_voters(3)?;
+    let result = play(&mut cluster, program, login);
+    result.with_context(|| cluster.tails(15))
+}
+
+fn play(cluster: &mut Cluster, program: &dyn Fn() -> Command, login: Login) -> Result<()> {
+    let secret = cluster
+        .hostctl()
+        .timeout("40s")
+        .ok(["user", "add", "alice"])?;
+    // One address where nothing listens, and the leader's, which dies first: the client must learn the others.
+    let servers = format!(
+        "{},{}",
+        free_address()?,
+        cluster.address(cluster.wait_leader()?)?
+    );
+    let pki = cluster.pki();
+    let start = |login, secret: &str| {
+        let mut command = program();
+        command.env("HOSTCTL_SERVER", &servers);
+        if !matches!(login, Login::Secret) {
+            command.env("HOSTCTL_PKI", &pki);
+        }
+        if !matches!(login, Login::Certificate) {
+            command.env("HOSTCTL_SECRET", secret);
+        }
+        Adapter::start(&mut command)
+    };
+
+    let stranger = start(Login::Secret, "wrong")?;
+    let refused = stranger
+        .begin_call("get", json!(["a"]), json!({}))?
+        .error()?;
+    ensure!(refused["code"] == "unauthenticated", "{refused}");
+    stranger.close()?;
+
+    let client = start(login, &secret)?;
+    values_and_errors_arrive_unchanged(&client)?;
+    a_cancelled_call_stops_waiting(&client)?;
+    let watch = watch_from_a_snapshot(&client)?;
+    let blocked = client.begin_call("blpop", json!(["jobs", 0]), json!({}))?;
+
+    let mut counts = Vec::new();
+    let leader = cluster.wait_leader()?;
+    counts.extend(write_while_the_leader_dies(cluster, &client, leader)?);
+    counts.extend(write_during_faults(cluster, &client)?);
+    each_write_took_effect_once(&client, counts, &watch)?;
+
+    ensure!(client.call("rpush", json!(["jobs", "one", "two"]))? == 2);
+    ensure!(blocked.result()? == json!(["jobs", "one"]));
+    ensure!(client.call("lrange", json!(["jobs", 0, -1]))? == json!(["two"]));
+
+    an_unanswered_write_has_an_unknown_outcome(cluster, &client)?;
+    only_stale_reads_work_without_a_majority(cluster, &client)?;
+    client.close()
+}
+
+fn values_and_errors_arrive_unchanged(client: &Adapter) -> Result<()> {
+    for value in [
+        json!("grüß \"dich\"\n🎫"),
+        json!({ "base64": "/wA=" }),
+        json!("x".repeat(300_000)),
+    ] {
+        client.call("kv.set", json!(["value", value]))?;
+        ensure!(client.call("get", json!(["value"]))? == value);
+    }
+    ensure!(client.call("get", json!(["missing"]))?.is_null());
+    ensure!(client.call("incrby", json!(["large", i64::MAX - 1]))? == i64::MAX - 1);
+
+    let rejected = client
+        .begin_call("incr", json!(["value"]), json!({}))?
+        .error()?;
+    let codes = json!([
+        rejected["code"],
+        rejected["plugin_code"],
+        rejected["unknown"]
+    ]);
+    ensure!(codes == json!(["rejected", "ERR", false]), "{rejected}");
+    let unknown = client
+        .begin_call("nothing", json!([]), json!({}))?
+        .error()?;
+    ensure!(unknown["code"] == "unknown_command", "{unknown}");
+
+    for _ in 0..2 {
+        let call = client.begin_call("incr", json!(["keyed"]), json!({ "key": "order-1" }))?;
+        ensure!(call.result()? == 1);
+    }
+    Ok(())
+}
+
+fn a_cancelled_call_stops_waiting(client: &Adapter) -> Result<()> {
+    ensure!(client.call("blpop", json!(["empty", "0.05"]))?.is_null());
+    let call = client.begin_call("blpop", json!(["empty", 0]), json!({}))?;
+    ensure!(client.call("llen", json!(["empty"]))? == 0);
+    client.cancel(&call)?;
+    let error = call.error()?;
+    ensure!(error["code"] == "cancelled", "{error}");
+    Ok(())
+}
+
+fn watch_from_a_snapshot(client: &Adapter) -> Result<Pending> {
+    client.call("set", json!(["count", 0]))?;
+    let watch = json!({ "do": "watch", "plugin": "kv", "prefix": "count", "present": true });
+    let watch = client.begin(watch)?;
+    expect(&watch.next()?, "present", 0)?;
+    ensure!(watch.next()?["type"] == "synced");
+    Ok(watch)
+}
+
+fn expect(line: &Value, kind: &str, count: u64) -> Result<()> {
+    let found = json!([line["type"], line["key"], line["value"]]);
+    let expected = json!([kind, "count", count.to_string()]);
+    ensure!(
+        found == expected,
+        "the watch has {line} in place of {expected}"
+    );
+    Ok(())
+}
+
+/// The followers get these writes only when the leader is dead. So the next leader commits what the client sends again.
+fn write_while_the_leader_dies(
+    cluster: &mut Cluster,
+    client: &Adapter,
+    leader: u64,
+) -> Result<Vec<u64>> {
+    signal_others(cluster, leader, Signal::Stop)?;
+    let calls = (0..WRITERS).map(|_| client.begin_call("incr", json!(["count"]), json!({})));
+    let calls = calls.collect::<Result<Vec<_>>>()?;
+    // If this is too short for the leader to send them, the retries are only easier.
+    std::thread::sleep(Duration::from_millis(150));
+    cluster.node(leader)?.kill()?;
+    signal_others(cluster, leader, Signal::Continue)?;
+    let counts = calls.iter().map(count_of).collect();
+    cluster.restart(leader)?;
+    counts
+}
+
+fn count_of(call: &Pending) -> Result<u64> {
+    call.result()?
+        .as_u64()
+        .context("INCR replies with a number")
+}
+
+fn signal_others(cluster: &Cluster, except: u64, signal: Signal) -> Result<()> {
+    let mut others = cluster.nodes().filter(|node| node.launch.id != except);
+    others.try_for_each(|node| node.signal(signal))
+}
+
+/// Counts while one leader freezes and the next is stopped. Returns all replies.
+fn write_during_faults(cluster: &mut Cluster, client: &Adapter) -> Result<Vec<u64>> {
+    let (counts, is_over) = (Mutex::new(Vec::new()), AtomicBool::new(false));
+    let write = || -> Result<()> {
+        while !is_over.load(Ordering::Relaxed) {
+            let count = count_of(&client.begin_call("incr", json!(["count"]), json!({}))?)?;
+            counts.lock().unwrap().push(count);
+        }
+        Ok(())
+    };
+    let writes_go_on = || {
+        let goal = counts.lock().unwrap().len() + 100;
+        wait_for("more writes", PATIENCE, || {
+            counts.lock().unwrap().len() >= goal
+        })
+    };
+    let mut faults = || -> Result<()> {
+        cluster.wait_voters(3)?;
+        let leader = cluster.wait_leader()?;
+        writes_go_on()?;
+        cluster.node(leader)?.signal(Signal::Stop)?;
+        writes_go_on()?;
+        cluster.node(leader)?.signal(Signal::Continue)?;
+        cluster.wait_voters(3)?;
+        let leader = cluster.wait_leader()?;
+        cluster.node(leader)?.stop(PATIENCE)?;
+        writes_go_on()?;
+        cluster.restart(leader)
+    };
+    std::thread::scope(|scope| {
+        let writers: Vec<_> = (0..WRITERS).map(|_| scope.spawn(write)).collect();
+        let survived = faults();
+        is_over.store(true, Ordering::Relaxed);
+        let mut writers = writers.into_iter();
+        writers
+            .try_for_each(|writer| writer.join().unwrap())
+            .and(survived)
+    })?;
+    Ok(counts.into_inner()?)
+}
+
+fn each_write_took_effect_once(
+    client: &Adapter,
+    mut counts: Vec<u64>,
+    watch: &Pending,
+) -> Result<()> {
+    counts.sort_unstable();
+    for (count, expected) in counts.iter().zip(1..) {
+        ensure!(*count == expected, "write {expected} has the reply {count}");
+        expect(&watch.next()?, "put", expected)?;
+    }
+    let stored = client.call("get", json!(["count"]))?;
+    ensure!(
+        stored == counts.len().to_string(),
+        "{} writes have counted to {stored}",
+        counts.len()
+    );
+    client.cancel(watch)
+}
+
+fn an_unanswered_write_has_an_unknown_outcome(cluster: &Cluster, client: &Adapter) -> Result<()> {
+    cluster.wait_voters(3)?;
+    client.call("set", json!(["doubt", 0]))?;
+    signal_others(cluster, 0, Signal::Stop)?;
+    let options = json!({ "key": "order-2", "timeout_ms": 1_000 });
+    let error = client
+        .begin_call("incr", json!(["doubt"]), options)?
+        .error()?;
+    signal_others(cluster, 0, Signal::Continue)?;
+    cluster.wait_voters(3)?;
+    // On a busy machine the client may have noticed the silence first, and sent nothing.
+    let has_run = client.call("get", json!(["doubt"]))? != "0";
+    ensure!(
+        error["unknown"] == true || !has_run,
+        "it has run after {error}"
+    );
+    let again = client.begin_call("incr", json!(["doubt"]), json!({ "key": "order-2" }))?;
+    ensure!(again.result()? == 1);
+    Ok(())
+}
+
+fn only_stale_reads_work_without_a_majority(cluster: &mut Cluster, client: &Adapter) -> Result<()> {
+    let survivor = cluster.follower()?;
+    cluster.hostctl_at(survivor)?.call(&["get", "doubt"])?;
+    for id in cluster.ids().into_iter().filter(|id| *id != survivor) {
+        cluster.node(id)?.kill()?;
+    }
+    let stale = client.begin_call("get", json!(["doubt"]), json!({ "stale": true }))?;
+    ensure!(stale.result()? == "1");
+    let fresh = client.begin_call("get", json!(["doubt"]), json!({ "timeout_ms": 500 }))?;
+    let error = fresh.error()?;
+    ensure!(error["unknown"] == false, "a read has no outcome: {error}");
+    Ok(())
+}
