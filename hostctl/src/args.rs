@@ -134,12 +134,15 @@ pub(crate) fn node_id(text: &str) -> Result<NodeId, String> {
     }
 }
 
-/// Parses the address of a node, `HOST:PORT`. If the port is missing, it is the usual one.
+/// Parses the address of a node, `HOST:PORT`. If the port is missing, it is the usual one; `:PORT` is on this machine.
 fn address(text: &str) -> Result<String, String> {
     let text = text.trim();
     let usual = DEFAULT_ADDRESS
         .rsplit_once(':')
         .map_or("", |(_, port)| port);
+    if let Some(Ok(port)) = text.strip_prefix(':').map(str::parse::<u16>) {
+        return Ok(format!("127.0.0.1:{port}"));
+    }
     let inner = text
         .strip_prefix('[')
         .and_then(|rest| rest.strip_suffix(']'));
@@ -184,6 +187,7 @@ mod tests {
             ("db1:7000", "db1:7000"),
             (" 10.0.0.1\n", "10.0.0.1:11001"),
             ("db1.example.org", "db1.example.org:11001"),
+            (":7000", "127.0.0.1:7000"),
             ("::1", "[::1]:11001"),
             ("[::1]", "[::1]:11001"),
             ("[::1]:7000", "[::1]:7000"),
@@ -193,7 +197,7 @@ mod tests {
         }
         for bad in [
             "",
-            ":7000",
+            ":",
             "db1:",
             "db1:x",
             "http://db1:7000",

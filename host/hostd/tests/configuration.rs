@@ -69,7 +69,8 @@ fn documented(heading: &str) -> (ByFlag<Names>, ByFlag<String>) {
 
 /// The options of a command. A key of the configuration file belongs to the flag of the same name.
 fn offered(command: &Command, keys: &BTreeSet<String>) -> ByFlag<Names> {
-    let flags = command.get_arguments().filter_map(|argument| {
+    let shown = command.get_arguments().filter(|flag| !flag.is_hide_set());
+    let flags = shown.filter_map(|argument| {
         let flag = argument.get_long()?.to_owned();
         let variable = argument.get_env();
         let names = Names {
@@ -87,7 +88,9 @@ fn keys() -> BTreeSet<String> {
     let refused = toml::from_str::<Options>("no-such-key = 1").expect_err("it is refused");
     let known = refused.message().split_once("expected one of ");
     let (_, known) = known.expect("the keys are listed");
-    code(known).map(str::to_owned).collect()
+    // These are uhaha's spellings of other keys.
+    let own = code(known).filter(|key| !["nosync", "openreads"].contains(key));
+    own.map(str::to_owned).collect()
 }
 
 /// The configuration that a node makes of its flags, as text.

@@ -38,6 +38,7 @@ fn standard_error() -> Option<&'static Lines> {
 /// important.
 pub fn start(level: LogLevel, format: LogFormat) {
     let level = match level {
+        LogLevel::Off => "off",
         LogLevel::Error => "error",
         LogLevel::Warn => "warn",
         LogLevel::Info => "info",
@@ -53,10 +54,10 @@ pub fn start(level: LogLevel, format: LogFormat) {
         "plugin",
         "audit",
     ];
-    let library_level = if matches!(level, "debug" | "trace") {
-        "info"
-    } else {
-        "error"
+    let library_level = match level {
+        "off" => "off",
+        "debug" | "trace" => "info",
+        _ => "error",
     };
     let filter = own
         .iter()

@@ -36,7 +36,10 @@ pub fn read_rules(file: &[u8]) -> Result<Vec<Rule>, RulesFileError> {
     let rules = lines.enumerate().filter(|(_, line)| !line.is_empty());
     rules
         .map(|(before, line)| {
+            let words: Vec<&str> = line.split_whitespace().collect();
+            // Only the first allows spaces in a path, and only the second `r` and `w`.
             let rule = line.parse::<Rule>();
+            let rule = rule.or_else(|error| Rule::from_words(&words).map_err(|_| error));
             let rule = rule.and_then(|rule| rule.check_line().map(|()| rule));
             rule.map_err(|error| RulesFileError::Line {
                 line: before + 1,
@@ -111,6 +114,22 @@ mod tests {
         }
         assert_eq!(read("alice read /a#b").unwrap(), ["alice read /a#b"]);
         assert_eq!(read("# nothing\n").unwrap(), [""; 0]);
+    }
+
+    #[test]
+    fn read_and_write_may_be_abbreviated() {
+        for (line, rule) in [
+            ("alice /app r", "alice read /app"),
+            ("alice /app/ w # hers", "alice write /app"),
+            ("alice r /app", "alice read /app"),
+            ("alice w /app", "alice write /app"),
+            ("alice r write", "alice write r"),
+            ("alice read w", "alice read w"),
+        ] {
+            assert_eq!(read(line).unwrap(), [rule], "{line}");
+        }
+        assert!(read("alice /app rw").is_err());
+        assert!("alice /app r".parse::<Rule>().is_err(), "not in the log");
     }
 
     #[test]

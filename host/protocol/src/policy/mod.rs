@@ -186,8 +186,17 @@ impl Policy {
 impl Rule {
     /// A rule of its words: the identity, what it may do, and on what.
     ///
-    /// `IDENTITY PATH read` is understood as well as `IDENTITY read PATH`.
+    /// `IDENTITY PATH read` is understood as well as `IDENTITY read PATH`, and so are `r` and `w` for `read` and `write`.
     pub fn from_words(words: &[&str]) -> Result<Self, RuleError> {
+        Self::from_full_words(words).or_else(|error| match *words {
+            [who, "r", path] | [who, path, "r"] => Self::from_full_words(&[who, "read", path]),
+            [who, "w", path] | [who, path, "w"] => Self::from_full_words(&[who, "write", path]),
+            _ => Err(error),
+        })
+    }
+
+    /// Without abbreviations. Nodes of all versions check a logged rule with this, and must get the same result.
+    fn from_full_words(words: &[&str]) -> Result<Self, RuleError> {
         let (identity, grant) = match words {
             [identity, grant @ ..] if !grant.is_empty() => (*identity, grant),
             _ => {
@@ -290,7 +299,7 @@ impl FromStr for Rule {
         let before_path = match words.get(1) {
             Some(&("read" | "write")) => 2,
             Some(&"call") => 3,
-            _ => return Self::from_words(&words),
+            _ => return Self::from_full_words(&words),
         };
         if words.len() > before_path + 1 {
             let path = words[before_path];
@@ -299,7 +308,7 @@ impl FromStr for Rule {
             words.truncate(before_path);
             words.push(&line[at..]);
         }
-        Self::from_words(&words)
+        Self::from_full_words(&words)
     }
 }
 
