@@ -1,0 +1,226 @@
+package hostd
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+)
+
+const (
+	defaultPort = "11001"
+	defaultPKI  = "./data/pki"
+)
+
+// Config says where the cluster is and who the client is. The zero value takes everything from the variables of hostctl.
+type Config struct {
+	// Servers are addresses of nodes, as host or host:port. An item may hold several, separated by commas or white
+	// space. The default is $HOSTCTL_SERVER, or else 127.0.0.1:11001.
+	Servers []string
+
+	// PKI is a directory with ca.pem, and NAME.pem and NAME-key.pem of Identity. The default is $HOSTCTL_PKI, or else
+	// ./data/pki if that exists and there is no Secret or Password.
+	PKI string
+	// Identity is the name of the certificate in PKI. The default is $HOSTCTL_IDENTITY, or else "admin".
+	Identity string
+	// CA, Cert and Key are PEM files to use instead of PKI. CA alone gives TLS without a client certificate.
+	CA, Cert, Key string
+	// SystemRoots gives TLS with the CAs of the operating system, for a node or proxy with a public certificate.
+	SystemRoots bool
+
+	// Secret is a user's secret. The client then uses only ca.pem of PKI. The default is $HOSTCTL_SECRET.
+	Secret string `json:"-"`
+	// Password is that of hostd --auth. It is used as Secret is.
+	Password string `json:"-"`
+	// AllowCleartext allows sending Secret or Password without TLS to other addresses than loopback.
+	AllowCleartext bool
+
+	// Timeout is how long the client tries a call whose context has no deadline. The default is 10 s.
+	Timeout time.Duration
+}
+
+// Format prints the configuration without its secrets.
+func (c Config) Format(state fmt.State, verb rune) {
+	type plain Config
+	for _, secret := range []*string{&c.Secret, &c.Password} {
+		if *secret != "" {
+			*secret = "(hidden)"
+		}
+	}
+	fmt.Fprintf(state, fmt.FormatString(state, verb), plain(c))
+}
+
+// settings is a checked Config with its files loaded.
+type settings struct {
+	servers          []string
+	secret, password string
+	allowCleartext   bool
+	timeout          time.Duration
+	// tls is nil for plain connections.
+	tls *tls.Config
+}
+
+func configError(format string, args ...any) error {
+	return errorf("invalid_argument", format, args...)
+}
+
+func (c Config) resolve() (*settings, error) {
+	switch {
+	case c.Timeout < 0:
+		return nil, configError("Timeout must not be negative")
+	case c.Secret != "" && c.Password != "":
+		return nil, configError("set Secret or Password, not both")
+	case c.Cert == "" && c.Password == "":
+		c.Secret = cmp.Or(c.Secret, os.Getenv("HOSTCTL_SECRET"))
+	}
+	s := &settings{
+		secret: c.Secret, password: c.Password, allowCleartext: c.AllowCleartext,
+		timeout: min(cmp.Or(c.Timeout, 10*time.Second), forever),
+	}
+	var err error
+	if s.tls, err = c.loadTLS(); err != nil {
+		return nil, err
+	}
+	servers := strings.Join(c.Servers, ",")
+	if len(c.Servers) == 0 {
+		servers = cmp.Or(os.Getenv("HOSTCTL_SERVER"), "127.0.0.1")
+	}
+	for _, text := range strings.FieldsFunc(servers, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {
+		address, err := parseAddress(text)
+		if err != nil {
+			return nil, err
+		}
+		if !s.mayDial(address) {
+			return nil, configError("the secret or password would go to %s in clear; set PKI, CA or SystemRoots for TLS, or AllowCleartext", address)
+		}
+		if !slices.Contains(s.servers, address) {
+			s.servers = append(s.servers, address)
+		}
+	}
+	if len(s.servers) == 0 {
+		return nil, configError("the list of servers is empty; write host:port, such as 127.0.0.1:11001")
+	}
+	return s, nil
+}
+
+// parseAddress returns host:port for an address in the syntax of hostctl.
+func parseAddress(text string) (string, error) {
+	host, port := text, defaultPort
+	if colon := strings.LastIndexByte(text, ':'); colon >= 0 {
+		// Without brackets, the end of an IPv6 address looks like a port. It is one if the rest is an address.
+		if isIPv6(text[:colon]) || !isIPv6(text) {
+			host, port = text[:colon], text[colon+1:]
+		}
+	}
+	foreign := func(r rune) bool {
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("-_.", r)
+	}
+	if _, err := strconv.ParseUint(port, 10, 16); err != nil || host == "" || !isIPv6(host) && strings.ContainsFunc(host, foreign) {
+		// A URL may have a password before the @.
+		shown := text[strings.LastIndexByte(text, '@')+1:]
+		return "", configError("the server at %q is not written as host:port, such as 127.0.0.1:11001", shown)
+	}
+	return net.JoinHostPort(strings.Trim(host, "[]"), port), nil
+}
+
+func isIPv6(host string) bool {
+	if strings.HasPrefix(host, "[") && strings.HasSuffix(host, "]") {
+		host = host[1 : len(host)-1]
+	}
+	ip, err := netip.ParseAddr(host)
+	return err == nil && ip.Is6() && !strings.Contains(host, "]")
+}
+
+// mayDial reports whether the login is safe to send to this address.
+func (s *settings) mayDial(address string) bool {
+	if s.tls != nil || s.allowCleartext || s.secret == "" && s.password == "" {
+		return true
+	}
+	host, _, _ := net.SplitHostPort(address)
+	return strings.EqualFold(host, "localhost") || net.ParseIP(host).IsLoopback()
+}
+
+// loadTLS returns nil if the configuration has no CA.
+func (c Config) loadTLS() (*tls.Config, error) {
+	hasLogin := c.Secret != "" || c.Password != ""
+	switch {
+	case (c.Cert == "") != (c.Key == ""):
+		return nil, configError("set both Cert and Key, or neither")
+	case c.SystemRoots && (c.CA != "" || c.PKI != "") || c.CA != "" && c.PKI != "":
+		return nil, configError("set only one of PKI, CA and SystemRoots")
+	case c.Cert != "" && c.CA == "" && !c.SystemRoots:
+		return nil, configError("Cert and Key need CA or SystemRoots")
+	case c.CA == "" && !c.SystemRoots:
+		directory := cmp.Or(c.PKI, os.Getenv("HOSTCTL_PKI"))
+		identity := cmp.Or(c.Identity, os.Getenv("HOSTCTL_IDENTITY"))
+		if directory == "" {
+			// A client that names an identity must not become anonymous because the directory is missing.
+			if _, err := os.Stat(defaultPKI); hasLogin || os.IsNotExist(err) && identity == "" {
+				return nil, nil
+			}
+			directory = defaultPKI
+		}
+		c.CA = filepath.Join(directory, "ca.pem")
+		if !hasLogin {
+			stem := filepath.Join(directory, cmp.Or(identity, "admin"))
+			c.Cert, c.Key = stem+".pem", stem+"-key.pem"
+		}
+	}
+
+	config := &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"}}
+	if c.CA != "" {
+		pem, err := os.ReadFile(c.CA)
+		if err != nil {
+			return nil, configError("cannot read the CA; set PKI or HOSTCTL_PKI to the cluster's pki directory: %w", err)
+		}
+		config.RootCAs = x509.NewCertPool()
+		if !config.RootCAs.AppendCertsFromPEM(pem) {
+			return nil, configError("%s has no certificate in PEM; use the cluster's ca.pem", c.CA)
+		}
+	}
+	if c.Cert != "" {
+		certificate, err := tls.LoadX509KeyPair(c.Cert, c.Key)
+		if err != nil {
+			return nil, configError("cannot load the client's certificate; `hostctl pki issue NAME` makes one: %w", err)
+		}
+		// With Certificates, Go would leave out one of another CA, and the client would be anonymous without an error.
+		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &certificate, nil }
+	}
+	return config, nil
+}
+
+// tlsFor returns the configuration for one host. Like hostctl, the client accepts a node's certificate from the
+// configured CA at any address, because addresses differ by network. Any other certificate must name the host.
+func (s *settings) tlsFor(host string) *tls.Config {
+	config := s.tls.Clone()
+	if config.RootCAs == nil {
+		return config
+	}
+	config.InsecureSkipVerify = true // VerifyConnection replaces the usual check.
+	config.VerifyConnection = func(state tls.ConnectionState) error {
+		leaf := state.PeerCertificates[0]
+		options := x509.VerifyOptions{Roots: config.RootCAs, Intermediates: x509.NewCertPool(), DNSName: host}
+		for _, certificate := range state.PeerCertificates[1:] {
+			options.Intermediates.AddCert(certificate)
+		}
+		for _, uri := range leaf.URIs {
+			if uri.Scheme == "hostd" && strings.HasPrefix(uri.Path, "/node/") {
+				options.DNSName = ""
+			}
+		}
+		if _, err := leaf.Verify(options); err != nil {
+			return &tls.CertificateVerificationError{UnverifiedCertificates: state.PeerCertificates, Err: err}
+		}
+		return nil
+	}
+	return config
+}

@@ -1,0 +1,5 @@
+module hostd.local/client
+
+go 1.24
+
+require github.com/coder/websocket v1.8.15
