@@ -1,0 +1,172 @@
+"""Turns options and hostctl's environment variables into checked settings."""
+
+import math
+import os
+import ssl
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TypeAlias, TypedDict
+
+from ._address import Address, parse_address
+from ._errors import invalid_config
+
+StrPath: TypeAlias = str | os.PathLike[str]
+
+_DEFAULT_PKI = Path("data/pki")
+
+
+class ClientOptions(TypedDict, total=False):
+    """The keyword arguments of `Client` and `AsyncClient`. `None` means the default."""
+
+    pki: StrPath | None
+    """Directory with `ca.pem`, `NAME.pem` and `NAME-key.pem`. By default `HOSTCTL_PKI`, or `./data/pki`."""
+    identity: str | None
+    """The `NAME` of the certificate in `pki`. By default `HOSTCTL_IDENTITY`, or `admin`."""
+    ca: StrPath | None
+    """The certificate of the cluster's CA, instead of `pki`."""
+    cert: StrPath | None
+    """The client's certificate."""
+    key: StrPath | None
+    """The private key of `cert`."""
+    secret: str | None
+    """A user's secret. By default `HOSTCTL_SECRET`."""
+    password: str | None
+    """The password of `hostd --auth`."""
+    tls: bool | ssl.SSLContext | None
+    """Instead of `pki` and `ca`: `True` for TLS with the system's CAs, a context of your own, or `False` for no TLS."""
+    allow_cleartext: bool | None
+    """Send a secret or password without TLS to other machines too."""
+    timeout: float | None
+    """Seconds that a call may take. By default 10."""
+
+
+@dataclass(frozen=True)
+class Config:
+    servers: tuple[Address, ...]
+    tls: ssl.SSLContext | None
+    # As in hostctl, the server must have a node's certificate from the cluster's CA, whatever its host name is.
+    expects_node: bool
+    login: Mapping[str, str] = field(repr=False)
+    allow_cleartext: bool
+    timeout: float
+
+    def may_dial(self, address: Address) -> bool:
+        return not self.login or self.tls is not None or self.allow_cleartext or address.is_loopback
+
+
+def configure(servers: str | Iterable[str] | None, options: ClientOptions) -> Config:
+    check_names(options, ClientOptions.__optional_keys__)
+    login = _login(options)
+    tls = _tls(options, has_login=bool(login))
+    timeout = options.get("timeout")
+    config = Config(
+        servers=_servers(servers),
+        tls=tls,
+        expects_node=tls is not None and not options.get("tls"),
+        login=login,
+        allow_cleartext=bool(options.get("allow_cleartext")),
+        timeout=10.0 if timeout is None else check_timeout(timeout),
+    )
+    for address in config.servers:
+        if not config.may_dial(address):
+            raise invalid_config(
+                f"the secret or password would go to {address} unencrypted; "
+                "set pki, ca or tls=True, or allow_cleartext=True if you trust the network"
+            )
+    return config
+
+
+def check_names(options: Mapping[str, object], known: frozenset[str]) -> None:
+    """Refuses a misspelt option, as Python does for ordinary keyword arguments."""
+    if unknown := options.keys() - known:
+        raise TypeError(f"unexpected keyword argument {min(unknown)!r}; the options are {', '.join(sorted(known))}")
+
+
+def check_timeout(seconds: float) -> float:
+    if not isinstance(seconds, int | float) or not 0 < seconds < math.inf:
+        raise invalid_config(f"timeout is {seconds!r}; give a number of seconds above 0")
+    return seconds
+
+
+def _servers(servers: str | Iterable[str] | None) -> tuple[Address, ...]:
+    if servers is None:
+        servers = os.environ.get("HOSTCTL_SERVER") or "127.0.0.1"
+    words = (servers if isinstance(servers, str) else " ".join(servers)).replace(",", " ").split()
+    if not words:
+        raise invalid_config("the list of servers is empty; name at least one, such as 127.0.0.1:11001")
+    return tuple(dict.fromkeys(map(parse_address, words)))
+
+
+def _login(options: ClientOptions) -> dict[str, str]:
+    secret, password = options.get("secret"), options.get("password")
+    if secret is not None and password is not None:
+        raise invalid_config("both secret and password are set; give one of them")
+    # An empty variable must not turn a user into the admin of ./data/pki.
+    if "" in (secret, password):
+        raise invalid_config("the secret or password is empty; give it, or leave the option out")
+    if password:
+        return {"password": password}
+    if secret is None and not (options.get("cert") or options.get("identity")):
+        secret = os.environ.get("HOSTCTL_SECRET")
+    return {"secret": secret} if secret else {}
+
+
+def _tls(options: ClientOptions, has_login: bool) -> ssl.SSLContext | None:
+    tls, ca, cert, key = options.get("tls"), options.get("ca"), options.get("cert"), options.get("key")
+    if bool(cert) != bool(key):
+        raise invalid_config("cert and key belong together; give both or neither")
+    if tls is not None and (ca or options.get("pki") or options.get("identity") or (cert and tls is not True)):
+        raise invalid_config("tls replaces pki, identity and ca, and only tls=True takes a cert; leave one side out")
+    if isinstance(tls, ssl.SSLContext):
+        if not tls.check_hostname:
+            raise invalid_config("the context of tls does not verify servers; use ssl.create_default_context()")
+        return tls
+    if tls is False:
+        return None
+    if not tls and not ca:
+        pki = _pki(options, has_login)
+        if pki is None:
+            return None
+        ca = pki / "ca.pem"
+        if not has_login and not cert:
+            identity = _identity(options) or "admin"
+            cert, key = pki / f"{identity}.pem", pki / f"{identity}-key.pem"
+    return _context(ca, cert, key)
+
+
+def _identity(options: ClientOptions) -> str | None:
+    return options.get("identity") or os.environ.get("HOSTCTL_IDENTITY")
+
+
+def _pki(options: ClientOptions, has_login: bool) -> Path | None:
+    if named := options.get("pki") or os.environ.get("HOSTCTL_PKI"):
+        return Path(named)
+    if not has_login and _DEFAULT_PKI.exists():
+        return _DEFAULT_PKI
+    if options.get("cert") or (_identity(options) and not has_login):
+        raise invalid_config("a client certificate needs the cluster's CA; set pki (HOSTCTL_PKI) or ca")
+    return None
+
+
+def _context(ca: StrPath | None, cert: StrPath | None, key: StrPath | None) -> ssl.SSLContext:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    if ca:
+        # The connection checks the node's identity instead.
+        context.check_hostname = False
+        try:
+            context.load_verify_locations(ca)
+        except OSError as error:
+            raise invalid_config(f"cannot load the CA's certificate {ca}: {error.strerror}; check pki or ca") from None
+    else:
+        context.load_default_certs()
+    if cert:
+        try:
+            # Without a password, OpenSSL would ask for that of an encrypted key on the terminal.
+            context.load_cert_chain(cert, key, password="")
+        except OSError as error:
+            raise invalid_config(
+                f"cannot load the certificate {cert} with the key {key}: {error.strerror}; "
+                "check identity, or cert and key"
+            ) from None
+    return context

@@ -1,0 +1,127 @@
+"""Sends one request until it has a final answer, and knows whether a write may have run.
+
+It must not know sessions: a request itself says by what the cluster recognises it.
+"""
+
+import asyncio
+import math
+from collections.abc import Callable
+
+from ._cluster import Cluster
+from ._connection import Connection, Message
+from ._errors import Error, from_wire
+from ._scope import Scope
+from ._waiting import Backoff, Inbox
+
+# After these errors the request is sent again. They differ in whether that attempt may have run.
+_MAY_HAVE_RUN = frozenset({"timeout", "fault", "no_quorum"})
+_HAS_NOT_RUN = frozenset({"no_leader", "unreachable", "overloaded", "migrating", "session_full"})
+# Another node would only forward the request to the same leader.
+_SAME_ELSEWHERE = frozenset({"overloaded", "migrating", "session_full"})
+# The cluster gives these to every attempt at a write, so they end the doubt about earlier attempts.
+_OUTCOMES = frozenset({"rejected", "not_found", "trapped", "fuel_exhausted", "memory_exceeded", "reply_forgotten"})
+
+# A node that is cut off from the others answers probes but not calls. So after this time, which doubles, a request
+# is hedged: it also goes to another node.
+HEDGE_SECONDS = 1.5
+_HEDGE_POLL_SECONDS = 0.25
+
+
+class Retrier:
+    """The attempts of one call, which may consist of several requests."""
+
+    def __init__(self, cluster: Cluster, scope: Scope, timeout: float) -> None:
+        self.may_have_run = False
+        self._cluster = cluster
+        self._scope = scope
+        self._timeout = timeout
+        # The node gives up this much earlier than the client, so that its own error arrives in time.
+        self._margin = min(timeout / 10, 0.1)
+        self._last_error: Error | None = None
+
+    def node_timeout_ms(self) -> int:
+        return max(1, int(1000 * min(self._seconds_left() - self._margin, self._timeout, 60)))
+
+    def timed_out(self) -> Error:
+        """The best explanation once the time is over."""
+        if not self._cluster.is_connected:
+            return self._cluster.unreachable()
+        message = f"no answer within {self._timeout:g} s; check the cluster with `hostctl status`"
+        return self._last_error or Error("timeout", message)
+
+    async def send(self, encode: Callable[[], bytes], *, writes: bool = False, blocks: bool = False) -> Message:
+        """Returns the first answer that is not an error. `encode` makes the properties of each attempt."""
+        answers: Inbox[tuple[Connection, Message | None]] = Inbox()
+        asked: dict[Connection, int] = {}
+        backoff = Backoff(0.02, 0.5)
+        hedge_after = HEDGE_SECONDS
+
+        def ask(connection: Connection) -> None:
+            asked[connection] = connection.request(encode(), lambda answer: answers.put((connection, answer)))
+
+        try:
+            while True:
+                if not asked:
+                    ask(await self._cluster.connection())
+                    wait = hedge_after
+                received = await answers.get(wait)
+                if received is None:
+                    if blocks and any(connection.status.leader is not None for connection in asked):
+                        continue
+                    wait = _HEDGE_POLL_SECONDS
+                    if other := self._hedge(asked):
+                        ask(other)
+                        wait = hedge_after = 2 * hedge_after
+                    continue
+                connection, answer = received
+                del asked[connection]
+                if answer is not None and "error" not in answer:
+                    return answer
+                error = self._judge(connection, answer, writes, asked)
+                wait = backoff.next()
+                if not asked:
+                    # An attempt that cannot be answered in time would only make the outcome unknown.
+                    if error and self._seconds_left() <= wait + self._margin:
+                        raise error
+                    await asyncio.sleep(wait)
+        finally:
+            self.may_have_run |= writes and bool(asked)
+            _abandon(asked, cancel=blocks)
+
+    def _hedge(self, asked: dict[Connection, int]) -> Connection | None:
+        other = self._cluster.pick(exclude=asked)
+        if other is None or other.status.leader is None or self._seconds_left() <= 2 * self._margin:
+            return None
+        for connection in asked:
+            self._cluster.avoid(connection)
+        return other
+
+    def _judge(
+        self, connection: Connection, answer: Message | None, writes: bool, others: dict[Connection, int]
+    ) -> Error | None:
+        """Raises an error that is final. Returns one after which the request goes on; `None` for a lost connection."""
+        if answer is None:
+            self.may_have_run |= writes
+            return None
+        error = from_wire(answer["error"])
+        if error.code in _OUTCOMES:
+            self.may_have_run = False
+            _abandon(others, cancel=True)
+            raise error
+        if error.code not in _MAY_HAVE_RUN and error.code not in _HAS_NOT_RUN:
+            raise error
+        self.may_have_run |= writes and error.code in _MAY_HAVE_RUN
+        if error.code not in _SAME_ELSEWHERE:
+            self._cluster.avoid(connection)
+        self._last_error = error
+        return error
+
+    def _seconds_left(self) -> float:
+        deadline = self._scope.deadline
+        return math.inf if deadline is None else deadline - asyncio.get_running_loop().time()
+
+
+def _abandon(asked: dict[Connection, int], *, cancel: bool) -> None:
+    while asked:
+        connection, request_id = asked.popitem()
+        connection.abandon(request_id, cancel=cancel)

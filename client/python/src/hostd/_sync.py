@@ -1,0 +1,156 @@
+"""The client for threads."""
+
+import concurrent.futures
+import os
+import weakref
+from collections.abc import Iterable, Mapping
+from typing import Any, Self, Unpack
+
+from ._call import Call
+from ._config import ClientOptions, configure
+from ._errors import Error, closed, mark_unknown
+from ._events import Event, WatchOptions
+from ._request import Argument, CallOptions, Request, named, positional
+from ._stream import Stream
+from ._worker import Worker
+
+
+class Client:
+    """A client that any number of threads may share. It connects when it is first used.
+
+    `servers` are addresses of nodes, by default those of `HOSTCTL_SERVER`, or 127.0.0.1:11001.
+    After a fork, the child gets connections and sessions of its own.
+    """
+
+    def __init__(self, servers: str | Iterable[str] | None = None, **options: Unpack[ClientOptions]) -> None:
+        self._config = configure(servers, options)
+        # By process id. A child that used its parent's session would get the replies to the parent's writes.
+        self._workers: dict[int, Worker] = {}
+        self._is_closed = False
+        weakref.finalize(self, _release, self._workers).atexit = False
+
+    def connect(self) -> None:
+        """Connects now, to find a wrong address or wrong credentials before the first call."""
+        worker = self._worker()
+        worker.submit(worker.core.connect()).result()
+
+    def call(self, command: str, /, *args: Argument, plugin: str | None = None, **options: Unpack[CallOptions]) -> Any:
+        """Calls a command, such as `"incr"` or `"kv.incr"`.
+
+        The reply is `None`, `int`, `float`, `str`, `bytes` (only if it is not UTF-8), or a `list` or `dict` of these.
+        A write takes effect once, or `outcome_unknown` is true of the exception.
+        """
+        return self._call(positional(plugin, command, args, options))
+
+    def call_typed(
+        self, plugin: str, command: str, arguments: Mapping[str, Any], *, writes: bool, **options: Unpack[CallOptions]
+    ) -> Any:
+        """Calls a command with named arguments. They and the reply are typed JSON, as `json.loads` returns it.
+
+        `writes` says whether the command writes. A wrong hint costs a round trip or a session, and nothing else.
+        """
+        return self._call(named(plugin, command, arguments, writes, options))
+
+    def watch(self, plugin: str, **options: Unpack[WatchOptions]) -> "Watch":
+        """Watches keys or topics. The watch has begun when this returns, so it sees every later change."""
+        worker = self._worker()
+        return Watch(self, worker, Stream(worker.core, plugin, options))
+
+    def close(self) -> None:
+        """Ends calls and watches with the code `closed`, and closes sessions and connections."""
+        self._is_closed = True
+        if worker := self._workers.get(os.getpid()):
+            worker.close()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def _worker(self) -> Worker:
+        pid = os.getpid()
+        worker = self._workers.get(pid) or self._workers.setdefault(pid, Worker(self._config))
+        if self._is_closed:
+            raise closed()
+        return worker
+
+    def _call(self, request: Request) -> Any:
+        worker = self._worker()
+        call = Call(worker.core, request)
+        future = None
+        try:
+            future = worker.submit(call.run())
+            return future.result()
+        except Error:
+            raise
+        except BaseException as interruption:
+            # Ctrl-C, or another exception of a signal handler. Only a call that has ended can say that it did not run.
+            worker.call_soon(call.cancel)
+            has_ended = future is not None and concurrent.futures.wait([future], timeout=1).done
+            if call.may_have_run or not has_ended:
+                mark_unknown(interruption)
+            raise
+
+
+def _release(workers: dict[int, Worker]) -> None:
+    for worker in workers.values():
+        worker.close(wait=False)
+
+
+class Watch:
+    """An iterator of the events of a watch. `Client.watch` makes it."""
+
+    def __init__(self, client: Client, worker: Worker, stream: Stream) -> None:
+        # A client that is garbage collected closes itself.
+        self._client = client
+        self._worker = worker
+        self._stream = stream
+        self._release = weakref.finalize(self, worker.call_soon, stream.close)
+        try:
+            worker.submit(stream.begin()).result()
+        except BaseException:
+            self.close()
+            raise
+
+    @property
+    def resume_from(self) -> str | None:
+        """The `from_revision` with which a new watch continues this one. `None` until a snapshot is complete.
+
+        Between the changes of one command, it is that command's revision: a new watch repeats all of them.
+        """
+        return self._stream.resume_from
+
+    def next(self, timeout: float | None = None) -> Event | None:
+        """The next event. `None` after `timeout` seconds without one, or if the watch is closed."""
+        if self._worker.is_inherited:
+            raise RuntimeError("this watch belongs to the parent process; make a new one after a fork")
+        while self._release.alive:
+            if event := self._stream.take():
+                return event
+            filled = self._worker.submit(self._stream.fill(timeout))
+            try:
+                filled.result()
+            except TimeoutError:
+                break
+            finally:
+                filled.cancel()
+        return None
+
+    def close(self) -> None:
+        """Ends the watch. Any thread may call this: an iteration that waits ends without an error."""
+        self._release()
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Event:
+        if event := self.next():
+            return event
+        raise StopIteration
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
