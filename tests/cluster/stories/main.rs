@@ -49,6 +49,7 @@ mod no_sync;
 mod old_data;
 mod open_reads;
 mod orset;
+mod other_systems;
 mod partitions;
 mod recipes;
 mod recover;
