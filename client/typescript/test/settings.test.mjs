@@ -1,0 +1,58 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { inspect } from "node:util";
+
+import { createClient } from "@hostd/client";
+
+import { withEnvironment } from "../dist/node/environment.js";
+import { settingsOf, urlOfAddress } from "../dist/settings.js";
+
+const invalid = { code: "invalid_settings" };
+
+test("addresses have the syntax of hostctl, or are URLs", () => {
+  const servers = "db1:7000, db2\n::1 [::1]:7000 ::1:7000 https://example.org/hostd/";
+  assert.deepEqual(settingsOf({ servers }).servers.map(String), [
+    "ws://db1:7000/v1/socket",
+    "ws://db2:11001/v1/socket",
+    "ws://[::1]:11001/v1/socket",
+    "ws://[::1]:7000/v1/socket",
+    "ws://[::1]:7000/v1/socket",
+    "wss://example.org/hostd/v1/socket",
+  ]);
+  for (const servers of ["", ":7000", "db1:", "db1:x", "db1:70000", "a/b", "ftp://db1", "ws://a:b@db1"]) {
+    assert.throws(() => settingsOf({ servers }), invalid, servers);
+  }
+});
+
+test("a secret goes unencrypted only to loopback", () => {
+  const remote = { servers: "db1", secret: "s" };
+  assert.throws(() => settingsOf(remote), invalid);
+  assert.throws(() => settingsOf({ ...remote, servers: "127.0.0.1.example.org" }), invalid);
+  settingsOf({ ...remote, tls: true });
+  settingsOf({ ...remote, allowPlaintextCredentials: true });
+  const { mayDial } = settingsOf({ servers: "localhost", password: "p" });
+  assert.deepEqual(["127.0.0.2", "db1"].map((host) => mayDial(urlOfAddress(host, false))), [true, false]);
+});
+
+test("the variables of hostctl give the defaults", () => {
+  const login = (options, env) => {
+    const { ca, cert, secret, tls } = withEnvironment(options, env);
+    return [ca, cert, secret, tls];
+  };
+  const env = { HOSTCTL_PKI: "p", HOSTCTL_SECRET: "s" };
+  assert.deepEqual(login({}, { HOSTCTL_PKI: "p" }), ["p/ca.pem", "p/admin.pem", undefined, true]);
+  assert.deepEqual(login({}, env), ["p/ca.pem", undefined, "s", true]);
+  assert.deepEqual(login({ identity: "ada" }, env), ["p/ca.pem", "p/ada.pem", undefined, true]);
+  assert.deepEqual(login({}, { HOSTCTL_SECRET: "s" }), [undefined, undefined, "s", false]);
+  assert.equal(withEnvironment({}, { HOSTCTL_SERVER: "a,b" }).servers, "a,b");
+});
+
+test("bad settings fail at once", () => {
+  for (const options of [{ pki: "missing" }, { cert: "c" }, { timeoutMs: 0 }, { secret: "s", password: "p" }, { ca: "package.json" }]) {
+    assert.throws(() => createClient(options), invalid);
+  }
+});
+
+test("a client does not show its secret", () => {
+  assert.doesNotMatch(inspect(createClient({ servers: "localhost", secret: "hunter2" }), { depth: null, showHidden: true }), /hunter2/);
+});
