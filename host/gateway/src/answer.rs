@@ -1,4 +1,4 @@
-//! Checks that an answer of the service is of the expected kind. It must not know protocols.
+//! Checks that an answer of the service is of the expected kind, and has the errors that replace one. It must not know protocols.
 
 use hostd_protocol::{CallError, Failure, FailureCode, Reply, Response};
 
@@ -13,6 +13,15 @@ pub(crate) fn reply(response: Response) -> Result<Reply, CallError> {
 /// Error for an answer of the wrong kind.
 pub(crate) fn unexpected() -> CallError {
     Failure::new(FailureCode::Fault, WRONG_KIND).into()
+}
+
+/// Takes the place of an answer for which there is no memory.
+pub(crate) fn no_room() -> CallError {
+    Failure::new(
+        FailureCode::Timeout,
+        "the node has no memory for this large answer at present; a write may have taken effect",
+    )
+    .into()
 }
 
 /// This is a fault of hostd itself.

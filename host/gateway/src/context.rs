@@ -7,7 +7,7 @@ use tokio::sync::{mpsc, watch};
 
 use crate::admission::Handshakes;
 use crate::wait_queues::WaitQueues;
-use crate::{Limits, Load, PeerHandler};
+use crate::{Limits, Load, Origin, PeerHandler};
 
 /// The settings of a gateway.
 #[derive(Clone, Debug, Default)]
@@ -20,10 +20,12 @@ pub struct Settings {
     pub host_name: Option<String>,
     /// The plugin that RESP clients mean by a command's name alone, if it has that command and others have it too.
     pub redis_plugin: Option<String>,
+    /// The origins of web pages that may use HTTP and the WebSocket, besides the node's own.
+    pub cors: Vec<Origin>,
 }
 
 impl Settings {
-    /// Settings without a host name and a plugin for RESP clients.
+    /// Settings without a host name, a plugin for RESP clients, and other origins.
     pub fn new(cluster: String, limits: Limits) -> Self {
         Self {
             cluster,
@@ -45,6 +47,7 @@ pub(crate) struct Shared<S> {
     pub(crate) cluster: String,
     pub(crate) host_name: Option<String>,
     pub(crate) redis_plugin: Option<String>,
+    pub(crate) cors: Arc<[Origin]>,
     pub(crate) wait_queues: WaitQueues,
     pub(crate) peers: PeerHandler,
     /// Over QUIC.

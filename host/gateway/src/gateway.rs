@@ -164,6 +164,7 @@ impl Gateway {
             cluster: settings.cluster,
             host_name: settings.host_name,
             redis_plugin: settings.redis_plugin,
+            cors: settings.cors.into(),
             wait_queues: WaitQueues::default(),
             peers,
             handshakes: Handshakes::default(),

@@ -1,4 +1,4 @@
-//! Serves clients and accepts other nodes, all at one address: QUIC over UDP, RESP and HTTP over TCP.
+//! Serves clients and accepts other nodes, all at one address: QUIC over UDP, RESP, HTTP and WebSockets over TCP.
 //!
 //! Each protocol has a frontend. It resolves a call with the [`Catalogue`], submits it to the [`Service`], and encodes the
 //! result. `call` does the first two steps for single calls, and lets them block. The connection of another node goes to the
@@ -19,12 +19,17 @@ mod context;
 mod gateway;
 mod http;
 mod limits;
+mod login;
+mod origin;
+mod output;
 mod parse;
 mod quic;
+mod refused;
 mod resp;
 mod service;
 mod shown;
 mod similar;
+mod socket;
 mod tcp;
 mod tcp_client;
 mod wait_queues;
@@ -35,6 +40,7 @@ pub use auth::{AnonymousAccess, Authenticator, Caller, Credential};
 pub use context::Settings;
 pub use gateway::{BindError, Gateway, Listeners};
 pub use limits::Limits;
+pub use origin::{InvalidOrigin, Origin};
 pub use resp::KEY_EVENTS;
 pub use service::{
     CallResult, Catalogue, Check, ClusterInfo, Mode, PeerHandler, Redirection, Service, Submission,

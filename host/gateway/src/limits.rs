@@ -15,7 +15,7 @@ pub struct Limits {
     /// Bytes of memory for clients: requests from their first byte on, answers until they are read, transactions,
     /// watches and subscriptions.
     pub memory_bytes_max: usize,
-    /// Calls in progress over QUIC and RESP. Further ones wait in their own connection, not in the log's queue, where
+    /// Calls in progress over QUIC, RESP and WebSockets. Further ones wait in their own connection, not in the log's queue, where
     /// they would delay all clients.
     pub calls_max: usize,
     /// Bytes of one request, encoded. The service has a limit of its own for arguments, which operators can raise up to this.

@@ -5,6 +5,7 @@ use std::fmt;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use hostd_protocol::text::shortened;
 use hostd_protocol::{ARGUMENTS_MAX, Consistency, show_bytes};
 use percent_encoding::percent_decode_str;
 use serde::de::{Error, MapAccess, SeqAccess, Visitor};
@@ -18,6 +19,9 @@ pub(crate) struct Malformed(pub(crate) String);
 
 /// Bytes of an unknown parameter's name that the error repeats.
 const SHOWN_BYTES_MAX: usize = 128;
+
+/// Characters of an error of the JSON parser. It quotes the client's values, which may be long.
+pub(crate) const ERROR_CHARS_MAX: usize = 400;
 
 /// Time limit of a call that does not set one.
 pub(crate) const TIMEOUT_MS: u32 = 10_000;
@@ -99,10 +103,12 @@ pub(crate) fn name(text: &str) -> Result<String, Malformed> {
 }
 
 /// Parses arguments from a JSON array of strings, numbers, booleans and, for bytes that are not text, `{"base64": …}`.
-pub(crate) fn arguments(json: &[u8]) -> Result<Vec<ByteBuf>, Malformed> {
-    let invalid = |error| {
+/// An error calls it `what`.
+pub(crate) fn arguments(json: &[u8], what: &str) -> Result<Vec<ByteBuf>, Malformed> {
+    let invalid = |error: serde_json::Error| {
         malformed(format!(
-            "the body must be a JSON array of arguments: {error}"
+            "{what} must be a JSON array of arguments: {}",
+            shortened(&error.to_string(), ERROR_CHARS_MAX)
         ))
     };
     let Arguments(arguments) = serde_json::from_slice(json).map_err(invalid)?;
@@ -119,6 +125,16 @@ pub(crate) fn arguments(json: &[u8]) -> Result<Vec<ByteBuf>, Malformed> {
         Argument::Double(value) => ByteBuf::from(exact(value, written[index].get())),
     });
     Ok(arguments.collect())
+}
+
+/// Parses a string or `{"base64": …}`. An error calls it `what`.
+pub(crate) fn bytes(json: &str, what: &str) -> Result<ByteBuf, Malformed> {
+    match serde_json::from_str(json) {
+        Ok(Argument::Bytes(bytes)) => Ok(bytes),
+        _ => Err(malformed(format!(
+            "{what} must be a string or {{\"base64\": \"…\"}}"
+        ))),
+    }
 }
 
 /// The shortest text of a double, if that is the number that was `written`. An integer, and a number with more digits
@@ -231,6 +247,10 @@ impl<'de> Visitor<'de> for ArgumentVisitor {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn arguments(json: &[u8]) -> Result<Vec<ByteBuf>, Malformed> {
+        super::arguments(json, "the body")
+    }
 
     fn bytes(arguments: &[ByteBuf]) -> Vec<&[u8]> {
         arguments.iter().map(|argument| &argument[..]).collect()

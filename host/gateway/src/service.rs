@@ -89,6 +89,11 @@ pub trait Service: Catalogue + Authenticator + Clone + Send + Sync + 'static {
         watch: Watch,
     ) -> impl Future<Output = Result<Self::Watching, CallError>> + Send;
 
+    /// The number of this node.
+    fn node(&self) -> NodeId {
+        1
+    }
+
     /// The first revision that this node has not applied yet.
     fn next_revision(&self) -> Revision {
         Revision::default()

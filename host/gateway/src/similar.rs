@@ -2,7 +2,7 @@
 //!
 //! It must not know what the names mean.
 
-use hostd_protocol::{PluginDescription, Request, Response};
+use hostd_protocol::{PluginDescription, Request, Response, database};
 
 use crate::{Caller, Service};
 
@@ -18,6 +18,29 @@ pub(crate) async fn known_plugins<S: Service>(
         Ok(Response::Commands(plugins)) => plugins,
         _ => Vec::new(),
     }
+}
+
+/// The command that is most similar to an unknown one, or the most similar plugin if that is unknown too.
+pub(crate) async fn meant_command<S: Service>(
+    service: &S,
+    caller: &Caller,
+    plugin: Option<&str>,
+    command: &str,
+) -> Option<String> {
+    let plugins = known_plugins(service, caller).await;
+    let is_named = |known: &&PluginDescription| {
+        plugin.is_none_or(|plugin| known.name.eq_ignore_ascii_case(database::split(plugin).0))
+    };
+    let meant = if plugins.iter().any(|known| is_named(&known)) {
+        let commands = plugins
+            .iter()
+            .filter(is_named)
+            .flat_map(|known| &known.commands);
+        similar(command, commands.map(|known| known.name.as_str()))
+    } else {
+        similar(plugin?, plugins.iter().map(|known| known.name.as_str()))
+    };
+    meant.map(str::to_owned)
 }
 
 /// The most similar of `names`; `None` if none is similar.

@@ -1,9 +1,12 @@
-//! Watches as text, for HTTP and the Redis protocol alike: a path and query that ask for one, and events in JSON. It
+//! Watches as text, for all frontends over TCP: a path and query that ask for one, and events in JSON. It
 //! must not know connections.
 
+use std::sync::Arc;
+
 use hostd_protocol::json::{of_change, of_present};
-use hostd_protocol::{Revision, Start, Subject, Watch, WatchItem};
-use serde_json::{Value, json};
+use hostd_protocol::{CallError, Failure, FailureCode, Revision, Start, Subject, Watch, WatchItem};
+use hostd_schema::Schema;
+use serde_json::{Map, Value, json};
 
 use crate::parse::{Malformed, name, pairs};
 use crate::shown::word;
@@ -91,6 +94,27 @@ impl Event {
         Self { name, id, data }
     }
 
+    /// The same with typed rows and payloads. `schema` finds a plugin's schema.
+    pub(crate) fn typed(
+        item: &WatchItem,
+        present: bool,
+        schema: impl Fn(&str) -> Option<Arc<Schema>>,
+    ) -> Self {
+        let mut event = Self::of(item, present);
+        // The changes, or the present keys.
+        let members = event
+            .data
+            .as_object_mut()
+            .into_iter()
+            .flat_map(Map::values_mut);
+        for line in members.filter_map(Value::as_array_mut).flatten() {
+            if let Some(schema) = line["plugin"].as_str().and_then(&schema) {
+                schema.type_change(line);
+            }
+        }
+        event
+    }
+
     /// As one JSON object.
     pub(crate) fn into_json(self) -> Value {
         let mut event = json!({ "event": self.name, "data": self.data });
@@ -99,6 +123,12 @@ impl Event {
         }
         event
     }
+}
+
+/// The error that ends a watch when the node stops.
+pub(crate) fn stopping() -> CallError {
+    let message = "this node is stopping; watch another node, or this one after its restart";
+    Failure::new(FailureCode::Unreachable, message).into()
 }
 
 /// Approximate size of an encoded item, in bytes.

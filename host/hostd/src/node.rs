@@ -155,6 +155,7 @@ impl Node {
         let gateway = Gateway::serve(
             doors,
             Settings {
+                cors: Vec::new(),
                 cluster: cluster_name,
                 limits: Limits {
                     memory_bytes_max: config.client_memory_bytes,

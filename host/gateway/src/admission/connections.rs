@@ -281,6 +281,13 @@ impl ConnectionPermit {
         kept.then(|| BusyGuard(Arc::clone(self)))
     }
 
+    /// Has a value of [`Self::keep`] in `guard` as long as `is_busy`.
+    pub(crate) fn keep_while(self: &Arc<Self>, guard: &mut Option<BusyGuard>, is_busy: bool) {
+        if is_busy != guard.is_some() {
+            *guard = if is_busy { self.keep() } else { None };
+        }
+    }
+
     /// Waits until the connection is replaced.
     pub(crate) async fn evicted(&self) {
         self.state.leaves.notified().await;

@@ -40,6 +40,9 @@ pub(crate) const BUSY: &str =
 /// Memory that every connection may take, however much others have: enough for a health check or a few small commands.
 pub(crate) const FREE_BYTES: usize = 16 << 10;
 
+/// Buffers up to this size are not counted, because every connection has some.
+pub(crate) const BUFFER_BYTES: usize = 64 << 10;
+
 /// Calls that every connection may have in progress.
 const FREE_CALLS: usize = 16;
 
@@ -115,6 +118,11 @@ impl Load {
 fn fits(more: usize, own: usize, address: usize, all: usize, max: usize, free: usize) -> bool {
     let has_share = own + address + more <= budget(all, max);
     own + more <= free || has_share || planted::active(Bug::TakeAll) && all + more <= max
+}
+
+/// How much of a buffer with so many bytes is counted.
+pub(crate) fn counted(bytes: usize) -> usize {
+    if bytes > BUFFER_BYTES { bytes } else { 0 }
 }
 
 fn budget(all: usize, max: usize) -> usize {

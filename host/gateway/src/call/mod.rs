@@ -2,6 +2,7 @@
 //! woken. It must not know the protocols, nor any plugin's commands.
 
 mod blocking;
+pub(crate) mod named;
 mod wake;
 
 use std::slice;
@@ -14,7 +15,13 @@ use hostd_schema::ResolvedCall;
 pub(crate) use self::blocking::{Block, is_shutdown};
 use crate::admission::ConnectionPermit;
 use crate::context::Shared;
+use crate::refused::Refused;
+use crate::similar::meant_command;
 use crate::{Caller, Mode, Service, Submission};
+
+/// Time after which a connection's task lets others run. Reads run on it, and thousands that become ready together would
+/// otherwise delay Raft's heartbeats.
+pub(crate) const SLICE: Duration = Duration::from_micros(500);
 
 /// A client of any frontend.
 pub(crate) struct Client<'a, S> {
@@ -93,6 +100,32 @@ impl<S: Service> Client<'_, S> {
             }
             Err(error) => Err(error),
         }
+    }
+
+    /// As [`Self::call`]. If the name is unknown, the error suggests a similar one.
+    pub(crate) async fn call_with_advice(
+        &self,
+        call: Call,
+        mode: Mode,
+        if_blocking: IfBlocking,
+    ) -> Result<Response, Refused> {
+        let (plugin, command) = (call.plugin.clone(), call.command.clone());
+        let mut refused = match self.call(call, mode, if_blocking).await {
+            Ok(answer) => return Ok(answer),
+            Err(error) => Refused::from(error),
+        };
+        if refused.code == "unknown_command" {
+            let meant = meant_command(
+                &self.shared.service,
+                self.caller,
+                plugin.as_deref(),
+                &command,
+            );
+            if let Some(meant) = Box::pin(meant).await {
+                refused.message = format!("{}; did you mean '{meant}'?", refused.message);
+            }
+        }
+        Err(refused)
     }
 
     /// Looks a call's name up. An unknown one may be newer than this node's state, and may block.

@@ -14,12 +14,12 @@ use hyper::{StatusCode, Version};
 use parking_lot::Mutex;
 
 use super::body::CountedBody;
-use super::refused::Refused;
 use super::request::{Connection, Endless, HEADER_LIST_BYTES_MAX, RequestMemory};
 use super::watch::EventSource;
 use crate::Service;
 use crate::admission::FREE_BYTES;
 use crate::context::Shared;
+use crate::refused::Refused;
 
 /// Routes that are answered under any load: health, status and metrics. Their answers are small.
 const VITAL: [&str; 4] = ["/livez", "/readyz", "/metrics", "/v1/status"];

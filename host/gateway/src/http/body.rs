@@ -10,10 +10,10 @@ use http_body_util::BodyExt as _;
 use hyper::StatusCode;
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
 
-use super::refused::Refused;
 use super::request::RequestMemory;
 use crate::Limits;
 use crate::admission::{Backlog, BusyGuard};
+use crate::refused::Refused;
 
 /// Bytes of an answer that are handed to the connection at a time. Each stream buffers up to this many that its client
 /// does not accept yet.

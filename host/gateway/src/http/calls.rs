@@ -8,10 +8,12 @@ use hostd_protocol::{Access, Call, ONCE_KEY_BYTES_MAX, Once, Response as NodeRes
 use hyper::StatusCode;
 use hyper::header::{ALLOW, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 
+use super::answer;
 use super::client::HttpClient;
-use super::refused::{Refused, other_method};
-use super::{answer, named};
+use super::refused::other_method;
+use crate::call::named;
 use crate::parse::{self, CallQuery};
+use crate::refused::Refused;
 use crate::{Mode, Service};
 
 /// Identifies a retry (draft-ietf-httpapi-idempotency-key-header).
@@ -42,10 +44,12 @@ pub(super) async fn call<S: Service>(
     match kind {
         _ if body.is_empty() => {}
         BodyKind::Arguments if named::is_object(&body) => {
-            let reply = named::call(&client, call, &body).await?;
+            let reply = client.call_named(call, &body).await?;
             return Ok(Json(reply).into_response());
         }
-        BodyKind::Arguments => call.arguments.append(&mut parse::arguments(&body)?),
+        BodyKind::Arguments => call
+            .arguments
+            .append(&mut parse::arguments(&body, "the body")?),
         BodyKind::Bytes => call.arguments.push(body.to_vec().into()),
         BodyKind::Form => {
             return Err(Refused::new(

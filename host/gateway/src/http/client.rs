@@ -5,15 +5,17 @@ use std::sync::Arc;
 use axum::extract::rejection::ExtensionRejection;
 use axum::extract::{Extension, FromRequestParts};
 use bytes::Bytes;
-use hostd_protocol::{Call, PluginDescription, Reply, Request, Response, database};
+use hostd_protocol::{Call, PluginDescription, Reply, Request, Response};
 use hyper::http::request::Parts;
+use serde_json::Value;
 
 use super::body;
-use super::refused::Refused;
 use super::request::RequestMemory;
+use crate::admission::ConnectionPermit;
+use crate::call::named::{self, Typed};
 use crate::call::{Client, IfBlocking};
 use crate::context::Shared;
-use crate::similar::{known_plugins, similar};
+use crate::refused::Refused;
 use crate::{Caller, Mode, Service};
 
 /// A client that is admitted and identified, for one request.
@@ -69,34 +71,35 @@ impl<S: Service> HttpClient<S> {
 
     /// Runs a call, which blocks if it asks to. If the name is unknown, the error suggests a similar one.
     pub(super) async fn submit(&self, call: Call, mode: Mode) -> Result<Response, Refused> {
-        let (plugin, command) = (call.plugin.clone(), call.command.clone());
-        let client = Client {
+        let permit = self.memory.connection();
+        let client = self.with(&permit);
+        client.call_with_advice(call, mode, IfBlocking::Block).await
+    }
+
+    /// Runs a call with the named arguments in `body`, and returns its typed reply.
+    pub(super) async fn call_named(&self, call: Call, body: &[u8]) -> Result<Value, Refused> {
+        if !call.arguments.is_empty() {
+            return Err(Refused::invalid(
+                "the parameter arg cannot be combined with named arguments; put all arguments into the JSON object",
+            ));
+        }
+        let named = named::parse(body, |bytes| self.memory.add(bytes))?;
+        let permit = self.memory.connection();
+        let client = self.with(&permit);
+        match client
+            .call_named(call, named, Mode::Pipeline, IfBlocking::Block)
+            .await?
+        {
+            Typed::Reply(reply) => Ok(reply),
+            Typed::NotRun(_) => Err(Refused::misunderstood()),
+        }
+    }
+
+    fn with<'a>(&'a self, permit: &'a Arc<ConnectionPermit>) -> Client<'a, S> {
+        Client {
             shared: &self.shared,
             caller: &self.caller,
-            permit: &self.memory.connection(),
-        };
-        let answered = client.call(call, mode, IfBlocking::Block).await;
-        let mut refused = match answered {
-            Ok(answer) => return Ok(answer),
-            Err(error) => Refused::from(error),
-        };
-        if refused.code == "unknown_command" {
-            let plugins = known_plugins(&self.shared.service, &self.caller).await;
-            let plugin = plugin.unwrap_or_default();
-            let known = plugins
-                .iter()
-                .find(|known| known.name.eq_ignore_ascii_case(database::split(&plugin).0));
-            let meant = match known {
-                Some(known) => {
-                    let commands = known.commands.iter();
-                    similar(&command, commands.map(|command| command.name.as_str()))
-                }
-                None => similar(&plugin, plugins.iter().map(|plugin| plugin.name.as_str())),
-            };
-            if let Some(meant) = meant {
-                refused.message = format!("{}; did you mean '{meant}'?", refused.message);
-            }
+            permit,
         }
-        Err(refused)
     }
 }

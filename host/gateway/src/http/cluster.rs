@@ -7,8 +7,8 @@ use serde_json::json;
 
 use super::answer;
 use super::client::HttpClient;
-use super::refused::Refused;
 use crate::Service;
+use crate::refused::Refused;
 
 /// `GET /v1/status`: a row for each member.
 pub(super) async fn status<S: Service>(client: HttpClient<S>) -> Result<Response, Refused> {

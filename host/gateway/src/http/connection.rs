@@ -13,13 +13,14 @@ use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use hyper_util::service::TowerToHyperService;
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::watch;
 use tokio::time::{Instant, Sleep, sleep};
 use tracing::debug;
 
 use super::leftover::Received;
-use super::request::{Connection, HEADER_LIST_BYTES_MAX, HEADERS_MAX};
+use super::request::{Connection, HEADER_LIST_BYTES_MAX, HEADERS_MAX, Upgrade};
 use super::router;
 use super::unreadable::Explained;
 use crate::admission::{Backlog, ConnectionPermit};
@@ -36,6 +37,9 @@ const STREAM_BACKLOG_BYTES: usize = 16 << 10;
 /// Bytes of bodies that a client may send before anybody reads them: on one stream, and on a connection.
 const STREAM_WINDOW_BYTES: u32 = 256 << 10;
 const CONNECTION_WINDOW_BYTES: u32 = 1 << 20;
+
+/// A stream as hyper has it.
+type Wrapped = TokioIo<Explained<Paced<Box<dyn Io>>>>;
 
 /// Serves HTTP connections. Cloning is cheap.
 #[derive(Clone)]
@@ -56,32 +60,45 @@ impl Frontend {
         limits: Limits,
         stop: watch::Receiver<bool>,
     ) -> BoxFuture<'static, ()> {
-        Box::pin(self.converse(stream, peer, limits, stop))
+        Box::pin(async move {
+            let upgrade = Arc::new(Mutex::new(None));
+            let connection = Connection {
+                unread: Arc::new(Backlog::new(&peer.permit)),
+                upgrade: Arc::clone(&upgrade),
+                peer,
+            };
+            self.converse(stream, connection, limits, stop).await;
+            let upgrade = upgrade.lock().take();
+            // On this task, which has the connection's permit, and which a stopping node waits for.
+            if let Some(Upgrade { granted, serve }) = upgrade
+                && let Ok(upgraded) = granted.await
+                && let Ok(parts) = auto::upgrade::downcast::<Wrapped>(upgraded)
+            {
+                // Without the time limits of HTTP.
+                let stream = parts.io.into_inner().into_inner().stream;
+                serve(stream, parts.read_buf).await;
+            }
+        })
     }
 
     async fn converse(
         self,
         stream: Box<dyn Io>,
-        peer: TcpClient,
+        connection: Connection,
         limits: Limits,
         mut stop: watch::Receiver<bool>,
     ) {
-        let from = peer.from;
-        let unread = Arc::new(Backlog::new(&peer.permit));
-        let connection = Connection {
-            peer,
-            unread: Arc::clone(&unread),
-        };
+        let (from, unread) = (connection.peer.from, Arc::clone(&connection.unread));
         let mut stalled = pin!(unread.given_up());
         let stream = Paced::new(stream, &limits, &connection.peer.permit);
-        let stream = TokioIo::new(Explained::new(stream, limits.line_bytes_max));
+        let stream: Wrapped = TokioIo::new(Explained::new(stream, limits.line_bytes_max));
         let requests = hyper::service::service_fn(move |request: Request<Incoming>| {
             let mut request = Received::of(request);
             request.extensions_mut().insert(connection.clone());
             hyper::service::Service::call(&self.0, request)
         });
         let builder = builder(&limits);
-        let mut served = pin!(builder.serve_connection(stream, requests));
+        let mut served = pin!(builder.serve_connection_with_upgrades(stream, requests));
         let ended = tokio::select! {
             ended = served.as_mut() => Some(ended),
             () = stalled.as_mut() => return debug!(%from, "HTTP connection closed: the client did not read its answers"),

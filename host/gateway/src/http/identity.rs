@@ -4,39 +4,42 @@
 //! machine, whose clients need not log in. Three rules protect against foreign pages:
 //!
 //! - No answer has CORS headers, so a page of another origin cannot read it.
-//! - Requests that can change something are refused if they come from another origin. Browsers name the origin in such
-//!   requests (Fetch, section 3.2 "Origin header").
+//! - Requests that can change something are refused if they come from another origin. The handshake of a WebSocket is
+//!   one of them. Browsers name the origin in such requests (Fetch, section 3.2 "Origin header").
 //! - Against DNS rebinding, where a page's own host name is made to resolve to this node: a client that has not logged
 //!   in must use an IP address, `localhost`, or the node's own name as host. No page can have one of these names. A
 //!   client that logs in may use any name, because browsers store secrets by host name.
+//!
+//! The first two do not hold for the origins of `--cors`. Their pages must bring a secret of their own, or are anonymous: what
+//! a browser adds by itself, a certificate or a `Basic` password, does not count for them.
 
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use hyper::Version;
 use hyper::header::{AUTHORIZATION, HOST, HeaderMap, HeaderName, HeaderValue, ORIGIN};
 use hyper::http::request::Parts;
-use hyper::{Method, Version};
 use tokio::time::sleep;
 
-use super::refused::Refused;
+use super::cors::listed;
 use super::request::Connection;
-use crate::auth::{audit_anonymous, audit_refusal, log_in};
+use crate::auth::audit_refusal;
 use crate::context::Shared;
+use crate::login::{Login, WRONG_PAUSE, by_secret};
+use crate::refused::Refused;
 use crate::shown::word;
-use crate::tcp_client::TcpClient;
 use crate::{Caller, Service};
 
 /// Routes that need no login: they tell whether the node works, and nothing else.
 const OPEN: [&str; 2] = ["/livez", "/readyz"];
 
-/// Delay before a wrong password is answered, to slow down guessing.
-const WRONG_PAUSE: Duration = Duration::from_millis(100);
+/// The route whose client may log in later, with its first message.
+pub(super) const SOCKET: &str = "/v1/socket";
 
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
@@ -50,11 +53,8 @@ pub(super) async fn identify<S: Service>(
         return next.run(request).await;
     }
     let (mut parts, body) = request.into_parts();
-    match identified(&shared, &parts) {
-        Ok(caller) => {
-            parts.extensions.insert(caller);
-            next.run(Request::from_parts(parts, body)).await
-        }
+    match add_identity(&shared, &mut parts) {
+        Ok(()) => next.run(Request::from_parts(parts, body)).await,
         Err(refused) => {
             if parts.headers.contains_key(AUTHORIZATION) {
                 sleep(WRONG_PAUSE).await;
@@ -64,63 +64,83 @@ pub(super) async fn identify<S: Service>(
     }
 }
 
-fn identified<S: Service>(shared: &Shared<S>, parts: &Parts) -> Result<Caller, Refused> {
-    let service = &shared.service;
+/// Gives the request its [`Caller`], or the handshake of a WebSocket its [`Login`].
+fn add_identity<S: Service>(shared: &Shared<S>, parts: &mut Parts) -> Result<(), Refused> {
+    let login = login(shared, parts)?;
+    if parts.uri.path() == SOCKET {
+        parts.extensions.insert(login);
+    } else {
+        let advice = "log in with a client certificate, or with the header Authorization: Bearer TOKEN or Basic user:password";
+        let caller = login.into_caller(&shared.service, || what(parts), advice)?;
+        parts.extensions.insert(caller);
+    }
+    Ok(())
+}
+
+/// A request in the audit log.
+fn what(parts: &Parts) -> String {
+    format!("{} {}", parts.method, parts.uri.path())
+}
+
+fn login<S: Service>(shared: &Shared<S>, parts: &Parts) -> Result<Login, Refused> {
+    let (service, headers) = (&shared.service, &parts.headers);
     let Some(Connection { peer, .. }) = parts.extensions.get::<Connection>() else {
         return Err(Refused::misunderstood());
     };
-    let what = || format!("{} {}", parts.method, parts.uri.path());
     let noted = |refused: Refused| {
         let name = peer.certificate.as_ref().map_or("", |who| &who.identity);
-        audit_refusal(service, peer.from, name, &what(), &refused.message);
+        audit_refusal(service, peer.from, name, &what(parts), &refused.message);
         refused
     };
-    let anonymous = service.anonymous();
-    if peer.certificate.is_none()
-        && let Some(reason) = anonymous.closed
+    let host = host(parts);
+    let is_foreign = is_foreign(headers, host.as_ref().ok().copied().flatten());
+    let is_listed = is_foreign && listed(&shared.cors, headers).is_some();
+    let certificate = peer.certificate.as_ref().filter(|_| !is_listed);
+    if certificate.is_none()
+        && let Some(reason) = service.anonymous().closed
     {
         return Err(noted(Refused::forbidden(reason)));
     }
-    let host = host(parts)?;
-    same_origin(&parts.method, &parts.headers, host).map_err(noted)?;
-    if let Some(caller) = authenticated(service, peer, &parts.headers)? {
-        return Ok(caller);
+    let host = host?;
+    let may_change = !parts.method.is_safe() || parts.uri.path() == SOCKET;
+    if may_change && is_foreign && !is_listed {
+        return Err(noted(Refused::forbidden(
+            "the request comes from a web page of another origin, which may only read; to allow it, start the node with \
+             --cors ORIGIN",
+        )));
     }
-    let identity = anonymous.identity.ok_or_else(|| {
-        audit_anonymous(service, peer.from, &what());
-        Refused::unauthenticated(
-            "log in with a client certificate, or with the header Authorization: Bearer TOKEN or Basic user:password",
-        )
-    })?;
-    not_rebound(host, shared.host_name.as_deref()).map_err(noted)?;
-    Ok(Caller::new(identity, peer.from))
+    let credentials = headers.get(AUTHORIZATION).map(HeaderValue::as_bytes);
+    let caller = match credentials.filter(|sent| !is_listed || is_bearer(sent)) {
+        Some(sent) if certificate.is_none() => Some(authenticated(service, peer.from, sent)?),
+        _ => certificate.cloned(),
+    };
+    let is_anonymous = caller.is_none();
+    Ok(Login {
+        from: peer.from,
+        caller,
+        rebound: is_anonymous
+            .then(|| not_rebound(host, shared.host_name.as_deref()).err())
+            .flatten(),
+    })
 }
 
-/// The client by its certificate or `Authorization` header; `None` if it has neither.
+/// The client by its `Authorization` header.
 fn authenticated<S: Service>(
     service: &S,
-    peer: &TcpClient,
-    headers: &HeaderMap,
-) -> Result<Option<Caller>, Refused> {
-    if let Some(caller) = &peer.certificate {
-        return Ok(Some(caller.clone()));
-    }
-    let Some(credentials) = headers.get(AUTHORIZATION) else {
-        return Ok(None);
-    };
-    let Some(secret) = Secret::parse(credentials.as_bytes()) else {
+    from: SocketAddr,
+    credentials: &[u8],
+) -> Result<Caller, Refused> {
+    let Some(secret) = Secret::parse(credentials) else {
         let message =
             "the header Authorization must be Bearer TOKEN or Basic base64(user:password)";
-        audit_refusal(service, peer.from, "", "authenticate", message);
+        audit_refusal(service, from, "", "authenticate", message);
         return Err(Refused::unauthenticated(message));
     };
-    let name = secret.name.as_deref();
-    match log_in(service, peer.from, name, &secret.secret) {
-        Some(caller) => Ok(Some(caller)),
-        None => Err(Refused::unauthenticated(
-            "wrong password, token or user name",
-        )),
-    }
+    by_secret(service, from, secret.name.as_deref(), &secret.secret)
+}
+
+fn is_bearer(credentials: &[u8]) -> bool {
+    split_once(credentials, b' ').is_some_and(|(scheme, _)| scheme.eq_ignore_ascii_case(b"bearer"))
 }
 
 /// The contents of an `Authorization` header.
@@ -133,7 +153,7 @@ impl Secret {
     fn parse(credentials: &[u8]) -> Option<Self> {
         let (scheme, rest) = split_once(credentials, b' ')?;
         let rest = rest.trim_ascii();
-        if scheme.eq_ignore_ascii_case(b"bearer") {
+        if is_bearer(credentials) {
             return Some(Self {
                 name: None,
                 secret: rest.to_owned(),
@@ -175,31 +195,16 @@ fn host(parts: &Parts) -> Result<Option<&str>, Refused> {
     }
 }
 
-/// Refuses requests that can change something and come from a page of another origin.
-fn same_origin(method: &Method, headers: &HeaderMap, host: Option<&str>) -> Result<(), Refused> {
-    if method.is_safe() {
-        return Ok(());
-    }
-    let foreign = || {
-        Err(Refused::forbidden(
-            "the request comes from a web page of another origin, which may only read",
-        ))
+/// Whether a request comes from a page of another origin.
+fn is_foreign(headers: &HeaderMap, host: Option<&str>) -> bool {
+    let is_own = |origin: &HeaderValue| {
+        let own = origin.to_str().unwrap_or_default().split_once("://");
+        own.zip(host)
+            .is_some_and(|((_, own), host)| own.eq_ignore_ascii_case(host))
     };
-    if let Some(origin) = headers.get(ORIGIN) {
-        let origin = origin.to_str().unwrap_or_default();
-        let own = origin.split_once("://").map(|(_, authority)| authority);
-        let same = match (own, host) {
-            (Some(own), Some(host)) => own.eq_ignore_ascii_case(host),
-            _ => false,
-        };
-        if !same {
-            return foreign();
-        }
-    }
-    match headers.get(SEC_FETCH_SITE).map(HeaderValue::as_bytes) {
-        None | Some(b"same-origin" | b"none") => Ok(()),
-        Some(_) => foreign(),
-    }
+    let site = headers.get(SEC_FETCH_SITE).map(HeaderValue::as_bytes);
+    !headers.get(ORIGIN).is_none_or(is_own)
+        || !matches!(site, None | Some(b"same-origin" | b"none"))
 }
 
 /// Refuses host names that a foreign page could have made resolve to this node.
@@ -253,22 +258,20 @@ mod tests {
     }
 
     #[test]
-    fn pages_of_other_origins_change_nothing() {
-        let asks = |method: Method, name: HeaderName, value: &str| {
+    fn pages_of_other_origins_are_recognised() {
+        let is_own = |name: HeaderName, value: &str| {
             let mut headers = HeaderMap::new();
             headers.insert(name, HeaderValue::from_str(value).unwrap());
-            same_origin(&method, &headers, Some("node:11001")).is_ok()
+            !is_foreign(&headers, Some("node:11001"))
         };
-        assert!(asks(Method::POST, ORIGIN, "http://node:11001"));
-        assert!(asks(Method::POST, ORIGIN, "https://NODE:11001"));
-        assert!(asks(Method::GET, ORIGIN, "http://evil"));
+        assert!(is_own(ORIGIN, "http://node:11001"));
+        assert!(is_own(ORIGIN, "https://NODE:11001"));
         for origin in ["http://evil", "http://node", "http://node:3000", "null", ""] {
-            assert!(!asks(Method::POST, ORIGIN, origin), "{origin}");
-            assert!(!asks(Method::DELETE, ORIGIN, origin), "{origin}");
+            assert!(!is_own(ORIGIN, origin), "{origin}");
         }
-        assert!(!asks(Method::PUT, SEC_FETCH_SITE, "cross-site"));
-        assert!(asks(Method::PUT, SEC_FETCH_SITE, "none"));
-        assert!(same_origin(&Method::POST, &HeaderMap::new(), None).is_ok());
+        assert!(!is_own(SEC_FETCH_SITE, "cross-site"));
+        assert!(is_own(SEC_FETCH_SITE, "none"));
+        assert!(!is_foreign(&HeaderMap::new(), None));
     }
 
     #[test]

@@ -16,8 +16,8 @@ use serde_json::{Value, json};
 use super::answer;
 use super::calls::once;
 use super::client::HttpClient;
-use super::refused::Refused;
 use crate::parse::{self, CallQuery};
+use crate::refused::Refused;
 use crate::{Mode, Service};
 
 /// The plugin that has the keys.

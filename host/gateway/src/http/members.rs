@@ -15,8 +15,8 @@ use tokio::time::{Instant, sleep};
 
 use super::client::HttpClient;
 use super::keys::{YzmaRefused, done};
-use super::refused::Refused;
 use crate::Service;
+use crate::refused::Refused;
 use crate::shown::word;
 
 /// How long to wait for peers that are joining, and the interval between two looks.

@@ -8,8 +8,8 @@ use hostd_protocol::{Request as NodeRequest, Response as NodeResponse};
 use hyper::header::{ACCEPT, CONTENT_TYPE, HeaderMap, HeaderValue};
 
 use super::client::HttpClient;
-use super::refused::Refused;
 use crate::Service;
+use crate::refused::Refused;
 
 const OPEN_METRICS: HeaderValue =
     HeaderValue::from_static("application/openmetrics-text; version=1.0.0; charset=utf-8");

@@ -16,8 +16,8 @@ use serde_json::{Map, Value, json};
 use self::names::Names;
 use self::types::Types;
 use super::client::HttpClient;
-use super::refused::Refused;
 use super::{answer, schemas};
+use crate::refused::Refused;
 use crate::shown::word;
 use crate::{Service, parse};
 

@@ -9,8 +9,8 @@ use serde_json::json;
 
 use super::answer;
 use super::client::HttpClient;
-use super::refused::Refused;
 use crate::Service;
+use crate::refused::Refused;
 use crate::shown::word;
 
 /// Time limit of a change, in milliseconds.

@@ -2,14 +2,11 @@
 
 use axum::Json;
 use axum::response::{IntoResponse, Response};
-use hostd_protocol::{CallError, FailureCode, Rejection, RejectionCode};
-use hostd_schema::Invalid;
 use hyper::StatusCode;
 use hyper::header::{HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use crate::answer::WRONG_KIND;
-use crate::parse::Malformed;
+use crate::refused::Refused;
 
 /// Seconds after which a retry makes sense: longer than most elections.
 const RETRY_SECONDS: HeaderValue = HeaderValue::from_static("1");
@@ -20,141 +17,13 @@ const CHALLENGES: [HeaderValue; 2] = [
     HeaderValue::from_static("Basic realm=\"hostd\", charset=\"UTF-8\""),
 ];
 
-/// An error answer.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Refused {
-    pub(super) status: StatusCode,
-    pub(super) code: String,
-    pub(super) message: String,
-    /// The path of the named argument that is wrong, such as `order.seats[2]`.
-    pub(super) field: Option<String>,
-    /// The plugin's own code.
-    plugin_code: Option<String>,
-    /// The client should try again: the answer has `Retry-After`.
-    retry: bool,
-}
-
 /// Marks an error answer after which the client should try again, and has its body.
 #[derive(Clone)]
 pub(super) struct Temporary(pub(super) Value);
 
-impl Refused {
-    pub(super) fn new(status: StatusCode, code: &str, message: impl Into<String>) -> Self {
-        Self {
-            status,
-            code: code.to_owned(),
-            message: message.into(),
-            field: None,
-            plugin_code: None,
-            retry: false,
-        }
-    }
-
-    /// The request is malformed.
-    pub(super) fn invalid(message: impl Into<String>) -> Self {
-        Self::new(StatusCode::BAD_REQUEST, "invalid_argument", message)
-    }
-
-    pub(super) fn too_large(message: impl Into<String>) -> Self {
-        Self::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", message)
-    }
-
-    pub(super) fn forbidden(message: impl Into<String>) -> Self {
-        Self::new(StatusCode::FORBIDDEN, "permission_denied", message)
-    }
-
-    pub(super) fn unauthenticated(message: impl Into<String>) -> Self {
-        Self::new(StatusCode::UNAUTHORIZED, "unauthenticated", message)
-    }
-
-    pub(super) fn overloaded() -> Self {
-        Self {
-            retry: true,
-            ..Self::new(
-                StatusCode::TOO_MANY_REQUESTS,
-                FailureCode::Overloaded.as_str(),
-                crate::admission::BUSY,
-            )
-        }
-    }
-
-    /// The service gave an answer of the wrong kind.
-    pub(super) fn misunderstood() -> Self {
-        Self::new(
-            StatusCode::INTERNAL_SERVER_ERROR,
-            FailureCode::Fault.as_str(),
-            WRONG_KIND,
-        )
-    }
-}
-
-impl From<Malformed> for Refused {
-    fn from(Malformed(reason): Malformed) -> Self {
-        Self::invalid(reason)
-    }
-}
-
-impl From<Invalid> for Refused {
-    fn from(invalid: Invalid) -> Self {
-        let refused = Self::invalid(invalid.to_string());
-        Self {
-            field: Some(invalid.path).filter(|path| !path.is_empty()),
-            ..refused
-        }
-    }
-}
-
-/// The HTTP status of an error code.
-fn status(code: &str) -> StatusCode {
-    match code {
-        "wrong_arity" | "invalid_argument" => StatusCode::BAD_REQUEST,
-        "unauthenticated" => StatusCode::UNAUTHORIZED,
-        "permission_denied" => StatusCode::FORBIDDEN,
-        "unknown_command" | "not_found" => StatusCode::NOT_FOUND,
-        "rejected" | "session_expired" | "reply_forgotten" => StatusCode::CONFLICT,
-        "compacted" => StatusCode::GONE,
-        "too_large" => StatusCode::PAYLOAD_TOO_LARGE,
-        "fuel_exhausted" | "memory_exceeded" | "trapped" | "read_only" => {
-            StatusCode::UNPROCESSABLE_ENTITY
-        }
-        "overloaded" => StatusCode::TOO_MANY_REQUESTS,
-        "no_leader" | "no_quorum" | "unreachable" | "timeout" | "no_space" | "session_full"
-        | "migrating" => StatusCode::SERVICE_UNAVAILABLE,
-        "unsupported" => StatusCode::NOT_IMPLEMENTED,
-        _ => StatusCode::INTERNAL_SERVER_ERROR,
-    }
-}
-
-impl From<CallError> for Refused {
-    fn from(error: CallError) -> Self {
-        let code = error.code().to_owned();
-        let plugin_code = match &error {
-            CallError::Rejected(Rejection {
-                code: RejectionCode::Rejected(own),
-                ..
-            }) => Some(own.clone()),
-            _ => None,
-        };
-        Self {
-            status: status(&code),
-            retry: error.is_retryable() || matches!(code.as_str(), "migrating" | "session_full"),
-            message: error.message().to_owned(),
-            field: None,
-            plugin_code,
-            code,
-        }
-    }
-}
-
 impl IntoResponse for Refused {
     fn into_response(self) -> Response {
-        let mut body = json!({ "code": self.code, "message": self.message });
-        if let Some(own) = self.plugin_code {
-            body["plugin_code"] = own.into();
-        }
-        if let Some(field) = self.field {
-            body["field"] = field.into();
-        }
+        let body = self.to_json();
         let mut response = (self.status, Json(&body)).into_response();
         if self.retry {
             response.extensions_mut().insert(Temporary(body));
@@ -185,7 +54,7 @@ pub(super) async fn other_method(method: hyper::Method) -> Response {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use hostd_protocol::Failure;
+    use hostd_protocol::{CallError, Failure, FailureCode, Rejection, RejectionCode};
 
     #[test]
     fn every_code_has_its_status() {

@@ -2,10 +2,13 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use hyper::upgrade::OnUpgrade;
 use parking_lot::Mutex;
 
 use crate::admission::{Backlog, ConnectionPermit, RequestPermit};
-use crate::tcp_client::TcpClient;
+use crate::tcp_client::{Io, TcpClient};
 
 /// Header fields of one request.
 pub(super) const HEADERS_MAX: usize = 100;
@@ -15,12 +18,23 @@ pub(super) const HEADERS_MAX: usize = 100;
 pub(super) const HEADER_LIST_BYTES_MAX: u32 = 32 << 10;
 
 /// The connection that a request came on.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(super) struct Connection {
     pub(super) peer: TcpClient,
     /// Answers that the client has not read.
     pub(super) unread: Arc<Backlog>,
+    /// Set by a request that switches to another protocol.
+    pub(super) upgrade: Arc<Mutex<Option<Upgrade>>>,
 }
+
+/// How a connection goes on after HTTP.
+pub(super) struct Upgrade {
+    pub(super) granted: OnUpgrade,
+    pub(super) serve: Serve,
+}
+
+/// Serves a stream, whose first bytes have been read already.
+type Serve = Box<dyn FnOnce(Box<dyn Io>, Bytes) -> BoxFuture<'static, ()> + Send>;
 
 /// Marks an answer without an end, such as a watch.
 #[derive(Clone, Copy)]

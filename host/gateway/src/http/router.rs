@@ -10,17 +10,20 @@ use axum::routing::{get, post};
 use hyper::{Method, StatusCode};
 
 use super::admit::admit;
-use super::identity::identify;
-use super::refused::{Refused, other_method};
+use super::identity::{SOCKET, identify};
+use super::refused::other_method;
 use super::{
-    calls, cluster, dashboard, health, keys, members, metrics, openapi, policy, schemas, watch,
+    calls, cluster, cors, dashboard, health, keys, members, metrics, openapi, policy, schemas,
+    socket, watch,
 };
 use crate::Service;
 use crate::context::Shared;
+use crate::refused::Refused;
 
 /// All routes, with the middleware for every request.
 pub(super) fn router<S: Service>(shared: Arc<Shared<S>>) -> Router {
-    Router::new()
+    let origins = Arc::clone(&shared.cors);
+    let router = Router::new()
         .route(
             "/v1/call/{plugin}/{command}",
             get(calls::read::<S>)
@@ -50,13 +53,18 @@ pub(super) fn router<S: Service>(shared: Arc<Shared<S>>) -> Router {
         .route("/dashboard.css", get(dashboard::style))
         .route("/dashboard.js", get(dashboard::script))
         .route("/v1/watch/{plugin}", get(watch::watch::<S>))
+        .route(SOCKET, get(socket::open::<S>))
         .route("/livez", get(health::live))
         .route("/readyz", get(health::ready::<S>))
         .fallback(unknown)
         .method_not_allowed_fallback(other_method)
         .layer(from_fn_with_state(shared.clone(), identify::<S>))
         .layer(from_fn_with_state(shared.clone(), admit::<S>))
-        .with_state(shared)
+        .with_state(shared);
+    if origins.is_empty() {
+        return router;
+    }
+    router.layer(from_fn_with_state(origins, cors::share))
 }
 
 async fn unknown(request: Request) -> Response {

@@ -10,8 +10,8 @@ use hyper::StatusCode;
 
 use super::answer;
 use super::client::HttpClient;
-use super::named::schema_of;
-use super::refused::Refused;
+use crate::call::named::schema_of;
+use crate::refused::Refused;
 use crate::shown::word;
 use crate::{Service, parse};
 

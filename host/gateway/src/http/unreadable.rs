@@ -31,6 +31,10 @@ impl<T: AsyncWrite + Unpin> Explained<T> {
         }
     }
 
+    pub(super) fn into_inner(self) -> T {
+        self.stream
+    }
+
     /// Whether another answer is sent than the one that begins with `head`.
     fn replaces(&mut self, head: &[u8]) -> bool {
         if std::mem::take(&mut self.is_new) {

@@ -16,19 +16,20 @@ use axum::extract::{Extension, Request, State};
 use axum::response::{IntoResponse, Response};
 use futures_util::StreamExt;
 use futures_util::stream::{iter, unfold};
-use hostd_protocol::{CallError, Failure, FailureCode, Revision, Start, Watch, WatchItem};
+use hostd_protocol::{CallError, Revision, Start, Watch, WatchItem};
 use hostd_schema::Schema;
 use hyper::header::{ACCEPT, CACHE_CONTROL, CONNECTION, CONTENT_TYPE, HeaderName, HeaderValue};
-use serde_json::{Map, Value, json};
+use serde_json::json;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use super::named::schema_of;
-use super::refused::{Refused, Temporary};
+use super::refused::Temporary;
 use super::request::{Connection, Endless};
 use crate::admission::{ConnectionPermit, MemoryPermit, WatchPermit};
+use crate::call::named::schema_of;
 use crate::context::Shared;
-use crate::watch::{ADDRESS, Event, asked, revision, size_bytes};
+use crate::refused::Refused;
+use crate::watch::{ADDRESS, Event, asked, revision, size_bytes, stopping};
 use crate::{Caller, Service};
 
 /// The last event that a reconnecting client has received.
@@ -189,11 +190,6 @@ fn is_compacted(error: &CallError) -> bool {
     error.code() == "compacted"
 }
 
-fn stopping() -> CallError {
-    let message = "this node is stopping; watch another node, or this one after its restart";
-    Failure::new(FailureCode::Unreachable, message).into()
-}
-
 /// Tells an `EventSource` that it has missed changes. The new watch has begun already, so a page that reads the state
 /// now misses nothing more. If `present` keys follow, the empty id makes a client that loses some of them begin again.
 fn gap(error: &CallError, present: bool) -> String {
@@ -234,14 +230,7 @@ fn event(
         Ok(item) => item,
         Err(error) => return error_event(&error, ""),
     };
-    let Event { name, id, mut data } = Event::of(&item, present);
-    // The changes, or the present keys.
-    let members = data.as_object_mut().into_iter().flat_map(Map::values_mut);
-    for line in members.filter_map(Value::as_array_mut).flatten() {
-        if let Some(schema) = line["plugin"].as_str().and_then(&schema) {
-            schema.type_change(line);
-        }
-    }
+    let Event { name, id, data } = Event::typed(&item, present, schema);
     let id = id_line(id);
     match item {
         // A comment with an id: clients remember the id, and show no event.
@@ -255,7 +244,7 @@ fn event(
 
 #[cfg(test)]
 mod tests {
-    use hostd_protocol::{Change, ChangeEvent, Changed};
+    use hostd_protocol::{Change, ChangeEvent, Changed, Failure, FailureCode};
 
     use super::*;
 

@@ -8,7 +8,6 @@ use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use hostd_protocol::codec::{FRAME_BYTES_MAX, decode, decode_prefix};
@@ -19,15 +18,12 @@ use tokio::time::Instant;
 
 use super::finish;
 use crate::admission::{
-    Backlog, BusyGuard, ConnectionPermit, FREE_BYTES, MemoryPermit, RequestPermit,
+    BUFFER_BYTES, Backlog, ConnectionPermit, FREE_BYTES, MemoryPermit, RequestPermit, counted,
 };
-use crate::call::{Client, IfBlocking};
+use crate::answer::no_room;
+use crate::call::{Client, IfBlocking, SLICE};
 use crate::context::Shared;
 use crate::{Caller, Limits, Mode, Service};
-
-/// Time after which the task lets others run. Reads run here, and thousands that become ready together would otherwise
-/// delay Raft's heartbeats.
-const SLICE: Duration = Duration::from_micros(500);
 
 type ResponseFrame = (u64, Result<Response, CallError>);
 
@@ -148,7 +144,7 @@ impl<S: Service> RequestStream<S> {
                         return Poll::Pending;
                     }
                     if !moved {
-                        keep(permit, &mut busy, !is_quiet);
+                        permit.keep_while(&mut busy, !is_quiet);
                         return Poll::Pending;
                     }
                 }
@@ -184,13 +180,6 @@ fn refusal((_, answer): &ResponseFrame) -> Option<&str> {
             Some(&failure.message)
         }
         _ => None,
-    }
-}
-
-/// Marks the connection as busy as long as the stream is.
-fn keep(permit: &Arc<ConnectionPermit>, busy: &mut Option<BusyGuard>, is_busy: bool) {
-    if is_busy != busy.is_some() {
-        *busy = if is_busy { permit.keep() } else { None };
     }
 }
 
@@ -264,7 +253,7 @@ impl<'a> Stream<'a> {
 
     /// Bytes of a large request that has not arrived in full.
     fn unfinished_bytes(&self) -> usize {
-        large(self.reader.buffered_bytes())
+        counted(self.reader.buffered_bytes())
     }
 
     /// A request may be as large as there is memory for. A larger one is refused and skipped.
@@ -298,7 +287,7 @@ impl<'a> Stream<'a> {
 
     /// Counts the memory of the stream. Returns `false` if it may not have that much.
     fn hold(&mut self) -> bool {
-        let bytes = self.unfinished_bytes() + large(self.writer.pending_bytes());
+        let bytes = self.unfinished_bytes() + counted(self.writer.pending_bytes());
         self.held.set(bytes)
     }
 
@@ -384,7 +373,7 @@ impl<'a> Stream<'a> {
         self.unread.set(pending, before - pending);
         if !self.hold() {
             // The memory is in use already, and each stream's buffers are limited.
-            let bytes = self.unfinished_bytes() + large(pending);
+            let bytes = self.unfinished_bytes() + counted(pending);
             self.held.force(bytes);
         }
         if pending > 0 && self.unread.poll_given_up(context).is_ready() {
@@ -394,14 +383,6 @@ impl<'a> Stream<'a> {
         Ok(())
     }
 }
-
-/// The number of these bytes that are counted.
-fn large(bytes: usize) -> usize {
-    if bytes > BUFFER_BYTES { bytes } else { 0 }
-}
-
-/// Buffers up to this size are not counted, because every stream has some.
-const BUFFER_BYTES: usize = 64 << 10;
 
 /// A request up to this size is always read, because it may be a health check.
 const SMALL_BYTES: usize = 1 << 10;
@@ -420,14 +401,6 @@ fn misplaced_block(bytes: usize) -> CallError {
 
 pub(super) fn overloaded() -> CallError {
     Failure::new(FailureCode::Overloaded, crate::admission::BUSY).into()
-}
-
-fn no_room() -> CallError {
-    Failure::new(
-        FailureCode::Timeout,
-        "the node has no memory for this large answer at present; a write may have taken effect",
-    )
-    .into()
 }
 
 fn oversized(length: usize, prefix: &[u8], limits: &Limits) -> Result<ResponseFrame, Finished> {

@@ -12,8 +12,8 @@ use hostd_gateway::{
 use hostd_machine::VERSION_ATTEMPTS;
 use hostd_protocol::database::EVERY_DATABASE;
 use hostd_protocol::{
-    Access, CallError, EnrollRequest, Enrolled, Failure, Rejection, Request, Response, Revision,
-    SeenKey, Start, Subject, Watch, WatchItem,
+    Access, CallError, EnrollRequest, Enrolled, Failure, NodeId, Rejection, Request, Response,
+    Revision, SeenKey, Start, Subject, Watch, WatchItem,
 };
 use hostd_schema::{ResolvedCall, ResolvedCommand, Schema};
 use tokio::time::Instant;
@@ -94,6 +94,10 @@ impl hostd_gateway::Service for Service {
             self.audit.note(caller, "watch", Err(error));
         }
         watching
+    }
+
+    fn node(&self) -> NodeId {
+        self.replica.id()
     }
 
     fn next_revision(&self) -> Revision {

@@ -59,13 +59,13 @@ fn path(bytes: &[u8]) {
 }
 
 fn json(bytes: &[u8]) {
-    if let Ok(parsed) = arguments(bytes) {
+    if let Ok(parsed) = arguments(bytes, "the body") {
         let items = parsed
             .iter()
             .map(|value| format!("{{\"base64\":\"{}\"}}", STANDARD.encode(value)));
         let text = format!("[{}]", items.collect::<Vec<_>>().join(","));
         let again: Vec<ByteBuf> =
-            arguments(text.as_bytes()).expect("arguments can be written again");
+            arguments(text.as_bytes(), "the body").expect("arguments can be written again");
         assert_eq!(again, parsed);
     }
 }

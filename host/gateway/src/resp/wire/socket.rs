@@ -1,41 +1,22 @@
 //! Reads from and writes to a connection, with a buffer for each direction.
 
-use std::io;
 use std::mem::MaybeUninit;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
 
-use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadBuf};
-use tokio::time::{Instant, Sleep, sleep_until, timeout};
+use tokio::io::ReadBuf;
+use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::decode::{Bounds, Decoder, Malformed, Next};
 use super::encode::{Value, Version, encode};
 use crate::Limits;
 use crate::admission::{Backlog, ConnectionPermit};
+use crate::output::{Broken, Output, linger};
 use crate::tcp_client::Io;
 
 /// Bytes that are read at a time.
 const READ_BYTES: usize = 16 << 10;
-
-/// A buffer that has grown beyond this is freed when it is empty.
-const KEEP_BYTES: usize = 16 << 10;
-
-/// Written bytes are removed from the buffer once there are this many, even if the buffer is never empty.
-const RECLAIM_BYTES: usize = 64 << 10;
-
-/// How long to read and drop what a client still sends, so that it can read the last answer.
-const LINGER: Duration = Duration::from_secs(1);
-
-/// Why no more can be read or written.
-#[derive(Debug)]
-pub(crate) enum Broken {
-    /// The client is gone.
-    Gone,
-    /// The client reads its answers too slowly.
-    Stalled,
-}
 
 /// A connection's stream.
 pub(crate) struct Socket<'a, T> {
@@ -43,17 +24,11 @@ pub(crate) struct Socket<'a, T> {
     permit: Arc<ConnectionPermit>,
     stream: T,
     decoder: Decoder,
-    output: Vec<u8>,
-    /// Bytes of `output` that are written.
-    written: usize,
+    output: Output,
     /// The client may send more.
     pub(crate) reading: bool,
     /// The client has closed the connection, or its side of it.
     pub(crate) is_peer_closed: bool,
-    /// The stream has not sent all that it has buffered.
-    flushing: bool,
-    /// Answers that the client has not read.
-    unread: Backlog,
     /// The rest of a large command, or of a transaction.
     rest: Backlog,
     /// Bytes that have arrived since `rest` was updated.
@@ -79,12 +54,9 @@ impl<'a, T: Io> Socket<'a, T> {
             permit: Arc::clone(permit),
             stream,
             decoder,
-            output: Vec::new(),
-            written: 0,
+            output: Output::new(permit),
             reading: true,
             is_peer_closed: false,
-            flushing: false,
-            unread: Backlog::new(permit),
             rest: Backlog::new(permit),
             come: 0,
             active,
@@ -110,7 +82,7 @@ impl<'a, T: Io> Socket<'a, T> {
 
     /// Bytes that are not written yet.
     pub(crate) fn pending(&self) -> usize {
-        self.output.len() - self.written
+        self.output.pending()
     }
 
     /// Bytes of commands that have not arrived in full.
@@ -119,12 +91,12 @@ impl<'a, T: Io> Socket<'a, T> {
     }
 
     pub(crate) fn push(&mut self, value: &Value, version: Version) {
-        encode(value, version, &mut self.output);
+        encode(value, version, self.output.buffer());
     }
 
     /// The buffer that answers are encoded into.
     pub(crate) fn output(&mut self) -> &mut Vec<u8> {
-        &mut self.output
+        self.output.buffer()
     }
 
     /// Drops the command that is arriving, because there is no memory for it.
@@ -181,54 +153,11 @@ impl<'a, T: Io> Socket<'a, T> {
 
     /// Writes answers until the stream accepts no more.
     pub(crate) fn poll_flush(&mut self, context: &mut Context<'_>) -> Result<(), Broken> {
-        let before = self.pending();
-        if before == 0 && !self.flushing {
-            return Ok(());
-        }
-        if self.written >= RECLAIM_BYTES.max(before) {
-            // With a client that reads slowly the buffer may never be empty.
-            self.output.drain(..self.written);
-            self.written = 0;
-            // Only unread answers are counted as memory of the client.
-            self.output.shrink_to(2 * before.max(KEEP_BYTES));
-        }
-        let written = self.poll_write(context);
-        // TLS may hold bytes that the socket has not accepted.
-        self.flushing = written.is_pending();
-        let waits = self.pending().max(usize::from(self.flushing));
-        self.unread.set(waits, before - self.pending());
-        match written {
-            Poll::Ready(Err(_)) => Err(Broken::Gone),
-            Poll::Pending if self.unread.poll_given_up(context).is_ready() => Err(Broken::Stalled),
-            _ => Ok(()),
-        }
+        self.output.poll_flush(&mut self.stream, context)
     }
 
-    fn poll_write(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        while self.written < self.output.len() {
-            let rest = &self.output[self.written..];
-            let count = ready!(Pin::new(&mut self.stream).poll_write(context, rest))?;
-            if count == 0 {
-                return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
-            }
-            self.written += count;
-        }
-        self.written = 0;
-        self.output.clear();
-        self.output.shrink_to(KEEP_BYTES);
-        Pin::new(&mut self.stream).poll_flush(context)
-    }
-
-    /// Ends the connection so that its last answer arrives. If it were closed while bytes of the client are unread, the
-    /// operating system would reset it, and the client could lose the answer.
+    /// Ends the connection so that its last answer arrives.
     pub(crate) async fn finish(mut self) {
-        let drain = async {
-            self.stream.shutdown().await?;
-            let mut dropped = [0; 1 << 10];
-            while self.stream.read(&mut dropped).await? > 0 {}
-            Ok::<_, io::Error>(())
-        };
-        // If that fails, there is nothing more to do.
-        let _ = timeout(LINGER, drain).await;
+        linger(&mut self.stream).await;
     }
 }

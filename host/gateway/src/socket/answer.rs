@@ -1,0 +1,128 @@
+//! Runs the requests that get one answer, and encodes all that the node sends.
+
+use hostd_protocol::json::of_reply;
+use hostd_protocol::{Request as NodeRequest, Response};
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::request::{CallRequest, Request};
+use crate::Service;
+use crate::call::named::Typed;
+use crate::call::{Client, IfBlocking};
+use crate::refused::Refused;
+
+/// An object that the node sends.
+#[derive(Serialize)]
+pub(super) struct Answer {
+    pub(super) id: u64,
+    #[serde(flatten)]
+    pub(super) body: Body,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+pub(super) enum Body {
+    Result {
+        result: Value,
+    },
+    Error {
+        error: Value,
+    },
+    Writes {
+        writes: bool,
+    },
+    Blocks {
+        blocks: Value,
+    },
+    Event {
+        event: &'static str,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        resume: Option<String>,
+        data: Value,
+    },
+}
+
+impl Answer {
+    pub(super) fn error(id: u64, refused: impl Into<Refused>) -> Self {
+        let error = refused.into().to_json();
+        let body = Body::Error { error };
+        Self { id, body }
+    }
+
+    /// Whether nothing more follows with its `id`.
+    pub(super) fn is_last(&self) -> bool {
+        !matches!(self.body, Body::Event { .. })
+    }
+}
+
+pub(super) async fn answer<S: Service>(
+    client: &Client<'_, S>,
+    id: u64,
+    request: Request,
+) -> Answer {
+    let answered = match request {
+        Request::Call(request) => call(client, request).await,
+        Request::Members => Ok(members(client).await),
+        Request::OpenSession => ask(client, NodeRequest::OpenSession).await,
+        Request::CloseSession(session) => ask(client, NodeRequest::CloseSession { session }).await,
+    };
+    match answered {
+        Ok(body) => Answer { id, body },
+        Err(refused) => Answer::error(id, refused),
+    }
+}
+
+async fn call<S: Service>(client: &Client<'_, S>, request: CallRequest) -> Result<Body, Refused> {
+    let CallRequest {
+        call,
+        named,
+        mode,
+        wait,
+    } = request;
+    let if_blocking = wait.map_or(IfBlocking::Announce, IfBlocking::Announced);
+    let Some(named) = named else {
+        return body(client.call_with_advice(call, mode, if_blocking).await?);
+    };
+    match client.call_named(call, named, mode, if_blocking).await? {
+        Typed::Reply(result) => Ok(Body::Result { result }),
+        Typed::NotRun(response) => body(response),
+    }
+}
+
+async fn ask<S: Service>(client: &Client<'_, S>, request: NodeRequest) -> Result<Body, Refused> {
+    body(client.shared.service.handle(client.caller, request).await?)
+}
+
+async fn members<S: Service>(client: &Client<'_, S>) -> Body {
+    let service = &client.shared.service;
+    let members = match service.handle(client.caller, NodeRequest::Members).await {
+        Ok(Response::Members(members)) => members,
+        _ => Vec::new(),
+    };
+    let leader = members.iter().find(|member| member.leader);
+    let listed = members
+        .iter()
+        .map(|member| json!({ "id": member.id, "address": member.address, "voter": member.voter }));
+    let result = json!({
+        "node": service.node(),
+        "cluster": client.shared.cluster,
+        "leader": leader.map(|leader| leader.id),
+        "members": listed.collect::<Value>(),
+    });
+    Body::Result { result }
+}
+
+fn body(response: Response) -> Result<Body, Refused> {
+    let result = match response {
+        Response::Reply(reply) | Response::Read { reply, .. } => of_reply(&reply),
+        Response::Session(session) => session.to_string().into(),
+        Response::Done => Value::Null,
+        Response::Writes => return Ok(Body::Writes { writes: true }),
+        Response::Blocks { wait_ms } => {
+            let blocks = json!({ "wait_ms": wait_ms });
+            return Ok(Body::Blocks { blocks });
+        }
+        _ => return Err(Refused::misunderstood()),
+    };
+    Ok(Body::Result { result })
+}

@@ -1,0 +1,221 @@
+//! Serves a connection after `hello`.
+//!
+//! A single task does all of it, as for a stream of QUIC. It begins the requests that have arrived, polls those that can
+//! continue, and writes all answers that are ready as one message.
+
+use std::future::poll_fn;
+use std::pin::pin;
+use std::task::{Context, Poll};
+
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
+
+use super::frames::{Close, CloseCode};
+use super::hello::Identity;
+use super::message::Message;
+use super::requests::Requests;
+use super::wire::{Ended, Wire};
+use crate::Service;
+use crate::admission::BusyGuard;
+use crate::call::{Client, SLICE};
+use crate::refused::Refused;
+
+/// A silent client gets a ping after this many ticks, which are the `stall_timeout`, and has as many again to answer.
+const PING_TICKS: u32 = 3;
+
+pub(super) struct Connection<'a, 'w, S> {
+    client: &'a Client<'a, S>,
+    identity: &'a Identity,
+    wire: &'a mut Wire<'w>,
+    /// The message whose requests are being begun.
+    message: Option<Message>,
+    requests: Requests<'a, S>,
+    /// No further message is read, and the connection closes when all requests are answered.
+    closing: Option<Close>,
+    /// Why the client is not accepted any more. It answers the requests that have arrived.
+    revoked: Option<Refused>,
+    busy: Option<BusyGuard>,
+    ticks: Interval,
+    silent_ticks: u32,
+    /// When it last had a request.
+    used: Instant,
+}
+
+impl<'a, 'w, S: Service> Connection<'a, 'w, S> {
+    /// `message` has the accepted `hello` with this `id`.
+    pub(super) fn new(
+        client: &'a Client<'a, S>,
+        identity: &'a Identity,
+        wire: &'a mut Wire<'w>,
+        (id, message): (u64, Message),
+    ) -> Self {
+        let (now, tick) = (
+            Instant::now(),
+            client.shared.limits.stall_timeout / PING_TICKS,
+        );
+        let mut ticks = interval_at(now + tick, tick);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut requests = Requests::new(client);
+        requests.greet(id);
+        Self {
+            client,
+            identity,
+            wire,
+            message: Some(message),
+            requests,
+            closing: None,
+            revoked: None,
+            busy: None,
+            ticks,
+            silent_ticks: 0,
+            used: now,
+        }
+    }
+
+    /// Answers requests until the connection ends. Those that are left then are cancelled.
+    pub(super) async fn run(mut self) -> Ended {
+        let mut stop = self.client.shared.stop.clone();
+        let mut stopped = pin!(async move { drop(stop.wait_for(|stop| *stop).await) });
+        poll_fn(|context| {
+            if self.closing.is_none() && stopped.as_mut().poll(context).is_ready() {
+                // Watches and blocked calls end by themselves, with an error that sends the client to another node.
+                self.closing = Some(super::shutting_down());
+                self.wire.discard_input();
+            }
+            match self.poll(context) {
+                Ok(()) => Poll::Pending,
+                Err(ended) => Poll::Ready(ended),
+            }
+        })
+        .await
+    }
+
+    /// Does all that can be done now.
+    fn poll(&mut self, context: &mut Context<'_>) -> Result<(), Ended> {
+        let started = Instant::now();
+        let has_time = || started.elapsed() < SLICE;
+        while self.ticks.poll_tick(context).is_ready() {
+            self.tick()?;
+        }
+        loop {
+            let mut moved = match self.receive(context, has_time) {
+                Ok(moved) => moved,
+                Err(Ended::Closing(close)) => {
+                    self.message = None;
+                    self.close(close);
+                    true
+                }
+                Err(ended) => return Err(ended),
+            };
+            self.requests.start_waiting();
+            // Calls and watches take turns, so that neither can keep the other waiting.
+            while self.wire.has_room() {
+                let answered = self.requests.poll_running(context, self.wire);
+                let is_any = self.requests.poll_lasting(context, self.wire) || answered;
+                moved |= is_any;
+                if !is_any || !has_time() {
+                    break;
+                }
+            }
+            let was_full = !self.wire.has_room();
+            self.wire.poll_flush(context)?;
+            // What waited for room can go on, and nothing else would wake it.
+            moved |= was_full && self.wire.has_room();
+            let is_quiet = self.is_quiet();
+            if let Some(close) = self.closing.take_if(|_| is_quiet) {
+                return Err(close.into());
+            }
+            self.client.permit.keep_while(&mut self.busy, !is_quiet);
+            if !moved {
+                return Ok(());
+            }
+            if !has_time() {
+                context.waker().wake_by_ref();
+                return Ok(());
+            }
+        }
+    }
+
+    /// Begins the requests that have arrived, and reads at most once. Returns whether there may be more to do.
+    fn receive(
+        &mut self,
+        context: &mut Context<'_>,
+        has_time: impl Fn() -> bool,
+    ) -> Result<bool, Ended> {
+        let mut has_read = false;
+        while self.wire.has_room() {
+            if let Some(message) = &mut self.message {
+                let Some(mut incoming) = message.next()? else {
+                    self.message = None;
+                    continue;
+                };
+                if let Some(revoked) = &self.revoked {
+                    incoming.fields = Err(revoked.clone());
+                }
+                self.requests.begin(incoming, self.wire)?;
+                if !has_time() {
+                    return Ok(true);
+                }
+            } else if self.closing.is_some() {
+                break;
+            } else if let Some(message) = self
+                .wire
+                .next(self.client.shared.limits.request_bytes_max)?
+            {
+                self.message = Some(message);
+                self.used = Instant::now();
+                self.verify();
+            } else if has_read || self.wire.poll_fill(context)?.is_pending() {
+                break;
+            } else {
+                has_read = true;
+            }
+        }
+        Ok(has_read)
+    }
+
+    /// Finds clients that are revoked, gone or idle.
+    fn tick(&mut self) -> Result<(), Ended> {
+        if self.closing.is_some() {
+            return Ok(());
+        }
+        // While answers are unread, so is a ping. The reaper looks after such a client.
+        let is_heard = self.wire.take_heard() || !self.wire.is_flushed();
+        self.silent_ticks = if is_heard { 0 } else { self.silent_ticks + 1 };
+        if self.silent_ticks == PING_TICKS {
+            self.wire.ping();
+        } else if self.silent_ticks == 2 * PING_TICKS {
+            return Err(Close::new(CloseCode::Policy, "the client did not answer a ping").into());
+        }
+        if !self.is_quiet() {
+            self.used = Instant::now();
+        } else if self.used.elapsed() >= self.client.shared.limits.idle_timeout {
+            return Err(
+                Close::new(CloseCode::Normal, "the client sent no request for too long").into(),
+            );
+        }
+        self.verify();
+        Ok(())
+    }
+
+    fn verify(&mut self) {
+        if let Err(revoked) = self.identity.verify(&self.client.shared.service) {
+            self.close(Close::new(CloseCode::Policy, &revoked.message));
+            self.revoked = Some(revoked);
+        }
+    }
+
+    /// Closes the connection once the running calls are answered, so that the client knows their outcomes.
+    fn close(&mut self, close: Close) {
+        self.closing = Some(close);
+        self.wire.discard_input();
+        self.requests.cancel_lasting();
+    }
+
+    /// Whether the connection can end without losing a request or an answer.
+    fn is_quiet(&self) -> bool {
+        self.message.is_none()
+            && self.requests.is_empty()
+            && self.wire.is_flushed()
+            && !self.wire.is_receiving()
+    }
+}

@@ -1,0 +1,131 @@
+//! Settles who the client is, and checks that this stays true.
+
+use std::future::poll_fn;
+use std::task::Poll;
+
+use tokio::time::{sleep, timeout};
+
+use super::answer::Answer;
+use super::frames::{Close, CloseCode};
+use super::message::{Incoming, Message};
+use super::request::Op;
+use super::wire::{Ended, Wire};
+use crate::auth::audit_refusal;
+use crate::context::Shared;
+use crate::login::{self, Login, WRONG_PAUSE};
+use crate::refused::Refused;
+use crate::{Authenticator, Caller, Service};
+
+/// Bytes of the first message. Clients that are not authenticated must cost little.
+const HELLO_BYTES_MAX: usize = 16 << 10;
+
+/// The client of a connection.
+pub(super) struct Identity {
+    pub(super) caller: Caller,
+    has_logged_in: bool,
+}
+
+/// An accepted `hello`, which is not answered yet.
+pub(super) struct Hello {
+    pub(super) id: u64,
+    pub(super) identity: Identity,
+    /// Its message, which may have further requests.
+    pub(super) message: Message,
+}
+
+/// Waits for `hello`. If it is refused, its error is queued.
+pub(super) async fn hello<S: Service>(
+    shared: &Shared<S>,
+    wire: &mut Wire<'_>,
+    login: Login,
+) -> Result<Hello, Ended> {
+    let late = |_| {
+        Close::new(
+            CloseCode::Policy,
+            "the request hello did not arrive in time",
+        )
+    };
+    let first = timeout(shared.limits.header_timeout, first_message(wire));
+    let mut message = first.await.map_err(late)??;
+    let Some(Incoming { id, fields, .. }) = message.next()? else {
+        return Err(Close::new(CloseCode::Policy, HELLO_FIRST).into());
+    };
+    let secret = fields.and_then(|fields| match (fields.op, fields.secret, fields.password) {
+        (Op::Hello, Some(_), Some(_)) => {
+            Err(Refused::invalid("hello has secret or password, not both"))
+        }
+        (Op::Hello, secret, password) => Ok(secret.or(password)),
+        _ => Err(Refused::unauthenticated(HELLO_FIRST)),
+    });
+    let has_secret = matches!(secret, Ok(Some(_)));
+    match secret.and_then(|secret| identify(&shared.service, login, secret)) {
+        Ok(identity) => Ok(Hello {
+            id,
+            identity,
+            message,
+        }),
+        Err(refused) => {
+            if has_secret {
+                sleep(WRONG_PAUSE).await;
+            }
+            let close = Close::new(CloseCode::Policy, &refused.message);
+            wire.push(&Answer::error(id, refused));
+            Err(close.into())
+        }
+    }
+}
+
+const HELLO_FIRST: &str = "the first request must be hello";
+
+async fn first_message(wire: &mut Wire<'_>) -> Result<Message, Ended> {
+    poll_fn(|context| {
+        loop {
+            if let Some(message) = wire.next(HELLO_BYTES_MAX)? {
+                return Poll::Ready(Ok(message));
+            }
+            // Pongs. A client that does not read them is not read either.
+            wire.poll_flush(context)?;
+            if !wire.is_flushed() || wire.poll_fill(context)?.is_pending() {
+                return Poll::Pending;
+            }
+        }
+    })
+    .await
+}
+
+fn identify(
+    node: &impl Authenticator,
+    login: Login,
+    secret: Option<String>,
+) -> Result<Identity, Refused> {
+    let has_logged_in = login.caller.is_some() || secret.is_some();
+    let caller = match secret {
+        Some(secret) if login.caller.is_none() => {
+            login::by_secret(node, login.from, None, secret.as_bytes())?
+        }
+        _ => {
+            let advice = "log in with a client certificate, or with a secret or password in hello";
+            login.into_caller(node, || "hello".to_owned(), advice)?
+        }
+    };
+    let identity = Identity {
+        caller,
+        has_logged_in,
+    };
+    identity.verify(node)?;
+    Ok(identity)
+}
+
+impl Identity {
+    /// Checks that the node would still accept this client, as HTTP does for each request.
+    pub(super) fn verify(&self, node: &impl Authenticator) -> Result<(), Refused> {
+        let Caller { identity, from, .. } = &self.caller;
+        let reason = match node.verify(&self.caller) {
+            Err(revoked) => revoked.message,
+            Ok(()) if self.has_logged_in || node.anonymous().identity.is_some() => return Ok(()),
+            Ok(()) => "this node no longer serves clients that have not logged in".to_owned(),
+        };
+        audit_refusal(node, *from, identity, "use a WebSocket", &reason);
+        Err(Refused::unauthenticated(reason))
+    }
+}

@@ -1,0 +1,80 @@
+//! The WebSocket protocol of `docs/socket.md`: many calls and watches on one connection, in JSON.
+//!
+//! The HTTP frontend does the handshake. Then [`hello`] settles who the client is, and [`connection`] serves it: [`wire`] has
+//! its [`frames`], a [`message`] is cut into [`request`]s, and [`requests`] runs them as an [`answer`] or a [`watch`].
+//!
+//! This module must not know what a command does, nor who may call it.
+
+mod answer;
+mod connection;
+mod frames;
+mod hello;
+mod message;
+mod request;
+mod requests;
+mod watch;
+mod wire;
+
+use std::sync::Arc;
+
+use tracing::debug;
+
+use self::connection::Connection;
+use self::frames::{Close, CloseCode};
+use self::hello::{Hello, hello};
+use self::wire::{Ended, Wire};
+use crate::Service;
+use crate::admission::ConnectionPermit;
+use crate::call::Client;
+use crate::context::Shared;
+use crate::login::Login;
+use crate::tcp_client::Io;
+
+/// Serves a connection after its handshake, until it ends, or until the node stops and all requests are answered. `begun` are
+/// the first bytes, which have been read already.
+pub(crate) async fn serve<S: Service>(
+    shared: &Shared<S>,
+    stream: Box<dyn Io>,
+    begun: &[u8],
+    permit: &Arc<ConnectionPermit>,
+    login: Login,
+) {
+    let (from, mut stop) = (login.from, shared.stop.clone());
+    permit.mark_idle();
+    let mut wire = Wire::new(stream, begun, &shared.limits, permit);
+    let hello = tokio::select! {
+        biased;
+        _ = stop.wait_for(|stop| *stop) => Err(shutting_down().into()),
+        hello = hello(shared, &mut wire, login) => hello,
+    };
+    let ended = match hello {
+        Ok(Hello {
+            id,
+            identity,
+            message,
+        }) => {
+            let caller = &identity.caller;
+            debug!(%from, principal = &*caller.identity, "WebSocket connected");
+            let client = Client {
+                shared,
+                caller,
+                permit,
+            };
+            let connection = Connection::new(&client, &identity, &mut wire, (id, message));
+            connection.run().await
+        }
+        Err(ended) => ended,
+    };
+    match ended {
+        Ended::Gone => debug!(%from, "WebSocket ended: the client is gone, or did not read"),
+        Ended::Left => wire.close(&Close::new(CloseCode::Normal, "")).await,
+        Ended::Closing(close) => {
+            debug!(%from, reason = close.reason, "WebSocket closed");
+            wire.close(&close).await;
+        }
+    }
+}
+
+fn shutting_down() -> Close {
+    Close::new(CloseCode::Away, "the node is shutting down")
+}

@@ -1,0 +1,227 @@
+//! Reads messages from a connection and writes answers to it, and counts the memory of both buffers.
+
+use std::future::poll_fn;
+use std::mem::{MaybeUninit, replace, take};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use serde::Serialize;
+use tokio::io::ReadBuf;
+
+use super::frames::{Close, CloseCode, Decoder, Received, encode_ping, encode_pong, encode_text};
+use super::message::Message;
+use crate::Limits;
+use crate::admission::{BUSY, Backlog, ConnectionPermit, FREE_BYTES, MemoryPermit, counted};
+use crate::output::{Output, linger};
+use crate::tcp_client::Io;
+
+/// Bytes that are read at a time.
+const READ_BYTES: usize = 16 << 10;
+
+/// No further answer joins a message of this size.
+const BATCH_BYTES: usize = 64 << 10;
+
+/// The batch's buffer keeps this capacity between messages.
+const KEEP_BYTES: usize = 16 << 10;
+
+/// Why no more messages arrive.
+#[derive(Debug)]
+pub(super) enum Ended {
+    /// The client is gone, or does not read. Nothing can be sent.
+    Gone,
+    /// The client has sent a close frame.
+    Left,
+    /// The node closes the connection.
+    Closing(Close),
+}
+
+impl From<Close> for Ended {
+    fn from(close: Close) -> Self {
+        Self::Closing(close)
+    }
+}
+
+/// A connection's stream.
+pub(super) struct Wire<'a> {
+    limits: &'a Limits,
+    permit: &'a Arc<ConnectionPermit>,
+    stream: Box<dyn Io>,
+    decoder: Decoder,
+    /// Bytes have arrived since [`Self::take_heard`].
+    heard: bool,
+    /// The message that is arriving: its memory, and how fast it comes.
+    arriving: MemoryPermit,
+    rest: Backlog,
+    /// The answers of the next message, separated by commas.
+    batch: Vec<u8>,
+    batch_count: usize,
+    output: Output,
+    /// Memory of `batch` and `output`.
+    unread: MemoryPermit,
+}
+
+impl<'a> Wire<'a> {
+    /// `begun` are the first bytes, which have been read already.
+    pub(super) fn new(
+        stream: Box<dyn Io>,
+        begun: &[u8],
+        limits: &'a Limits,
+        permit: &'a Arc<ConnectionPermit>,
+    ) -> Self {
+        let mut decoder = Decoder::default();
+        decoder.push(begun);
+        Self {
+            limits,
+            permit,
+            stream,
+            decoder,
+            heard: false,
+            arriving: MemoryPermit::new(permit),
+            rest: Backlog::new(permit),
+            batch: Vec::new(),
+            batch_count: 0,
+            output: Output::new(permit),
+            unread: MemoryPermit::new(permit),
+        }
+    }
+
+    /// The next message among the bytes that were read, which may have `bytes_max`. Pings are answered.
+    pub(super) fn next(&mut self, bytes_max: usize) -> Result<Option<Message>, Ended> {
+        let before = self.decoder.unfinished_bytes();
+        let text = loop {
+            match self.decoder.next(bytes_max)? {
+                Some(Received::Text(text)) => break Some(text),
+                Some(Received::Ping(payload)) => encode_pong(&payload, self.output.buffer()),
+                Some(Received::Close) => return Err(Ended::Left),
+                None => break None,
+            }
+        };
+        let unfinished = self.decoder.unfinished_bytes();
+        let bytes = text.as_ref().map_or(unfinished, String::len);
+        // Only the message's own bytes are progress, so pings cannot keep its memory.
+        self.rest.set(counted(unfinished), bytes - before);
+        if !self.arriving.set(counted(bytes)) {
+            return Err(Close::new(CloseCode::Again, BUSY).into());
+        }
+        Ok(text.map(|text| {
+            let memory = replace(&mut self.arriving, MemoryPermit::new(self.permit));
+            Message::new(text, memory)
+        }))
+    }
+
+    /// Reads more bytes.
+    pub(super) fn poll_fill(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Ended>> {
+        if self.rest.bytes() > 0 && self.rest.poll_given_up(context).is_ready() {
+            let reason = "the rest of a large message arrived too slowly";
+            return Poll::Ready(Err(Close::new(CloseCode::Policy, reason).into()));
+        }
+        // On the stack, so that an idle connection needs no buffer.
+        let mut room = [const { MaybeUninit::uninit() }; READ_BYTES];
+        let mut read = ReadBuf::uninit(&mut room);
+        let filled = ready!(Pin::new(&mut *self.stream).poll_read(context, &mut read));
+        if filled.is_err() || read.filled().is_empty() {
+            return Poll::Ready(Err(Ended::Gone));
+        }
+        self.heard = true;
+        self.decoder.push(read.filled());
+        Poll::Ready(Ok(()))
+    }
+
+    /// Frees what has arrived, because nothing more will be read.
+    pub(super) fn discard_input(&mut self) {
+        self.decoder = Decoder::default();
+        self.arriving.force(0);
+        self.rest.set(0, 0);
+    }
+
+    /// Whether bytes have arrived since the last call.
+    pub(super) fn take_heard(&mut self) -> bool {
+        take(&mut self.heard)
+    }
+
+    pub(super) fn ping(&mut self) {
+        encode_ping(self.output.buffer());
+    }
+
+    /// Queues an answer.
+    pub(super) fn push(&mut self, answer: &impl Serialize) {
+        if self.batch.len() >= BATCH_BYTES {
+            self.end_message();
+        }
+        if self.batch_count > 0 {
+            self.batch.push(b',');
+        }
+        // This cannot fail, because only maps whose keys are not text would.
+        let _ = serde_json::to_writer(&mut self.batch, answer);
+        self.batch_count += 1;
+    }
+
+    /// Queues an answer, unless it is large and there is no memory for it.
+    pub(super) fn try_push(&mut self, answer: &impl Serialize) -> bool {
+        if self.batch.len() >= BATCH_BYTES {
+            self.end_message();
+        }
+        let before = self.batch.len();
+        self.push(answer);
+        let is_small = self.batch.len() - before <= FREE_BYTES;
+        let fits = is_small || self.unread.set(counted(self.pending_bytes()));
+        if !fits {
+            self.batch.truncate(before);
+            self.batch_count -= 1;
+        }
+        fits
+    }
+
+    fn end_message(&mut self) {
+        match take(&mut self.batch_count) {
+            0 => {}
+            1 => encode_text(&[&self.batch], self.output.buffer()),
+            _ => encode_text(&[b"[", &self.batch, b"]"], self.output.buffer()),
+        }
+        self.batch.clear();
+        self.batch.shrink_to(KEEP_BYTES);
+    }
+
+    fn pending_bytes(&self) -> usize {
+        self.batch.len() + self.output.pending()
+    }
+
+    /// Whether more answers may be queued.
+    pub(super) fn has_room(&self) -> bool {
+        self.pending_bytes() < self.limits.backlog_bytes_max
+    }
+
+    /// Whether all answers are sent.
+    pub(super) fn is_flushed(&self) -> bool {
+        self.batch.is_empty() && self.output.is_flushed()
+    }
+
+    /// Whether a large message is arriving.
+    pub(super) fn is_receiving(&self) -> bool {
+        self.rest.bytes() > 0
+    }
+
+    /// Writes the queued answers until the stream accepts no more.
+    pub(super) fn poll_flush(&mut self, context: &mut Context<'_>) -> Result<(), Ended> {
+        self.end_message();
+        let flushed = self.output.poll_flush(&mut self.stream, context);
+        // The memory is in use already, and `has_room` limits it.
+        self.unread.force(counted(self.output.pending()));
+        flushed.map_err(|_| Ended::Gone)
+    }
+
+    /// Sends the last answers and the close frame, and ends the connection.
+    pub(super) async fn close(mut self, close: &Close) {
+        self.discard_input();
+        self.end_message();
+        close.encode(self.output.buffer());
+        let flushed = poll_fn(|context| match self.poll_flush(context) {
+            Ok(()) if !self.is_flushed() => Poll::Pending,
+            flushed => Poll::Ready(flushed),
+        });
+        if flushed.await.is_ok() {
+            linger(&mut self.stream).await;
+        }
+    }
+}
