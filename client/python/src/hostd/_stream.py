@@ -110,10 +110,10 @@ class Stream:
             except TimeoutError:
                 raise self._last_error or self._core.cluster.unreachable() from None
 
-    async def fill(self, seconds: float | None = None) -> None:
+    async def fill(self) -> None:
         """Waits until `take` has an event or the watch is closed. An interruption loses nothing."""
         await self.begin()
-        await self._run(self._fill(), seconds)
+        await self._run(self._fill(), None)
 
     def suspend(self) -> None:
         """Ends the watch at its node. `fill` would resume it."""

@@ -106,6 +106,7 @@ class Watch:
         self._client = client
         self._worker = worker
         self._stream = stream
+        self._filling: concurrent.futures.Future[None] | None = None
         self._release = weakref.finalize(self, worker.call_soon, stream.close)
         try:
             worker.submit(stream.begin()).result()
@@ -128,13 +129,12 @@ class Watch:
         while self._release.alive:
             if event := self._stream.take():
                 return event
-            filled = self._worker.submit(self._stream.fill(timeout))
-            try:
-                filled.result()
-            except TimeoutError:
+            # It outlives a timeout, so that a reader who only polls still gets the watch resumed.
+            filling = self._filling = self._filling or self._worker.submit(self._stream.fill())
+            if not concurrent.futures.wait([filling], timeout).done:
                 break
-            finally:
-                filled.cancel()
+            self._filling = None
+            filling.result()
         return None
 
     def close(self) -> None:

@@ -1,0 +1,44 @@
+"""Fixtures: a fake cluster of two nodes, a client that knows the first, and threads for calls that wait."""
+
+import os
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+from fake import PATIENCE, FakeCluster
+
+import hostd
+
+
+@pytest.fixture(autouse=True)
+def isolated(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    monkeypatch.chdir(tmp_path)
+    for name in list(os.environ):
+        if name.startswith("HOSTCTL_"):
+            monkeypatch.delenv(name)
+    # On a slow machine, a hedge, a new dial or a probe that times out would add requests that a test does not expect.
+    monkeypatch.setattr("hostd._retry.HEDGE_SECONDS", 3600)
+    monkeypatch.setattr("hostd._cluster._REFUSAL_SECONDS", 3600)
+    monkeypatch.setattr("hostd._connection.TICK_SECONDS", 3600)
+
+
+@pytest.fixture
+def cluster() -> Iterator[FakeCluster]:
+    cluster = FakeCluster(2)
+    yield cluster
+    for node in cluster.nodes:
+        node.stop()
+
+
+@pytest.fixture
+def pool() -> Iterator[ThreadPoolExecutor]:
+    with ThreadPoolExecutor(4) as pool:
+        yield pool
+
+
+@pytest.fixture
+def client(cluster: FakeCluster, pool: ThreadPoolExecutor) -> Iterator[hostd.Client]:
+    """Closed before the pool, which ends the calls that a failed test leaves waiting."""
+    with hostd.Client(cluster.nodes[0].address, timeout=PATIENCE) as client:
+        yield client
