@@ -137,12 +137,8 @@ export class Caller {
 
   #newSlot(): SessionSlot {
     const open = async (task: Task) => {
-      let cluster = "";
-      const { result } = await ask(this.#cluster, task, (connection) => {
-        cluster = connection.view.cluster;
-        return '"op":"open_session"';
-      });
-      return new Session(String(result), cluster);
+      const { result, connection } = await ask(this.#cluster, task, '"op":"open_session"');
+      return new Session(String(result), connection.view.cluster);
     };
     const slot = new SessionSlot(open, this.#timeoutMs);
     this.#slots.push(slot);

@@ -5,7 +5,7 @@ import { Caller } from "./call.js";
 import { Cluster } from "./cluster.js";
 import { failure } from "./errors.js";
 import { decodeReply, encode, encodeArguments } from "./json.js";
-import type { View } from "./protocol.js";
+import { isView } from "./protocol.js";
 import { ask } from "./retry.js";
 import { checkTimeout, type Settings } from "./settings.js";
 import { Tasks } from "./task.js";
@@ -54,8 +54,9 @@ export class Client {
   async members(options: { signal?: AbortSignal } = {}): Promise<Member[]> {
     const task = this.#tasks.start(this.#timeoutMs, options.signal);
     try {
-      const { result } = await ask(this.#cluster, task, '"op":"members"');
-      const { members, leader } = result as unknown as View;
+      const { result, connection } = await ask(this.#cluster, task, '"op":"members"');
+      if (isView(result)) connection.see(result);
+      const { members, leader } = connection.view;
       return members.map(({ id, address, voter }) => ({ id, address, voter, leader: id === leader }));
     } finally {
       task.end();

@@ -4,7 +4,7 @@ import { type Connection, type Observer, unreachable } from "./connection.js";
 import { Endpoint } from "./endpoint.js";
 import { failure, type HostdError } from "./errors.js";
 import { isLoopback, type Settings, urlOfAddress } from "./settings.js";
-import { backoffMs, closed, sleep } from "./task.js";
+import { background, backoffMs, closed, sleep, type Timer } from "./task.js";
 
 /** The head start of an address over the next one, as in Happy Eyeballs (RFC 8305). */
 const STAGGER_MS = 250;
@@ -17,6 +17,9 @@ const ROUND_PAUSE_MS_MAX = 500;
 const PATIENCE_MS = 1_000;
 const PATIENCE_MS_MAX = 30_000;
 
+/** How often an idle client asks for the members, so that it knows new ones before it needs them. */
+const REFRESH_MS = 30_000;
+
 const MEMBERS_MAX = 256;
 
 /** Errors of a login that another attempt would only repeat. */
@@ -28,6 +31,7 @@ export class Cluster {
   #primary: Connection | undefined;
   #identity: string | undefined;
   #connecting: Promise<Connection> | undefined;
+  #refresh: Timer | undefined;
   #failedRounds = 0;
   #isSeekingLeader = false;
   #silences = 0;
@@ -42,7 +46,8 @@ export class Cluster {
 
   constructor(settings: Settings) {
     this.#settings = settings;
-    for (const url of settings.servers) this.#endpoints.set(url.href, new Endpoint(url, true, settings, this.#observer));
+    for (const url of settings.servers)
+      this.#endpoints.set(url.href, new Endpoint(url, true, settings, this.#observer));
   }
 
   /** The connection for the next request, if there is one. */
@@ -74,6 +79,7 @@ export class Cluster {
 
   close(): void {
     this.#isClosed = true;
+    clearInterval(this.#refresh);
     for (const endpoint of this.#endpoints.values()) endpoint.close(closed());
     this.#endpoints.clear();
   }
@@ -89,6 +95,7 @@ export class Cluster {
     }
     this.#failedRounds = 0;
     this.#primary = connection;
+    this.#refresh ??= background(setInterval(() => void this.primary?.probe(), REFRESH_MS));
     void connection.probe();
     return connection;
   }

@@ -14,8 +14,8 @@ const BATCH_REQUESTS_MAX = 128;
 const TICK_MS = 250;
 const PROBE_AFTER_TICKS = 2;
 
-/** A busy connection is probed too, to learn of a new leader. */
-const PROBE_EVERY_TICKS = 8;
+/** A connection that is in use is probed this often, to learn of a new leader. */
+const PROBE_EVERY_MS = 2_000;
 
 const HANDSHAKE_MS = 5_000;
 
@@ -52,7 +52,7 @@ export class Connection {
   #outboxChars = 0;
   #error: HostdError | undefined;
   #ticker: Timer | undefined;
-  #ticks = 0;
+  #probedAt = performance.now();
   #silentTicks = 0;
   /** A request was sent after the node was last heard. */
   #expectsAnswer = false;
@@ -108,8 +108,17 @@ export class Connection {
 
   /** Updates {@link view}. It also resolves if the connection ends. */
   probe(): Promise<void> {
+    this.#probedAt = performance.now();
     this.#probing ??= this.#askForView('"op":"members"').then(() => (this.#probing = undefined));
     return this.#probing;
+  }
+
+  /** Takes the result of `hello` or `members`. */
+  see(view: View): void {
+    if (this.#error) return;
+    clearTimeout(this.#handshake);
+    this.view = view;
+    this.#observer.viewed(this);
   }
 
   close(error: HostdError, wasSilent = false): void {
@@ -130,9 +139,7 @@ export class Connection {
         resolve();
         if (answer instanceof HostdError) return;
         if (isView(answer.result)) {
-          clearTimeout(this.#handshake);
-          this.view = answer.result;
-          this.#observer.viewed(this);
+          this.see(answer.result);
         } else if (!this.isOpen) {
           this.close(answer.error ? errorOf(answer.error) : this.#lost("it does not answer as hostd does"));
         }
@@ -175,14 +182,15 @@ export class Connection {
   }
 
   #tick(): void {
+    if (!this.isOpen) return;
+    if (performance.now() - this.#probedAt >= PROBE_EVERY_MS) void this.probe();
     if (this.#requests.size === 0 && !this.#expectsAnswer) {
       clearInterval(this.#ticker);
       this.#ticker = undefined;
       return;
     }
-    if (!this.isOpen) return;
     const overdueTicks = ++this.#silentTicks - PROBE_AFTER_TICKS;
-    if (++this.#ticks % PROBE_EVERY_TICKS === 0 || overdueTicks >= 0) void this.probe();
+    if (overdueTicks >= 0) void this.probe();
     if (overdueTicks > 0 && overdueTicks * TICK_MS >= this.#observer.patienceMs() + this.#uploadMs()) {
       this.close(this.#lost("it has stopped answering"), true);
     }

@@ -15,7 +15,8 @@ const UTF8 = new TextDecoder("utf-8", { fatal: true });
 export function encode(value: unknown, depth = 0): string {
   switch (typeof value) {
     case "string":
-      if (LONE_SURROGATE.test(value)) throw invalid("a string has half of a surrogate pair; pass a Uint8Array for bytes");
+      if (LONE_SURROGATE.test(value))
+        throw invalid("a string has half of a surrogate pair; pass a Uint8Array for bytes");
       return JSON.stringify(value);
     case "number":
       if (!Number.isFinite(value)) return `"${value}"`;

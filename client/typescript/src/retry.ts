@@ -56,13 +56,13 @@ export async function route(cluster: Cluster, task: Task): Promise<Connection> {
   }
 }
 
-/** Returns the first answer that is not an error. `request` may make the properties anew for each attempt. */
+/** Returns the first answer that is not an error, and who gave it. `request` may differ for each attempt. */
 export async function ask(
   cluster: Cluster,
   task: Task,
   request: string | ((connection: Connection) => string),
   attempts: Attempts = { mayHaveRun: false, blocks: false },
-): Promise<Answer> {
+): Promise<Answer & { connection: Connection }> {
   for (let failures = 0; ; failures++) {
     const connection = cluster.primary ?? (await route(cluster, task));
     const properties = typeof request === "string" ? request : request(connection);
@@ -79,7 +79,7 @@ export async function ask(
       attempts.mayHaveRun = before || retry?.mayHaveRun === true;
       if (!answer.error) {
         task.trouble = undefined;
-        return answer;
+        return Object.assign(answer, { connection });
       }
       if (!retry) throw errorOf(answer.error);
       if (retry.elsewhere) cluster.demote(connection);

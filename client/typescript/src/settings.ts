@@ -43,7 +43,10 @@ export function settingsOf(options: ClientOptions & { servers: string | readonly
     throw invalidSettings("the secret or password must be a string that is not empty");
   }
   const isSafe = (url: URL) =>
-    credential === undefined || url.protocol === "wss:" || isLoopback(url) || options.allowPlaintextCredentials === true;
+    credential === undefined ||
+    url.protocol === "wss:" ||
+    isLoopback(url) ||
+    options.allowPlaintextCredentials === true;
 
   const words = [options.servers].flat().flatMap((text) => String(text).split(/[\s,]+/));
   const servers = words.filter((word) => word !== "").map((word) => parseServer(word, options.tls === true));
@@ -54,7 +57,8 @@ export function settingsOf(options: ClientOptions & { servers: string | readonly
       `the secret or password would go to ${unsafe.host} unencrypted; use TLS (pki, ca or tls), or set allowPlaintextCredentials`,
     );
   }
-  const login = credential === undefined ? "" : `,"${secret === undefined ? "password" : "secret"}":${encode(credential)}`;
+  const login =
+    credential === undefined ? "" : `,"${secret === undefined ? "password" : "secret"}":${encode(credential)}`;
   return {
     servers,
     dial,
@@ -75,7 +79,7 @@ function parseServer(text: string, tls: boolean): URL {
 
 /** The WebSocket of a node at `HOST:PORT`, in the syntax of `hostctl --server`. */
 export function urlOfAddress(address: string, tls: boolean): URL | undefined {
-  if (!/^[\p{L}\p{N}_.:[\]-]+$/u.test(address) || address.endsWith(":") && !address.endsWith("::")) return undefined;
+  if (!/^[\p{L}\p{N}_.:[\]-]+$/u.test(address) || (address.endsWith(":") && !address.endsWith("::"))) return undefined;
   const at = (host: string, port: string | number) => parseUrl(`${tls ? "wss" : "ws"}://${host}:${port}/v1/socket`);
   const [, host, port] = /^(.+):(\d+)$/.exec(address) ?? [];
   // Without brackets, the end of an IPv6 address looks like a port. It is one if the rest is an address.

@@ -46,7 +46,8 @@ function parse(line) {
   );
   return JSON.parse(quoted, (_, value) => {
     if (value?.bigint !== undefined) return BigInt(value.bigint);
-    if (value?.base64 !== undefined) return Uint8Array.from(globalThis.atob(value.base64), (byte) => byte.charCodeAt(0));
+    if (value?.base64 !== undefined)
+      return Uint8Array.from(globalThis.atob(value.base64), (byte) => byte.charCodeAt(0));
     return value ?? undefined;
   });
 }

@@ -87,7 +87,9 @@ try {
   const [page] = await Promise.race([
     once(sockets, "connection"),
     exited.then(() => Promise.reject(new Error("Chromium has exited"))),
-    setTimeout(START_MS, null, { ref: false }).then(() => Promise.reject(new Error("Chromium has not loaded the page"))),
+    setTimeout(START_MS, null, { ref: false }).then(() =>
+      Promise.reject(new Error("Chromium has not loaded the page")),
+    ),
   ]);
   await relay(page);
 } finally {

@@ -41,7 +41,10 @@ test("the error says whether a write may have run", async (t) => {
     const { client, node } = await start(t);
     node.script("call", ...answers);
     const failed = await client.call("incr").catch((failed) => failed);
-    assert.deepEqual([failed.constructor, failed.code, failed.outcomeUnknown], [kind, code, kind === UnknownOutcomeError]);
+    assert.deepEqual(
+      [failed.constructor, failed.code, failed.outcomeUnknown],
+      [kind, code, kind === UnknownOutcomeError],
+    );
   }
 });
 
@@ -49,7 +52,10 @@ test("a write that no attempt has run goes on in a new session", async (t) => {
   const { client, node } = await start(t);
   node.script("call", error("session_expired"), { result: 1 });
   assert.equal(await client.call("incr"), 1);
-  assert.deepEqual(sessions(node), [["1", 1, 0], ["2", 1, 0]]);
+  assert.deepEqual(sessions(node), [
+    ["1", 1, 0],
+    ["2", 1, 0],
+  ]);
 });
 
 test("a session is not used in another cluster", async (t) => {
@@ -92,7 +98,11 @@ test("a blocked write has its own session, keeps its number, and is cancelled at
   const controller = new AbortController();
   const blocked = client.call("blpop", ["jobs", 0], { signal: controller.signal });
   const again = await node.request("call", 2);
-  assert.deepEqual(sessions(node), [["1", 1, 0], ["2", 1, 0], ["2", 1, 0]]);
+  assert.deepEqual(sessions(node), [
+    ["1", 1, 0],
+    ["2", 1, 0],
+    ["2", 1, 0],
+  ]);
   assert.equal(again.wait_ms, Number.MAX_SAFE_INTEGER);
   controller.abort();
   await assert.rejects(blocked, { code: "cancelled", outcomeUnknown: true });
@@ -103,5 +113,11 @@ test("a key takes the place of the session", async (t) => {
   const { client, node } = await start(t);
   node.script("call", DROP, { result: 1 });
   await client.call("incr", [], { key: "k" });
-  assert.deepEqual(node.got("call").map(({ key, session }) => [key, session]), [["k", undefined], ["k", undefined]]);
+  assert.deepEqual(
+    node.got("call").map(({ key, session }) => [key, session]),
+    [
+      ["k", undefined],
+      ["k", undefined],
+    ],
+  );
 });

@@ -13,7 +13,8 @@ describe("the choice of the node", { concurrency: true, timeout: 60_000 }, () =>
     for (const leader of [2, 3]) {
       cluster.leader = leader;
       // A call that stays open makes the client probe, without a loop of calls.
-      for (const node of nodes) node.answers.read = ({ command }) => (command === "slow" ? undefined : { result: node.id });
+      for (const node of nodes)
+        node.answers.read = ({ command }) => (command === "slow" ? undefined : { result: node.id });
       client.call("slow", [], { timeoutMs: Infinity }).catch(() => {});
       await nodes[leader - 1].request("members");
       while ((await client.call("get")) !== leader);
@@ -26,6 +27,16 @@ describe("the choice of the node", { concurrency: true, timeout: 60_000 }, () =>
     nodes[0].isSilent = true;
     assert.equal(await client.call("incr"), 2);
     assert.deepEqual(nodes[1].got("call")[0].session, nodes[0].got("call")[1].session);
+  });
+
+  test("members that join later are learnt", async (t) => {
+    const { client, cluster, nodes } = await start(t, 2);
+    const joined = cluster.members.pop();
+    await client.call("incr");
+    cluster.members.push(joined);
+    assert.equal((await client.members()).length, 2);
+    nodes[0].isSilent = true;
+    assert.equal(await client.call("incr"), 2);
   });
 
   test("a write moves on from a node that is cut off and holds it", async (t) => {
@@ -66,7 +77,10 @@ describe("the choice of the node", { concurrency: true, timeout: 60_000 }, () =>
     const { client, node } = await start(t, 1, { secret: "wrong" });
     node.script("hello", error("unauthenticated"));
     await assert.rejects(client.call("incr"), { code: "unauthenticated", outcomeUnknown: false });
-    assert.deepEqual(node.got("hello").map(({ secret }) => secret), ["wrong"]);
+    assert.deepEqual(
+      node.got("hello").map(({ secret }) => secret),
+      ["wrong"],
+    );
   });
 
   test("a process lives as long as its calls, and an idle client does not hold it", async (t) => {
@@ -75,7 +89,9 @@ describe("the choice of the node", { concurrency: true, timeout: 60_000 }, () =>
     const program = `import { connect } from "@hostd/client";
       const client = await connect({ servers: "${node.address}", tls: false });
       console.log(String(await client.call("incr")));`;
-    const { stdout } = await promisify(execFile)(process.execPath, ["--input-type=module", "-e", program], { signal: t.signal });
+    const { stdout } = await promisify(execFile)(process.execPath, ["--input-type=module", "-e", program], {
+      signal: t.signal,
+    });
     assert.equal(stdout, "7\n");
   });
 });

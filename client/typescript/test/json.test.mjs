@@ -32,6 +32,7 @@ test("arguments that would arrive changed are refused", () => {
   }
   const cycle = [];
   cycle.push(cycle);
-  for (const value of [cycle, new Map(), new Date()]) assert.throws(() => encode({ value }), { code: "invalid_argument" });
+  for (const value of [cycle, new Map(), new Date()])
+    assert.throws(() => encode({ value }), { code: "invalid_argument" });
   assert.equal(encodeArguments(["😀", 1.5, true, -Infinity]), '["😀",1.5,true,"-Infinity"]');
 });

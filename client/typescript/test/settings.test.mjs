@@ -31,7 +31,10 @@ test("a secret goes unencrypted only to loopback", () => {
   settingsOf({ ...remote, tls: true });
   settingsOf({ ...remote, allowPlaintextCredentials: true });
   const { mayDial } = settingsOf({ servers: "localhost", password: "p" });
-  assert.deepEqual(["127.0.0.2", "db1"].map((host) => mayDial(urlOfAddress(host, false))), [true, false]);
+  assert.deepEqual(
+    ["127.0.0.2", "db1"].map((host) => mayDial(urlOfAddress(host, false))),
+    [true, false],
+  );
 });
 
 test("the variables of hostctl give the defaults", () => {
@@ -48,11 +51,20 @@ test("the variables of hostctl give the defaults", () => {
 });
 
 test("bad settings fail at once", () => {
-  for (const options of [{ pki: "missing" }, { cert: "c" }, { timeoutMs: 0 }, { secret: "s", password: "p" }, { ca: "package.json" }]) {
+  for (const options of [
+    { pki: "missing" },
+    { cert: "c" },
+    { timeoutMs: 0 },
+    { secret: "s", password: "p" },
+    { ca: "package.json" },
+  ]) {
     assert.throws(() => createClient(options), invalid);
   }
 });
 
 test("a client does not show its secret", () => {
-  assert.doesNotMatch(inspect(createClient({ servers: "localhost", secret: "hunter2" }), { depth: null, showHidden: true }), /hunter2/);
+  assert.doesNotMatch(
+    inspect(createClient({ servers: "localhost", secret: "hunter2" }), { depth: null, showHidden: true }),
+    /hunter2/,
+  );
 });

@@ -31,26 +31,43 @@ test("a watch continues after its last event", async (t) => {
   assert.deepEqual([await take(watch, 1), watch.resumeFrom], [["a"], "3-0"]);
   assert.deepEqual([await take(watch, 1), watch.resumeFrom], [["b"], "4-1"]);
   assert.deepEqual(await take(watch, 1), [Uint8Array.of(255)]);
-  assert.deepEqual(node.got("watch").map(({ from }) => from), [undefined, "3-0", "9-0"]);
+  assert.deepEqual(
+    node.got("watch").map(({ from }) => from),
+    [undefined, "3-0", "9-0"],
+  );
 });
 
 test("an incomplete snapshot begins again, and a complete one does not", async (t) => {
   const { client, node } = await start(t);
-  node.script("watch", [begin(), present("a"), DROP], [begin(), present("b"), synced("5-0"), DROP], [begin("5-0"), changed(5, "c")]);
+  node.script(
+    "watch",
+    [begin(), present("a"), DROP],
+    [begin(), present("b"), synced("5-0"), DROP],
+    [begin("5-0"), changed(5, "c")],
+  );
   const watch = await client.watch({ plugin: "kv", present: true });
   assert.deepEqual(await take(watch, 5), ["a", "reset", "b", "synced", "c"]);
-  assert.deepEqual(node.got("watch").map(({ present, from }) => present ?? from), [true, true, "5-0"]);
+  assert.deepEqual(
+    node.got("watch").map(({ present, from }) => present ?? from),
+    [true, true, "5-0"],
+  );
 });
 
 test("credit is granted as events are read", async (t) => {
   const { client, node } = await start(t);
-  node.answers.watch = ({ credit }) => [begin("1-0"), ...Array.from({ length: credit - 1 }, (_, index) => changed(index, "k"))];
+  node.answers.watch = ({ credit }) => [
+    begin("1-0"),
+    ...Array.from({ length: credit - 1 }, (_, index) => changed(index, "k")),
+  ];
   const watch = await client.watch({ plugin: "kv" });
   await client.members();
   assert.deepEqual(node.got("credit"), []);
   await take(watch, 40);
   await client.members();
-  assert.deepEqual(node.got("credit").map(({ count }) => count), [32]);
+  assert.deepEqual(
+    node.got("credit").map(({ count }) => count),
+    [32],
+  );
 });
 
 test("compacted ends a watch only when no member has the changes", async (t) => {
@@ -77,5 +94,8 @@ test("break, close and a signal each cancel a watch at the node", async (t) => {
   await assert.rejects(cancelled, { code: "cancelled" });
 
   await node.request("cancel", 2);
-  assert.deepEqual(node.got("cancel").map(({ id }) => id), node.got("watch").map(({ id }) => id));
+  assert.deepEqual(
+    node.got("cancel").map(({ id }) => id),
+    node.got("watch").map(({ id }) => id),
+  );
 });

@@ -24,7 +24,8 @@ export function withEnvironment(
   const secret = options.secret ?? (hasOtherLogin ? undefined : env.HOSTCTL_SECRET || undefined);
   const logsIn = (secret ?? options.password) !== undefined;
 
-  const usesDefault = !logsIn && options.tls === undefined && !String(servers).includes("://") && existsSync(DEFAULT_PKI);
+  const usesDefault =
+    !logsIn && options.tls === undefined && !String(servers).includes("://") && existsSync(DEFAULT_PKI);
   const inherited = env.HOSTCTL_PKI || (usesDefault ? DEFAULT_PKI : undefined);
   const pki = options.pki ?? (options.tls === false || ca !== undefined ? undefined : inherited);
   const identity = options.identity ?? (env.HOSTCTL_IDENTITY || undefined);

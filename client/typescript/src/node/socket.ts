@@ -13,7 +13,7 @@ import type { Dial } from "../settings.js";
 const MESSAGE_BYTES_MAX = 256 * 1024 * 1024;
 
 /** The TLS alerts by which a server refuses the client's certificate. */
-const CERTIFICATE_ALERT = /alert (.*certificate|unknown ca|access denied|decrypt error)/;
+const CERTIFICATE_ALERT = /alert ([a-z ]*certificate[a-z ]*|unknown ca|access denied|decrypt error)/;
 
 const REFUSED_HANDSHAKES = new Map([
   [401, ["unauthenticated", "it needs a login; give a certificate, a secret or a password"]],
@@ -40,7 +40,9 @@ export function dialer(tls: ConnectionOptions): Dial {
     socket.on("message", (data) => events.received(data.toString()));
     socket.on("unexpected-response", (_, { statusCode = 0 }) => events.closed(ofStatus(url, statusCode)));
     socket.on("error", (error) => events.closed(ofError(url, error, transport)));
-    socket.on("close", (_, reason) => events.closed(unreachable(url, reason.toString() || "the connection was closed")));
+    socket.on("close", (_, reason) =>
+      events.closed(unreachable(url, reason.toString() || "the connection was closed")),
+    );
     return {
       send: (text) => socket.send(text),
       close() {

@@ -11,7 +11,9 @@ import type { ClientOptions } from "../types.js";
 const NODE_URI = /(^|, )URI:hostd:\/\/[^/,"]+\/node\/\d+(, |$)/;
 
 export function tlsOf(options: ClientOptions): ConnectionOptions {
-  const [ca, cert, key] = [options.ca, options.cert, options.key].map((path) => (path === undefined ? path : read(path)));
+  const [ca, cert, key] = [options.ca, options.cert, options.key].map((path) =>
+    path === undefined ? path : read(path),
+  );
   // This overrides NODE_TLS_REJECT_UNAUTHORIZED.
   const verified = { rejectUnauthorized: true };
   if (!ca && !cert) return verified;
@@ -27,13 +29,16 @@ export function tlsOf(options: ClientOptions): ConnectionOptions {
     };
   } catch (error) {
     const files = [options.ca, options.cert, options.key].filter(Boolean).join(", ");
-    throw invalidSettings(`${files} must be PEM, and a key must belong to its certificate: ${(error as Error).message}`);
+    throw invalidSettings(
+      `${files} must be PEM, and a key must belong to its certificate: ${(error as Error).message}`,
+    );
   }
 }
 
 function read(path: string): Buffer {
   // The error below would show a key that was given in place of its path.
-  if (typeof path !== "string" || path.includes("-----BEGIN")) throw invalidSettings("ca, cert and key are paths of files");
+  if (typeof path !== "string" || path.includes("-----BEGIN"))
+    throw invalidSettings("ca, cert and key are paths of files");
   try {
     return readFileSync(path);
   } catch (error) {
