@@ -45,6 +45,7 @@ class FakeCluster:
         self.messages: list[str | bytes] = []
         self.secret: str | None = None
         self.identity = "c0ffee"
+        self.lists_members = True
         self.leader: int | None = 1
         self.nodes = [Node(self, number) for number in range(1, size + 1)]
 
@@ -86,7 +87,7 @@ class Node:
             case "hello" | "members":
                 members = [{"id": node.number, "address": node.address} for node in cluster.nodes]
                 status = {"node": self.number, "cluster": cluster.identity, "leader": cluster.leader}
-                asked.answer(result={**status, "members": members})
+                asked.answer(result={**status, "members": members if cluster.lists_members else []})
             case "open_session":
                 asked.answer(result=str(next(cluster.session_numbers)))
             case "close_session":

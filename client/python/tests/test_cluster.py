@@ -52,6 +52,16 @@ def test_a_write_is_hedged_if_its_node_answers_only_probes(
     assert isinstance(call.exception(), hostd.OutcomeUnknownError), "the first node may still run it"
 
 
+def test_a_client_that_may_not_list_members_hedges_too(
+    cluster: FakeCluster, pool: ThreadPoolExecutor, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("hostd._retry.HEDGE_SECONDS", 0.01)
+    cluster.lists_members, cluster.leader = False, None
+    with hostd.Client([node.address for node in cluster.nodes], timeout=PATIENCE) as client:
+        pool.submit(client.call, "get", "n")
+        assert {cluster.expect("read").node.number for _ in range(2)} == {1, 2}
+
+
 def test_a_dead_address_is_passed_over_and_named(cluster: FakeCluster) -> None:
     with socket.socket() as refusing:
         refusing.bind(("127.0.0.1", 0))

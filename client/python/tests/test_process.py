@@ -25,12 +25,14 @@ def write(): return client.call_typed("kv", "incr", {}, writes=True)
 def running(cluster: FakeCluster, program: str) -> Iterator[subprocess.Popen[bytes]]:
     command = [sys.executable, "-c", PRELUDE + program, cluster.nodes[0].address]
     environment = {**os.environ, "PYTHONPATH": str(Path(hostd.__file__).parents[1])}
-    with subprocess.Popen(command, env=environment) as process:
+    with subprocess.Popen(command, env=environment, process_group=0) as process:
         try:
             yield process
             assert process.wait(PATIENCE) == 0
         finally:
-            process.kill()
+            # The group, because the program may have forked.
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)
 
 
 def test_ctrl_c_cancels_the_call_and_leaves_the_client_usable(cluster: FakeCluster) -> None:

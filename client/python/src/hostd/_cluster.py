@@ -64,12 +64,12 @@ class Cluster:
         for node in self._nodes.values():
             if node.connection and node.connection not in exclude:
                 status = node.connection.status
-                rank = (max(node.failed_at, now - _AVOID_SECONDS), status.leader is None, status.leader != status.node)
+                rank = (max(node.failed_at, now - _AVOID_SECONDS), status.is_leaderless, status.leader != status.node)
                 if rank < best_rank:
                     best, best_rank = node.connection, rank
-        if best is None or best.status.leader is None or best_rank[0] > now - _AVOID_SECONDS:
+        if best is None or best.status.is_leaderless or best_rank[0] > now - _AVOID_SECONDS:
             self._dial_another(now)
-        elif best.status.leader != best.status.node:
+        elif best.status.leader is not None and best.status.leader != best.status.node:
             leader = self._members.get(best.status.leader)
             if leader in self._nodes and self._nodes[leader].may_dial(now):
                 self._dial(leader)

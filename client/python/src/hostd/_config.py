@@ -45,8 +45,8 @@ class ClientOptions(TypedDict, total=False):
 class Config:
     servers: tuple[Address, ...]
     tls: ssl.SSLContext | None
-    # As in hostctl, the server must have a node's certificate from the cluster's CA, whatever its host name is.
-    expects_node: bool
+    # Does not check the host name: as in hostctl, a node's certificate from the cluster's CA is enough.
+    tls_for_nodes: ssl.SSLContext | None
     login: Mapping[str, str] = field(repr=False)
     allow_cleartext: bool
     timeout: float
@@ -58,12 +58,12 @@ class Config:
 def configure(servers: str | Iterable[str] | None, options: ClientOptions) -> Config:
     check_names(options, ClientOptions.__optional_keys__)
     login = _login(options)
-    tls = _tls(options, has_login=bool(login))
+    tls, tls_for_nodes = _tls(options, has_login=bool(login))
     timeout = options.get("timeout")
     config = Config(
         servers=_servers(servers),
         tls=tls,
-        expects_node=tls is not None and not options.get("tls"),
+        tls_for_nodes=tls_for_nodes,
         login=login,
         allow_cleartext=bool(options.get("allow_cleartext")),
         timeout=10.0 if timeout is None else check_timeout(timeout),
@@ -112,7 +112,8 @@ def _login(options: ClientOptions) -> dict[str, str]:
     return {"secret": secret} if secret else {}
 
 
-def _tls(options: ClientOptions, has_login: bool) -> ssl.SSLContext | None:
+def _tls(options: ClientOptions, has_login: bool) -> tuple[ssl.SSLContext | None, ssl.SSLContext | None]:
+    """`Config.tls` and `Config.tls_for_nodes`."""
     tls, ca, cert, key = options.get("tls"), options.get("ca"), options.get("cert"), options.get("key")
     if bool(cert) != bool(key):
         raise invalid_config("cert and key belong together; give both or neither")
@@ -121,18 +122,20 @@ def _tls(options: ClientOptions, has_login: bool) -> ssl.SSLContext | None:
     if isinstance(tls, ssl.SSLContext):
         if not tls.check_hostname:
             raise invalid_config("the context of tls does not verify servers; use ssl.create_default_context()")
-        return tls
-    if tls is False:
-        return None
-    if not tls and not ca:
+        return tls, None
+    if tls is not None:
+        return _context(None, cert, key) if tls else None, None
+    if not ca:
         pki = _pki(options, has_login)
         if pki is None:
-            return None
+            return None, None
         ca = pki / "ca.pem"
         if not has_login and not cert:
             identity = _identity(options) or "admin"
             cert, key = pki / f"{identity}.pem", pki / f"{identity}-key.pem"
-    return _context(ca, cert, key)
+    for_nodes = _context(ca, cert, key)
+    for_nodes.check_hostname = False
+    return _context(ca, cert, key), for_nodes
 
 
 def _identity(options: ClientOptions) -> str | None:
@@ -152,8 +155,6 @@ def _pki(options: ClientOptions, has_login: bool) -> Path | None:
 def _context(ca: StrPath | None, cert: StrPath | None, key: StrPath | None) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     if ca:
-        # The connection checks the node's identity instead.
-        context.check_hostname = False
         try:
             context.load_verify_locations(ca)
         except OSError as error:

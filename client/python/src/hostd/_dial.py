@@ -26,9 +26,22 @@ _LIBRARY_LOG.setLevel(logging.INFO)
 
 
 class Socket(ClientConnection):
-    """Notes when bytes arrive, so that a large answer on a slow link is not taken for silence."""
-
+    # Set when bytes arrive, so that a large answer on a slow link is not taken for silence.
     heard = False
+    _loss: Exception | None = None
+
+    async def handshake(self, *args: Any, **kwargs: Any) -> None:
+        try:
+            await super().handshake(*args, **kwargs)
+        except WebSocketException:
+            # In TLS 1.3 a client learns only now that its certificate is refused, and websockets drops the alert.
+            if self._loss:
+                raise self._loss from None
+            raise
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self._loss = exc if isinstance(exc, ssl.SSLError) else None
+        super().connection_lost(exc)
 
     def data_received(self, data: bytes) -> None:
         self.heard = True
@@ -50,6 +63,11 @@ class Status:
     leader: int | None
     members: dict[int, str]
 
+    @property
+    def is_leaderless(self) -> bool:
+        """A client that may not list the members is not told the leader either, so it must assume that there is one."""
+        return self.leader is None and bool(self.members)
+
     @classmethod
     def parse(cls, result: Any) -> "Status":
         members = {member["id"]: str(member["address"]) for member in result["members"]}
@@ -62,8 +80,6 @@ async def dial(address: Address, config: Config) -> tuple[Socket, Status]:
         async with asyncio.timeout(_DIAL_SECONDS):
             socket = await _open(address, config)
             try:
-                if config.expects_node:
-                    _check_node(socket)
                 return socket, await _hello(socket, config)
             except BaseException:
                 socket.transport.abort()
@@ -74,9 +90,19 @@ async def dial(address: Address, config: Config) -> tuple[Socket, Status]:
 
 
 async def _open(address: Address, config: Config) -> Socket:
+    if config.tls_for_nodes:
+        socket = await _handshake(address, config.tls_for_nodes)
+        if _is_node(socket):
+            return socket
+        # `ssl` checks a host name only during a handshake, so a proxy or a node with --tls-cert needs a second one.
+        socket.transport.abort()
+    return await _handshake(address, config.tls)
+
+
+async def _handshake(address: Address, tls: ssl.SSLContext | None) -> Socket:
     socket = await _Connect(
-        f"{'wss' if config.tls else 'ws'}://{address}/v1/socket",
-        ssl=config.tls,
+        f"{'wss' if tls else 'ws'}://{address}/v1/socket",
+        ssl=tls,
         create_connection=Socket,
         compression=None,
         proxy=None,
@@ -89,10 +115,9 @@ async def _open(address: Address, config: Config) -> Socket:
     return socket
 
 
-def _check_node(socket: Socket) -> None:
+def _is_node(socket: Socket) -> bool:
     names = socket.transport.get_extra_info("peercert").get("subjectAltName", ())
-    if not any(kind == "URI" and re.fullmatch(r"hostd://[^/]+/node/[0-9]+", name) for kind, name in names):
-        raise Error("unauthenticated", "its certificate is not that of a hostd node; for a proxy, use the option tls")
+    return any(kind == "URI" and re.fullmatch(r"hostd://[^/]+/node/[0-9]+", name) for kind, name in names)
 
 
 async def _hello(socket: Socket, config: Config) -> Status:
@@ -115,9 +140,8 @@ def _explain(error: Exception) -> Error:
             return Error("unauthenticated", f"its certificate is not trusted ({error.verify_message}); check pki or ca")
         case InvalidStatus():
             return _explain_status(error.response.status_code, bytes(error.response.body or b""))
-    cause = error.__cause__ or error
-    if isinstance(cause, ssl.SSLError) and re.search("ALERT.*(CERTIFICATE|UNKNOWN_CA|DECRYPT|DENIED)", str(cause)):
-        return Error("unauthenticated", f"it refuses the client's certificate ({cause.reason}); check pki or cert")
+        case ssl.SSLError() if re.search("ALERT.*(CERTIFICATE|UNKNOWN_CA|DECRYPT|DENIED)", str(error)):
+            return Error("unauthenticated", f"it refuses the client's certificate ({error.reason}); check pki or cert")
     return Error("unreachable", str(error) or type(error).__name__)
 
 

@@ -66,7 +66,7 @@ class Retrier:
                     wait = hedge_after
                 received = await answers.get(wait)
                 if received is None:
-                    if blocks and any(connection.status.leader is not None for connection in asked):
+                    if blocks and not all(connection.status.is_leaderless for connection in asked):
                         continue
                     wait = _HEDGE_POLL_SECONDS
                     if other := self._hedge(asked):
@@ -90,7 +90,7 @@ class Retrier:
 
     def _hedge(self, asked: dict[Connection, int]) -> Connection | None:
         other = self._cluster.pick(exclude=asked)
-        if other is None or other.status.leader is None or self._seconds_left() <= 2 * self._margin:
+        if other is None or other.status.is_leaderless or self._seconds_left() <= 2 * self._margin:
             return None
         for connection in asked:
             self._cluster.avoid(connection)
