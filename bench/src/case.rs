@@ -36,6 +36,8 @@ pub(crate) enum Contender {
     HostdResp,
     /// hostd, of one node, over the Redis protocol.
     HostdRespAlone,
+    /// hostd, through one client of this language.
+    Client(Language),
     /// etcd, with the number of connections that is fastest.
     Etcd,
     /// etcd, with a connection for each client.
@@ -59,6 +61,39 @@ pub(crate) struct Cluster {
     pub(crate) nodes: usize,
     /// Whether it runs the binary of `--baseline`.
     pub(crate) baseline: bool,
+    /// The language of its plugin.
+    pub(crate) language: Language,
+}
+
+impl Cluster {
+    /// So many nodes of the hostd that is measured, with the Rust plugin.
+    pub(crate) const fn of(nodes: usize) -> Self {
+        Self {
+            nodes,
+            baseline: false,
+            language: Language::Rust,
+        }
+    }
+}
+
+/// The language of a client or a plugin.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Language {
+    Rust,
+    Go,
+    Python,
+    TypeScript,
+}
+
+impl Language {
+    /// Those that have a client.
+    pub(crate) const ALL: [Self; 4] = [Self::Rust, Self::Go, Self::Python, Self::TypeScript];
+
+    /// The name in paths.
+    pub(crate) fn id(self) -> String {
+        format!("{self:?}").to_lowercase()
+    }
 }
 
 /// How clients reach hostd.
@@ -94,6 +129,7 @@ impl Case {
             | Contender::HostdFollower
             | Contender::HostdResp
             | Contender::HostdRespAlone
+            | Contender::Client(_)
             | Contender::Plugin(..) => Some(System::Hostd),
             Contender::Postgres => Some(System::Postgres),
             Contender::PostgresStandby => Some(System::PostgresStandby),
@@ -148,8 +184,9 @@ impl Contender {
             Contender::Etcd => "etcd",
             Contender::EtcdApart => "etcd, a connection each",
             Contender::Redis => "Redis",
-            Contender::Plugin(_, Protocol::Resp) => return format!("{}, RESP", self.system()),
-            Contender::Plugin(_, Protocol::Quic) => return format!("{}, QUIC", self.system()),
+            Contender::Client(language) => return format!("hostd, {language:?} client"),
+            Contender::Plugin(_, Protocol::Resp) => return format!("{}, RESP", self.bank()),
+            Contender::Plugin(_, Protocol::Quic) => return format!("{}, QUIC", self.bank()),
             Contender::Peer(_) | Contender::Postgres | Contender::PostgresStandby => self.system(),
         };
         name.to_owned()
@@ -169,6 +206,16 @@ impl Contender {
                 (true, false) => "baseline, one node",
                 (true, true) => "baseline, three nodes",
             },
+        }
+    }
+
+    /// The name of the servers, with the language of the transfers if that is not Rust.
+    pub(crate) fn bank(self) -> String {
+        match self {
+            Contender::Plugin(cluster, _) if cluster.language != Language::Rust => {
+                format!("{}, {:?} plugin", self.system(), cluster.language)
+            }
+            _ => self.system().to_owned(),
         }
     }
 
@@ -206,6 +253,7 @@ impl Contender {
                 | Contender::HostdApart
                 | Contender::HostdFollower
                 | Contender::HostdResp
+                | Contender::Client(_)
         )
     }
 

@@ -41,6 +41,15 @@ pub(crate) fn loads() -> Vec<String> {
     .to_vec()
 }
 
+/// How to read the scenario `clients`.
+pub(crate) fn clients() -> String {
+    "Clients: the callers of each language share one client with mutual TLS: over QUIC in Rust, over \
+     the WebSocket in the others. Rust, Python (asyncio) and TypeScript run on one thread. The client's \
+     CPU time includes the start of its program. After each load, all rows that it has written are \
+     read back, and must hold its last writes."
+        .to_owned()
+}
+
 /// How to read the scenario `transfer`.
 pub(crate) fn transfers() -> Vec<String> {
     [

@@ -69,6 +69,10 @@ pub(crate) struct Options {
     #[arg(default_value = "resp,quic")]
     pub(crate) protocols: Vec<Protocol>,
 
+    /// transfer: run the Go and TypeScript twins of the plugin too, each on clusters of its own
+    #[arg(long)]
+    pub(crate) languages: bool,
+
     /// transfer: a second hostd binary, which takes turns with the first
     #[arg(long, value_name = "FILE")]
     pub(crate) baseline: Option<PathBuf>,
@@ -148,6 +152,8 @@ pub(crate) enum Scenario {
     Get,
     /// kv SET and GET through a follower
     Follower,
+    /// kv SET by 64 callers through the Rust, Go, Python and TypeScript clients; PUT through etcd's Go client
+    Clients,
     /// SET and GET with redis-benchmark on one hostd node, on three, on Redis and on every --peer; a similar load on etcd.
     Resp,
     /// redis-benchmark's whole default list, from PING_INLINE to MSET, on Redis, on one hostd node and on three
@@ -209,8 +215,9 @@ impl Options {
             "--peer is for the scenarios transfer and resp: `cargo xtask bench resp --peer …`"
         );
         ensure!(
-            self.wants(Scenario::Transfer) || (self.baseline.is_none() && self.chart.is_none()),
-            "--baseline and --chart are for the scenario transfer: `cargo xtask bench transfer …`"
+            self.wants(Scenario::Transfer)
+                || (self.baseline.is_none() && self.chart.is_none() && !self.languages),
+            "--baseline, --chart and --languages are for the scenario transfer: `cargo xtask bench transfer …`"
         );
         for (index, peer) in self.peers.iter().enumerate() {
             let others = &self.peers[..index];

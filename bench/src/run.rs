@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use tempfile::TempDir;
 
-use crate::case::Contender;
+use crate::case::{Case, Contender};
 use crate::machine::{self, Machine, load_average};
 use crate::notes::kept;
 use crate::options::{Options, Scenario, System};
@@ -20,6 +20,7 @@ use crate::scenario::commands::{self, Rates};
 use crate::scenario::growth::{self, Growth};
 use crate::scenario::transfer::{self, Transfers};
 use crate::scenario::{self, failover, idle, log, memory, mixed};
+use crate::system::clients::Generator;
 use crate::system::hostd::{Binaries, Hostd, NODES};
 use crate::system::redis::Redis;
 use crate::system::redis_benchmark::Benchmark;
@@ -76,6 +77,7 @@ pub(crate) async fn run(options: &Options) -> Result<Report> {
     notes.extend(notes::disturbances(&[transfer_loads, &loads].concat()));
 
     let mut checks: Vec<_> = transfers.iter().flat_map(target::of_transfers).collect();
+    checks.extend(transfers.iter().flat_map(target::of_twins));
     checks.extend(target::of_loads(&loads));
     checks.extend(failover.iter().flat_map(target::of_failover));
     checks.extend(idle.iter().flat_map(target::of_idle));
@@ -161,6 +163,7 @@ async fn loads(
     if concerns(&Contender::speaks_resp) {
         systems.benchmark = kept(Benchmark::find(), "redis-benchmark", notes);
     }
+    build_clients(&mut systems, &cases, notes).await;
     if let Some(binaries) = binaries {
         if concerns(&Contender::is_hostd_cluster) {
             systems.hostd = Some(filled(binaries, &sub(&dir, "hostd")?, NODES).await?);
@@ -202,6 +205,24 @@ async fn loads(
         dir.path(),
     )
     .await
+}
+
+/// Builds the load generators of the scenario `clients`. One that cannot be built gets a note.
+async fn build_clients(systems: &mut Systems, cases: &[Case], notes: &mut Vec<String>) {
+    for case in cases {
+        let Contender::Client(language) = case.contender else {
+            continue;
+        };
+        let name = format!("the {language:?} client");
+        say(&format!("building {name}"));
+        if let Some((generator, version)) = kept(Generator::build(language).await, &name, notes) {
+            notes.extend(version.map(|version| format!("{language:?} client: {version}.")));
+            systems.clients.insert(language, generator);
+        }
+    }
+    if !systems.clients.is_empty() {
+        notes.push(notes::clients());
+    }
 }
 
 /// redis-benchmark's default list, on servers of its own: its lists and sets would be in the way of other loads.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 
 use crate::accounts::Accounts;
-use crate::case::{Case, Cluster, Contender, Protocol};
+use crate::case::{Case, Cluster, Contender, Language, Protocol};
 use crate::cpu::{self, Meter};
 use crate::fsync;
 use crate::load::{self, Measured};
@@ -17,6 +17,7 @@ use crate::options::Timing;
 use crate::sample::Sample;
 use crate::shape::Shape;
 use crate::system::bank::{Bank, QuicPayer, RespPayer};
+use crate::system::clients::{Generator, Plan};
 use crate::system::etcd::Etcd;
 use crate::system::hostd::{Caller, Hostd};
 use crate::system::peer::Peer;
@@ -45,6 +46,8 @@ pub(crate) struct Systems {
     pub(crate) banks: HashMap<(Cluster, u64), Hostd>,
     /// PostgreSQL, alone and with a standby.
     pub(crate) postgres: HashMap<Contender, Postgres>,
+    /// The load generators for the clients of `hostd`.
+    pub(crate) clients: HashMap<Language, Generator>,
     /// The processes of the peers.
     peers: Vec<u32>,
     /// For all systems that speak the Redis protocol.
@@ -65,6 +68,7 @@ impl Systems {
             redis: None,
             banks: HashMap::new(),
             postgres: HashMap::new(),
+            clients: HashMap::new(),
             peers: Vec::new(),
             benchmark: None,
             rows,
@@ -88,6 +92,7 @@ impl Systems {
     /// Whether this system runs.
     pub(crate) fn has(&self, contender: Contender) -> bool {
         match contender {
+            Contender::Client(language) if !self.clients.contains_key(&language) => false,
             _ if contender.is_hostd_cluster() => self.hostd.is_some(),
             Contender::HostdRespAlone => self.alone.is_some(),
             Contender::Etcd | Contender::EtcdApart => self.etcd.is_some(),
@@ -153,9 +158,13 @@ impl Systems {
         let single = case.shape == Shape::SINGLE && !matches!(case.work, Work::Transfer(_));
         let Ready { load, servers } = self.ready(case, self.connections(case)).await?;
         let before = fsync_us(dir, single).await?;
+        let written = load.written();
         let meter = Meter::start(&servers)?;
         let measured = load.run(case, timing).await?;
         let used = meter.stop()?;
+        if let Some((plan, leader)) = written {
+            plan.verify(leader, measured.total).await?;
+        }
         let after = fsync_us(dir, single).await?;
         let per_request = |seconds: f64| seconds * 1e6 / measured.total.max(1) as f64;
         Ok(Sample {
@@ -272,7 +281,15 @@ impl Systems {
             Contender::Peer(peer) => (peer.address, peer.pids()),
             _ => hostd.context(GONE)?.leader_first().await?,
         };
-        let load = if !contender.speaks_resp() {
+        let load = if let Contender::Client(language) = contender {
+            let generator = self.clients.get(&language).context(GONE)?;
+            Load::Client(
+                generator,
+                hostd.context(GONE)?,
+                address,
+                Plan::new(shape.clients)?,
+            )
+        } else if !contender.speaks_resp() {
             let (via, keys) = (contender.via(), Rows::USUAL.count);
             let lanes = hostd
                 .context(GONE)?
@@ -300,6 +317,8 @@ struct Ready<'a> {
 
 enum Load<'a> {
     Hostd(Vec<Caller>),
+    /// With the leader's address.
+    Client(&'a Generator, &'a Hostd, SocketAddr, Plan),
     /// With this many connections.
     Etcd(&'a Etcd, usize),
     Pairs(SocketAddr),
@@ -310,9 +329,20 @@ enum Load<'a> {
 }
 
 impl Load<'_> {
+    /// What the load writes and where, if that is to be read back.
+    fn written(&self) -> Option<(Plan, SocketAddr)> {
+        match self {
+            Load::Client(_, _, leader, plan) => Some((*plan, *leader)),
+            _ => None,
+        }
+    }
+
     async fn run(self, case: Case, timing: Timing) -> Result<Measured> {
         match self {
             Load::Hostd(lanes) => load::run(lanes, timing).await,
+            Load::Client(generator, hostd, leader, plan) => {
+                generator.run(hostd, leader, plan, timing).await
+            }
             Load::Etcd(etcd, connections) => {
                 etcd.run(case.work, case.shape, connections, timing).await
             }

@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use crate::accounts::{Accounts, Distribution};
-use crate::case::{Cluster, Contender, Protocol};
+use crate::case::{Cluster, Contender, Language, Protocol};
 use crate::report::format::{exact_times, seconds, times};
 use crate::sample::{Series, find};
 use crate::scenario::failover::Failover;
@@ -34,6 +34,8 @@ const OVER_REDIS: [f64; 3] = [0.9, 1.2, 2.0];
 const MILLION_OVER_USUAL: f64 = 0.7;
 /// Writes per second, over etcd's.
 const OVER_ETCD: [(Shape, f64); 2] = [(Shape::MANY, 5.0), (Shape::PIPELINED, 20.0)];
+/// Writes per second of the Go client, over those of etcd's.
+const GO_OVER_ETCD: f64 = 3.0;
 /// Median and 99th percentile of a lone write, in fsyncs.
 const FSYNCS: (f64, f64) = (6.0, 15.0);
 /// Reads per second over writes per second.
@@ -55,10 +57,7 @@ pub(crate) fn of_transfers(transfers: &Transfers) -> Vec<Check> {
         distribution: Distribution::Uniform,
     };
     let (usual, million) = (uniform(100_000), uniform(1_000_000));
-    let hostd = |nodes| {
-        let baseline = false;
-        Contender::Plugin(Cluster { nodes, baseline }, Protocol::Resp)
-    };
+    let hostd = |nodes| Contender::Plugin(Cluster::of(nodes), Protocol::Resp);
     let mut contenders = transfers.loads.iter().map(|series| series.case.contender);
     let uhaha = contenders.find(|it| it.system().starts_with("uhaha"));
     let comparisons = [
@@ -95,6 +94,35 @@ pub(crate) fn of_transfers(transfers: &Transfers) -> Vec<Check> {
     checks
 }
 
+/// Targets for the twins of the plugin.
+pub(crate) fn of_twins(transfers: &Transfers) -> Vec<Check> {
+    let check = |series: &Series| {
+        let case = series.case;
+        let (Contender::Plugin(cluster, protocol), Work::Transfer(accounts)) =
+            (case.contender, case.work)
+        else {
+            return None;
+        };
+        let (_, target) = transfer::TWINS
+            .into_iter()
+            .find(|(twin, _)| *twin == cluster.language)?;
+        let rust = Contender::Plugin(Cluster::of(cluster.nodes), protocol);
+        let ratio = series.ratio(transfers.find(rust, accounts, case.shape)?);
+        (case.shape == transfer::SHAPES[2]).then(|| Check {
+            what: format!(
+                "transfer {} {}, {} over Rust",
+                accounts.distribution.name(),
+                case.shape,
+                case.contender.name()
+            ),
+            target: format!("≥ {target}×"),
+            measured: exact_times(ratio),
+            ok: ratio >= target,
+        })
+    };
+    transfers.loads.iter().filter_map(check).collect()
+}
+
 /// Targets for the loads that ran.
 pub(crate) fn of_loads(series: &[Series]) -> Vec<Check> {
     let mut checks = Vec::new();
@@ -103,6 +131,7 @@ pub(crate) fn of_loads(series: &[Series]) -> Vec<Check> {
             checks.extend(over_etcd(series, work, shape, target));
         }
     }
+    checks.extend(go_over_etcd(series));
     for work in [Work::Set, Work::Ticket] {
         checks.extend(lone_write(series, work));
     }
@@ -121,6 +150,17 @@ fn over_etcd(series: &[Series], work: Work, shape: Shape, target: f64) -> Option
         target: format!("≥ {target}×"),
         measured: times(ratio),
         ok: ratio >= target,
+    })
+}
+
+fn go_over_etcd(series: &[Series]) -> Option<Check> {
+    let of = |contender| find(series, Work::Set, Shape::MANY, contender);
+    let ratio = of(Contender::Client(Language::Go))?.ratio(of(Contender::Etcd)?);
+    Some(Check {
+        what: "set 64×1, writes per second of the Go client over etcd's".to_owned(),
+        target: format!("≥ {GO_OVER_ETCD}×"),
+        measured: exact_times(ratio),
+        ok: ratio >= GO_OVER_ETCD,
     })
 }
 

@@ -5,7 +5,7 @@ use std::process::Command;
 use anyhow::Result;
 use cluster_tests::{target_directory, workspace_root};
 
-use crate::{build, run};
+use crate::{build, plugins, run};
 
 /// `cargo xtask bench`
 #[derive(clap::Args)]
@@ -19,6 +19,10 @@ pub(crate) struct Options {
 /// Builds what is measured, then measures.
 pub(crate) fn run(options: &Options) -> Result<()> {
     build::release()?;
+    // Only then, because they need Go and Node.js.
+    if options.arguments.iter().any(|it| it == "--languages") {
+        plugins::build_named(&["bank-go", "bank-typescript"])?;
+    }
     let mut command = Command::new(target_directory().join("release/hostd-bench"));
     run::run(
         command

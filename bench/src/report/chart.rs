@@ -5,7 +5,7 @@ use std::fmt::Write;
 use super::format::count;
 use super::transfers::{Grid, Row, distinct};
 use crate::accounts::Distribution;
-use crate::case::Contender;
+use crate::case::{Cluster, Contender};
 use crate::scenario::transfer::Transfers;
 use crate::shape::Shape;
 
@@ -28,11 +28,13 @@ const STYLE: &str = "\
     text{fill:#e6edf3}.note{fill:#9ea7b3}\
     .page{fill:#0d1117;stroke:#3d444d}.own{fill:#4493f8}.other{fill:#656c76}}";
 
-/// The chart, with a line about the machine below its title. It leaves out a baseline and further numbers of accounts.
+/// The chart, with a line about the machine below its title. It leaves out a baseline, twins and further numbers of accounts.
 pub(super) fn draw(transfers: &Transfers, machine: &str) -> String {
     let grid = Grid::new(transfers);
     let mut rows = grid.rows.clone();
-    rows.retain(|(contender, count)| *count == transfers.accounts && !contender.is_baseline());
+    let is_variant =
+        |contender| matches!(contender, Contender::Plugin(it, _) if it != Cluster::of(it.nodes));
+    rows.retain(|(contender, count)| *count == transfers.accounts && !is_variant(*contender));
     let shapes = distinct(grid.columns.iter().map(|(_, shape)| *shape));
     let accounts = count(transfers.accounts as f64);
     let title = format!("Transfers a second between {accounts} accounts");

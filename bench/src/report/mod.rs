@@ -2,6 +2,7 @@
 
 mod beside;
 mod chart;
+mod clients;
 mod commands;
 pub(crate) mod format;
 mod stories;
@@ -123,6 +124,7 @@ impl Report {
             section("Transfers: sum of all balances", grid.sums());
         }
         section("Beside others", beside::table(&self.loads));
+        section("Clients", clients::table(&self.loads));
         section("Redis's commands", commands::table(&self.commands));
         section("Growth", stories::growth(&self.growth));
         if let Some(mixed) = &self.mixed {
@@ -182,7 +184,13 @@ impl Report {
             contender,
         } = other.case;
         let like = match (contender, work) {
-            (Contender::Hostd | Contender::HostdResp | Contender::HostdRespAlone, _)
+            (
+                Contender::Hostd
+                | Contender::HostdResp
+                | Contender::HostdRespAlone
+                | Contender::Client(_),
+                _,
+            )
             | (_, Work::Incr) => return None,
             (Contender::Redis, _) if shape.clients == REDIS_CLIENTS => {
                 Shape::new(Shape::MANY.clients, shape.in_flight)

@@ -3,7 +3,7 @@
 use super::format::{count, exact_times};
 use super::table::Table;
 use crate::accounts::{Accounts, Distribution};
-use crate::case::{Cluster, Contender};
+use crate::case::{Cluster, Contender, Language};
 use crate::sample::Series;
 use crate::scenario::transfer::Transfers;
 use crate::shape::Shape;
@@ -126,7 +126,7 @@ impl<'a> Grid<'a> {
     }
 
     /// hostd is compared with its baseline, with the systems that are replicated as it is or is not, and with itself on the
-    /// usual number of accounts.
+    /// usual number of accounts. A twin of the plugin is compared only with the Rust one.
     fn compares(&self, (own, own_count): Row, (other, other_count): Row) -> bool {
         let Contender::Plugin(cluster, protocol) = own else {
             return false;
@@ -137,6 +137,9 @@ impl<'a> Grid<'a> {
         }
         if own_count != usual {
             return other == own;
+        }
+        if cluster.language != Language::Rust {
+            return other == Contender::Plugin(Cluster::of(cluster.nodes), protocol);
         }
         let baseline = Cluster {
             baseline: true,
@@ -207,5 +210,25 @@ mod tests {
             | hostd, one node, RESP / Redis, one node | 1.25× |\n\
             | hostd, one node, RESP, 1 000 000 accounts / hostd, one node, RESP | 0.70× |\n";
         assert_eq!(Grid::new(&transfers).ratios().markdown(), expected);
+    }
+
+    #[test]
+    fn twins_are_compared_with_the_rust_plugin() {
+        let arguments = "--shape 64x40 --distribution uniform --protocol resp --nodes 1 \
+                         --without postgres --languages";
+        let transfers = results(arguments, |case| match case.contender {
+            Contender::Plugin(cluster, _) if cluster.language != Language::Rust => 50.0,
+            _ => 100.0,
+        });
+        let expected = "\
+            | median of the rounds' ratios | uniform 64×40 |\n\
+            | --- | ---: |\n\
+            | hostd, one node, RESP / Redis, one node | 1.00× |\n\
+            | hostd, one node, Go plugin, RESP / hostd, one node, RESP | 0.50× |\n\
+            | hostd, one node, TypeScript plugin, RESP / hostd, one node, RESP | 0.50× |\n";
+        assert_eq!(Grid::new(&transfers).ratios().markdown(), expected);
+        let checks = crate::target::of_twins(&transfers);
+        let verdicts: Vec<bool> = checks.iter().map(|check| check.ok).collect();
+        assert_eq!(verdicts, [false, true]);
     }
 }

@@ -1,5 +1,6 @@
 //! The scenarios, each in its own file. Some are loads, which are repeated in rounds, others run once.
 
+pub(crate) mod clients;
 pub(crate) mod commands;
 pub(crate) mod failover;
 pub(crate) mod follower;
@@ -25,6 +26,7 @@ pub(crate) fn cases(options: &Options) -> Vec<Case> {
         (Scenario::Set, set::cases()),
         (Scenario::Get, get::cases()),
         (Scenario::Follower, follower::cases()),
+        (Scenario::Clients, clients::cases()),
         (Scenario::Resp, resp::cases(&options.peers)),
     ]
     .into_iter()

@@ -10,7 +10,7 @@ use serde::Serialize;
 use tokio::time::sleep;
 
 use crate::accounts::{Accounts, Distribution, Sum};
-use crate::case::{Case, Cluster, Contender, Protocol};
+use crate::case::{Case, Cluster, Contender, Language, Protocol};
 use crate::notes::{self, kept};
 use crate::options::{Options, Timing};
 use crate::paths::sub;
@@ -32,6 +32,9 @@ pub(crate) const SHAPES: [Shape; 3] = [Shape::SINGLE, Shape::MANY, Shape::new(64
 
 /// The plugin: `plugins/recipes/bank`.
 const PLUGIN: &str = "bank";
+
+/// The languages of its twins, each with the share of its transfers at 64×40 that the twin must reach.
+pub(crate) const TWINS: [(Language, f64); 2] = [(Language::Go, 0.6), (Language::TypeScript, 0.2)];
 
 /// The load before the leader is killed, and again after the election.
 const AROUND_KILL: Duration = Duration::from_millis(500);
@@ -80,22 +83,14 @@ pub(crate) async fn run(
     say("adding up the balances");
     let mut sums = Vec::new();
     for (contender, accounts) in banks(loads.iter().map(|series| series.case)) {
-        let of = format!(
-            "{}, {} accounts",
-            contender.system(),
-            count(accounts as f64)
-        );
+        let of = format!("{}, {} accounts", contender.bank(), count(accounts as f64));
         sums.push(Sum::new(
             of,
             accounts,
             systems.sum(contender, accounts).await,
         ));
     }
-    let three = Cluster {
-        nodes: NODES,
-        baseline: false,
-    };
-    if let Some(hostd) = systems.banks.get_mut(&(three, accounts)) {
+    if let Some(hostd) = systems.banks.get_mut(&(Cluster::of(NODES), accounts)) {
         say("killing the leader under load");
         let after_kill = kill_leader(hostd, accounts).await;
         sums.extend(after_kill.unwrap_or_else(|error| {
@@ -141,9 +136,22 @@ fn contenders(options: &Options) -> Vec<(Contender, u64)> {
     let mut all = Vec::new();
     for &nodes in &options.nodes {
         for &protocol in &options.protocols {
-            let hostd = |baseline| Contender::Plugin(Cluster { nodes, baseline }, protocol);
-            all.extend(options.accounts.iter().map(|count| (hostd(false), *count)));
-            all.extend(options.baseline.iter().map(|_| (hostd(true), accounts)));
+            let hostd = |baseline, language| {
+                Contender::Plugin(
+                    Cluster {
+                        nodes,
+                        baseline,
+                        language,
+                    },
+                    protocol,
+                )
+            };
+            let [own, baseline] = [false, true].map(|baseline| hostd(baseline, Language::Rust));
+            all.extend(options.accounts.iter().map(|count| (own, *count)));
+            all.extend(options.baseline.iter().map(|_| (baseline, accounts)));
+            if options.languages {
+                all.extend(TWINS.map(|(language, _)| (hostd(false, language), accounts)));
+            }
         }
     }
     let peers = options.peers.iter().copied().map(Contender::Peer);
@@ -175,7 +183,7 @@ fn banks(cases: impl Iterator<Item = Case>) -> Vec<(Contender, u64)> {
     banks
 }
 
-/// Starts a cluster for each build, number of nodes and number of accounts.
+/// Starts a cluster for each build, language, number of nodes and number of accounts.
 async fn start_hostd(
     systems: &mut Systems,
     cases: &[Case],
@@ -189,14 +197,18 @@ async fn start_hostd(
         let Contender::Plugin(cluster, _) = contender else {
             continue;
         };
-        let name = contender.system();
+        let name = contender.bank();
         say(&format!(
             "starting {name} with {} accounts",
             count(accounts as f64)
         ));
-        let binaries = baseline.as_ref().filter(|_| cluster.baseline);
+        let binaries = match (&baseline, cluster.language) {
+            (Some(baseline), _) if cluster.baseline => baseline.clone(),
+            (_, Language::Rust) => own.clone(),
+            (_, twin) => own.with_only(&format!("{PLUGIN}-{}", twin.id()))?,
+        };
         let dir = sub(dir, &format!("hostd-{number}"))?;
-        let hostd = Hostd::start(binaries.unwrap_or(&own), &dir, cluster.nodes).await?;
+        let hostd = Hostd::start(&binaries, &dir, cluster.nodes).await?;
         let (leader, _) = hostd.leader_first().await?;
         Bank::at(leader).open(accounts).await.context(name)?;
         say(&format!("it runs as {:?}", hostd.pids()));

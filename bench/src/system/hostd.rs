@@ -59,15 +59,15 @@ impl Binaries {
     /// The same hostd with this plugin and no other.
     pub(crate) fn with_only(&self, plugin: &str) -> Result<Self> {
         let beside = self.plugins.first().context("no plugin is known")?;
-        let plugin = beside.with_file_name(format!("{plugin}.wasm"));
+        let file = beside.with_file_name(format!("{plugin}.wasm"));
         ensure!(
-            plugin.is_file(),
-            "{} is missing: `cargo xtask plugins` builds it",
-            plugin.display()
+            file.is_file(),
+            "{} is missing: `cargo xtask plugins {plugin}` builds it",
+            file.display()
         );
         Ok(Self {
             hostd: self.hostd.clone(),
-            plugins: vec![plugin],
+            plugins: vec![file],
         })
     }
 
@@ -279,8 +279,13 @@ impl Hostd {
         Ok(client)
     }
 
+    /// The directory of the certificates.
+    pub(crate) fn pki(&self) -> PathBuf {
+        self.dir.join("data/pki")
+    }
+
     fn credentials(&self) -> Result<Credentials> {
-        let pki = self.dir.join("data/pki");
+        let pki = self.pki();
         Credentials::from_dir_client(&pki, "admin").with_context(|| format!("in {}", pki.display()))
     }
 

@@ -1,6 +1,7 @@
 //! The systems under load, each with a file that starts, loads and stops it.
 
 pub(crate) mod bank;
+pub(crate) mod clients;
 pub(crate) mod etcd;
 pub(crate) mod hostd;
 pub(crate) mod pairs;
