@@ -1,0 +1,26 @@
+// Package hostd is the SDK for plugins of hostd in Go. It needs Go 1.24 or later.
+//
+// A plugin is a package main that declares its tables, commands and jobs while it is initialized. Its function main never
+// runs. `hostctl plugin build` makes a WebAssembly component of it, which every node of a cluster runs on the same log.
+//
+//	const next hostd.Counter = "next"
+//
+//	func init() {
+//		hostd.Register(hostd.Plugin{Name: "ticket"})
+//		hostd.Write("ticket", ticket)
+//	}
+//
+//	// ticket takes the next ticket.
+//	func ticket(ctx *hostd.Context, _ hostd.None) (int64, error) {
+//		return next.Add(ctx, 1), nil
+//	}
+//
+//	func main() {}
+//
+// Keep data in a [Table], a [Counter] or plain keys. Variables lose their values at each checkpoint.
+//
+// A mistake in a declaration is a panic during initialization. `hostctl plugin check` and `go run .` show it with its
+// file and line.
+//
+// The manual is docs/plugins/go.md in hostd's repository.
+package hostd

@@ -1,0 +1,156 @@
+package hostd
+
+import (
+	"encoding/binary"
+	"unsafe"
+
+	"hostd.local/sdk/internal/codec"
+	"hostd.local/sdk/internal/host"
+)
+
+// The exports of wit/world.wit that run commands, in the canonical ABI. A list or a string is an address and a length.
+// Each export turns its addresses into pointers before it begins the command.
+
+// outcome is where hostd reads a `result`: its case, and then its value.
+var outcome [6]uint32
+
+func begin() {
+	host.Begin()
+	declared.isComplete, current = true, Context{}
+}
+
+//go:wasmexport call-packed
+func exportCallPacked(writes bool, address, size uint32) unsafe.Pointer {
+	name, input := host.Cut(host.Import(address, size))
+	begin()
+	c := findCommand(codec.String(name))
+	if c == nil || c.writes != writes {
+		return rejected(InvalidArgument("unknown command '%s'", name))
+	}
+	if err := c.run(input); err != nil {
+		return rejected(err)
+	}
+	outcome[0], outcome[1], outcome[2] = 0, uint32(uintptr(unsafe.Pointer(&tokens[0]))), uint32(len(tokens))
+	return unsafe.Pointer(&outcome)
+}
+
+//go:wasmexport apply
+func exportApply(name, nameSize, arguments, count uint32) unsafe.Pointer {
+	return packAndCall(true, host.Import(name, nameSize), arguments, count)
+}
+
+//go:wasmexport query
+func exportQuery(name, nameSize, arguments, count uint32) unsafe.Pointer {
+	return packAndCall(false, host.Import(name, nameSize), arguments, count)
+}
+
+func packAndCall(writes bool, name []byte, address, count uint32) unsafe.Pointer {
+	arguments := unsafe.Slice((*[2]uint32)(host.Pointer(address)), count)
+	size := 4 + len(name)
+	for _, argument := range arguments {
+		size += 4 + int(argument[1])
+	}
+	packed := append(binary.LittleEndian.AppendUint32(make([]byte, 0, size), uint32(len(name))), name...)
+	for _, argument := range arguments {
+		packed = append(binary.LittleEndian.AppendUint32(packed, argument[1]), host.Import(argument[0], argument[1])...)
+	}
+	// It stays reachable until the call has made a pointer of the address.
+	large = packed
+	result := exportCallPacked(writes, uint32(uintptr(unsafe.Pointer(&packed[0]))), uint32(size))
+	large = nil
+	return result
+}
+
+// large is the call that [packAndCall] has packed.
+var large []byte
+
+//go:wasmexport wake
+func exportWake(address, size uint32) unsafe.Pointer {
+	id := host.Import(address, size)
+	begin()
+	err := wake(id)
+	host.Settle()
+	if err != nil {
+		return rejected(err)
+	}
+	return accepted(nil)
+}
+
+//go:wasmexport migrate
+func exportMigrate(from, address, size uint32) unsafe.Pointer {
+	cursor := host.Import(address, size)
+	begin()
+	if declared.migrate == nil {
+		return rejected(Reject("no_migration", "%s cannot migrate state of version %d", declared.plugin.Name, from))
+	}
+	next, err := declared.migrate(&current, from, cursor)
+	host.Settle()
+	if err != nil {
+		return rejected(err)
+	}
+	return accepted(record{}.bool(next != nil).text(codec.String(next)))
+}
+
+//go:wasmexport migrate-key
+func exportMigrateKey(from, key, keySize, value, valueSize uint32) unsafe.Pointer {
+	old := Pair{host.Import(key, keySize), host.Import(value, valueSize)}
+	begin()
+	pairs, err := migrateKey(from, old)
+	host.Settle()
+	if err != nil {
+		return rejected(err)
+	}
+	return accepted(list(pairs, func(pair Pair) record {
+		return record{}.text(codec.String(pair.Key)).text(codec.String(pair.Value))
+	}))
+}
+
+func accepted(value record) unsafe.Pointer {
+	outcome[0] = 0
+	copy(outcome[1:], value)
+	return unsafe.Pointer(&outcome)
+}
+
+func rejected(err error) unsafe.Pointer {
+	// The cases of `rejection`.
+	const notFound, invalidArgument, wrongArity, refusal = 0, 1, 2, 3
+	code, message := codeOf(err), validText(err.Error())
+	rejection := make(record, 1, len(outcome))
+	switch code {
+	case codeNotFound:
+		rejection[0] = notFound
+	case codeInvalidArgument:
+		rejection[0] = invalidArgument
+	case codeWrongArity:
+		rejection[0] = wrongArity
+	default:
+		rejection[0] = refusal
+		rejection = rejection.text(validText(code))
+	}
+	outcome[0] = 1
+	copy(outcome[1:], rejection.text(message))
+	return unsafe.Pointer(&outcome)
+}
+
+// record is a value in the canonical ABI whose parts each take whole words of 32 bits.
+type record []uint32
+
+func (r record) text(text string) record  { return append(r, host.Export(text), uint32(len(text))) }
+func (r record) with(other record) record { return append(r, other...) }
+
+func (r record) bool(value bool) record {
+	if value {
+		return append(r, 1)
+	}
+	return append(r, 0)
+}
+
+func (r record) export() unsafe.Pointer { return host.Pointer(host.ExportWords(r)) }
+
+func list[T any](items []T, encode func(T) record) record {
+	var all record
+	for _, item := range items {
+		all = all.with(encode(item))
+	}
+	return record{host.ExportWords(all), uint32(len(items))}
+}

@@ -1,0 +1,3 @@
+module hostd.local/sdk
+
+go 1.24

@@ -1,0 +1,147 @@
+package codec
+
+import (
+	"bytes"
+	"math"
+	"reflect"
+	"slices"
+	"unsafe"
+)
+
+// slice has the layout of every Go slice.
+type slice struct {
+	data     unsafe.Pointer
+	len, cap int
+}
+
+func pointerAt(p unsafe.Pointer) unsafe.Pointer { return *(*unsafe.Pointer)(p) }
+
+// String returns bytes as a string, without a copy. They must not change while the string is in use.
+func String(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
+
+// integer reads an Int, Uint, Time or Duration, in two's complement.
+func (t *Type) integer(p unsafe.Pointer) (bits uint64, isNegative bool) {
+	switch t.Size {
+	case 8:
+		bits = *(*uint64)(p)
+	case 4:
+		bits = uint64(*(*uint32)(p))
+	case 2:
+		bits = uint64(*(*uint16)(p))
+	default:
+		bits = uint64(*(*uint8)(p))
+	}
+	unused := (64 - 8*t.Size) & 63
+	signed := int64(bits<<unused) >> unused
+	if signed >= 0 || t.Kind == Uint || t.Kind == Time {
+		return bits, false
+	}
+	if t.Kind == Duration {
+		panic("a negative time.Duration cannot be stored or replied")
+	}
+	return uint64(signed), true
+}
+
+// SetInteger writes an Int, Uint, Time or Duration, and says whether it is in the type's range. A duration of more than
+// 292 years becomes the longest one.
+func (t *Type) SetInteger(p unsafe.Pointer, bits uint64, isNegative bool) bool {
+	unused := (64 - 8*t.Size) & 63
+	if t.Kind == Int {
+		if int64(bits<<unused)>>unused != int64(bits) || isNegative != (int64(bits) < 0) {
+			return false
+		}
+	} else if isNegative || bits<<unused>>unused != bits {
+		return false
+	} else if t.Kind == Duration {
+		bits = min(bits, math.MaxInt64)
+	}
+	switch t.Size {
+	case 8:
+		*(*uint64)(p) = bits
+	case 4:
+		*(*uint32)(p) = uint32(bits)
+	case 2:
+		*(*uint16)(p) = uint16(bits)
+	default:
+		*(*uint8)(p) = uint8(bits)
+	}
+	return true
+}
+
+func (t *Type) float(p unsafe.Pointer) float64 {
+	if t.Size == 4 {
+		return float64(*(*float32)(p))
+	}
+	return *(*float64)(p)
+}
+
+// SetFloat writes a Float.
+func (t *Type) SetFloat(p unsafe.Pointer, number float64) {
+	if t.Size == 4 {
+		*(*float32)(p) = float32(number)
+	} else {
+		*(*float64)(p) = number
+	}
+}
+
+// content returns a Text, Enum, Bytes or FixedBytes without a copy.
+func (t *Type) content(p unsafe.Pointer) string {
+	if t.Kind == FixedBytes {
+		return unsafe.String((*byte)(p), t.Size)
+	}
+	// A slice begins as a string does.
+	return *(*string)(p)
+}
+
+// NewIn points the pointer at p to a new zero value of this type, and returns its address.
+func (t *Type) NewIn(p unsafe.Pointer) unsafe.Pointer {
+	value := t.New()
+	*(*unsafe.Pointer)(p) = value
+	return value
+}
+
+// New allocates a zero value.
+func (t *Type) New() unsafe.Pointer { return reflect.New(t.Go).UnsafePointer() }
+
+// MakeSlice sets the slice at p to so many zero items, and returns the address of the first. Without items it stays nil.
+func MakeSlice(sliceType reflect.Type, p unsafe.Pointer, count int) unsafe.Pointer {
+	if count == 0 {
+		return nil
+	}
+	data := reflect.MakeSlice(sliceType, count, count).UnsafePointer()
+	*(*slice)(p) = slice{data, count, count}
+	return data
+}
+
+// item returns the address of an item of a List.
+func (t *Type) item(p unsafe.Pointer, index int) unsafe.Pointer {
+	return unsafe.Add((*slice)(p).data, uintptr(index)*t.Elem.Size)
+}
+
+// Copy returns the plan for a value's type, and the address of a copy.
+func Copy(value reflect.Value) (*Type, unsafe.Pointer) {
+	copied := reflect.New(value.Type())
+	copied.Elem().Set(value)
+	return Of(value.Type(), "a value"), copied.UnsafePointer()
+}
+
+type entry struct {
+	order      []byte
+	key, value unsafe.Pointer
+}
+
+// entries returns the entries of a Map in the order of their keys, so that equal maps have equal encodings.
+func (t *Type) entries(p unsafe.Pointer) []entry {
+	// A copy, because the iterator must not keep p.
+	copied := pointerAt(p)
+	m := reflect.NewAt(t.Go, unsafe.Pointer(&copied)).Elem()
+	entries := make([]entry, 0, m.Len())
+	for each := m.MapRange(); each.Next(); {
+		key, value := reflect.New(t.Key.Go), reflect.New(t.Elem.Go)
+		key.Elem().SetIterKey(each)
+		value.Elem().SetIterValue(each)
+		entries = append(entries, entry{t.Key.AppendKey(nil, key.UnsafePointer()), key.UnsafePointer(), value.UnsafePointer()})
+	}
+	slices.SortFunc(entries, func(a, b entry) int { return bytes.Compare(a.order, b.order) })
+	return entries
+}

@@ -1,0 +1,161 @@
+package codec
+
+import (
+	"encoding/binary"
+	"math"
+	"reflect"
+	"unsafe"
+)
+
+// Decode reads the value encoding into the zero value at p, and says whether it is valid. Strings and byte slices of the
+// value point into the input, which must not be used again.
+func (t *Type) Decode(in []byte, p unsafe.Pointer) bool {
+	switch t.Kind {
+	case Int, Uint, Time, Duration:
+		if len(in) > 8 {
+			return len(in) == 9 && in[8] == 0 && t.SetInteger(p, binary.LittleEndian.Uint64(in), false)
+		}
+		var number uint64
+		isNegative := len(in) > 0 && in[len(in)-1] >= 0x80
+		if isNegative {
+			number = math.MaxUint64
+		}
+		for i := len(in) - 1; i >= 0; i-- {
+			number = number<<8 | uint64(in[i])
+		}
+		return t.SetInteger(p, number, isNegative)
+	case Text:
+		*(*string)(p) = String(in)
+		return true
+	case Record:
+		return t.decodeRecord(in, p)
+	}
+	return t.decodeOther(in, p)
+}
+
+func (t *Type) decodeRecord(in []byte, p unsafe.Pointer) bool {
+	required := 0
+	for i := 0; len(in) > 0; i++ {
+		if len(in) < 4 {
+			return false
+		}
+		head := binary.LittleEndian.Uint32(in)
+		var value []byte
+		if end := 4 + int(head>>24); head < 0x80<<24 && end <= len(in) {
+			value, in = in[4:end:end], in[end:]
+		} else if value, in = cutChild(in[3:]); value == nil {
+			return false
+		}
+		// Fields usually come in the declared order.
+		var f *Field
+		if i < len(t.Fields) && t.Fields[i].tag == head&0xffffff {
+			f = &t.Fields[i]
+		} else if f = t.withTag(head & 0xffffff); f == nil {
+			continue
+		}
+		fieldType, target := f.Type, f.In(p)
+		if fieldType.Kind == Option {
+			fieldType, target = fieldType.Elem, fieldType.Elem.NewIn(target)
+		} else {
+			required++
+		}
+		if !fieldType.Decode(value, target) {
+			return false
+		}
+	}
+	return required == t.required
+}
+
+func (t *Type) decodeOther(in []byte, p unsafe.Pointer) bool {
+	switch t.Kind {
+	case Bool:
+		*(*bool)(p) = len(in) == 1 && in[0] == 1
+		return len(in) == 1 && in[0] <= 1
+	case Float:
+		if len(in) == 8 {
+			t.SetFloat(p, math.Float64frombits(binary.LittleEndian.Uint64(in)))
+		}
+		return len(in) == 8
+	case Bytes:
+		*(*[]byte)(p) = in[:len(in):len(in)]
+		return true
+	case FixedBytes:
+		return copy(unsafe.Slice((*byte)(p), t.Size), in) == len(in) && len(in) == int(t.Size)
+	case Option:
+		return len(in) == 0 || in[0] == 1 && t.Elem.Decode(in[1:], t.Elem.NewIn(p))
+	case List:
+		return t.decodeList(in, p)
+	case Tuple:
+		for i := range t.Fields {
+			if !t.Fields[i].Type.decodeChild(&in, t.Fields[i].In(p)) {
+				return false
+			}
+		}
+	case Map:
+		return t.decodeMap(in, p)
+	case Enum, OneOf:
+		return t.decodeVariant(in, p)
+	}
+	return len(in) == 0
+}
+
+func (t *Type) decodeList(in []byte, p unsafe.Pointer) bool {
+	count := 0
+	for rest := in; len(rest) > 0; count++ {
+		_, rest = cutChild(rest)
+	}
+	MakeSlice(t.Go, p, count)
+	for i := range count {
+		if !t.Elem.decodeChild(&in, t.item(p, i)) {
+			return false
+		}
+	}
+	return true
+}
+
+func (t *Type) decodeMap(in []byte, p unsafe.Pointer) bool {
+	m := reflect.MakeMap(t.Go)
+	*(*unsafe.Pointer)(p) = m.UnsafePointer()
+	for len(in) > 0 {
+		key, value := reflect.New(t.Key.Go), reflect.New(t.Elem.Go)
+		if !t.Key.decodeChild(&in, key.UnsafePointer()) || !t.Elem.decodeChild(&in, value.UnsafePointer()) {
+			return false
+		}
+		m.SetMapIndex(key.Elem(), value.Elem())
+	}
+	return true
+}
+
+func (t *Type) decodeVariant(in []byte, p unsafe.Pointer) bool {
+	if len(in) < 3 {
+		return false
+	}
+	switch f := t.withTag(uint32(in[0]) | uint32(in[1])<<8 | uint32(in[2])<<16); {
+	case f == nil:
+		return false
+	case t.Kind == Enum:
+		*(*string)(p) = f.Name
+	case f.Type.Kind == Bool:
+		*(*bool)(f.In(p)) = true
+	default:
+		return f.Type.Elem.Decode(in[3:], f.Type.Elem.NewIn(f.In(p)))
+	}
+	return len(in) == 3
+}
+
+// decodeChild takes a value with its length off the input.
+func (t *Type) decodeChild(in *[]byte, p unsafe.Pointer) bool {
+	child, rest := cutChild(*in)
+	*in = rest
+	return child != nil && t.Decode(child, p)
+}
+
+// cutChild splits off bytes that follow their length. Both results are nil if the input is invalid.
+func cutChild(in []byte) (child, rest []byte) {
+	length, start := binary.Uvarint(in)
+	if start <= 0 || length > uint64(len(in)-start) {
+		return nil, nil
+	}
+	end := start + int(length)
+	return in[start:end:end], in[end:]
+}

@@ -1,0 +1,118 @@
+package codec
+
+import (
+	"encoding/binary"
+	"math"
+	"math/bits"
+	"slices"
+	"unicode/utf8"
+	"unsafe"
+)
+
+// Append appends the value encoding of the value at p.
+func (t *Type) Append(out []byte, p unsafe.Pointer) []byte {
+	switch t.Kind {
+	case Int, Uint, Time, Duration:
+		number, isNegative := t.integer(p)
+		return appendInteger(out, number, isNegative)
+	case Text:
+		return append(out, validText(*(*string)(p))...)
+	case Record:
+		for i := range t.Fields {
+			f := &t.Fields[i]
+			fieldType, value := f.Type, f.In(p)
+			if fieldType.Kind == Option {
+				if fieldType, value = fieldType.Elem, pointerAt(value); value == nil {
+					continue
+				}
+			}
+			out = append(out, byte(f.tag), byte(f.tag>>8), byte(f.tag>>16), 0)
+			start := len(out)
+			out = setLength(fieldType.Append(out, value), start)
+		}
+		return out
+	}
+	return t.appendOther(out, p)
+}
+
+// appendOther has the rarer kinds. Go's code for WebAssembly pays for the size of a function at each call.
+func (t *Type) appendOther(out []byte, p unsafe.Pointer) []byte {
+	switch t.Kind {
+	case Bool:
+		return append(out, *(*byte)(p))
+	case Float:
+		return binary.LittleEndian.AppendUint64(out, floatBits(t.float(p)))
+	case Bytes, FixedBytes:
+		return append(out, t.content(p)...)
+	case Option:
+		if value := pointerAt(p); value != nil {
+			return t.Elem.Append(append(out, 1), value)
+		}
+	case List:
+		for i := range (*slice)(p).len {
+			out = t.Elem.appendChild(out, t.item(p, i))
+		}
+	case Tuple:
+		for i := range t.Fields {
+			out = t.Fields[i].Type.appendChild(out, t.Fields[i].In(p))
+		}
+	case Map:
+		for _, entry := range t.entries(p) {
+			out = t.Elem.appendChild(t.Key.appendChild(out, entry.key), entry.value)
+		}
+	case Enum, OneOf:
+		f, value := t.variant(p)
+		if out = append(out, byte(f.tag), byte(f.tag>>8), byte(f.tag>>16)); value != nil {
+			return f.Type.Elem.Append(out, value)
+		}
+	}
+	return out
+}
+
+// appendChild appends a value after its length.
+func (t *Type) appendChild(out []byte, p unsafe.Pointer) []byte {
+	return setLength(t.Append(append(out, 0), p), len(out)+1)
+}
+
+// setLength writes the length of out[start:] in front of it, where one byte is reserved.
+func setLength(out []byte, start int) []byte {
+	if len(out)-start >= 0x80 {
+		return setLongLength(out, start)
+	}
+	out[start-1] = byte(len(out) - start)
+	return out
+}
+
+//go:noinline
+func setLongLength(out []byte, start int) []byte {
+	return slices.Replace(out, start-1, start, binary.AppendUvarint(nil, uint64(len(out)-start))...)
+}
+
+func appendInteger(out []byte, number uint64, isNegative bool) []byte {
+	if number == 0 {
+		return out
+	}
+	magnitude := number
+	if isNegative {
+		magnitude = ^number
+	}
+	// One more bit holds the sign, so the largest uint64 has 9 bytes.
+	end := len(out) + bits.Len64(magnitude)/8 + 1
+	return append(binary.LittleEndian.AppendUint64(out, number), 0)[:end]
+}
+
+// floatBits gives every NaN the same bits.
+func floatBits(number float64) uint64 {
+	if math.IsNaN(number) {
+		return 0x7ff8 << 48
+	}
+	return math.Float64bits(number)
+}
+
+// validText keeps text out of the state that hostd and other SDKs could not read.
+func validText(text string) string {
+	if !utf8.ValidString(text) {
+		panic("a string is not valid UTF-8; use []byte for other bytes")
+	}
+	return text
+}

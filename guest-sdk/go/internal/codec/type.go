@@ -1,0 +1,222 @@
+// Package codec converts Go values to and from the encodings of docs/schema.md.
+//
+// Reflection is slow in WebAssembly, so it is used once for each type, to make a [Type]. Values are then read and written
+// through pointers and offsets. A type that cannot be converted is the author's mistake, and a panic.
+package codec
+
+import (
+	"fmt"
+	"reflect"
+	"strings"
+	"time"
+	"unsafe"
+)
+
+// Kind is how values of a type are encoded.
+type Kind uint8
+
+// The kinds. An Enum is a string with a fixed set of values; a OneOf is an enum whose variants can have values.
+const (
+	Unit Kind = iota
+	Bool
+	Int
+	Uint
+	Time
+	Duration
+	Float
+	Text
+	Bytes
+	FixedBytes
+	Enum
+	Option
+	List
+	Tuple
+	Map
+	Record
+	OneOf
+	Any
+)
+
+// Type is the plan for converting the values of one Go type.
+type Type struct {
+	Kind Kind
+	Go   reflect.Type
+	Size uintptr
+	// Elem is what an Option, List or Map holds.
+	Elem *Type
+	// Key is the type of a Map's keys.
+	Key *Type
+	// Fields has the fields of a Record or Tuple, or the variants of an Enum or OneOf.
+	Fields []Field
+	// required is the number of a Record's fields that are not optional.
+	required int
+}
+
+// sdk is the import path of the package whose types have a special meaning. It imports this one.
+const sdk = "hostd.local/sdk"
+
+// variants is the method that makes a string type an enum.
+type variants interface{ Variants() []string }
+
+var known = map[reflect.Type]*Type{}
+
+// Of returns the plan for a type. The place says where the type is used, for the message if it has none.
+func Of(goType reflect.Type, place string) *Type {
+	if t := known[goType]; t != nil {
+		return t
+	}
+	t := &Type{Go: goType, Size: goType.Size(), Kind: kindOf(goType, place)}
+	// Known before its parts are, so that a type can contain itself.
+	known[goType] = t
+	switch t.Kind {
+	case Option, List:
+		t.Elem = Of(goType.Elem(), place)
+		if t.Kind == Option && t.Elem.Kind == Option {
+			Mistake(place, "%v is a pointer to a pointer; one is enough", goType)
+		}
+	case Map:
+		t.Key, t.Elem = Of(goType.Key(), place), Of(goType.Elem(), place)
+		if !t.Key.IsScalar() {
+			Mistake(place, "the keys of %v must be numbers, strings, booleans or byte arrays", goType)
+		}
+	case Enum:
+		for _, name := range reflect.New(goType).Interface().(variants).Variants() {
+			t.add(Field{Name: name}, goType.String())
+		}
+	case Record, Tuple, OneOf:
+		t.addFields()
+	}
+	return t
+}
+
+// Stored is [Of] for a type whose values have an encoding, which `any` has not.
+func Stored(goType reflect.Type, place string) *Type {
+	t := Of(goType, place)
+	if t.hasAny(map[*Type]bool{}) {
+		Mistake(place, "%v has an interface type, which only replies can have; use a struct with hostd.OneOf", goType)
+	}
+	return t
+}
+
+func (t *Type) hasAny(seen map[*Type]bool) bool {
+	if t == nil || t.IsScalar() || seen[t] {
+		return false
+	}
+	seen[t] = true
+	for i := range t.Fields {
+		if t.Fields[i].Type.hasAny(seen) {
+			return true
+		}
+	}
+	return t.Kind == Any || t.Elem.hasAny(seen)
+}
+
+func kindOf(t reflect.Type, place string) Kind {
+	switch t.Kind() {
+	case reflect.Bool:
+		return Bool
+	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
+		if t == reflect.TypeFor[time.Duration]() {
+			return Duration
+		}
+		return Int
+	case reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
+		if isSDK(t, "Time") {
+			return Time
+		}
+		return Uint
+	case reflect.Float32, reflect.Float64:
+		return Float
+	case reflect.String:
+		if _, ok := reflect.New(t).Interface().(variants); ok {
+			return Enum
+		}
+		return Text
+	case reflect.Pointer:
+		return Option
+	case reflect.Map:
+		return Map
+	case reflect.Slice:
+		if t.Elem().Kind() == reflect.Uint8 {
+			return Bytes
+		}
+		return List
+	case reflect.Array:
+		if t.Elem().Kind() == reflect.Uint8 {
+			return FixedBytes
+		}
+		Mistake(place, "%v is not supported; use a slice", t)
+	case reflect.Struct:
+		return kindOfStruct(t, place)
+	case reflect.Interface:
+		if t == reflect.TypeFor[any]() {
+			return Any
+		}
+	}
+	Mistake(place, "%v is not supported; use numbers, strings, slices, maps, pointers and structs of those", t)
+	return 0
+}
+
+func kindOfStruct(t reflect.Type, place string) Kind {
+	switch {
+	case t.PkgPath() == "time" && t.Name() == "Time":
+		Mistake(place, "time.Time is not supported; use hostd.Time, which ctx.Now and ctx.TimeOf return")
+	case t.NumField() == 0:
+		return Unit
+	case t.Field(0).Anonymous && isSDK(t.Field(0).Type, "Tuple"):
+		return Tuple
+	case t.Field(0).Anonymous && isSDK(t.Field(0).Type, "OneOf"):
+		return OneOf
+	}
+	return Record
+}
+
+func isSDK(t reflect.Type, name string) bool {
+	return t.PkgPath() == sdk && t.Name() == name
+}
+
+// IsScalar says whether the type can be a field of a key, and an argument that is not JSON.
+func (t *Type) IsScalar() bool { return t.Kind >= Bool && t.Kind <= Enum }
+
+// Name returns the type's name in the schema, or "" if it is described where it is used.
+func (t *Type) Name() string {
+	if t.Kind != Record && t.Kind != Enum && t.Kind != OneOf || t.Go.PkgPath() == sdk {
+		return ""
+	}
+	// Pair[shop.Order,int] becomes PairOrderInt.
+	name := ""
+	for _, word := range strings.FieldsFunc(t.Go.Name(), func(r rune) bool { return strings.ContainsRune("[],*", r) }) {
+		word = word[strings.LastIndexByte(word, '.')+1:]
+		name += strings.ToUpper(word[:1]) + word[1:]
+	}
+	return name
+}
+
+// Mistake reports an error in the author's declarations. hostd shows the file and line of the declaration with it.
+func Mistake(place, format string, arguments ...any) {
+	panic(place + ": " + fmt.Sprintf(format, arguments...))
+}
+
+var (
+	never bool
+	sink  any
+)
+
+// Pointer returns the address of a variable without moving it to the heap. Nothing in this package keeps such a pointer.
+func Pointer[T any](variable *T) unsafe.Pointer {
+	// What the variable points to does move there, because package reflect may keep that.
+	if never {
+		sink = *variable
+	}
+	address := uintptr(unsafe.Pointer(variable))
+	return *(*unsafe.Pointer)(unsafe.Pointer(&address))
+}
+
+// Hash is FNV-1a with 32 bits.
+func Hash(text string) uint32 {
+	hash := uint32(0x811c9dc5)
+	for i := range len(text) {
+		hash = (hash ^ uint32(text[i])) * 0x01000193
+	}
+	return hash
+}

@@ -1,0 +1,89 @@
+package host
+
+import "unsafe"
+
+// Values that cross the boundary are cut from chunks of Go's heap. No byte is given out twice, so strings and slices can
+// point into a chunk without a copy, and the collector frees it when the last of them is gone.
+const (
+	chunkSize = 16 << 10
+	// A larger value gets an allocation of its own.
+	sharedSizeMax = chunkSize / 4
+)
+
+var (
+	chunk []byte
+	// The free part of the chunk, as addresses.
+	next, end uint32
+	// The collector does not take an address for a pointer. This keeps memory to which only addresses may lead.
+	held [][]byte
+)
+
+// allocate is how hostd gets memory for arguments and results. It never resizes.
+//
+// A component must not call its host from here. So no collection may start and no other goroutine may run: the function
+// has no preemption point, and pins its goroutine while it calls Go's allocator.
+//
+//go:wasmexport cabi_realloc
+//go:nosplit
+func allocate(_, _, align, size uint32) uint32 {
+	start := (next + align - 1) &^ (align - 1)
+	if uint64(start)+uint64(size) < uint64(end) {
+		next = start + size
+		return start
+	}
+	procPin()
+	start = allocateAnew(size)
+	procUnpin()
+	return start
+}
+
+func allocateAnew(size uint32) uint32 {
+	if size > sharedSizeMax {
+		own := make([]byte, size)
+		held = append(held, own)
+		return address(own)
+	}
+	held = append(held, chunk)
+	chunk = make([]byte, chunkSize)
+	start := address(chunk)
+	next, end = start+size, start+chunkSize
+	return start
+}
+
+// Release says that all addresses from hostd have become pointers, and that hostd has read all exported values.
+func Release() {
+	if len(held) > 0 {
+		held = nil
+	}
+}
+
+// Pointer converts an address.
+func Pointer(address uint32) unsafe.Pointer {
+	wide := uintptr(address)
+	return *(*unsafe.Pointer)(unsafe.Pointer(&wide))
+}
+
+// Import returns bytes that hostd has written. They are never nil.
+func Import(address, size uint32) []byte {
+	return unsafe.Slice((*byte)(Pointer(address)), size)
+}
+
+// Export copies text or bytes to where hostd can read them until the next [Release], and returns their address.
+func Export(content string) uint32 {
+	start := allocate(0, 0, 1, uint32(len(content)))
+	copy(Import(start, uint32(len(content))), content)
+	return start
+}
+
+// ExportWords is [Export] for records and lists.
+func ExportWords(words []uint32) uint32 {
+	start := allocate(0, 0, 4, 4*size(words))
+	copy(unsafe.Slice((*uint32)(Pointer(start)), len(words)), words)
+	return start
+}
+
+//go:linkname procPin runtime.procPin
+func procPin() int
+
+//go:linkname procUnpin runtime.procUnpin
+func procUnpin()

@@ -1,0 +1,9 @@
+//go:build !hostd
+
+package host
+
+// A plain `go build` cannot link to the runtime's private parts. Its module compiles, and [Check] refuses it.
+
+func canReseed() bool      { return false }
+func reseed()              {}
+func exitAfterCrash() bool { return false }

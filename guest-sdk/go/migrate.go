@@ -1,0 +1,156 @@
+package hostd
+
+import (
+	"bytes"
+	"encoding/binary"
+	"reflect"
+	"slices"
+
+	"hostd.local/sdk/internal/codec"
+)
+
+// Pair is a key of the state with its value.
+type Pair struct{ Key, Value []byte }
+
+// conversion converts the keys of one table, counter or kind of jobs.
+type conversion struct {
+	// from has the schema versions that it converts, or none for all.
+	from   []uint32
+	prefix []byte
+	// For a table or a job, the schema has its kind, its name, and the type as which the old values are read.
+	kind, name string
+	old        *codec.Type
+	convert    func(old Pair) ([]Pair, error)
+}
+
+func (c *conversion) converts(version uint32) bool {
+	return len(c.from) == 0 || slices.Contains(c.from, version)
+}
+
+func addConversion(c conversion) {
+	declare("a migration")
+	declared.conversions = append(declared.conversions, &c)
+}
+
+// MigrateTable converts the rows of the table with this name into rows of a table of this version, while the old version
+// goes on serving reads and writes. Old is any struct that can read the old rows. A nil row is removed. The new row is
+// stored under its own primary key, and hostd builds the indexes.
+//
+// The result must depend only on the old row, and two rows must not get the same key. The function converts the schema
+// versions in from, or without them all of [Plugin.Migrates]. Data that no function converts stay as they are.
+func MigrateTable[Old, K, R any](name string, into *Table[K, R], convert func(old Old) (*R, error), from ...uint32) {
+	oldType, prefix, t := codec.Stored(reflect.TypeFor[Old](), "the migration of "+name), codec.Prefix(tagRow, name), &into.table
+	addConversion(conversion{from, prefix, "table", name, oldType, func(pair Pair) ([]Pair, error) {
+		var old Old
+		if !oldType.Decode(pair.Value, codec.Pointer(&old)) {
+			return nil, unreadable("the row '"+codec.KeyText(pair.Key[len(prefix):])+"' of the table '"+name+"'", oldType)
+		}
+		row, err := convert(old)
+		if row == nil || err != nil {
+			return nil, err
+		}
+		return []Pair{{t.appendKey(nil, t.key, codec.Pointer(row)), t.row.Append(nil, codec.Pointer(row))}}, nil
+	}})
+	// Otherwise a renamed table would give out the ids of its rows again.
+	addConversion(conversion{from: from, prefix: codec.Prefix(tagSequence, name), convert: func(pair Pair) ([]Pair, error) {
+		return []Pair{{codec.Prefix(tagSequence, t.name), pair.Value}}, nil
+	}})
+}
+
+// MigrateJob converts the state of each job of this kind, as [MigrateTable] converts rows.
+func MigrateJob[Old, K, S any](kind *Job[K, S], convert func(old Old) (S, error), from ...uint32) {
+	j := &kind.job
+	oldType := jobState(reflect.TypeFor[Old](), "the migration of "+j.name)
+	addConversion(conversion{from, j.prefix, "job", j.name, oldType, func(pair Pair) ([]Pair, error) {
+		var old Old
+		if len(pair.Value) < tokenSize || !oldType.DecodeJobState(pair.Value[tokenSize:], codec.Pointer(&old)) {
+			return nil, unreadable("the state of a job '"+j.name+"'", oldType)
+		}
+		state, err := convert(old)
+		if err != nil {
+			return nil, err
+		}
+		return []Pair{{pair.Key, j.state.AppendJobState(pair.Value[:tokenSize:tokenSize], codec.Pointer(&state))}}, nil
+	}})
+}
+
+// MigrateCounter converts a counter, as [MigrateTable] converts rows. The function is not called for a counter at 0.
+func MigrateCounter(counter Counter, convert func(old int64) (int64, error), from ...uint32) {
+	addConversion(conversion{from: from, prefix: counter.key(), convert: func(pair Pair) ([]Pair, error) {
+		if len(pair.Value) != 8 {
+			return nil, Reject("unreadable", "the counter '%s' has a value that is no number", counter)
+		}
+		value, err := convert(int64(binary.LittleEndian.Uint64(pair.Value)))
+		if value == 0 || err != nil {
+			return nil, err
+		}
+		return []Pair{{pair.Key, binary.LittleEndian.AppendUint64(nil, uint64(value))}}, nil
+	}})
+}
+
+// MigrateKeys converts each key that no other function converts, also those of tables, into any number of keys. The result
+// must depend only on the parameters.
+func MigrateKeys(convert func(from uint32, old Pair) ([]Pair, error)) {
+	declare("hostd.MigrateKeys")
+	if declared.migrateKeys != nil {
+		codec.Mistake("hostd.MigrateKeys", "a plugin has one such function")
+	}
+	declared.migrateKeys = convert
+}
+
+// Migrate converts a copy of the data as a whole, while writes wait. It cannot be combined with the other functions for
+// migrations, and cannot change timers or jobs.
+//
+// The function is called in steps, each with the fuel of a command. The cursor is empty in the first step, and then what
+// the step before returned. It returns nil when it is done.
+func Migrate(step func(ctx *Context, from uint32, cursor []byte) (next []byte, err error)) {
+	declare("hostd.Migrate")
+	if declared.migrate != nil {
+		codec.Mistake("hostd.Migrate", "a plugin has one such function")
+	}
+	declared.migrate = step
+}
+
+func unreadable(what string, old *codec.Type) error {
+	return Reject("unreadable", "%s is no %v; the migration must take the type that the old version wrote", what, old.Go)
+}
+
+func migratesByKey() bool { return len(declared.conversions) > 0 || declared.migrateKeys != nil }
+
+func migrateKey(from uint32, old Pair) ([]Pair, error) {
+	for _, c := range declared.conversions {
+		if c.converts(from) && bytes.HasPrefix(old.Key, c.prefix) {
+			return c.convert(old)
+		}
+	}
+	if declared.migrateKeys != nil {
+		return declared.migrateKeys(from, old)
+	}
+	return []Pair{old}, nil
+}
+
+// checkMigrations finds the mistakes that show only when all is declared.
+func checkMigrations() {
+	migrates, hasFunction := declared.plugin.Migrates, migratesByKey() || declared.migrate != nil
+	switch {
+	case migratesByKey() && declared.migrate != nil:
+		codec.Mistake("hostd.Migrate", "a plugin migrates either as a whole or key by key")
+	case len(migrates) > 0 && !hasFunction:
+		codec.Mistake("Plugin.Migrates", "it needs a function, such as that of hostd.MigrateTable")
+	case len(migrates) == 0 && hasFunction:
+		codec.Mistake("Plugin.Migrates", "list the schema versions that the plugin's migration converts")
+	}
+	for i, c := range declared.conversions {
+		for _, version := range c.from {
+			if !slices.Contains(migrates, version) {
+				codec.Mistake("Plugin.Migrates", "it lacks %d, which a migration converts", version)
+			}
+		}
+		for _, other := range declared.conversions[:i] {
+			bothConvert := func(version uint32) bool { return c.converts(version) && other.converts(version) }
+			if bytes.Equal(c.prefix, other.prefix) && slices.ContainsFunc(migrates, bothConvert) {
+				codec.Mistake("the migration of "+string(c.prefix[1:len(c.prefix)-2]), "two functions convert the same schema version")
+			}
+		}
+	}
+}

@@ -1,0 +1,132 @@
+package hostd
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"hostd.local/sdk/internal/codec"
+	"hostd.local/sdk/source"
+)
+
+// schema returns the document of docs/schema.md, without what the export `describe` says.
+func schema() string {
+	types := &codec.Types{Summary: fieldSummary}
+	commands := codec.Array(declared.commands, func(c *command) string { return c.schema(types) })
+	tables := codec.Array(declared.tables, func(t *table) string { return t.schema(types) })
+	topics := codec.Array(declared.topics, func(t *topic) string {
+		return codec.Object("name", codec.Quote(t.name), "payload", types.Describe(t.payload))
+	})
+	jobs := codec.Array(declared.jobs, func(j *job) string {
+		return codec.Object("name", codec.Quote(j.name), "key", types.Describe(j.key), "state", types.Describe(j.state))
+	})
+	timer := ""
+	if declared.timer != nil {
+		timer = declared.timer.id.schema(types, `"any"`)
+	}
+	conversions := conversionsSchema(types)
+	return codec.Object("commands", commands, "tables", tables, "topics", topics, "jobs", jobs, "timer", timer,
+		"conversions", conversions, "types", types.Named())
+}
+
+func (c *command) schema(types *codec.Types) string {
+	arguments := codec.Array(c.arguments, func(a argument) string {
+		return codec.Object("type", a.schema(types, `"text"`), "unchecked", codec.If(a.value == nil, "true"))
+	})
+	rejections := slices.Concat(c.rejections, c.source().Rejections)
+	slices.Sort(rejections)
+	rejections = slices.DeleteFunc(slices.Compact(rejections), func(code string) bool {
+		return code == codeNotFound || code == codeInvalidArgument || code == codeWrongArity
+	})
+	if c.writes && len(declared.tables) > 0 && !slices.Contains(rejections, "duplicate") {
+		rejections = append(rejections, "duplicate")
+	}
+	return codec.Object("name", codec.Quote(c.name), "arguments", arguments, "reply", types.Describe(c.reply),
+		"rejections", codec.Array(rejections, codec.Quote))
+}
+
+func (r parser) schema(types *codec.Types, ifUnchecked string) string {
+	if r.value == nil {
+		return ifUnchecked
+	}
+	return types.Describe(r.value)
+}
+
+func (t *table) schema(types *codec.Types) string {
+	name := func(f codec.Field) string { return codec.Quote(f.Name) }
+	indexes := codec.Array(t.indexes, func(i *index) string {
+		return codec.Object("name", codec.Quote(i.name), "fields", codec.Array(i.fields, name),
+			"unique", strconv.FormatBool(i.isUnique))
+	})
+	return codec.Object("name", codec.Quote(t.name), "row", types.Describe(t.row), "key", codec.Array(t.key, name),
+		"indexes", indexes, "watchable", strconv.FormatBool(t.isWatchable))
+}
+
+func conversionsSchema(types *codec.Types) string {
+	var all []string
+	add := func(from []uint32, kind, name, old string) {
+		versions := codec.Array(from, func(version uint32) string { return strconv.Itoa(int(version)) })
+		all = append(all, codec.Object("from", versions, kind, codec.Quote(name), "old", old))
+	}
+	for _, c := range declared.conversions {
+		if c.old != nil {
+			add(c.from, c.kind, c.name, types.Describe(c.old))
+		}
+	}
+	// A migration that works on bytes may convert the jobs that no other function does.
+	if declared.migrate != nil || declared.migrateKeys != nil {
+		for _, j := range declared.jobs {
+			if from := j.versionsWithoutConversion(); len(from) > 0 {
+				add(from, "job", j.name, `"any"`)
+			}
+		}
+	}
+	return "[" + strings.Join(all, ",") + "]"
+}
+
+func (j *job) versionsWithoutConversion() []uint32 {
+	return slices.DeleteFunc(slices.Clone(declared.plugin.Migrates), func(version uint32) bool {
+		return slices.ContainsFunc(declared.conversions, func(c *conversion) bool {
+			return c.kind == "job" && c.name == j.name && c.converts(version)
+		})
+	})
+}
+
+func fieldSummary(record, field string) string {
+	if record == "Page" && field == "Next" {
+		return "Where the next page begins; absent on the last page."
+	}
+	for _, f := range source.Fields {
+		if f.Struct == record && f.Name == field {
+			return f.Summary
+		}
+	}
+	return ""
+}
+
+func (c *command) source() source.Command {
+	for _, found := range source.Commands {
+		if found.Name == c.name {
+			return found
+		}
+	}
+	return source.Command{}
+}
+
+// helpParts splits a command's help into its first paragraph, the rest, and its examples.
+func (c *command) helpParts() (summary, details string, examples []string) {
+	help := c.help
+	if help == "" {
+		help = c.source().Help
+	}
+	var text strings.Builder
+	for line := range strings.Lines(help) {
+		if example, ok := strings.CutPrefix(line, "Example:"); ok {
+			examples = append(examples, strings.TrimSpace(example))
+		} else {
+			text.WriteString(line)
+		}
+	}
+	summary, details, _ = strings.Cut(strings.TrimSpace(text.String()), "\n\n")
+	return strings.ReplaceAll(summary, "\n", " "), strings.TrimSpace(details), examples
+}

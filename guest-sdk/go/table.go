@@ -1,0 +1,172 @@
+package hostd
+
+import (
+	"encoding/binary"
+	"reflect"
+	"slices"
+	"strings"
+
+	"hostd.local/sdk/internal/codec"
+)
+
+// Table has rows of the struct type R, by their primary key of the type K.
+//
+// A write that returns an error has changed nothing, so a command can handle the error and go on. A stored row that
+// cannot be read as an R is a panic.
+type Table[K, R any] struct{ table table }
+
+type table struct {
+	name string
+	row  *codec.Type
+	// prefix begins the keys of all rows.
+	prefix []byte
+	// key has the fields of the primary key in a row, and lookup has them in a K.
+	key, lookup []codec.Field
+	indexes     []*index
+	isWatchable bool
+}
+
+// TableOption is an option of [NewTable].
+type TableOption func(*table)
+
+// Watchable lets clients watch and read a table's rows without being admins.
+func Watchable() TableOption {
+	return func(t *table) { t.isWatchable = true }
+}
+
+// NewTable declares a table.
+//
+//	type Order struct {
+//		ID       uint64 `hostd:"key"`
+//		Customer string
+//		Card     string `hostd:"secret"`
+//	}
+//
+//	var orders = hostd.NewTable[uint64, Order]("orders")
+//
+// The tag `hostd:"…"` of a field has these options, with commas between them:
+//
+//	key      it is part of the primary key
+//	secret   watches, `hostctl data`, dry runs and logs leave it out; replies do not
+//	name=id  its name in stored data and for callers; by default the field's, in snake case
+//	-        it is not stored
+//
+// K is the type of the key field. For a key of several fields, it is a struct with the same fields in the same order.
+func NewTable[K, R any](name string, options ...TableOption) *Table[K, R] {
+	t := new(Table[K, R])
+	t.table.declare(name, reflect.TypeFor[K](), reflect.TypeFor[R]())
+	for _, option := range options {
+		option(&t.table)
+	}
+	return t
+}
+
+func (t *table) declare(name string, key, row reflect.Type) {
+	place := "table " + name
+	declare(place)
+	checkName("table", name, "-_")
+	if slices.ContainsFunc(declared.tables, func(other *table) bool { return other.name == name }) {
+		codec.Mistake(place, "another table has this name")
+	}
+	t.name, t.row, t.prefix = name, codec.Stored(row, place), codec.Prefix(tagRow, name)
+	for _, f := range t.row.Fields {
+		if !f.Options.Has("key") {
+			continue
+		}
+		if !f.Type.IsScalar() || f.Type.Kind == codec.Float || f.Options.Has("secret") {
+			codec.Mistake(place, "the key field %s cannot be a pointer, a float, a compound value or secret", f.GoName)
+		}
+		t.key = append(t.key, f)
+	}
+	if len(t.key) == 0 {
+		codec.Mistake(place, "a row is a struct with at least one field that has the tag `hostd:\"key\"`, and %v has none", row)
+	}
+	t.declareLookup(codec.Stored(key, place), place)
+	declared.tables = append(declared.tables, t)
+}
+
+func (t *table) declareLookup(key *codec.Type, place string) {
+	if t.lookup = key.Fields; key.IsScalar() {
+		t.lookup = []codec.Field{{Type: key, GoName: t.key[0].GoName}}
+	}
+	if slices.EqualFunc(t.key, t.lookup, func(a, b codec.Field) bool { return a.Type == b.Type && a.GoName == b.GoName }) {
+		return
+	}
+	wanted := t.key[0].Type.Go.String()
+	if len(t.key) > 1 {
+		var fields []string
+		for _, f := range t.key {
+			fields = append(fields, f.GoName+" "+f.Type.Go.String())
+		}
+		wanted = "struct{ " + strings.Join(fields, "; ") + " }"
+	}
+	codec.Mistake(place, "the first type parameter is that of the primary key, so it must be %s and not %v", wanted, key.Go)
+}
+
+// Index sorts the rows of a table by some of their fields. Every write keeps it up to date, and hostd fills a new one
+// during an upgrade.
+type Index[R any] struct {
+	table *table
+	index index
+}
+
+type index struct {
+	name     string
+	fields   []codec.Field
+	isUnique bool
+	// prefix begins the keys of all entries.
+	prefix []byte
+}
+
+// Index declares an index. Fields are named as in Go, and can be scalars or pointers to scalars; nil sorts first.
+//
+//	var byCustomer = orders.Index("by_customer", "Customer", "Created")
+func (t *Table[K, R]) Index(name string, fields ...string) *Index[R] {
+	i := &Index[R]{&t.table, index{name: name}}
+	t.table.declareIndex(&i.index, fields)
+	return i
+}
+
+// UniqueIndex declares an index in which no two rows have the same values, unless one of the values is nil. A write that
+// would cause that fails with [ErrDuplicate].
+func (t *Table[K, R]) UniqueIndex(name string, fields ...string) *Index[R] {
+	i := &Index[R]{&t.table, index{name: name, isUnique: true}}
+	t.table.declareIndex(&i.index, fields)
+	return i
+}
+
+func (t *table) declareIndex(i *index, fields []string) {
+	place := "index " + i.name + " of the table " + t.name
+	declare(place)
+	if len(fields) == 0 {
+		codec.Mistake(place, "name its fields after its own name")
+	}
+	var names []string
+	for _, name := range fields {
+		f := t.indexField(name, place)
+		i.fields, names = append(i.fields, f), append(names, f.Name)
+	}
+	id := t.name + "(" + strings.Join(names, ",") + ")" + codec.If(i.isUnique, " unique")
+	i.prefix = slices.Clip(binary.BigEndian.AppendUint32([]byte{tagIndex}, codec.Hash(id)))
+	for _, other := range t.indexes {
+		if other.name == i.name || string(other.prefix) == string(i.prefix) {
+			codec.Mistake(place, "the index %s has the same name or the same fields", other.name)
+		}
+	}
+	t.indexes = append(t.indexes, i)
+}
+
+func (t *table) indexField(name, place string) codec.Field {
+	var known []string
+	for _, f := range t.row.Fields {
+		if f.GoName != name {
+			known = append(known, f.GoName)
+		} else if f.Type.IsScalar() || f.Type.Kind == codec.Option && f.Type.Elem.IsScalar() {
+			return f
+		} else {
+			codec.Mistake(place, "the field %s is a %v; an index takes scalars and pointers to them", name, f.Type.Go)
+		}
+	}
+	codec.Mistake(place, "%s has no field %q; it has %s", t.row.Go.Name(), name, strings.Join(known, ", "))
+	return codec.Field{}
+}
