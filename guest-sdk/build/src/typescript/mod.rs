@@ -1,0 +1,79 @@
+//! Builds a plugin in TypeScript.
+//!
+//! A plugin is the JavaScript engine QuickJS, the SDK's glue between it and the plugin world, and a snapshot of the engine's
+//! memory after the author's module has loaded. The SDK's `build/main.mjs` makes the snapshot, and [`link`] joins the three.
+
+mod link;
+mod node;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, Result};
+use wit_component::{ComponentEncoder, StringEncoding};
+
+use crate::{Options, wit};
+
+/// The clocks of WASI, as far as the glue imports them. `Date` and `performance` read them.
+const CLOCKS: &str = "
+    package wasi:clocks@0.2.0;
+    interface monotonic-clock { now: func() -> u64; }
+    interface wall-clock {
+        record datetime { seconds: u64, nanoseconds: u32 }
+        now: func() -> datetime;
+    }
+    world clocks { import monotonic-clock; import wall-clock; }
+";
+
+pub(crate) fn build(directory: &Path, options: &Options) -> Result<Vec<u8>> {
+    let directory = &std::path::absolute(directory)?;
+    node::check_version()?;
+    node::install(directory, options.verbose)?;
+
+    let sdk = directory.join("node_modules/@hostd/sdk");
+    let glue = glue(&sdk.join("glue")).context(
+        "cannot read the SDK; package.json must have the dependency `@hostd/sdk`, as `hostctl plugin new` writes it",
+    )?;
+    // Each build has a directory of its own, so that `hostd dev` and `hostctl plugin test` can run at the same time.
+    let target = directory.join("target");
+    fs::create_dir_all(&target).with_context(|| format!("cannot make {}", target.display()))?;
+    let work = tempfile::tempdir_in(target)?;
+    let work = work.path();
+    fs::write(work.join("glue.wasm"), &glue)?;
+    node::run(&sdk.join("build/main.mjs"), directory, work)?;
+
+    let snapshot = link::Snapshot {
+        memory: fs::read(work.join("memory.bin"))?,
+        globals: serde_json::from_slice(&fs::read(work.join("globals.json"))?)?,
+    };
+    let engine = fs::read(work.join("engine.wasm"))?;
+    link::link(&engine, &glue, &snapshot)
+        .and_then(componentize)
+        .context("the SDK does not fit this hostctl; run `hostctl plugin sdk` to update it")
+}
+
+/// Assembles the files of the glue into one module.
+fn glue(directory: &Path) -> Result<Vec<u8>> {
+    let entries = fs::read_dir(directory)?.map(|entry| Ok(entry?.path()));
+    let mut files = entries.collect::<Result<Vec<PathBuf>>>()?;
+    files.retain(|file| file.extension().is_some_and(|extension| extension == "wat"));
+    // A module's imports come before its definitions.
+    files.sort_by_key(|file| (!file.ends_with("imports.wat"), file.clone()));
+    let text = files.iter().map(fs::read_to_string);
+    Ok(wat::parse_str(text.collect::<Result<String, _>>()?)?)
+}
+
+fn componentize(mut module: Vec<u8>) -> Result<Vec<u8>> {
+    let (mut resolve, plugin) = wit::parsed("typed-plugin");
+    let package = resolve.push_str("clocks.wit", CLOCKS)?;
+    let clocks = resolve.select_world(&[package], None)?;
+    for world in [plugin, clocks] {
+        wit_component::embed_component_metadata(
+            &mut module,
+            &resolve,
+            world,
+            StringEncoding::UTF8,
+        )?;
+    }
+    ComponentEncoder::default().module(&module)?.encode()
+}

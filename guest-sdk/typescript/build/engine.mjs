@@ -1,0 +1,188 @@
+// Runs the engine and the glue in Node.js, to load the plugin's module once while it is built.
+
+import { Buffer } from "node:buffer";
+import process from "node:process";
+
+import { BuildError } from "./tools.mjs";
+
+const ARENA_BYTES = 16 << 10;
+
+/** Stack for JavaScript. The engine throws a RangeError beyond it, before hostd's own limit ends the command with a trap. */
+const STACK_BYTES = 160 << 10;
+
+const EXCEPTION = 6n << 32n;
+
+/**
+ * The functions of the engine that the build calls. A `bigint` is a JavaScript value, and most numbers are addresses.
+ *
+ * @typedef {{ memory: WebAssembly.Memory, __indirect_function_table: WebAssembly.Table, __stack_pointer: WebAssembly.Global }
+ *   & Record<"_initialize" | "qjs_init" | "qjs_get_context_ptr" | "qjs_get_runtime_ptr" | "calloc" | "free" | "JS_RunGC"
+ *     | "JS_SetMaxStackSize" | "JS_SetHostPromiseRejectionTracker" | "JS_SetPropertyStr" | "JS_ToCStringLen2" | "JS_FreeCString"
+ *     | "JS_FreeValue", (...values: (number | bigint)[]) => number>
+ *   & Record<"JS_Eval" | "JS_GetException" | "JS_NewCFunction2", (...values: (number | bigint)[]) => bigint>} Exports
+ */
+
+/** An instance of the engine, with the glue's functions in the global `__native`. */
+export class Engine {
+  #engine;
+  #glue;
+  #context;
+  #runtime;
+  #tracker = 0;
+
+  /**
+   * @param {Uint8Array} engineBinary
+   * @param {Uint8Array} glueBinary
+   */
+  constructor(engineBinary, glueBinary) {
+    // The time is 0 and the seed of hashes is fixed, so that the same sources make the same plugin.
+    /** @type {(clock: number, precision: bigint, at: number) => number} */
+    const clock = (_clock, _precision, at) => (this.memory.fill(0, at, at + 8), 0);
+    const engine = /** @type {Exports} */ (instantiate(engineBinary, (_, name) => (name === "clock_time_get" ? clock : () => 0)));
+    this.#engine = engine;
+    const host = this.#host();
+    this.#glue = instantiate(glueBinary, (module, name) =>
+      module === "engine" ? /** @type {WebAssembly.Exports} */ (engine)[name] : (host[`${module} ${name}`] ?? refuse(module)),
+    );
+
+    engine._initialize();
+    engine.qjs_init();
+    this.#context = engine.qjs_get_context_ptr();
+    this.#runtime = engine.qjs_get_runtime_ptr();
+    engine.JS_SetMaxStackSize(this.#runtime, STACK_BYTES);
+    this.set({
+      context: this.#context,
+      runtime: this.#runtime,
+      returned: this.allocate(32),
+      result: this.allocate(32),
+      arena: this.allocate(ARENA_BYTES + 8),
+      arenaSize: ARENA_BYTES,
+    });
+    this.#addNatives();
+  }
+
+  /** The engine's memory. It moves when it grows. */
+  get memory() {
+    return Buffer.from(this.#engine.memory.buffer);
+  }
+
+  /** @param {number} size */
+  allocate(size) {
+    return this.#engine.calloc(1, size);
+  }
+
+  /**
+   * Copies bytes into the engine, with a zero after them, and returns their address.
+   *
+   * @param {Uint8Array} bytes
+   */
+  store(bytes) {
+    const address = this.allocate(bytes.length + 1);
+    this.memory.set(bytes, address);
+    return address;
+  }
+
+  /**
+   * Sets globals of the glue.
+   *
+   * @param {Record<string, number>} values
+   */
+  set(values) {
+    for (const [name, value] of Object.entries(values)) /** @type {WebAssembly.Global} */ (this.#glue[name]).value = value;
+  }
+
+  /** @param {string} code */
+  evaluate(code, file = "build.js") {
+    const bytes = Buffer.from(code);
+    const address = this.store(bytes);
+    const value = this.#engine.JS_Eval(this.#context, address, bytes.length, this.store(Buffer.from(file)), 0);
+    this.memory.fill(0, address, address + bytes.length);
+    this.#engine.free(address);
+    if (value !== EXCEPTION) return value;
+    throw new BuildError(`the plugin failed while it loaded: ${this.text(this.#engine.JS_GetException(this.#context))}`);
+  }
+
+  /**
+   * Converts a value to a string, and releases it.
+   *
+   * @param {bigint} value
+   */
+  text(value) {
+    const address = this.#engine.JS_ToCStringLen2(this.#context, 0, value, 0);
+    const text = this.memory.toString("utf8", address, this.memory.indexOf(0, address));
+    this.#engine.JS_FreeCString(this.#context, address);
+    this.#engine.JS_FreeValue(this.#context, value);
+    return text;
+  }
+
+  /** The memory and the glue's globals, ready for the first command. */
+  snapshot() {
+    const address = (/** @type {string} */ code) => Number(BigInt.asUintN(32, this.evaluate(code)));
+    this.set({ dispatch: address("__sdk.dispatch") });
+    this.evaluate("__sdk = undefined; delete globalThis.__native");
+    this.#engine.JS_RunGC(this.#runtime);
+    /** @type {Record<string, number>} */
+    const globals = {};
+    for (const [name, item] of Object.entries(this.#glue)) {
+      if (item instanceof WebAssembly.Global) globals[name] = item.value;
+    }
+    // The stack is at the start of the memory, and unused now.
+    return { memory: this.memory.fill(0, 0, this.#engine.__stack_pointer.value), globals };
+  }
+
+  /** Has the engine tell the SDK of promises that are rejected without a handler. */
+  trackRejections() {
+    this.set({ track: Number(BigInt.asUintN(32, this.evaluate("__sdk.track"))) });
+    this.#engine.JS_SetHostPromiseRejectionTracker(this.#runtime, this.#tracker, 0);
+  }
+
+  /** Appends the native functions to the table, in the order in which hostctl links them. */
+  #addNatives() {
+    const natives = this.evaluate("globalThis.__native = {}");
+    for (const [exported, item] of Object.entries(this.#glue)) {
+      if (!exported.startsWith("native:")) continue;
+      const pointer = this.#engine.__indirect_function_table.grow(1, item);
+      if (exported === "native:trackRejection") {
+        this.#tracker = pointer;
+        continue;
+      }
+      const name = this.store(Buffer.from(exported.slice("native:".length)));
+      const native = this.#engine.JS_NewCFunction2(this.#context, pointer, name, 0, 0, 0);
+      this.#engine.JS_SetPropertyStr(this.#context, natives, name, native);
+    }
+  }
+
+  /**
+   * What a module can use while it loads. As in hostd before the first command, the time is 0 and random numbers are fixed.
+   *
+   * @returns {Record<string, (...values: number[]) => unknown>}
+   */
+  #host() {
+    let seed = 0n;
+    return {
+      "hostd:plugin/random@0.1.0 next": () => (seed = BigInt.asIntN(64, seed * 6364136223846793005n + 1442695040888963407n)),
+      "hostd:plugin/log@0.1.0 write": (_level, at = 0, size = 0) => process.stdout.write(`${this.memory.toString("utf8", at, at + size)}\n`),
+    };
+  }
+}
+
+/** @param {string} module */
+function refuse(module) {
+  return () => {
+    throw new BuildError(`the plugin uses ${module} while it loads; do that in a command`);
+  };
+}
+
+/**
+ * @param {Uint8Array} binary
+ * @param {(module: string, name: string) => unknown} provide
+ */
+function instantiate(binary, provide) {
+  const compiled = new WebAssembly.Module(new Uint8Array(binary));
+  /** @type {WebAssembly.Imports} */
+  const imports = {};
+  for (const { module, name } of WebAssembly.Module.imports(compiled)) {
+    (imports[module] ??= {})[name] = /** @type {WebAssembly.ImportValue} */ (provide(module, name));
+  }
+  return new WebAssembly.Instance(compiled, imports).exports;
+}

@@ -1,0 +1,40 @@
+// Makes the snapshot of a plugin. hostctl runs this in the plugin's directory, with a directory that has `glue.wasm`, and
+// finds `engine.wasm`, `memory.bin` and `globals.json` there afterwards.
+
+import { readFile, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import process from "node:process";
+
+import { bundle } from "./bundle.mjs";
+import { storeDescription } from "./describe.mjs";
+import { Engine } from "./engine.mjs";
+import { BuildError, checkTypes, tool } from "./tools.mjs";
+
+/** @param {string} work */
+async function snapshot(work) {
+  const manifest = JSON.parse(await readFile("package.json", "utf8"));
+  const binary = await readFile(join(tool("quickjs-wasi"), "quickjs.wasm"));
+  const { code, lines } = await bundle(manifest.main ?? "src/plugin.ts");
+  const engine = new Engine(binary, await readFile(join(work, "glue.wasm")));
+
+  // The SDK's runtime loads first, so that it can name the author's lines if the author's module throws.
+  engine.evaluate(code, "bundle.js");
+  engine.trackRejections();
+  const { name, version, description } = manifest;
+  const input = JSON.stringify({ name, version, summary: description, lines });
+  const loaded = JSON.parse(engine.text(engine.evaluate(`JSON.stringify(__sdk.load(${input}))`)));
+  if ("error" in loaded) throw new BuildError(`the plugin failed while it loaded: ${loaded.error}`);
+  storeDescription(engine, loaded);
+
+  const { memory, globals } = engine.snapshot();
+  await writeFile(join(work, "engine.wasm"), binary);
+  await writeFile(join(work, "memory.bin"), memory);
+  await writeFile(join(work, "globals.json"), JSON.stringify(globals));
+}
+
+const [types, built] = await Promise.allSettled([checkTypes(), snapshot(process.argv[2] ?? "target")]);
+for (const step of [built, types]) {
+  if (step.status === "fulfilled") continue;
+  process.stderr.write(`${step.reason instanceof BuildError ? step.reason.message : step.reason.stack}\n`);
+  process.exitCode = 1;
+}

@@ -1,0 +1,56 @@
+// Finds the build's tools. They are installed in the plugin's directory, because the SDK can be a link to a checkout
+// that has no packages of its own.
+
+import { execFile } from "node:child_process";
+import { existsSync, readFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { dirname, join, resolve } from "node:path";
+import process from "node:process";
+import { URL, fileURLToPath } from "node:url";
+
+/** An error whose message is all that the author needs. */
+export class BuildError extends Error {}
+
+/** The SDK's directory. */
+export const SDK = fileURLToPath(new URL("..", import.meta.url));
+
+/** Loads the packages of the plugin. */
+export const requireInPlugin = createRequire(resolve("package.json"));
+
+/** @param {string} directory */
+const manifest = (directory) => JSON.parse(readFileSync(join(directory, "package.json"), "utf8"));
+
+/**
+ * The directory of one of the SDK's peer dependencies.
+ *
+ * @param {string} name
+ */
+export function tool(name) {
+  const wanted = manifest(SDK).peerDependencies[name];
+  const advice = `run \`npm install --save-dev --save-exact ${name}@${wanted}\``;
+  let directory;
+  try {
+    directory = dirname(requireInPlugin.resolve(`${name}/package.json`));
+  } catch {
+    throw new BuildError(`the package ${name} is not installed; ${advice}`);
+  }
+  // The glue depends on how this version of the engine represents values.
+  if (name === "quickjs-wasi" && manifest(directory).version !== wanted) {
+    throw new BuildError(`this SDK needs version ${wanted} of ${name}; ${advice}`);
+  }
+  return directory;
+}
+
+/** Runs the plugin's TypeScript compiler, and fails with its errors. */
+export async function checkTypes() {
+  if (!existsSync("tsconfig.json")) {
+    throw new BuildError("there is no tsconfig.json; copy the one that `hostctl plugin new DIR --lang typescript` writes");
+  }
+  const directory = tool("typescript");
+  const command = [join(directory, manifest(directory).bin.tsc), "--noEmit", "--pretty", "false"];
+  await new Promise((done, fail) => {
+    execFile(process.execPath, command, (error, stdout, stderr) =>
+      error ? fail(new BuildError(`${stdout}${stderr}`.trim() || error.message)) : done(undefined),
+    );
+  });
+}

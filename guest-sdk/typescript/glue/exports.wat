@@ -1,0 +1,199 @@
+;; The exports of the plugin world, in the canonical ABI. Those that run the author's code call `dispatch` of
+;; src/runtime/dispatch.ts, which describes what it gets and returns.
+
+;; These results are constant, so build/describe.mjs has put them into the snapshot.
+(global $description (export "descriptionResult") (mut i32) (i32.const 0))
+(global $schema (export "schemaResult") (mut i32) (i32.const 0))
+(global $watched (export "watchedResult") (mut i32) (i32.const 0))
+(global $waiting (export "waitingResult") (mut i32) (i32.const 0))
+
+(func (export "describe") (result i32) (global.get $description))
+(func (export "schema") (result i32) (call $typed.require) (global.get $schema))
+(func (export "watched") (result i32) (global.get $watched))
+(func (export "waiting-commands") (result i32) (global.get $waiting))
+(func (export "database-count") (result i32) (i32.const 1))
+
+;; The addresses of two JavaScript functions.
+(global $dispatch (export "dispatch") (mut i32) (i32.const 0))
+(global $track (export "track") (mut i32) (i32.const 0))
+
+;; The byte strings that the running export has got: the address and size of each. They are in the arena, so JavaScript
+;; takes them before it calls the host.
+(global $words (export "words") (mut i32) (i32.const 0))
+(global $word-count (export "wordCount") (mut i32) (i32.const 0))
+
+(func (export "native:words") (param i32 i64 i32 i32) (result i64)
+  (local $index i32) (local $word i32) (local $words i64)
+  (local.set $words (call $JS_NewArray (global.get $context)))
+  (loop $next
+    (if (i32.lt_u (local.get $index) (global.get $word-count))
+      (then
+        (local.set $word (i32.add (global.get $words) (i32.shl (local.get $index) (i32.const 3))))
+        (call $set-item (local.get $words) (local.get $index)
+          (call $new-bytes (i32.load (local.get $word)) (i32.load offset=4 (local.get $word))))
+        (local.set $index (i32.add (local.get $index) (i32.const 1)))
+        (br $next))))
+  (local.get $words))
+
+(func $push-word (param $bytes i32) (param $size i32)
+  (local $word i32)
+  (local.set $word (i32.add (global.get $words) (i32.shl (global.get $word-count) (i32.const 3))))
+  (i32.store (local.get $word) (local.get $bytes))
+  (i32.store offset=4 (local.get $word) (local.get $size))
+  (global.set $word-count (i32.add (global.get $word-count) (i32.const 1))))
+
+(func $reserve-words (param $count i32)
+  (global.set $words (call $allocate (i32.shl (local.get $count) (i32.const 3))))
+  (global.set $word-count (i32.const 0)))
+
+;; Runs the jobs of promises until there are none. Returns the exception if one throws, and otherwise undefined.
+(func $run-jobs (export "native:runJobs") (param i32 i64 i32 i32) (result i64)
+  (loop $next
+    (if (call $JS_IsJobPending (global.get $runtime))
+      (then
+        (br_if $next (i32.ge_s (call $JS_ExecutePendingJob (global.get $runtime) (global.get $returned)) (i32.const 0)))
+        (return (global.get $EXCEPTION)))))
+  (global.get $UNDEFINED))
+
+;; The engine calls this when a promise is rejected without a handler, and when it gets one later.
+(func (export "native:trackRejection") (param i32) (param $promise i64) (param $reason i64) (param $is-handled i32) (param i32)
+  (i64.store (global.get $returned) (local.get $promise))
+  (i64.store offset=8 (global.get $returned) (local.get $reason))
+  (i64.store offset=16 (global.get $returned) (call $boolean (local.get $is-handled)))
+  (call $release (call $JS_Call
+    (global.get $context) (call $object (global.get $track)) (global.get $UNDEFINED) (i32.const 3) (global.get $returned))))
+
+;; Copies an item of an array, a string or a Uint8Array, to the arena, and stores its address and size at `$to`.
+(func $lower-item (param $array i64) (param $index i32) (param $to i32)
+  (local $value i64) (local $bytes i32) (local $size i32)
+  (local.set $value (call $JS_GetPropertyUint32 (global.get $context) (local.get $array) (local.get $index)))
+  (if (result i32 i32) (call $is-string (local.get $value))
+    (then (global.get $written) (drop (call $append-string (local.get $value))) (call $take))
+    (else (call $bytes (local.get $value))))
+  (local.set $size) (local.set $bytes)
+  (i32.store (local.get $to) (call $allocate (local.get $size)))
+  (i32.store offset=4 (local.get $to) (local.get $size))
+  (memory.copy (i32.load (local.get $to)) (local.get $bytes) (local.get $size))
+  (call $release (local.get $value)))
+
+;; Calls `dispatch`, and sets the case of the result. If it is an error, this lowers the rejection and returns null.
+(func $call (param $operation i32) (param $subject i64) (result i64)
+  (local $value i64)
+  (i64.store (global.get $result) (i64.extend_i32_u (local.get $operation)))
+  (i64.store offset=8 (global.get $result) (local.get $subject))
+  (local.set $value (call $JS_Call
+    (global.get $context) (call $object (global.get $dispatch)) (global.get $UNDEFINED) (i32.const 2) (global.get $result)))
+  (call $release (local.get $subject))
+  (global.set $consumed (i32.const 1))
+  (i32.store (global.get $result) (i64.eq (local.get $value) (global.get $EXCEPTION)))
+  (if (i64.ne (local.get $value) (global.get $EXCEPTION)) (then (return (local.get $value))))
+  (local.set $value (call $JS_GetException (global.get $context)))
+  (if (i32.eqz (call $JS_IsArray (local.get $value))) (then unreachable))
+  (i64.store32 offset=4 (global.get $result) (call $JS_GetPropertyUint32 (global.get $context) (local.get $value) (i32.const 0)))
+  (call $lower-item (local.get $value) (i32.const 1) (i32.add (global.get $result) (i32.const 8)))
+  (call $lower-item (local.get $value) (i32.const 2) (i32.add (global.get $result) (i32.const 16)))
+  (call $release (local.get $value))
+  (global.get $NULL))
+
+(func $finish (param $value i64) (result i32)
+  (call $release (local.get $value))
+  ;; A job that is left, as from a getter in a reply, must not run in another command. A trap drops the instance.
+  (if (call $JS_IsJobPending (global.get $runtime)) (then unreachable))
+  (global.set $consumed (i32.const 1))
+  (global.get $result))
+
+;; Makes the result a list of `$count` items of 16 bytes, and returns their address.
+(func $result-list (param $count i32) (result i32)
+  (i32.store offset=4 (global.get $result) (call $allocate (i32.shl (local.get $count) (i32.const 4))))
+  (i32.store offset=8 (global.get $result) (local.get $count))
+  (i32.load offset=4 (global.get $result)))
+
+(func $lower-tokens (param $reply i64)
+  (local $token i32) (local $index i32) (local $length i32) (local $case i32) (local $value i64)
+  (local.set $length (call $length (local.get $reply)))
+  (local.set $token (call $result-list (i32.shr_u (local.get $length) (i32.const 1))))
+  (loop $next
+    (local.set $case (i32.wrap_i64 (call $JS_GetPropertyUint32 (global.get $context) (local.get $reply) (local.get $index))))
+    (local.set $index (i32.add (local.get $index) (i32.const 1)))
+    (i32.store (local.get $token) (local.get $case))
+    ;; Cases 4 and 5 are text and bytes, and 3 is a double.
+    (if (i32.eq (i32.or (local.get $case) (i32.const 1)) (i32.const 5))
+      (then (call $lower-item (local.get $reply) (local.get $index) (i32.add (local.get $token) (i32.const 8))))
+      (else
+        (local.set $value (call $JS_GetPropertyUint32 (global.get $context) (local.get $reply) (local.get $index)))
+        (if (i32.eq (local.get $case) (i32.const 3))
+          (then (f64.store offset=8 (local.get $token) (call $float (local.get $value))))
+          (else (i64.store offset=8 (local.get $token) (call $integer (local.get $value)))))
+        (call $release (local.get $value))))
+    (local.set $token (i32.add (local.get $token) (i32.const 16)))
+    (br_if $next (i32.lt_u (local.tee $index (i32.add (local.get $index) (i32.const 1))) (local.get $length)))))
+
+(func $command (param $writes i32) (param $name i32) (param $name-size i32) (result i32)
+  (local $reply i64) (local $token i32)
+  (local.set $reply (call $call (local.get $writes) (call $new-string (local.get $name) (local.get $name-size))))
+  (block $lowered
+    (br_if $lowered (i64.eq (local.get $reply) (global.get $NULL)))
+    (if (i32.eq (call $tag (local.get $reply)) (global.get $OBJECT)) (then (call $lower-tokens (local.get $reply)) (br $lowered)))
+    ;; The reply is one token: ok, which is case 1, or an integer.
+    (i32.store (local.tee $token (call $result-list (i32.const 1))) (i32.const 1))
+    (br_if $lowered (i64.eq (local.get $reply) (global.get $UNDEFINED)))
+    (i32.store (local.get $token) (i32.const 2))
+    (i64.store offset=8 (local.get $token) (call $integer (local.get $reply))))
+  (call $finish (local.get $reply)))
+
+(func (export "query") (param $name i32) (param $name-size i32) (param $words i32) (param $count i32) (result i32)
+  (global.set $words (local.get $words))
+  (global.set $word-count (local.get $count))
+  (call $command (i32.const 0) (local.get $name) (local.get $name-size)))
+
+(func (export "apply") (param $name i32) (param $name-size i32) (param $words i32) (param $count i32) (result i32)
+  (global.set $words (local.get $words))
+  (global.set $word-count (local.get $count))
+  (call $command (i32.const 1) (local.get $name) (local.get $name-size)))
+
+(func (export "call-packed") (param $writes i32) (param $call i32) (param $size i32) (result i32)
+  (local $at i32) (local $end i32)
+  (call $reserve-words (i32.shr_u (local.get $size) (i32.const 2)))
+  (local.set $end (i32.add (local.tee $at (local.get $call)) (local.get $size)))
+  (loop $next
+    (local.set $at (i32.add (i32.add (local.get $at) (i32.const 4)) (i32.load (local.get $at))))
+    (if (i32.lt_u (local.get $at) (local.get $end))
+      (then (call $push-word (i32.add (local.get $at) (i32.const 4)) (i32.load (local.get $at))) (br $next))))
+  (call $command (local.get $writes) (i32.add (local.get $call) (i32.const 4)) (i32.load (local.get $call))))
+
+(func (export "wake") (param $id i32) (param $size i32) (result i32)
+  (call $reserve-words (i32.const 1))
+  (call $push-word (local.get $id) (local.get $size))
+  (call $finish (call $call (i32.const 2) (global.get $UNDEFINED))))
+
+(func $version (param $version i32) (result i64)
+  (call $JS_NewNumber (global.get $context) (f64.convert_i32_u (local.get $version))))
+
+(func (export "migrate") (param $from i32) (param $cursor i32) (param $size i32) (result i32)
+  (local $next i64)
+  (call $reserve-words (i32.const 1))
+  (call $push-word (local.get $cursor) (local.get $size))
+  (if (i64.ne (local.tee $next (call $call (i32.const 3) (call $version (local.get $from)))) (global.get $NULL))
+    (then
+      (i32.store offset=4 (global.get $result) (call $length (local.get $next)))
+      (if (i32.load offset=4 (global.get $result))
+        (then (call $lower-item (local.get $next) (i32.const 0) (i32.add (global.get $result) (i32.const 8)))))))
+  (call $finish (local.get $next)))
+
+(func (export "migrate-key") (param $from i32) (param $key i32) (param $key-size i32) (param $value i32) (param $size i32)
+  (result i32)
+  (local $pairs i64) (local $length i32) (local $index i32) (local $list i32)
+  (call $reserve-words (i32.const 2))
+  (call $push-word (local.get $key) (local.get $key-size))
+  (call $push-word (local.get $value) (local.get $size))
+  (if (i64.ne (local.tee $pairs (call $call (i32.const 4) (call $version (local.get $from)))) (global.get $NULL))
+    (then
+      (local.set $list (call $result-list (i32.shr_u (local.tee $length (call $length (local.get $pairs))) (i32.const 1))))
+      (loop $next
+        (if (i32.lt_u (local.get $index) (local.get $length))
+          (then
+            (call $lower-item (local.get $pairs) (local.get $index)
+              (i32.add (local.get $list) (i32.shl (local.get $index) (i32.const 3))))
+            (local.set $index (i32.add (local.get $index) (i32.const 1)))
+            (br $next))))))
+  (call $finish (local.get $pairs)))

@@ -1,0 +1,71 @@
+;; Memory outside of JavaScript's heap. build/engine.mjs allocates it and sets the globals; all that change are exported, so
+;; that they are part of the snapshot.
+
+;; 32 bytes each: for what a function returns through a pointer, and for the result of an export.
+(global $returned (export "returned") (mut i32) (i32.const 0))
+(global $result (export "result") (mut i32) (i32.const 0))
+
+;; The arena has what the host hands in, and what an export hands out. Each is used at once, so the next allocation after
+;; `$consumed` begins anew. What does not fit is a block of its own, in a linked list.
+(global $arena (export "arena") (mut i32) (i32.const 0))
+(global $arena-size (export "arenaSize") (mut i32) (i32.const 0))
+(global $arena-used (export "arenaUsed") (mut i32) (i32.const 0))
+(global $blocks (export "blocks") (mut i32) (i32.const 0))
+(global $consumed (export "consumed") (mut i32) (i32.const 0))
+
+(func $allocate (param $size i32) (result i32)
+  (local $block i32)
+  (if (global.get $consumed)
+    (then
+      (global.set $consumed (i32.const 0))
+      (global.set $arena-used (i32.const 0))
+      (loop $next
+        (if (local.tee $block (global.get $blocks))
+          (then
+            (global.set $blocks (i32.load (local.get $block)))
+            (call $free (local.get $block))
+            (br $next))))))
+  (local.set $size (i32.and (i32.add (local.get $size) (i32.const 7)) (i32.const -8)))
+  (if (i32.le_u (local.get $size) (i32.sub (global.get $arena-size) (global.get $arena-used)))
+    (then
+      (i32.add (global.get $arena) (global.get $arena-used))
+      (global.set $arena-used (i32.add (global.get $arena-used) (local.get $size)))
+      (return)))
+  ;; 8 bytes for the link, and 8 that a load of a short integer can read beyond the end.
+  (local.set $block (call $malloc (i32.add (local.get $size) (i32.const 16))))
+  (if (i32.eqz (local.get $block)) (then unreachable))
+  (i32.store (local.get $block) (global.get $blocks))
+  (global.set $blocks (local.get $block))
+  (i32.add (local.get $block) (i32.const 8)))
+
+;; The host knows the size of all that it hands in, so it never asks to grow an allocation.
+(func (export "cabi_realloc") (param i32 i32 i32) (param $size i32) (result i32)
+  (call $allocate (local.get $size)))
+
+;; Encoders append to the output. It is a stack, because a getter can call them again, and it moves when it grows.
+(global $output (export "output") (mut i32) (i32.const 0))
+(global $capacity (export "capacity") (mut i32) (i32.const 0))
+(global $written (export "written") (mut i32) (i32.const 0))
+
+;; Appends `$size` bytes and returns their address. The 8 bytes after them can be overwritten too.
+(func $append (param $size i32) (result i32)
+  (local $start i32)
+  (global.set $written (i32.add (local.tee $start (global.get $written)) (local.get $size)))
+  (if (i32.ge_u (global.get $written) (global.get $capacity))
+    (then
+      (global.set $capacity (i32.add (i32.shl (global.get $written) (i32.const 1)) (i32.const 256)))
+      (global.set $output (call $realloc (global.get $output) (i32.add (global.get $capacity) (i32.const 8))))
+      (if (i32.eqz (global.get $output)) (then unreachable))))
+  (i32.add (global.get $output) (local.get $start)))
+
+(func $append-byte (param $byte i32)
+  (i32.store8 (call $append (i32.const 1)) (local.get $byte)))
+
+(func $append-bytes (param $bytes i32) (param $size i32)
+  (memory.copy (call $append (local.get $size)) (local.get $bytes) (local.get $size)))
+
+;; Removes the output from `$start` on, and returns its address and size. It stays there until the next append.
+(func $take (param $start i32) (result i32 i32)
+  (i32.add (global.get $output) (local.get $start))
+  (i32.sub (global.get $written) (local.get $start))
+  (global.set $written (local.get $start)))

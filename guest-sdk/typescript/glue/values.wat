@@ -1,0 +1,114 @@
+;; JavaScript values. Their tags are those of the engine's version that package.json pins.
+
+(global $runtime (export "runtime") (mut i32) (i32.const 0))
+(global $context (export "context") (mut i32) (i32.const 0))
+
+(global $BIG_INT i32 (i32.const -9))
+(global $STRING i32 (i32.const -7))
+(global $OBJECT i32 (i32.const -1))
+(global $SHORT_BIG_INT i32 (i32.const 7))
+(global $FALSE i64 (i64.const 0x1_0000_0000))
+(global $TRUE i64 (i64.const 0x1_0000_0001))
+(global $NULL i64 (i64.const 0x2_0000_0000))
+(global $UNDEFINED i64 (i64.const 0x3_0000_0000))
+(global $EXCEPTION i64 (i64.const 0x6_0000_0000))
+;; Configurable, writable and enumerable.
+(global $PLAIN_PROPERTY i32 (i32.const 7))
+
+;; It is 0 for a number that is an i32.
+(func $tag (param $value i64) (result i32)
+  (i32.wrap_i64 (i64.shr_s (local.get $value) (i64.const 32))))
+
+(func $is-absent (param $value i64) (result i32)
+  (i32.or (i64.eq (local.get $value) (global.get $UNDEFINED)) (i64.eq (local.get $value) (global.get $NULL))))
+
+;; Floats have all the bit patterns that no tag has.
+(func $is-number (param $value i64) (result i32)
+  (local $tag i32)
+  (i32.or
+    (i32.eqz (local.tee $tag (call $tag (local.get $value))))
+    (i32.gt_u (i32.sub (local.get $tag) (global.get $BIG_INT)) (i32.const 16))))
+
+;; The tag after `$STRING` is that of a string in several parts.
+(func $is-string (param $value i64) (result i32)
+  (i32.le_u (i32.sub (call $tag (local.get $value)) (global.get $STRING)) (i32.const 1)))
+
+(func $is-bytes (param $value i64) (result i32)
+  (i32.eq (call $JS_GetTypedArrayType (local.get $value)) (i32.const 2)))
+
+(func $object (param $address i32) (result i64)
+  (i64.or (i64.const 0xffff_ffff_0000_0000) (i64.extend_i32_u (local.get $address))))
+
+(func $boolean (param $is-true i32) (result i64)
+  (select (global.get $TRUE) (global.get $FALSE) (local.get $is-true)))
+
+;; Only values with a negative tag have a reference count.
+(func $release (param $value i64)
+  (if (i64.lt_s (local.get $value) (i64.const 0))
+    (then (call $JS_FreeValue (global.get $context) (local.get $value)))))
+
+(func $float (param $value i64) (result f64)
+  (drop (call $JS_ToFloat64 (global.get $context) (global.get $returned) (local.get $value)))
+  (f64.load (global.get $returned)))
+
+;; The low 64 bits of a bigint, or a number that is an integer.
+(func $integer (param $value i64) (result i64)
+  (if (i32.eq (call $tag (local.get $value)) (global.get $SHORT_BIG_INT))
+    (then (return (i64.extend32_s (local.get $value)))))
+  (if (call $is-number (local.get $value))
+    (then (return (i64.trunc_sat_f64_s (call $float (local.get $value))))))
+  (drop (call $JS_ToBigInt64 (global.get $context) (global.get $returned) (local.get $value)))
+  (i64.load (global.get $returned)))
+
+(func $length (param $array i64) (result i32)
+  (drop (call $JS_GetLength (global.get $context) (local.get $array) (global.get $returned)))
+  (i32.load (global.get $returned)))
+
+;; Takes over the item.
+(func $set-item (param $array i64) (param $index i32) (param $item i64)
+  (drop (call $JS_DefinePropertyValueUint32
+    (global.get $context) (local.get $array) (local.get $index) (local.get $item) (global.get $PLAIN_PROPERTY))))
+
+;; The address and size of a Uint8Array. The address is 0 if its buffer is detached.
+(func $bytes (param $value i64) (result i32 i32)
+  (call $JS_GetUint8Array (global.get $context) (global.get $returned) (local.get $value))
+  (i32.load (global.get $returned)))
+
+(func $new-bytes (param $bytes i32) (param $size i32) (result i64)
+  (call $JS_NewUint8ArrayCopy (global.get $context) (local.get $bytes) (local.get $size)))
+
+(func $new-string (param $bytes i32) (param $size i32) (result i64)
+  (call $JS_NewStringLen (global.get $context) (local.get $bytes) (local.get $size)))
+
+;; Appends a string as UTF-8. Returns 0 if it is not a string, or has a lone surrogate.
+(func $append-string (param $value i64) (result i32)
+  (local $text i32) (local $end i32) (local $at i32) (local $fits i32)
+  (if (i32.eqz (call $is-string (local.get $value))) (then (return (i32.const 0))))
+  (local.set $text (call $JS_ToCStringLen2 (global.get $context) (global.get $returned) (local.get $value) (i32.const 0)))
+  (local.set $end (i32.add (local.tee $at (local.get $text)) (i32.load (global.get $returned))))
+  (call $append-bytes (local.get $text) (i32.load (global.get $returned)))
+  (local.set $fits (i32.const 1))
+  ;; The engine writes a surrogate as ED and a byte from A0 on.
+  (loop $next
+    (if (local.tee $at (call $memchr (local.get $at) (i32.const 0xed) (i32.sub (local.get $end) (local.get $at))))
+      (then
+        (local.set $at (i32.add (local.get $at) (i32.const 1)))
+        (br_if $next (local.tee $fits (i32.lt_u (i32.load8_u (local.get $at)) (i32.const 0xa0)))))))
+  (call $JS_FreeCString (global.get $context) (local.get $text))
+  (local.get $fits))
+
+;; Native functions get the context, `this`, the number of their arguments, and the arguments' address.
+
+(func (export "native:toBytes") (param i32 i64 i32) (param $arguments i32) (result i64)
+  (call $encode-to-bytes (global.get $written) (call $append-string (i64.load (local.get $arguments)))))
+
+(func (export "native:toText") (param i32 i64 i32) (param $arguments i32) (result i64)
+  (call $new-string (call $bytes (i64.load (local.get $arguments)))))
+
+(func (export "native:compare") (param i32 i64 i32) (param $arguments i32) (result i64)
+  (local $left i32) (local $left-size i32) (local $right i32) (local $right-size i32) (local $order i32)
+  (call $bytes (i64.load (local.get $arguments))) (local.set $left-size) (local.set $left)
+  (call $bytes (i64.load offset=8 (local.get $arguments))) (local.set $right-size) (local.set $right)
+  (local.set $order (call $memcmp (local.get $left) (local.get $right)
+    (select (local.get $left-size) (local.get $right-size) (i32.lt_u (local.get $left-size) (local.get $right-size)))))
+  (i64.extend_i32_u (select (local.get $order) (i32.sub (local.get $left-size) (local.get $right-size)) (local.get $order))))

@@ -1,0 +1,169 @@
+// The arguments of a command: their declaration, the usage line, and how a call's words are matched to them.
+
+import { concat, utf8 } from "./bytes";
+import { planOf } from "./codec/plan";
+import { type Plan, native } from "./native";
+import { isCompound, parseWord, wanted } from "./parse";
+import { Rejection } from "./rejection";
+import type { Shape } from "./shape";
+import type { Fields, Type } from "./types";
+
+/** One argument of the plugin's description. */
+export interface Parameter {
+  /** As in the usage line. */
+  name: string;
+  /** In the object that the command gets. */
+  property: string;
+  kind: "required" | "optional" | "repeated" | "keyword" | "flag";
+  keyword: string;
+  /** Of one value. */
+  shape: Shape;
+  key: boolean;
+  secret: boolean;
+  /** The property that has the list of objects, if the argument alternates with others. */
+  group?: string;
+}
+
+/** Stands for an optional argument that is left out before one that is given. */
+const ABSENT = concat([0xff], utf8("hostd:absent"), [0xff]);
+
+/** `forgetSite` and `forget_site` become `forget-site`. */
+export function dashed(name: string): string {
+  return name.replace(/(?<=[a-z\d])(?=[A-Z])|_/g, "-").toLowerCase();
+}
+
+function parametersOf(property: string, { shape, marks }: Type): Parameter[] {
+  if (marks.alternating) {
+    return Object.entries(marks.alternating).flatMap(([name, part]) =>
+      // Keys stay visible, because they say what the secrets belong to.
+      parametersOf(name, (marks.secret && !part.marks.key ? part.secret() : part).repeated()).map((parameter) => ({
+        ...parameter,
+        group: property,
+      })),
+    );
+  }
+  const { flag, keyword, repeated, key = false, secret = false } = marks;
+  const isOptional = shape.kind === "option";
+  const kind = flag ? "flag" : repeated ? "repeated" : keyword ? "keyword" : isOptional ? "optional" : "required";
+  const one = (repeated || isOptional) && "item" in shape ? shape.item : shape;
+  if (one.kind === "option" || one.kind === "unit") {
+    throw new TypeError(`the argument \`${property}\` must have a value each time that it is given`);
+  }
+  if (key && isCompound(one)) {
+    throw new TypeError(`access rules do not see keys inside the JSON of \`${property}\`; take keys one by one, or with repeated()`);
+  }
+  return [{ name: dashed(property), property, kind, keyword: flag ?? keyword ?? "", shape: one, key, secret }];
+}
+
+export class Arguments {
+  /** Those with keywords come last. */
+  readonly parameters: Parameter[];
+  /** With it the glue parses a call that has only the required arguments, if they are simple. */
+  readonly plan: Plan;
+  private readonly usage: string;
+  private readonly positional: Parameter[];
+  private readonly repeated: Parameter[];
+  private readonly keywords: Map<string, Parameter>;
+
+  constructor(command: string, fields: Fields) {
+    const all = Object.entries(fields).flatMap(([property, type]) => parametersOf(property, type));
+    const named = all.filter(({ keyword }) => keyword);
+    this.parameters = [...all.filter(({ keyword }) => !keyword), ...named];
+    this.positional = all.filter(({ kind }) => kind === "required" || kind === "optional");
+    this.repeated = all.filter(({ kind }) => kind === "repeated");
+    this.keywords = new Map(named.map((parameter) => [parameter.keyword.toUpperCase(), parameter]));
+    this.checkOrder(command, named.length);
+
+    const names = this.repeated.map(({ name }) => name).join(" ");
+    this.usage = [
+      command,
+      ...this.positional.map(({ name, kind }) => (kind === "required" ? name : `[${name}]`)),
+      ...(names ? [`${names} [${names} ...]`] : []),
+      ...named.map(({ name, kind, keyword }) => (kind === "flag" ? `[${keyword}]` : `[${keyword} ${name}]`)),
+    ].join(" ");
+
+    const required = all.filter(({ kind }) => kind === "required");
+    const isSimple = required.every(({ shape }) => isSimpleShape(shape)) && !names && !all.some(({ kind }) => kind === "flag");
+    const record = required.map(({ property, shape }) => ({ name: property, shape, tag: 0, secret: false, summary: "" }));
+    this.plan = isSimple ? planOf({ kind: "record", fields: record }) : 0;
+  }
+
+  private checkOrder(command: string, named: number): void {
+    const kinds = this.parameters.map(({ kind, keyword }) => (keyword ? "named" : kind)).join(" ");
+    const lists = new Set(this.repeated.map(({ group, property }) => group ?? property));
+    if (/optional (required|repeated)|repeated (?!repeated)/.test(kinds) || lists.size > 1) {
+      throw new TypeError(
+        `the arguments of \`${command}\` are ambiguous: required ones come first, then either optional ones and ` +
+          "keywords, or one that is repeated or alternating",
+      );
+    }
+    if (this.keywords.size < named) throw new TypeError(`two arguments of \`${command}\` have the same keyword`);
+  }
+
+  /** Throws a `Rejection` if the words do not fit. */
+  parse(words: Uint8Array[]): Record<string, unknown> {
+    const values: Record<string, unknown> = {};
+    let at = 0;
+    for (const parameter of this.positional) {
+      const word = words[at];
+      if (parameter.kind === "optional") {
+        if (!word || this.keywordOf(word)) continue;
+        if (native.compare(word, ABSENT) === 0) {
+          at++;
+          continue;
+        }
+      }
+      values[parameter.property] = this.value(parameter, words[at++]);
+    }
+
+    const [first] = this.repeated;
+    if (first) values[first.group ?? first.property] = this.parseRepeated(first, words.slice(at));
+    else if (this.keywords.size > 0) this.parseKeywords(words.slice(at), values);
+    else if (at < words.length) throw this.wrongArity();
+    return values;
+  }
+
+  private parseRepeated(first: Parameter, words: Uint8Array[]): unknown[] {
+    if (words.length === 0 || words.length % this.repeated.length !== 0) throw this.wrongArity();
+    if (!first.group) return words.map((word) => this.value(first, word));
+    const groups = [];
+    for (let at = 0; at < words.length; ) {
+      groups.push(Object.fromEntries(this.repeated.map((part) => [part.property, this.value(part, words[at++])])));
+    }
+    return groups;
+  }
+
+  private parseKeywords(words: Uint8Array[], values: Record<string, unknown>): void {
+    for (let word = words.shift(); word; word = words.shift()) {
+      const parameter = this.keywordOf(word);
+      if (!parameter || Object.hasOwn(values, parameter.property) || (parameter.kind === "keyword" && words.length === 0)) {
+        throw Rejection.invalidArgument(`keywords are unknown, repeated or without a value; usage: ${this.usage}`);
+      }
+      values[parameter.property] = parameter.kind === "flag" || this.value(parameter, words.shift());
+    }
+    for (const { kind, property } of this.keywords.values()) if (kind === "flag") values[property] ??= false;
+  }
+
+  private keywordOf(word: Uint8Array): Parameter | undefined {
+    if (this.keywords.size === 0) return undefined;
+    const text = native.toText(word);
+    // Only ASCII has as many bytes as characters, and only its case is ignored.
+    return text.length === word.length ? this.keywords.get(text.toUpperCase()) : undefined;
+  }
+
+  private value({ name, shape }: Parameter, word: Uint8Array | undefined): unknown {
+    if (!word) throw this.wrongArity();
+    const value = parseWord(shape, word);
+    if (value === undefined) throw Rejection.invalidArgument(`\`${name}\` must be ${wanted(shape)}; usage: ${this.usage}`);
+    return value;
+  }
+
+  private wrongArity(): Rejection {
+    return new Rejection("wrong_arity", `wrong number of arguments; usage: ${this.usage}`);
+  }
+}
+
+function isSimpleShape(shape: Shape): boolean {
+  if (shape.kind === "integer") return shape.name !== "time" && shape.name !== "duration";
+  return shape.kind === "bytes" || (shape.kind === "text" && !shape.isCursor);
+}

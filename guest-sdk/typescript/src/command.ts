@@ -1,0 +1,45 @@
+// How commands are declared.
+
+import type { Context, View } from "./context";
+import type { Fields, Type, Values } from "./types";
+
+/** A value, or a promise that is settled before the command ends. */
+export type Awaitable<T> = T | Promise<T>;
+
+/** A command with the arguments `A`, the reply `R` and the rejection codes `Code`. `C` is what it works on. */
+export interface CommandOptions<C, A extends Fields, R, Code extends string> {
+  /** For `hostctl commands`. The first paragraph is the summary. */
+  help?: string;
+  /** Calls as one would type them. */
+  examples?: readonly string[];
+  /** The arguments, in the order in which callers give them. */
+  args?: A;
+  /** The type of the reply. Without it, the reply is `OK`. */
+  reply?: Type<R>;
+  /** The plugin's own codes with which the command rejects calls, for the schema and for generated clients. */
+  rejects?: readonly Code[];
+  /** Makes a blocking command: it gets the argument `WAIT duration`, and hostd blocks the client while the reply is nil. */
+  waits?: boolean;
+  /** Does the work. If it throws, the command has no effect. */
+  run(this: void, context: C, args: Values<A>): Awaitable<NoInfer<R>>;
+}
+
+/** A command, for the `commands` of a plugin. */
+export interface Command extends CommandOptions<Context, Fields, unknown, string> {
+  /** Whether it goes through the log. */
+  readonly writes: boolean;
+}
+
+/** Declares a command that can change the state. It runs on every node, in the order of the log. */
+export function write<A extends Fields = Record<never, never>, R = void, const Code extends string = never>(
+  options: CommandOptions<Context<NoInfer<Code>>, A, R, Code>,
+): Command {
+  return { ...options, writes: true } as Command;
+}
+
+/** Declares a command that only reads. It runs on one node. */
+export function read<A extends Fields = Record<never, never>, R = void, const Code extends string = never>(
+  options: CommandOptions<View<NoInfer<Code>>, A, R, Code>,
+): Command {
+  return { ...options, writes: false } as Command;
+}

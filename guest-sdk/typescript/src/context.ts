@@ -1,0 +1,84 @@
+// What a command works on.
+
+import { type Bytes, toBytes, utf8 } from "./bytes";
+import { collectionKey } from "./codec/packed";
+import { type Job, type JobKind, type ReadJob, StoredJob, jobKeys } from "./job";
+import { native } from "./native";
+import { type Random, random } from "./random";
+import { Rejection } from "./rejection";
+import { type Counter, type ReadCounter, type ReadState, type State, StoredCounter, state } from "./state";
+import type { ReadTable, Table, TableDefinition } from "./table";
+import { checkNanos, dateOfTime, timeOfDate } from "./time";
+import { type ReadTimer, StoredTimer, type Timer, type TimerId } from "./timer";
+import { type Topic, type TopicKind, openTopic } from "./topic";
+
+/** No key if the kind of jobs has none. */
+type KeyParameter<K> = [K] extends [void] ? [] : [key: K];
+
+/** What a read gets: the state as it was when the command began. `Code` are the command's `rejects`. */
+export interface View<Code extends string = never> {
+  /** Opens a table. */
+  table<Row, Key, I>(table: TableDefinition<Row, Key, I>): ReadTable<Row, Key, I>;
+  /** The counter with this name. */
+  counter(name: string): ReadCounter;
+  /** Plain keys and values. */
+  readonly state: ReadState;
+  /** The timer with this id. */
+  timer(id: TimerId): ReadTimer;
+  /** The job of this kind and key. */
+  job<K, S>(kind: JobKind<K, S>, ...key: KeyParameter<NoInfer<K>>): ReadJob<S>;
+  /** The keys of all jobs of a kind that run or have failed. */
+  jobs<K, S>(kind: JobKind<K, S>): Iterable<K>;
+  /** The cluster's time in nanoseconds. It measures elapsed time, and does not change while the command runs. */
+  now(): bigint;
+  /** Whether a time has passed. In a read this is cheaper than `now()`, which may have to wait for a log entry. */
+  isPast(time: bigint): boolean;
+  /** The date in UTC of a time on the cluster's clock. */
+  date(time: bigint): Date;
+  /** The time on the cluster's clock of a date. */
+  timeOf(date: Date): bigint;
+  /** The command's random numbers. `Math.random()` draws from them too. */
+  readonly random: Random;
+  /** The client's identity. It is empty for a timer, a job and a migration. */
+  caller(): string;
+  /** Makes a rejection with one of the command's `rejects`: `throw ctx.reject("sold_out", "no seat is left")`. */
+  reject(code: Code, message: string): Rejection;
+}
+
+/** What a write gets. All of its changes take effect together when it returns, and none if it throws. */
+export interface Context<Code extends string = never> extends View<Code> {
+  table<Row, Key, I>(table: TableDefinition<Row, Key, I>): Table<Row, Key, I>;
+  counter(name: string): Counter;
+  readonly state: State;
+  timer(id: TimerId): Timer;
+  job<K, S>(kind: JobKind<K, S>, ...key: KeyParameter<NoInfer<K>>): Job<S>;
+  /** Opens a declared topic. */
+  topic<T>(kind: TopicKind<T>): Topic<T>;
+  /** Publishes any bytes on any topic, without a declaration. */
+  publish(topic: string, payload: Bytes): void;
+}
+
+const COUNTER = 1;
+
+function unlisted(table: TableDefinition): never {
+  throw new TypeError(`add the table '${table.layout.name}' to \`tables\` of the plugin`);
+}
+
+/** Reads get this object too. If one gets around its type and writes, hostd ends it with `read_only`. */
+export const context: Context = Object.freeze<Context>({
+  table: <Row, Key, I>(table: TableDefinition<Row, Key, I>) => (table.rows ?? unlisted(table)) as unknown as Table<Row, Key, I>,
+  counter: (name) => new StoredCounter(collectionKey(COUNTER, name)),
+  state,
+  timer: (id) => new StoredTimer(id),
+  job: <K, S>(kind: JobKind<K, S>, ...key: unknown[]) => StoredJob.of(kind, key[0]) as Job<S>,
+  jobs: <K, S>(kind: JobKind<K, S>) => jobKeys(kind) as Iterable<K>,
+  now: native.now,
+  isPast: (time) => time <= native.latest() && time <= native.now(),
+  date: (time) => new Date(Number(dateOfTime(checkNanos(time, "time")) / 1_000_000n)),
+  timeOf: (date) => timeOfDate(BigInt(date.getTime()) * 1_000_000n),
+  random,
+  caller: native.caller,
+  reject: (code, message) => new Rejection(code, message),
+  topic: openTopic,
+  publish: (topic, payload) => native.publish(utf8(topic), toBytes(payload, "payload")),
+});

@@ -1,0 +1,21 @@
+/**
+ * Writes plugins for hostd in TypeScript. The manual is docs/plugins/typescript.md.
+ *
+ * @packageDocumentation
+ */
+
+export type { Bytes } from "./bytes";
+export { type Awaitable, type Command, type CommandOptions, read, write } from "./command";
+export type { Context, View } from "./context";
+export { type Job, type JobKind, type JobOptions, type JobStatus, type ReadJob, job } from "./job";
+export { type Conversion, type ConversionOptions, type Pair, convertJob, convertTable } from "./migration";
+export { type Plugin, type PluginOptions, plugin } from "./plugin";
+export type { Random } from "./random";
+export { Rejection } from "./rejection";
+export type { Counter, KeyRange, ReadCounter, ReadState, State } from "./state";
+export { type ReadTable, type Table, type TableDefinition, type TableOptions, table } from "./table";
+export type { Bounds, Query } from "./table/query";
+export { duration } from "./time";
+export { type ReadTimer, type Timer, type TimerId, type Wake, wake } from "./timer";
+export { type Topic, type TopicKind, topic } from "./topic";
+export { type Fields, type Infer, type Page, type Type, type Values, t } from "./types";

@@ -1,0 +1,57 @@
+// The functions of glue/*.wat. They do not check their arguments' types, except as a plan says.
+
+/** The address of a plan of codec/plan.ts, or 0 for a type that has none. */
+export type Plan = number;
+
+/** See `scan` in wit/state.wit. */
+type RangeParameters = [start: Uint8Array, end: Uint8Array | undefined, reverse: boolean, keysOnly: boolean, limit: number];
+
+export interface Native {
+  /** UTF-8, or `undefined` if the text has a lone surrogate. */
+  toBytes(this: void, text: string): Uint8Array | undefined;
+  /** Replaces what is not UTF-8, except surrogates. */
+  toText(this: void, bytes: Uint8Array): string;
+  compare(this: void, left: Uint8Array, right: Uint8Array): number;
+
+  /** Keeps bytes forever, and returns their address. */
+  plan(this: void, bytes: Uint8Array): number;
+  /** The engine's number for a property's name. */
+  atom(this: void, name: string): number;
+  // These return `undefined` (encoders), `false` (`putRow`) or `null` (decoders) if they leave the work to TypeScript.
+  encode(this: void, plan: Plan, value: unknown): Uint8Array | undefined;
+  encodeKey(this: void, plan: Plan, source: unknown): Uint8Array | undefined;
+  putRow(this: void, key: Plan, record: Plan, row: unknown): boolean;
+  decode(this: void, plan: Plan, bytes: Uint8Array): unknown;
+  getRow(this: void, key: Plan, record: Plan, source: unknown): object | undefined | null;
+  parseWords(this: void, record: Plan): Record<string, unknown> | null;
+
+  /** The byte strings that the running export has got. Call it before any function of the host. */
+  words(this: void): Uint8Array[];
+  runJobs(this: void): void;
+
+  get(this: void, key: Uint8Array): Uint8Array | undefined;
+  put(this: void, key: Uint8Array, value: Uint8Array): void;
+  delete(this: void, key: Uint8Array): void;
+  /** Keys and values in turn, or only keys. */
+  scan(this: void, ...range: RangeParameters): Uint8Array[];
+  deleteRange(this: void, ...range: RangeParameters): number;
+  now(this: void): bigint;
+  /** The latest time that it can be. Unlike `now`, it never needs a log entry. */
+  latest(this: void): bigint;
+  /** Nanoseconds since the Unix epoch, in UTC. */
+  date(this: void): bigint;
+  randomInteger(this: void): bigint;
+  randomFloat(this: void): number;
+  randomBytes(this: void, length: number): Uint8Array;
+  setTimer(this: void, id: Uint8Array, at: bigint): void;
+  cancelTimer(this: void, id: Uint8Array): void;
+  getTimer(this: void, id: Uint8Array): bigint | undefined;
+  publish(this: void, topic: Uint8Array, payload: Uint8Array): void;
+  log(this: void, level: number, message: Uint8Array): void;
+  caller(this: void): string;
+}
+
+const found = (globalThis as { __native?: Native }).__native;
+if (!found) throw new Error("@hostd/sdk runs only inside a plugin; use `hostctl plugin test` or `hostd dev`");
+
+export const native: Native = found;

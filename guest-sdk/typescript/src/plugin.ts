@@ -1,0 +1,65 @@
+// How a plugin is declared.
+
+import type { Bytes } from "./bytes";
+import type { Awaitable, Command } from "./command";
+import type { Context } from "./context";
+import type { JobKind } from "./job";
+import type { Conversion, Pair } from "./migration";
+import type { TableDefinition } from "./table";
+import type { Wake } from "./timer";
+import type { TopicKind } from "./topic";
+
+/** All that a plugin has. */
+export interface PluginOptions {
+  /** A lowercase letter, then lowercase letters, digits and dashes. By default the `name` in package.json, without its scope. */
+  name?: string;
+  /** By default the `version` in package.json. */
+  version?: string;
+  /** One line. By default the `description` in package.json. */
+  summary?: string;
+  /** The commands by name. Clients call `forgetSite` as `forget-site`. */
+  commands: Record<string, Command>;
+  /** All tables that it uses. */
+  tables?: readonly TableDefinition[];
+  /** All declared topics that it uses. */
+  topics?: readonly TopicKind[];
+  /** All kinds of jobs that it uses. */
+  jobs?: readonly JobKind[];
+  /** What is called when a timer is due. */
+  wake?: Wake;
+  /** Prefixes of plain keys that clients may watch. They see the keys without the prefix. */
+  watched?: readonly Bytes[];
+
+  /** The version of its stored data; 1 by default. Raise it if the code cannot read the old data. */
+  stateVersion?: number;
+  /** Other state versions that it can use as they are. */
+  reads?: readonly number[];
+  /** State versions that it converts, either with `conversions` and `migrateKey`, or with `migrate`. */
+  migrates?: readonly number[];
+  /** Migrates tables and jobs key by key, while writes go on. Other data stay as they are. */
+  conversions?: readonly Conversion[];
+  /** Gets each key that no conversion has, and returns what it becomes. The result must depend only on the parameters. */
+  migrateKey?(this: void, from: number, key: Uint8Array, value: Uint8Array): readonly Pair[];
+  /**
+   * Migrates a copy of all data, while writes wait. To work in steps, return a cursor: the next step gets it, and the
+   * first gets an empty one.
+   */
+  migrate?(this: void, context: Context, from: number, cursor: Uint8Array): Awaitable<Bytes | undefined | void>;
+}
+
+/** A plugin. It is the default export of the module that `main` in package.json names. */
+export class Plugin {
+  /** Plugins are made by {@link plugin}. */
+  constructor(readonly options: PluginOptions) {}
+}
+
+/** Declares the plugin: `export default plugin({ … })`. */
+export function plugin(options: PluginOptions): Plugin {
+  const { migrates = [], conversions = [], migrateKey, migrate } = options;
+  const isByKey = conversions.length > 0 || migrateKey !== undefined;
+  if (isByKey && migrate) throw new TypeError("a plugin has either `migrate`, or `conversions` and `migrateKey`");
+  if (migrates.length > 0 !== (isByKey || migrate !== undefined)) {
+    throw new TypeError("a migration needs both `migrates`, and one of `conversions`, `migrateKey` and `migrate`");
+  }
+  return new Plugin(options);
+}

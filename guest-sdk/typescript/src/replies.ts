@@ -1,0 +1,110 @@
+// Turns a command's value into the tokens of wit/types.wit.
+
+import { Misfit, within } from "./misfit";
+import * as shapes from "./shape";
+import type { Shape } from "./shape";
+import { formatDuration } from "./time";
+
+const NIL = 0;
+const OK = 1;
+const INTEGER = 2;
+const DOUBLE = 3;
+const TEXT = 4;
+const BYTES = 5;
+const ARRAY = 6;
+const MAP = 7;
+
+const I64_MAX = 2n ** 63n - 1n;
+
+/** For each token, its case and its value. */
+type Tokens = (number | bigint | string | Uint8Array)[];
+
+/** What the glue takes: tokens, or one integer, or `undefined` for `OK`. */
+export type Reply = Tokens | number | bigint | undefined;
+
+/** Makes the function that checks and converts the replies of one type. */
+export function replier(shape: Shape): (value: unknown) => Reply {
+  const general = (value: unknown) => {
+    const tokens: Tokens = [];
+    addAt("reply", shape, value, tokens);
+    return tokens;
+  };
+  if (shape.kind === "unit") return () => undefined;
+  if (shape.kind !== "integer" || shape.name === "duration") return general;
+  // Comparisons are cheapest within 32 bits, where the engine does not allocate bigints.
+  const min = shape.min < -0x7fffffffn ? -0x7fffffffn : shape.min;
+  const max = shape.max > 0x7fffffffn ? 0x7fffffffn : shape.max;
+  if (shape.bytes === 8) return (value) => (typeof value === "bigint" && value >= min && value <= max ? value : general(value));
+  const [least, most] = [Number(min), Number(max)];
+  return (value) => (typeof value === "number" && (value | 0) === value && value >= least && value <= most ? value : general(value));
+}
+
+/** `step` leads to the value from the one that contains it: a field's name, or an index. */
+function addAt(step: string | number, shape: Shape, value: unknown, out: Tokens): void {
+  try {
+    add(shape, value, out);
+  } catch (error) {
+    throw within(error, typeof step === "number" ? `[${step}]` : step);
+  }
+}
+
+function add(shape: Shape, value: unknown, out: Tokens): unknown {
+  switch (shape.kind) {
+    case "text":
+      if (typeof value !== "string") throw new Misfit("a string", value);
+      if (!value.isWellFormed()) throw new Misfit("a string without lone surrogates", value);
+      return out.push(TEXT, value);
+    case "integer": {
+      const integer = shapes.checkInteger(shape, value);
+      if (shape.name === "duration") return out.push(TEXT, formatDuration(integer));
+      return integer > I64_MAX ? out.push(TEXT, String(integer)) : out.push(INTEGER, integer);
+    }
+    case "option":
+      return shapes.isAbsent(value) ? out.push(NIL, 0) : add(shape.item, value, out);
+    case "record": {
+      const record = shapes.checkObject(value);
+      out.push(MAP, shape.fields.length);
+      for (const { name, shape: field } of shape.fields) {
+        out.push(TEXT, name);
+        addAt(`.${name}`, field, record[name], out);
+      }
+      return;
+    }
+    case "list": {
+      const items = shapes.checkArray(undefined, value);
+      out.push(ARRAY, items.length);
+      for (let index = 0; index < items.length; index++) addAt(index, shape.item, items[index], out);
+      return;
+    }
+    case "tuple": {
+      const items = shapes.checkArray(shape.items.length, value);
+      out.push(ARRAY, items.length);
+      return shape.items.forEach((item, index) => addAt(index, item, items[index], out));
+    }
+    case "map": {
+      const map = shapes.checkMap(value);
+      out.push(MAP, map.size);
+      return map.forEach((item, key) => {
+        addAt(".keys()", shape.key, key, out);
+        addAt(".values()", shape.value, item, out);
+      });
+    }
+    case "enum":
+    case "union": {
+      const variant = shapes.checkVariant(shape, value);
+      if (!variant.shape) return out.push(TEXT, variant.name);
+      out.push(MAP, 1, TEXT, variant.name);
+      return addAt(".value", variant.shape, shapes.checkObject(value).value, out);
+    }
+    case "unit":
+      return out.push(OK, 0);
+    case "bool":
+      return out.push(INTEGER, Number(shapes.checkBool(value)));
+    case "float":
+      return out.push(DOUBLE, shapes.checkFloat(shape.name, value));
+    case "bytes":
+      return out.push(BYTES, shapes.checkBytes(shape.length, value));
+    case "lazy":
+      return add(shape.get(), value, out);
+  }
+}

@@ -1,0 +1,152 @@
+// A plugin's description (wit/types.wit) and schema (docs/schema.md). The build asks for them once.
+
+import type { Parameter } from "../arguments";
+import { toBytes } from "../bytes";
+import { planOf } from "../codec/plan";
+import type { PluginOptions } from "../plugin";
+import type { Shape } from "../shape";
+import type { Handler } from "./dispatch";
+
+/** What package.json says. */
+export interface Manifest {
+  name?: string;
+  version?: string;
+  summary?: string;
+}
+
+/** The results of the plugin's constant exports. */
+export type Described = ReturnType<typeof describe>;
+
+export function describe(plugin: PluginOptions, handlers: Handler[], manifest: Manifest) {
+  const name = plugin.name ?? manifest.name?.replace(/^@.*\//, "") ?? "";
+  if (!/^[a-z][a-z\d-]*$/.test(name)) {
+    throw new TypeError(`'${name}' cannot be a plugin's name; use a lowercase letter, then lowercase letters, digits and dashes`);
+  }
+  const migrates = plugin.migrates ?? [];
+  return {
+    description: {
+      name,
+      version: plugin.version ?? manifest.version ?? "0.0.0",
+      summary: plugin.summary ?? manifest.summary ?? "",
+      stateVersion: plugin.stateVersion ?? 1,
+      reads: plugin.reads ?? [],
+      migrates,
+      migratesByKey: migrates.length > 0 && !plugin.migrate,
+      commands: handlers.map(({ name, command, args }) => ({
+        name,
+        writes: command.writes,
+        arguments: args.parameters.map(describeArgument),
+        ...splitHelp(command.help ?? ""),
+        examples: command.examples ?? [],
+      })),
+    },
+    schema: schema(plugin, handlers),
+    watched: (plugin.watched ?? []).map((prefix) => Array.from(toBytes(prefix, "watched"))),
+    waiting: handlers.filter(({ command }) => command.waits).map(({ name }) => name),
+  };
+}
+
+function describeArgument({ name, kind, keyword, key, secret, shape }: Parameter) {
+  const isNumber = shape.kind === "integer" && shape.name !== "time" && shape.name !== "duration";
+  const value = isNumber ? "integer" : shape.kind === "float" ? "double" : shape.kind === "bytes" ? "bytes" : "text";
+  return { name, kind, keyword, key, secret, value };
+}
+
+/** The first paragraph on one line, and the rest without the indentation of the source. */
+function splitHelp(help: string): { summary: string; details: string } {
+  const [, summary = "", rest = ""] = /^(.*?)(?:\n\s*\n(.*))?$/s.exec(help.trim()) ?? [];
+  const indent = Math.min(...(rest.match(/^ *(?=\S)/gm) ?? []).map((spaces) => spaces.length));
+  const lines = rest.split("\n").map((line) => line.slice(indent).trimEnd());
+  return { summary: summary.replace(/\s*\n\s*/g, " "), details: lines.join("\n") };
+}
+
+function schema(plugin: PluginOptions, handlers: Handler[]): object {
+  const { tables = [], topics = [], jobs = [], conversions = [], wake } = plugin;
+  const types = new Types();
+  return {
+    commands: handlers.map(({ name, command, args }) => ({
+      name,
+      arguments: args.parameters.map(({ shape }) => ({ type: types.of(shape) })),
+      reply: command.reply ? types.of(command.reply.shape) : "unit",
+      rejections: [...new Set([...(command.rejects ?? []), ...(command.writes && tables.length > 0 ? ["duplicate"] : [])])],
+      ...(command.waits && { blocks: {} }),
+    })),
+    tables: tables.map(({ layout, watchable }) => ({
+      name: layout.name,
+      row: types.of(layout.row),
+      key: layout.primary.fields.map(({ name }) => name),
+      indexes: layout.indexes.map(({ name, unique, order }) => ({ name, unique, fields: order.fields.map(({ name }) => name) })),
+      watchable,
+    })),
+    topics: topics.map(({ name, payload }) => ({ name, payload: types.of(payload) })),
+    jobs: jobs.map(({ name, key, state }) => ({ name, key: types.of(key), state: types.of(state) })),
+    timer: wake && types.of(wake.id),
+    conversions: [
+      ...conversions.map(({ from, subject, old }) => ({ from, ...subject, old: types.of(old) })),
+      ...convertedAsBytes(plugin),
+    ],
+    types: Object.fromEntries(types.definitions),
+  };
+}
+
+/** `migrateKey` gets the jobs that have no conversion, so hostd cannot know what becomes of them. */
+function convertedAsBytes({ jobs = [], migrates = [], conversions = [], migrateKey }: PluginOptions): object[] {
+  return (migrateKey ? jobs : []).flatMap(({ name }) => {
+    const own = conversions.filter(({ subject }) => "job" in subject && subject.job === name);
+    const from = migrates.filter((version) => !own.some(({ from }) => from.length === 0 || from.includes(version)));
+    return from.length > 0 ? [{ from, job: name, old: "any" }] : [];
+  });
+}
+
+/** The types of a schema. Each named one is defined once. */
+class Types {
+  readonly definitions = new Map<string, unknown>();
+  private readonly names = new Map<Shape, string>();
+
+  of(shape: Shape): unknown {
+    // The plan is made now, so that it is in the snapshot.
+    planOf(shape);
+    switch (shape.kind) {
+      case "integer":
+      case "float":
+        return shape.name;
+      case "bytes":
+        return shape.length === undefined ? "bytes" : { fixed_bytes: shape.length };
+      case "option":
+      case "list":
+        return { [shape.kind]: this.of(shape.item) };
+      case "tuple":
+        return { tuple: shape.items.map((item) => this.of(item)) };
+      case "map":
+        return { map: [this.of(shape.key), this.of(shape.value)] };
+      case "record":
+        return this.named(shape, shape.name, () => ({
+          record: shape.fields.map(({ name, shape, secret, summary }) => ({ name, type: this.of(shape), secret, summary })),
+        }));
+      case "enum":
+      case "union":
+        return this.named(shape, shape.name, () => ({
+          enum: shape.variants.map(({ name, shape }) => ({ name, type: shape && this.of(shape) })),
+        }));
+      case "lazy": {
+        const target = shape.get();
+        if ((target.kind === "record" || target.kind === "union") && target.name) return this.of(target);
+        throw new TypeError("t.lazy must refer to a record or union that has a name");
+      }
+      default:
+        return shape.kind;
+    }
+  }
+
+  private named(shape: Shape, wanted: string | undefined, define: () => unknown): unknown {
+    if (wanted === undefined) return define();
+    let name = this.names.get(shape);
+    if (name === undefined) {
+      name = wanted;
+      for (let number = 2; this.definitions.has(name); number++) name = `${wanted}${number}`;
+      this.names.set(shape, name);
+      this.definitions.set(name, "any").set(name, define());
+    }
+    return { ref: name };
+  }
+}

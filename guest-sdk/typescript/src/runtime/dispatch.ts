@@ -1,0 +1,147 @@
+// Runs the author's code for the exports of glue/exports.wat.
+
+import { Arguments, dashed } from "../arguments";
+import { escapeAscii, startsWith, toBytes } from "../bytes";
+import { Reader } from "../codec/reader";
+import type { Command } from "../command";
+import { context } from "../context";
+import { StoredJob, dueJob } from "../job";
+import { native } from "../native";
+import { parseWord, wanted } from "../parse";
+import type { PluginOptions } from "../plugin";
+import { Rejection } from "../rejection";
+import { type Reply, replier } from "../replies";
+import { Rows } from "../table/rows";
+import { t } from "../types";
+import { ERROR, log } from "./console";
+import { explain } from "./stack";
+
+const { parseWords, runJobs, words } = native;
+
+// The operations of the glue. 0 is a read, and 1 a write.
+const WAKE = 2;
+const MIGRATE = 3;
+
+export interface Handler {
+  name: string;
+  command: Command;
+  args: Arguments;
+}
+
+let plugin: PluginOptions;
+
+/** The reads and the writes, by name. */
+const commands: Record<string, (() => Reply) | undefined>[] = [Object.create(null), Object.create(null)];
+
+/** Makes the plugin the one that `dispatch` runs. */
+export function install(options: PluginOptions): Handler[] {
+  plugin = options;
+  for (const table of options.tables ?? []) table.rows = new Rows(table.layout);
+  for (const kind of [...(options.topics ?? []), ...(options.jobs ?? [])]) kind.isListed = true;
+  return Object.entries(options.commands).map(([property, command]) => {
+    const name = dashed(property);
+    if (commands.some((known) => known[name])) throw new TypeError(`two commands have the name '${name}'`);
+    if (command.waits && command.args?.duration) throw new TypeError(`'${name}' waits, so rename its argument \`duration\``);
+    const args = new Arguments(name, { ...command.args, ...(command.waits && { duration: t.duration.keyword("WAIT") }) });
+    const { plan } = args;
+    const { run } = command;
+    const reply = replier((command.reply ?? t.unit).shape);
+    commands[Number(command.writes)]![name] = () => reply(settle(run(context, (plan && parseWords(plan)) || args.parse(words()))));
+    return { name, command, args };
+  });
+}
+
+/**
+ * Runs an export. `subject` is the name of a command, or the state version that is migrated. If the export fails, this
+ * throws the rejection as an array: its case in wit/types.wit, and its two texts.
+ */
+export function dispatch(operation: number, subject: string | number): unknown {
+  try {
+    if (operation < WAKE) return (commands[operation]![subject] ?? unknown(subject))();
+    const [first, second] = words() as [Uint8Array, Uint8Array];
+    if (operation === WAKE) return wake(first);
+    return operation === MIGRATE ? migrate(Number(subject), first) : migrateKey(Number(subject), first, second);
+  } catch (error) {
+    throw refusal(error);
+  }
+}
+
+function unknown(name: string | number): never {
+  throw Rejection.invalidArgument(`unknown command '${name}'`);
+}
+
+function refusal(error: unknown): [number, string, string] {
+  // What the command has left runs now, where its writes are dropped.
+  runJobs();
+  unhandled = undefined;
+  if (!(error instanceof Rejection)) {
+    const { summary, trace } = explain(error);
+    log(ERROR, trace);
+    return [3, "exception", summary.toWellFormed()];
+  }
+  const message = String(error.message).toWellFormed();
+  const known = ["not_found", "invalid_argument", "wrong_arity"].indexOf(error.code);
+  return known < 0 ? [3, String(error.code).toWellFormed(), message] : [known, message, ""];
+}
+
+/** The reasons of promises that were rejected, and have no handler yet. */
+let unhandled: Map<unknown, unknown> | undefined;
+
+/** The engine calls this when a promise is rejected without a handler, and when it gets one later. */
+export function track(promise: unknown, reason: unknown, isHandled: boolean): void {
+  if (isHandled) unhandled?.delete(promise);
+  else (unhandled ??= new Map()).set(promise, reason);
+}
+
+/** Runs all that promises have left to do, and returns the value of the author's function. */
+export function settle(value: unknown): unknown {
+  if (typeof value === "object" && value instanceof Promise) return outcomeOf(value);
+  runJobs();
+  if (unhandled) {
+    // As in Node.js, an error that nobody handles is not lost.
+    for (const reason of unhandled.values()) throw reason;
+    unhandled = undefined;
+  }
+  return value;
+}
+
+function outcomeOf(promise: Promise<unknown>): unknown {
+  let outcome: { value: unknown } | undefined;
+  // If it is rejected, so is the promise that `then` returns, which has no handler.
+  void promise.then((value) => (outcome = { value }));
+  settle(undefined);
+  if (outcome) return outcome.value;
+  throw new Error("the command awaits a promise that nothing settles; a command cannot wait, so use a timer or a job");
+}
+
+function wake(id: Uint8Array): void {
+  const due = dueJob(id);
+  if (due) {
+    const kind = plugin.jobs?.find(({ prefix }) => startsWith(due.row, prefix));
+    if (kind) return new StoredJob(kind, due.row).step(context, due.stored, settle);
+    const name = native.toText(new Reader(due.row.subarray(1)).unescape());
+    throw new Rejection("unknown_job", `a job '${name}' is due, and none in \`jobs\` of the plugin has this name`);
+  }
+  if (!plugin.wake) return log(ERROR, `timer ${escapeAscii(id)} is due, and the plugin has no \`wake\``);
+  const parsed = parseWord(plugin.wake.id, id);
+  if (parsed === undefined) throw new TypeError(`the id of a timer must be ${wanted(plugin.wake.id)}`);
+  settle(plugin.wake.run(context, parsed));
+}
+
+/** Returns the cursor of the next step, or nothing. */
+function migrate(from: number, cursor: Uint8Array): Uint8Array[] {
+  if (!plugin.migrate) throw new Rejection("no_migration", `the plugin cannot migrate state of version ${from}`);
+  const next = settle(plugin.migrate(context, from, cursor));
+  return next === undefined ? [] : [toBytes(next as Uint8Array, "cursor")];
+}
+
+/** Returns keys and values in turn. */
+function migrateKey(from: number, key: Uint8Array, value: Uint8Array): Uint8Array[] {
+  let pairs;
+  for (const conversion of plugin.conversions ?? []) {
+    if (conversion.from.length === 0 || conversion.from.includes(from)) pairs ??= conversion.apply(key, value);
+  }
+  pairs ??= plugin.migrateKey ? plugin.migrateKey(from, key, value) : [[key, value] as const];
+  settle(undefined);
+  return pairs.flatMap(([key, value]) => [toBytes(key, "key"), toBytes(value, "value")]);
+}

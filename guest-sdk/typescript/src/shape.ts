@@ -1,0 +1,112 @@
+// What the SDK knows of a type at run time, and the checks that all codecs share.
+
+import { Misfit } from "./misfit";
+
+export interface IntegerShape {
+  kind: "integer";
+  name: "u8" | "u16" | "u32" | "u64" | "i8" | "i16" | "i32" | "i64" | "time" | "duration";
+  /** With 8, values are bigints. */
+  bytes: number;
+  min: bigint;
+  max: bigint;
+}
+
+export interface Field {
+  name: string;
+  tag: number;
+  shape: Shape;
+  secret: boolean;
+  summary: string;
+}
+
+export interface Variant {
+  name: string;
+  tag: number;
+  /** Of its value, if it has one. */
+  shape?: Shape;
+}
+
+export interface RecordShape {
+  kind: "record";
+  name?: string;
+  fields: Field[];
+}
+
+/** A value of an `enum` is a variant's name, and one of a `union` is an object with `tag` and `value`. */
+export interface VariantsShape {
+  kind: "enum" | "union";
+  name: string;
+  variants: Variant[];
+}
+
+export type Shape =
+  | IntegerShape
+  | RecordShape
+  | VariantsShape
+  | { kind: "unit" | "bool" }
+  | { kind: "float"; name: "f32" | "f64" }
+  | { kind: "text"; isCursor?: boolean }
+  | { kind: "bytes"; length?: number }
+  | { kind: "option" | "list"; item: Shape }
+  | { kind: "tuple"; items: Shape[] }
+  | { kind: "map"; key: Shape; value: Shape }
+  | { kind: "lazy"; get: () => Shape };
+
+export function isAbsent(value: unknown): value is undefined | null {
+  return value === undefined || value === null;
+}
+
+export function checkInteger(shape: IntegerShape, value: unknown): bigint {
+  const isBig = shape.bytes === 8;
+  if (isBig ? typeof value === "bigint" : Number.isInteger(value)) {
+    const integer = BigInt(value as number | bigint);
+    if (integer >= shape.min && integer <= shape.max) return integer;
+  }
+  throw new Misfit(`${isBig ? "a bigint" : "a number that is an integer"} from ${shape.min} to ${shape.max}`, value);
+}
+
+/** The JavaScript value of an integer, or `undefined` if it is out of range. */
+export function fromInteger(shape: IntegerShape, integer: bigint): bigint | number | undefined {
+  if (integer < shape.min || integer > shape.max) return undefined;
+  return shape.bytes === 8 ? integer : Number(integer);
+}
+
+export function checkFloat(name: "f32" | "f64", value: unknown): number {
+  if (typeof value !== "number") throw new Misfit("a number", value);
+  const rounded = name === "f32" ? Math.fround(value) : value;
+  if (Number.isFinite(rounded) !== Number.isFinite(value)) throw new Misfit("a number in the range of f32", value);
+  return rounded;
+}
+
+export function checkBool(value: unknown): boolean {
+  if (typeof value !== "boolean") throw new Misfit("a boolean", value);
+  return value;
+}
+
+export function checkBytes(length: number | undefined, value: unknown): Uint8Array {
+  if (value instanceof Uint8Array && (length ?? value.length) === value.length) return value;
+  throw new Misfit(length === undefined ? "a Uint8Array" : `a Uint8Array of length ${length}`, value);
+}
+
+export function checkArray(length: number | undefined, value: unknown): unknown[] {
+  if (Array.isArray(value) && (length ?? value.length) === value.length) return value;
+  throw new Misfit(length === undefined ? "an array" : `an array of length ${length}`, value);
+}
+
+export function checkMap(value: unknown): Map<unknown, unknown> {
+  if (!(value instanceof Map)) throw new Misfit("a Map", value);
+  return value;
+}
+
+export function checkObject(value: unknown): Record<string, unknown> {
+  if (typeof value !== "object" || value === null) throw new Misfit("an object", value);
+  return value as Record<string, unknown>;
+}
+
+export function checkVariant(shape: VariantsShape, value: unknown): Variant {
+  const name = shape.kind === "enum" ? value : checkObject(value).tag;
+  const variant = shape.variants.find((variant) => variant.name === name);
+  if (variant) return variant;
+  const misfit = new Misfit(`a string that is one of ${shape.variants.map(({ name }) => name).join(", ")}`, name);
+  throw shape.kind === "enum" ? misfit : misfit.within(".tag");
+}

@@ -1,0 +1,75 @@
+// How tables are declared, and their types.
+
+import { type Type, plain } from "../types";
+import { Layout } from "./layout";
+import type { Query } from "./query";
+import type { Rows } from "./rows";
+
+type Names<Row> = readonly [keyof Row & string, ...(keyof Row & string)[]];
+type Indexes<Row> = Record<string, Names<Row>>;
+type TypesOf<Row, N> = { -readonly [I in keyof N]: Row[N[I] & keyof Row] };
+type Single<F> = F extends [infer Only] ? Only : Readonly<F>;
+
+/** A table that can be read. `Key` has the types of the primary key's fields, and `I` those of each index. */
+export interface ReadTable<Row, Key, I> {
+  /** The row with this primary key, which is an array if it has several fields. Changing the object stores nothing. */
+  get(key: Single<Key>): Row | undefined;
+  /** Whether there is a row with this primary key. */
+  has(key: Single<Key>): boolean;
+  /** The rows in the order of the primary key. */
+  all(): Query<Row, Key>;
+  /** The rows in the order of an index. */
+  index<Name extends keyof I>(name: Name): Query<Row, I[Name]>;
+}
+
+/** A table that can be changed. A write that throws changes nothing, so a command can catch the error and go on. */
+export interface Table<Row, Key, I> extends ReadTable<Row, Key, I> {
+  /** Adds a row. Rejects with `duplicate` if its key exists, or its values in a unique index. */
+  insert(row: Row): void;
+  /** Adds or replaces a row. Rejects with `duplicate` if another row has its values in a unique index. */
+  put(row: Row): void;
+  /** Lets a function change a row, stores it and returns it. Rejects with `not_found`. A row that gets another key moves. */
+  update(key: Single<Key>, change: (row: Row) => void): Row;
+  /** Removes a row, and returns it if there was one. */
+  delete(key: Single<Key>): Row | undefined;
+  /** 1, 2, 3 and so on, never twice. */
+  nextId(): bigint;
+}
+
+/** A declared table. `ctx.table(…)` opens it. */
+export interface TableDefinition<Row = unknown, Key = unknown, I = unknown> {
+  /** Only for the type checker. */
+  readonly inferred?: [Row, Key, I];
+  /** @internal */
+  readonly layout: Layout;
+  /** @internal */
+  readonly watchable: boolean;
+  /** @internal It is set when the plugin lists the table. */
+  rows?: Rows;
+}
+
+/** The keys of a table. */
+export interface TableOptions<K, I, U> {
+  /** The fields of the primary key. They cannot be optional, floats or secret. */
+  key: K;
+  /** Further orders of the rows: the fields of each, by its name. */
+  indexes?: I;
+  /** Indexes in which no two rows have the same values, unless one of the values is absent. */
+  unique?: U;
+  /** Whether clients may watch and read the rows without being admins. */
+  watchable?: boolean;
+}
+
+/** Declares a table whose rows are stored under this name. List it in the plugin's `tables`. */
+export function table<
+  Row extends object,
+  const K extends Names<Row>,
+  const I extends Indexes<Row> = Record<never, never>,
+  const U extends Indexes<Row> = Record<never, never>,
+>(
+  name: string,
+  row: Type<Row>,
+  options: TableOptions<K, I, U>,
+): TableDefinition<Row, TypesOf<Row, K>, { [N in keyof (I & U)]: TypesOf<Row, (I & U)[N]> }> {
+  return { layout: new Layout(name, plain(row, "a row"), options), watchable: options.watchable ?? false };
+}

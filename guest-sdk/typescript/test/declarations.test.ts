@@ -1,0 +1,70 @@
+import { NOW } from "./native";
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { type Fields, duration, plugin, read, t, table, write } from "../src";
+import { Arguments } from "../src/arguments";
+import { utf8 } from "../src/bytes";
+import { parseTime } from "../src/time";
+
+const parse = (fields: Fields, call: string) => new Arguments("go", fields).parse(call.split(" ").filter(Boolean).map(utf8));
+
+test("keywords come in any order and case, after the optional arguments", () => {
+  const fields = { key: t.text, count: t.u8.optional(), byAmount: t.i64.keyword("BY"), onlyNew: t.flag("NX") };
+  assert.deepEqual(parse(fields, "by"), { key: "by", onlyNew: false });
+  assert.deepEqual(parse(fields, "a nx by -5"), { key: "a", byAmount: -5n, onlyNew: true });
+  assert.deepEqual(parse(fields, "a 7 BY 0"), { key: "a", count: 7, byAmount: 0n, onlyNew: false });
+  const usage = "usage: go key [count] [BY by-amount] [NX]";
+  assert.throws(() => parse(fields, ""), { code: "wrong_arity", message: `wrong number of arguments; ${usage}` });
+  assert.throws(() => parse(fields, "a 07"), { message: `\`count\` must be an integer in range; ${usage}` });
+  for (const call of ["a NX NX", "a BY", "a 1 2"]) assert.throws(() => parse(fields, call), /keywords are unknown/);
+});
+
+test("alternating arguments come in whole groups", () => {
+  const fields = { pairs: t.alternating({ key: t.text.key(), value: t.bool }).secret() };
+  assert.deepEqual(parse(fields, "a 1 b false"), { pairs: [{ key: "a", value: true }, { key: "b", value: false }] });
+  assert.throws(() => parse(fields, "a 1 b"), { message: "wrong number of arguments; usage: go key value [key value ...]" });
+  assert.deepEqual(new Arguments("go", fields).parameters.map(({ secret }) => secret), [false, true]);
+});
+
+test("durations and times are parsed as hostd checks them", () => {
+  assert.equal(duration("1h 30min 1.5s"), 5_401_500_000_000n);
+  for (const text of ["", "5", "5x", "s", "5s!"]) assert.throws(() => duration(text), RangeError, text);
+  assert.equal(parseTime("-5s"), NOW - 5_000_000_000n);
+  assert.equal(parseTime("1970-01-01T00:00:03.25Z"), 2_250_000_000n);
+  assert.equal(parseTime("3000000000"), 2_000_000_000n);
+  assert.equal(parseTime("tomorrow"), undefined);
+});
+
+test("a declaration that cannot work is refused", () => {
+  assert.throws(() => parse({ a: t.u8.optional(), b: t.u8 }, ""), /ambiguous/);
+  assert.throws(() => parse({ a: t.u8.repeated(), b: t.flag("NX") }, ""), /ambiguous/);
+  assert.throws(() => parse({ a: t.list(t.text).key() }, ""), /access rules/);
+  assert.throws(() => t.list(t.text.secret()), /cannot be secret/);
+  assert.throws(() => t.record({ a: t.text.key() }), /only for the arguments/);
+  assert.throws(() => table("rows", t.record({ a: t.f64 }), { key: ["a"] }), /cannot be optional, a float or secret/);
+  assert.throws(() => plugin({ commands: {}, migrates: [1] }), /needs both/);
+});
+
+// `npm run check` fails if one of these lines compiles.
+const rows = table("rows", t.record({ a: t.text, b: t.u64 }), { key: ["a", "b"], indexes: { by_b: ["b"] } });
+read({
+  run(view) {
+    // @ts-expect-error A read cannot write.
+    view.table(rows).put({ a: "", b: 0n });
+    // @ts-expect-error The key has two fields.
+    view.table(rows).get("a");
+    // @ts-expect-error The index begins with a bigint.
+    view.table(rows).index("by_b").eq("a");
+  },
+});
+write({
+  rejects: ["sold_out"],
+  run(ctx) {
+    // @ts-expect-error The code is not declared.
+    throw ctx.reject("soldout", "");
+  },
+});
+// @ts-expect-error The reply has another type.
+write({ reply: t.i64, run: () => 1 });

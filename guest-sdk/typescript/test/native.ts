@@ -1,0 +1,21 @@
+// Stands in for the glue, so that the SDK loads in Node.js. It makes no plans, so all tests here use the codec in
+// TypeScript. The plugin tests/fixtures/typescript/features checks the glue against the same vectors.
+
+import { Buffer } from "node:buffer";
+
+import type { Native } from "../src/native";
+
+/** The cluster's time. Its dates are one second later. */
+export const NOW = 1_000_000_000_000n;
+
+const native: Partial<Native> = {
+  toBytes: (text) => (text.isWellFormed() ? new TextEncoder().encode(text) : undefined),
+  toText: (bytes) => Buffer.from(bytes).toString(),
+  compare: Buffer.compare,
+  plan: () => 0,
+  atom: () => 0,
+  now: () => NOW,
+  date: () => NOW + 1_000_000_000n,
+};
+
+Object.assign(globalThis, { __native: native });

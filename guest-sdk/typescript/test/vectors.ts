@@ -1,0 +1,148 @@
+// Checks the codecs against host/schema/vectors.json. It runs in Node.js, and in the engine.
+
+import vectors from "../../../host/schema/vectors.json";
+import { concat } from "../src/bytes";
+import { encodeKey } from "../src/codec/key";
+import { keyPlan } from "../src/codec/plan";
+import { decodeValue, encodeValue } from "../src/codec/value";
+import { native } from "../src/native";
+import type { Shape } from "../src/shape";
+import { Layout } from "../src/table/layout";
+import { duration } from "../src/time";
+import { type Type, t } from "../src/types";
+
+type Named = { name: string; type?: unknown };
+
+function typeOf(json: unknown): Type {
+  if (typeof json === "string") return t[json as "text"];
+  const [kind, inner] = Object.entries(json as object)[0] as [string, unknown];
+  const members = (Array.isArray(inner) ? inner : []) as Named[];
+  switch (kind) {
+    case "fixed_bytes":
+      return t.fixedBytes(inner as number);
+    case "option":
+      return typeOf(inner).optional();
+    case "list":
+      return t.list(typeOf(inner));
+    case "tuple":
+      return t.tuple(...members.map(typeOf));
+    case "map":
+      return t.map(typeOf(members[0]), typeOf(members[1]));
+    case "record":
+      return t.record(Object.fromEntries(members.map(({ name, type }) => [name, typeOf(type)])));
+    case "enum":
+      return members.some(({ type }) => type)
+        ? t.union("Union", Object.fromEntries(members.map(({ name, type }) => [name, type ? typeOf(type) : null])))
+        : t.enum("Enum", members.map(({ name }) => name));
+    default: {
+      const resolve = () => typeOf(vectors.types[inner as "Tree"]);
+      return inner === "Tree" ? t.lazy(resolve) : resolve();
+    }
+  }
+}
+
+/** Converts typed JSON. */
+function valueOf(shape: Shape, json: unknown): unknown {
+  if (json === null) return undefined;
+  const text = String(json);
+  const items = json as unknown[];
+  const object = json as Record<string, unknown>;
+  switch (shape.kind) {
+    case "integer":
+      if (shape.name === "duration") return duration(text);
+      if (shape.name !== "time") return shape.bytes === 8 ? BigInt(text) : Number(text);
+      return BigInt(Date.parse(`${text.slice(0, 19)}Z`)) * 1_000_000n + BigInt(text.slice(20, -1).padEnd(9, "0"));
+    case "float":
+      return Number(json);
+    case "bytes":
+      return Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
+    case "option":
+      return valueOf(shape.item, json);
+    case "list":
+      return items.map((item) => valueOf(shape.item, item));
+    case "tuple":
+      return shape.items.map((item, index) => valueOf(item, items[index]));
+    case "map": {
+      const pairs = Array.isArray(json) ? (json as unknown[][]) : Object.entries(object);
+      return new Map(pairs.map(([key, value]) => [valueOf(shape.key, key), valueOf(shape.value, value)]));
+    }
+    case "record": {
+      const present = shape.fields.filter(({ name }) => object[name] !== null);
+      return Object.fromEntries(present.map(({ name, shape }) => [name, valueOf(shape, object[name])]));
+    }
+    case "union": {
+      const variant = shape.variants.find(({ name }) => typeof json === "object" && name in object);
+      return variant?.shape ? { tag: variant.name, value: valueOf(variant.shape, object[variant.name]) } : { tag: json };
+    }
+    case "lazy":
+      return valueOf(shape.get(), json);
+    default:
+      return json;
+  }
+}
+
+export const hex = (bytes: Uint8Array) => Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+export const unhex = (text: string) => Uint8Array.from(text.match(/../g) ?? [], (byte) => parseInt(byte, 16));
+
+/** Text that is equal for equal values. */
+function show(value: unknown): string {
+  const replace = (_: string, item: unknown) =>
+    item instanceof Map ? [...item] : typeof item === "object" ? item : `${typeof item} ${Object.is(item, -0) ? "-0" : String(item)}`;
+  return JSON.stringify(value, replace);
+}
+
+/** For each check: what it is about, the result, and the expected result. */
+export function* checks(): Generator<[name: string, actual: string, expected: string]> {
+  for (const { type, json, hex: expected } of vectors.values) {
+    const { shape } = typeOf(type);
+    const value = valueOf(shape, json);
+    const name = `${JSON.stringify(type)} ${expected.slice(0, 20)}`;
+    yield [`encode ${name}`, hex(encodeValue(shape, value)), expected];
+    yield [`decode ${name}`, show(decodeValue(shape, unhex(expected))), show(value)];
+  }
+  for (const { types, json, hex: expected } of vectors.keys) {
+    const fields = types.map((type, index) => ({ name: String(index), shape: typeOf(type).shape }));
+    const values = fields.map(({ shape }, index) => valueOf(shape, json[index]));
+    yield [`key ${expected}`, hex(concat(...fields.map(({ shape }, index) => encodeKey(shape, values[index])))), expected];
+    const plan = keyPlan(new Uint8Array(), fields);
+    const byPlan = plan && native.encodeKey(plan, values);
+    if (byPlan) yield [`key ${expected} by its plan`, hex(byPlan), expected];
+  }
+  for (const { table, row, row_key, row_value, index_keys } of vectors.tables) {
+    const { shape } = typeOf(table.row);
+    const indexes = (unique: boolean) =>
+      Object.fromEntries(table.indexes.filter((index) => index.unique === unique).map(({ name, fields }) => [name, fields]));
+    const layout = new Layout(table.name, shape, { key: table.key, indexes: indexes(false), unique: indexes(true) });
+    const value = valueOf(shape, row) as object;
+    const key = layout.primary.keyOf(value);
+    const entries = layout.indexes.map((index) => layout.entryKey(index, value, layout.primaryKey(key)));
+    yield [`row ${row_key}`, [key, layout.encode(value), ...entries].map(hex).join(), [row_key, row_value, ...index_keys].join()];
+  }
+}
+
+/** Values that no codec may store, each with its error. */
+export const MISFITS: [type: Type, value: unknown, message: string][] = [
+  [t.u8, 256, "the value must be a number that is an integer from 0 to 255, but is another number"],
+  [t.u32, -1, "from 0 to 4294967295"],
+  [t.u32, 2 ** 32, "from 0 to 4294967295"],
+  [t.i32, 1.5, "an integer"],
+  [t.i32, NaN, "an integer"],
+  [t.i32, 1n, "but is a bigint"],
+  [t.i64, 1, "but is a number"],
+  [t.i64, 2n ** 63n, "but is another bigint"],
+  [t.u64, -1n, "but is another bigint"],
+  [t.u64, -(2n ** 40n), "but is another bigint"],
+  [t.u64, 2n ** 64n, "but is another bigint"],
+  [t.f32, 1e300, "the range of f32"],
+  [t.f64, "1", "but is a string"],
+  [t.bool, 1, "a boolean"],
+  [t.text, "a\ud800", "without lone surrogates"],
+  [t.text, 1, "a string"],
+  [t.bytes, new Uint16Array(1), "a Uint8Array"],
+  [t.fixedBytes(2), new Uint8Array(3), "of length 2"],
+  [t.enum("Status", ["open"]), "length", "one of open"],
+  [t.list(t.u8), "12", "an array"],
+  [t.tuple(t.u8), [1, 2], "an array of length 1"],
+  [t.record({ a: t.text }), {}, "`.a` must be a string, but is undefined"],
+  [t.record({ a: t.list(t.record({ b: t.u8 })) }), { a: [{ b: 1 }, { b: "secret" }] }, "`.a[1].b` must be"],
+];
