@@ -157,7 +157,8 @@ export class Cluster {
   /** Runs in the background, so requests never wait for a leader that this client cannot reach. */
   async #followLeader(from: Connection): Promise<void> {
     const { node, leader, members } = from.view;
-    if (leader === node) return;
+    // A client that may not list the members is not told the leader either.
+    if (leader === node || members.length === 0) return;
     if (leader === null) return this.#leaveIfCutOff(from);
     const address = members.find(({ id }) => id === leader)?.address;
     const endpoint = this.#endpoints.get(this.#urlOf(address ?? "", from)?.href ?? "");

@@ -71,8 +71,8 @@ export interface Member {
 
 /** What to watch. */
 export interface WatchOptions {
-  /** The plugin, or a database such as `kv@3`. `kv@*` means all databases. */
-  plugin: string;
+  /** The plugin, or a database such as `kv@3`. `kv@*` means all databases. Default: all plugins. */
+  plugin?: string;
   /** Watch the keys that begin with this. Default: all keys. */
   prefix?: string | Uint8Array;
   /** Watch the topics that begin with this, instead of keys. */
