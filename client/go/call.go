@@ -26,8 +26,8 @@ func (c *Client) call(ctx context.Context, command Command, args []byte, options
 		return nil, closedError()
 	case req.command == "":
 		return nil, errorf("invalid_argument", "the name of the command is empty")
-	case !utf8.ValidString(req.key):
-		return nil, errorf("invalid_argument", "an idempotency key must be UTF-8")
+	case options.hasKey && req.key == "" || !utf8.ValidString(req.key):
+		return nil, errorf("invalid_argument", "an idempotency key must be UTF-8, and not empty")
 	case req.size() > requestBytesMax:
 		return nil, errorf("too_large", "the request has %d bytes as JSON, and the limit is %d", req.size(), requestBytesMax)
 	}

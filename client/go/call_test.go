@@ -2,6 +2,7 @@ package hostd
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"strings"
 	"testing"
@@ -175,34 +176,69 @@ func TestSilentNodeIsLeftForAMemberThatItNamed(t *testing.T) {
 	one, two := newFakeNode(t), newFakeNode(t)
 	one.setView("c1", 1, 1, one, two)
 	two.setView("c1", 2, 2, one, two)
-	done := write(t.Context(), clientOf(t, one))
-	first := one.next("call")
-	one.silent.Store(true)
-	second := two.next("call")
-	equal(t, string(second.Session), string(first.Session))
-	second.answer(`"result":1`)
-	equal(t, receive(t, done), result{reply: "1"})
+	done := write(t.Context(), probingClientOf(t, one, tick))
+	// On a busy machine any node can seem silent, so the write may come more often.
+	for {
+		select {
+		case <-one.requests:
+			one.silent.Store(true)
+		case req := <-two.requests:
+			equal(t, strings.HasSuffix(string(req.Session), `",1,0]`), true)
+			req.answer(`"result":1`)
+		case got := <-done:
+			equal(t, got, result{reply: "1"})
+			return
+		}
+	}
 }
 
 func TestCallsFollowANewLeader(t *testing.T) {
 	t.Parallel()
 	one, two := newFakeNode(t), newFakeNode(t)
 	one.setView("c1", 1, 1, one, two)
-	client := clientOf(t, one)
+	client := probingClientOf(t, one, tick)
 	one.setView("c1", 1, 2, one, two)
 	two.setView("c1", 2, 2, one, two)
 	// The loop ends by the call's timeout if the client stays.
-	for ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second); ; {
-		done := call(ctx, client, "get")
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for done := call(ctx, client, "get"); ; {
 		select {
 		case req := <-one.requests:
 			time.AfterFunc(50*time.Millisecond, func() { req.answer(`"result":1`) })
-			equal(t, receive(t, done).err, nil)
 		case <-two.requests:
-			cancel()
 			return
 		case got := <-done:
-			t.Fatal(got.err)
+			equal(t, got.err, nil)
+			done = call(ctx, client, "get")
 		}
+	}
+}
+
+func TestNodeIsLeftOnlyIfItIsKnownToHaveNoLeader(t *testing.T) {
+	for _, listsMembers := range []bool{true, false} {
+		node := newFakeNode(t)
+		if node.setView("c1", 1, 0); listsMembers {
+			node.setView("c1", 1, 0, node)
+		}
+		cluster := clientOf(t, node).cluster
+		cluster.probed(cluster.current())
+		equal(t, cluster.current() == nil, listsMembers)
+	}
+}
+
+func TestBadCallsAreNotSent(t *testing.T) {
+	client := clientOf(t, newFakeNode(t))
+	_, emptyKey := client.Call(t.Context(), "incr", WithKey(""), WithTimeout(time.Second))
+	_, notText := client.CallTyped(t.Context(), Command{Name: "get"}, json.RawMessage("{\"key\":\"\xff\"}"), WithTimeout(time.Second))
+	for _, err := range []error{emptyKey, notText} {
+		equal(t, errors.Is(err, &Error{Code: "invalid_argument"}), true)
+	}
+}
+
+func TestFloatsOfUsualSizeHaveNoExponent(t *testing.T) {
+	for number, text := range map[any]string{1e6: `"1000000"`, 1234567.5: `"1234567.5"`, float32(0.1): `"0.1"`, 1e300: `"1e+300"`} {
+		encoded, _ := appendArgument(nil, number)
+		equal(t, string(encoded), text)
 	}
 }

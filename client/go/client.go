@@ -10,10 +10,11 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"unicode/utf8"
 )
 
 // goodbyeTimeout is how long Close tries to close the sessions. One that is left expires by itself.
-const goodbyeTimeout = time.Second
+var goodbyeTimeout = time.Second
 
 // Client is a client of one cluster. It is safe for concurrent use: the calls and watches of all goroutines share a
 // connection, so a program needs only one.
@@ -55,12 +56,17 @@ func Connect(ctx context.Context, config Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	op := client.begin(ctx, 0, 0)
-	if _, err := op.run(&request{op: "members"}); err != nil {
+	if err := client.connect(ctx); err != nil {
 		client.cluster.close()
 		return nil, err
 	}
 	return client, nil
+}
+
+func (c *Client) connect(ctx context.Context) *Error {
+	op := c.begin(ctx, 0, 0)
+	_, err := op.run(&request{op: "members"})
+	return err
 }
 
 // Call calls a command, such as "incr" or "kv.incr", with positional arguments.
@@ -102,6 +108,9 @@ func (c *Client) CallTyped(ctx context.Context, command Command, args any, optio
 		return nil, errorf("invalid_argument", "the arguments of %s: %w", command.Name, err)
 	case string(encoded) == "null":
 		encoded = []byte("{}")
+	case !utf8.Valid(encoded):
+		// The node would close the connection, which other calls share.
+		return nil, errorf("invalid_argument", "the arguments of %s have JSON that is not UTF-8", command.Name)
 	case encoded[0] != '{':
 		return nil, errorf("invalid_argument", "the arguments of %s must be a struct or a map, not %T", command.Name, args)
 	}

@@ -156,7 +156,7 @@ func (c *cluster) dialAndServe(n *node, d *dialing) {
 	}
 	c.mu.Unlock()
 	if link != nil {
-		link.serve(c.probed)
+		link.serve(c.settings.tick, c.probed)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -236,7 +236,8 @@ func (c *cluster) firstToAnswer(nodes []*node) (*conn, *Error) {
 
 // probed takes a new view of the cluster. Only the primary's counts, because another node may be cut off.
 func (c *cluster) probed(link *conn) {
-	if link.view.Load().Leader == 0 {
+	// A client that may not list the members is not told the leader either.
+	if view := link.view.Load(); view.Leader == 0 && len(view.Members) > 0 {
 		c.demote(link)
 		return
 	}

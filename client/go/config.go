@@ -37,7 +37,8 @@ type Config struct {
 	// SystemRoots gives TLS with the CAs of the operating system, for a node or proxy with a public certificate.
 	SystemRoots bool
 
-	// Secret is a user's secret. The client then uses only ca.pem of PKI. The default is $HOSTCTL_SECRET.
+	// Secret is a user's secret. The client then uses only ca.pem of PKI. The default is $HOSTCTL_SECRET, unless
+	// Identity, Cert or Password is set.
 	Secret string `json:"-"`
 	// Password is that of hostd --auth. It is used as Secret is.
 	Password string `json:"-"`
@@ -56,8 +57,13 @@ func (c Config) Format(state fmt.State, verb rune) {
 			*secret = "(hidden)"
 		}
 	}
+	if isPEM(c.Key) {
+		c.Key = "(hidden)"
+	}
 	fmt.Fprintf(state, fmt.FormatString(state, verb), plain(c))
 }
+
+func isPEM(text string) bool { return strings.Contains(text, "-----BEGIN") }
 
 // settings is a checked Config with its files loaded.
 type settings struct {
@@ -65,12 +71,14 @@ type settings struct {
 	secret, password string
 	allowCleartext   bool
 	timeout          time.Duration
+	// tick is the interval of each connection's monitor.
+	tick time.Duration
 	// tls is nil for plain connections.
 	tls *tls.Config
 }
 
 func configError(format string, args ...any) error {
-	return errorf("invalid_argument", format, args...)
+	return errorf("invalid_config", format, args...)
 }
 
 func (c Config) resolve() (*settings, error) {
@@ -79,12 +87,15 @@ func (c Config) resolve() (*settings, error) {
 		return nil, configError("Timeout must not be negative")
 	case c.Secret != "" && c.Password != "":
 		return nil, configError("set Secret or Password, not both")
-	case c.Cert == "" && c.Password == "":
+	case isPEM(c.CA + c.Cert + c.Key):
+		// Other errors name the paths.
+		return nil, configError("CA, Cert and Key are paths of files, not their contents")
+	case c.Cert == "" && c.Identity == "" && c.Password == "":
 		c.Secret = cmp.Or(c.Secret, os.Getenv("HOSTCTL_SECRET"))
 	}
 	s := &settings{
 		secret: c.Secret, password: c.Password, allowCleartext: c.AllowCleartext,
-		timeout: min(cmp.Or(c.Timeout, 10*time.Second), forever),
+		timeout: min(cmp.Or(c.Timeout, 10*time.Second), forever), tick: tick,
 	}
 	var err error
 	if s.tls, err = c.loadTLS(); err != nil {
@@ -157,6 +168,8 @@ func (c Config) loadTLS() (*tls.Config, error) {
 		return nil, configError("set both Cert and Key, or neither")
 	case c.SystemRoots && (c.CA != "" || c.PKI != "") || c.CA != "" && c.PKI != "":
 		return nil, configError("set only one of PKI, CA and SystemRoots")
+	case c.Identity != "" && (c.CA != "" || c.SystemRoots):
+		return nil, configError("Identity names a certificate in PKI; with CA or SystemRoots, set Cert and Key")
 	case c.Cert != "" && c.CA == "" && !c.SystemRoots:
 		return nil, configError("Cert and Key need CA or SystemRoots")
 	case c.CA == "" && !c.SystemRoots:

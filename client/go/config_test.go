@@ -36,9 +36,11 @@ func TestBadSettingsAreRefusedAtOnce(t *testing.T) {
 		{PKI: t.TempDir()},
 		{Identity: "alice"},
 		{Timeout: -1},
+		{SystemRoots: true, Identity: "alice"},
+		{SystemRoots: true, Cert: "a.pem", Key: "-----BEGIN PRIVATE KEY-----\nhunter2"},
 	} {
 		_, err := config.resolve()
-		if shown := fmt.Sprintf("%v %v %+v %#v", err, config, &config, config); err == nil || strings.Contains(shown, "hunter2") && config.Secret != "" {
+		if shown := fmt.Sprintf("%v %v %+v %#v", err, config, &config, config); !errors.Is(err, &Error{Code: "invalid_config"}) || strings.Contains(shown, "hunter2") && config.Secret+config.Key != "" {
 			t.Error(shown)
 		} else if strings.Contains(err.Error(), "hunter2") {
 			t.Error(err)
@@ -46,11 +48,17 @@ func TestBadSettingsAreRefusedAtOnce(t *testing.T) {
 	}
 }
 
+func TestNamedIdentityIsNotReplacedByTheSecretOfTheEnvironment(t *testing.T) {
+	t.Setenv("HOSTCTL_SECRET", "of another user")
+	_, err := Config{Identity: "alice"}.resolve()
+	equal(t, strings.Contains(fmt.Sprint(err), "cannot read the CA"), true)
+}
+
 func TestSecretGoesInClearOnlyToLoopback(t *testing.T) {
 	node := newFakeNode(t)
 	// The client only lists members that are not the leader, and does not dial them.
 	node.setView("c1", 1, 1, node, &fakeNode{address: "db2.invalid:1"}, &fakeNode{address: "localhost:1"})
-	client, err := Connect(t.Context(), Config{Servers: []string{node.address}, Secret: "right"})
+	client, err := Connect(t.Context(), Config{Servers: []string{node.address}, Secret: "right", Timeout: time.Minute})
 	equal(t, err, nil)
 	defer client.Close()
 	equal(t, fmt.Sprint(client.cluster.addresses()), fmt.Sprint([]string{node.address, "localhost:1"}))
@@ -79,14 +87,17 @@ func TestServerNeedsACertificateOfANodeOrOfItsHost(t *testing.T) {
 	equal(t, os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.Leaf.Raw}), 0o600), nil)
 
 	ofNode := x509.Certificate{URIs: []*url.URL{{Scheme: "hostd", Host: "c1", Path: "/node/1"}}}
+	ofClient := ofNode
+	ofClient.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
 	for certificate, trusted := range map[*tls.Certificate]bool{
 		issue(ofNode, ca):      true,
 		issue(ofNode, otherCA): false,
+		issue(ofClient, ca):    false,
 		issue(x509.Certificate{IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback}}, ca): true,
 		issue(x509.Certificate{DNSNames: []string{"other.invalid"}}, ca):                             false,
 	} {
 		node := newFakeTLSNode(t, &tls.Config{Certificates: []tls.Certificate{*certificate}})
-		client, err := Connect(t.Context(), Config{Servers: []string{node.address}, CA: file})
+		client, err := Connect(t.Context(), Config{Servers: []string{node.address}, CA: file, Timeout: time.Minute})
 		if trusted {
 			equal(t, err, nil)
 			client.Close()

@@ -61,7 +61,7 @@ type recipient struct {
 }
 
 // serve runs the connection until it ends. It passes each new view of the cluster to learn.
-func (c *conn) serve(learn func(*conn)) {
+func (c *conn) serve(tick time.Duration, learn func(*conn)) {
 	var loops sync.WaitGroup
 	for _, loop := range []func() error{c.read, c.write} {
 		loops.Add(1)
@@ -70,7 +70,7 @@ func (c *conn) serve(learn func(*conn)) {
 			c.stop(loop())
 		}()
 	}
-	c.stop(c.monitor(learn))
+	c.stop(c.monitor(tick, learn))
 
 	lost := answer{Error: c.failure(), lost: true}
 	c.mu.Lock()
@@ -224,7 +224,7 @@ func (c *conn) deliver(answers []answer) {
 
 // monitor asks for the members every second while the connection is in use. That finds a new leader, and a node that
 // is silent without having closed the connection.
-func (c *conn) monitor(learn func(*conn)) error {
+func (c *conn) monitor(tick time.Duration, learn func(*conn)) error {
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
 	probe := make(chan answer, 1)

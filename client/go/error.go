@@ -7,7 +7,8 @@ import (
 
 // Error is the error of every call and watch. Test for a kind with [errors.Is], and get the details with [errors.As].
 type Error struct {
-	// Code is one of hostd's error codes, such as "rejected" or "no_leader". The client adds "cancelled" and "closed".
+	// Code is one of hostd's error codes, such as "rejected" or "no_leader". The client adds "cancelled", "closed" and
+	// "invalid_config".
 	Code string `json:"code"`
 	// Message says what happened and what to do next.
 	Message string `json:"message"`

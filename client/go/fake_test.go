@@ -22,6 +22,8 @@ func TestMain(m *testing.M) {
 	for _, name := range []string{"SERVER", "PKI", "IDENTITY", "SECRET"} {
 		os.Unsetenv("HOSTCTL_" + name)
 	}
+	// On a busy machine, a timer that runs out would add requests that a test does not expect, or drop some.
+	goodbyeTimeout, beginTimeout = time.Minute, time.Minute
 	os.Exit(m.Run())
 }
 
@@ -135,12 +137,15 @@ func (r *fakeRequest) fail(code string) {
 	}
 }
 
-func clientOf(t *testing.T, node *fakeNode) *Client {
-	client, err := Connect(t.Context(), Config{Servers: []string{node.address}, Timeout: time.Minute})
-	if err != nil {
-		t.Fatal(err)
-	}
+// clientOf returns a client that sends no probes, so that it takes no slow node for a silent one.
+func clientOf(t *testing.T, node *fakeNode) *Client { return probingClientOf(t, node, time.Hour) }
+
+func probingClientOf(t *testing.T, node *fakeNode, tick time.Duration) *Client {
+	client, err := New(Config{Servers: []string{node.address}, Timeout: time.Minute})
+	equal(t, err, nil)
 	t.Cleanup(func() { client.Close() })
+	client.cluster.settings.tick = tick
+	equal(t, client.connect(t.Context()), nil)
 	return client
 }
 

@@ -10,6 +10,7 @@ type CallOption interface {
 type callOptions struct {
 	plugin  string
 	key     string
+	hasKey  bool
 	stale   bool
 	timeout time.Duration
 }
@@ -30,7 +31,7 @@ func WithPlugin(plugin string) CallOption {
 // WithKey gives a write an idempotency key. Of all writes of one identity with this key, one takes effect, and all get
 // its reply. Use it for a write that the program itself may repeat, for example after [ErrOutcomeUnknown] or a restart.
 func WithKey(key string) CallOption {
-	return optionFunc(func(options *callOptions) { options.key = key })
+	return optionFunc(func(options *callOptions) { options.key, options.hasKey = key, true })
 }
 
 // WithStale allows a read to see old data. It then works without a leader.

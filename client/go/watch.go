@@ -14,11 +14,12 @@ import (
 const (
 	// watchCredit is how many events a node may send ahead of the loop that reads them.
 	watchCredit = 64
-	// beginTimeout is how long a node may take to begin a watch before the next one is asked.
-	beginTimeout = 5 * time.Second
 	// prefixBytesMax is above the length of any key or topic.
 	prefixBytesMax = 1 << 20
 )
+
+// beginTimeout is how long a node may take to begin a watch before the next one is asked.
+var beginTimeout = 5 * time.Second
 
 // Watch says what to watch.
 type Watch struct {
@@ -142,12 +143,13 @@ func (w *watcher) serve(link *conn) *Error {
 	defer link.abandon(id, true)
 	late := time.After(min(beginTimeout, time.Until(w.deadline)))
 	for used := 1; ; used++ {
+		var got answer
 		select {
 		case <-w.ctx.Done():
 			return w.interrupted()
 		case <-late:
 			return errorf("timeout", "%s did not begin the watch in time", link.address)
-		case got := <-answers:
+		case got = <-answers:
 			if got.Error != nil {
 				return got.Error
 			}
@@ -159,8 +161,10 @@ func (w *watcher) serve(link *conn) *Error {
 				return err
 			}
 		}
-		if used%(watchCredit/2) == 0 {
-			link.grant(id, watchCredit/2)
+		// A node ends a snapshot that waits long for credit, and its parts are large.
+		if used == watchCredit/2 || got.Event == string(EventPresent) {
+			link.grant(id, used)
+			used = 0
 		}
 	}
 }

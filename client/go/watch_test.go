@@ -41,6 +41,8 @@ func TestWatchRepeatsAnIncompleteSnapshotAndThenResumes(t *testing.T) {
 		req.answer(`"event":"begin"`)
 		req.answer(`"event":"present","data":{"keys":[{"type":"present","key":{"base64":"/w=="},"value":"1"}]}`)
 		expect(t, lines, `begin ""= `, `present "\xff"=1 `)
+		// The node ends a snapshot that waits long for credit, so each part gets it.
+		equal(t, node.next("credit").Count, 2)
 		if attempt == 0 {
 			req.fail("lost")
 		}

@@ -167,7 +167,11 @@ func appendArgument(b []byte, arg any) ([]byte, error) {
 		return append(b, `"-inf"`...), nil
 	case value.CanFloat():
 		// As text, so that the plugin gets exactly these digits.
-		b = strconv.AppendFloat(append(b, '"'), value.Float(), 'g', -1, value.Type().Bits())
+		format := byte('g')
+		if size := math.Abs(value.Float()); size >= 1e-6 && size < 1e21 {
+			format = 'f'
+		}
+		b = strconv.AppendFloat(append(b, '"'), value.Float(), format, -1, value.Type().Bits())
 		return append(b, '"'), nil
 	}
 	return nil, fmt.Errorf("cannot send %T; pass a string, a []byte, a number or a bool", arg)
