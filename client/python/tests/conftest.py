@@ -17,10 +17,12 @@ def isolated(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     for name in list(os.environ):
         if name.startswith("HOSTCTL_"):
             monkeypatch.delenv(name)
-    # On a slow machine, a hedge, a new dial or a probe that times out would add requests that a test does not expect.
+    # On a slow machine, a timer that runs out would add requests that a test does not expect, or drop some.
     monkeypatch.setattr("hostd._retry.HEDGE_SECONDS", 3600)
     monkeypatch.setattr("hostd._cluster._REFUSAL_SECONDS", 3600)
     monkeypatch.setattr("hostd._connection.TICK_SECONDS", 3600)
+    for name in "_core._CLOSE_SESSION_SECONDS", "_dial._DIAL_SECONDS", "_stream._BEGIN_SECONDS":
+        monkeypatch.setattr(f"hostd.{name}", PATIENCE)
 
 
 @pytest.fixture

@@ -8,6 +8,7 @@ import pytest
 from fake import PATIENCE, FakeCluster
 
 import hostd
+from hostd._errors import as_unknown
 
 
 def write(client: hostd.Client, pool: ThreadPoolExecutor, **options: Any) -> Future[Any]:
@@ -159,3 +160,16 @@ def test_a_call_that_is_cancelled_beforehand_is_not_sent(
     token.cancel()
     error = failure(write(client, pool, cancel=token))
     assert (type(error), error.code, cluster.messages) == (hostd.Error, "cancelled", [])
+
+
+def test_a_write_with_a_key_is_unknown_despite_a_wrong_hint(
+    cluster: FakeCluster, client: hostd.Client, pool: ThreadPoolExecutor
+) -> None:
+    call = pool.submit(client.call_typed, "kv", "incr", {}, writes=False, idempotency_key="k")
+    cluster.expect("call").disconnect()
+    cluster.expect("call").fail("no_space")
+    assert hostd.outcome_unknown(failure(call))
+
+
+def test_an_unknown_outcome_has_no_code_that_denies_the_write() -> None:
+    assert as_unknown(hostd.Error("no_leader", "")).code == "timeout"

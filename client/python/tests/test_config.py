@@ -35,6 +35,9 @@ def test_a_bad_address_is_refused(servers: str) -> None:
         ({"tls": True, "ca": "ca.pem"}, "tls replaces"),
         ({"tls": ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)}, "does not verify"),
         ({"timeout": 0}, "timeout"),
+        ({"secret": b"a"}, "must be a str"),
+        ({"ca": "ca.pem", "identity": "alice"}, "ca replaces"),
+        ({"ca": "ca.pem", "pki": "pki"}, "ca replaces"),
     ],
 )
 def test_bad_settings_say_what_is_wrong(options: Any, message: str) -> None:
@@ -62,3 +65,9 @@ def test_the_default_pki_is_used_only_without_a_login() -> None:
     assert configure(None, {"tls": False}).tls is None
     with pytest.raises(hostd.ConfigError, match=r"data/pki/ca\.pem"):
         configure(None, {})
+
+
+def test_a_key_in_place_of_its_path_is_not_shown() -> None:
+    with pytest.raises(hostd.ConfigError) as raised:
+        configure(None, {"tls": True, "cert": "a.pem", "key": "-----BEGIN PRIVATE KEY-----\nhunter2"})
+    assert "hunter2" not in str(raised.value)

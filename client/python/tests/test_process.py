@@ -13,10 +13,11 @@ from fake import PATIENCE, FakeCluster
 import hostd
 
 PRELUDE = """
-import os, signal, sys, hostd, hostd._connection, hostd._retry
+import os, signal, sys, hostd, hostd._connection, hostd._core, hostd._retry
 hostd._connection.TICK_SECONDS = hostd._retry.HEDGE_SECONDS = 3600
+hostd._core._CLOSE_SESSION_SECONDS = 20
 signal.signal(signal.SIGINT, signal.default_int_handler)
-client = hostd.Client(sys.argv[1])
+client = hostd.Client(sys.argv[1], timeout=60)
 def write(): return client.call_typed("kv", "incr", {}, writes=True)
 """
 

@@ -108,3 +108,31 @@ def test_close_from_another_thread_ends_the_iteration(
     watch.close()
     assert events.result(PATIENCE) == []
     assert cluster.expect("cancel")["id"] == asked["id"]
+
+
+def test_compacted_after_the_beginning_ends_the_watch_too(
+    cluster: FakeCluster, client: hostd.Client, pool: ThreadPoolExecutor
+) -> None:
+    """A node finds an exchanged database only when the watch gets there."""
+    watch, asked = begin(cluster, client, pool)
+    event = pool.submit(take, watch)
+    asked.fail("compacted")
+    other = cluster.expect("watch")
+    assert other.node is not asked.node
+    other.answer(event="begin", resume="1-0")
+    other.fail("compacted")
+    with pytest.raises(hostd.Error, match="compacted"):
+        event.result()
+
+
+def test_each_part_of_a_snapshot_gets_credit_when_it_is_read(
+    cluster: FakeCluster, client: hostd.Client, pool: ThreadPoolExecutor
+) -> None:
+    watch, asked = begin(cluster, client, pool, present=True)
+    for key in "abc":
+        asked.answer(event="present", data={"keys": [line("present", key, 2)]})
+    for key, count in ("a", 2), ("b", 1), ("c", 1):
+        assert (take(watch).key, cluster.expect("credit")["count"]) == (key, count)
+        call = pool.submit(client.call, "get", "a")
+        cluster.expect("read").answer(result=None)
+        call.result()

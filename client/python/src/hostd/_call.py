@@ -13,16 +13,18 @@ from ._scope import Scope
 from ._session import Session, SessionSlot
 
 _FOREVER_MS = 2**53 - 1
+_SLOW_LINK_BYTES_PER_SECOND = 64 * 1024
 
 
 class Call:
     def __init__(self, core: Core, request: Request) -> None:
         self._core = core
         self._request = request
-        self._timeout = request.timeout or core.timeout
+        self._timeout = request.timeout or core.timeout + len(request.properties) // _SLOW_LINK_BYTES_PER_SECOND
         self._scope = Scope()
         self._retrier = Retrier(core.cluster, self._scope, self._timeout)
-        self._writes = request.has_key if request.writes is None else request.writes
+        # With a key the node runs a write without asking, whatever the hint says.
+        self._writes = request.has_key or bool(request.writes)
         # When a blocking command stops waiting, in the time of the event loop.
         self._blocks_until: float | None = None
 

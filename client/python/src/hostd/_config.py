@@ -102,6 +102,8 @@ def _login(options: ClientOptions) -> dict[str, str]:
     secret, password = options.get("secret"), options.get("password")
     if secret is not None and password is not None:
         raise invalid_config("both secret and password are set; give one of them")
+    if not isinstance(secret or password or "", str):
+        raise invalid_config("the secret or password must be a str")
     # An empty variable must not turn a user into the admin of ./data/pki.
     if "" in (secret, password):
         raise invalid_config("the secret or password is empty; give it, or leave the option out")
@@ -117,6 +119,12 @@ def _tls(options: ClientOptions, has_login: bool) -> tuple[ssl.SSLContext | None
     tls, ca, cert, key = options.get("tls"), options.get("ca"), options.get("cert"), options.get("key")
     if bool(cert) != bool(key):
         raise invalid_config("cert and key belong together; give both or neither")
+    # Other errors name the paths.
+    if any("-----BEGIN" in str(path) for path in (ca, cert, key)):
+        raise invalid_config("ca, cert and key are paths of files, not their contents")
+    # A client that names an identity must not become anonymous.
+    if ca and (options.get("pki") or options.get("identity")):
+        raise invalid_config("ca replaces pki and identity; give cert and key with it, or leave it out")
     if tls is not None and (ca or options.get("pki") or options.get("identity") or (cert and tls is not True)):
         raise invalid_config("tls replaces pki, identity and ca, and only tls=True takes a cert; leave one side out")
     if isinstance(tls, ssl.SSLContext):

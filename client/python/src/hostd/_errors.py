@@ -4,6 +4,9 @@ from typing import Any
 
 _UNKNOWN_NOTE = "hostd: the outcome of the write is unknown. It may have taken effect, or may still do so."
 
+# These codes promise that nothing has happened, and that a later attempt may succeed.
+HAS_NOT_RUN = frozenset({"no_leader", "unreachable", "overloaded", "migrating", "session_full"})
+
 
 class Error(Exception):
     """A call or a watch failed.
@@ -64,7 +67,8 @@ def mark_unknown(interruption: BaseException) -> None:
 
 def as_unknown(error: Error) -> OutcomeUnknownError:
     message = f"{error.message} (the write may have taken effect: check that before you repeat it without a key)"
-    return OutcomeUnknownError(error.code, message, error.plugin_code, error.field)
+    code = "timeout" if error.code in HAS_NOT_RUN else error.code
+    return OutcomeUnknownError(code, message, error.plugin_code, error.field)
 
 
 def from_wire(error: Any) -> Error:

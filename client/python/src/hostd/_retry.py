@@ -9,13 +9,12 @@ from collections.abc import Callable
 
 from ._cluster import Cluster
 from ._connection import Connection, Message
-from ._errors import Error, from_wire
+from ._errors import HAS_NOT_RUN, Error, from_wire
 from ._scope import Scope
 from ._waiting import Backoff, Inbox
 
-# After these errors the request is sent again. They differ in whether that attempt may have run.
+# After these errors the request is sent again, as after those of `HAS_NOT_RUN`.
 _MAY_HAVE_RUN = frozenset({"timeout", "fault", "no_quorum"})
-_HAS_NOT_RUN = frozenset({"no_leader", "unreachable", "overloaded", "migrating", "session_full"})
 # Another node would only forward the request to the same leader.
 _SAME_ELSEWHERE = frozenset({"overloaded", "migrating", "session_full"})
 # The cluster gives these to every attempt at a write, so they end the doubt about earlier attempts.
@@ -108,7 +107,7 @@ class Retrier:
             self.may_have_run = False
             _abandon(others, cancel=True)
             raise error
-        if error.code not in _MAY_HAVE_RUN and error.code not in _HAS_NOT_RUN:
+        if error.code not in _MAY_HAVE_RUN and error.code not in HAS_NOT_RUN:
             raise error
         self.may_have_run |= writes and error.code in _MAY_HAVE_RUN
         if error.code not in _SAME_ELSEWHERE:

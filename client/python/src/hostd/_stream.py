@@ -9,6 +9,7 @@ from collections import deque
 from collections.abc import Coroutine
 from typing import Any
 
+from ._address import Address
 from ._config import check_names
 from ._connection import Connection, Message, log
 from ._core import Core
@@ -50,7 +51,8 @@ class _Subscription:
         if "event" not in message:
             raise from_wire(message.get("error"))
         self._consumed += 1
-        if self._consumed == CREDIT // 2:
+        # A node ends a snapshot that waits long for credit, and its parts are large.
+        if self._consumed == CREDIT // 2 or message["event"] == "present":
             self.connection.credit(self._id, self._consumed)
             self._consumed = 0
         return message
@@ -86,6 +88,8 @@ class Stream:
         self._has_partial_snapshot = False
         self._last_error: Error | None = None
         self._failure: Error | None = None
+        # Where each node has broken the watch off with `compacted`. It would begin there again, and break off again.
+        self._compacted: dict[Address, tuple[str | None, Error]] = {}
         self.is_closed = False
 
     @property
@@ -155,13 +159,16 @@ class Stream:
                     raise self._failure
                 subscription = self._subscription or await self._subscribe()
                 try:
-                    while subscription.inbox.items or not self._ready:
+                    # A snapshot is taken part by part, so that its credit flows as steadily as the reader reads.
+                    while not self._ready or (subscription.inbox.items and not self._has_partial_snapshot):
                         self._accept(await subscription.next())
                 except Error as error:
                     self.suspend()
                     if error.code in _TRANSIENT:
                         self._core.cluster.avoid(subscription.connection)
-                    elif error.code != "compacted":
+                    elif error.code == "compacted":
+                        self._compacted[subscription.connection.address] = (self._resume, error)
+                    else:
                         # The reader first gets the events before the error.
                         self._failure = error
                         continue
@@ -206,6 +213,8 @@ class Stream:
         raise verdict
 
     async def _subscribe_at(self, connection: Connection) -> _Subscription:
+        if (known := self._compacted.get(connection.address)) and known[0] == self._resume:
+            raise known[1]
         properties = self._properties
         if self._resume is not None:
             properties += b"," + encode({"from": self._resume})

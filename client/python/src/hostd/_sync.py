@@ -1,6 +1,7 @@
 """The client for threads."""
 
 import concurrent.futures
+import contextlib
 import os
 import weakref
 from collections.abc import Iterable, Mapping
@@ -81,6 +82,10 @@ class Client:
         future = None
         try:
             future = worker.submit(call.run())
+            while not future.done():
+                # A signal that comes just before a wait does not interrupt it, and on Windows none does.
+                with contextlib.suppress(TimeoutError):
+                    future.exception(timeout=1)
             return future.result()
         except Error:
             raise
