@@ -73,7 +73,10 @@ func main() {
 }
 
 func call(ctx context.Context, client *hostd.Client, req request) {
-	args := []any{hostd.WithKey(req.Key), hostd.WithTimeout(time.Duration(req.TimeoutMs) * time.Millisecond)}
+	args := []any{hostd.WithTimeout(time.Duration(req.TimeoutMs) * time.Millisecond)}
+	if req.Key != "" {
+		args = append(args, hostd.WithKey(req.Key))
+	}
 	if req.Stale {
 		args = append(args, hostd.WithStale())
 	}
