@@ -5,6 +5,9 @@ import { join, resolve } from "node:path";
 
 import { BuildError, SDK, requireInPlugin, tool } from "./tools.mjs";
 
+/** The errors of esbuild. */
+export class BundleError extends BuildError {}
+
 /** @type {import("esbuild").Plugin} */
 const refuseBuiltins = {
   name: "refuse-builtins",
@@ -54,7 +57,7 @@ export async function bundle(entry) {
   } catch (error) {
     const { errors } = /** @type {Partial<import("esbuild").BuildFailure>} */ (error);
     if (!errors) throw error;
-    throw new BuildError((await esbuild.formatMessages(errors, { kind: "error" })).join("").trim());
+    throw new BundleError((await esbuild.formatMessages(errors, { kind: "error" })).join("").trim());
   }
   const [map = "", code = ""] = [".map", ".js"].map((end) => files.find((file) => file.path.endsWith(end))?.text);
   return { code, lines: sourceLines(code, new SourceMap(JSON.parse(map))) };
@@ -69,13 +72,13 @@ export async function bundle(entry) {
 function sourceLines(code, map) {
   /** @type {string[]} */
   const files = [];
-  const places = code.split("\n").map((text, line) => {
+  const places = code.split("\n").flatMap((text, line) => {
     const entry = map.findEntry(line, Math.max(text.search(/\S/), 0));
-    if (!("originalSource" in entry) || entry.generatedLine !== line) return "";
+    if (!("originalSource" in entry) || entry.generatedLine !== line) return [0, 0];
     const file = entry.originalSource;
-    if (file === "<stdin>" || resolve(file).startsWith(join(SDK, "src/"))) return "";
+    if (file === "<stdin>" || resolve(file).startsWith(join(SDK, "src/"))) return [0, 0];
     if (!files.includes(file)) files.push(file);
-    return `${files.indexOf(file)}:${entry.originalLine + 1}`;
+    return [files.indexOf(file), entry.originalLine + 1];
   });
-  return { files, places: places.join(",") };
+  return { files, places };
 }

@@ -44,7 +44,9 @@ export function storeDescription(engine, { description, schema, watched, waiting
     ]),
     schemaResult: words(text(JSON.stringify(schema))),
     // No prefix is shown, no key is escaped, and no value has a hidden tail.
-    watchedResult: words(list(watched.map((prefix) => [...bytes(Uint8Array.from(prefix)), ...text(""), 0, ...list([])]))),
+    watchedResult: words(
+      list(watched.map((prefix) => [...bytes(Uint8Array.from(prefix)), ...text(""), 0, ...list([])])),
+    ),
     waitingResult: words(list(waiting.map(text))),
   });
 }

@@ -38,11 +38,15 @@ export class Engine {
     // The time is 0 and the seed of hashes is fixed, so that the same sources make the same plugin.
     /** @type {(clock: number, precision: bigint, at: number) => number} */
     const clock = (_clock, _precision, at) => (this.memory.fill(0, at, at + 8), 0);
-    const engine = /** @type {Exports} */ (instantiate(engineBinary, (_, name) => (name === "clock_time_get" ? clock : () => 0)));
+    const engine = /** @type {Exports} */ (
+      instantiate(engineBinary, (_, name) => (name === "clock_time_get" ? clock : () => 0))
+    );
     this.#engine = engine;
     const host = this.#host();
     this.#glue = instantiate(glueBinary, (module, name) =>
-      module === "engine" ? /** @type {WebAssembly.Exports} */ (engine)[name] : (host[`${module} ${name}`] ?? refuse(module)),
+      module === "engine"
+        ? /** @type {WebAssembly.Exports} */ (engine)[name]
+        : (host[`${module} ${name}`] ?? refuse(module)),
     );
 
     engine._initialize();
@@ -88,7 +92,8 @@ export class Engine {
    * @param {Record<string, number>} values
    */
   set(values) {
-    for (const [name, value] of Object.entries(values)) /** @type {WebAssembly.Global} */ (this.#glue[name]).value = value;
+    for (const [name, value] of Object.entries(values))
+      /** @type {WebAssembly.Global} */ (this.#glue[name]).value = value;
   }
 
   /** @param {string} code */
@@ -99,7 +104,9 @@ export class Engine {
     this.memory.fill(0, address, address + bytes.length);
     this.#engine.free(address);
     if (value !== EXCEPTION) return value;
-    throw new BuildError(`the plugin failed while it loaded: ${this.text(this.#engine.JS_GetException(this.#context))}`);
+    throw new BuildError(
+      `the plugin failed while it loaded: ${this.text(this.#engine.JS_GetException(this.#context))}`,
+    );
   }
 
   /**
@@ -160,8 +167,10 @@ export class Engine {
   #host() {
     let seed = 0n;
     return {
-      "hostd:plugin/random@0.1.0 next": () => (seed = BigInt.asIntN(64, seed * 6364136223846793005n + 1442695040888963407n)),
-      "hostd:plugin/log@0.1.0 write": (_level, at = 0, size = 0) => process.stdout.write(`${this.memory.toString("utf8", at, at + size)}\n`),
+      "hostd:plugin/random@0.1.0 next": () =>
+        (seed = BigInt.asIntN(64, seed * 6364136223846793005n + 1442695040888963407n)),
+      "hostd:plugin/log@0.1.0 write": (_level, at = 0, size = 0) =>
+        process.stdout.write(`${this.memory.toString("utf8", at, at + size)}\n`),
     };
   }
 }

@@ -5,7 +5,7 @@ import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import process from "node:process";
 
-import { bundle } from "./bundle.mjs";
+import { BundleError, bundle } from "./bundle.mjs";
 import { storeDescription } from "./describe.mjs";
 import { Engine } from "./engine.mjs";
 import { BuildError, checkTypes, tool } from "./tools.mjs";
@@ -22,7 +22,9 @@ async function snapshot(work) {
   engine.trackRejections();
   const { name, version, description } = manifest;
   const input = JSON.stringify({ name, version, summary: description, lines });
-  const loaded = JSON.parse(engine.text(engine.evaluate(`JSON.stringify(__sdk.load(${input}))`)));
+  const loaded = JSON.parse(
+    engine.text(engine.evaluate(`JSON.stringify(__sdk.load(JSON.parse(${JSON.stringify(input)})))`)),
+  );
   if ("error" in loaded) throw new BuildError(`the plugin failed while it loaded: ${loaded.error}`);
   storeDescription(engine, loaded);
 
@@ -33,7 +35,9 @@ async function snapshot(work) {
 }
 
 const [types, built] = await Promise.allSettled([checkTypes(), snapshot(process.argv[2] ?? "target")]);
-for (const step of [built, types]) {
+// If a module cannot be bundled, the type checker's advice about it is wrong for a plugin.
+const steps = built.status === "rejected" && built.reason instanceof BundleError ? [built] : [types, built];
+for (const step of steps) {
   if (step.status === "fulfilled") continue;
   process.stderr.write(`${step.reason instanceof BuildError ? step.reason.message : step.reason.stack}\n`);
   process.exitCode = 1;

@@ -44,7 +44,9 @@ export function tool(name) {
 /** Runs the plugin's TypeScript compiler, and fails with its errors. */
 export async function checkTypes() {
   if (!existsSync("tsconfig.json")) {
-    throw new BuildError("there is no tsconfig.json; copy the one that `hostctl plugin new DIR --lang typescript` writes");
+    throw new BuildError(
+      "there is no tsconfig.json; copy the one that `hostctl plugin new DIR --lang typescript` writes",
+    );
   }
   const directory = tool("typescript");
   const command = [join(directory, manifest(directory).bin.tsc), "--noEmit", "--pretty", "false"];

@@ -140,6 +140,10 @@
     (return (call $new-integer (local.get $plan) (local.get $number))))
   (global.get $NULL))
 
+(func (export "native:parseWord") (param i32 i64 i32) (param $arguments i32) (result i64)
+  (call $parse (i32.load (local.get $arguments))
+    (i32.add (global.get $words) (i32.shl (i32.load offset=8 (local.get $arguments)) (i32.const 3)))))
+
 (func (export "native:parseWords") (param i32 i64 i32) (param $arguments i32) (result i64)
   (local $field i32) (local $end i32) (local $word i32) (local $record i64) (local $value i64)
   (local.set $field (i32.add (local.tee $end (i32.load (local.get $arguments))) (i32.const 8)))

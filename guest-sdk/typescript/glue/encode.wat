@@ -227,14 +227,19 @@
   (call $encode-to-bytes (global.get $written)
     (call $encode-key (i32.load (local.get $arguments)) (i64.load offset=8 (local.get $arguments)))))
 
-(func (export "native:putRow") (param i32 i64 i32) (param $arguments i32) (result i64)
-  (local $key i32) (local $value i32) (local $row i64)
+;; Stores a key and a value that are both made of one row. The value is the row's record, or else another key.
+(func $put-pair (param $arguments i32) (param $is-record i32) (result i64)
+  (local $key i32) (local $value i32) (local $plan i32) (local $row i64)
+  (local.set $plan (i32.load offset=8 (local.get $arguments)))
   (local.set $row (i64.load offset=16 (local.get $arguments)))
   (local.set $key (global.get $written))
   (if (call $encode-key (i32.load (local.get $arguments)) (local.get $row))
     (then
       (local.set $value (global.get $written))
-      (if (call $encode-record (i32.load offset=8 (local.get $arguments)) (local.get $row))
+      (if
+        (if (result i32) (local.get $is-record)
+          (then (call $encode-record (local.get $plan) (local.get $row)))
+          (else (call $encode-key (local.get $plan) (local.get $row))))
         (then
           (call $state.put
             (i32.add (global.get $output) (local.get $key)) (i32.sub (local.get $value) (local.get $key))
@@ -243,3 +248,16 @@
           (return (global.get $TRUE))))))
   (global.set $written (local.get $key))
   (global.get $FALSE))
+
+(func (export "native:putRow") (param i32 i64 i32) (param $arguments i32) (result i64)
+  (call $put-pair (local.get $arguments) (i32.const 1)))
+
+(func (export "native:putEntry") (param i32 i64 i32) (param $arguments i32) (result i64)
+  (call $put-pair (local.get $arguments) (i32.const 0)))
+
+(func (export "native:deleteKey") (param i32 i64 i32) (param $arguments i32) (result i64)
+  (local $key i32)
+  (local.set $key (global.get $written))
+  (if (result i64) (call $encode-key (i32.load (local.get $arguments)) (i64.load offset=8 (local.get $arguments)))
+    (then (call $state.delete (call $take (local.get $key))) (global.get $TRUE))
+    (else (global.set $written (local.get $key)) (global.get $FALSE))))

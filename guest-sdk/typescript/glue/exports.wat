@@ -18,22 +18,17 @@
 (global $track (export "track") (mut i32) (i32.const 0))
 
 ;; The byte strings that the running export has got: the address and size of each. They are in the arena, so JavaScript
-;; takes them before it calls the host.
+;; takes them before it reads the state.
 (global $words (export "words") (mut i32) (i32.const 0))
 (global $word-count (export "wordCount") (mut i32) (i32.const 0))
 
-(func (export "native:words") (param i32 i64 i32 i32) (result i64)
-  (local $index i32) (local $word i32) (local $words i64)
-  (local.set $words (call $JS_NewArray (global.get $context)))
-  (loop $next
-    (if (i32.lt_u (local.get $index) (global.get $word-count))
-      (then
-        (local.set $word (i32.add (global.get $words) (i32.shl (local.get $index) (i32.const 3))))
-        (call $set-item (local.get $words) (local.get $index)
-          (call $new-bytes (i32.load (local.get $word)) (i32.load offset=4 (local.get $word))))
-        (local.set $index (i32.add (local.get $index) (i32.const 1)))
-        (br $next))))
-  (local.get $words))
+(func (export "native:wordCount") (param i32 i64 i32 i32) (result i64)
+  (i64.extend_i32_u (global.get $word-count)))
+
+(func (export "native:word") (param i32 i64 i32) (param $arguments i32) (result i64)
+  (local $word i32)
+  (local.set $word (i32.add (global.get $words) (i32.shl (i32.load (local.get $arguments)) (i32.const 3))))
+  (call $new-bytes (i32.load (local.get $word)) (i32.load offset=4 (local.get $word))))
 
 (func $push-word (param $bytes i32) (param $size i32)
   (local $word i32)

@@ -112,3 +112,28 @@
   (local.set $order (call $memcmp (local.get $left) (local.get $right)
     (select (local.get $left-size) (local.get $right-size) (i32.lt_u (local.get $left-size) (local.get $right-size)))))
   (i64.extend_i32_u (select (local.get $order) (i32.sub (local.get $left-size) (local.get $right-size)) (local.get $order))))
+
+;; Joins an array of parts. Each is a Uint8Array, or an array of small integers.
+(func (export "native:join") (param i32 i64 i32) (param $arguments i32) (result i64)
+  (local $parts i64) (local $part i64) (local $count i32) (local $index i32) (local $size i32) (local $at i32)
+  (local.set $count (call $length (local.tee $parts (i64.load (local.get $arguments)))))
+  (global.get $written)
+  (loop $next-part
+    (if (i32.lt_u (local.get $index) (local.get $count))
+      (then
+        (local.set $part (call $JS_GetPropertyUint32 (global.get $context) (local.get $parts) (local.get $index)))
+        (if (call $is-bytes (local.get $part))
+          (then (call $append-bytes (call $bytes (local.get $part))))
+          (else
+            (local.set $size (call $length (local.get $part)))
+            (local.set $at (i32.const 0))
+            (loop $next-byte
+              (if (i32.lt_u (local.get $at) (local.get $size))
+                (then
+                  (call $append-byte (i32.wrap_i64 (call $JS_GetPropertyUint32 (global.get $context) (local.get $part) (local.get $at))))
+                  (local.set $at (i32.add (local.get $at) (i32.const 1)))
+                  (br $next-byte))))))
+        (call $release (local.get $part))
+        (local.set $index (i32.add (local.get $index) (i32.const 1)))
+        (br $next-part))))
+  (call $new-bytes (call $take)))

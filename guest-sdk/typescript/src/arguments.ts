@@ -6,7 +6,7 @@ import { type Plan, native } from "./native";
 import { isCompound, parseWord, wanted } from "./parse";
 import { Rejection } from "./rejection";
 import type { Shape } from "./shape";
-import type { Fields, Type } from "./types";
+import { type Fields, type Type, t } from "./types";
 
 /** One argument of the plugin's description. */
 export interface Parameter {
@@ -18,6 +18,8 @@ export interface Parameter {
   keyword: string;
   /** Of one value. */
   shape: Shape;
+  /** With it the glue parses the usual words. */
+  plan: Plan;
   key: boolean;
   secret: boolean;
   /** The property that has the list of objects, if the argument alternates with others. */
@@ -26,6 +28,8 @@ export interface Parameter {
 
 /** Stands for an optional argument that is left out before one that is given. */
 const ABSENT = concat([0xff], utf8("hostd:absent"), [0xff]);
+
+const TEXT = planOf(t.text.shape);
 
 /** `forgetSite` and `forget_site` become `forget-site`. */
 export function dashed(name: string): string {
@@ -50,9 +54,12 @@ function parametersOf(property: string, { shape, marks }: Type): Parameter[] {
     throw new TypeError(`the argument \`${property}\` must have a value each time that it is given`);
   }
   if (key && isCompound(one)) {
-    throw new TypeError(`access rules do not see keys inside the JSON of \`${property}\`; take keys one by one, or with repeated()`);
+    throw new TypeError(
+      `access rules do not see keys inside the JSON of \`${property}\`; take keys one by one, or with repeated()`,
+    );
   }
-  return [{ name: dashed(property), property, kind, keyword: flag ?? keyword ?? "", shape: one, key, secret }];
+  const plan = isSimpleShape(one) ? planOf(one) : 0;
+  return [{ name: dashed(property), property, kind, keyword: flag ?? keyword ?? "", shape: one, plan, key, secret }];
 }
 
 export class Arguments {
@@ -63,6 +70,7 @@ export class Arguments {
   private readonly usage: string;
   private readonly positional: Parameter[];
   private readonly repeated: Parameter[];
+  private readonly flags: Parameter[];
   private readonly keywords: Map<string, Parameter>;
 
   constructor(command: string, fields: Fields) {
@@ -71,6 +79,7 @@ export class Arguments {
     this.parameters = [...all.filter(({ keyword }) => !keyword), ...named];
     this.positional = all.filter(({ kind }) => kind === "required" || kind === "optional");
     this.repeated = all.filter(({ kind }) => kind === "repeated");
+    this.flags = all.filter(({ kind }) => kind === "flag");
     this.keywords = new Map(named.map((parameter) => [parameter.keyword.toUpperCase(), parameter]));
     this.checkOrder(command, named.length);
 
@@ -83,8 +92,14 @@ export class Arguments {
     ].join(" ");
 
     const required = all.filter(({ kind }) => kind === "required");
-    const isSimple = required.every(({ shape }) => isSimpleShape(shape)) && !names && !all.some(({ kind }) => kind === "flag");
-    const record = required.map(({ property, shape }) => ({ name: property, shape, tag: 0, secret: false, summary: "" }));
+    const isSimple = required.every(({ plan }) => plan) && !names && this.flags.length === 0;
+    const record = required.map(({ property, shape }) => ({
+      name: property,
+      shape,
+      tag: 0,
+      secret: false,
+      summary: "",
+    }));
     this.plan = isSimple ? planOf({ kind: "record", fields: record }) : 0;
   }
 
@@ -100,61 +115,68 @@ export class Arguments {
     if (this.keywords.size < named) throw new TypeError(`two arguments of \`${command}\` have the same keyword`);
   }
 
-  /** Throws a `Rejection` if the words do not fit. */
-  parse(words: Uint8Array[]): Record<string, unknown> {
+  /** Parses the words of the running call. Throws a `Rejection` if they do not fit. */
+  parse(): Record<string, unknown> {
+    const { positional } = this;
+    const count = native.wordCount();
     const values: Record<string, unknown> = {};
     let at = 0;
-    for (const parameter of this.positional) {
-      const word = words[at];
+    for (let index = 0; index < positional.length; index++) {
+      const parameter = positional[index]!;
       if (parameter.kind === "optional") {
-        if (!word || this.keywordOf(word)) continue;
-        if (native.compare(word, ABSENT) === 0) {
+        if (at === count || this.keywordAt(at)) break;
+        if (native.compare(native.word(at), ABSENT) === 0) {
           at++;
           continue;
         }
       }
-      values[parameter.property] = this.value(parameter, words[at++]);
+      if (at === count) throw this.wrongArity();
+      values[parameter.property] = this.value(parameter, at++);
     }
 
-    const [first] = this.repeated;
-    if (first) values[first.group ?? first.property] = this.parseRepeated(first, words.slice(at));
-    else if (this.keywords.size > 0) this.parseKeywords(words.slice(at), values);
-    else if (at < words.length) throw this.wrongArity();
+    const first = this.repeated[0];
+    if (first) values[first.group ?? first.property] = this.parseRepeated(first, at, count);
+    else if (this.keywords.size > 0) this.parseKeywords(at, count, values);
+    else if (at < count) throw this.wrongArity();
     return values;
   }
 
-  private parseRepeated(first: Parameter, words: Uint8Array[]): unknown[] {
-    if (words.length === 0 || words.length % this.repeated.length !== 0) throw this.wrongArity();
-    if (!first.group) return words.map((word) => this.value(first, word));
-    const groups = [];
-    for (let at = 0; at < words.length; ) {
-      groups.push(Object.fromEntries(this.repeated.map((part) => [part.property, this.value(part, words[at++])])));
+  private parseRepeated(first: Parameter, at: number, count: number): unknown[] {
+    if (at === count || (count - at) % this.repeated.length !== 0) throw this.wrongArity();
+    const items = [];
+    while (at < count) {
+      if (first.group)
+        items.push(Object.fromEntries(this.repeated.map((part) => [part.property, this.value(part, at++)])));
+      else items.push(this.value(first, at++));
     }
-    return groups;
+    return items;
   }
 
-  private parseKeywords(words: Uint8Array[], values: Record<string, unknown>): void {
-    for (let word = words.shift(); word; word = words.shift()) {
-      const parameter = this.keywordOf(word);
-      if (!parameter || Object.hasOwn(values, parameter.property) || (parameter.kind === "keyword" && words.length === 0)) {
+  private parseKeywords(at: number, count: number, values: Record<string, unknown>): void {
+    while (at < count) {
+      const parameter = this.keywordAt(at++);
+      if (!parameter || Object.hasOwn(values, parameter.property) || (parameter.kind === "keyword" && at === count)) {
         throw Rejection.invalidArgument(`keywords are unknown, repeated or without a value; usage: ${this.usage}`);
       }
-      values[parameter.property] = parameter.kind === "flag" || this.value(parameter, words.shift());
+      values[parameter.property] = parameter.kind === "flag" || this.value(parameter, at++);
     }
-    for (const { kind, property } of this.keywords.values()) if (kind === "flag") values[property] ??= false;
+    for (let index = 0; index < this.flags.length; index++) values[this.flags[index]!.property] ??= false;
   }
 
-  private keywordOf(word: Uint8Array): Parameter | undefined {
+  private keywordAt(at: number): Parameter | undefined {
     if (this.keywords.size === 0) return undefined;
-    const text = native.toText(word);
+    const text = native.parseWord(TEXT, at) as string;
+    const exact = this.keywords.get(text);
+    if (exact) return exact;
     // Only ASCII has as many bytes as characters, and only its case is ignored.
-    return text.length === word.length ? this.keywords.get(text.toUpperCase()) : undefined;
+    const other = this.keywords.get(text.toUpperCase());
+    return other && text.length === native.word(at).length ? other : undefined;
   }
 
-  private value({ name, shape }: Parameter, word: Uint8Array | undefined): unknown {
-    if (!word) throw this.wrongArity();
-    const value = parseWord(shape, word);
-    if (value === undefined) throw Rejection.invalidArgument(`\`${name}\` must be ${wanted(shape)}; usage: ${this.usage}`);
+  private value({ name, shape, plan }: Parameter, at: number): unknown {
+    const value = (plan ? native.parseWord(plan, at) : null) ?? parseWord(shape, native.word(at));
+    if (value === undefined)
+      throw Rejection.invalidArgument(`\`${name}\` must be ${wanted(shape)}; usage: ${this.usage}`);
     return value;
   }
 

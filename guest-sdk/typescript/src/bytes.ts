@@ -30,16 +30,11 @@ export function toBytes(value: Bytes, what: string): Uint8Array {
   return bytes;
 }
 
-export function concat(...parts: ArrayLike<number>[]): Uint8Array {
-  let length = 0;
-  for (const part of parts) length += part.length;
-  const joined = new Uint8Array(length);
-  length = 0;
-  for (const part of parts) {
-    joined.set(part, length);
-    length += part.length;
-  }
-  return joined;
+/** Bytes, or the numbers of a few. */
+export type Part = Uint8Array | readonly number[];
+
+export function concat(...parts: Part[]): Uint8Array {
+  return native.join(parts);
 }
 
 export function startsWith(bytes: Uint8Array, prefix: Uint8Array): boolean {
@@ -67,6 +62,7 @@ export function fromLittleEndian(bytes: Uint8Array, signed: boolean): bigint {
 export function escapeAscii(bytes: Uint8Array): string {
   const escapes: Record<number, string> = { 9: "\\t", 10: "\\n", 13: "\\r", 34: '\\"', 39: "\\'", 92: "\\\\" };
   const escape = (byte: number) =>
-    escapes[byte] ?? (byte >= 32 && byte < 127 ? String.fromCharCode(byte) : `\\x${byte.toString(16).padStart(2, "0")}`);
+    escapes[byte] ??
+    (byte >= 32 && byte < 127 ? String.fromCharCode(byte) : `\\x${byte.toString(16).padStart(2, "0")}`);
   return Array.from(bytes, escape).join("");
 }

@@ -28,18 +28,20 @@ export interface CommandOptions<C, A extends Fields, R, Code extends string> {
 export interface Command extends CommandOptions<Context, Fields, unknown, string> {
   /** Whether it goes through the log. */
   readonly writes: boolean;
+  /** @internal A stack trace of its declaration, for errors that arise after `run` has returned. */
+  readonly declaration: string;
 }
 
 /** Declares a command that can change the state. It runs on every node, in the order of the log. */
 export function write<A extends Fields = Record<never, never>, R = void, const Code extends string = never>(
   options: CommandOptions<Context<NoInfer<Code>>, A, R, Code>,
 ): Command {
-  return { ...options, writes: true } as Command;
+  return { ...options, writes: true, declaration: new Error().stack } as Command;
 }
 
 /** Declares a command that only reads. It runs on one node. */
 export function read<A extends Fields = Record<never, never>, R = void, const Code extends string = never>(
   options: CommandOptions<View<NoInfer<Code>>, A, R, Code>,
 ): Command {
-  return { ...options, writes: false } as Command;
+  return { ...options, writes: false, declaration: new Error().stack } as Command;
 }

@@ -66,7 +66,8 @@ function unlisted(table: TableDefinition): never {
 
 /** Reads get this object too. If one gets around its type and writes, hostd ends it with `read_only`. */
 export const context: Context = Object.freeze<Context>({
-  table: <Row, Key, I>(table: TableDefinition<Row, Key, I>) => (table.rows ?? unlisted(table)) as unknown as Table<Row, Key, I>,
+  table: <Row, Key, I>(table: TableDefinition<Row, Key, I>) =>
+    (table.rows ?? unlisted(table)) as unknown as Table<Row, Key, I>,
   counter: (name) => new StoredCounter(collectionKey(COUNTER, name)),
   state,
   timer: (id) => new StoredTimer(id),

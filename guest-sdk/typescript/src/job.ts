@@ -67,7 +67,9 @@ export class JobKind<K = unknown, S = unknown> {
     this.key = plain(options.key ?? t.unit, "the key of a job");
     this.state = plain(options.state, "the state of a job");
     if (!isPackedKey(this.key)) {
-      throw new TypeError(`the key of the job '${name}' must be an integer, time, bool, text, bytes, or a tuple of these`);
+      throw new TypeError(
+        `the key of the job '${name}' must be an integer, time, bool, text, bytes, or a tuple of these`,
+      );
     }
     if (this.state.kind === "option") {
       throw new TypeError(`the state of the job '${name}' cannot be optional; use a record with an optional field`);
@@ -122,7 +124,10 @@ export class StoredJob implements Job<unknown> {
   status(): JobStatus<unknown> {
     const stored = native.get(this.row);
     if (!stored) return { tag: "idle" };
-    return { tag: native.getTimer(this.timer(stored)) === undefined ? "failed" : "running", state: this.stateIn(stored) };
+    return {
+      tag: native.getTimer(this.timer(stored)) === undefined ? "failed" : "running",
+      state: this.stateIn(stored),
+    };
   }
 
   start(state: unknown): void {

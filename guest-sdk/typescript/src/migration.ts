@@ -39,7 +39,10 @@ export interface ConversionOptions<Old, New> {
 }
 
 function unreadable(what: string): Rejection {
-  return new Rejection("unreadable", `${what} that is not of the type \`old\`, which must be the type that the old version wrote`);
+  return new Rejection(
+    "unreadable",
+    `${what} that is not of the type \`old\`, which must be the type that the old version wrote`,
+  );
 }
 
 /**
@@ -48,7 +51,12 @@ function unreadable(what: string): Rejection {
  */
 export function convertTable<Old, Row>(
   table: TableDefinition<Row>,
-  { from = [], old, convert, oldName = table.layout.name }: ConversionOptions<Old, NoInfer<Row> | undefined> & { oldName?: string },
+  {
+    from = [],
+    old,
+    convert,
+    oldName = table.layout.name,
+  }: ConversionOptions<Old, NoInfer<Row> | undefined> & { oldName?: string },
 ): Conversion {
   const { layout } = table;
   const shape = plain(old, "`old`");
@@ -69,7 +77,10 @@ export function convertTable<Old, Row>(
 }
 
 /** Converts the states of the jobs of one kind. */
-export function convertJob<Old, K, S>(kind: JobKind<K, S>, { from = [], old, convert }: ConversionOptions<Old, NoInfer<S>>): Conversion {
+export function convertJob<Old, K, S>(
+  kind: JobKind<K, S>,
+  { from = [], old, convert }: ConversionOptions<Old, NoInfer<S>>,
+): Conversion {
   const shape = plain(old, "`old`");
   return {
     from,

@@ -4,29 +4,40 @@
 export type Plan = number;
 
 /** See `scan` in wit/state.wit. */
-type RangeParameters = [start: Uint8Array, end: Uint8Array | undefined, reverse: boolean, keysOnly: boolean, limit: number];
+type RangeParameters = [
+  start: Uint8Array,
+  end: Uint8Array | undefined,
+  reverse: boolean,
+  keysOnly: boolean,
+  limit: number,
+];
 
 export interface Native {
   /** UTF-8, or `undefined` if the text has a lone surrogate. */
   toBytes(this: void, text: string): Uint8Array | undefined;
   /** Replaces what is not UTF-8, except surrogates. */
   toText(this: void, bytes: Uint8Array): string;
+  join(this: void, parts: readonly (Uint8Array | readonly number[])[]): Uint8Array;
   compare(this: void, left: Uint8Array, right: Uint8Array): number;
 
   /** Keeps bytes forever, and returns their address. */
   plan(this: void, bytes: Uint8Array): number;
   /** The engine's number for a property's name. */
   atom(this: void, name: string): number;
-  // These return `undefined` (encoders), `false` (`putRow`) or `null` (decoders) if they leave the work to TypeScript.
+  // These return `undefined` (encoders), `false` (writes) or `null` (decoders) if they leave the work to TypeScript.
   encode(this: void, plan: Plan, value: unknown): Uint8Array | undefined;
   encodeKey(this: void, plan: Plan, source: unknown): Uint8Array | undefined;
   putRow(this: void, key: Plan, record: Plan, row: unknown): boolean;
+  putEntry(this: void, key: Plan, primaryKey: Plan, row: unknown): boolean;
+  deleteKey(this: void, key: Plan, row: unknown): boolean;
   decode(this: void, plan: Plan, bytes: Uint8Array): unknown;
   getRow(this: void, key: Plan, record: Plan, source: unknown): object | undefined | null;
+  parseWord(this: void, plan: Plan, index: number): unknown;
   parseWords(this: void, record: Plan): Record<string, unknown> | null;
 
-  /** The byte strings that the running export has got. Call it before any function of the host. */
-  words(this: void): Uint8Array[];
+  // The byte strings that the running export has got. They are gone when the host returns other bytes.
+  wordCount(this: void): number;
+  word(this: void, index: number): Uint8Array;
   runJobs(this: void): void;
 
   get(this: void, key: Uint8Array): Uint8Array | undefined;

@@ -34,9 +34,11 @@ export function replier(shape: Shape): (value: unknown) => Reply {
   // Comparisons are cheapest within 32 bits, where the engine does not allocate bigints.
   const min = shape.min < -0x7fffffffn ? -0x7fffffffn : shape.min;
   const max = shape.max > 0x7fffffffn ? 0x7fffffffn : shape.max;
-  if (shape.bytes === 8) return (value) => (typeof value === "bigint" && value >= min && value <= max ? value : general(value));
+  if (shape.bytes === 8)
+    return (value) => (typeof value === "bigint" && value >= min && value <= max ? value : general(value));
   const [least, most] = [Number(min), Number(max)];
-  return (value) => (typeof value === "number" && (value | 0) === value && value >= least && value <= most ? value : general(value));
+  return (value) =>
+    typeof value === "number" && (value | 0) === value && value >= least && value <= most ? value : general(value);
 }
 
 /** `step` leads to the value from the one that contains it: a field's name, or an index. */

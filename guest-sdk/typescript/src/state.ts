@@ -110,7 +110,9 @@ export const state: State = {
   },
   deleteRange(keys) {
     const range = rangeOf(keys);
-    return isEmpty(range) ? 0 : native.deleteRange(range.start, range.end, false, false, range.limit < 2 ** 32 ? range.limit : 0);
+    return isEmpty(range)
+      ? 0
+      : native.deleteRange(range.start, range.end, false, false, range.limit < 2 ** 32 ? range.limit : 0);
   },
 };
 

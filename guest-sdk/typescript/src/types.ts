@@ -70,11 +70,15 @@ type Flatten<T> = { [K in keyof T]: T[K] } & {};
 
 /** An object with these fields. Those that can be `undefined` can be left out. */
 export type Values<F extends Fields> = Flatten<
-  { -readonly [K in Exclude<keyof F, OptionalNames<F>>]: Infer<F[K]> } & { -readonly [K in OptionalNames<F>]?: Infer<F[K]> }
+  { -readonly [K in Exclude<keyof F, OptionalNames<F>>]: Infer<F[K]> } & {
+    -readonly [K in OptionalNames<F>]?: Infer<F[K]>;
+  }
 >;
 
 type Variants = Record<string, Type | null>;
-type Tagged<V extends Variants> = { [K in keyof V]: V[K] extends Type ? { tag: K; value: Infer<V[K]> } : { tag: K } }[keyof V];
+type Tagged<V extends Variants> = {
+  [K in keyof V]: V[K] extends Type ? { tag: K; value: Infer<V[K]> } : { tag: K };
+}[keyof V];
 
 /** A part of a query's rows. */
 export interface Page<T> {
@@ -116,7 +120,13 @@ function record<F extends Fields>(fields: F): Type<Values<F>>;
 function record(first: string | Fields, second: Fields = {}): Type {
   const fields = Object.entries(typeof first === "string" ? second : first).map(([name, type]) => {
     const { secret = false, summary = "", ...others } = type.marks;
-    return { name, tag: tagOf(name), shape: plain(new Type(type.shape, others), `the field \`${name}\``), secret, summary };
+    return {
+      name,
+      tag: tagOf(name),
+      shape: plain(new Type(type.shape, others), `the field \`${name}\``),
+      secret,
+      summary,
+    };
   });
   const shape: RecordShape = { kind: "record", fields: distinct(fields) };
   if (typeof first === "string") shape.name = first;

@@ -28,7 +28,10 @@ test("a value that does not fit is an error that names its place and not the val
 
 test("fields are read in any order, and unknown ones are skipped", () => {
   const stored = encodeValue(t.record({ c: t.text, b: t.u8, a: t.bool }).shape, { a: true, b: 2, c: "dropped" });
-  assert.deepEqual(decodeValue(t.record({ a: t.bool, b: t.u64, d: t.text.optional() }).shape, stored), { a: true, b: 2n });
+  assert.deepEqual(decodeValue(t.record({ a: t.bool, b: t.u64, d: t.text.optional() }).shape, stored), {
+    a: true,
+    b: 2n,
+  });
   assert.throws(() => decodeValue(t.record({ d: t.text }).shape, stored), Unreadable);
 });
 

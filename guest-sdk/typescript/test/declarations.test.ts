@@ -1,14 +1,16 @@
-import { NOW } from "./native";
+import { NOW, words } from "./native";
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { type Fields, duration, plugin, read, t, table, write } from "../src";
 import { Arguments } from "../src/arguments";
-import { utf8 } from "../src/bytes";
 import { parseTime } from "../src/time";
 
-const parse = (fields: Fields, call: string) => new Arguments("go", fields).parse(call.split(" ").filter(Boolean).map(utf8));
+function parse(fields: Fields, call: string): object {
+  words.splice(0, words.length, ...call.split(" ").filter(Boolean));
+  return new Arguments("go", fields).parse();
+}
 
 test("keywords come in any order and case, after the optional arguments", () => {
   const fields = { key: t.text, count: t.u8.optional(), byAmount: t.i64.keyword("BY"), onlyNew: t.flag("NX") };
@@ -23,9 +25,19 @@ test("keywords come in any order and case, after the optional arguments", () => 
 
 test("alternating arguments come in whole groups", () => {
   const fields = { pairs: t.alternating({ key: t.text.key(), value: t.bool }).secret() };
-  assert.deepEqual(parse(fields, "a 1 b false"), { pairs: [{ key: "a", value: true }, { key: "b", value: false }] });
-  assert.throws(() => parse(fields, "a 1 b"), { message: "wrong number of arguments; usage: go key value [key value ...]" });
-  assert.deepEqual(new Arguments("go", fields).parameters.map(({ secret }) => secret), [false, true]);
+  assert.deepEqual(parse(fields, "a 1 b false"), {
+    pairs: [
+      { key: "a", value: true },
+      { key: "b", value: false },
+    ],
+  });
+  assert.throws(() => parse(fields, "a 1 b"), {
+    message: "wrong number of arguments; usage: go key value [key value ...]",
+  });
+  assert.deepEqual(
+    new Arguments("go", fields).parameters.map(({ secret }) => secret),
+    [false, true],
+  );
 });
 
 test("durations and times are parsed as hostd checks them", () => {

@@ -8,9 +8,16 @@ import type { Native } from "../src/native";
 /** The cluster's time. Its dates are one second later. */
 export const NOW = 1_000_000_000_000n;
 
+/** The words of the running call. */
+export const words: string[] = [];
+
 const native: Partial<Native> = {
   toBytes: (text) => (text.isWellFormed() ? new TextEncoder().encode(text) : undefined),
   toText: (bytes) => Buffer.from(bytes).toString(),
+  join: (parts) => Uint8Array.from(parts.flatMap((part) => [...part])),
+  wordCount: () => words.length,
+  word: (index) => new TextEncoder().encode(words[index]),
+  parseWord: (_text, index) => words[index],
   compare: Buffer.compare,
   plan: () => 0,
   atom: () => 0,

@@ -33,7 +33,10 @@ function typeOf(json: unknown): Type {
     case "enum":
       return members.some(({ type }) => type)
         ? t.union("Union", Object.fromEntries(members.map(({ name, type }) => [name, type ? typeOf(type) : null])))
-        : t.enum("Enum", members.map(({ name }) => name));
+        : t.enum(
+            "Enum",
+            members.map(({ name }) => name),
+          );
     default: {
       const resolve = () => typeOf(vectors.types[inner as "Tree"]);
       return inner === "Tree" ? t.lazy(resolve) : resolve();
@@ -72,7 +75,9 @@ function valueOf(shape: Shape, json: unknown): unknown {
     }
     case "union": {
       const variant = shape.variants.find(({ name }) => typeof json === "object" && name in object);
-      return variant?.shape ? { tag: variant.name, value: valueOf(variant.shape, object[variant.name]) } : { tag: json };
+      return variant?.shape
+        ? { tag: variant.name, value: valueOf(variant.shape, object[variant.name]) }
+        : { tag: json };
     }
     case "lazy":
       return valueOf(shape.get(), json);
@@ -87,7 +92,11 @@ export const unhex = (text: string) => Uint8Array.from(text.match(/../g) ?? [], 
 /** Text that is equal for equal values. */
 function show(value: unknown): string {
   const replace = (_: string, item: unknown) =>
-    item instanceof Map ? [...item] : typeof item === "object" ? item : `${typeof item} ${Object.is(item, -0) ? "-0" : String(item)}`;
+    item instanceof Map
+      ? [...item]
+      : typeof item === "object"
+        ? item
+        : `${typeof item} ${Object.is(item, -0) ? "-0" : String(item)}`;
   return JSON.stringify(value, replace);
 }
 
@@ -103,7 +112,11 @@ export function* checks(): Generator<[name: string, actual: string, expected: st
   for (const { types, json, hex: expected } of vectors.keys) {
     const fields = types.map((type, index) => ({ name: String(index), shape: typeOf(type).shape }));
     const values = fields.map(({ shape }, index) => valueOf(shape, json[index]));
-    yield [`key ${expected}`, hex(concat(...fields.map(({ shape }, index) => encodeKey(shape, values[index])))), expected];
+    yield [
+      `key ${expected}`,
+      hex(concat(...fields.map(({ shape }, index) => encodeKey(shape, values[index])))),
+      expected,
+    ];
     const plan = keyPlan(new Uint8Array(), fields);
     const byPlan = plan && native.encodeKey(plan, values);
     if (byPlan) yield [`key ${expected} by its plan`, hex(byPlan), expected];
@@ -111,12 +124,18 @@ export function* checks(): Generator<[name: string, actual: string, expected: st
   for (const { table, row, row_key, row_value, index_keys } of vectors.tables) {
     const { shape } = typeOf(table.row);
     const indexes = (unique: boolean) =>
-      Object.fromEntries(table.indexes.filter((index) => index.unique === unique).map(({ name, fields }) => [name, fields]));
+      Object.fromEntries(
+        table.indexes.filter((index) => index.unique === unique).map(({ name, fields }) => [name, fields]),
+      );
     const layout = new Layout(table.name, shape, { key: table.key, indexes: indexes(false), unique: indexes(true) });
     const value = valueOf(shape, row) as object;
     const key = layout.primary.keyOf(value);
     const entries = layout.indexes.map((index) => layout.entryKey(index, value, layout.primaryKey(key)));
-    yield [`row ${row_key}`, [key, layout.encode(value), ...entries].map(hex).join(), [row_key, row_value, ...index_keys].join()];
+    yield [
+      `row ${row_key}`,
+      [key, layout.encode(value), ...entries].map(hex).join(),
+      [row_key, row_value, ...index_keys].join(),
+    ];
   }
 }
 

@@ -51,7 +51,7 @@ export function encodeKey(shape: Shape, value: unknown): Uint8Array {
 /** A primary key for a message, with `/` between its fields. */
 export function keyText(key: Uint8Array): string {
   const fields = [];
-  for (const input = new Reader(key); !input.isDone; ) {
+  for (const input = new Reader(key); !input.isDone;) {
     const code = input.byte();
     if (code === BYTES) fields.push(escapeAscii(input.unescape()));
     else if (code === TEXT) fields.push(native.toText(input.unescape()));

@@ -14,7 +14,8 @@ export function isPackedKey(shape: Shape): boolean {
 }
 
 export function packKey(shape: Shape, value: unknown): Uint8Array {
-  if (shape.kind === "integer") return littleEndian(shapes.checkInteger(shape, value) - shape.min, shape.bytes).reverse();
+  if (shape.kind === "integer")
+    return littleEndian(shapes.checkInteger(shape, value) - shape.min, shape.bytes).reverse();
   if (shape.kind === "tuple") {
     const items = shapes.checkArray(shape.items.length, value);
     return concat(...shape.items.map((item, index) => packKey(item, items[index])));

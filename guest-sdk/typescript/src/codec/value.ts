@@ -1,6 +1,6 @@
 // The value encoding of docs/schema.md. The glue does the same faster for the types that have a plan.
 
-import { EMPTY, fromLittleEndian, littleEndian, utf8 } from "../bytes";
+import { EMPTY, type Part, fromLittleEndian, littleEndian, utf8 } from "../bytes";
 import { within } from "../misfit";
 import { native } from "../native";
 import * as shapes from "../shape";
@@ -24,12 +24,10 @@ export function decodeValue(shape: Shape, bytes: Uint8Array): unknown {
 
 /** Parts that are joined at the end. */
 export class Writer {
-  private readonly parts: ArrayLike<number>[] = [];
-  private length = 0;
+  private readonly parts: Part[] = [];
 
-  add(bytes: ArrayLike<number>): this {
+  add(bytes: Part): this {
     this.parts.push(bytes);
-    this.length += bytes.length;
     return this;
   }
 
@@ -44,17 +42,11 @@ export class Writer {
   }
 
   tag(tag: number): this {
-    return this.add([tag, tag >> 8, tag >> 16]);
+    return this.add([tag & 0xff, (tag >> 8) & 0xff, tag >> 16]);
   }
 
   finish(): Uint8Array {
-    const bytes = new Uint8Array(this.length);
-    let at = 0;
-    for (const part of this.parts) {
-      bytes.set(part, at);
-      at += part.length;
-    }
-    return bytes;
+    return native.join(this.parts);
   }
 }
 
@@ -80,7 +72,8 @@ function encode(shape: Shape, value: unknown): Uint8Array {
     case "option":
       return shapes.isAbsent(value) ? EMPTY : out.add([1]).add(encodeValue(shape.item, value)).finish();
     case "list":
-      for (const [index, item] of shapes.checkArray(undefined, value).entries()) out.part(shape.item, item, `[${index}]`);
+      for (const [index, item] of shapes.checkArray(undefined, value).entries())
+        out.part(shape.item, item, `[${index}]`);
       return out.finish();
     case "tuple": {
       const items = shapes.checkArray(shape.items.length, value);

@@ -35,7 +35,9 @@ function inspect(value: unknown, depth = 0): string {
 function writer(level: number): (...values: unknown[]) => void {
   return (...values) => {
     if (typeof values[0] === "string") {
-      values[0] = values[0].replace(/%[sdifoO]/g, (mark) => (values.length > 1 ? inspect(values.splice(1, 1)[0]) : mark));
+      values[0] = values[0].replace(/%[sdifoO]/g, (mark) =>
+        values.length > 1 ? inspect(values.splice(1, 1)[0]) : mark,
+      );
     }
     log(level, values.map((value) => inspect(value)).join(" "));
   };

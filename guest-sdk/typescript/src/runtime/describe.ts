@@ -20,7 +20,9 @@ export type Described = ReturnType<typeof describe>;
 export function describe(plugin: PluginOptions, handlers: Handler[], manifest: Manifest) {
   const name = plugin.name ?? manifest.name?.replace(/^@.*\//, "") ?? "";
   if (!/^[a-z][a-z\d-]*$/.test(name)) {
-    throw new TypeError(`'${name}' cannot be a plugin's name; use a lowercase letter, then lowercase letters, digits and dashes`);
+    throw new TypeError(
+      `'${name}' cannot be a plugin's name; use a lowercase letter, then lowercase letters, digits and dashes`,
+    );
   }
   const migrates = plugin.migrates ?? [];
   return {
@@ -68,14 +70,20 @@ function schema(plugin: PluginOptions, handlers: Handler[]): object {
       name,
       arguments: args.parameters.map(({ shape }) => ({ type: types.of(shape) })),
       reply: command.reply ? types.of(command.reply.shape) : "unit",
-      rejections: [...new Set([...(command.rejects ?? []), ...(command.writes && tables.length > 0 ? ["duplicate"] : [])])],
+      rejections: [
+        ...new Set([...(command.rejects ?? []), ...(command.writes && tables.length > 0 ? ["duplicate"] : [])]),
+      ],
       ...(command.waits && { blocks: {} }),
     })),
     tables: tables.map(({ layout, watchable }) => ({
       name: layout.name,
       row: types.of(layout.row),
       key: layout.primary.fields.map(({ name }) => name),
-      indexes: layout.indexes.map(({ name, unique, order }) => ({ name, unique, fields: order.fields.map(({ name }) => name) })),
+      indexes: layout.indexes.map(({ name, unique, order }) => ({
+        name,
+        unique,
+        fields: order.fields.map(({ name }) => name),
+      })),
       watchable,
     })),
     topics: topics.map(({ name, payload }) => ({ name, payload: types.of(payload) })),
@@ -121,7 +129,12 @@ class Types {
         return { map: [this.of(shape.key), this.of(shape.value)] };
       case "record":
         return this.named(shape, shape.name, () => ({
-          record: shape.fields.map(({ name, shape, secret, summary }) => ({ name, type: this.of(shape), secret, summary })),
+          record: shape.fields.map(({ name, shape, secret, summary }) => ({
+            name,
+            type: this.of(shape),
+            secret,
+            summary,
+          })),
         }));
       case "enum":
       case "union":

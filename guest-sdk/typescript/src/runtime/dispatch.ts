@@ -16,7 +16,7 @@ import { t } from "../types";
 import { ERROR, log } from "./console";
 import { explain } from "./stack";
 
-const { parseWords, runJobs, words } = native;
+const { parseWords, runJobs, word } = native;
 
 // The operations of the glue. 0 is a read, and 1 a write.
 const WAKE = 2;
@@ -32,6 +32,7 @@ let plugin: PluginOptions;
 
 /** The reads and the writes, by name. */
 const commands: Record<string, (() => Reply) | undefined>[] = [Object.create(null), Object.create(null)];
+const declarations = new Map<unknown, string>();
 
 /** Makes the plugin the one that `dispatch` runs. */
 export function install(options: PluginOptions): Handler[] {
@@ -40,13 +41,19 @@ export function install(options: PluginOptions): Handler[] {
   for (const kind of [...(options.topics ?? []), ...(options.jobs ?? [])]) kind.isListed = true;
   return Object.entries(options.commands).map(([property, command]) => {
     const name = dashed(property);
-    if (commands.some((known) => known[name])) throw new TypeError(`two commands have the name '${name}'`);
-    if (command.waits && command.args?.duration) throw new TypeError(`'${name}' waits, so rename its argument \`duration\``);
-    const args = new Arguments(name, { ...command.args, ...(command.waits && { duration: t.duration.keyword("WAIT") }) });
+    if (declarations.has(name)) throw new TypeError(`two commands have the name '${name}'`);
+    declarations.set(name, command.declaration);
+    if (command.waits && command.args?.duration)
+      throw new TypeError(`'${name}' waits, so rename its argument \`duration\``);
+    const args = new Arguments(name, {
+      ...command.args,
+      ...(command.waits && { duration: t.duration.keyword("WAIT") }),
+    });
     const { plan } = args;
     const { run } = command;
     const reply = replier((command.reply ?? t.unit).shape);
-    commands[Number(command.writes)]![name] = () => reply(settle(run(context, (plan && parseWords(plan)) || args.parse(words()))));
+    commands[Number(command.writes)]![name] = () =>
+      reply(settle(run(context, (plan && parseWords(plan)) || args.parse())));
     return { name, command, args };
   });
 }
@@ -58,11 +65,10 @@ export function install(options: PluginOptions): Handler[] {
 export function dispatch(operation: number, subject: string | number): unknown {
   try {
     if (operation < WAKE) return (commands[operation]![subject] ?? unknown(subject))();
-    const [first, second] = words() as [Uint8Array, Uint8Array];
-    if (operation === WAKE) return wake(first);
-    return operation === MIGRATE ? migrate(Number(subject), first) : migrateKey(Number(subject), first, second);
+    if (operation === WAKE) return wake(word(0));
+    return operation === MIGRATE ? migrate(Number(subject), word(0)) : migrateKey(Number(subject), word(0), word(1));
   } catch (error) {
-    throw refusal(error);
+    throw refusal(error, declarations.get(subject));
   }
 }
 
@@ -70,12 +76,12 @@ function unknown(name: string | number): never {
   throw Rejection.invalidArgument(`unknown command '${name}'`);
 }
 
-function refusal(error: unknown): [number, string, string] {
+function refusal(error: unknown, declaration = ""): [number, string, string] {
   // What the command has left runs now, where its writes are dropped.
   runJobs();
   unhandled = undefined;
   if (!(error instanceof Rejection)) {
-    const { summary, trace } = explain(error);
+    const { summary, trace } = explain(error, declaration);
     log(ERROR, trace);
     return [3, "exception", summary.toWellFormed()];
   }

@@ -6,7 +6,9 @@ import { random } from "../random";
 import { console } from "./console";
 
 function bytesOf(input: ArrayBuffer | ArrayBufferView): Uint8Array {
-  return ArrayBuffer.isView(input) ? new Uint8Array(input.buffer, input.byteOffset, input.byteLength) : new Uint8Array(input);
+  return ArrayBuffer.isView(input)
+    ? new Uint8Array(input.buffer, input.byteOffset, input.byteLength)
+    : new Uint8Array(input);
 }
 
 class TextEncoder {
@@ -44,7 +46,9 @@ const crypto = {
 
   /** Version 4 of RFC 9562. */
   randomUUID(): string {
-    const bytes = random.bytes(16).map((byte, at) => (at === 6 ? (byte & 0x0f) | 0x40 : at === 8 ? (byte & 0x3f) | 0x80 : byte));
+    const bytes = random
+      .bytes(16)
+      .map((byte, at) => (at === 6 ? (byte & 0x0f) | 0x40 : at === 8 ? (byte & 0x3f) | 0x80 : byte));
     const hex = Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
     return hex.replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
   },

@@ -3,34 +3,34 @@
 /** What build/bundle.mjs makes of the source map. */
 export interface SourceLines {
   files: string[];
-  /** For each line of the bundle, with commas between them: nothing, or the file's index, a colon and the line. */
-  places: string;
+  /** For each line of the bundle, two numbers: the file's index, and the line in it or 0. */
+  places: number[];
 }
 
-let source: SourceLines = { files: [], places: "" };
+let files: string[] = [];
+let places = new Uint32Array();
 
 export function setSourceLines(lines: SourceLines): void {
-  source = lines;
+  files = lines.files;
+  places = Uint32Array.from(lines.places);
 }
 
 /** The places of the calls in a stack trace, without those in the SDK. The innermost comes first. */
 function placesIn(stack: string): string[] {
-  const lines = Array.from(stack.matchAll(/bundle\.js:(\d+)/g), ([, line]) => Number(line));
-  const places = source.places.split(",", Math.max(0, ...lines));
-  return lines.flatMap((line) => {
-    const [file, number] = places[line - 1]?.split(":") ?? [];
-    return number ? [`${source.files[Number(file)]}:${number}`] : [];
+  return [...stack.matchAll(/bundle\.js:(\d+)/g)].flatMap(([, inBundle]) => {
+    const [file = 0, line] = places.subarray(2 * (Number(inBundle) - 1));
+    return line ? [`${files[file]}:${line}`] : [];
   });
 }
 
-/** One line about an exception for the client, and its stack trace for the log. */
-export function explain(error: unknown): { summary: string; trace: string } {
-  if (!(error instanceof Error)) {
-    const summary = `a value of the type ${typeof error} was thrown; throw an Error, which has a file and line, or a Rejection`;
-    return { summary, trace: summary };
-  }
-  const text = `${error.name}: ${error.message}`;
-  const places = placesIn(String(error.stack));
-  const place = places.find((place) => !place.includes("node_modules/")) ?? places[0];
-  return { summary: place ? `${place}: ${text}` : text, trace: [text, ...places].join("\n    at ") };
+/** One line about an exception for the client, and its stack trace for the log. `fallback` is a trace to use if it has none. */
+export function explain(error: unknown, fallback = ""): { summary: string; trace: string } {
+  const isError = error instanceof Error;
+  const text = isError
+    ? `${error.name}: ${error.message}`
+    : `a value of the type ${typeof error} was thrown; throw an Error or a Rejection`;
+  const own = isError ? placesIn(String(error.stack)) : [];
+  const calls = own.length > 0 ? own : placesIn(fallback).slice(0, 1);
+  const place = calls.find((place) => !place.includes("node_modules/")) ?? calls[0];
+  return { summary: place ? `${place}: ${text}` : text, trace: [text, ...new Set(calls)].join("\n    at ") };
 }

@@ -32,6 +32,16 @@ export class Order {
     return key || concat(this.prefix, ...this.fields.map((field) => this.encode(field, checkObject(row)[field.name])));
   }
 
+  /** Whether two rows surely have the same key. Bytes can have changed in place, so they never count as the same. */
+  isSame(one: object, other: object): boolean {
+    for (let index = 0; index < this.fields.length; index++) {
+      const { name } = this.fields[index]!;
+      const value = (one as Record<string, unknown>)[name];
+      if (typeof value === "object" || !Object.is(value, (other as Record<string, unknown>)[name])) return false;
+    }
+    return true;
+  }
+
   encode({ name, shape }: Field, value: unknown): Uint8Array {
     try {
       return encodeKey(shape, value);
@@ -45,6 +55,8 @@ export interface Index {
   name: string;
   unique: boolean;
   order: Order;
+  /** Of the keys of its entries, unless it is unique. */
+  entryPlan: Plan;
 }
 
 type Indexes = Record<string, readonly string[]>;
@@ -64,7 +76,9 @@ export class Layout {
     this.primary = new Order(name, collectionKey(ROW, name), this.fields(options.key));
     for (const { name: field, shape, secret } of this.primary.fields) {
       if (secret || shape.kind === "option" || shape.kind === "float") {
-        throw new TypeError(`\`${field}\` is in the key of the table '${name}', so it cannot be optional, a float or secret`);
+        throw new TypeError(
+          `\`${field}\` is in the key of the table '${name}', so it cannot be optional, a float or secret`,
+        );
       }
     }
     this.indexes = [...this.indexesOf(options.indexes, false), ...this.indexesOf(options.unique, true)];
@@ -75,7 +89,9 @@ export class Layout {
     return names.map((name) => {
       const field = this.row.fields.find((field) => field.name === name);
       if (field && isSortable(field.shape)) return field;
-      throw new TypeError(`the table '${this.name}' cannot be sorted by \`${name}\`: it must be a field with a scalar or an enum`);
+      throw new TypeError(
+        `the table '${this.name}' cannot be sorted by \`${name}\`: it must be a field with a scalar or an enum`,
+      );
     });
   }
 
@@ -83,7 +99,13 @@ export class Layout {
     return Object.entries(indexes ?? {}).map(([name, fields]) => {
       const id = hash(utf8(`${this.name}(${fields.join(",")})${unique ? " unique" : ""}`));
       const prefix = concat([INDEX], littleEndian(BigInt(id), 4).reverse());
-      return { name, unique, order: new Order(this.name, prefix, this.fields(fields)) };
+      const order = new Order(this.name, prefix, this.fields(fields));
+      return {
+        name,
+        unique,
+        order,
+        entryPlan: unique ? 0 : keyPlan(prefix, [...order.fields, ...this.primary.fields]),
+      };
     });
   }
 

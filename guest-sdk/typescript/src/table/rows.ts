@@ -1,6 +1,6 @@
 // Reads and writes the rows of a table, and keeps its indexes.
 
-import { concat } from "../bytes";
+import { EMPTY, concat } from "../bytes";
 import { keyText } from "../codec/key";
 import { collectionKey } from "../codec/packed";
 import { encodedKeyPlan, keyPlan, planOf } from "../codec/plan";
@@ -9,10 +9,10 @@ import { type Plan, native } from "../native";
 import { Rejection } from "../rejection";
 import { checkArray } from "../shape";
 import { StoredCounter } from "../state";
-import { type Layout, SEQUENCE } from "./layout";
+import { type Index, type Layout, SEQUENCE } from "./layout";
 import { Walk } from "./query";
 
-const { compare, getRow, putRow } = native;
+const { compare, deleteKey, getRow, putEntry, putRow } = native;
 
 /** `Table` of ./index.ts, without its types. */
 export class Rows {
@@ -21,12 +21,15 @@ export class Rows {
   readonly put: (row: object) => void;
   private readonly rowPlan: Plan;
   private readonly encodedKeyPlan: Plan;
+  /** Of a primary key without the prefix. */
+  private readonly ownerPlan: Plan;
   private readonly sequence: StoredCounter;
 
   constructor(readonly layout: Layout) {
     const { prefix, fields, plan: primaryPlan } = layout.primary;
     const rowPlan = (this.rowPlan = planOf(layout.row));
     this.encodedKeyPlan = rowPlan && encodedKeyPlan(prefix);
+    this.ownerPlan = keyPlan(EMPTY, fields);
     this.sequence = new StoredCounter(collectionKey(SEQUENCE, layout.name));
 
     const parts = fields.map(({ shape }, index) => (fields.length > 1 ? { name: String(index), shape } : { shape }));
@@ -37,7 +40,8 @@ export class Rows {
     };
     const isDirect = rowPlan !== 0 && layout.indexes.length === 0;
     this.put = (row) => {
-      if (!(isDirect && putRow(primaryPlan, rowPlan, row))) this.replace(layout.primary.keyOf(row), row);
+      const isStored = isDirect ? putRow(primaryPlan, rowPlan, row) : this.storeByPlans(row, this.stored(row));
+      if (!isStored) this.replace(layout.primary.keyOf(row), row);
     };
   }
 
@@ -55,36 +59,75 @@ export class Rows {
     return Walk.over(index.order, (_, primaryKey) => {
       const row = this.byPrimaryKey(primaryKey);
       if (row) return row;
-      throw new Error(`the row '${keyText(primaryKey)}' of the table '${this.layout.name}' is in an index, but does not exist`);
+      throw new Error(
+        `the row '${keyText(primaryKey)}' of the table '${this.layout.name}' is in an index, but does not exist`,
+      );
     });
   }
 
   insert(row: object): void {
+    if (this.stored(row) === undefined && this.storeByPlans(row, undefined)) return;
     const key = this.layout.primary.keyOf(row);
     this.checkFree(key);
     this.store(key, row, key, undefined);
   }
 
   update(key: unknown, change: (row: object) => void): object {
-    const oldKey = this.rowKey(key);
-    const row = this.read(oldKey);
-    if (!row) throw Rejection.notFound(`the table '${this.layout.name}' has no row '${this.layout.text(oldKey)}'`);
+    const { name, primary } = this.layout;
+    const row = this.get(key);
+    if (!row) throw Rejection.notFound(`the table '${name}' has no row '${this.layout.text(this.rowKey(key))}'`);
+    const before = { ...row };
     change(row);
-    this.replace(this.layout.primary.keyOf(row), row, oldKey);
+    if (primary.isSame(before, row)) this.put(row);
+    else this.replace(primary.keyOf(row), row, this.rowKey(key));
     return row;
   }
 
   delete(key: unknown): object | undefined {
-    const rowKey = this.rowKey(key);
-    const row = this.read(rowKey);
+    const row = this.get(key);
     if (!row) return undefined;
-    for (const index of this.layout.indexes) native.delete(this.layout.entryKey(index, row, this.layout.primaryKey(rowKey)));
-    native.delete(rowKey);
+    const { indexes, primary } = this.layout;
+    for (const index of indexes) this.deleteEntry(index, row);
+    if (!deleteKey(primary.plan, row)) native.delete(primary.keyOf(row));
     return row;
   }
 
   nextId(): bigint {
     return this.sequence.add(1n);
+  }
+
+  /** The stored row that has the key of this one, or `null` if the glue cannot tell. */
+  private stored(row: object): object | undefined | null {
+    return this.rowPlan ? getRow(this.layout.primary.plan, this.rowPlan, row) : null;
+  }
+
+  /** The usual write, which makes no byte strings in JavaScript. If it returns false, it has changed nothing. */
+  private storeByPlans(row: object, old: object | undefined | null): boolean {
+    if (old === null) return false;
+    const { indexes, primary } = this.layout;
+    const changed = [];
+    for (let at = 0; at < indexes.length; at++) {
+      const index = indexes[at]!;
+      if (old && index.order.isSame(old, row)) continue;
+      if (!index.entryPlan) return false;
+      changed.push(index);
+    }
+    if (!putRow(primary.plan, this.rowPlan, row)) return false;
+    for (let at = 0; at < changed.length; at++) {
+      const index = changed[at]!;
+      if (old) this.deleteEntry(index, old);
+      if (!putEntry(index.entryPlan, this.ownerPlan, row)) native.put(...this.entry(index, row));
+    }
+    return true;
+  }
+
+  private entry(index: Index, row: object): [key: Uint8Array, primaryKey: Uint8Array] {
+    const primaryKey = this.layout.primaryKey(this.layout.primary.keyOf(row));
+    return [this.layout.entryKey(index, row, primaryKey), primaryKey];
+  }
+
+  private deleteEntry(index: Index, row: object): void {
+    if (!(index.entryPlan && deleteKey(index.entryPlan, row))) native.delete(this.entry(index, row)[0]);
   }
 
   private rowKey(key: unknown): Uint8Array {
