@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use hostd_gateway::{Limits, Require};
+use hostd_gateway::{Limits, Origin, Require};
 use hostd_pki::{
     CA_FILE, Credentials, PkiError, ServerNames, certificate_file, key_file, node_stem,
 };
@@ -53,6 +53,8 @@ pub struct Config {
     pub policy: Vec<Rule>,
     /// How a follower sends RESP clients to the leader. `None`: it forwards their calls.
     pub redirect: Option<Redirect>,
+    /// The origins of web pages that may use HTTP and the WebSocket, besides the node's own.
+    pub cors: Vec<Origin>,
     /// The plugin that RESP clients mean by a command's name alone, if it has that command and others have it too.
     pub redis_plugin: Option<String>,
     /// Size of the newest changes that are kept for watchers, in memory and on disk.
@@ -86,6 +88,7 @@ impl Config {
             policy: Vec::new(),
             require: Require::Nothing,
             redirect: None,
+            cors: Vec::new(),
             redis_plugin: None,
             watch_bytes: WATCH_BYTES,
             rules_max: None,

@@ -41,7 +41,7 @@ mod watch;
 pub use audit::AuditLog;
 pub use config::{CertificateFiles, Config, ConfigError, DEFAULT_IDENTITY, Formation, Pki, Secret};
 pub use environment::Environment;
-pub use hostd_gateway::{Connector, Listeners, Require, TcpFrontend};
+pub use hostd_gateway::{Connector, Listeners, Origin, Require, TcpFrontend};
 pub use node::Node;
 pub use plugins::{PluginFile, load as load_plugins};
 pub use start_error::StartError;

@@ -155,7 +155,6 @@ impl Node {
         let gateway = Gateway::serve(
             doors,
             Settings {
-                cors: Vec::new(),
                 cluster: cluster_name,
                 limits: Limits {
                     memory_bytes_max: config.client_memory_bytes,
@@ -163,6 +162,7 @@ impl Node {
                 },
                 host_name: config.advertised_host().map(str::to_owned),
                 redis_plugin: config.redis_plugin.clone(),
+                cors: config.cors.clone(),
             },
             service.clone(),
             Arc::new(move |id, connection| peers.accept_peer(id, connection)),

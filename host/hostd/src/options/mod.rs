@@ -170,6 +170,11 @@ pub struct Options {
     #[serde(default, deserialize_with = "values::de::choice")]
     pub require: Option<RequireOption>,
 
+    /// Let web pages of this origin, such as `https://app.example.com`, use HTTP and the WebSocket; repeatable
+    #[arg(long, value_name = "ORIGIN", env = "HOSTD_CORS", value_delimiter = ',')]
+    #[serde(default, deserialize_with = "values::de::list")]
+    pub cors: Vec<String>,
+
     /// Access rules for a new cluster, one on each line: IDENTITY admin | observe | read PATH | …
     #[arg(long, value_name = "FILE", env = "HOSTD_POLICY")]
     pub policy: Option<PathBuf>,

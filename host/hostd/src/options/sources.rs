@@ -81,6 +81,7 @@ impl Options {
             auth: self.auth.or(file.auth),
             restore: self.restore.or(file.restore),
             require: self.require.or(file.require),
+            cors: list(self.cors, file.cors),
             policy: self.policy.or(file.policy),
             redirect: self.redirect || file.redirect,
             try_errors: self.try_errors || file.try_errors,
@@ -196,6 +197,23 @@ mod tests {
             toml::from_str::<Options>("nodeid = 7").is_err(),
             "misspelt names are refused"
         );
+    }
+
+    #[test]
+    fn origins_come_from_flags_or_the_file_and_are_checked() {
+        let origins = |flags: &[&str]| {
+            let file = toml::from_str("cors = [\"https://File.example/\"]").unwrap();
+            let flags = Options::try_parse_from([&["hostd"], flags].concat()).unwrap();
+            let config = flags
+                .or(file)
+                .into_config()
+                .map_err(|error| error.to_string())?;
+            Ok::<Vec<_>, String>(config.cors.iter().map(ToString::to_string).collect())
+        };
+        assert_eq!(origins(&[]).unwrap(), ["https://file.example"]);
+        let two = origins(&["--cors", "http://a:1", "--cors", "http://b"]);
+        assert_eq!(two.unwrap(), ["http://a:1", "http://b"]);
+        assert!(origins(&["--cors", "*"]).unwrap_err().contains("wildcard"));
     }
 
     #[test]

@@ -146,6 +146,15 @@ impl Options {
                 (false, true) => Some(Redirect::Moved),
                 (false, false) => None,
             },
+            cors: self
+                .cors
+                .iter()
+                .map(|text| {
+                    text.parse().map_err(|error| {
+                        bad("--cors", format!("'{}': {error}", text.escape_debug()))
+                    })
+                })
+                .collect::<Result<_, _>>()?,
             redis_plugin: match self.redis_plugin {
                 Some(name) if !hostd_machine::is_name(&name) => {
                     let detail = format!(
