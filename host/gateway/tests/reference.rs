@@ -263,7 +263,7 @@ fn what_clients_may_take_is_as_the_table_says() {
                 limits.memory_bytes_max as u64,
                 gateway("admission/memory", "WATCH_BYTES"),
                 gateway("admission/memory", "REQUEST_BYTES"),
-                gateway("quic/requests", "BUFFER_BYTES"),
+                gateway("admission/mod", "BUFFER_BYTES"),
             ],
         ),
         (
@@ -271,7 +271,7 @@ fn what_clients_may_take_is_as_the_table_says() {
             vec![gateway("admission/mod", "FREE_BYTES")],
         ),
         (
-            "calls under way over QUIC and the Redis protocol",
+            "calls under way over QUIC, WebSockets and the Redis protocol",
             vec![
                 limits.calls_max as u64,
                 gateway("admission/mod", "FREE_CALLS"),
@@ -362,6 +362,18 @@ fn what_clients_may_take_is_as_the_table_says() {
             vec![gateway("http/connection", "STREAMS_MAX")],
         ),
         (
+            "a WebSocket before hello",
+            vec![
+                gateway("socket/hello", "HELLO_BYTES_MAX"),
+                ms(limits.header_timeout),
+            ],
+        ),
+        (
+            "watches and blocked calls of a WebSocket",
+            vec![gateway("socket/requests", "LASTING_MAX")],
+        ),
+        ("a silent WebSocket", vec![ms(limits.stall_timeout); 2]),
+        (
             "long queries",
             vec![constant(
                 "host/hostd/src/service/mod.rs",
@@ -388,7 +400,7 @@ fn what_clients_may_take_is_as_the_table_says() {
             vec![
                 gateway("admission/backlogs", "RATE_MIN"),
                 ms(limits.stall_timeout),
-                gateway("quic/requests", "BUFFER_BYTES"),
+                gateway("admission/mod", "BUFFER_BYTES"),
             ],
         ),
         ("a silent TCP connection", vec![ms(limits.idle_timeout)]),

@@ -161,11 +161,15 @@ pub enum Bug {
     ForgetSwap,
     /// A session does not keep what an attempt of a blocking command has found.
     ForgetAttempt,
+    /// The WebSocket frontend leaves the session of a write out.
+    SocketDropsSession,
+    /// A watch of the WebSocket tells its client to resume at the last change, and not after it.
+    SocketResumesEarly,
 }
 
 impl Bug {
     /// Every bug with its name on the command line.
-    pub const ALL: [(Bug, &'static str); 75] = [
+    pub const ALL: [(Bug, &'static str); 77] = [
         (Bug::AckBeforeFsync, "ack-before-fsync"),
         (Bug::SkipSync, "skip-sync"),
         (Bug::ReuseJournal, "reuse-journal"),
@@ -241,6 +245,8 @@ impl Bug {
         (Bug::RefuseFreeing, "refuse-freeing"),
         (Bug::ForgetSwap, "forget-swap"),
         (Bug::ForgetAttempt, "forget-attempt"),
+        (Bug::SocketDropsSession, "socket-drops-session"),
+        (Bug::SocketResumesEarly, "socket-resumes-early"),
     ];
 
     /// The bug with this name.

@@ -102,12 +102,8 @@ fn login<S: Service>(shared: &Shared<S>, parts: &Parts) -> Result<Login, Refused
         return Err(noted(Refused::forbidden(reason)));
     }
     let host = host?;
-    let may_change = !parts.method.is_safe() || parts.uri.path() == SOCKET;
-    if may_change && is_foreign && !is_listed {
-        return Err(noted(Refused::forbidden(
-            "the request comes from a web page of another origin, which may only read; to allow it, start the node with \
-             --cors ORIGIN",
-        )));
+    if is_foreign && !is_listed {
+        only_reads(parts).map_err(noted)?;
     }
     let credentials = headers.get(AUTHORIZATION).map(HeaderValue::as_bytes);
     let caller = match credentials.filter(|sent| !is_listed || is_bearer(sent)) {
@@ -205,6 +201,21 @@ fn is_foreign(headers: &HeaderMap, host: Option<&str>) -> bool {
     let site = headers.get(SEC_FETCH_SITE).map(HeaderValue::as_bytes);
     !headers.get(ORIGIN).is_none_or(is_own)
         || !matches!(site, None | Some(b"same-origin" | b"none"))
+}
+
+/// Refuses a request of a foreign page if it can change something.
+fn only_reads(parts: &Parts) -> Result<(), Refused> {
+    if parts.uri.path() == SOCKET {
+        return Err(Refused::forbidden(
+            "the handshake comes from a web page of another origin; to allow it, start the node with --cors ORIGIN",
+        ));
+    }
+    if !parts.method.is_safe() {
+        return Err(Refused::forbidden(
+            "the request comes from a web page of another origin, which may only read",
+        ));
+    }
+    Ok(())
 }
 
 /// Refuses host names that a foreign page could have made resolve to this node.

@@ -178,6 +178,13 @@ impl<'a, 'w, S: Service> Connection<'a, 'w, S> {
         if self.closing.is_some() {
             return Ok(());
         }
+        if !self.is_quiet() {
+            self.used = Instant::now();
+        } else if self.used.elapsed() >= self.client.shared.limits.idle_timeout {
+            return Err(
+                Close::new(CloseCode::Normal, "the client sent no request for too long").into(),
+            );
+        }
         // While answers are unread, so is a ping. The reaper looks after such a client.
         let is_heard = self.wire.take_heard() || !self.wire.is_flushed();
         self.silent_ticks = if is_heard { 0 } else { self.silent_ticks + 1 };
@@ -185,13 +192,6 @@ impl<'a, 'w, S: Service> Connection<'a, 'w, S> {
             self.wire.ping();
         } else if self.silent_ticks == 2 * PING_TICKS {
             return Err(Close::new(CloseCode::Policy, "the client did not answer a ping").into());
-        }
-        if !self.is_quiet() {
-            self.used = Instant::now();
-        } else if self.used.elapsed() >= self.client.shared.limits.idle_timeout {
-            return Err(
-                Close::new(CloseCode::Normal, "the client sent no request for too long").into(),
-            );
         }
         self.verify();
         Ok(())

@@ -4,8 +4,10 @@
 use std::sync::Arc;
 
 use futures_util::stream::{Stream, StreamExt as _, unfold};
-use hostd_protocol::{CallError, Start, Watch, WatchItem};
+use hostd_planted::{self as planted, Bug};
+use hostd_protocol::{CallError, Failure, FailureCode, Revision, Start, Subject, Watch, WatchItem};
 use tokio::sync::Semaphore;
+use tokio::time::timeout;
 
 use super::answer::{Answer, Body};
 use crate::Service;
@@ -52,7 +54,7 @@ pub(super) fn events<'a, S: Service>(
 ) -> impl Stream<Item = Counted> + Send + 'a {
     let events = Events {
         client,
-        present: watch.start == Start::Present,
+        in_snapshot: watch.start == Start::Present && matches!(watch.subject, Subject::Keys(_)),
         watch,
         watching: None,
         credit,
@@ -78,8 +80,8 @@ struct Events<'a, S: Service> {
     watch: Watch,
     /// `None` until it has begun.
     watching: Option<S::Watching>,
-    /// It begins with an initial snapshot.
-    present: bool,
+    /// It has yet to send the end of its initial snapshot.
+    in_snapshot: bool,
     credit: Credit,
     _permit: WatchPermit,
 }
@@ -91,19 +93,40 @@ impl<S: Service> Events<'_, S> {
             Some(watching) => watching,
             none => none.insert(service.watch(client.caller, self.watch.clone()).await?),
         };
-        self.credit.take().await;
+        if self.in_snapshot {
+            // The snapshot keeps an old state, in memory and on disk.
+            let credit = timeout(client.shared.limits.stall_timeout, self.credit.take());
+            credit.await.map_err(|_| stalled())?;
+        } else {
+            self.credit.take().await;
+        }
         let item = watching.next().await.ok_or_else(stopping)??;
+        self.in_snapshot &= !matches!(item, WatchItem::Synced(_));
         // Bytes are longer in JSON.
         let memory = client.permit.take_soon(2 * size_bytes(&item)).await;
-        let event = Event::typed(&item, self.present, |plugin| schema_of(service, plugin));
+        let event = Event::typed(&item, self.in_snapshot, |plugin| schema_of(service, plugin));
         let body = Body::Event {
             event: match item {
                 WatchItem::Begin(_) => "begin",
                 _ => event.name,
             },
-            resume: event.id.map(|last| last.next().to_string()),
+            resume: event.id.map(|last| resume(last).to_string()),
             data: event.data,
         };
         Ok((body, memory))
     }
+}
+
+/// Where a watch continues that has sent the changes up to `last`.
+fn resume(last: Revision) -> Revision {
+    if planted::active(Bug::SocketResumesEarly) {
+        return last;
+    }
+    last.next()
+}
+
+fn stalled() -> Failure {
+    let message =
+        "the client did not read the initial snapshot in time; watch again, and give credit sooner";
+    Failure::new(FailureCode::Overloaded, message)
 }

@@ -15,11 +15,13 @@ use hostd_protocol::{
     Rejection, Reply, Request, Response, Revision, Watch, WatchItem,
 };
 use hostd_schema::{CommandSpec, ResolvedCommand, Schema};
+use serde_json::json;
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 
+use crate::support::socket::Socket;
 use crate::support::{eventually, open};
 
 /// Commands: `push key element…`, `blpop key… timeout`, `xread BLOCK ms STREAMS key id`, and `xrevrange`, whose entries have
@@ -150,8 +152,10 @@ impl Service for Lists {
     }
 
     async fn handle(&self, _: &Caller, request: Request) -> Result<Response, CallError> {
-        let Request::Call(call) = request else {
-            panic!("unexpected request {request:?}");
+        let call = match request {
+            Request::Call(call) => call,
+            Request::Members => return Ok(Response::Members(Vec::new())),
+            _ => panic!("unexpected request {request:?}"),
         };
         Ok(Response::Reply(self.state(|state| state.run(&call))))
     }
@@ -375,4 +379,40 @@ async fn clients_of_http_and_resp_share_a_queue_and_one_that_is_gone_takes_nothi
     http.0.read_to_string(&mut answer).await.unwrap();
     assert!(answer.ends_with(r#"["jobs","a"]"#), "{answer}");
     assert_eq!(resp.popped().await, "b");
+}
+
+#[tokio::test]
+async fn a_websocket_learns_that_a_call_blocks_and_sends_it_again() {
+    let world = World::new().await;
+    let mut socket = Socket::greeted(world.address, None).await;
+    let mut pop = json!({ "id": 1, "op": "call", "command": "blpop", "args": ["jobs", 30] });
+    let blocks = json!({ "id": 1, "blocks": { "wait_ms": 30_000 } });
+    assert_eq!(socket.ask(&pop).await, blocks);
+    pop["args"][1] = 0.into();
+    assert_eq!(socket.ask(&pop).await["blocks"], json!({ "wait_ms": null }));
+    pop["wait_ms"] = 1.into();
+    assert_eq!(socket.ask(&pop).await, json!({ "id": 1, "result": null }));
+    pop["wait_ms"] = ((1_u64 << 53) - 1).into();
+    socket.send(&pop).await;
+    world.lists.attempts(2).await;
+    world.push("jobs a").await;
+    assert_eq!(socket.answer().await["result"], json!(["jobs", "a"]));
+
+    let read = json!({ "id": 2, "op": "read", "command": "xread", "args": ["BLOCK", 5, "STREAMS", "s", 0] });
+    assert_eq!(socket.ask(read).await["blocks"]["wait_ms"], 5);
+}
+
+#[tokio::test]
+async fn a_blocked_call_of_a_websocket_ends_with_cancel_or_with_its_connection() {
+    let world = World::new().await;
+    let mut socket = Socket::greeted(world.address, None).await;
+    let pop = |id| json!({ "id": id, "op": "call", "command": "blpop", "args": ["jobs", 0], "wait_ms": 600_000 });
+    socket.send(json!([pop(1), pop(2)])).await;
+    world.lists.attempts(2).await;
+    socket.send(json!({ "id": 1, "op": "cancel" })).await;
+    eventually(|| world.gateway.load().requests() == 1).await;
+    drop(socket);
+    eventually(|| world.gateway.load().requests() == 0).await;
+    world.push("jobs a").await;
+    assert_eq!(world.client("BLPOP jobs 0").await.popped().await, "a");
 }

@@ -15,7 +15,7 @@ use tokio_rustls::client::TlsStream;
 
 use crate::support::{World, eventually, open};
 
-async fn dial(world: &World, protocol: &[u8]) -> TlsStream<TcpStream> {
+pub(crate) async fn dial(world: &World, protocol: &[u8]) -> TlsStream<TcpStream> {
     dial_with(world.admin().client_config().unwrap(), world, protocol).await
 }
 
@@ -87,7 +87,7 @@ async fn a_certificate_identifies_the_client_over_http_2() {
 }
 
 /// Sends a request without TLS and returns all that is answered.
-async fn asked(world: &World, request: &str) -> String {
+pub(crate) async fn asked(world: &World, request: &str) -> String {
     let mut stream = TcpStream::connect(world.address).await.unwrap();
     stream.write_all(request.as_bytes()).await.unwrap();
     let mut answer = String::new();

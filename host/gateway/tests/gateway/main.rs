@@ -10,6 +10,7 @@ mod http;
 mod requests;
 mod resp;
 mod sizes;
+mod socket;
 mod support;
 mod typed;
 mod watches;

@@ -1,4 +1,4 @@
-//! HTTP with a plugin's schema: named arguments, typed replies and typed watches.
+//! HTTP and the WebSocket with a plugin's schema: named arguments, typed replies and typed watches.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,6 +18,7 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
+use crate::support::socket::Socket;
 use crate::support::{Told, open};
 
 /// Has the plugin `shop`, whose commands all reply 7.
@@ -261,4 +262,42 @@ async fn a_watch_sends_rows_as_json() {
         "table": "items", "primary_key": { "id": 5 }, "row": { "id": 5 },
     });
     assert_eq!(data["changes"], json!([expected]));
+}
+
+#[tokio::test]
+async fn a_websocket_has_named_arguments_typed_replies_and_typed_events() {
+    let node = Node::start().await;
+    let mut socket = Socket::greeted(node.address, None).await;
+    let mut add = json!({
+        "id": 1, "op": "call", "plugin": "shop@2", "command": "add", "args": { "item": "tea", "how_many": 2 },
+        "session": [u64::MAX.to_string(), 5, 3], "stale": true, "timeout_ms": 50,
+    });
+    assert_eq!(socket.ask(&add).await, json!({ "id": 1, "result": "7" }));
+    let expected = Call {
+        plugin: Some("shop@2".into()),
+        command: "add".into(),
+        arguments: vec![b"tea".to_vec().into(), b"2".to_vec().into()],
+        consistency: Consistency::Stale,
+        once: Some(Once::Session {
+            session: u64::MAX,
+            sequence: 5,
+            acknowledged: 3,
+        }),
+        timeout_ms: 50,
+    };
+    assert_eq!(node.last_call(), Some(expected));
+    add["args"]["how_many"] = "many".into();
+    assert_eq!(socket.ask(&add).await["error"]["field"], "how_many");
+
+    let untyped = json!({ "id": 2, "op": "call", "command": "add", "key": "first" });
+    assert_eq!(socket.ask(untyped).await["result"], 7);
+    assert_eq!(
+        node.last_call().unwrap().once,
+        Some(Once::Key("first".into()))
+    );
+
+    let event = socket
+        .ask(json!({ "id": 3, "op": "watch", "plugin": "shop@2" }))
+        .await;
+    assert_eq!(event["data"]["changes"][0]["row"], json!({ "id": 5 }));
 }

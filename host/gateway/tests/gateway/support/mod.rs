@@ -2,6 +2,8 @@
 
 #![allow(dead_code, unreachable_pub, reason = "each test file uses a part")]
 
+pub mod socket;
+
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -9,14 +11,14 @@ use std::time::Duration;
 
 use futures_util::stream::{self, BoxStream, StreamExt};
 use hostd_gateway::{
-    AnonymousAccess, Authenticator, Caller, Catalogue, Gateway, Limits, Listeners, Require,
+    AnonymousAccess, Authenticator, Caller, Catalogue, Gateway, Limits, Listeners, Origin, Require,
     Service, Settings,
 };
 use hostd_pki::{CertificateAuthority, Credentials};
 use hostd_protocol::codec::{decode, encode_frame};
 use hostd_protocol::{
-    Call, CallError, Change, ChangeEvent, Changed, Consistency, Failure, FailureCode, NodeId,
-    Reply, Request, Response, Revision, Watch, WatchItem,
+    Call, CallError, Change, ChangeEvent, Changed, Consistency, Failure, FailureCode, Member,
+    NodeId, Reply, Request, Response, Revision, Watch, WatchItem,
 };
 use hostd_quic::{FrameReader, Next, Profile, SERVER_NAME};
 use quinn::{Connection, ConnectionError, RecvStream, SendStream};
@@ -55,13 +57,30 @@ impl World {
     }
 
     pub async fn requiring(limits: Limits, require: Require) -> Self {
+        Self::start(limits, require, Vec::new()).await
+    }
+
+    /// With `--cors ORIGIN`.
+    pub async fn sharing(origin: &str) -> Self {
+        Self::start(
+            Limits::default(),
+            Require::Nothing,
+            vec![origin.parse().unwrap()],
+        )
+        .await
+    }
+
+    async fn start(limits: Limits, require: Require, cors: Vec<Origin>) -> Self {
         let (pki, cluster, listeners) = open(require).await;
         let address = listeners.quic.local_addr().unwrap();
         let service = TestService::default();
         let (sender, peers) = mpsc::unbounded_channel();
         let gateway = Gateway::serve(
             listeners,
-            Settings::new(cluster.clone(), limits),
+            Settings {
+                cors,
+                ..Settings::new(cluster.clone(), limits)
+            },
             service.clone(),
             Arc::new(move |id, connection| {
                 let _ = sender.send((id, connection));
@@ -178,6 +197,10 @@ pub struct TestService {
     released: Arc<watch::Sender<bool>>,
     /// Whether it serves only who has a certificate.
     pub closed: Arc<AtomicBool>,
+    /// Whether it serves clients that do not log in.
+    pub anonymous: Arc<AtomicBool>,
+    /// Whether all credentials are revoked.
+    pub revoked: Arc<AtomicBool>,
     pub handled: Arc<AtomicUsize>,
     pub principals: Arc<Mutex<Vec<String>>>,
     /// The reasons of refusals, as the audit log gets them.
@@ -189,6 +212,8 @@ impl Default for TestService {
         Self {
             released: Arc::new(watch::Sender::new(false)),
             closed: Arc::default(),
+            anonymous: Arc::default(),
+            revoked: Arc::default(),
             handled: Arc::default(),
             principals: Arc::default(),
             refusals: Arc::default(),
@@ -212,8 +237,19 @@ impl Authenticator for TestService {
         let closed = self.closed.load(Ordering::Relaxed);
         AnonymousAccess {
             closed: closed.then(|| "set a password".to_owned()),
-            ..AnonymousAccess::default()
+            identity: self
+                .anonymous
+                .load(Ordering::Relaxed)
+                .then(|| "anybody".into()),
+            has_users: false,
         }
+    }
+
+    fn verify(&self, _: &Caller) -> Result<(), Failure> {
+        if self.revoked.load(Ordering::Relaxed) {
+            return Err(Failure::new(FailureCode::Unauthenticated, "revoked"));
+        }
+        Ok(())
     }
 
     fn authenticate(&self, from: SocketAddr, _: Option<&str>, secret: &str) -> Option<Caller> {
@@ -255,8 +291,19 @@ impl Service for TestService {
 
     async fn handle(&self, caller: &Caller, request: Request) -> Result<Response, CallError> {
         self.handled.fetch_add(1, Ordering::Relaxed);
-        let Request::Call(call) = request else {
-            return Err(Failure::new(FailureCode::Unsupported, "only calls").into());
+        let call = match request {
+            Request::Call(call) => call,
+            Request::OpenSession => return Ok(Response::Session(u64::MAX)),
+            Request::CloseSession { session: u64::MAX } => return Ok(Response::Done),
+            Request::Members => {
+                return Ok(Response::Members(vec![Member {
+                    id: 2,
+                    address: "two:11001".into(),
+                    voter: true,
+                    leader: true,
+                }]));
+            }
+            _ => return Err(Failure::new(FailureCode::Unsupported, "only calls").into()),
         };
         match call.command.as_str() {
             "echo" => Ok(Response::Reply(Reply::Bytes(call.arguments[0].to_vec()))),
