@@ -74,6 +74,7 @@ tests! {
     values
     schema
     http
+    socket
     glob
     snapshot
     guest_memory

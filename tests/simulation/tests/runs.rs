@@ -130,6 +130,15 @@ fn a_planted_bug_is_found_and_reduced_to_the_necessary_events() {
     }
 }
 
+/// Seed 12 has clients of the WebSocket. They leave their connections by themselves, so they need no fault for retries.
+#[test]
+fn planted_bugs_of_the_websocket_are_found() {
+    for bug in ["socket-drops-session", "socket-resumes-early"] {
+        let outcome = one(&["--seed", "12", "--events", "none", "--plant", bug]);
+        assert_eq!(outcome["check"], "WebSockets", "{bug}");
+    }
+}
+
 #[test]
 fn an_unknown_fault_is_named_in_the_error() {
     let output = Command::new(env!("CARGO_BIN_EXE_hostd-sim"))

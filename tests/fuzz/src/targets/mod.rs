@@ -17,6 +17,7 @@ mod schema;
 mod script;
 mod snapshot;
 mod sniff;
+mod socket;
 mod upload;
 mod values;
 
@@ -58,6 +59,7 @@ pub const TARGETS: &[Target] = &[
     values::TARGET,
     schema::TARGET,
     http::TARGET,
+    socket::TARGET,
     glob::TARGET,
     snapshot::TARGET,
     guest_memory::TARGET,

@@ -13,6 +13,7 @@ mod registers;
 pub(crate) mod resp;
 mod sets;
 pub(crate) mod shares;
+mod sockets;
 mod streams;
 mod tallies;
 mod tickets;
@@ -54,6 +55,9 @@ const TRANSACTIONS_PERCENT: u32 = 25;
 
 /// The percentage of runs in which clients use databases.
 const DATABASES_PERCENT: u32 = 20;
+
+/// The percentage of runs with clients of the WebSocket, among those without access rules.
+const SOCKETS_PERCENT: u32 = 20;
 
 /// The plugins of every cluster.
 pub(crate) const PLUGINS: [&str; 3] = ["ticket", "kv", "hostile"];
@@ -312,6 +316,13 @@ impl Load {
             load.workloads.push(Arc::clone(&databases));
             load.client(CLIENTS + 27, Arc::clone(&databases), pause_ms, world);
             load.client(CLIENTS + 28, databases, pause_ms, world);
+        }
+        if !rules && Chance::new(plan.seed, "WebSockets").percent(SOCKETS_PERCENT) {
+            let ports = world.net.local.clone();
+            let sockets: Arc<dyn Workload> = Arc::new(sockets::Sockets::new(ports));
+            load.workloads.push(Arc::clone(&sockets));
+            load.client(CLIENTS + 29, Arc::clone(&sockets), pause_ms, world);
+            load.client(CLIENTS + 30, sockets, pause_ms, world);
         }
         for extra in Extra::of(plan.seed) {
             let workload = (extra.workload)();
