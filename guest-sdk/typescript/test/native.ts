@@ -1,5 +1,5 @@
 // Stands in for the glue, so that the SDK loads in Node.js. It makes no plans, so all tests here use the codec in
-// TypeScript. The plugin tests/fixtures/typescript/features checks the glue against the same vectors.
+// TypeScript. The plugin in fixtures/features checks the glue against the same vectors.
 
 import { Buffer } from "node:buffer";
 
@@ -9,14 +9,15 @@ import type { Native } from "../src/native";
 export const NOW = 1_000_000_000_000n;
 
 /** The words of the running call. */
-export const words: string[] = [];
+export const words: (string | Uint8Array)[] = [];
 
 const native: Partial<Native> = {
   toBytes: (text) => (text.isWellFormed() ? new TextEncoder().encode(text) : undefined),
   toText: (bytes) => Buffer.from(bytes).toString(),
   join: (parts) => Uint8Array.from(parts.flatMap((part) => [...part])),
   wordCount: () => words.length,
-  word: (index) => new TextEncoder().encode(words[index]),
+  word: (index) => new Uint8Array(Buffer.from(words[index] ?? "")),
+  runJobs: () => undefined,
   parseWord: (_text, index) => words[index],
   compare: Buffer.compare,
   plan: () => 0,

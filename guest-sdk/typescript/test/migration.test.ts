@@ -1,0 +1,62 @@
+import { words } from "./native";
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { convertJob, convertTable, job, plugin, t, table } from "../src";
+import { concat } from "../src/bytes";
+import { dispatch, install } from "../src/runtime/dispatch";
+import { hex, unhex } from "./vectors";
+
+const Old = t.record({ name: t.text, visits: t.u32 });
+const old = table("old", Old, { key: ["name"] }).layout;
+const pages = table("pages", t.record({ path: t.text, visits: t.u64 }), { key: ["path"] });
+const sweep = job("sweep", { state: t.u64, step: () => undefined });
+
+const { options } = plugin({
+  commands: {},
+  migrates: [1, 2],
+  conversions: [
+    convertTable(pages, {
+      oldName: "old",
+      old: Old,
+      convert: ({ name, visits }) => (visits > 0 ? { path: `/${name}`, visits: BigInt(visits) } : undefined),
+    }),
+    convertJob(sweep, { from: [1], old: t.u8, convert: BigInt }),
+  ],
+});
+install(options);
+
+/** Calls the export `migrate-key`. */
+function migrate(from: number, key: Uint8Array, value: Uint8Array): string[] {
+  words.splice(0, 2, key, value);
+  return (dispatch(4, from) as Uint8Array[]).map(hex);
+}
+
+test("a converted row is stored under its new table and key, or removed", () => {
+  const convert = (row: object) => migrate(1, old.primary.keyOf(row), old.encode(row));
+  const expected = { path: "/a", visits: 3n };
+  assert.deepEqual(
+    convert({ name: "a", visits: 3 }),
+    [pages.layout.primary.keyOf(expected), pages.layout.encode(expected)].map(hex),
+  );
+  assert.deepEqual(convert({ name: "a", visits: 0 }), []);
+});
+
+test("a table's sequence moves with it, and other keys stay", () => {
+  assert.deepEqual(migrate(1, unhex("086f6c640000"), unhex("07")), ["0870616765730000", "07"]);
+  assert.deepEqual(migrate(1, unhex("61"), unhex("62")), ["61", "62"]);
+});
+
+test("a job keeps its token, and is converted only from the named versions", () => {
+  const token = "ab".repeat(16);
+  assert.deepEqual(migrate(1, sweep.prefix, unhex(`${token}05`)), [hex(sweep.prefix), `${token}0500000000000000`]);
+  assert.deepEqual(migrate(2, sweep.prefix, unhex(`${token}05`)), [hex(sweep.prefix), `${token}05`]);
+});
+
+test("a row of another type fails the migration", () => {
+  assert.throws(
+    () => migrate(1, old.primary.keyOf({ name: "a" }), concat([1, 2])),
+    (rejection: unknown[]) => rejection[1] === "unreadable" && String(rejection[2]).includes("has a row 'a'"),
+  );
+});
