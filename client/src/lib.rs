@@ -31,10 +31,14 @@
 //! comes once and in order, also when connections break and nodes stop. [`Client::follow`] does the same for the records of a
 //! stream of the plugin `log`, and [`Client::tree`] for the objects of the plugin `secrets`.
 //!
+//! # Typed clients
+//!
+//! `hostctl plugin client NAME --lang rust` writes a method for each command of a plugin. They rest on [`typed`].
+//!
 //! The layers, of which each uses only the ones after it: `client` (the interface) → `session`, `catalogue` → `request` (one
 //! request until its deadline, with retries) → `cluster` (chooses a node) → `node` (connects to one address) → `link` (the
 //! requests of all callers on one connection). On top of `client` are `watch`, which has its own connections (`watch_connections`), and
-//! with it `follow` and `tree`.
+//! with it `follow`, `tree` and `typed`.
 
 #![forbid(unsafe_code)]
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
@@ -54,6 +58,7 @@ mod session;
 mod snapshots;
 mod timers;
 mod tree;
+pub mod typed;
 mod watch;
 mod watch_connections;
 

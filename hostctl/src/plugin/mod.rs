@@ -3,6 +3,7 @@
 mod activate;
 mod build;
 mod check;
+mod client;
 mod compatibility;
 mod dry_run;
 mod forget;
@@ -51,6 +52,8 @@ pub(crate) enum Command {
     Show(show::Show),
     /// Print the types of a plugin's commands and data, as JSON
     Schema(schema::Schema),
+    /// Write a typed client of a plugin, in Rust, Go, Python or TypeScript
+    Client(client::Client),
     /// Add a plugin to the cluster
     Install(activate::Install),
     /// Replace a plugin by another version while it runs
@@ -82,6 +85,7 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
         Command::List => run_here(list::run(global)),
         Command::Show(show) => run_here(show::run(global, show)),
         Command::Schema(schema) => schema::run(global, schema),
+        Command::Client(client) => client::run(global, client),
         Command::Install(install) => run_here(activate::install(global, install)),
         Command::Upgrade(upgrade) => run_here(activate::upgrade(global, upgrade)),
         Command::Rollback(rollback) => run_here(rollback::run(global, rollback)),

@@ -1,0 +1,43 @@
+package typed
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+)
+
+type color string
+
+func (c color) IsKnown() bool { return c == "red" }
+
+type seat struct {
+	Number uint8          `hostd:"number"`
+	Color  *color         `hostd:"color"`
+	Code   *[2]byte       `hostd:"code"`
+	Hold   *time.Duration `hostd:"hold"`
+}
+
+func TestValueThatDoesNotFitIsAMismatchWithItsPlace(t *testing.T) {
+	for text, want := range map[string]string{
+		`[{}]`:                             "at 0.number is missing",
+		`[{"number":256}]`:                 "at 0.number does not have the type uint8",
+		`[{"number":1,"color":"blue"}]`:    `at 0.color has the unknown variant "blue"`,
+		`[{"number":1,"code":"AQID"}]`:     "at 0.code does not have the type [2]uint8",
+		`[{"number":1,"code":[1,2]}]`:      "at 0.code does not have the type [2]uint8",
+		`[{"number":1,"hold":"5000000h"}]`: "at 0.hold does not have the type time.Duration",
+		`{}`:                               "value does not have the type []typed.seat",
+	} {
+		_, err := unmarshal[[]seat]([]byte(text))
+		if !errors.Is(err, ErrMismatch) || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", text, err, want)
+		}
+	}
+}
+
+func TestEmptyBytesDifferFromAbsentOnes(t *testing.T) {
+	got, err := unmarshal[[][]byte]([]byte(`["",null]`))
+	if err != nil || got[0] == nil || got[1] != nil {
+		t.Errorf("got %#v, %v", got, err)
+	}
+}

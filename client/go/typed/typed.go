@@ -1,0 +1,89 @@
+// Package typed converts between Go values and the typed JSON of a plugin's schema. The code that
+// "hostctl plugin client --lang go" writes rests on it.
+//
+// Programs meet [Some], [WatchOptions], [RowEvent], [Message] and [ErrMismatch]. The rest is for generated code.
+//
+// A record is a struct whose fields have their names in the tag "hostd". A struct without tags is a tuple, struct{} is
+// unit, and a pointer is an option. An enum is a string type with the method IsKnown, or a struct that embeds [OneOf].
+package typed
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+
+	hostd "hostd.local/client"
+)
+
+// ErrMismatch matches the error for a value from the plugin that does not have the type for which the client was
+// generated, such as a new variant of an enum. A write has taken effect.
+var ErrMismatch = errors.New("generate the client again with `hostctl plugin client`")
+
+// OneOf marks a struct as an enum with values. Exactly one of its other fields is set: a bool for a variant without a
+// value, or a pointer to the value.
+type OneOf struct{}
+
+// Some returns a pointer to value, for an optional argument or field.
+func Some[T any](value T) *T {
+	return &value
+}
+
+// Plugin is one plugin of a cluster.
+type Plugin struct {
+	Client *hostd.Client
+	Name   string
+}
+
+// Args are the arguments of a call by name.
+type Args map[string]any
+
+// With adds the fields of options, which is a pointer to a record, or nil.
+func (a Args) With(options any) Args {
+	if record := reflect.ValueOf(options).Elem(); record.IsValid() {
+		for name, field := range members(record) {
+			a[name] = field.Interface()
+		}
+	}
+	return a
+}
+
+// Read calls a command that only reads.
+func Read[T any](ctx context.Context, p Plugin, command string, args Args, options []hostd.CallOption) (T, error) {
+	return call[T](ctx, p.Client, hostd.Command{Plugin: p.Name, Name: command}, args, options)
+}
+
+// Write calls a command that writes.
+func Write[T any](ctx context.Context, p Plugin, command string, args Args, options []hostd.CallOption) (T, error) {
+	return call[T](ctx, p.Client, hostd.Command{Plugin: p.Name, Name: command, Writes: true}, args, options)
+}
+
+func call[T any](
+	ctx context.Context, client *hostd.Client, command hostd.Command, args Args, options []hostd.CallOption,
+) (none T, err error) {
+	named := make(map[string]any, len(args))
+	for name, value := range args {
+		if named[name], err = encode(reflect.ValueOf(value), 0); err != nil {
+			return none, &hostd.Error{Code: "invalid_argument", Field: name, Message: fmt.Sprintf("`%s` %v", name, err)}
+		}
+	}
+	reply, err := client.CallTyped(ctx, command, named, options...)
+	if err != nil {
+		return none, err
+	}
+	return unmarshal[T](reply)
+}
+
+// Redacted formats a record as %+v does, without the fields that have the tag "secret".
+func Redacted(record any) string {
+	value := reflect.ValueOf(record)
+	var shown []string
+	for i := range value.NumField() {
+		field := value.Type().Field(i)
+		if _, isSecret := field.Tag.Lookup("secret"); !isSecret {
+			shown = append(shown, fmt.Sprintf("%s:%+v", field.Name, value.Field(i)))
+		}
+	}
+	return "{" + strings.Join(shown, " ") + "}"
+}

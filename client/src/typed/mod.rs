@@ -1,0 +1,65 @@
+//! What the code of `hostctl plugin client --lang rust` rests on: calls and watches with a plugin's own types.
+//!
+//! Programs meet [`Error`], [`RowEvent`] and [`Message`]. The rest is for generated code. `docs/schema.md` specifies the
+//! conversions.
+
+mod call;
+mod decode;
+mod encode;
+mod macros;
+mod watch;
+
+use std::fmt;
+
+use hostd_protocol::{CallError, Rejection, RejectionCode};
+
+pub use crate::{__record as record, __variants as variants};
+pub use call::{Call, Plugin};
+pub use decode::{Decode, Fields, Input, Mismatch};
+pub use encode::{Encode, Json};
+pub use watch::{Message, RowEvent, TableWatcher, TopicWatcher};
+
+/// Why a typed call or watch has no value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Error {
+    /// The call was refused, or has failed.
+    Call(CallError),
+    /// The answer does not have the expected type. A write has taken effect.
+    Mismatch(Mismatch),
+}
+
+impl Error {
+    /// The plugin's own code and its message, if it has rejected the call.
+    pub fn rejection(&self) -> Option<(&str, &str)> {
+        match self {
+            Self::Call(CallError::Rejected(Rejection {
+                code: RejectionCode::Rejected(code),
+                message,
+            })) => Some((code, message)),
+            _ => None,
+        }
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Call(error) => error.fmt(formatter),
+            Self::Mismatch(mismatch) => mismatch.fmt(formatter),
+        }
+    }
+}
+
+impl std::error::Error for Error {}
+
+impl From<CallError> for Error {
+    fn from(error: CallError) -> Self {
+        Self::Call(error)
+    }
+}
+
+impl From<Mismatch> for Error {
+    fn from(mismatch: Mismatch) -> Self {
+        Self::Mismatch(mismatch)
+    }
+}

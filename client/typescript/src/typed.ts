@@ -1,0 +1,334 @@
+/**
+ * Converts between JavaScript's values and the typed JSON of a plugin's schema. The code that
+ * `hostctl plugin client --lang typescript` writes rests on it.
+ *
+ * Programs meet {@link MismatchError} and the types of watches. The rest is for generated code.
+ */
+
+import type { Client } from "./client.js";
+import { type ErrorDetails, HostdError, RejectedError } from "./errors.js";
+import { decodeReply } from "./json.js";
+import type { Json, Reply, RequestOptions, WatchEvent, WatchOptions as UntypedOptions } from "./types.js";
+import type { Watch as UntypedWatch } from "./watch.js";
+
+/** A value from the plugin does not have the type for which the client was generated. A write has taken effect. */
+export class MismatchError extends HostdError {
+  override name = "MismatchError";
+
+  /** The message does not quote values, which may be secret. */
+  constructor(
+    readonly problem: string,
+    readonly path: readonly (string | number)[] = [],
+  ) {
+    const place = path.length > 0 ? ` at ${path.join(".")}` : "";
+    const advice = "generate the client again with `hostctl plugin client`";
+    super({ code: "mismatch", message: `the plugin's value${place} ${problem}; ${advice}` });
+  }
+}
+
+/** The conversions of one type. The node checks what is encoded, and names the field that is wrong. */
+export interface Codec<T> {
+  encode(value: T): Json;
+  decode(json: Json): T;
+}
+
+type JsonObject = Record<string, Json>;
+type AnyCodec = Codec<unknown>;
+
+function isObject(json: Json): json is JsonObject {
+  return typeof json === "object" && json !== null && !Array.isArray(json);
+}
+
+function isNot(expected: string): never {
+  throw new MismatchError(`is not ${expected}`);
+}
+
+function unknownVariant(name: string): never {
+  throw new MismatchError(`has the unknown variant ${JSON.stringify(name)}`);
+}
+
+function decodeAt<T>(place: string | number, codec: Codec<T>, json: Json | undefined): T {
+  try {
+    return codec.decode(json ?? null);
+  } catch (error) {
+    throw error instanceof MismatchError ? new MismatchError(error.problem, [place, ...error.path]) : error;
+  }
+}
+
+/** Accepts anything, so that a later version of a command can have a reply. */
+export const unit: Codec<undefined> = { encode: () => null, decode: () => undefined };
+
+export const any: Codec<Reply> = { encode: (value) => value as Json, decode: decodeReply };
+
+export const boolean: Codec<boolean> = {
+  encode: (value) => value,
+  decode: (json) => (typeof json === "boolean" ? json : isNot("a boolean")),
+};
+
+export const text: Codec<string> = {
+  encode: (value) => value,
+  decode: (json) => (typeof json === "string" ? json : isNot("text")),
+};
+
+/** A float, or an integer of up to 32 bits. Keys of maps and numbers that JSON lacks come as text. */
+export const number: Codec<number> = {
+  encode: (value) => (Number.isFinite(value) ? value : String(value)),
+  decode(json) {
+    const isText = typeof json === "string" && /^(-?\d+|-?Infinity|NaN)$/.test(json);
+    return isText || typeof json === "number" || typeof json === "bigint" ? Number(json) : isNot("a number");
+  },
+};
+
+export const bigint: Codec<bigint> = {
+  encode: (value) => value,
+  decode: (json) => (typeof json !== "object" && /^-?\d+$/.test(String(json)) ? BigInt(json) : isNot("an integer")),
+};
+
+export const bytes: Codec<Uint8Array> = {
+  encode: (value) => btoa(Array.from(value, (byte) => String.fromCharCode(byte)).join("")),
+  decode(json) {
+    try {
+      return Uint8Array.from(atob(text.decode(json)), (character) => character.charCodeAt(0));
+    } catch {
+      return isNot("bytes");
+    }
+  },
+};
+
+/** An argument that takes text or bytes. */
+export const word: Codec<string | Uint8Array> = {
+  encode: (value) => (value instanceof Uint8Array ? { base64: bytes.encode(value) } : value),
+  decode: text.decode,
+};
+
+export const time: Codec<Date> = {
+  encode: (value) => value.toISOString(),
+  decode(json) {
+    // The standard's format has three decimals.
+    const date = new Date(typeof json === "string" ? json.replace(/(\.\d{3})\d+/, "$1") : NaN);
+    return Number.isNaN(date.getTime()) ? isNot("a time") : date;
+  },
+};
+
+const DURATION = /^(?=.)(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?(?:(\d+)ms)?(?:(\d+)us)?(?:(\d+)ns)?$/;
+
+/** A duration, which may have decimals. */
+export type Milliseconds = number;
+
+export const duration: Codec<Milliseconds> = {
+  encode(value) {
+    const nanos = Math.round((value % 1000) * 1e6);
+    return `${Math.trunc(value / 1000)}s${nanos === 0 ? "" : `${nanos}ns`}`;
+  },
+  decode(json) {
+    const counts = (typeof json === "string" ? DURATION.exec(json) : null) ?? isNot("a duration");
+    const [h = 0, m = 0, s = 0, ms = 0, us = 0, ns = 0] = counts.slice(1).map((count) => Number(count ?? 0));
+    return ((h * 60 + m) * 60 + s) * 1000 + ms + (us * 1000 + ns) / 1e6;
+  },
+};
+
+export function option<T>(content: Codec<T>): Codec<T | undefined> {
+  return {
+    encode: (value) => (value === undefined || value === null ? null : content.encode(value)),
+    decode: (json) => (json === null ? undefined : content.decode(json)),
+  };
+}
+
+/** Encodes a list that may be read-only. */
+export function encodeAll<T>(item: Codec<T>, values: readonly T[]): Json {
+  return values.map((value) => item.encode(value));
+}
+
+export function list<T>(item: Codec<T>): Codec<T[]> {
+  return {
+    encode: (values) => encodeAll(item, values),
+    decode: (json) => (Array.isArray(json) ? json.map((value, index) => decodeAt(index, item, value)) : isNot("a list")),
+  };
+}
+
+export function tuple<T extends unknown[]>(...items: { [I in keyof T]: Codec<T[I]> }): Codec<T> {
+  return {
+    encode: (values) => items.map((item, index) => item.encode(values[index])),
+    decode(json) {
+      if (!Array.isArray(json) || json.length !== items.length) return isNot(`a tuple of ${items.length}`);
+      return items.map((item, index) => decodeAt(index, item, json[index])) as T;
+    },
+  };
+}
+
+/** A node accepts pairs for every map, and sends an object. */
+export function map<K, V>(key: Codec<K>, value: Codec<V>): Codec<Map<K, V>> {
+  return {
+    encode: (entries) => Array.from(entries, ([k, v]) => [key.encode(k), value.encode(v)]),
+    decode(json) {
+      const entries = isObject(json) ? Object.entries(json) : isNot("a map");
+      return new Map(entries.map(([k, v]) => [decodeAt("key", key, k), decodeAt("value", value, v)]));
+    },
+  };
+}
+
+/** `fields` has each property with its name in the schema. It is a function, so that types can refer to each other. */
+export function record<T>(fields: () => { [P in keyof Required<T>]: [string, Codec<T[P]>] }): Codec<T> {
+  let cached: [string, [string, AnyCodec]][] | undefined;
+  const all = () => (cached ??= Object.entries<[string, AnyCodec]>(fields()));
+  return {
+    encode(value) {
+      const encoded = all().map(([property, [name, codec]]) => [name, codec.encode(value[property as keyof T])]);
+      return Object.fromEntries(encoded) as JsonObject;
+    },
+    // Unknown fields are ignored: a newer plugin may have more.
+    decode(json) {
+      const given = new Map(isObject(json) ? Object.entries(json) : isNot("a record"));
+      const decoded = all().map(([property, [name, codec]]) => [property, decodeAt(name, codec, given.get(name))]);
+      return Object.fromEntries(decoded.filter(([, value]) => value !== undefined)) as T;
+    },
+  };
+}
+
+/** An enum without values. */
+export function names<T extends string>(...known: T[]): Codec<T> {
+  return {
+    encode: (value) => value,
+    decode: (json) => known.find((name) => name === json) ?? unknownVariant(text.decode(json)),
+  };
+}
+
+/** An enum with values. `variants` has each name, with a codec if the variant has a value. */
+export function union<T extends { kind: string; value?: unknown }>(variants: () => [T["kind"], AnyCodec?][]): Codec<T> {
+  let cached: Map<string, AnyCodec | undefined> | undefined;
+  const all = () => (cached ??= new Map(variants().map(([kind, codec]) => [kind, codec])));
+  return {
+    encode({ kind, value }) {
+      const codec = all().get(kind);
+      return codec ? { [kind]: codec.encode(value) } : kind;
+    },
+    decode(json) {
+      const [kind, content] = (isObject(json) ? Object.entries(json)[0] : undefined) ?? [text.decode(json), null];
+      const codec = all().has(kind) ? all().get(kind) : unknownVariant(kind);
+      return (codec ? { kind, value: decodeAt(kind, codec, content) } : { kind }) as T;
+    },
+  };
+}
+
+/** Where a watch begins, and what cancels it. */
+export type WatchOptions = Pick<UntypedOptions, "present" | "from" | "timeoutMs" | "signal">;
+
+/** What has happened in a table with primary keys `K` and rows `R`. The types are those of a `WatchEvent`. */
+export type RowEvent<K, R> =
+  | { type: "present" | "put"; key: K; row: R; revision: string }
+  | { type: "delete" | "expired"; key: K; revision: string }
+  | { type: "synced" | "reset" };
+
+/** A message of a typed topic. */
+export interface Message<T> {
+  /** The topic's name, perhaps with `/` and more. */
+  topic: string;
+  payload: T;
+  revision: string;
+}
+
+/** A watch whose events are decoded. It continues after breaks. */
+export class Watch<T> implements AsyncIterableIterator<T, undefined> {
+  readonly #watch: UntypedWatch;
+  readonly #convert: (event: WatchEvent) => T | undefined;
+
+  /** `convert` returns `undefined` for an event that is left out. */
+  constructor(watch: UntypedWatch, convert: (event: WatchEvent) => T | undefined) {
+    this.#watch = watch;
+    this.#convert = convert;
+  }
+
+  /** The `from` with which a new watch continues this one. */
+  get resumeFrom(): string | undefined {
+    return this.#watch.resumeFrom;
+  }
+
+  async next(): Promise<IteratorResult<T, undefined>> {
+    try {
+      for (;;) {
+        const event = await this.#watch.next();
+        if (event.done) return event;
+        const value = this.#convert(event.value);
+        if (value !== undefined) return { value, done: false };
+      }
+    } catch (error) {
+      // A loop does not call `return` after an error of `next`.
+      this.close();
+      throw error;
+    }
+  }
+
+  async return(): Promise<IteratorResult<T, undefined>> {
+    await this.#watch.return();
+    return { value: undefined, done: true };
+  }
+
+  /** Ends the watch. A loop that waits for an event ends without an error. */
+  close(): void {
+    this.#watch.close();
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this;
+  }
+
+  [Symbol.dispose](): void {
+    this.close();
+  }
+}
+
+type RejectionClass = new (details: ErrorDetails) => RejectedError;
+
+/** One plugin of a cluster. */
+export class Plugin {
+  readonly #client: Client;
+  readonly #name: string;
+  readonly #rejections: Map<string | undefined, RejectionClass>;
+
+  /** `rejections` has the class for each of the plugin's codes. */
+  constructor(client: Client, name: string, rejections: [string, RejectionClass][]) {
+    this.#client = client;
+    this.#name = name;
+    this.#rejections = new Map(rejections);
+  }
+
+  read<T>(command: string, args: JsonObject, reply: Codec<T>, options: RequestOptions): Promise<T> {
+    return this.#call(command, args, reply, { ...options, writes: false });
+  }
+
+  write<T>(command: string, args: JsonObject, reply: Codec<T>, options: RequestOptions): Promise<T> {
+    return this.#call(command, args, reply, { ...options, writes: true });
+  }
+
+  async watchTable<K, R>(table: string, key: Codec<K>, row: Codec<R>, options: WatchOptions): Promise<Watch<RowEvent<K, R>>> {
+    const watch = await this.#client.watch({ ...options, plugin: this.#name, prefix: `${table}/` });
+    return new Watch(watch, (event): RowEvent<K, R> | undefined => {
+      if (event.type === "synced" || event.type === "reset") return { type: event.type };
+      if (!("key" in event)) return undefined;
+      const { type, revision } = event;
+      const change = { key: decodeAt("key", key, event.primaryKey), revision };
+      return type === "present" || type === "put"
+        ? { type, ...change, row: decodeAt("row", row, event.row) }
+        : { type, ...change };
+    });
+  }
+
+  async watchTopic<T>(topic: string, payload: Codec<T>, options: WatchOptions): Promise<Watch<Message<T>>> {
+    const watch = await this.#client.watch({ ...options, plugin: this.#name, topics: topic });
+    return new Watch(watch, (event) => {
+      // The node also sends topics whose names only begin with this one.
+      if (event.type !== "publish" || event.topic.split("/")[0] !== topic) return undefined;
+      return { topic: event.topic, payload: payload.decode(event.payload as Json), revision: event.revision };
+    });
+  }
+
+  async #call<T>(command: string, args: JsonObject, reply: Codec<T>, options: RequestOptions & { writes: boolean }): Promise<T> {
+    try {
+      return reply.decode(await this.#client.callTyped(this.#name, command, args, options));
+    } catch (error) {
+      if (!(error instanceof RejectedError)) throw error;
+      const Rejection = this.#rejections.get(error.pluginCode);
+      throw Rejection ? new Rejection(error) : error;
+    }
+  }
+}

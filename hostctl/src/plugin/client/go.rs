@@ -1,0 +1,437 @@
+//! The client in Go: one package, on top of the package `typed`. It is laid out as gofmt would.
+
+use std::collections::BTreeSet;
+
+use super::model::{Argument, Command, Definition, Model, Shape, Type};
+use super::names::{Case, Scope};
+use super::text::{self, Escape, MARKER, comment_lines, emit};
+
+const KEYWORDS: &str = "break case chan const continue default defer else fallthrough for func go goto if import interface \
+    map package range return select struct switch type var";
+/// What the body of a method uses, and a parameter would hide.
+const LOCALS: &str = "args bool byte c call ctx err float32 float64 hostd int8 int16 int32 int64 nil options string time \
+    typed uint8 uint16 uint32 uint64";
+const GLOBALS: &str = "Client New Tuple1 Tuple2 Tuple3 Tuple4 Tuple5 Tuple6 Tuple7 Tuple8 Tuple9 Tuple10 Tuple11 Tuple12";
+/// `go vet` demands a standard signature of these.
+const METHODS: &str = "GobDecode GobEncode MarshalJSON ReadByte ReadRune UnmarshalJSON UnreadByte UnreadRune WriteByte";
+
+struct Go<'a> {
+    model: &'a Model,
+    scope: Scope,
+    types: Vec<String>,
+    errors: Vec<String>,
+    /// Go refuses imports that are not used.
+    imports: BTreeSet<&'static str>,
+    /// The lengths of the tuples that are used.
+    tuples: BTreeSet<usize>,
+}
+
+/// A line of a struct or of a group of constants: its comment, and cells that gofmt aligns.
+struct Member {
+    help: String,
+    cells: Vec<String>,
+}
+
+pub(super) fn package(model: &Model) -> String {
+    let name = Case::Snake.apply(&model.name).replace('_', "");
+    let mut unusable = KEYWORDS
+        .split_whitespace()
+        .chain(["main", "init", "documentation"]);
+    if unusable.any(|word| word == name) {
+        name + "client"
+    } else {
+        name
+    }
+}
+
+pub(super) fn source(model: &Model) -> String {
+    let mut scope = Scope::new(&[GLOBALS]);
+    let errors = model.rejections.iter().map(|code| format!("err {code}"));
+    let mut go = Go {
+        model,
+        types: scope.take_all(Case::GoPascal, model.definitions.iter().map(|d| &d.name)),
+        errors: scope.take_all(Case::GoPascal, errors),
+        scope,
+        imports: BTreeSet::new(),
+        tuples: BTreeSet::new(),
+    };
+    let mut body = String::new();
+    go.errors(&mut body);
+    go.client(&mut body);
+    for (index, definition) in model.definitions.iter().enumerate() {
+        go.definition(&mut body, index, definition);
+    }
+    for length in &go.tuples {
+        tuple(&mut body, *length);
+    }
+
+    let (mut out, package) = (format!("// {MARKER}\n\n"), package(model));
+    let help = format!(
+        "Package {package} is the client of the plugin {}.\n\n{}",
+        model.name, model.summary
+    );
+    comment(&mut out, "", &help);
+    emit!(out, "package {package}\n\nimport (");
+    for import in &go.imports {
+        emit!(out, "\t\"{import}\"");
+    }
+    if !go.imports.is_empty() {
+        emit!(out);
+    }
+    emit!(
+        out,
+        "\thostd \"hostd.local/client\"\n\t\"hostd.local/client/typed\"\n)"
+    );
+    out + &body
+}
+
+impl Go<'_> {
+    fn errors(&self, out: &mut String) {
+        if self.errors.is_empty() {
+            return;
+        }
+        let errors = self.errors.iter().zip(&self.model.rejections);
+        let errors = errors.map(|(name, code)| Member {
+            help: String::new(),
+            cells: vec![name.clone(), format!("= hostd.Rejection({})", quote(code))],
+        });
+        emit!(out, "\n// The plugin's rejections, for errors.Is.\nvar (");
+        members(out, &errors.collect::<Vec<_>>());
+        emit!(out, ")");
+    }
+
+    fn client(&mut self, out: &mut String) {
+        let model = self.model;
+        emit!(
+            out,
+            "
+// Client has a method for each command of the plugin. It is safe for concurrent use.
+type Client struct {{
+\tplugin typed.Plugin
+}}
+
+// New returns a client that calls the plugin through client.
+func New(client *hostd.Client) *Client {{
+\treturn &Client{{plugin: typed.Plugin{{Client: client, Name: {}}}}}
+}}",
+            quote(&model.name)
+        );
+        let mut methods = Scope::new(&[METHODS]);
+        for command in &model.commands {
+            self.command(out, &methods.take(Case::GoPascal, &command.name), command);
+        }
+        for table in &model.tables {
+            let types = format!("{}, {}", self.ty(&table.key), self.ty(&table.row));
+            self.watch(
+                out,
+                &mut methods,
+                &table.name,
+                ["table", "WatchTable", "RowEvent"],
+                &types,
+            );
+        }
+        for topic in &model.topics {
+            let types = self.ty(&topic.payload);
+            self.watch(
+                out,
+                &mut methods,
+                &topic.name,
+                ["topic", "WatchTopic", "Message"],
+                &types,
+            );
+        }
+    }
+
+    fn command(&mut self, out: &mut String, method: &str, command: &Command) {
+        self.imports.insert("context");
+        let (options, required): (Vec<_>, Vec<_>) =
+            command.arguments.iter().partition(|a| a.is_option());
+        let mut scope = Scope::new(&[KEYWORDS, LOCALS]);
+        let (mut parameters, mut entries) = (vec!["ctx context.Context".to_owned()], Vec::new());
+        for argument in required {
+            let name = scope.take(Case::GoCamel, &argument.label);
+            parameters.push(format!("{name} {}", self.ty(&argument.parameter_type())));
+            entries.push(format!("{}: {name}", quote(&argument.name)));
+        }
+        let mut args = format!("typed.Args{{{}}}", entries.join(", "));
+        if !options.is_empty() {
+            parameters.push(format!("options *{}", self.options(out, method, &options)));
+            args.push_str(".With(options)");
+        }
+        parameters.push("call ...hostd.CallOption".into());
+
+        let mut help = format!(
+            "{method} calls the command {}. {}",
+            command.name, command.help
+        );
+        let errors = command.rejections.iter();
+        let errors: Vec<_> = errors
+            .map(|index| format!("[{}]", self.errors[*index]))
+            .collect();
+        if !errors.is_empty() {
+            help = format!(
+                "{help}\n\nThe plugin may reject it with {}.",
+                errors.join(", ")
+            );
+        }
+        emit!(out);
+        comment(out, "", &help);
+        let reply = self.reply(&command.reply);
+        let function = if command.writes { "Write" } else { "Read" };
+        let call = format!(
+            "typed.{function}[{reply}](ctx, c.plugin, {}, args, call)",
+            quote(&command.name)
+        );
+        let (results, end) = match command.reply {
+            Type::Unit => ("error".into(), format!("_, err := {call}\n\treturn err")),
+            _ => (format!("({reply}, error)"), format!("return {call}")),
+        };
+        emit!(
+            out,
+            "func (c *Client) {method}({}) {results} {{",
+            parameters.join(", ")
+        );
+        emit!(out, "\targs := {args}\n\t{end}\n}}");
+    }
+
+    /// Writes the struct of a method's optional arguments, and returns its name.
+    fn options(&mut self, out: &mut String, method: &str, options: &[&Argument]) -> String {
+        let ty = self
+            .scope
+            .take(Case::GoPascal, &format!("{method} options"));
+        let mut scope = Scope::new(&["String"]);
+        let fields = options.iter().map(|argument| {
+            let name = scope.take(Case::GoPascal, &argument.label);
+            let help = argument.keyword().map(|word| format!("{name} is {word}."));
+            let ty = self.ty(&argument.parameter_type());
+            Member {
+                help: help.unwrap_or_default(),
+                cells: vec![name, ty, tag(&argument.name, argument.secret)],
+            }
+        });
+        let fields: Vec<_> = fields.collect();
+        emit!(
+            out,
+            "\n// {ty} are the optional arguments of [Client.{method}]. nil gives none."
+        );
+        structure(
+            out,
+            &ty,
+            &fields,
+            options.iter().any(|argument| argument.secret),
+        );
+        ty
+    }
+
+    fn watch(
+        &mut self,
+        out: &mut String,
+        methods: &mut Scope,
+        name: &str,
+        words: [&str; 3],
+        types: &str,
+    ) {
+        self.imports.extend(["context", "iter"]);
+        let [subject, function, item] = words;
+        let method = methods.take(Case::GoPascal, &format!("watch {name}"));
+        emit!(out);
+        comment(
+            out,
+            "",
+            &format!("{method} watches the {subject} {name}, as [hostd.Client.Watch] does."),
+        );
+        emit!(
+            out,
+            "func (c *Client) {method}(ctx context.Context, options typed.WatchOptions) iter.Seq2[typed.{item}[{types}], error] {{
+\treturn typed.{function}[{types}](ctx, c.plugin, {}, options)
+}}",
+            quote(name)
+        );
+    }
+
+    fn definition(&mut self, out: &mut String, index: usize, definition: &Definition) {
+        let ty = self.types[index].clone();
+        let what = match definition.shape {
+            Shape::Record(_) => "a record of the plugin",
+            Shape::Names(_) => "an enum of the plugin",
+            Shape::Union(_) => "an enum of the plugin. Exactly one of its fields is set",
+        };
+        emit!(out);
+        comment(out, "", &format!("{ty} is {what}. {}", definition.summary));
+        let mut scope = Scope::new(&["OneOf String"]);
+        match &definition.shape {
+            Shape::Record(fields) => {
+                let lines = fields.iter().map(|field| Member {
+                    help: field.summary.clone(),
+                    cells: vec![
+                        scope.take(Case::GoPascal, &field.name),
+                        self.ty(&field.ty),
+                        tag(&field.name, field.secret),
+                    ],
+                });
+                structure(
+                    out,
+                    &ty,
+                    &lines.collect::<Vec<_>>(),
+                    fields.iter().any(|field| field.secret),
+                );
+            }
+            Shape::Names(names) => self.names(out, &ty, names),
+            Shape::Union(variants) => {
+                let lines = variants.iter().map(|variant| Member {
+                    help: String::new(),
+                    cells: vec![
+                        scope.take(Case::GoPascal, &variant.name),
+                        (variant.ty.as_ref())
+                            .map_or("bool".into(), |ty| format!("*{}", self.ty(ty))),
+                        tag(&variant.name, false),
+                    ],
+                });
+                emit!(out, "type {ty} struct {{\n\ttyped.OneOf\n");
+                members(out, &lines.collect::<Vec<_>>());
+                emit!(out, "}}");
+            }
+        }
+    }
+
+    fn names(&mut self, out: &mut String, ty: &str, names: &[String]) {
+        let constants = names.iter().map(|name| format!("{ty} {name}"));
+        let constants = self.scope.take_all(Case::GoPascal, constants);
+        let lines = constants.iter().zip(names).map(|(constant, name)| Member {
+            help: String::new(),
+            cells: vec![constant.clone(), format!("{ty} = {}", quote(name))],
+        });
+        emit!(out, "type {ty} string\n\n// The values of {ty}.\nconst (");
+        members(out, &lines.collect::<Vec<_>>());
+        emit!(
+            out,
+            ")
+
+// IsKnown reports whether v is one of the constants.
+func (v {ty}) IsKnown() bool {{
+\tswitch v {{
+\tcase {}:
+\t\treturn true
+\t}}
+\treturn false
+}}",
+            constants.join(", ")
+        );
+    }
+
+    /// A reply is never encoded, so a nil slice or map can mean that it is absent.
+    fn reply(&mut self, ty: &Type) -> String {
+        match ty {
+            Type::Option(content)
+                if matches!(**content, Type::Bytes | Type::List(_) | Type::Map(..)) =>
+            {
+                self.reply(content)
+            }
+            Type::List(item) => format!("[]{}", self.reply(item)),
+            _ => self.ty(ty),
+        }
+    }
+
+    fn ty(&mut self, ty: &Type) -> String {
+        if matches!(ty, Type::Time | Type::Duration) {
+            self.imports.insert("time");
+        }
+        match ty {
+            Type::Any => "hostd.Reply".into(),
+            Type::Unit => "struct{}".into(),
+            Type::Bool => "bool".into(),
+            Type::Integer { signed: true, bits } => format!("int{bits}"),
+            Type::Integer {
+                signed: false,
+                bits,
+            } => format!("uint{bits}"),
+            Type::Float { bits } => format!("float{bits}"),
+            Type::Text | Type::Word => "string".into(),
+            Type::Bytes => "[]byte".into(),
+            Type::FixedBytes(length) => format!("[{length}]byte"),
+            Type::Time => "time.Time".into(),
+            Type::Duration => "time.Duration".into(),
+            Type::Option(content) => format!("*{}", self.ty(content)),
+            Type::List(item) => format!("[]{}", self.ty(item)),
+            Type::Tuple(items) => {
+                self.tuples.insert(items.len());
+                let items: Vec<_> = items.iter().map(|item| self.ty(item)).collect();
+                format!("Tuple{}[{}]", items.len(), items.join(", "))
+            }
+            Type::Map(key, value) => format!("map[{}]{}", self.ty(key), self.ty(value)),
+            Type::Named(index) => self.types[*index].clone(),
+        }
+    }
+}
+
+fn tuple(out: &mut String, length: usize) {
+    let types: Vec<_> = (0..length).map(|index| format!("T{index}")).collect();
+    let fields = types.iter().enumerate().map(|(index, ty)| Member {
+        help: String::new(),
+        cells: vec![format!("V{index}"), ty.clone()],
+    });
+    emit!(out, "\n// Tuple{length} is a tuple of length {length}.");
+    let ty = format!("Tuple{length}[{} any]", types.join(", "));
+    structure(out, &ty, &fields.collect::<Vec<_>>(), false);
+}
+
+fn structure(out: &mut String, ty: &str, fields: &[Member], has_secrets: bool) {
+    if fields.is_empty() {
+        return emit!(out, "type {ty} struct{{}}");
+    }
+    emit!(out, "type {ty} struct {{");
+    members(out, fields);
+    emit!(out, "}}");
+    if has_secrets {
+        emit!(out, "\n// String leaves out the secret fields.");
+        emit!(
+            out,
+            "func (v {ty}) String() string {{\n\treturn typed.Redacted(v)\n}}"
+        );
+    }
+}
+
+/// gofmt aligns the lines between two comments.
+fn members(out: &mut String, members: &[Member]) {
+    for block in members.chunk_by(|_, next| comment_lines(&next.help).is_empty()) {
+        comment(out, "\t", &block[0].help);
+        let width = |column: usize| block.iter().map(|member| member.cells[column].len()).max();
+        let widths: Vec<_> = (0..block[0].cells.len()).filter_map(width).collect();
+        for member in block {
+            let cells = member.cells.iter().zip(&widths);
+            let cells: Vec<_> = cells
+                .map(|(cell, width)| format!("{cell:width$}"))
+                .collect();
+            emit!(out, "\t{}", cells.join(" ").trim_end());
+        }
+    }
+}
+
+fn tag(name: &str, is_secret: bool) -> String {
+    let secret = if is_secret { " secret:\"\"" } else { "" };
+    format!("`hostd:{}{secret}`", quote(name))
+}
+
+fn quote(text: &str) -> String {
+    text::quote(text, Escape::EightDigits)
+}
+
+fn comment(out: &mut String, indent: &str, text: &str) {
+    // gofmt would make curly quotes of doubled ones, move the definition of a link, and obey a build constraint.
+    let text = text
+        .replace('`', "")
+        .replace("''", "\"")
+        .replace("]:", "] :")
+        .replace("+build", "+ build");
+    let lines = comment_lines(&text);
+    for (index, line) in lines.iter().enumerate() {
+        // gofmt would make a heading of a paragraph of one line that ends with a word.
+        let is_last = lines.get(index + 1).is_none_or(String::is_empty);
+        let stop = if is_last && line.ends_with(char::is_alphanumeric) {
+            "."
+        } else {
+            ""
+        };
+        emit!(out, "{}", format!("{indent}// {line}{stop}").trim_end());
+    }
+}

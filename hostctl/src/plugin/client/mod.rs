@@ -1,0 +1,188 @@
+//! `hostctl plugin client`: writes the source of a typed client.
+//!
+//! `model` turns the schema into what all languages need. Each language has one file that turns the model into source,
+//! with the identifiers of `names` and the literals and comments of `text`. Conversions of values are not generated:
+//! they are in the part `typed` of each client library.
+
+mod go;
+mod model;
+mod names;
+mod python;
+mod rust;
+mod text;
+mod typescript;
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use hostd_protocol::Consistency;
+use hostd_schema::Schema;
+use serde_json::json;
+
+use super::check::Report;
+use crate::args::{Format, Global};
+use crate::exit::Exit;
+use crate::{connect, output, run_here, schemas};
+use model::Model;
+use names::Case;
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  hostctl plugin client votes --lang go --out votes            for the version that runs
+  hostctl plugin client votes.wasm --lang python --out src     for a file; needs no server
+
+Writes one file, such as votes_client.go, with a function for each command and the plugin's types and rejections. It \
+replaces that file only if it was generated. docs/generated-clients.md shows how to use it.")]
+pub(crate) struct Client {
+    /// Name of a plugin of the cluster, a plugin's file, or the output of `hostctl plugin schema` in FILE.json
+    #[arg(value_name = "NAME|FILE")]
+    plugin: PathBuf,
+
+    /// The client's language
+    #[arg(long)]
+    lang: Language,
+
+    /// Directory to write to; it is made if it is missing
+    #[arg(long, value_name = "DIR")]
+    out: PathBuf,
+}
+
+#[derive(Clone, Copy, Debug, clap::ValueEnum, serde::Serialize)]
+#[serde(rename_all = "lowercase")]
+enum Language {
+    Rust,
+    Go,
+    Python,
+    Typescript,
+}
+
+pub(super) fn run(global: &Global, client: Client) -> Result<(), Exit> {
+    match client
+        .plugin
+        .to_str()
+        .filter(|text| !text.contains(['/', '.']))
+    {
+        Some(name) => run_here(async {
+            let cluster = connect::one_shot(global).await?;
+            let schema = schemas::fetch(&cluster, name, Consistency::Linearizable).await;
+            cluster.close().await;
+            generate(&schema?, &client, global.output)
+        }),
+        None => generate(&schema_in(&client.plugin)?, &client, global.output),
+    }
+}
+
+fn schema_in(file: &Path) -> Result<Schema, Exit> {
+    let (content, shown) = (super::read(file)?, file.display());
+    if file
+        .extension()
+        .is_some_and(|extension| extension == "json")
+    {
+        let schema = serde_json::from_slice::<Schema>(&content).map_err(|error| error.to_string());
+        let named = schema.and_then(|schema| match schema.name.as_str() {
+            "" => Err("it names no plugin".into()),
+            _ => Ok(schema),
+        });
+        return named.map_err(|why| {
+            Exit::invalid(format!(
+                "{shown} is not the output of `hostctl plugin schema`: {why}"
+            ))
+        });
+    }
+    Report::of(&content)?.into_schema().ok_or_else(|| {
+        Exit::invalid(format!(
+            "{shown} is not a plugin; `hostctl plugin check {shown}` says why"
+        ))
+    })
+}
+
+fn generate(schema: &Schema, client: &Client, format: Format) -> Result<(), Exit> {
+    let model = Model::of(schema).ok_or_else(|| {
+        Exit::too_large("the plugin's types are too large for a client; call its commands by name")
+    })?;
+    // The suffix keeps a plugin such as `queue` or `main` from hiding a module or a file of the language.
+    let module = Case::Snake.apply(&format!("{} client", model.name));
+    let (extension, source) = match client.lang {
+        Language::Rust => ("rs", rust::source(&model)),
+        Language::Go => ("go", go::source(&model)),
+        Language::Python => ("py", python::source(&model)),
+        Language::Typescript => ("ts", typescript::source(&model)),
+    };
+    let file = client.out.join(format!("{module}.{extension}"));
+    check_replaceable(&file)?;
+    super::write_file(&file, source.as_bytes())?;
+
+    let (install, usage) = next_steps(client.lang, &model, &module);
+    Ok(match format {
+        Format::Json => output::json(&json!({
+            "plugin": model.name,
+            "language": client.lang,
+            "files": [file.to_string_lossy()],
+            "commands": model.commands.len(),
+            "watches": model.tables.len() + model.topics.len(),
+            "install": install,
+        })),
+        Format::Text => output::lines(&format!(
+            "wrote {}\n\nIt needs the client library. With HOSTD as the path of hostd's source:\n  {}\n\nThen use it:\n  {usage}",
+            file.display(),
+            install.join("\n  "),
+        )),
+    }?)
+}
+
+/// The commands that install the client library, and the first line of code that uses the generated client.
+fn next_steps(
+    language: Language,
+    model: &Model,
+    module: &str,
+) -> (&'static [&'static str], String) {
+    let class = model.client_name();
+    match language {
+        Language::Rust => (
+            &["cargo add hostd-client --path HOSTD/client"],
+            format!("mod {module};  …  {module}::{class}::new(&client)"),
+        ),
+        Language::Go => (
+            &[
+                "go mod edit -require hostd.local/client@v0.0.0 -replace hostd.local/client=HOSTD/client/go",
+                "go mod tidy",
+            ],
+            format!("{}.New(client)", go::package(model)),
+        ),
+        Language::Python => (
+            &["pip install HOSTD/client/python"],
+            format!("from {module} import {class}  …  {class}(client)"),
+        ),
+        Language::Typescript => (
+            &["npm install --install-links HOSTD/client/typescript"],
+            format!("import {{ {class} }} from \"./{module}.js\"  …  new {class}(client)"),
+        ),
+    }
+}
+
+/// Refuses to replace what this command did not write.
+fn check_replaceable(file: &Path) -> Result<(), Exit> {
+    let is_generated = match fs::symlink_metadata(file) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        Err(error) => {
+            return Err(Exit::Usage(format!(
+                "cannot write {}: {error}",
+                file.display()
+            )));
+        }
+        Ok(found) if found.is_file() => fs::read_to_string(file).is_ok_and(|old| {
+            old.lines()
+                .next()
+                .is_some_and(|first| first.ends_with(text::MARKER))
+        }),
+        Ok(_) => false,
+    };
+    if is_generated {
+        return Ok(());
+    }
+    Err(Exit::Usage(format!(
+        "{} exists, and is not a file that `hostctl plugin client` wrote; move it, or choose another --out",
+        file.display()
+    )))
+}

@@ -1,0 +1,392 @@
+//! The client in Python: one module with a class for threads and one for asyncio, on top of `hostd.typed`.
+
+use std::collections::BTreeSet;
+
+use super::model::{Argument, Command, Definition, Field, Model, Shape, Type, Variant};
+use super::names::{Case, Scope};
+use super::text::{self, Escape, MARKER, comment_lines, emit, list};
+
+const KEYWORDS: &str = "False None True and as assert async await break class continue def del elif else except finally for \
+    from global if import in is lambda nonlocal not or pass raise return try while with yield";
+/// The imported modules, and names that linters find ambiguous.
+const TAKEN: &str = "builtins collections dataclasses datetime enum hostd typed typing l I O";
+const STEP: &str = "    ";
+
+struct Python<'a> {
+    model: &'a Model,
+    scope: Scope,
+    types: Vec<String>,
+    errors: Vec<String>,
+    /// The names of fields, methods and parameters. A method `list` hides that type in its class.
+    members: BTreeSet<String>,
+    imports: BTreeSet<&'static str>,
+}
+
+pub(super) fn source(model: &Model) -> String {
+    let mut scope = Scope::new(&[KEYWORDS, TAKEN]);
+    let client = scope.take(Case::Pascal, &model.client_name());
+    let async_client = scope.take(Case::Pascal, &format!("async {client}"));
+    let errors = model.rejections.iter().map(|code| format!("{code} error"));
+    let mut python = Python {
+        model,
+        types: scope.take_all(Case::Pascal, model.definitions.iter().map(|d| &d.name)),
+        errors: scope.take_all(Case::Pascal, errors),
+        scope,
+        members: member_names(model),
+        imports: BTreeSet::new(),
+    };
+    let mut body = String::new();
+    for (index, definition) in model.definitions.iter().enumerate() {
+        python.definition(&mut body, index, definition);
+    }
+    python.errors(&mut body);
+    python.client(&mut body, &client, "");
+    python.client(&mut body, &async_client, "Async");
+
+    let mut out = format!("# {MARKER}\n");
+    docstring(
+        &mut out,
+        "",
+        &format!("The client of the plugin `{}`.", model.name),
+    );
+    emit!(out, "\nfrom __future__ import annotations\n");
+    for import in &python.imports {
+        emit!(out, "import {import}");
+    }
+    if !python.imports.is_empty() {
+        emit!(out);
+    }
+    emit!(out, "import hostd\nfrom hostd import typed");
+    // Two empty lines stand before a class, but only one between imports and an assignment.
+    if body.starts_with("\n\n_") {
+        body.remove(0);
+    }
+    out + &body
+}
+
+fn member_names(model: &Model) -> BTreeSet<String> {
+    let fields = model
+        .definitions
+        .iter()
+        .flat_map(|definition| match &definition.shape {
+            Shape::Record(fields) => fields.as_slice(),
+            _ => &[],
+        });
+    let arguments = model.commands.iter().flat_map(|command| &command.arguments);
+    let names = (model.commands.iter().map(|command| &command.name))
+        .chain(fields.map(|field| &field.name))
+        .chain(arguments.map(|argument| &argument.label));
+    names.map(|name| Case::Snake.apply(name)).collect()
+}
+
+impl Python<'_> {
+    fn definition(&mut self, out: &mut String, index: usize, definition: &Definition) {
+        let ty = self.types[index].clone();
+        match &definition.shape {
+            Shape::Record(fields) => self.record(out, &ty, &definition.summary, fields),
+            Shape::Names(names) => {
+                self.imports.insert("enum");
+                emit!(out, "\n\nclass {ty}(enum.StrEnum):");
+                let mut scope = Scope::new(&[TAKEN]);
+                for name in names {
+                    emit!(
+                        out,
+                        "    {} = {}",
+                        scope.take(Case::Shouty, name),
+                        quote(name)
+                    );
+                }
+            }
+            Shape::Union(variants) => self.union(out, &ty, variants),
+        }
+    }
+
+    fn record(&mut self, out: &mut String, ty: &str, summary: &str, fields: &[Field]) {
+        self.imports.insert("dataclasses");
+        emit!(
+            out,
+            "\n\n@dataclasses.dataclass(frozen=True, kw_only=True)\nclass {ty}:"
+        );
+        docstring(out, STEP, summary);
+        match (summary.is_empty(), fields.is_empty()) {
+            (true, true) => emit!(out, "    pass"),
+            (false, false) => emit!(out),
+            _ => {}
+        }
+        let mut scope = Scope::new(&[KEYWORDS, TAKEN]);
+        for field in fields {
+            let name = scope.take(Case::Snake, &field.name);
+            let settings = [
+                matches!(field.ty, Type::Option(_)).then(|| "default=None".to_owned()),
+                field.secret.then(|| "repr=False".into()),
+                (name != field.name)
+                    .then(|| format!("metadata={{\"name\": {}}}", quote(&field.name))),
+            ];
+            let settings: Vec<_> = settings.into_iter().flatten().collect();
+            let value = match settings.join(", ").as_str() {
+                "" => String::new(),
+                "default=None" => " = None".into(),
+                settings => format!(" = dataclasses.field({settings})"),
+            };
+            emit!(out, "    {name}: {}{value}", self.ty(&field.ty));
+            docstring(out, STEP, &field.summary);
+        }
+    }
+
+    fn union(&mut self, out: &mut String, ty: &str, variants: &[Variant]) {
+        self.imports.extend(["dataclasses", "typing"]);
+        let classes = variants
+            .iter()
+            .map(|variant| format!("{ty} {}", variant.name));
+        let classes = self.scope.take_all(Case::Pascal, classes);
+        for (variant, class) in variants.iter().zip(&classes) {
+            emit!(out, "\n\n@dataclasses.dataclass(frozen=True)");
+            emit!(
+                out,
+                "class {class}(typed.Variant, name={}):",
+                quote(&variant.name)
+            );
+            if let Some(content) = &variant.ty {
+                emit!(out, "    value: {}", self.ty(content));
+            } else {
+                emit!(out, "    pass");
+            }
+        }
+        emit!(out, "\n\n{ty}: typing.TypeAlias = {}", classes.join(" | "));
+    }
+
+    fn errors(&self, out: &mut String) {
+        let mut entries = Vec::new();
+        for (code, class) in self.model.rejections.iter().zip(&self.errors) {
+            emit!(out, "\n\nclass {class}(hostd.RejectedError):");
+            docstring(out, STEP, &format!("The plugin's rejection `{code}`."));
+            entries.push(format!("{}: {class}", quote(code)));
+        }
+        let open = "_REJECTIONS: dict[str, type[hostd.RejectedError]] = {";
+        emit!(out, "\n\n{}", list("", STEP, open, &entries, "}"));
+    }
+
+    /// `flavour` is `Async` or empty.
+    fn client(&mut self, out: &mut String, class: &str, flavour: &str) {
+        let (model, text) = (self.model, self.builtin("str"));
+        emit!(out, "\n\nclass {class}:");
+        let help = format!(
+            "{}\n\n`plugin` can name one of the plugin's databases, as `NAME@3`.",
+            model.summary
+        );
+        docstring(out, STEP, &help);
+        emit!(
+            out,
+            "
+    def __init__(self, client: hostd.{flavour}Client, plugin: {text} = {}) -> None:
+        self._plugin = typed.{flavour}Plugin(client, plugin, _REJECTIONS)",
+            quote(&model.name)
+        );
+        let mut methods = Scope::new(&[KEYWORDS, TAKEN]);
+        for command in &model.commands {
+            let method = methods.take(Case::Snake, &command.name);
+            self.command(out, &method, command, !flavour.is_empty());
+        }
+        let from = format!("from_revision: {text} | None = None");
+        let mut watch =
+            |name: &str, subject: &str, parameters: &[String], item: String, arguments: String| {
+                let open = format!(
+                    "def {}(",
+                    methods.take(Case::Snake, &format!("watch {name}"))
+                );
+                let parameters = [&["self".into(), "*".into()], parameters].concat();
+                let close = format!(") -> typed.{flavour}Watch[typed.{item}]:");
+                emit!(out, "\n{}", list(STEP, STEP, &open, &parameters, &close));
+                docstring(out, "        ", &format!("Watches the {subject} `{name}`."));
+                emit!(
+                    out,
+                    "        return self._plugin.watch_{subject}({}, {arguments}, from_revision)",
+                    quote(name)
+                );
+            };
+        for table in &model.tables {
+            let types = format!("{}, {}", self.ty(&table.key), self.ty(&table.row));
+            let parameters = [
+                format!("present: {} = False", self.builtin("bool")),
+                from.clone(),
+            ];
+            watch(
+                &table.name,
+                "table",
+                &parameters,
+                format!("RowEvent[{types}]"),
+                format!("{types}, present"),
+            );
+        }
+        for topic in &model.topics {
+            let payload = self.ty(&topic.payload);
+            watch(
+                &topic.name,
+                "topic",
+                std::slice::from_ref(&from),
+                format!("Message[{payload}]"),
+                payload,
+            );
+        }
+    }
+
+    fn command(&mut self, out: &mut String, method: &str, command: &Command, is_async: bool) {
+        let mut scope = Scope::new(&[KEYWORDS, TAKEN, "self options"]);
+        let (mut parameters, mut options) = (vec!["self".to_owned()], vec!["*".to_owned()]);
+        let (mut entries, mut notes) = (Vec::new(), Vec::new());
+        for argument in &command.arguments {
+            let name = scope.take(Case::Snake, &argument.label);
+            let list = if argument.is_option() {
+                &mut options
+            } else {
+                &mut parameters
+            };
+            list.push(format!("{name}: {}", self.parameter(argument)));
+            notes.extend(
+                argument
+                    .keyword()
+                    .map(|word| format!("`{name}` is {word}.")),
+            );
+            entries.push(match argument.ty {
+                Type::Word => format!("{}: typed.word({name})", quote(&argument.name)),
+                _ => format!("{}: {name}", quote(&argument.name)),
+            });
+        }
+        parameters.extend(options);
+        parameters.push("options: hostd.CallOptions | None = None".into());
+        let errors = command.rejections.iter();
+        let errors: Vec<_> = errors
+            .map(|index| format!("`{}`", self.errors[*index]))
+            .collect();
+        notes.extend(
+            (!errors.is_empty())
+                .then(|| format!("The plugin may reject it with {}.", errors.join(", "))),
+        );
+
+        let reply = self.ty(&command.reply);
+        let (def, wait) = if is_async {
+            ("async def", "await ")
+        } else {
+            ("def", "")
+        };
+        let (open, close) = (format!("{def} {method}("), format!(") -> {reply}:"));
+        emit!(out, "\n{}", list(STEP, STEP, &open, &parameters, &close));
+        docstring(
+            out,
+            "        ",
+            &format!("{}\n\n{}", command.help, notes.join("\n")),
+        );
+        let local = scope.take(Case::Snake, "arguments");
+        let arguments = if entries.is_empty() {
+            "{}"
+        } else {
+            emit!(
+                out,
+                "{}",
+                list("        ", STEP, &format!("{local} = {{"), &entries, "}")
+            );
+            &local
+        };
+        let result = if reply == "None" { "" } else { "return " };
+        let writes = if command.writes {
+            "writes=True"
+        } else {
+            "writes=False"
+        };
+        let items = [&quote(&command.name), arguments, &reply, "options", writes].map(String::from);
+        emit!(
+            out,
+            "{}",
+            list(
+                "        ",
+                STEP,
+                &format!("{result}{wait}self._plugin.call("),
+                &items,
+                ")"
+            )
+        );
+    }
+
+    /// The annotation of a parameter, and its default.
+    fn parameter(&mut self, argument: &Argument) -> String {
+        match argument.parameter_type() {
+            // A `list` is invariant, so that of `str` would not do.
+            Type::List(item) if *item == Type::Word => {
+                self.imports.insert("collections.abc");
+                format!("collections.abc.Sequence[{}]", self.ty(&item))
+            }
+            ty @ Type::Option(_) => format!("{} = None", self.ty(&ty)),
+            ty if argument.is_option() => format!("{} = False", self.ty(&ty)),
+            ty => self.ty(&ty),
+        }
+    }
+
+    fn builtin(&mut self, name: &str) -> String {
+        if self.members.contains(name) {
+            self.imported("builtins", name)
+        } else {
+            name.into()
+        }
+    }
+
+    fn imported(&mut self, module: &'static str, name: &str) -> String {
+        self.imports.insert(module);
+        format!("{module}.{name}")
+    }
+
+    fn ty(&mut self, ty: &Type) -> String {
+        match ty {
+            Type::Any => self.imported("typing", "Any"),
+            Type::Unit => "None".into(),
+            Type::Bool => self.builtin("bool"),
+            Type::Integer { .. } => self.builtin("int"),
+            Type::Float { .. } => self.builtin("float"),
+            Type::Text => self.builtin("str"),
+            Type::Bytes | Type::FixedBytes(_) => self.builtin("bytes"),
+            Type::Word => format!("{} | {}", self.builtin("str"), self.builtin("bytes")),
+            Type::Time => self.imported("datetime", "datetime"),
+            Type::Duration => self.imported("datetime", "timedelta"),
+            Type::Option(content) if **content == Type::Unit => "None".into(),
+            Type::Option(content) => format!("{} | None", self.ty(content)),
+            Type::List(item) => format!("{}[{}]", self.builtin("list"), self.ty(item)),
+            Type::Tuple(items) => {
+                let items: Vec<_> = items.iter().map(|item| self.ty(item)).collect();
+                format!("{}[{}]", self.builtin("tuple"), items.join(", "))
+            }
+            Type::Map(key, value) => format!(
+                "{}[{}, {}]",
+                self.builtin("dict"),
+                self.ty(key),
+                self.ty(value)
+            ),
+            Type::Named(index) => self.types[*index].clone(),
+        }
+    }
+}
+
+fn quote(text: &str) -> String {
+    text::quote(text, Escape::EightDigits)
+}
+
+fn docstring(out: &mut String, indent: &str, text: &str) {
+    // doctest would run what follows `>>>`.
+    let text = text.replace('\\', "\\\\").replace(">>>", "> > > ");
+    let mut lines = comment_lines(&text);
+    let is_single = lines.len() == 1;
+    for line in &mut lines {
+        if line.contains("\"\"\"") || (is_single && line.ends_with('"')) {
+            *line = line.replace('"', "\\\"");
+        }
+    }
+    let Some((first, rest)) = lines.split_first() else {
+        return;
+    };
+    if is_single {
+        return emit!(out, "{indent}\"\"\"{first}\"\"\"");
+    }
+    emit!(out, "{indent}\"\"\"{first}");
+    for line in rest {
+        emit!(out, "{}", format!("{indent}{line}").trim_end());
+    }
+    emit!(out, "{indent}\"\"\"");
+}

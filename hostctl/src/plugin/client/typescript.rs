@@ -1,0 +1,414 @@
+//! The client in TypeScript: one module, on top of `@hostd/client/typed`.
+
+use super::model::{Command, Definition, Field, Model, Shape, Type, Variant};
+use super::names::{Case, Scope};
+use super::text::{self, Escape, MARKER, comment_lines, emit, list};
+
+/// What cannot name a parameter.
+const KEYWORDS: &str = "arguments await break case catch class const continue debugger default delete do else enum eval \
+    export extends false finally for function if implements import in instanceof interface let new null package private \
+    protected public return static super switch this throw true try typeof undefined var void while with yield";
+/// What every object has, and what would make the client a promise.
+const PROPERTIES: &str = "constructor hasOwnProperty isPrototypeOf propertyIsEnumerable then toLocaleString toString valueOf";
+const GLOBALS: &str = "Date Map Object Omit Promise Record Uint8Array";
+const STEP: &str = "  ";
+
+struct TypeScript<'a> {
+    model: &'a Model,
+    scope: Scope,
+    types: Vec<String>,
+    codecs: Vec<String>,
+    errors: Vec<String>,
+}
+
+pub(super) fn source(model: &Model) -> String {
+    let mut scope = Scope::new(&[GLOBALS]);
+    let client = scope.take(Case::Pascal, &model.client_name());
+    let types = scope.take_all(Case::Pascal, model.definitions.iter().map(|d| &d.name));
+    let errors = model.rejections.iter().map(|code| format!("{code} error"));
+    let mut typescript = TypeScript {
+        model,
+        errors: scope.take_all(Case::Pascal, errors),
+        codecs: scope.take_all(Case::Pascal, types.iter().map(|ty| format!("{ty} codec"))),
+        types,
+        scope,
+    };
+    let mut out = format!("// {MARKER}\n\n");
+    let only_types = if model.rejections.is_empty() {
+        "type "
+    } else {
+        ""
+    };
+    emit!(out, "import {only_types}* as hostd from \"@hostd/client\";");
+    emit!(out, "import * as typed from \"@hostd/client/typed\";");
+    for (index, definition) in model.definitions.iter().enumerate() {
+        typescript.definition(&mut out, index, definition);
+    }
+    for (code, class) in model.rejections.iter().zip(&typescript.errors) {
+        emit!(out);
+        comment(&mut out, "", &format!("The plugin's rejection `{code}`."));
+        emit!(
+            out,
+            "export class {class} extends hostd.RejectedError {{\n  override name = \"{class}\";\n}}"
+        );
+    }
+    typescript.client(&mut out, &client);
+    out
+}
+
+impl TypeScript<'_> {
+    fn definition(&self, out: &mut String, index: usize, definition: &Definition) {
+        let ty = &self.types[index];
+        emit!(out);
+        comment(out, "", &definition.summary);
+        let (open, members, close) = match &definition.shape {
+            Shape::Record(fields) => ("record(() => ({ ", self.record(out, ty, fields), " }));"),
+            Shape::Names(names) => {
+                let names: Vec<_> = names.iter().map(|name| quote(name)).collect();
+                emit!(out, "export type {ty} = {};", names.join(" | "));
+                ("names(", names, ");")
+            }
+            Shape::Union(variants) => ("union(() => [", self.union(out, ty, variants), "]);"),
+        };
+        // The annotation lets codecs refer to each other in a circle.
+        let open = format!(
+            "const {}: typed.Codec<{ty}> = typed.{open}",
+            self.codecs[index]
+        );
+        emit!(out, "\n{}", list("", STEP, &open, &members, close));
+    }
+
+    /// Writes the type, and returns the members of its codec.
+    fn record(&self, out: &mut String, ty: &str, fields: &[Field]) -> Vec<String> {
+        if fields.is_empty() {
+            emit!(out, "export type {ty} = Record<never, never>;");
+            return Vec::new();
+        }
+        let (mut scope, mut members) = (Scope::new(&[PROPERTIES]), Vec::new());
+        emit!(out, "export interface {ty} {{");
+        for field in fields {
+            let name = scope.take(Case::Camel, &field.name);
+            self.property(
+                out,
+                &name,
+                &field.ty,
+                &field.summary,
+                matches!(field.ty, Type::Option(_)),
+            );
+            members.push(format!(
+                "{name}: [{}, {}]",
+                quote(&field.name),
+                self.codec(&field.ty)
+            ));
+        }
+        emit!(out, "}}");
+        members
+    }
+
+    /// Writes the type, and returns the members of its codec.
+    fn union(&self, out: &mut String, ty: &str, variants: &[Variant]) -> Vec<String> {
+        let (mut forms, mut members) = (Vec::new(), Vec::new());
+        for variant in variants {
+            let kind = quote(&variant.name);
+            if let Some(content) = &variant.ty {
+                forms.push(format!(
+                    "  | {{ kind: {kind}; value: {} }}",
+                    self.ty(content)
+                ));
+                members.push(format!("[{kind}, {}]", self.codec(content)));
+            } else {
+                forms.push(format!("  | {{ kind: {kind} }}"));
+                members.push(format!("[{kind}]"));
+            }
+        }
+        emit!(out, "export type {ty} =\n{};", forms.join("\n"));
+        members
+    }
+
+    fn property(&self, out: &mut String, name: &str, ty: &Type, help: &str, is_optional: bool) {
+        comment(out, STEP, help);
+        emit!(
+            out,
+            "  {name}{}: {};",
+            if is_optional { "?" } else { "" },
+            self.ty(ty)
+        );
+    }
+
+    fn client(&mut self, out: &mut String, class: &str) {
+        let model = self.model;
+        let (mut body, mut methods) = (String::new(), Scope::new(&[PROPERTIES]));
+        for command in &model.commands {
+            self.command(
+                &mut body,
+                out,
+                &methods.take(Case::Camel, &command.name),
+                command,
+            );
+        }
+        let mut watch = |name: &str, subject: &str, options: &str, item: &str, types: &[&Type]| {
+            let open = format!("{}(", methods.take(Case::Camel, &format!("watch {name}")));
+            let codecs: Vec<_> = types.iter().map(|ty| self.codec(ty)).collect();
+            let types: Vec<_> = types.iter().map(|ty| self.ty(ty)).collect();
+            let close = format!(
+                "): Promise<typed.Watch<typed.{item}<{}>>> {{",
+                types.join(", ")
+            );
+            emit!(body);
+            let help = format!(
+                "Watches the {} `{name}`. Resolves when the watch has begun.",
+                subject.to_lowercase()
+            );
+            comment(&mut body, STEP, &help);
+            emit!(
+                body,
+                "{}",
+                list(
+                    STEP,
+                    STEP,
+                    &open,
+                    &[format!("options: {options} = {{}}")],
+                    &close
+                )
+            );
+            emit!(
+                body,
+                "    return this.#plugin.watch{subject}({}, {}, options);\n  }}",
+                quote(name),
+                codecs.join(", ")
+            );
+        };
+        for table in &model.tables {
+            watch(
+                &table.name,
+                "Table",
+                "typed.WatchOptions",
+                "RowEvent",
+                &[&table.key, &table.row],
+            );
+        }
+        for topic in &model.topics {
+            watch(
+                &topic.name,
+                "Topic",
+                "Omit<typed.WatchOptions, \"present\">",
+                "Message",
+                &[&topic.payload],
+            );
+        }
+
+        emit!(out);
+        comment(out, "", &model.summary);
+        emit!(
+            out,
+            "export class {class} {{
+  readonly #plugin: typed.Plugin;
+
+  /** `plugin` can name one of the plugin's databases, as `NAME@3`. */
+  constructor(client: hostd.Client, plugin = {}) {{",
+            quote(&model.name)
+        );
+        let errors = model.rejections.iter().zip(&self.errors);
+        let errors: Vec<_> = errors
+            .map(|(code, class)| format!("[{}, {class}]", quote(code)))
+            .collect();
+        emit!(
+            out,
+            "{}",
+            list(
+                "    ",
+                STEP,
+                "this.#plugin = new typed.Plugin(client, plugin, [",
+                &errors,
+                "]);"
+            )
+        );
+        emit!(out, "  }}\n{body}}}");
+    }
+
+    /// Writes the method to `out`, and the interface of its optional arguments to `interfaces`.
+    fn command(
+        &mut self,
+        out: &mut String,
+        interfaces: &mut String,
+        method: &str,
+        command: &Command,
+    ) {
+        let mut locals = Scope::new(&[KEYWORDS, "args options typed"]);
+        let mut properties = Scope::new(&[PROPERTIES, "key signal stale timeoutMs"]);
+        let (mut parameters, mut entries, mut optional) = (Vec::new(), Vec::new(), String::new());
+        for argument in &command.arguments {
+            let mut ty = argument.parameter_type();
+            let value = if argument.is_option() {
+                let name = properties.take(Case::Camel, &argument.label);
+                let help = argument.keyword().map(|word| format!("`{word}`"));
+                ty = Type::Option(argument.ty.clone().into());
+                self.property(&mut optional, &name, &ty, &help.unwrap_or_default(), true);
+                format!("options.{name}")
+            } else {
+                let name = locals.take(Case::Camel, &argument.label);
+                let readonly = if matches!(ty, Type::List(_)) {
+                    "readonly "
+                } else {
+                    ""
+                };
+                parameters.push(format!("{name}: {readonly}{}", self.ty(&ty)));
+                name
+            };
+            entries.push(match ty {
+                Type::Text | Type::Bool if value == argument.name => value,
+                Type::Text | Type::Bool => format!("{}: {value}", key(&argument.name)),
+                Type::List(item) => format!(
+                    "{}: typed.encodeAll({}, {value})",
+                    key(&argument.name),
+                    self.codec(&item)
+                ),
+                _ => format!(
+                    "{}: {}.encode({value})",
+                    key(&argument.name),
+                    self.codec(&ty)
+                ),
+            });
+        }
+        let mut options = "hostd.RequestOptions".to_owned();
+        if !optional.is_empty() {
+            options = self.scope.take(Case::Pascal, &format!("{method} options"));
+            emit!(
+                interfaces,
+                "\n/** The optional arguments of `{method}`, and the options of any call. */"
+            );
+            emit!(
+                interfaces,
+                "export interface {options} extends hostd.RequestOptions {{\n{optional}}}"
+            );
+        }
+        parameters.push(format!("options: {options} = {{}}"));
+
+        let mut help = command.help.clone();
+        let errors = command.rejections.iter();
+        let errors: Vec<_> = errors
+            .map(|index| format!("`{}`", self.errors[*index]))
+            .collect();
+        if !errors.is_empty() {
+            help = format!(
+                "{help}\n\nThe plugin may reject it with {}.",
+                errors.join(", ")
+            );
+        }
+        emit!(out);
+        comment(out, STEP, &help);
+        let reply = if command.reply == Type::Unit {
+            "void".into()
+        } else {
+            self.ty(&command.reply)
+        };
+        let (open, close) = (
+            format!("async {method}("),
+            format!("): Promise<{reply}> {{"),
+        );
+        emit!(out, "{}", list(STEP, STEP, &open, &parameters, &close));
+        let args = if entries.is_empty() {
+            "{}"
+        } else {
+            emit!(
+                out,
+                "{}",
+                list("    ", STEP, "const args = { ", &entries, " };")
+            );
+            "args"
+        };
+        let open = format!(
+            "return this.#plugin.{}(",
+            if command.writes { "write" } else { "read" }
+        );
+        let items = [
+            &quote(&command.name),
+            args,
+            &self.codec(&command.reply),
+            "options",
+        ]
+        .map(String::from);
+        emit!(out, "{}\n  }}", list("    ", STEP, &open, &items, ");"));
+    }
+
+    fn ty(&self, ty: &Type) -> String {
+        match ty {
+            Type::Any => "hostd.Reply".into(),
+            Type::Unit => "undefined".into(),
+            Type::Bool => "boolean".into(),
+            Type::Integer { bits: 64, .. } => "bigint".into(),
+            Type::Integer { .. } | Type::Float { .. } => "number".into(),
+            Type::Text => "string".into(),
+            Type::Bytes | Type::FixedBytes(_) => "Uint8Array".into(),
+            Type::Word => "string | Uint8Array".into(),
+            Type::Time => "Date".into(),
+            Type::Duration => "typed.Milliseconds".into(),
+            Type::Option(content) if **content == Type::Unit => "undefined".into(),
+            Type::Option(content) => format!("{} | undefined", self.ty(content)),
+            Type::List(item) if matches!(**item, Type::Option(_) | Type::Word) => {
+                format!("({})[]", self.ty(item))
+            }
+            Type::List(item) => format!("{}[]", self.ty(item)),
+            Type::Tuple(items) => {
+                let items: Vec<_> = items.iter().map(|item| self.ty(item)).collect();
+                format!("[{}]", items.join(", "))
+            }
+            Type::Map(key, value) => format!("Map<{}, {}>", self.ty(key), self.ty(value)),
+            Type::Named(index) => self.types[*index].clone(),
+        }
+    }
+
+    fn codec(&self, ty: &Type) -> String {
+        let (name, parts): (_, Vec<&Type>) = match ty {
+            Type::Any => ("any", vec![]),
+            Type::Unit => ("unit", vec![]),
+            Type::Bool => ("boolean", vec![]),
+            Type::Integer { bits: 64, .. } => ("bigint", vec![]),
+            Type::Integer { .. } | Type::Float { .. } => ("number", vec![]),
+            Type::Text => ("text", vec![]),
+            Type::Bytes | Type::FixedBytes(_) => ("bytes", vec![]),
+            Type::Word => ("word", vec![]),
+            Type::Time => ("time", vec![]),
+            Type::Duration => ("duration", vec![]),
+            Type::Option(content) => ("option", vec![content]),
+            Type::List(item) => ("list", vec![item]),
+            Type::Tuple(items) => ("tuple", items.iter().collect()),
+            Type::Map(key, value) => ("map", vec![key, value]),
+            Type::Named(index) => return self.codecs[*index].clone(),
+        };
+        let parts: Vec<_> = parts.into_iter().map(|part| self.codec(part)).collect();
+        if parts.is_empty() {
+            format!("typed.{name}")
+        } else {
+            format!("typed.{name}({})", parts.join(", "))
+        }
+    }
+}
+
+/// A key in an object literal. In brackets, even `__proto__` is only a key.
+fn key(name: &str) -> String {
+    if name == Case::Snake.apply(name) {
+        name.into()
+    } else {
+        format!("[{}]", quote(name))
+    }
+}
+
+fn quote(text: &str) -> String {
+    text::quote(text, Escape::Braces)
+}
+
+fn comment(out: &mut String, indent: &str, text: &str) {
+    // `@` begins a tag or a directive of the compiler.
+    match comment_lines(&text.replace("*/", "*\\/").replace('@', "\\@")).as_slice() {
+        [] => {}
+        [line] => emit!(out, "{indent}/** {line} */"),
+        lines => {
+            emit!(out, "{indent}/**");
+            for line in lines {
+                emit!(out, "{}", format!("{indent} * {line}").trim_end());
+            }
+            emit!(out, "{indent} */");
+        }
+    }
+}
