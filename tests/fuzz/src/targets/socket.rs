@@ -56,9 +56,10 @@ fn run(bytes: &[u8]) {
     }
     let is_raw = flags & RAW != 0;
     let lines = rest.split(|byte| *byte == b'\n');
-    let frames = match is_raw {
-        true => rest.to_vec(),
-        false => lines.flat_map(|line| frame(TEXT, line)).collect(),
+    let frames = if is_raw {
+        rest.to_vec()
+    } else {
+        lines.flat_map(|line| frame(TEXT, line)).collect()
     };
     sent.extend(frames.repeat(if flags & REPEATED == 0 { 1 } else { 20 }));
     // No message may be empty, so the node answers what is running, and closes the connection.
