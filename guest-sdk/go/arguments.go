@@ -67,7 +67,7 @@ func (c *command) declareArguments(arguments reflect.Type) {
 	for i := range arguments.NumField() {
 		field := arguments.Field(i)
 		place := "argument " + field.Name + " of " + c.name
-		f, ok := readArgument(field, place, "key", "secret", "keyword=", "flag=", "alternate", "json", "name=")
+		f, ok := readArgument(field, place, codec.AllOptions...)
 		switch {
 		case !ok:
 		case f.Options.Has("alternate"):

@@ -60,7 +60,7 @@ fn imports(module: &[u8]) -> Result<Vec<(&str, &str)>> {
 }
 
 /// Checks what the component exports and imports.
-fn check_world(component: &[u8]) -> Result<()> {
+pub(crate) fn check_world(component: &[u8]) -> Result<()> {
     let mut exports = Vec::new();
     // Modules and components inside the component have exports and imports of their own.
     let mut depth = 0;

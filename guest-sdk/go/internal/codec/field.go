@@ -22,6 +22,9 @@ type Field struct {
 // Options has the options of a struct tag `hostd:"key,name=id"`, each with its value.
 type Options map[string]string
 
+// AllOptions is what a field can have. A record ignores the options of arguments, so that a struct can be both.
+var AllOptions = []string{"key", "secret", "name=", "keyword=", "flag=", "alternate", "json"}
+
 // Has says whether the tag has an option.
 func (o Options) Has(option string) bool {
 	_, ok := o[option]
@@ -61,7 +64,7 @@ func ReadField(field reflect.StructField, place string, allowed ...string) (Fiel
 }
 
 func (t *Type) addFields() {
-	first, allowed := 0, []string{"key", "secret", "name="}
+	first, allowed := 0, AllOptions
 	if t.Kind != Record {
 		first, allowed = 1, []string{"name="}
 	}

@@ -178,9 +178,12 @@ func isSDK(t reflect.Type, name string) bool {
 // IsScalar says whether the type can be a field of a key, and an argument that is not JSON.
 func (t *Type) IsScalar() bool { return t.Kind >= Bool && t.Kind <= Enum }
 
+// isPage says whether the type is a hostd.Page.
+func (t *Type) isPage() bool { return t.Go.PkgPath() == sdk && strings.HasPrefix(t.Go.Name(), "Page[") }
+
 // Name returns the type's name in the schema, or "" if it is described where it is used.
 func (t *Type) Name() string {
-	if t.Kind != Record && t.Kind != Enum && t.Kind != OneOf || t.Go.PkgPath() == sdk {
+	if t.Kind != Record && t.Kind != Enum && t.Kind != OneOf || t.isPage() {
 		return ""
 	}
 	// Pair[shop.Order,int] becomes PairOrderInt.

@@ -1,0 +1,132 @@
+//! Builds a plugin in Go, with an ordinary `go` and nothing else. It writes nothing into the plugin's directory.
+
+mod component;
+mod toolchain;
+
+use std::path::Path;
+
+use anyhow::{Context as _, Result, bail};
+use serde_json::{Value, json};
+
+use crate::Options;
+use toolchain::Go;
+
+/// The module of guest-sdk/go.
+const SDK: &str = "hostd.local/sdk";
+
+/// The name that the generated file has in the author's package. It exists only in the compiler's overlay.
+const GENERATED: &str = "zz_hostd_source.go";
+
+pub(crate) fn build(directory: &Path, _options: &Options) -> Result<Vec<u8>> {
+    let go = Go::find(directory)?;
+    let package = Package::list(&go)?;
+    let scratch = tempfile::tempdir().context("cannot make a temporary directory")?;
+    let overlay = scratch.path().join("overlay.json");
+    let generated = scratch.path().join(GENERATED);
+    let module = scratch.path().join("module.wasm");
+
+    // Comments and rejection codes are not in the compiled program, so a tool of the SDK reads them from the source.
+    let mut reader = go.native();
+    reader.args([
+        "run",
+        "-buildvcs=false",
+        &format!("{SDK}/internal/cmd/source"),
+    ]);
+    let source =
+        Go::output(reader.args(&package.files)).context("cannot read the plugin's comments")?;
+    std::fs::write(&generated, source)?;
+    let replaced = format!("{}/{GENERATED}", package.directory);
+    std::fs::write(
+        &overlay,
+        json!({"Replace": {replaced: generated}}).to_string(),
+    )?;
+
+    // guest-sdk/go/internal/host explains the tag and the last two flags.
+    let flags = format!(
+        "-ldflags=-s -w -buildid= -checklinkname=0 -X {SDK}/internal/host.module={}",
+        package.module
+    );
+    let mut compiler = go.for_plugins("build");
+    compiler.args(["-buildmode=c-shared", &flags]);
+    compiler
+        .arg("-overlay")
+        .arg(&overlay)
+        .arg("-o")
+        .arg(&module);
+    Go::output(&mut compiler).context("the plugin does not compile")?;
+    component::make(&std::fs::read(&module)?)
+}
+
+/// The plugin's package `main`.
+#[derive(Debug, PartialEq, Eq)]
+struct Package {
+    /// The path of its module.
+    module: String,
+    directory: String,
+    /// Its files, and those of the packages of the same module that it imports.
+    files: Vec<String>,
+}
+
+impl Package {
+    fn list(go: &Go) -> Result<Self> {
+        let mut list = go.for_plugins("list");
+        list.args(["-deps", "-json=ImportPath,Name,Dir,GoFiles,Module"]);
+        Self::parse(&Go::output(&mut list).context("the plugin does not compile")?)
+    }
+
+    /// Reads the output of `go list -deps`, in which the listed package comes last.
+    fn parse(listed: &[u8]) -> Result<Self> {
+        let packages = serde_json::Deserializer::from_slice(listed).into_iter();
+        let packages: Vec<Value> = packages.collect::<Result<_, _>>()?;
+        let main = packages.last().context("`go list` found no package")?;
+        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+        if main["Name"] != "main" {
+            bail!(
+                "this is the package `{}`, and a plugin is a package `main`; `hostctl plugin new DIR --lang go` makes one",
+                text(&main["Name"])
+            );
+        }
+        if !packages.iter().any(|package| package["ImportPath"] == SDK) {
+            bail!(
+                "this program is no plugin, because it does not import \"{SDK}\"; `hostctl plugin new DIR --lang go` makes one"
+            );
+        }
+        let own = packages
+            .iter()
+            .filter(|package| package["Module"]["Path"] == main["Module"]["Path"]);
+        let files = own.flat_map(|package| {
+            let names = package["GoFiles"].as_array().into_iter().flatten();
+            names.map(move |name| format!("{}/{}", text(&package["Dir"]), text(name)))
+        });
+        Ok(Self {
+            module: text(&main["Module"]["Path"]),
+            directory: text(&main["Dir"]),
+            files: files.collect(),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DEPENDENCIES: &str = r#"
+        {"ImportPath": "fmt", "Name": "fmt", "Dir": "/go/fmt", "GoFiles": ["print.go"]}
+        {"ImportPath": "hostd.local/sdk", "Name": "hostd", "Dir": "/sdk", "GoFiles": ["doc.go"], "Module": {"Path": "hostd.local/sdk"}}
+        {"ImportPath": "shop/seats", "Name": "seats", "Dir": "/shop/seats", "GoFiles": ["seats.go"], "Module": {"Path": "shop"}}"#;
+    const MAIN: &str = r#"{"ImportPath": "shop", "Name": "main", "Dir": "/shop", "GoFiles": ["main.go"], "Module": {"Path": "shop"}}"#;
+
+    #[test]
+    fn only_the_files_of_the_authors_module_are_read() {
+        let package = Package::parse([DEPENDENCIES, MAIN].concat().as_bytes()).unwrap();
+        assert_eq!((&*package.module, &*package.directory), ("shop", "/shop"));
+        assert_eq!(package.files, ["/shop/seats/seats.go", "/shop/main.go"]);
+    }
+
+    #[test]
+    fn a_library_or_a_program_without_the_sdk_is_refused() {
+        let error = |listed: &str| Package::parse(listed.as_bytes()).unwrap_err().to_string();
+        assert!(error(DEPENDENCIES).contains("the package `seats`"));
+        assert!(error(MAIN).contains("does not import \"hostd.local/sdk\""));
+    }
+}

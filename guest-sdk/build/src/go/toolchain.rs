@@ -1,0 +1,90 @@
+//! Finds and runs the program `go`.
+
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use anyhow::{Context as _, Result, bail};
+
+/// `go:wasmexport` came with Go 1.24.
+const MINOR_VERSION_MIN: u32 = 24;
+
+const INSTALL: &str = "install Go 1.24 or later from https://go.dev/dl";
+
+/// A Go that can build plugins, for the module in a directory. Its go.mod can choose another toolchain.
+pub(super) struct Go {
+    directory: PathBuf,
+}
+
+impl Go {
+    pub(super) fn find(directory: &Path) -> Result<Self> {
+        let go = Self {
+            directory: directory.to_owned(),
+        };
+        let version = Self::output(go.native().arg("version"))?;
+        check_version(&String::from_utf8_lossy(&version))?;
+        Ok(go)
+    }
+
+    /// A command for this machine, without the variables that would make a plugin's bytes depend on the shell.
+    pub(super) fn native(&self) -> Command {
+        let mut command = Command::new("go");
+        command.current_dir(&self.directory).stdin(Stdio::null());
+        for variable in ["GOOS", "GOARCH", "GOWASM", "GOEXPERIMENT", "GOFIPS140"] {
+            command.env_remove(variable);
+        }
+        command.env("CGO_ENABLED", "0");
+        command
+    }
+
+    /// `go build` or `go list` for WebAssembly.
+    pub(super) fn for_plugins(&self, subcommand: &str) -> Command {
+        let mut command = self.native();
+        command.env("GOOS", "wasip1").env("GOARCH", "wasm");
+        command.args([subcommand, "-tags=hostd", "-trimpath", "-buildvcs=false"]);
+        command
+    }
+
+    /// Runs a command, and returns its standard output. The error has its standard error.
+    pub(super) fn output(command: &mut Command) -> Result<Vec<u8>> {
+        let output = match command.output() {
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                bail!("there is no `go` in the PATH; {INSTALL}")
+            }
+            output => output.context("cannot run `go`")?,
+        };
+        if !output.status.success() {
+            let errors = String::from_utf8_lossy(&output.stderr);
+            bail!("go says:\n{}", errors.trim_end());
+        }
+        Ok(output.stdout)
+    }
+}
+
+/// Checks the output of `go version`. One that it does not understand is left to the compiler.
+fn check_version(line: &str) -> Result<()> {
+    let minor = line.split_once("go1.").and_then(|(_, rest)| {
+        let digits = rest.split(|c: char| !c.is_ascii_digit()).next()?;
+        digits.parse::<u32>().ok()
+    });
+    match minor {
+        Some(minor) if minor < MINOR_VERSION_MIN => {
+            bail!("Go 1.{minor} cannot build plugins; {INSTALL}")
+        }
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_old_go_is_refused() {
+        let error = check_version("go version go1.23.4 linux/amd64").unwrap_err();
+        assert!(error.to_string().starts_with("Go 1.23 cannot"), "{error}");
+        for new in ["go1.24.0", "go1.26rc1", "devel go1.100-abc", "go2.0"] {
+            check_version(&format!("go version {new} linux/amd64")).unwrap();
+        }
+    }
+}

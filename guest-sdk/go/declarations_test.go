@@ -1,0 +1,183 @@
+package hostd
+
+import (
+	"fmt"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"hostd.local/sdk/internal/codec"
+)
+
+func resetDeclarations(t *testing.T) {
+	t.Cleanup(func() { declared = declarations{} })
+	declared = declarations{}
+}
+
+func declareCommand[A any]() {
+	Read("c", func(*View, A) (None, error) { return None{}, nil })
+}
+
+type keyed[T any] struct {
+	ID    int `hostd:"key"`
+	Value T
+}
+
+func TestMistakesAreExplained(t *testing.T) {
+	type badTag struct {
+		ID int `hostd:"primary"`
+	}
+	type late struct {
+		First  *int
+		Second int
+	}
+	type plainKeyword struct {
+		By int `hostd:"keyword=BY"`
+	}
+	type jsonKey struct {
+		Tree tree `hostd:"key"`
+	}
+	for want, declare := range map[string]func(){
+		"keyed[chan int].Value: chan int is not supported": func() { NewTable[int, keyed[chan int]]("t") },
+		"use hostd.Time":                               func() { NewTable[int, keyed[time.Time]]("t") },
+		"which only replies can have":                  func() { NewTable[int, keyed[[]any]]("t") },
+		`badTag.ID: the tag has the option "primary"`:  func() { NewTable[int, badTag]("t") },
+		"hostd.tree has none":                          func() { NewTable[int, tree]("t") },
+		"must be uint64 and not string":                func() { NewTable[string, order]("t") },
+		"must be struct{ Row string; Number uint16 }":  func() { NewTable[string, seat]("t") },
+		`order has no field "Buyer"; it has ID, Custo`: func() { NewTable[uint64, order]("t").Index("i", "Buyer") },
+		"an index takes scalars":                       func() { NewTable[uint64, order]("t").Index("i", "Seats") },
+		"must begin with a lowercase letter":           func() { Register(Plugin{Name: "Shop"}) },
+		"the fields of a struct, not a string":         declareCommand[string],
+		"argument Second of c: an argument that must":  declareCommand[late],
+		"so its type is *int":                          declareCommand[plainKeyword],
+		"keys inside a JSON argument":                  declareCommand[jsonKey],
+		"nothing can follow a repeated argument":       declareCommand[struct{ A, B []int }],
+		"another command has this name":                func() { declareCommand[None](); declareCommand[None]() },
+		"not in a command":                             func() { declared.isComplete = true; NewTopic[int]("t") },
+		"float64 cannot be its key":                    func() { NewJob[float64, int]("j", nil) },
+		"Plugin.Migrates: list the schema versions":    func() { MigrateCounter("c", nil); checkMigrations() },
+	} {
+		t.Run(want, func(t *testing.T) {
+			resetDeclarations(t)
+			defer func() {
+				if got := fmt.Sprint(recover()); !strings.Contains(got, want) {
+					t.Error(got)
+				}
+			}()
+			declare()
+		})
+	}
+}
+
+func TestUsageNamesArgumentsWithDashes(t *testing.T) {
+	resetDeclarations(t)
+	Write("take", func(*Context, struct {
+		QueueID    string
+		HTTPStatus *int
+		SeatIDs    *[]int `hostd:"keyword=of"`
+		All        bool   `hostd:"flag=ALL"`
+	}) (*int, error) {
+		return nil, nil
+	}, Blocking())
+	if got := findCommand("take").usage(); got != "take queue-id [http-status] [OF seat-ids] [ALL] [WAIT duration]" {
+		t.Error(got)
+	}
+}
+
+func TestHelpHasSummaryDetailsAndExamples(t *testing.T) {
+	c := command{help: "Sets\na value.\n\nMore\ntext.\n\nExample: set a\nExample: set b\n"}
+	summary, details, examples := c.helpParts()
+	if summary != "Sets a value." || details != "More\ntext." || !reflect.DeepEqual(examples, []string{"set a", "set b"}) {
+		t.Errorf("%q %q %q", summary, details, examples)
+	}
+}
+
+func TestDurationsHaveTheSyntaxOfHumantime(t *testing.T) {
+	for text, want := range map[string]time.Duration{
+		"0": 0, "90s": 90 * time.Second, "1h 30min": 90 * time.Minute, "1.5d": 36 * time.Hour, "2 weeks1ns": 336*time.Hour + 1,
+		"1000y": 1<<63 - 1, "": -1, "5": -1, "-5m": -1, "soon": -1, "1.2.3s": -1,
+	} {
+		if got, ok := parseDuration(text); ok != (want >= 0) || ok && got != want {
+			t.Errorf("%q is %v, %t", text, got, ok)
+		}
+	}
+}
+
+func TestIntegersHaveOneForm(t *testing.T) {
+	for text, want := range map[string]bool{
+		"0": true, "-9223372036854775808": true, "18446744073709551615": true, "": false, "-": false, "-0": false,
+		"01": false, "+1": false, "1 ": false, "-9223372036854775809": false, "18446744073709551616": false,
+	} {
+		if _, _, ok := parseInteger([]byte(text)); ok != want {
+			t.Errorf("%q: %t", text, ok)
+		}
+	}
+}
+
+// The bytes are those of StateKey and StateValue in the Rust SDK.
+func TestJobsAreStoredAsInRust(t *testing.T) {
+	type key struct {
+		Tuple
+		Site   string
+		Number int16
+	}
+	type state struct {
+		Tuple
+		Names []string
+		Count *uint32
+		Tree  tree
+	}
+	count := uint32(7)
+	k, s := key{Site: "a\x00", Number: -2}, state{Names: []string{"x"}, Count: &count, Tree: tree{Value: 1}}
+	keyPlan, statePlan := codec.Of(reflect.TypeOf(k), ""), codec.Of(reflect.TypeOf(s), "")
+	storedKey, storedState := keyPlan.AppendJobKey(nil, codec.Pointer(&k)), statePlan.AppendJobState(nil, codec.Pointer(&s))
+	checkHex(t, k, storedKey, "6100ff0000"+"7ffe")
+	checkHex(t, s, storedState, "010178"+"0107000000"+"09cad35e0101d2c9a900")
+
+	var readKey key
+	var readState state
+	rest, ok := keyPlan.CutJobKey(storedKey, codec.Pointer(&readKey))
+	if !ok || len(rest) > 0 || readKey != k {
+		t.Error(readKey)
+	}
+	if !statePlan.DecodeJobState(storedState, codec.Pointer(&readState)) || !reflect.DeepEqual(readState, s) {
+		t.Error(readState)
+	}
+}
+
+func TestAMigrationMovesRowsWithTheirSequenceAndKeepsOtherKeys(t *testing.T) {
+	resetDeclarations(t)
+	old, renamed := NewTable[int, keyed[int]]("old"), NewTable[int, keyed[string]]("new")
+	MigrateTable("old", renamed, func(row keyed[int]) (*keyed[string], error) {
+		if row.Value == 0 {
+			return nil, nil
+		}
+		return &keyed[string]{row.ID + 1, fmt.Sprint(row.Value)}, nil
+	}, 1)
+	kept, removed, want := keyed[int]{1, 5}, keyed[int]{2, 0}, keyed[string]{2, "5"}
+	sequence := func(name string) Pair { return Pair{codec.Prefix(tagSequence, name), []byte("12345678")} }
+	for _, test := range []struct {
+		from uint32
+		old  Pair
+		want []Pair
+	}{
+		{1, pairOf(old, kept), []Pair{pairOf(renamed, want)}},
+		{1, pairOf(old, removed), nil},
+		{1, sequence("old"), []Pair{sequence("new")}},
+		{1, sequence("other"), []Pair{sequence("other")}},
+		{2, pairOf(old, kept), []Pair{pairOf(old, kept)}},
+	} {
+		if got, err := migrateKey(test.from, test.old); err != nil || !reflect.DeepEqual(got, test.want) {
+			t.Errorf("%q becomes %q, %v", test.old, got, err)
+		}
+	}
+	if _, err := migrateKey(1, Pair{pairOf(old, kept).Key, nil}); err == nil || codeOf(err) != "unreadable" {
+		t.Error(err)
+	}
+}
+
+func pairOf[K, R any](t *Table[K, R], row R) Pair {
+	return Pair{t.table.keysOf(codec.Pointer(&row)).row, t.table.row.Append(nil, codec.Pointer(&row))}
+}

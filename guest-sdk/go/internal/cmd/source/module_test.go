@@ -1,0 +1,60 @@
+package main
+
+import (
+	"go/parser"
+	"go/token"
+	"reflect"
+	"testing"
+
+	"hostd.local/sdk/source"
+)
+
+const shop = `package main
+
+import sdk "hostd.local/sdk"
+
+const buyName = "buy"
+
+var errClosed = sdk.NewError("closed", "it is closed")
+var mail = sdk.NewJob("mail", unused)
+
+type Order struct {
+	// The buyer's
+	// name.
+	Customer string
+	Cents    int
+}
+
+func init() {
+	sdk.Write(buyName, buy)
+	// Says hello.
+	sdk.Read("hello", func() { unused := 1; print(unused) })
+}
+
+// buy sells a seat.
+func buy() { mail.Start(); Order{}.pay(); print(errClosed) }
+
+func (Order) pay() { buy(); sdk.Reject("declined", "") }
+
+func unused() { sdk.Reject("unused", "") }
+`
+
+func TestCommentsAndReachableCodesAreFound(t *testing.T) {
+	files := token.NewFileSet()
+	file, err := parser.ParseFile(files, "main.go", shop, parser.ParseComments)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var m module
+	m.add(files, ".", file)
+	commands := []source.Command{
+		{Name: "buy", Help: "Sells a seat.\n", Rejections: []string{"closed", "declined"}},
+		{Name: "hello", Help: "Says hello.\n"},
+	}
+	if got := m.commands(); !reflect.DeepEqual(got, commands) {
+		t.Errorf("%q", got)
+	}
+	if fields := []source.Field{{Struct: "Order", Name: "Customer", Summary: "The buyer's name."}}; !reflect.DeepEqual(m.fields, fields) {
+		t.Errorf("%q", m.fields)
+	}
+}
