@@ -1,0 +1,133 @@
+//go:build generated
+
+// Calls the plugins zoo and kv through generated clients. The test generates them, and sets the build tag.
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"log"
+	"math"
+	"reflect"
+	"strings"
+	"time"
+
+	hostd "hostd.local/client"
+	"hostd.local/client/typed"
+
+	"example/awkward"
+	"example/kv"
+	"example/zoo"
+)
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		log.Panic(err)
+	}
+	return value
+}
+
+func equal[T any](got, want T) {
+	if !reflect.DeepEqual(got, want) {
+		log.Panicf("got %#v, want %#v", got, want)
+	}
+}
+
+func main() {
+	ctx := context.Background()
+	client := must(hostd.Connect(ctx, hostd.Config{}))
+	defer client.Close()
+	values(ctx, zoo.New(client))
+	arguments(ctx, zoo.New(client))
+	writes(ctx, zoo.New(client))
+	olderClient(ctx, awkward.New(client))
+	withoutSchema(ctx, kv.New(client))
+}
+
+func values(ctx context.Context, z *zoo.Client) {
+	sample := zoo.Sample{
+		Tame: true, Small: -128, Least: math.MinInt64, Most: math.MaxUint64, Ratio: 0.1,
+		Limits: []float64{math.Inf(-1), 0.1, 1e300},
+		Class:  "größe",
+		Bytes:  []byte{0, 255},
+		Digest: [4]byte{1, 2, 3, 255},
+		BornAt: time.Unix(1_700_000_000, 123_456_789).UTC(),
+		Nap:    90*time.Minute + time.Nanosecond,
+		Gaps:   []*string{nil, typed.Some("")},
+		Pair:   zoo.Tuple2[string, int64]{V0: "a", V1: -1},
+		ByName: map[string]uint32{"__proto__": 1}, ByID: map[uint64]zoo.Diet{math.MaxUint64: zoo.DietRawMeat},
+		ByDiet:  map[zoo.Diet]bool{zoo.DietPlants: false},
+		ByBytes: []zoo.Tuple2[[]byte, uint8]{{V0: []byte{255}, V1: 7}},
+		Origins: []zoo.Origin{{Wild: true}, {Zoo: typed.Some("")}, {Bred: &zoo.OriginBredValue{Mother: 1}}},
+		Pedigree: zoo.Pedigree{
+			Name: "cub", Mother: &zoo.Pedigree{Name: "mother", Young: []zoo.Pedigree{}}, Young: []zoo.Pedigree{},
+		},
+	}
+	equal(must(z.Echo(ctx, sample)), sample)
+	for _, origin := range sample.Origins {
+		equal(must(z.EchoOrigin(ctx, origin)), origin)
+	}
+	_, err := z.EchoOrigin(ctx, zoo.Origin{})
+	equal(strings.Contains(err.Error(), "set exactly one"), true)
+
+	got := must(z.EchoScalars(ctx, sample.Most, math.Inf(1), true, sample.Bytes, sample.BornAt, sample.Nap, zoo.DietRawMeat))
+	equal([]any{got.V0.V0, got.V0.V1, got.V0.V2, got.V1, got.V2.V0, got.V2.V1, got.V3},
+		[]any{sample.Most, math.Inf(1), true, sample.Bytes, sample.BornAt, sample.Nap, zoo.DietRawMeat})
+}
+
+func arguments(ctx context.Context, z *zoo.Client) {
+	equal(must(z.Describe(ctx, "a", nil, hostd.WithStale())), "[97] None None None false")
+	options := zoo.DescribeOptions{Second: typed.Some("b"), Time: typed.Some(time.Second), Loud: true}
+	equal(must(z.Describe(ctx, "\xff", &options)), `[255] None Some("b") Some(1s) true`)
+	equal(must(z.List(ctx, []string{"a", "b"}, []int64{1, 2})), []zoo.Tuple2[string, int64]{{V0: "a", V1: 1}, {V0: "b", V1: 2}})
+}
+
+func writes(ctx context.Context, z *zoo.Client) {
+	animal := zoo.Animal{House: "a/b", ID: math.MaxUint64, Diet: zoo.DietPlants, Keeper: zoo.Keeper{Name: "ada", Phone: "555"}, Chip: "4242"}
+	equal(fmt.Sprint(animal), "{House:a/b ID:18446744073709551615 Diet:plants Keeper:{Name:ada}}")
+	key := zoo.AnimalsKey{House: animal.House, ID: animal.ID}
+	watched := zoo.WatchedAnimal{House: animal.House, ID: animal.ID, Diet: animal.Diet, Keeper: zoo.WatchedKeeper{Name: "ada"}}
+
+	admit := func() { equal(must(z.Admit(ctx, animal)), animal.ID) }
+	for message, err := range z.WatchArrived(ctx, typed.WatchOptions{OnBegin: admit}) {
+		equal(must(message, err).Topic, "arrived/a/b")
+		equal(message.Payload, watched)
+		break
+	}
+	equal(must(z.Find(ctx, animal.House, animal.ID)), &animal)
+	equal(must(z.Find(ctx, animal.House, 1)), nil)
+
+	_, err := z.Admit(ctx, zoo.Animal{House: "attic", Diet: zoo.DietPlants})
+	equal([]bool{errors.Is(err, zoo.ErrNoRoom), errors.Is(err, zoo.ErrDuplicate)}, []bool{true, false})
+	equal(errors.Is(z.Release(ctx, "attic", 0), hostd.ErrNotFound), true)
+
+	pull, stop := iter.Pull2(z.WatchAnimals(ctx, typed.WatchOptions{Present: true}))
+	defer stop()
+	expect := func(kind hostd.EventType, key zoo.AnimalsKey, row zoo.WatchedAnimal) {
+		event, err, _ := pull()
+		for err == nil && event.Type == hostd.EventProgress {
+			event, err, _ = pull()
+		}
+		equal([]any{event.Type, event.Key, event.Row, err}, []any{kind, key, row, nil})
+	}
+	expect(hostd.EventBegin, zoo.AnimalsKey{}, zoo.WatchedAnimal{})
+	expect(hostd.EventPresent, key, watched)
+	expect(hostd.EventSynced, zoo.AnimalsKey{}, zoo.WatchedAnimal{})
+	equal(z.Release(ctx, animal.House, animal.ID), nil)
+	expect(hostd.EventDelete, key, zoo.WatchedAnimal{})
+	admit()
+	expect(hostd.EventPut, key, watched)
+}
+
+func olderClient(ctx context.Context, older *awkward.Client) {
+	equal(must(older.Find(ctx, "a/b", math.MaxUint64, hostd.WithPlugin("zoo"))), &awkward.FindReply{ID: math.MaxUint64})
+	_, err := older.EchoOrigin(ctx, awkward.EchoOriginOrigin{Zoo: typed.Some("a")}, hostd.WithPlugin("zoo"))
+	equal(errors.Is(err, typed.ErrMismatch) && strings.Contains(err.Error(), `unknown variant "zoo"`), true)
+}
+
+func withoutSchema(ctx context.Context, k *kv.Client) {
+	must(k.Set(ctx, "a", "\xff", &kv.SetOptions{Seconds: typed.Some[int64](1000)}))
+	equal(must(k.Get(ctx, "a")).Value(), any([]byte{255}))
+}

@@ -1,0 +1,116 @@
+"""Calls the plugins zoo and kv through generated clients."""
+
+import asyncio
+import math
+from collections.abc import Iterator
+from contextlib import contextmanager
+from datetime import UTC, datetime, timedelta
+
+import awkward_client as awkward
+import hostd
+import kv_client as kv
+import zoo_client as zoo
+from hostd import typed
+
+MOST = 2**64 - 1
+
+
+@contextmanager
+def raises(kind: type[Exception], text: str) -> Iterator[None]:
+    try:
+        yield
+    except kind as error:
+        assert text in str(error), error
+    else:
+        raise AssertionError(f"no {kind.__name__}")
+
+
+def values(z: zoo.ZooClient) -> None:
+    sample = zoo.Sample(
+        tame=True,
+        small=-128,
+        least=-(2**63),
+        most=MOST,
+        ratio=0.1,
+        limits=[-math.inf, 0.1, 1e300],
+        class_="größe",
+        bytes=b"\0\xff",
+        digest=b"\1\2\3\xff",
+        born_at=datetime(2023, 11, 14, 22, 13, 20, 123456, UTC),
+        nap=timedelta(days=2, microseconds=1),
+        gaps=[None, ""],
+        pair=("a", -1),
+        by_name={"__proto__": 1},
+        by_id={MOST: zoo.Diet.RAW_MEAT},
+        by_diet={zoo.Diet.PLANTS: False},
+        by_bytes=[(b"\xff", 7)],
+        origins=[zoo.OriginWild(), zoo.OriginZoo(""), zoo.OriginBred(zoo.OriginBredValue(mother=1))],
+        pedigree=zoo.Pedigree(name="cub", mother=zoo.Pedigree(name="mother", young=[]), young=[]),
+    )
+    assert z.echo(sample) == sample
+    assert [z.echo_origin(origin) for origin in sample.origins] == sample.origins
+
+    scalars = z.echo_scalars(MOST, math.inf, True, sample.bytes, sample.born_at, sample.nap, zoo.Diet.RAW_MEAT)
+    assert scalars == ((MOST, math.inf, True), sample.bytes, (sample.born_at, sample.nap), zoo.Diet.RAW_MEAT)
+    with raises(ValueError, "time zone"):
+        z.echo_scalars(1, 1, True, b"", sample.born_at.replace(tzinfo=None), sample.nap, zoo.Diet.PLANTS)
+
+
+def arguments(z: zoo.ZooClient) -> None:
+    assert z.describe("a", options={"stale": True}) == "[97] None None None false"
+    assert z.describe(b"\xff", second="b", time=timedelta(seconds=1), loud=True) == '[255] None Some("b") Some(1s) true'
+    assert z.list(["a", "b"], [1, 2]) == [("a", 1), ("b", 2)]
+
+
+async def writes(z: zoo.ZooClient, concurrent: zoo.AsyncZooClient) -> None:
+    keeper = zoo.Keeper(name="ada", phone="phone number")
+    animal = zoo.Animal(house="a/b", id=MOST, diet=zoo.Diet.PLANTS, keeper=keeper, chip="chip number")
+    assert "number" not in repr(animal)
+    key = zoo.AnimalsKey(house="a/b", id=MOST)
+    watched = zoo.WatchedAnimal(house="a/b", id=MOST, diet=zoo.Diet.PLANTS, keeper=zoo.WatchedKeeper(name="ada"))
+
+    async with concurrent.watch_arrived() as messages:
+        assert await concurrent.admit(animal) == MOST
+        message = await anext(messages)
+        assert (message.topic, message.payload) == ("arrived/a/b", watched)
+    assert (z.find("a/b", MOST), z.find("a/b", 1)) == (animal, None)
+
+    with raises(zoo.NoRoomError, "the attic is full"):
+        z.admit(zoo.Animal(house="attic", id=0, diet=zoo.Diet.PLANTS, keeper=keeper, chip=""))
+    with raises(zoo.DuplicateError, "duplicate"):
+        await concurrent.admit(animal)
+    with raises(hostd.NotFoundError, "no such animal"):
+        z.release("attic", 0)
+
+    with z.watch_animals(present=True) as events:
+        z.release("a/b", MOST)
+        z.admit(animal)
+        match next(events), next(events), next(events), next(events):
+            case typed.Row("present") as present, typed.Marker("synced"), typed.Removed() as gone, typed.Row() as put:
+                assert (present.key, gone.key, put.key, present.row, put.row) == (key, key, key, watched, watched)
+            case other:
+                raise AssertionError(other)
+
+
+def older_client(older: awkward.AwkwardClient) -> None:
+    assert older.find("a/b", MOST) == awkward.FindReply(id=MOST)
+    with raises(typed.MismatchError, "unknown variant 'zoo'"):
+        older.echo_origin(awkward.EchoOriginOriginZoo("a"))
+
+
+def without_schema(k: kv.KvClient) -> None:
+    k.set("a", b"\xff", seconds=1000)
+    assert k.mget(["a", b"b"]) == [b"\xff", None]
+
+
+async def main() -> None:
+    with hostd.Client() as client:
+        values(zoo.ZooClient(client))
+        arguments(zoo.ZooClient(client))
+        async with hostd.AsyncClient() as async_client:
+            await writes(zoo.ZooClient(client), zoo.AsyncZooClient(async_client))
+        older_client(awkward.AwkwardClient(client, "zoo"))
+        without_schema(kv.KvClient(client))
+
+
+asyncio.run(main())

@@ -1,0 +1,176 @@
+//! Calls the plugin zoo through a generated client.
+
+mod awkward_client;
+mod zoo_client;
+
+use std::time::{Duration, SystemTime};
+
+use anyhow::Result;
+use awkward_client::{AwkwardClient, EchoOriginOrigin, FindReply};
+use hostd_client::typed::RowEvent;
+use hostd_client::{CallOptions, Client, Start};
+use zoo_client::{
+    Animal, AnimalsKey, DescribeOptions, Diet, Error, Keeper, Origin, OriginBredValue, Pedigree,
+    Sample, WatchedAnimal, WatchedKeeper, ZooClient,
+};
+
+pub(crate) async fn run(client: &Client) -> Result<()> {
+    let zoo = ZooClient::new(client);
+    values(&zoo).await?;
+    arguments(&zoo).await?;
+    writes(&zoo).await?;
+    let at_zoo = CallOptions {
+        plugin: Some("zoo".into()),
+        ..CallOptions::default()
+    };
+    older_client(&AwkwardClient::new(client).with(at_zoo)).await
+}
+
+async fn values(zoo: &ZooClient) -> Result<()> {
+    let pedigree = |name: &str, mother| Pedigree {
+        name: name.into(),
+        mother,
+        young: Vec::new(),
+    };
+    let bred = OriginBredValue {
+        mother: 1,
+        father: None,
+    };
+    let sample = Sample {
+        tame: true,
+        small: i8::MIN,
+        least: i64::MIN,
+        most: u64::MAX,
+        ratio: 0.1,
+        limits: vec![f64::NEG_INFINITY, 0.1, 1e300],
+        class: "größe".into(),
+        bytes: vec![0, 255],
+        digest: [1, 2, 3, 255],
+        born_at: SystemTime::UNIX_EPOCH + Duration::new(1_700_000_000, 123_456_789),
+        nap: Duration::new(5400, 1),
+        absent: None,
+        gaps: vec![None, Some(String::new())],
+        pair: ("a".into(), -1),
+        by_name: [("__proto__".into(), 1)].into(),
+        by_id: [(u64::MAX, Diet::RawMeat)].into(),
+        by_diet: [(Diet::Plants, false)].into(),
+        by_bytes: vec![(vec![255], 7)],
+        origins: vec![Origin::Wild, Origin::Zoo(String::new()), Origin::Bred(bred)],
+        pedigree: pedigree("cub", Some(Box::new(pedigree("mother", None)))),
+    };
+    assert_eq!(zoo.echo(&sample).await?, sample);
+    for origin in &sample.origins {
+        assert_eq!(zoo.echo_origin(origin).await?, *origin);
+    }
+
+    let (nap, diet) = (sample.nap, Diet::RawMeat);
+    let echo = |at| zoo.echo_scalars(u64::MAX, f64::INFINITY, true, [0, 255], at, nap, diet);
+    let numbers = (u64::MAX, f64::INFINITY, true);
+    assert_eq!(
+        echo(sample.born_at).await?,
+        (numbers, sample.bytes, (sample.born_at, nap), diet)
+    );
+    let too_early = echo(SystemTime::UNIX_EPOCH - nap).await;
+    assert!(matches!(too_early, Err(Error::Call(error)) if error.code() == "invalid_argument"));
+    Ok(())
+}
+
+async fn arguments(zoo: &ZooClient) -> Result<()> {
+    assert_eq!(
+        zoo.describe("a", DescribeOptions::default()).await?,
+        "[97] None None None false"
+    );
+    let options = DescribeOptions {
+        first: None,
+        second: Some("b".into()),
+        time: Some(Duration::from_secs(1)),
+        loud: true,
+    };
+    assert_eq!(
+        zoo.describe([255], options).await?,
+        r#"[255] None Some("b") Some(1s) true"#
+    );
+    assert_eq!(
+        zoo.list(&["a", "b"], &[1, 2]).await?,
+        [("a".into(), 1), ("b".into(), 2)]
+    );
+    Ok(())
+}
+
+async fn writes(zoo: &ZooClient) -> Result<()> {
+    let (house, id, diet) = ("a/b", u64::MAX, Diet::Plants);
+    let keeper = Keeper {
+        name: "ada".into(),
+        phone: "phone number".into(),
+    };
+    let animal = Animal {
+        house: house.into(),
+        id,
+        diet,
+        keeper,
+        chip: "chip number".into(),
+    };
+    assert!(!format!("{animal:?}").contains("number"));
+    let animal_key = AnimalsKey {
+        house: house.into(),
+        id,
+    };
+    let watched = WatchedAnimal {
+        house: house.into(),
+        id,
+        diet,
+        keeper: WatchedKeeper { name: "ada".into() },
+    };
+
+    let mut messages = zoo.watch_arrived(Start::Now);
+    messages.begin().await?;
+    assert_eq!(zoo.admit(&animal).await?, id);
+    let message = messages.next().await?;
+    assert_eq!(
+        (&*message.topic, &message.payload),
+        ("arrived/a/b", &watched)
+    );
+    assert_eq!(zoo.find(house, id).await?.as_ref(), Some(&animal));
+    assert_eq!(zoo.find(house, 1).await?, None);
+
+    let in_attic = Animal {
+        house: "attic".into(),
+        ..animal.clone()
+    };
+    assert_eq!(
+        zoo.admit(&in_attic).await,
+        Err(Error::NoRoom("the attic is full".into()))
+    );
+    assert!(matches!(zoo.admit(&animal).await, Err(Error::Duplicate(_))));
+
+    let mut events = zoo.watch_animals(Start::Present);
+    assert_eq!(events.next().await?, RowEvent::Begin);
+    assert!(
+        matches!(events.next().await?, RowEvent::Present { key, row, .. } if key == animal_key && row == watched)
+    );
+    assert_eq!(events.next().await?, RowEvent::Synced);
+    zoo.release(house, id).await?;
+    assert!(matches!(events.next().await?, RowEvent::Delete { key, .. } if key == animal_key));
+    zoo.admit(&animal).await?;
+    assert!(
+        matches!(events.next().await?, RowEvent::Put { key, row, .. } if key == animal_key && row == watched)
+    );
+    Ok(())
+}
+
+async fn older_client(older: &AwkwardClient) -> Result<()> {
+    let id = u64::MAX;
+    assert_eq!(
+        older.find("a/b", id).await?,
+        Some(FindReply { id, removed: None })
+    );
+    let error = older
+        .echo_origin(&EchoOriginOrigin::Zoo("a".into()))
+        .await
+        .unwrap_err();
+    assert!(
+        error.to_string().contains(r#"unknown variant "zoo""#),
+        "{error}"
+    );
+    Ok(())
+}

@@ -1,0 +1,96 @@
+/** Calls the plugins zoo and kv through generated clients. */
+
+import assert from "node:assert/strict";
+
+import { connect, NotFoundError } from "@hostd/client";
+import { MismatchError } from "@hostd/client/typed";
+
+import { AwkwardClient } from "./awkward_client.js";
+import { KvClient } from "./kv_client.js";
+import { type Animal, DuplicateError, NoRoomError, type Sample, type WatchedAnimal, ZooClient } from "./zoo_client.js";
+
+const MOST = 2n ** 64n - 1n;
+
+async function values(zoo: ZooClient): Promise<void> {
+  const sample: Sample = {
+    tame: true,
+    small: -128,
+    least: -(2n ** 63n),
+    most: MOST,
+    ratio: 0.1,
+    limits: [-Infinity, NaN, 0.1, 1e300],
+    class: "größe",
+    bytes: Uint8Array.of(0, 255),
+    digest: Uint8Array.of(1, 2, 3, 255),
+    bornAt: new Date(1_700_000_000_123),
+    nap: 5_400_000.25,
+    gaps: [undefined, ""],
+    pair: ["a", -1n],
+    byName: new Map([["__proto__", 1]]),
+    byId: new Map([[MOST, "raw_meat"]]),
+    byDiet: new Map([["plants", false]]),
+    byBytes: [[Uint8Array.of(255), 7]],
+    origins: [{ kind: "wild" }, { kind: "zoo", value: "" }, { kind: "bred", value: { mother: 1n } }],
+    pedigree: { name: "cub", mother: { name: "mother", young: [] }, young: [] },
+  };
+  assert.deepEqual(await zoo.echo(sample), sample);
+  for (const origin of sample.origins) assert.deepEqual(await zoo.echoOrigin(origin), origin);
+
+  const { bytes, bornAt, nap } = sample;
+  const scalars = await zoo.echoScalars(MOST, Infinity, true, bytes, bornAt, nap, "raw_meat");
+  assert.deepEqual(scalars, [[MOST, Infinity, true], bytes, [bornAt, nap], "raw_meat"]);
+}
+
+async function arguments_(zoo: ZooClient): Promise<void> {
+  assert.equal(await zoo.describe("a", { stale: true }), "[97] None None None false");
+  const described = await zoo.describe(Uint8Array.of(255), { second: "b", time: 1000, loud: true });
+  assert.equal(described, '[255] None Some("b") Some(1s) true');
+  assert.deepEqual(await zoo.list(["a", "b"], [1n, 2n]), [["a", 1n], ["b", 2n]]);
+}
+
+async function writes(zoo: ZooClient): Promise<void> {
+  const key = { house: "a/b", id: MOST };
+  const animal: Animal = { ...key, diet: "plants", keeper: { name: "ada", phone: "555" }, chip: "4242" };
+  const row: WatchedAnimal = { ...key, diet: "plants", keeper: { name: "ada" } };
+
+  const messages = await zoo.watchArrived();
+  assert.equal(await zoo.admit(animal), MOST);
+  for await (const { topic, payload } of messages) {
+    assert.deepEqual([topic, payload], ["arrived/a/b", row]);
+    break;
+  }
+  assert.deepEqual([await zoo.find("a/b", MOST), await zoo.find("a/b", 1n)], [animal, undefined]);
+
+  await assert.rejects(zoo.admit({ ...animal, house: "attic" }), NoRoomError);
+  await assert.rejects(zoo.admit(animal), DuplicateError);
+  await assert.rejects(zoo.release("attic", 0n), NotFoundError);
+
+  const watch = await zoo.watchAnimals({ present: true });
+  await zoo.release("a/b", MOST);
+  await zoo.admit(animal);
+  const events = [];
+  for await (const event of watch) {
+    events.push([event.type, "key" in event && event.key, "row" in event && event.row]);
+    if (event.type === "put") break;
+  }
+  assert.deepEqual(events, [["present", key, row], ["synced", false, false], ["delete", key, false], ["put", key, row]]);
+}
+
+async function olderClient(older: AwkwardClient): Promise<void> {
+  assert.deepEqual(await older.find("a/b", MOST), { id: MOST });
+  const isUnknown = (error: unknown) => error instanceof MismatchError && error.message.includes('unknown variant "zoo"');
+  await assert.rejects(older.echoOrigin({ kind: "zoo", value: "a" }), isUnknown);
+}
+
+async function withoutSchema(kv: KvClient): Promise<void> {
+  await kv.set("a", Uint8Array.of(255), { seconds: 1000n });
+  assert.deepEqual(await kv.mget(["a", "b"]), [Uint8Array.of(255), null]);
+}
+
+const client = await connect();
+await values(new ZooClient(client));
+await arguments_(new ZooClient(client));
+await writes(new ZooClient(client));
+await olderClient(new AwkwardClient(client, "zoo"));
+await withoutSchema(new KvClient(client));
+await client.close();
