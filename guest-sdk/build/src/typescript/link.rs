@@ -204,10 +204,10 @@ impl Sections {
             match payload? {
                 Payload::TypeSection(section) => to.parse_type_section(&mut self.types, section)?,
                 Payload::FunctionSection(section) => {
-                    to.parse_function_section(&mut self.functions, section)?
+                    to.parse_function_section(&mut self.functions, section)?;
                 }
                 Payload::ElementSection(section) => {
-                    to.parse_element_section(&mut self.elements, section)?
+                    to.parse_element_section(&mut self.elements, section)?;
                 }
                 Payload::CodeSectionEntry(body) => to.parse_function_body(&mut self.code, body)?,
                 Payload::GlobalSection(section) => {
