@@ -101,7 +101,9 @@ impl Instance {
         fuel: u64,
     ) -> Result<Result<Self, Rejection>, Fault> {
         let make = || -> wasmtime::Result<Self> {
-            let (mut store, instance) = instantiate(engine, &plugin.code, memory_bytes, fuel)?;
+            // Not `instantiate`: this error can be a replicated outcome, whose text is fixed.
+            let mut store = new_store(engine, memory_bytes, fuel);
+            let instance = plugin.code.instantiate(&mut store)?;
             Ok(Self {
                 apply: instance.get_typed_func(&mut store, "apply")?,
                 query: instance.get_typed_func(&mut store, "query")?,
@@ -312,8 +314,8 @@ pub(super) fn ask_description(
     instance: &component::Instance,
 ) -> wasmtime::Result<PluginDescription> {
     let describe = instance.get_typed_func::<(), (Description,)>(&mut store, "describe")?;
-    let (description,) = describe.call(&mut store, ())?;
-    Ok(description.into())
+    let described = describe.call(&mut store, ());
+    Ok(with_standard_error(store, described)?.0.into())
 }
 
 /// Calls an optional export without parameters, in an instance of its own. The result is the default if the plugin does not
@@ -331,16 +333,41 @@ pub(super) fn ask<T: Lift + Default + 'static>(
     let _slot = engine.slots.take(Purpose::Describe)?;
     let (mut store, instance) = instantiate(engine, code, memory_bytes, fuel)?;
     let function = instance.get_typed_func::<(), (T,)>(&mut store, export)?;
-    Ok(function.call(&mut store, ())?.0)
+    let answer = function.call(&mut store, ());
+    Ok(with_standard_error(&mut store, answer)?.0)
 }
 
-/// A store and a fresh instance in it. The caller keeps a slot as long as the store exists.
+/// A store and a fresh instance in it, to check a plugin. The caller keeps a slot as long as the store exists.
 pub(super) fn instantiate(
     engine: &Engine,
     code: &InstancePre<HostState>,
     memory_bytes: u64,
     fuel: u64,
 ) -> wasmtime::Result<(Store<HostState>, component::Instance)> {
+    let mut store = new_store(engine, memory_bytes, fuel);
+    let instance = code.instantiate(&mut store);
+    let instance = with_standard_error(&mut store, instance)?;
+    Ok((store, instance))
+}
+
+/// Adds to a failure what the plugin has written to standard error. A runtime that cannot start says why there, and the
+/// trap is only its way to stop.
+fn with_standard_error<T>(
+    store: &mut Store<HostState>,
+    result: wasmtime::Result<T>,
+) -> wasmtime::Result<T> {
+    result.or_else(|error| {
+        let mut rejection = sort(error)?;
+        let lines = store.data_mut().scope.output.first_errors();
+        if !lines.is_empty() && !lines.contains(&rejection.message) {
+            let (errors, trap) = (lines.join(" | "), &rejection.message);
+            rejection.message = format!("the plugin wrote \"{errors}\" and stopped ({trap})");
+        }
+        Err(rejection.into())
+    })
+}
+
+fn new_store(engine: &Engine, memory_bytes: u64, fuel: u64) -> Store<HostState> {
     let memory = MemoryLimiter {
         bytes_max: memory_bytes as usize,
     };
@@ -354,6 +381,5 @@ pub(super) fn instantiate(
     store.limiter(|state| &mut state.memory);
     store.set_fuel(fuel).expect("the engine consumes fuel");
     store.set_hostcall_fuel(LIFTED_BYTES_MAX);
-    let instance = code.instantiate(&mut store)?;
-    Ok((store, instance))
+    store
 }

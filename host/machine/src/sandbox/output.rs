@@ -1,5 +1,5 @@
 //! What plugins write to this node's log: messages, and the lines of standard output and standard error. No outcome
-//! depends on it.
+//! depends on what is logged or left out.
 
 use std::sync::Arc;
 
@@ -10,6 +10,11 @@ use super::unsupported::instead;
 
 /// Bytes of a message that are kept.
 const MESSAGE_BYTES_MAX: usize = 4 << 10;
+
+/// Lines at the beginning of standard error that explain why an instance does not start, and bytes of each line that is
+/// shown in an error. The latter is fixed by the cluster version.
+const FIRST_ERRORS_MAX: usize = 3;
+const ERROR_BYTES_MAX: usize = 1 << 10;
 
 /// What one command may write, so that no plugin fills the node's disk with its log.
 const LINES_MAX: u32 = 100;
@@ -74,6 +79,10 @@ pub(super) struct Output {
     bytes: usize,
     /// Unfinished lines of standard output and standard error: many programs write a line in pieces.
     open: [Vec<u8>; 2],
+    /// The first lines of standard error outside of a command.
+    first_errors: Vec<String>,
+    /// The command's latest line of standard error, whether or not it was logged.
+    last_error: String,
     messages: Messages,
 }
 
@@ -84,6 +93,19 @@ impl Output {
     /// Begins a command.
     pub(super) fn begin(&mut self, messages: Messages) {
         self.messages = messages;
+        self.last_error.clear();
+    }
+
+    /// The first lines of standard error outside of a command.
+    pub(super) fn first_errors(&mut self) -> &[String] {
+        self.end_line(None, STDERR);
+        &self.first_errors
+    }
+
+    /// The command's last line of standard error, which may be unfinished. Empty if there is none.
+    pub(super) fn last_error(&mut self, plugin: Option<&Arc<str>>) -> &str {
+        self.end_line(plugin, STDERR);
+        &self.last_error
     }
 
     /// Writes a message, unless there were too many.
@@ -133,8 +155,16 @@ impl Output {
             Level::Info
         };
         let line = String::from_utf8_lossy(&line);
-        if !line.trim().is_empty() {
-            self.message(plugin, level, line.trim_end());
+        if line.trim().is_empty() {
+            return;
+        }
+        self.message(plugin, level, line.trim_end());
+        if stream == STDERR {
+            let line = one_line(line.trim());
+            line[..line.floor_char_boundary(ERROR_BYTES_MAX)].clone_into(&mut self.last_error);
+            if plugin.is_none() && self.first_errors.len() < FIRST_ERRORS_MAX {
+                self.first_errors.push(self.last_error.clone());
+            }
         }
     }
 

@@ -44,6 +44,15 @@ impl From<PluginError> for Problem {
                 "name the .wasm file that `hostctl plugin build` prints",
             ),
             PluginError::Invalid(_) => ("invalid", BUILD_AGAIN),
+            PluginError::CoreModule(what)
+                if what.contains("wasi_snapshot_preview1") || what.contains("gojs") =>
+            {
+                (
+                    "core_module",
+                    "for Go, begin with `hostctl plugin new DIR --lang go`, and build with `hostctl plugin build` instead of \
+                 `go build`. For other languages, see docs/other-languages.md",
+                )
+            }
             PluginError::CoreModule(_) => (
                 "core_module",
                 "put #[plugin] of hostd-sdk on an `impl` block and run `hostctl plugin build`; remove \
@@ -101,6 +110,16 @@ fn describe_better(what: &str) -> &'static str {
         "give it another with #[write(name = \"…\")] or #[read(name = \"…\")]"
     } else if starts(&["more than", "larger than"]) {
         "shorten its help texts, or divide it into several plugins"
+    } else if what.contains("nanotime returning zero") {
+        "Go's runtime starts only in a component that imports hostd:plugin/typed. Use the SDK for Go: `hostctl plugin new \
+         DIR --lang go`, or build for the world typed-plugin and call `require`"
+    } else if starts(&[
+        "trapped: panic",
+        "trapped: goroutine",
+        "trapped: blocked",
+        "trapped: the plugin wrote",
+    ]) {
+        "the plugin fails while it starts; correct what the message names"
     } else {
         "`describe` must not use state, time or random numbers; the one that hostd-sdk makes does not"
     }

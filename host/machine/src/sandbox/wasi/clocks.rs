@@ -47,12 +47,19 @@ pub(super) fn add_wall(linker: &mut LinkerInstance<'_, HostState>) -> wasmtime::
     )
 }
 
-pub(super) fn add_monotonic(linker: &mut LinkerInstance<'_, HostState>) -> wasmtime::Result<()> {
+/// The clock never shows less than `start`.
+pub(super) fn add_monotonic(
+    linker: &mut LinkerInstance<'_, HostState>,
+    start: u64,
+) -> wasmtime::Result<()> {
     // In a query, this is the latest time that it can be. It is always known, while the exact time (`clock.now` of
     // `wit/`) may need a new log entry.
-    linker.func_wrap("now", |store: StoreContextMut<'_, HostState>, (): ()| {
-        Ok((read(store, |time| time.latest())?,))
-    })?;
+    linker.func_wrap(
+        "now",
+        move |store: StoreContextMut<'_, HostState>, (): ()| {
+            Ok((read(store, |time| time.latest())?.max(start),))
+        },
+    )?;
     linker.func_wrap(
         "resolution",
         |mut store: StoreContextMut<'_, HostState>, (): ()| {

@@ -5,6 +5,7 @@ use wasmtime::StoreContextMut;
 use wasmtime::component::{ComponentType, LinkerInstance, Lower, Resource};
 
 use super::Handle;
+use crate::sandbox::errors::trapped;
 use crate::sandbox::host::{HOST_CALL_FUEL, HostState, charge};
 use crate::sandbox::output::{STDERR, STDOUT};
 
@@ -57,6 +58,21 @@ pub(super) fn add_streams(linker: &mut LinkerInstance<'_, HostState>) -> wasmtim
     linker.func_wrap("[method]output-stream.blocking-write-and-flush", write)?;
     linker.func_wrap("[method]output-stream.flush", flush)?;
     linker.func_wrap("[method]output-stream.blocking-flush", flush)
+}
+
+/// Ends the command with the last line of standard error, which is where a program says why it exits.
+pub(super) fn add_exit(linker: &mut LinkerInstance<'_, HostState>) -> wasmtime::Result<()> {
+    linker.func_wrap(
+        "exit",
+        |mut store: Store<'_>, _: (Result<(), ()>,)| -> wasmtime::Result<()> {
+            let (output, plugin) = store.data_mut().scope.output();
+            let reason = match output.last_error(plugin) {
+                "" => "the plugin exited",
+                line => line,
+            };
+            Err(trapped(reason).into())
+        },
+    )
 }
 
 fn add(

@@ -6,11 +6,17 @@
 //!
 //! Most of these toolchains run code before the first command, when an instance is made. This code sees the same on
 //! every node too: the time 0, and always the same random numbers.
+//!
+//! Two things differ for a component that imports `hostd:plugin/typed`. Its monotonic clock begins at 1, because Go's
+//! runtime does not start at 0. And if it exits, the caller gets its last line of standard error. That import needs
+//! cluster version 12, so older logs have the same results as before.
 
 mod clocks;
 mod console;
 mod nothing;
 mod random;
+#[cfg(test)]
+mod tests;
 
 use std::borrow::Cow;
 
@@ -20,6 +26,7 @@ use wasmtime::component::{Component, Linker, LinkerInstance, ResourceType};
 use super::Engine;
 use super::errors::trapped;
 use super::host::HostState;
+use super::imports::typed;
 
 /// The packages of WASI 0.2, without their version.
 const PACKAGES: [&str; 7] = [
@@ -59,7 +66,10 @@ pub(super) fn linker<'a>(
     component: &Component,
 ) -> wasmtime::Result<Cow<'a, Linker<HostState>>> {
     let mut linker = Cow::Borrowed(&engine.linker);
-    for (import, item) in component.component_type().imports(&engine.wasmtime) {
+    let component_type = component.component_type();
+    let typed = component_type.get_import(&engine.wasmtime, typed::INTERFACE);
+    let is_typed = typed.is_some();
+    for (import, item) in component_type.imports(&engine.wasmtime) {
         let (Some(name), ComponentItem::ComponentInstance(ty)) = (interface(import), item.ty)
         else {
             continue;
@@ -69,21 +79,26 @@ pub(super) fn linker<'a>(
         linker.allow_shadowing(true);
         let mut instance = linker.instance(import)?;
         refuse_all(engine, import, &ty, &mut instance)?;
-        serve(name, &mut instance)?;
+        serve(name, is_typed, &mut instance)?;
     }
     Ok(linker)
 }
 
-fn serve(interface: &str, linker: &mut LinkerInstance<'_, HostState>) -> wasmtime::Result<()> {
+fn serve(
+    interface: &str,
+    is_typed: bool,
+    linker: &mut LinkerInstance<'_, HostState>,
+) -> wasmtime::Result<()> {
     match interface {
         "cli/environment" => nothing::add_environment(linker),
+        "cli/exit" if is_typed => console::add_exit(linker),
         "cli/stderr" => console::add_stderr(linker),
         "cli/stdin" => console::add_stdin(linker),
         "cli/stdout" => console::add_stdout(linker),
         "cli/terminal-stderr" => nothing::add_terminal("get-terminal-stderr", linker),
         "cli/terminal-stdin" => nothing::add_terminal("get-terminal-stdin", linker),
         "cli/terminal-stdout" => nothing::add_terminal("get-terminal-stdout", linker),
-        "clocks/monotonic-clock" => clocks::add_monotonic(linker),
+        "clocks/monotonic-clock" => clocks::add_monotonic(linker, is_typed.into()),
         "clocks/wall-clock" => clocks::add_wall(linker),
         "filesystem/preopens" => nothing::add_preopens(linker),
         "io/streams" => console::add_streams(linker),
@@ -114,26 +129,4 @@ fn refuse_all(
         }
     }
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_interfaces_of_wasi_0_2_are_provided() {
-        for import in ["wasi:io/streams@0.2.0", "wasi:http/types@0.2.12"] {
-            assert!(provides(import), "{import}");
-        }
-        for import in [
-            "wasi:io/streams@0.3.0",
-            "wasi:io/streams@0.20.0",
-            "wasi:io/streams",
-            "wasi:nn/tensor@0.2.0",
-            "hostd:plugin/state@0.2.0",
-            "streams",
-        ] {
-            assert!(!provides(import), "{import}");
-        }
-    }
 }
