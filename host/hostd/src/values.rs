@@ -102,19 +102,9 @@ pub(crate) fn size(text: &str) -> Result<usize, String> {
 
 /// Values of the configuration file, which has types where the command line has text.
 pub(crate) mod de {
-    use std::net::SocketAddr;
-
     use clap::ValueEnum;
     use serde::de::Error as _;
     use serde::{Deserialize, Deserializer};
-
-    /// An address to listen on.
-    pub(crate) fn listen<'de, D: Deserializer<'de>>(
-        deserializer: D,
-    ) -> Result<Option<SocketAddr>, D::Error> {
-        let text = String::deserialize(deserializer)?;
-        super::listen(&text).map(Some).map_err(D::Error::custom)
-    }
 
     /// A list of texts, or a single one.
     pub(crate) fn list<'de, D: Deserializer<'de>, T: From<String>>(

@@ -1,61 +1,48 @@
 //! Addresses without a host, such as `:11001`. Go programs listen on all networks then. hostd stays on loopback, unless
 //! `--advertise` says that others are meant to dial it.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use hostd_protocol::DEFAULT_ADDRESS;
-use serde::de::IntoDeserializer as _;
+use serde::de::Error as _;
 use serde::{Deserialize as _, Deserializer};
 
 use crate::values;
 
-/// The value of `--listen`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Listen {
-    /// An IP address and a port.
-    Address(SocketAddr),
-    /// `:PORT`
-    Port(u16),
+/// Stands for the missing host in `Options::listen`, whose type programs rely on. It is not `0.0.0.0`, which is never
+/// taken for loopback.
+const NO_HOST: IpAddr = IpAddr::V6(Ipv4Addr::UNSPECIFIED.to_ipv6_mapped());
+
+/// Reads the value of `--listen`.
+pub(super) fn listen(text: &str) -> Result<SocketAddr, String> {
+    port_alone(text).map_or_else(|| values::listen(text), |port| Ok((NO_HOST, port).into()))
 }
 
-impl Default for Listen {
-    fn default() -> Self {
-        Self::Address(DEFAULT_ADDRESS.parse().expect("the default address is one"))
-    }
+/// Reads `listen` in a configuration file.
+pub(super) fn deserialize<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<SocketAddr>, D::Error> {
+    let text = String::deserialize(deserializer)?;
+    listen(&text).map(Some).map_err(D::Error::custom)
 }
 
-impl Listen {
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
-        match port_alone(text) {
-            Some(port) => Ok(Self::Port(port)),
-            None => values::listen(text).map(Self::Address),
-        }
+/// The address to bind.
+pub(super) fn to_bind(listen: Option<SocketAddr>, is_advertised: bool) -> SocketAddr {
+    let Some(address) = listen else {
+        return DEFAULT_ADDRESS.parse().expect("the default address is one");
+    };
+    let port = address.port();
+    if address.ip() != NO_HOST {
+        return address;
     }
-
-    pub(super) fn deserialize_some<'de, D: Deserializer<'de>>(
-        deserializer: D,
-    ) -> Result<Option<Self>, D::Error> {
-        let text = String::deserialize(deserializer)?;
-        match port_alone(&text) {
-            Some(port) => Ok(Some(Self::Port(port))),
-            None => values::de::listen(text.into_deserializer()).map(|ip| ip.map(Self::Address)),
-        }
+    if is_advertised {
+        return (Ipv4Addr::UNSPECIFIED, port).into();
     }
-
-    /// The address to bind.
-    pub(super) fn resolve(self, is_advertised: bool) -> SocketAddr {
-        match self {
-            Self::Address(address) => address,
-            Self::Port(port) if is_advertised => (Ipv4Addr::UNSPECIFIED, port).into(),
-            Self::Port(port) => {
-                tracing::info!(
-                    "--listen :{port} is reachable from this machine only. For other machines, write this machine's IP address \
-                     before the port, or add --advertise HOST"
-                );
-                (Ipv4Addr::LOCALHOST, port).into()
-            }
-        }
-    }
+    tracing::info!(
+        "--listen :{port} is reachable from this machine only. For other machines, write this machine's IP address before \
+         the port, or add --advertise HOST"
+    );
+    (Ipv4Addr::LOCALHOST, port).into()
 }
 
 /// Reads the addresses of `--join`. `:PORT` is a node on this machine.

@@ -7,13 +7,13 @@ mod other_systems;
 mod sources;
 mod validate;
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Parser, Subcommand, ValueEnum};
 use hostd_install::InstallFiles;
 use serde::Deserialize;
 
-pub use self::address::Listen;
 pub use self::other_systems::OtherSwitches;
 use crate::dev::DevOptions;
 pub use crate::plugins::read_plugin;
@@ -54,9 +54,9 @@ pub struct Options {
     pub node_id: Option<u64>,
 
     /// IP address and port to listen on [default: 127.0.0.1:11001]
-    #[arg(short = 'a', long, value_name = "ADDR", env = "HOSTD_LISTEN", value_parser = Listen::parse)]
-    #[serde(default, deserialize_with = "Listen::deserialize_some")]
-    pub listen: Option<Listen>,
+    #[arg(short = 'a', long, value_name = "ADDR", env = "HOSTD_LISTEN", value_parser = address::listen)]
+    #[serde(default, deserialize_with = "address::deserialize")]
+    pub listen: Option<SocketAddr>,
 
     /// Address that other nodes and clients dial, if it is not that of --listen
     #[arg(long, value_name = "ADDR", env = "HOSTD_ADVERTISE")]

@@ -48,8 +48,7 @@ impl Options {
         if node_id == 0 {
             return Err(bad("--node-id", "node numbers start at 1".into()));
         }
-        let listen = self.listen.unwrap_or_default();
-        let listen = listen.resolve(self.advertise.is_some());
+        let listen = address::to_bind(self.listen, self.advertise.is_some());
         if listen.ip().is_unspecified() && self.advertise.is_none() {
             return Err(bad(
                 "--advertise",
