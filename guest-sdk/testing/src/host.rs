@@ -111,6 +111,16 @@ impl Host {
         identity.clone_into(&mut self.caller);
     }
 
+    pub(crate) fn has_command(&mut self, command: &str) -> bool {
+        let resolved = self
+            .machine()
+            .views()
+            .latest()
+            .resolve(None, command, &[])
+            .err();
+        resolved.is_none_or(|error| error.code != hostd_protocol::RejectionCode::UnknownCommand)
+    }
+
     /// As [`Host::call`], with arguments that need not be text.
     pub fn call_bytes(&mut self, command: &str, arguments: &[&[u8]]) -> Outcome {
         let arguments: Vec<ByteBuf> = arguments

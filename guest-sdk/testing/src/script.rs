@@ -115,8 +115,13 @@ impl Runner for Story {
     fn run(&mut self, command: &Command, _: &Context) -> Result<String, Box<dyn Error>> {
         // goldenscript returns the whole line after `>` as a name without arguments.
         let words = words::split(&command.name)?;
-        let is_call = command.args.is_empty() && !matches!(&*command.name, "restart" | "events");
-        if is_call {
+        let is_for_host = match &*command.name {
+            "restart" | "events" => true,
+            // goldenscript does not tell `retry` from `> retry`, and plugins may have commands of these names.
+            name @ ("failed" | "retry") => !self.host.has_command(name),
+            _ => !command.args.is_empty(),
+        };
+        if !is_for_host {
             return self.call(&words);
         }
         let mut arguments = command.consume_args();

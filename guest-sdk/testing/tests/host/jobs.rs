@@ -92,6 +92,18 @@ fn a_failed_job_is_listed_by_its_key_and_continues_when_it_is_retried() {
 }
 
 #[test]
+fn a_script_lists_and_retries_failed_jobs() {
+    let script = std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join("failed_jobs.script");
+    let lines = "> start a 4\n> fail reject\nadvance 1s\nfailed\nretry\nfailed\n---\n";
+    std::fs::write(&script, lines).unwrap();
+    let now = hostd_testing::run_script(&fixture("poll"), &script)
+        .unwrap()
+        .now;
+    assert!(now.contains("\n1 timer\njob:"), "{now}");
+    assert!(now.ends_with("\n1 due again\nno failed timers\n"), "{now}");
+}
+
+#[test]
 fn timers_of_the_plugin_are_not_taken_for_steps() {
     let mut host = poll();
     host.call("start-ticks", &["3"]).unwrap();
