@@ -38,7 +38,7 @@ tools! {
     CLIPPY: "clippy", "cargo clippy --version", "rustup component add clippy";
     CURL: "curl", "command -v curl", "apt-get install curl";
     DPKG: "dpkg-deb", "command -v dpkg-deb", "apt-get install dpkg";
-    GO: "Go 1.21 or later", "go list slices", "see https://go.dev/dl";
+    GO: "Go 1.24 or later", "go list weak", "see https://go.dev/dl";
     IP: "ip or iptables", "command -v ip && command -v iptables", "apt-get install iproute2 iptables";
     JAVA: "Java with Maven", "javac -version && command -v mvn", "apt-get install default-jdk-headless maven";
     NODE: "Node.js 20 or later with npm",

@@ -5,7 +5,7 @@ use std::fs;
 use std::net::SocketAddr;
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Cluster, PATIENCE, Tool, has, wait_for_value};
+use cluster_tests::{Cluster, PATIENCE, Tool, has, wait_for_value, workspace_root};
 
 use crate::support::{Resp, story_with};
 
@@ -90,7 +90,14 @@ fn uhahas_command_lines_start_a_go_ticket_service_on_loopback() {
     if !has(&[Tool::GO]) {
         return;
     }
-    story_with(&["ticket-go"], 0, |cluster| {
+    story_with(&[], 0, |cluster| {
+        let plugin = cluster.directory().join("ticket.wasm");
+        let sources = workspace_root().join("guest-sdk/go/examples/ticket");
+        let [out, sources] = [&plugin, &sources].map(|path| path.to_string_lossy());
+        cluster
+            .hostctl()
+            .ok(["plugin", "build", &sources, "--out", &out])?;
+        cluster.plugins.push(plugin);
         for (id, arguments) in (1..).zip(UHAHA) {
             start_as_typed(cluster, id, arguments)?;
         }

@@ -10,7 +10,7 @@ use cluster_tests::{
     Artifacts, CHECKPOINT_PATIENCE, Cluster, Hostctl, PATIENCE, Signal, Tool, free_address, has,
     target_directory, wait_for, workspace_root,
 };
-use support::run;
+use support::{copy_sources, run};
 use tempfile::TempDir;
 
 /// A language with an SDK.
@@ -20,18 +20,28 @@ struct Sdk {
     tool: Tool,
     /// The file with the template's code.
     source: &'static str,
+    /// The commands that run the SDK's own tests.
+    test: &'static str,
 }
 
 const GO: Sdk = Sdk {
     name: "go",
     tool: Tool::GO,
     source: "main.go",
+    test: "go test ./...",
 };
 const TYPESCRIPT: Sdk = Sdk {
     name: "typescript",
     tool: Tool::NODE,
     source: "src/plugin.ts",
+    test: "npm install --no-save --no-audit --no-fund && npm test",
 };
+
+impl Sdk {
+    fn directory(self) -> PathBuf {
+        workspace_root().join("guest-sdk").join(self.name)
+    }
+}
 
 /// Runs `hostctl plugin …` in a directory.
 fn plugin(directory: &Path, words: &[&str]) -> Result<()> {
@@ -102,13 +112,24 @@ fn a_running_plugin_in_rust_is_upgraded_to_its_twins_without_a_migration() -> Re
     Ok(())
 }
 
+fn unit_tests_pass(sdk: Sdk) -> Result<()> {
+    // A copy, because the linters install packages in the checkout at the same time.
+    let place = TempDir::new()?;
+    let own = format!("guest-sdk/{}", sdk.name);
+    for part in [&own, "host/schema"] {
+        copy_sources(&workspace_root().join(part), &place.path().join(part))?;
+    }
+    let mut shell = Command::new("sh");
+    shell
+        .args(["-c", sdk.test])
+        .current_dir(place.path().join(own));
+    run(&mut shell, "a unit test fails")
+}
+
 fn examples_and_fixtures_pass_their_scripts(sdk: Sdk) -> Result<()> {
     let mut tested = 0;
-    for parent in ["guest-sdk/{}/examples", "tests/fixtures/{}"] {
-        for entry in workspace_root()
-            .join(parent.replace("{}", sdk.name))
-            .read_dir()?
-        {
+    for parent in ["examples", "test/fixtures"] {
+        for entry in sdk.directory().join(parent).read_dir()? {
             let directory = entry?.path();
             if directory.join("tests/scripts").is_dir() {
                 plugin(&directory, &["test"])?;
@@ -153,7 +174,7 @@ fn all_nodes_compute_the_same(sdk: Sdk) -> Result<()> {
     let calls =
         std::env::var("HOSTD_TEST_CALLS").map_or(Ok(24_000), |calls| calls.parse::<u64>())?;
     let mut cluster = Cluster::of(3, &["kv"])?;
-    let fixture = workspace_root().join(format!("tests/fixtures/{}/stress", sdk.name));
+    let fixture = sdk.directory().join("test/fixtures/stress");
     let file = build(&fixture, cluster.directory())?;
     cluster
         .hostctl()
@@ -220,6 +241,7 @@ macro_rules! for_each_sdk {
 }
 
 for_each_sdk!(
+    unit_tests_pass,
     examples_and_fixtures_pass_their_scripts,
     hostd_dev_takes_up_an_edit,
     all_nodes_compute_the_same

@@ -94,8 +94,8 @@ fn python() -> Result<()> {
     let project = Project::new("python", "python", "example.py")?;
     project.install(
         "python3 -m venv env
-         env/bin/pip install --quiet ../client
-         env/bin/python -m unittest discover --start-directory ../client/tests",
+         env/bin/pip install --quiet ../client pytest
+         env/bin/pytest --quiet ../client",
     )?;
     project.run_example("env/bin/python example.py")?;
     let adapter = "env/bin/python ../client/tests/adapter.py";
@@ -112,7 +112,10 @@ fn typescript() -> Result<()> {
     project.install(
         "npm init --yes
          npm install --no-audit --no-fund --install-links ../client
-         cp ../client/test/{adapter,browser}.mjs .",
+         cp ../client/test/{adapter,browser}.mjs .
+         cd ../client
+         npm ci --no-audit --no-fund --ignore-scripts
+         npm test",
     )?;
     project.run_example("node example.mjs")?;
     project.conforms("node adapter.mjs", Login::Certificate, &[])?;

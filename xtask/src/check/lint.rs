@@ -1,18 +1,23 @@
-//! Runs the usual linter of each language besides Rust. Their versions and settings are in `tests/lint`.
+//! Runs the usual linter and type checker of each language besides Rust. Their versions and settings are in `tests/lint`.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use cluster_tests::{Tool, workspace_root};
 
 use super::Outcome;
 use super::steps::{passes, with};
 
-/// The only Python that is not a test.
 const PYTHON_PLUGIN: &str = "plugins/other-languages/python";
+const PYTHON_CLIENT: &str = "client/python";
 
-const GO_MODULES: [&str; 2] = ["bench/etcd", "tests/conformance/clients/go"];
+/// Packages of npm whose script `check` runs tsc. `hostctl plugin build` checks the types of plugins.
+const TYPESCRIPT_PACKAGES: [&str; 3] = [
+    "client/typescript",
+    "guest-sdk/typescript",
+    "bench/clients/typescript",
+];
 
 /// Runs all linters, also after one has found something.
 pub(super) fn check() -> Result<Outcome> {
@@ -64,7 +69,7 @@ fn python(place: &Path) -> Result<Outcome> {
     for directory in ["tests/lint", PYTHON_PLUGIN] {
         pip.arg(format!("--requirement={directory}/requirements.txt"));
     }
-    passes(&mut pip)?;
+    passes(pip.arg(format!("./{PYTHON_CLIENT}[dev]")))?;
     passes(&mut installed("ruff", &["check", "--no-cache"]))?;
     let world = ["--wit-path", "wit", "--world", "plugin", "bindings"];
     passes(installed("componentize-py", &world).arg(&bindings))?;
@@ -73,8 +78,10 @@ fn python(place: &Path) -> Result<Outcome> {
         "--follow-imports=silent",
         "--cache-dir=/dev/null",
     ];
-    let mut mypy = installed("mypy", &settings);
-    passes(mypy.arg(PYTHON_PLUGIN).env("MYPYPATH", bindings))
+    let mypy = || installed("mypy", &settings);
+    passes(mypy().current_dir(workspace_root().join(PYTHON_CLIENT)))?;
+    let programs = [PYTHON_PLUGIN, "bench/clients/python"];
+    passes(mypy().args(programs).env("MYPYPATH", bindings))
 }
 
 fn javascript(place: &Path) -> Result<Outcome> {
@@ -87,14 +94,37 @@ fn javascript(place: &Path) -> Result<Outcome> {
     let install = ["ci", "--ignore-scripts", "--no-audit", "--no-fund"];
     passes(command("npm", &install).current_dir(place))?;
     let mut eslint = command(place.join("node_modules/.bin/eslint"), &["--config"]);
-    passes(eslint.arg(place.join("eslint.config.mjs")))
+    passes(eslint.arg(place.join("eslint.config.mjs")))?;
+    for package in TYPESCRIPT_PACKAGES {
+        let install = ["install", "--no-save", "--no-audit", "--no-fund"];
+        for words in [&install[..], &["run", "check"]] {
+            passes(command("npm", words).current_dir(workspace_root().join(package)))?;
+        }
+    }
+    Ok(Outcome::Passed)
+}
+
+/// The files in git whose names end with this.
+fn tracked(ending: &str) -> Result<Vec<String>> {
+    let listed = command("git", &["ls-files", &format!("*{ending}")]).output()?;
+    ensure!(listed.status.success(), "git cannot list the files");
+    Ok(String::from_utf8(listed.stdout)?
+        .lines()
+        .map(str::to_owned)
+        .collect())
 }
 
 fn go() -> Result<Outcome> {
-    for module in GO_MODULES {
-        passes(command("go", &["vet", "./..."]).current_dir(workspace_root().join(module)))?;
+    let unformatted = command("gofmt", &["-l"]).args(tracked(".go")?).output()?;
+    let files = String::from_utf8_lossy(&unformatted.stdout);
+    ensure!(files.is_empty(), "run `gofmt -w` on:\n{files}");
+    for manifest in tracked("go.mod")? {
+        let mut vet = command("go", &["vet", "./..."]);
+        passes(vet.current_dir(workspace_root().join(manifest).with_file_name("")))?;
     }
-    Ok(Outcome::Passed)
+    // The part of the SDK that calls hostd is compiled only for WebAssembly.
+    let mut vet = command("go", &["vet", "-C", "guest-sdk/go", "./..."]);
+    passes(vet.env("GOOS", "wasip1").env("GOARCH", "wasm"))
 }
 
 fn ruby() -> Result<Outcome> {

@@ -22,6 +22,7 @@ pub(super) const LONG: &[&Step] = &[
     &ADVISORIES,
     &MORE_STORIES,
     &CONFORMANCE,
+    &LANGUAGES,
     &PACKAGE,
     &NEMESIS,
     &OUTSIDE,
@@ -154,7 +155,7 @@ const DEMO: Step = Step {
 /// One at a time: a client's three nodes and its own build are enough.
 const CONFORMANCE: Step = Step {
     name: "conformance",
-    what: "Redis's clients, libraries and tests, plugins in other languages, and the commands of the manual",
+    what: "Redis's clients, libraries and tests, plugins without an SDK, and the commands of the manual",
     lane: Lane::Nodes,
     targets: &[
         "--test=clients",
@@ -164,6 +165,14 @@ const CONFORMANCE: Step = Step {
         "--test=redis_suite",
     ],
     run: |build| tests(build, CONFORMANCE.targets, &["--test-threads=1"]),
+};
+
+const LANGUAGES: Step = Step {
+    name: "other-languages",
+    what: "the SDKs, client libraries and generated clients for Go, Python and TypeScript",
+    lane: Lane::Nodes,
+    targets: &["--test=generated", "--test=sdks", "--test=sockets"],
+    run: |build| tests(build, LANGUAGES.targets, &["--test-threads=2"]),
 };
 
 const PACKAGE: Step = Step {
@@ -269,7 +278,7 @@ const SIM: Step = Step {
 
 const LINT: Step = Step {
     name: "lint",
-    what: "no lints in Python, JavaScript, Go, Ruby and shell scripts",
+    what: "no lints in Python, JavaScript, TypeScript, Go, Ruby and shell scripts",
     lane: Lane::Computing,
     targets: &[],
     run: |_| lint::check(),

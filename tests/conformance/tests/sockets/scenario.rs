@@ -69,6 +69,7 @@ fn play(cluster: &mut Cluster, program: &dyn Fn() -> Command, login: Login) -> R
     let client = start(login, &secret)?;
     values_and_errors_arrive_unchanged(&client)?;
     a_cancelled_call_stops_waiting(&client)?;
+    a_watch_that_no_node_can_continue_ends(&client)?;
     let watch = watch_from_a_snapshot(&client)?;
     let blocked = client.begin_call("blpop", json!(["jobs", 0]), json!({}))?;
 
@@ -127,6 +128,16 @@ fn a_cancelled_call_stops_waiting(client: &Adapter) -> Result<()> {
     client.cancel(&call)?;
     let error = call.error()?;
     ensure!(error["code"] == "cancelled", "{error}");
+    Ok(())
+}
+
+fn a_watch_that_no_node_can_continue_ends(client: &Adapter) -> Result<()> {
+    let watch = json!({ "do": "watch", "plugin": "kv@5", "prefix": "", "present": true });
+    let watch = client.begin(watch)?;
+    ensure!(watch.next()?["type"] == "synced");
+    client.call("swapdb", json!([5, 6]))?;
+    let error = watch.error()?;
+    ensure!(error["code"] == "compacted", "{error}");
     Ok(())
 }
 
