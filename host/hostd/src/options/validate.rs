@@ -246,7 +246,7 @@ mod tests {
                     "{key}: {error}"
                 ),
                 Ok(config) => {
-                    assert!(["join", "plugin", "token"].contains(&key), "{key}");
+                    assert!(["cors", "join", "plugin", "token"].contains(&key), "{key}");
                     assert_eq!(format!("{config:?}"), format!("{:?}", parse(&[]).unwrap()));
                 }
             }
