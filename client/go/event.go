@@ -27,7 +27,7 @@ const (
 	EventRenewed EventType = "renewed"
 	// EventPublish is a message on a topic.
 	EventPublish EventType = "publish"
-	// EventProgress comes about every 10 s while nothing changes, with a newer Resume.
+	// EventProgress brings a newer Resume while only other keys change.
 	EventProgress EventType = "progress"
 )
 
