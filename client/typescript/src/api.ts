@@ -1,6 +1,6 @@
 /** What both entry points export. */
 
 export type { Client } from "./client.js";
-export { type ErrorDetails, HostdError, NotFoundError, RejectedError, UnknownOutcomeError } from "./errors.js";
+export { type ErrorDetails, HostdError, NotFoundError, OutcomeUnknownError, RejectedError } from "./errors.js";
 export type * from "./types.js";
 export type { Watch } from "./watch.js";

@@ -2,7 +2,7 @@
 
 import { Client, connected } from "./client.js";
 import { unreachable } from "./connection.js";
-import { DEFAULT_SERVER, type Dial, invalidSettings, settingsOf } from "./settings.js";
+import { DEFAULT_SERVER, type Dial, invalidConfig, settingsOf } from "./settings.js";
 import type { ClientOptions } from "./types.js";
 
 export * from "./api.js";
@@ -15,7 +15,7 @@ export async function connect(options: ClientOptions = {}): Promise<Client> {
 /** Makes a client that connects at its first request. */
 export function createClient(options: ClientOptions = {}): Client {
   const file = (["pki", "identity", "ca", "cert", "key"] as const).find((name) => options[name] !== undefined);
-  if (file) throw invalidSettings(`the option ${file} needs Node.js; in a browser, log in with a secret`);
+  if (file) throw invalidConfig(`the option ${file} needs Node.js; in a browser, log in with a secret`);
   const origin = globalThis.location?.origin ?? "";
   const servers = options.servers ?? (origin.startsWith("http") ? origin : DEFAULT_SERVER);
   // A URL has its own scheme.

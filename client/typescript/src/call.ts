@@ -49,7 +49,7 @@ export class Caller {
   /** `args` is JSON. */
   async call(plugin: string | undefined, command: string, args: string, options: TypedCallOptions): Promise<Json> {
     const name = `${plugin === undefined ? "" : `"plugin":${encode(plugin)},`}"command":${encode(command)}`;
-    const key = options.key === undefined ? "" : `,"key":${encode(options.key)}`;
+    const key = keyProperty(options.key);
     const properties = `${name},"args":${args}${options.stale ? ',"stale":true' : ""}${key}`;
     checkSize(properties);
     const timeoutMs = checkTimeout(options.timeoutMs ?? this.#timeoutMs + transferMs(args.length));
@@ -85,11 +85,12 @@ export class Caller {
 
   /** Gives up soon: a session that is left open ends by itself. */
   async closeSessions(): Promise<void> {
-    const cluster = this.#cluster.primary?.view.cluster;
+    if (!this.#cluster.primary) return;
     const closing = this.#slots.map(async ({ current }) => {
-      if (!current || current.cluster !== cluster) return;
+      if (!current) return;
       const task = this.#tasks.startLast(CLOSE_MS);
-      await ask(this.#cluster, task, `"op":"close_session","session":${encode(current.id)}`).catch(() => {});
+      const close = (connection: Connection) => `"op":"close_session","session":${idAt(connection, current)}`;
+      await ask(this.#cluster, task, close).catch(() => {});
       task.end();
     });
     await Promise.all(closing);
@@ -123,10 +124,8 @@ export class Caller {
   }
 
   async #sendNumbered(call: Call, { session, sequence }: Ticket): Promise<Answer> {
-    const numbered = (connection: Connection) => {
-      if (connection.view.cluster !== session.cluster) throw failure("session_expired", "the cluster was replaced");
-      return `${request(call)},"session":[${encode(session.id)},${sequence},${session.acknowledged}]`;
-    };
+    const numbered = (connection: Connection) =>
+      `${request(call)},"session":[${idAt(connection, session)},${sequence},${session.acknowledged}]`;
     const answer = await ask(this.#cluster, call.task, numbered, call);
     if (!answer.blocks || call.blocks || !call.mayHaveRun) return answer;
     // During an upgrade, an earlier attempt may have run without blocking. One more with the same number decides that.
@@ -144,6 +143,19 @@ export class Caller {
     this.#slots.push(slot);
     return slot;
   }
+}
+
+/** The session's id as JSON. It goes only to the cluster that has opened the session. */
+function idAt(connection: Connection, session: Session): string {
+  if (connection.view.cluster !== session.cluster) throw failure("session_expired", "the cluster was replaced");
+  return encode(session.id);
+}
+
+/** A node takes `null` for no key. Sent as a key, it would leave the write with nothing by which a repeat is known. */
+function keyProperty(key: unknown): string {
+  if (key === undefined || key === null) return "";
+  if (typeof key === "string" && key !== "") return `,"key":${encode(key)}`;
+  throw failure("invalid_argument", "an idempotency key must be a string that is not empty");
 }
 
 function request(call: Call): string {

@@ -19,6 +19,7 @@ export class Endpoint {
   #connection: Connection | undefined;
   #reaching: Promise<Connection | undefined> | undefined;
   #failures = 0;
+  #isClosed = false;
 
   constructor(
     readonly url: URL,
@@ -37,11 +38,14 @@ export class Endpoint {
 
   /** Its connection, which is dialled if there is none. `undefined` if that fails: see {@link error}. */
   reach(): Promise<Connection | undefined> {
+    if (this.#isClosed) return Promise.resolve(undefined);
     this.#reaching ??= this.#dial();
     return this.#reaching;
   }
 
+  /** For good: a search that still has this address must not open a connection that nobody would close. */
   close(error: HostdError): void {
+    this.#isClosed = true;
     this.#connection?.close(error);
   }
 

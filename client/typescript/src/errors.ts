@@ -11,7 +11,7 @@ export interface ErrorDetails {
 /** Any failure of a call, a watch or the settings. */
 export class HostdError extends Error implements ErrorDetails {
   override name = "HostdError";
-  /** One of hostd's error codes, or `cancelled`, `closed` or `invalid_settings`. */
+  /** One of hostd's error codes, or `cancelled`, `closed` or `invalid_config`. */
   readonly code: string;
   /** The plugin's own code, if it has rejected the call. */
   readonly pluginCode: string | undefined;
@@ -39,8 +39,8 @@ export class NotFoundError extends HostdError {
 }
 
 /** The write may have taken effect, or may still do so. `code` says why the client has stopped asking. */
-export class UnknownOutcomeError extends HostdError {
-  override name = "UnknownOutcomeError";
+export class OutcomeUnknownError extends HostdError {
+  override name = "OutcomeUnknownError";
   override readonly outcomeUnknown: boolean = true;
 }
 

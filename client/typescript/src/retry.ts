@@ -2,7 +2,7 @@
 
 import type { Cluster } from "./cluster.js";
 import { type Connection, errorOf } from "./connection.js";
-import { HostdError, NotFoundError, RejectedError, UnknownOutcomeError } from "./errors.js";
+import { HostdError, NotFoundError, OutcomeUnknownError, RejectedError } from "./errors.js";
 import type { Answer } from "./protocol.js";
 import { backoffMs, sleep, type Task } from "./task.js";
 
@@ -97,5 +97,5 @@ export function conclude(error: HostdError, mayHaveRun: boolean): HostdError {
   // Codes such as `no_leader` promise that nothing has happened.
   const code = RETRIES.get(error.code)?.mayHaveRun === false ? "timeout" : error.code;
   const message = `the write may have taken effect; check that before you repeat it without a key: ${error.message}`;
-  return new UnknownOutcomeError({ code, message }, { cause: error.cause ?? error });
+  return new OutcomeUnknownError({ code, message }, { cause: error.cause ?? error });
 }

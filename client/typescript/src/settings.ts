@@ -37,24 +37,21 @@ export interface Settings {
 
 export function settingsOf(options: ClientOptions & { servers: string | readonly string[] }, dial: Dial): Settings {
   const { secret, password } = options;
-  if (secret !== undefined && password !== undefined) throw invalidSettings("give a secret or a password, not both");
+  if (secret !== undefined && password !== undefined) throw invalidConfig("give a secret or a password, not both");
   const credential = secret ?? password;
   if (credential !== undefined && (typeof credential !== "string" || credential === "")) {
-    throw invalidSettings("the secret or password must be a string that is not empty");
+    throw invalidConfig("the secret or password must be a string that is not empty");
   }
   const isSafe = (url: URL) =>
-    credential === undefined ||
-    url.protocol === "wss:" ||
-    isLoopback(url) ||
-    options.allowPlaintextCredentials === true;
+    credential === undefined || url.protocol === "wss:" || isLoopback(url) || options.allowCleartext === true;
 
   const words = [options.servers].flat().flatMap((text) => String(text).split(/[\s,]+/));
   const servers = words.filter((word) => word !== "").map((word) => parseServer(word, options.tls === true));
-  if (servers.length === 0) throw invalidSettings(`no server is given; write host:port, such as ${DEFAULT_SERVER}`);
+  if (servers.length === 0) throw invalidConfig(`no server is given; write host:port, such as ${DEFAULT_SERVER}`);
   const unsafe = servers.find((url) => !isSafe(url));
   if (unsafe) {
-    throw invalidSettings(
-      `the secret or password would go to ${unsafe.host} unencrypted; use TLS (pki, ca or tls), or set allowPlaintextCredentials`,
+    throw invalidConfig(
+      `the secret or password would go to ${unsafe.host} unencrypted; use TLS (pki, ca or tls), or set allowCleartext`,
     );
   }
   const login =
@@ -64,7 +61,7 @@ export function settingsOf(options: ClientOptions & { servers: string | readonly
     dial,
     hello: `"op":"hello"${login}`,
     mayDial: (url) => options.discover !== false && isSafe(url),
-    timeoutMs: checkTimeout(options.timeoutMs ?? DEFAULT_TIMEOUT_MS, "invalid_settings"),
+    timeoutMs: checkTimeout(options.timeoutMs ?? DEFAULT_TIMEOUT_MS, "invalid_config"),
   };
 }
 
@@ -72,8 +69,8 @@ function parseServer(text: string, tls: boolean): URL {
   const url = text.includes("://") ? urlOfBase(text) : urlOfAddress(text, tls);
   // The text is not repeated if it may contain a password.
   const shown = text.includes("@") ? "a server" : JSON.stringify(text);
-  if (!url) throw invalidSettings(`${shown} is not an address; write host:port, such as ${DEFAULT_SERVER}, or a URL`);
-  if (tls && url.protocol !== "wss:") throw invalidSettings(`${shown} has no TLS; write https://, or set tls to false`);
+  if (!url) throw invalidConfig(`${shown} is not an address; write host:port, such as ${DEFAULT_SERVER}, or a URL`);
+  if (tls && url.protocol !== "wss:") throw invalidConfig(`${shown} has no TLS; write https://, or set tls to false`);
   return url;
 }
 
@@ -112,6 +109,6 @@ export function checkTimeout(ms: number, code = "invalid_argument"): number {
   throw failure(code, "timeoutMs must be a number of milliseconds above 0");
 }
 
-export function invalidSettings(message: string): HostdError {
-  return failure("invalid_settings", message);
+export function invalidConfig(message: string): HostdError {
+  return failure("invalid_config", message);
 }

@@ -13,7 +13,8 @@ export class Stream {
   readonly #events: Answer[] = [];
   #error: HostdError | undefined;
   #wake: (() => void) | undefined;
-  #read = 0;
+  /** Events that were read, and for which the node has no new credit yet. */
+  #owed = 0;
 
   constructor(
     readonly connection: Connection,
@@ -26,7 +27,11 @@ export class Stream {
   async next(task: Task): Promise<Answer | HostdError> {
     for (;;) {
       const event = this.#events.shift();
-      if (event && ++this.#read % (CREDIT / 2) === 0) this.connection.credit(this.#id, CREDIT / 2);
+      // A node ends a snapshot that waits long for credit, and its parts are large.
+      if (event && (++this.#owed === CREDIT / 2 || event.event === "present")) {
+        this.connection.credit(this.#id, this.#owed);
+        this.#owed = 0;
+      }
       const next = event ?? this.#error;
       if (next) return next;
       await task.wait<void>((resolve) => void (this.#wake = resolve));

@@ -30,7 +30,7 @@ export interface ClientOptions {
   /** Use TLS. Without `pki` or `ca`, the default roots verify the server. Default: if there is a CA, or the page uses TLS. */
   tls?: boolean;
   /** Send the secret or password without TLS to other machines too. */
-  allowPlaintextCredentials?: boolean;
+  allowCleartext?: boolean;
   /** `false` keeps the client to `servers`: it does not connect to members that it learns. */
   discover?: boolean;
   /** How long a call may take, in milliseconds. Default: 10 000. */

@@ -25,18 +25,20 @@ export class Watch implements AsyncIterableIterator<WatchEvent, undefined> {
   #resume: string | undefined;
   /** The cluster to which `#resume` belongs. */
   #identity: string | undefined;
+  /** The `#resume` at which each node has said `compacted`. It may begin there again, only to say the same. */
+  readonly #compactedAt = new Map<string, string | undefined>();
   /** Streams that have failed since the last event. */
   #failures = 0;
 
   private constructor(cluster: Cluster, task: Task, options: WatchOptions) {
-    const { plugin, prefix, topics, present = false, from } = options;
+    const { plugin, prefix, topics, present, from } = options;
     if ((prefix !== undefined && topics !== undefined) || (present && from !== undefined)) {
       throw failure("invalid_argument", "a watch takes prefix or topics, and present or from, but not both");
     }
     this.#cluster = cluster;
     this.#task = task;
     this.#subject = encode(topics === undefined ? { plugin, prefix: prefix ?? "" } : { plugin, topics }).slice(1, -1);
-    this.#present = present;
+    this.#present = Boolean(present);
     this.#resume = from;
   }
 
@@ -135,16 +137,21 @@ export class Watch implements AsyncIterableIterator<WatchEvent, undefined> {
   /** Throws `compacted` unless another node begins the watch, or is only busy. One that is down may stay so. */
   async #openElsewhere(asked: Connection, compacted: HostdError): Promise<void> {
     this.#stream = undefined;
+    this.#compactedAt.set(asked.url.href, this.#resume);
     await this.#pause();
     let isAnyBusy = false;
     for (const reaching of this.#cluster.others(asked)) {
       const connection = await this.#task.join(reaching);
-      if (!connection) continue;
+      if (!connection || this.#hasCompacted(connection)) continue;
       const error = await this.#openAt(connection);
       if (!error) return;
       isAnyBusy ||= error.code === "overloaded";
     }
     if (!isAnyBusy) throw compacted;
+  }
+
+  #hasCompacted({ url }: Connection): boolean {
+    return this.#compactedAt.has(url.href) && this.#compactedAt.get(url.href) === this.#resume;
   }
 
   async #openAt(connection: Connection): Promise<HostdError | undefined> {

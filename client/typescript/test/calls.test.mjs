@@ -1,10 +1,9 @@
-/* global AbortController */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { HostdError, NotFoundError, RejectedError, UnknownOutcomeError } from "@hostd/client";
+import { HostdError, NotFoundError, OutcomeUnknownError, RejectedError } from "@hostd/client";
 
-import { DROP, error, start } from "./fake.mjs";
+import { DROP, error, start, stopTimeouts } from "./fake.mjs";
 
 const sessions = (node) => node.got("call").map(({ session }) => session);
 
@@ -23,6 +22,7 @@ test("every attempt at a write has the same number", async (t) => {
   await client.call("incr");
   assert.deepEqual(sessions(node), [...Array(4).fill(["1", 1, 0]), ["1", 2, 1]]);
   assert.equal(node.got("read").length, 1);
+  stopTimeouts(t);
   await client.close();
   assert.equal(node.got("close_session")[0].session, "1");
   await assert.rejects(client.call("incr"), { code: "closed" });
@@ -33,9 +33,9 @@ test("the error says whether a write may have run", async (t) => {
     [[DROP, error("rejected", { plugin_code: "ERR" })], RejectedError, "rejected"],
     [[error("not_found")], NotFoundError, "not_found"],
     [[error("no_leader"), error("permission_denied")], HostdError, "permission_denied"],
-    [[DROP, error("permission_denied")], UnknownOutcomeError, "permission_denied"],
-    [[error("no_quorum"), error("overloaded"), error("no_space")], UnknownOutcomeError, "no_space"],
-    [[error("fault"), error("session_expired")], UnknownOutcomeError, "session_expired"],
+    [[DROP, error("permission_denied")], OutcomeUnknownError, "permission_denied"],
+    [[error("no_quorum"), error("overloaded"), error("no_space")], OutcomeUnknownError, "no_space"],
+    [[error("fault"), error("session_expired")], OutcomeUnknownError, "session_expired"],
     [[DROP, error("reply_forgotten")], HostdError, "reply_forgotten"],
   ]) {
     const { client, node } = await start(t);
@@ -43,7 +43,7 @@ test("the error says whether a write may have run", async (t) => {
     const failed = await client.call("incr").catch((failed) => failed);
     assert.deepEqual(
       [failed.constructor, failed.code, failed.outcomeUnknown],
-      [kind, code, kind === UnknownOutcomeError],
+      [kind, code, kind === OutcomeUnknownError],
     );
   }
 });
@@ -63,6 +63,18 @@ test("a session is not used in another cluster", async (t) => {
   node.answers.call = () => ((cluster.name = "restored"), DROP);
   await assert.rejects(client.call("incr"), { code: "session_expired", outcomeUnknown: true });
   assert.equal(node.got("call").length, 1);
+  node.script("call", { result: 1 });
+  await client.call("incr");
+  assert.deepEqual(sessions(node).at(-1), ["2", 1, 0]);
+});
+
+test("a session is not closed in another cluster", async (t) => {
+  const { client, cluster, node } = await start(t);
+  await client.call("incr");
+  node.answers.close_session = () => ((cluster.name = "restored"), DROP);
+  await client.close();
+  await node.request("close_session");
+  assert.equal(node.got("close_session").length, 1);
 });
 
 test("a full window waits for its oldest write", async (t) => {
@@ -76,7 +88,7 @@ test("a full window waits for its oldest write", async (t) => {
   node.got("call")[0].answer({ result: 0 });
   await Promise.all(writes);
   assert.deepEqual(sessions(node).at(-1), ["1", 2_049, 2_048]);
-  assert.ok(node.messages.length < 100, "requests share messages");
+  assert.ok(node.messages.filter((text) => text.includes('"call"')).length < 100, "requests share messages");
   assert.ok(node.messages.every(({ length }) => length < 20_000));
 });
 
@@ -120,4 +132,17 @@ test("a key takes the place of the session", async (t) => {
       ["k", undefined],
     ],
   );
+});
+
+test("null is no key, and an empty key is refused", async (t) => {
+  const { client, node } = await start(t);
+  await client.call("incr", [], { key: null });
+  for (const key of ["", 7]) await assert.rejects(client.call("incr", [], { key }), { code: "invalid_argument" });
+  assert.deepEqual(sessions(node), [["1", 1, 0]]);
+});
+
+test("a write with a key may have run, whatever the hint says", async (t) => {
+  const { client, node } = await start(t);
+  node.script("call", DROP, error("no_space"));
+  await assert.rejects(client.callTyped("kv", "incr", {}, { key: "k", writes: false }), OutcomeUnknownError);
 });

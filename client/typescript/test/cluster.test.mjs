@@ -4,10 +4,14 @@ import process from "node:process";
 import { describe, test } from "node:test";
 import { promisify } from "node:util";
 
-import { error, start } from "./fake.mjs";
+import { createClient } from "@hostd/client";
+
+import { Endpoint } from "../dist/endpoint.js";
+import { settingsOf } from "../dist/settings.js";
+import { error, PATIENCE_MS, start, stopTimeouts } from "./fake.mjs";
 
 // Several of these wait for the client's own timers.
-describe("the choice of the node", { concurrency: true, timeout: 60_000 }, () => {
+describe("the choice of the node", { concurrency: true, timeout: PATIENCE_MS }, () => {
   test("the leader is followed, also after it has changed", async (t) => {
     const { client, cluster, nodes } = await start(t, 3);
     for (const leader of [2, 3]) {
@@ -54,16 +58,6 @@ describe("the choice of the node", { concurrency: true, timeout: 60_000 }, () =>
     assert.equal(await client.call("incr"), 2);
   });
 
-  test("calls do not wait for a leader that cannot be reached", async (t) => {
-    const { client, cluster, nodes } = await start(t, 2);
-    cluster.leader = 2;
-    nodes[1].script("hello", undefined);
-    assert.equal(await client.call("incr"), 1);
-    await nodes[1].request("hello");
-    assert.equal(await client.call("incr"), 1);
-    assert.equal(nodes[1].server.clients.size, 1, "the handshake is still open");
-  });
-
   test("a learnt address of another cluster gets no calls", async (t) => {
     const { client, nodes } = await start(t, 2);
     nodes[1].script("hello", { result: { ...nodes[1].view(), cluster: "other" } });
@@ -73,25 +67,57 @@ describe("the choice of the node", { concurrency: true, timeout: 60_000 }, () =>
     assert.deepEqual(nodes[1].got("call"), []);
   });
 
-  test("a wrong secret is tried once", async (t) => {
-    const { client, node } = await start(t, 1, { secret: "wrong" });
-    node.script("hello", error("unauthenticated"));
-    await assert.rejects(client.call("incr"), { code: "unauthenticated", outcomeUnknown: false });
-    assert.deepEqual(
-      node.got("hello").map(({ secret }) => secret),
-      ["wrong"],
-    );
-  });
-
   test("a process lives as long as its calls, and an idle client does not hold it", async (t) => {
     const { node } = await start(t);
     node.script("call", error("no_leader"), { result: 7 });
     const program = `import { connect } from "@hostd/client";
-      const client = await connect({ servers: "${node.address}", tls: false });
+      const client = await connect({ servers: "${node.address}", tls: false, timeoutMs: Infinity });
       console.log(String(await client.call("incr")));`;
     const { stdout } = await promisify(execFile)(process.execPath, ["--input-type=module", "-e", program], {
       signal: t.signal,
     });
     assert.equal(stdout, "7\n");
   });
+});
+
+test("calls do not wait for a leader that cannot be reached", async (t) => {
+  stopTimeouts(t);
+  const { client, cluster, nodes } = await start(t, 2);
+  cluster.leader = 2;
+  nodes[1].script("hello", undefined);
+  assert.equal(await client.call("incr"), 1);
+  await nodes[1].request("hello");
+  assert.equal(await client.call("incr"), 1);
+});
+
+test("a wrong secret is tried once", async (t) => {
+  stopTimeouts(t);
+  const { client, node } = await start(t, 1, { secret: "wrong" });
+  node.script("hello", error("unauthenticated"));
+  await assert.rejects(client.call("incr"), { code: "unauthenticated", outcomeUnknown: false });
+  assert.deepEqual(
+    node.got("hello").map(({ secret }) => secret),
+    ["wrong"],
+  );
+});
+
+test("a client that may not list the members stays at its node", async (t) => {
+  stopTimeouts(t);
+  const { cluster, nodes } = await start(t, 2);
+  Object.assign(cluster, { members: [], leader: null });
+  const client = createClient({ servers: nodes.map(({ address }) => address), tls: false });
+  for (let round = 0; round < 5; round++) {
+    await client.members();
+    assert.equal(await client.call("incr"), 1);
+  }
+  await client.close();
+  assert.deepEqual(nodes[1].requests, []);
+});
+
+test("an address that was given up is not dialled again", async () => {
+  const dial = () => assert.fail("dialled");
+  const settings = settingsOf({ servers: "localhost" }, dial);
+  const endpoint = new Endpoint(settings.servers[0], false, settings, { closed() {} });
+  endpoint.close();
+  assert.deepEqual([await endpoint.reach(), endpoint.error], [undefined, undefined]);
 });

@@ -7,7 +7,7 @@ import { createClient } from "@hostd/client";
 import { withEnvironment } from "../dist/node/environment.js";
 import { settingsOf, urlOfAddress } from "../dist/settings.js";
 
-const invalid = { code: "invalid_settings" };
+const invalid = { code: "invalid_config" };
 
 test("addresses have the syntax of hostctl, or are URLs", () => {
   const servers = "db1:7000, db2\n::1 [::1]:7000 ::1:7000 https://example.org/hostd/";
@@ -29,7 +29,7 @@ test("a secret goes unencrypted only to loopback", () => {
   assert.throws(() => settingsOf(remote), invalid);
   assert.throws(() => settingsOf({ ...remote, servers: "127.0.0.1.example.org" }), invalid);
   settingsOf({ ...remote, tls: true });
-  settingsOf({ ...remote, allowPlaintextCredentials: true });
+  settingsOf({ ...remote, allowCleartext: true });
   const { mayDial } = settingsOf({ servers: "localhost", password: "p" });
   assert.deepEqual(
     ["127.0.0.2", "db1"].map((host) => mayDial(urlOfAddress(host, false))),
@@ -66,5 +66,21 @@ test("a client does not show its secret", () => {
   assert.doesNotMatch(
     inspect(createClient({ servers: "localhost", secret: "hunter2" }), { depth: null, showHidden: true }),
     /hunter2/,
+  );
+});
+
+test("an identity is never passed over", () => {
+  for (const other of [{ ca: "c" }, { cert: "c", key: "k" }, { secret: "s" }, { password: "p" }]) {
+    assert.throws(() => withEnvironment({ identity: "ada", ...other }, { HOSTCTL_PKI: "p" }), invalid);
+  }
+  assert.throws(() => withEnvironment({ pki: "p", ca: "c" }, {}), invalid);
+  assert.equal(withEnvironment({ ca: "c" }, { HOSTCTL_PKI: "p", HOSTCTL_IDENTITY: "ada" }).cert, undefined);
+});
+
+test("an error does not show a key that was given in place of its path", () => {
+  const key = "-----BEGIN PRIVATE KEY-----\nhunter2";
+  assert.throws(
+    () => createClient({ ca: "package.json", cert: "package.json", key }),
+    (error) => error.code === "invalid_config" && !inspect(error).includes("hunter2"),
   );
 });

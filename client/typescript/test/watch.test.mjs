@@ -1,4 +1,3 @@
-/* global AbortController */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
@@ -98,4 +97,42 @@ test("break, close and a signal each cancel a watch at the node", async (t) => {
     node.got("cancel").map(({ id }) => id),
     node.got("watch").map(({ id }) => id),
   );
+});
+
+test("each part of a snapshot gives credit", async (t) => {
+  const { client, node } = await start(t);
+  node.script("watch", [begin(), present("a"), present("b"), present("c")]);
+  await take(await client.watch({ plugin: "kv", present: true }), 2);
+  await client.members();
+  assert.deepEqual(
+    node.got("credit").map(({ count }) => count),
+    [2, 1],
+  );
+});
+
+test("a node that begins and then says compacted is asked again only at a later revision", async (t) => {
+  const { client, nodes } = await start(t, 3);
+  for (const node of nodes) {
+    node.answers.watch = ({ from }) => {
+      if (node.got("watch").length > 2) return [begin(from), changed(9, "asked too often")];
+      return [begin(from), ...(node.id === 2 && from === "1-0" ? [changed(1, "a")] : []), error("compacted")];
+    };
+  }
+  const watch = await client.watch({ plugin: "kv", from: "1-0" });
+  assert.deepEqual(await take(watch, 1), ["a"]);
+  await assert.rejects(watch.next(), { code: "compacted" });
+  assert.deepEqual(
+    nodes.map((node) => node.got("watch").map(({ from }) => from)),
+    [["1-0", "1-1"], ["1-0"], ["1-1"]],
+  );
+});
+
+test("a revision is not used in another cluster", async (t) => {
+  const { client, cluster, node } = await start(t);
+  node.answers.watch = () => [begin("3-0")];
+  const watch = await client.watch({ plugin: "kv" });
+  cluster.name = "restored";
+  node.got("watch")[0].answer(DROP);
+  await assert.rejects(watch.next(), { code: "compacted" });
+  assert.equal(node.got("watch").length, 1);
 });

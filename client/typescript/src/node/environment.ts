@@ -3,7 +3,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 
-import { DEFAULT_SERVER, invalidSettings } from "../settings.js";
+import { DEFAULT_SERVER, invalidConfig } from "../settings.js";
 import type { ClientOptions } from "../types.js";
 
 const DEFAULT_PKI = "./data/pki";
@@ -14,9 +14,14 @@ export function withEnvironment(
   env: NodeJS.ProcessEnv,
 ): ClientOptions & { servers: string | readonly string[] } {
   let { ca, cert, key } = options;
-  if ((cert === undefined) !== (key === undefined)) throw invalidSettings("give cert and key together");
+  if ((cert === undefined) !== (key === undefined)) throw invalidConfig("give cert and key together");
   if (options.tls === false && (options.pki ?? options.identity ?? ca ?? cert) !== undefined) {
-    throw invalidSettings("certificates need TLS; leave out tls: false");
+    throw invalidConfig("certificates need TLS; leave out tls: false");
+  }
+  if (ca !== undefined && options.pki !== undefined) throw invalidConfig("give pki or ca, not both");
+  // A client that names an identity must not act as another one.
+  if (options.identity !== undefined && (ca ?? cert ?? options.secret ?? options.password) !== undefined) {
+    throw invalidConfig("identity names a certificate in pki; it does not go with ca, cert, a secret or a password");
   }
   const servers = options.servers ?? (env.HOSTCTL_SERVER || DEFAULT_SERVER);
   // A login in the options is meant instead of one in the environment.
@@ -35,8 +40,8 @@ export function withEnvironment(
       cert ??= join(pki, `${identity ?? "admin"}.pem`);
       key ??= join(pki, `${identity ?? "admin"}-key.pem`);
     }
-  } else if (identity !== undefined && !logsIn && cert === undefined && options.tls !== false) {
-    throw invalidSettings(`the identity ${identity} needs its certificate; set pki or HOSTCTL_PKI`);
+  } else if (identity !== undefined && !logsIn && (ca ?? cert) === undefined && options.tls !== false) {
+    throw invalidConfig(`the identity ${identity} needs its certificate; set pki or HOSTCTL_PKI`);
   }
   return { ...options, servers, secret, ca, cert, key, tls: options.tls ?? (ca ?? cert) !== undefined };
 }

@@ -4,7 +4,7 @@ import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { checkServerIdentity, type ConnectionOptions, createSecureContext } from "node:tls";
 
-import { invalidSettings } from "../settings.js";
+import { invalidConfig } from "../settings.js";
 import type { ClientOptions } from "../types.js";
 
 /** Node.js writes a name that contains a comma as a JSON string, so one name cannot pass for two. */
@@ -29,20 +29,18 @@ export function tlsOf(options: ClientOptions): ConnectionOptions {
     };
   } catch (error) {
     const files = [options.ca, options.cert, options.key].filter(Boolean).join(", ");
-    throw invalidSettings(
-      `${files} must be PEM, and a key must belong to its certificate: ${(error as Error).message}`,
-    );
+    throw invalidConfig(`${files} must be PEM, and a key must belong to its certificate: ${(error as Error).message}`);
   }
 }
 
 function read(path: string): Buffer {
   // The error below would show a key that was given in place of its path.
   if (typeof path !== "string" || path.includes("-----BEGIN"))
-    throw invalidSettings("ca, cert and key are paths of files");
+    throw invalidConfig("ca, cert and key are paths of files");
   try {
     return readFileSync(path);
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
-    throw invalidSettings(`cannot read ${path} (${code}); check pki and identity, or ca, cert and key`);
+    throw invalidConfig(`cannot read ${path} (${code}); check pki and identity, or ca, cert and key`);
   }
 }
