@@ -20,9 +20,20 @@ const PREFIX: &str = "hostd_";
 const BAD_DESCRIPTOR: u32 = 8;
 const NOT_IMPLEMENTED: u32 = 52;
 
+/// hostd's limit for a table. Go's has an element for each function, after 4096 unused ones.
+const TABLE_ELEMENTS_MAX: u64 = 10_000;
+
 pub(super) fn make(module: &[u8]) -> Result<Vec<u8>> {
+    let interface = Interface::of(module)?;
+    if interface.table_elements > TABLE_ELEMENTS_MAX {
+        bail!(
+            "the plugin has {} functions more than hostd can run; remove large dependencies, such as net/http or \
+             text/template",
+            interface.table_elements - TABLE_ELEMENTS_MAX
+        );
+    }
     let encode = || {
-        let adapter = wat::parse_str(Interface::of(module)?.adapter()?)?;
+        let adapter = wat::parse_str(interface.adapter()?)?;
         let (mut resolve, _) = crate::wit::parsed("typed-plugin");
         let package = resolve.push_str("wasi.wit", include_str!("wasi.wit"))?;
         let world = resolve.select_world(&[package], None)?;
@@ -42,11 +53,12 @@ pub(super) fn make(module: &[u8]) -> Result<Vec<u8>> {
     )
 }
 
-/// What a module imports of preview 1, and what it exports.
+/// What a module imports of preview 1, what it exports, and the size of its table.
 #[derive(Default)]
 struct Interface<'a> {
     imports: Vec<(&'a str, FuncType)>,
     exports: Vec<&'a str>,
+    table_elements: u64,
 }
 
 impl<'a> Interface<'a> {
@@ -66,6 +78,11 @@ impl<'a> Interface<'a> {
                             let ty = types.get(index as usize).context("an import has no type")?;
                             interface.imports.push((import.name, ty.clone()));
                         }
+                    }
+                }
+                Payload::TableSection(section) => {
+                    for table in section {
+                        interface.table_elements += table?.ty.initial;
                     }
                 }
                 Payload::ExportSection(section) => {
@@ -130,6 +147,13 @@ mod tests {
         wasmparser::validate(&wat::parse_str(&adapter).unwrap()).unwrap();
         assert!(adapter.contains("local.get 1 call $hostd_random_get)"));
         assert!(adapter.contains("(result i32) i32.const 8)"));
+    }
+
+    #[test]
+    fn a_module_with_too_many_functions_is_refused() {
+        let module = wat::parse_str("(module (table 10003 funcref))").unwrap();
+        let error = make(&module).unwrap_err().to_string();
+        assert!(error.contains("3 functions more"), "{error}");
     }
 
     #[test]
