@@ -16,7 +16,7 @@ const EXCEPTION = 6n << 32n;
  * The functions of the engine that the build calls. A `bigint` is a JavaScript value, and most numbers are addresses.
  *
  * @typedef {{ memory: WebAssembly.Memory, __indirect_function_table: WebAssembly.Table, __stack_pointer: WebAssembly.Global }
- *   & Record<"_initialize" | "qjs_init" | "qjs_get_context_ptr" | "qjs_get_runtime_ptr" | "calloc" | "free" | "JS_RunGC"
+ *   & Record<"_initialize" | "qjs_init" | "qjs_get_context_ptr" | "qjs_get_runtime_ptr" | "calloc" | "free"
  *     | "JS_SetMaxStackSize" | "JS_SetHostPromiseRejectionTracker" | "JS_SetPropertyStr" | "JS_ToCStringLen2" | "JS_FreeCString"
  *     | "JS_FreeValue", (...values: (number | bigint)[]) => number>
  *   & Record<"JS_Eval" | "JS_GetException" | "JS_NewCFunction2", (...values: (number | bigint)[]) => bigint>} Exports
@@ -126,8 +126,7 @@ export class Engine {
   snapshot() {
     const address = (/** @type {string} */ code) => Number(BigInt.asUintN(32, this.evaluate(code)));
     this.set({ dispatch: address("__sdk.dispatch") });
-    this.evaluate("__sdk = undefined; delete globalThis.__native");
-    this.#engine.JS_RunGC(this.#runtime);
+    this.evaluate("__sdk = undefined; __native.collect(); delete globalThis.__native");
     /** @type {Record<string, number>} */
     const globals = {};
     for (const [name, item] of Object.entries(this.#glue)) {

@@ -94,6 +94,8 @@
   (call $release (local.get $value))
   ;; A job that is left, as from a getter in a reply, must not run in another command. A trap drops the instance.
   (if (call $JS_IsJobPending (global.get $runtime)) (then unreachable))
+  (if (i32.gt_u (call $JS_GetGCThreshold (global.get $runtime)) (global.get $threshold-max))
+    (then (drop (call $collect (i32.const 0) (i64.const 0) (i32.const 0) (i32.const 0)))))
   (global.set $consumed (i32.const 1))
   (global.get $result))
 

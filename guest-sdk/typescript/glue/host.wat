@@ -107,3 +107,9 @@
 (func (export "native:caller") (param i32 i64 i32 i32) (result i64)
   (call $caller.identity (global.get $returned))
   (call $new-string (call $returned-list (i32.const 0))))
+
+;; hostd ends the command with `trapped` and the last line of standard error.
+(func (export "native:crash") (param i32 i64 i32) (param $arguments i32) (result i64)
+  (call $stream.write (call $stderr) (call $bytes (i64.load (local.get $arguments))) (global.get $returned))
+  (call $exit (i32.const 1))
+  unreachable)

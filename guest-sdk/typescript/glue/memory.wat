@@ -69,3 +69,16 @@
   (i32.add (global.get $output) (local.get $start))
   (i32.sub (global.get $written) (local.get $start))
   (global.set $written (local.get $start)))
+
+;; The engine collects cycles when its heap reaches a threshold, and sets that to 1.5 times what is left. After a command
+;; that has used much memory, later ones would pile up so much garbage that one of them runs out of memory, or out of fuel
+;; when it collects. So a command that leaves the threshold beyond this limit collects before it ends.
+(global $threshold-max (export "thresholdMax") (mut i32) (i32.const 0))
+(global $THRESHOLD_SLACK i32 (i32.const 0x20_0000))
+
+(func $collect (export "native:collect") (param i32 i64 i32 i32) (result i64)
+  ;; Only a collection that an allocation starts sets the threshold.
+  (call $JS_SetGCThreshold (global.get $runtime) (i32.const 0))
+  (call $release (call $JS_NewObject (global.get $context)))
+  (global.set $threshold-max (i32.add (call $JS_GetGCThreshold (global.get $runtime)) (global.get $THRESHOLD_SLACK)))
+  (global.get $UNDEFINED))

@@ -69,10 +69,14 @@
   (drop (call $JS_DefinePropertyValueUint32
     (global.get $context) (local.get $array) (local.get $index) (local.get $item) (global.get $PLAIN_PROPERTY))))
 
-;; The address and size of a Uint8Array. The address is 0 if its buffer is detached.
+;; The address and size of a Uint8Array. Both are 0 if its buffer is detached. The size is read from the object, because
+;; the one that the engine returns is not updated when a buffer is resized.
 (func $bytes (param $value i64) (result i32 i32)
-  (call $JS_GetUint8Array (global.get $context) (global.get $returned) (local.get $value))
-  (i32.load (global.get $returned)))
+  (local $bytes i32)
+  (local.tee $bytes (call $JS_GetUint8Array (global.get $context) (global.get $returned) (local.get $value)))
+  (if (result i32) (local.get $bytes)
+    (then (i32.load offset=32 (i32.wrap_i64 (local.get $value))))
+    (else (i32.const 0))))
 
 (func $new-bytes (param $bytes i32) (param $size i32) (result i64)
   (call $JS_NewUint8ArrayCopy (global.get $context) (local.get $bytes) (local.get $size)))

@@ -6,7 +6,7 @@ import { type Plan, native } from "./native";
 import { isCompound, parseWord, wanted } from "./parse";
 import { Rejection } from "./rejection";
 import type { Shape } from "./shape";
-import { type Fields, type Type, t } from "./types";
+import { type Fields, type Type, checkProperty, t } from "./types";
 
 /** One argument of the plugin's description. */
 export interface Parameter {
@@ -49,6 +49,7 @@ function parametersOf(property: string, { shape, marks }: Type): Parameter[] {
   const { flag, keyword, repeated, key = false, secret = false } = marks;
   const isOptional = shape.kind === "option";
   const kind = flag ? "flag" : repeated ? "repeated" : keyword ? "keyword" : isOptional ? "optional" : "required";
+  checkProperty(property, isOptional || kind === "flag");
   const one = (repeated || isOptional) && "item" in shape ? shape.item : shape;
   if (one.kind === "option" || one.kind === "unit") {
     throw new TypeError(`the argument \`${property}\` must have a value each time that it is given`);

@@ -60,6 +60,8 @@ export interface Native {
   publish(this: void, topic: Uint8Array, payload: Uint8Array): void;
   log(this: void, level: number, message: Uint8Array): void;
   caller(this: void): string;
+  /** Ends the command with `trapped` and this line. hostd drops the instance. */
+  crash(this: void, line: Uint8Array): never;
 }
 
 const found = (globalThis as { __native?: Native }).__native;

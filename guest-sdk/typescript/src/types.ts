@@ -104,6 +104,13 @@ export function plain(type: Type, place: string): Shape {
   return type.shape;
 }
 
+/** Every object inherits properties such as `constructor`, so these could never be absent. */
+export function checkProperty(name: string, canBeAbsent: boolean): void {
+  if (name === "__proto__" || (canBeAbsent && name in Object.prototype)) {
+    throw new TypeError(`every JavaScript object has a property \`${name}\`; give the field or argument another name`);
+  }
+}
+
 /** Checks that no two fields or variants would be stored under one tag. */
 function distinct<T extends { name: string; tag: number }>(items: T[]): T[] {
   for (const item of items) {
@@ -119,6 +126,7 @@ function record<F extends Fields>(name: string, fields: F): Type<Values<F>>;
 function record<F extends Fields>(fields: F): Type<Values<F>>;
 function record(first: string | Fields, second: Fields = {}): Type {
   const fields = Object.entries(typeof first === "string" ? second : first).map(([name, type]) => {
+    checkProperty(name, type.shape.kind === "option");
     const { secret = false, summary = "", ...others } = type.marks;
     return {
       name,

@@ -8,12 +8,17 @@ import { packKey, packState, unpackKey, unpackState } from "../src/codec/packed"
 import { Reader, Unreadable } from "../src/codec/reader";
 import { decodeValue, encodeValue } from "../src/codec/value";
 import { type Type, t } from "../src/types";
+import { edgeChecks } from "./edges";
 import { MISFITS, checks, hex, unhex } from "./vectors";
 
 test("values, keys and rows are encoded as in the vectors", () => {
   const all = [...checks()];
   assert.ok(all.length > 100);
   for (const [name, actual, expected] of all) assert.equal(actual, expected, name);
+});
+
+test("values at the edges of their types have the digests that the glue must have too", () => {
+  for (const [name, actual, expected] of edgeChecks()) assert.equal(actual, expected, name);
 });
 
 test("a value that does not fit is an error that names its place and not the value", () => {

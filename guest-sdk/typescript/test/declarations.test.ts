@@ -56,6 +56,9 @@ test("a declaration that cannot work is refused", () => {
   assert.throws(() => t.list(t.text.secret()), /cannot be secret/);
   assert.throws(() => t.record({ a: t.text.key() }), /only for the arguments/);
   assert.throws(() => table("rows", t.record({ a: t.f64 }), { key: ["a"] }), /cannot be optional, a float or secret/);
+  assert.throws(() => t.record({ ["__proto__"]: t.text }), /another name/);
+  assert.throws(() => t.record({ constructor: t.text.optional() }), /another name/);
+  assert.throws(() => parse({ valueOf: t.flag("V") }, ""), /another name/);
   assert.throws(() => plugin({ commands: {}, migrates: [1] }), /needs both/);
 });
 

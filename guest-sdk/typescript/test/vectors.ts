@@ -90,7 +90,7 @@ export const hex = (bytes: Uint8Array) => Array.from(bytes, (byte) => byte.toStr
 export const unhex = (text: string) => Uint8Array.from(text.match(/../g) ?? [], (byte) => parseInt(byte, 16));
 
 /** Text that is equal for equal values. */
-function show(value: unknown): string {
+export function show(value: unknown): string {
   const replace = (_: string, item: unknown) =>
     item instanceof Map
       ? [...item]

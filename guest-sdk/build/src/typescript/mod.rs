@@ -14,17 +14,6 @@ use wit_component::{ComponentEncoder, StringEncoding};
 
 use crate::{Options, wit};
 
-/// The clocks of WASI, as far as the glue imports them. `Date` and `performance` read them.
-const CLOCKS: &str = "
-    package wasi:clocks@0.2.0;
-    interface monotonic-clock { now: func() -> u64; }
-    interface wall-clock {
-        record datetime { seconds: u64, nanoseconds: u32 }
-        now: func() -> datetime;
-    }
-    world clocks { import monotonic-clock; import wall-clock; }
-";
-
 pub(crate) fn build(directory: &Path, options: &Options) -> Result<Vec<u8>> {
     let directory = &std::path::absolute(directory)?;
     node::check_version()?;
@@ -65,9 +54,9 @@ fn glue(directory: &Path) -> Result<Vec<u8>> {
 
 fn componentize(mut module: Vec<u8>) -> Result<Vec<u8>> {
     let (mut resolve, plugin) = wit::parsed("typed-plugin");
-    let package = resolve.push_str("clocks.wit", CLOCKS)?;
-    let clocks = resolve.select_world(&[package], None)?;
-    for world in [plugin, clocks] {
+    let package = resolve.push_str("wasi.wit", include_str!("wasi.wit"))?;
+    let wasi = resolve.select_world(&[package], None)?;
+    for world in [plugin, wasi] {
         wit_component::embed_component_metadata(
             &mut module,
             &resolve,

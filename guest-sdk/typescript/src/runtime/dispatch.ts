@@ -1,7 +1,7 @@
 // Runs the author's code for the exports of glue/exports.wat.
 
 import { Arguments, dashed } from "../arguments";
-import { escapeAscii, startsWith, toBytes } from "../bytes";
+import { escapeAscii, startsWith, toBytes, utf8 } from "../bytes";
 import { Reader } from "../codec/reader";
 import type { Command } from "../command";
 import { context } from "../context";
@@ -59,8 +59,8 @@ export function install(options: PluginOptions): Handler[] {
 }
 
 /**
- * Runs an export. `subject` is the name of a command, or the state version that is migrated. If the export fails, this
- * throws the rejection as an array: its case in wit/types.wit, and its two texts.
+ * Runs an export. `subject` is the name of a command, or the state version that is migrated. If the author's code
+ * rejects, this throws the rejection as an array: its case in wit/types.wit, and its two texts.
  */
 export function dispatch(operation: number, subject: string | number): unknown {
   try {
@@ -76,15 +76,25 @@ function unknown(name: string | number): never {
   throw Rejection.invalidArgument(`unknown command '${name}'`);
 }
 
+/** Any exception other than a rejection is a bug, and ends the command as a panic does in Rust. */
+function crash(error: unknown, declaration: string): never {
+  const { summary, trace } = explain(error, declaration);
+  log(ERROR, trace);
+  return native.crash(utf8(`${summary.replace(/\s*\n\s*/g, " ").toWellFormed()}\n`));
+}
+
 function refusal(error: unknown, declaration = ""): [number, string, string] {
+  if (!(error instanceof Rejection)) crash(error, declaration);
   // What the command has left runs now, where its writes are dropped.
-  runJobs();
-  unhandled = undefined;
-  if (!(error instanceof Rejection)) {
-    const { summary, trace } = explain(error, declaration);
-    log(ERROR, trace);
-    return [3, "exception", summary.toWellFormed()];
+  for (let isDone = false; !isDone; ) {
+    try {
+      runJobs();
+      isDone = true;
+    } catch (later) {
+      if (!(later instanceof Rejection)) crash(later, declaration);
+    }
   }
+  unhandled = undefined;
   const message = String(error.message).toWellFormed();
   const known = ["not_found", "invalid_argument", "wrong_arity"].indexOf(error.code);
   return known < 0 ? [3, String(error.code).toWellFormed(), message] : [known, message, ""];

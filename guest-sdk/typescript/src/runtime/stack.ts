@@ -7,6 +7,9 @@ export interface SourceLines {
   places: number[];
 }
 
+/** hostd cuts long lines, and a trace has its places after the text. */
+const TEXT_MAX = 800;
+
 let files: string[] = [];
 let places = new Uint32Array();
 
@@ -27,7 +30,7 @@ function placesIn(stack: string): string[] {
 export function explain(error: unknown, fallback = ""): { summary: string; trace: string } {
   const isError = error instanceof Error;
   const text = isError
-    ? `${error.name}: ${error.message}`
+    ? `${error.name}: ${error.message}`.slice(0, TEXT_MAX)
     : `a value of the type ${typeof error} was thrown; throw an Error or a Rejection`;
   const own = isError ? placesIn(String(error.stack)) : [];
   const calls = own.length > 0 ? own : placesIn(fallback).slice(0, 1);

@@ -14,6 +14,15 @@ import { Walk } from "./query";
 
 const { compare, deleteKey, getRow, putEntry, putRow } = native;
 
+/** The type of `update` admits functions whose changes would be lost: those that are async, or return a changed copy. */
+function checkChangedInPlace(result: object, before: object, row: object): void {
+  if (result instanceof Promise) throw new TypeError("the function of `update` cannot be async; await before you call it");
+  // An assignment returns its value, which can look like a row.
+  if (Object.keys(before).every((name) => name in result) && !Object.values(row).includes(result)) {
+    throw new TypeError("the function of `update` must change the row that it gets; store a changed copy with `put`");
+  }
+}
+
 /** `Table` of ./index.ts, without its types. */
 export class Rows {
   /** `get` and `put` are closures, because the interpreter reads their variables faster than properties. */
@@ -72,12 +81,13 @@ export class Rows {
     this.store(key, row, key, undefined);
   }
 
-  update(key: unknown, change: (row: object) => void): object {
+  update(key: unknown, change: (row: object) => unknown): object {
     const { name, primary } = this.layout;
     const row = this.get(key);
     if (!row) throw Rejection.notFound(`the table '${name}' has no row '${this.layout.text(this.rowKey(key))}'`);
     const before = { ...row };
-    change(row);
+    const result = change(row);
+    if (typeof result === "object" && result !== null && result !== row) checkChangedInPlace(result, before, row);
     if (primary.isSame(before, row)) this.put(row);
     else this.replace(primary.keyOf(row), row, this.rowKey(key));
     return row;

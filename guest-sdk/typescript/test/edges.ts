@@ -1,0 +1,87 @@
+// Encodes and decodes values at the edges of each type. Node.js runs the codec in TypeScript, and the engine runs the glue's
+// where it can, so both must get the same digest.
+
+import { concat, hash } from "../src/bytes";
+import { encodeKey } from "../src/codec/key";
+import { packKey, packState, unpackState } from "../src/codec/packed";
+import { keyPlan } from "../src/codec/plan";
+import { decodeValue, encodeValue } from "../src/codec/value";
+import { Misfit } from "../src/misfit";
+import { native } from "../src/native";
+import { type Type, t } from "../src/types";
+import { show } from "./vectors";
+
+const BIGINTS = [0, 7, 8, 15, 16, 24, 31, 32, 40, 55, 56, 63, 64].flatMap((bits) => {
+  const power = 1n << BigInt(bits);
+  return [power - 1n, power, -power, -power - 1n];
+});
+const NUMBERS = [...BIGINTS.map(Number), -0, 0.5, NaN, Infinity, -Infinity, 5e-324];
+const TEXTS = ["", "\0", "a\0b", "é", "\ufeff", "\ud7ff", "\ud800", "a\udc00", "😀", "\udc00\ud800"];
+const LONG = [126, 127, 128, 16_383, 16_384].map((length) => "é".repeat(length >> 1) + "a".repeat(length & 1));
+
+/** A view whose length follows its buffer. */
+function resized(from: number, to: number): Uint8Array {
+  const buffer = new ArrayBuffer(from, { maxByteLength: 8 });
+  const bytes = new Uint8Array(buffer);
+  buffer.resize(to);
+  return bytes.fill(7);
+}
+
+const BYTES = [[], [0], [0, 255], [255, 0, 1]].map((bytes) => Uint8Array.from([9, ...bytes]).subarray(1));
+
+const EDGES: Record<string, [Type[], unknown[]]> = {
+  small: [[t.u8, t.i8, t.u16, t.i16, t.u32, t.i32], NUMBERS],
+  big: [[t.u64, t.i64], BIGINTS],
+  float: [[t.f64, t.f32], NUMBERS],
+  text: [[t.text], [...TEXTS, ...LONG]],
+  bytes: [
+    [t.bytes, t.fixedBytes(2)],
+    [...BYTES, resized(4, 2), resized(2, 4)],
+  ],
+  other: [
+    [t.bool, t.enum("Edge", ["", "0", "a"]), t.text.optional()],
+    [true, false, "", "0", "a", 0, null, undefined],
+  ],
+};
+
+function* results(type: Type, value: unknown): Generator<Uint8Array | string> {
+  const { shape } = t.record({ one: type, list: t.list(type), last: type.optional() });
+  const bytes = encodeValue(shape, { one: value, list: [value], last: value });
+  yield bytes;
+  yield show(decodeValue(shape, bytes)).slice(0, 200);
+  const plan = keyPlan(new Uint8Array(), [{ shape: type.shape }]);
+  yield (plan && native.encodeKey(plan, value)) || encodeKey(type.shape, value);
+  yield show(unpackState(type.shape, packState(type.shape, value))).slice(0, 200);
+  if (type.shape.kind === "integer") yield packKey(type.shape, value);
+}
+
+function digest(group: string): number {
+  const [types = [], values = []] = EDGES[group] ?? [];
+  const parts: (Uint8Array | string)[] = [];
+  for (const type of types) {
+    for (const value of values) {
+      try {
+        parts.push(...results(type, value));
+      } catch (error) {
+        if (!(error instanceof Misfit)) throw error;
+        parts.push("misfit");
+      }
+    }
+  }
+  return hash(concat(...parts.map((part) => (typeof part === "string" ? new TextEncoder().encode(part) : part))));
+}
+
+/** As the codec in TypeScript computes them. */
+const DIGESTS = {
+  small: 3655420419,
+  big: 3236937740,
+  float: 4109272871,
+  text: 1463926484,
+  bytes: 3846345100,
+  other: 3265166755,
+};
+
+/** For each group of types: its name, its digest, and the expected one. */
+export function edgeChecks(): [name: string, actual: string, expected: string][] {
+  return Object.entries(DIGESTS).map(([group, expected]) => [`edges ${group}`, String(digest(group)), String(expected)]);
+}
