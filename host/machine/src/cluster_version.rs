@@ -65,3 +65,6 @@ pub(crate) const VERSION_FREE_TOMBSTONES: u32 = 12;
 
 /// From this version on, calls go to a plugin's export `call-packed`, if it has one.
 pub(crate) const VERSION_PACKED_CALLS: u32 = 12;
+
+/// From this version on, the numbers of a restored cluster's sessions skip as its log indexes do.
+pub(crate) const VERSION_SKIPPED_SESSIONS: u32 = 12;

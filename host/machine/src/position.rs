@@ -12,3 +12,10 @@ pub struct Position {
     /// Its position in the log.
     pub index: u64,
 }
+
+impl Position {
+    /// The number of log indexes that a restored cluster skips. The old cluster may have continued after the
+    /// snapshot. If the new one used the same revisions for other changes, clients that have seen the old ones
+    /// would miss them. `etcdutl snapshot restore --bump-revision` does the same.
+    pub const SKIPPED_BY_RESTORE: u64 = 1_000_000_000;
+}

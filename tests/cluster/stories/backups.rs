@@ -119,6 +119,32 @@ fn a_restored_cluster_has_the_saved_state_and_others_can_join() {
 }
 
 #[test]
+fn a_client_of_the_old_cluster_does_not_get_the_session_of_a_new_one() {
+    story(1, |cluster| {
+        let file = cluster.directory().join("backup.snapshot");
+        save(cluster, &file)?;
+        runtime()?.block_on(async {
+            let old = connect(cluster).await?;
+            old.call("incr", ["lost"]).await?;
+            cluster.stop()?;
+            fs::remove_dir_all(cluster.data().join("node-1"))?;
+            cluster.node(1)?.launch.flags = vec!["--restore".into(), file.to_string_lossy().into()];
+            cluster.restart(1)?;
+
+            let new = connect(cluster).await?;
+            for _ in 0..2 {
+                new.call("incr", ["new"]).await?;
+            }
+            // A read first, so that the write is not sent on the connection that has ended.
+            old.call("get", ["old"]).await?;
+            old.call("set", ["old", "written"]).await?;
+            ensure!(cluster.hostctl().call(&["get", "old"])? == "written");
+            Ok(())
+        })
+    });
+}
+
+#[test]
 fn a_snapshot_is_saved_while_writes_go_on_and_restored_without_a_server() {
     story(3, |cluster| {
         let load = Load::start(cluster)?;

@@ -14,7 +14,7 @@ use hostd_protocol::{
 
 use super::call::Call;
 use super::{Applied, Input, Machine, transaction};
-use crate::cluster_version::{VERSION_CERTIFICATES, VERSION_DATES};
+use crate::cluster_version::{VERSION_CERTIFICATES, VERSION_DATES, VERSION_SKIPPED_SESSIONS};
 use crate::moment::Moment;
 use crate::policy::{self, Action};
 use crate::sandbox::{Engine, Event, ReplyBudget};
@@ -193,7 +193,7 @@ impl Machine {
                 seen,
             } => self.begin_transaction(moment, (&principal, calls, &seen), following, events),
             Command::Wake => self.wake(moment, events),
-            Command::OpenSession { principal } => Ok(self.open_session(&principal)),
+            Command::OpenSession { principal } => Ok(self.open_session(moment, &principal)),
             Command::CloseSession { principal, session } => {
                 self.state.sessions.close(session, &principal);
                 Ok(Ok(Reply::Ok))
@@ -232,9 +232,16 @@ impl Machine {
         }
     }
 
-    fn open_session(&mut self, principal: &str) -> Outcome {
+    fn open_session(&mut self, moment: &Moment<'_>, principal: &str) -> Outcome {
         policy::judge(&self.state.policy, principal, Action::Enter)?;
-        let number = self.state.system.running.next_session + 1;
+        let mut last = self.state.system.running.next_session;
+        if self.cluster_version() >= VERSION_SKIPPED_SESSIONS {
+            // After a restore, clients still have sessions that were opened after the snapshot. If a new session had the
+            // same number, they would get its replies, and their writes would not run.
+            let index = moment.revision.index;
+            last = last.max(index - index % Position::SKIPPED_BY_RESTORE);
+        }
+        let number = last + 1;
         self.state.system.running.next_session = number;
         let steady = self.state.system.running.steady;
         self.state

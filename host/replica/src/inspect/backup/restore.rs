@@ -29,11 +29,6 @@ const STAGING: &str = "restoring";
 /// Files that are complete, on their way to where they belong.
 const STAGED: &str = "restored";
 
-/// The number of log indexes that a restored cluster skips. The old cluster may have continued after the
-/// snapshot. If the new one used the same revisions for other changes, clients that have seen the old ones
-/// would miss them. `etcdutl snapshot restore --bump-revision` does the same.
-const SKIPPED: u64 = 1_000_000_000;
-
 /// How much the state's file grows at once.
 pub(super) const STATE_GROWTH_BYTES: u64 = 1 << 20;
 
@@ -53,7 +48,7 @@ pub struct Restoration {
 /// Where the log of a new cluster begins that has the state at `position`.
 pub(super) fn begin_behind(position: Position) -> Position {
     Position {
-        index: position.index + SKIPPED,
+        index: position.index + Position::SKIPPED_BY_RESTORE,
         ..position
     }
 }
