@@ -123,7 +123,17 @@ fn go() -> Result<Outcome> {
         passes(vet.current_dir(workspace_root().join(manifest).with_file_name("")))?;
     }
     // The part of the SDK that calls hostd is compiled only for WebAssembly.
-    let mut vet = command("go", &["vet", "-C", "guest-sdk/go", "./..."]);
+    let mut vet = command(
+        "go",
+        &[
+            "vet",
+            "-C",
+            "guest-sdk/go",
+            "-tags=hostd",
+            ".",
+            "./internal/host",
+        ],
+    );
     passes(vet.env("GOOS", "wasip1").env("GOARCH", "wasm"))
 }
 
