@@ -9,8 +9,10 @@ import (
 	hostd "hostd.local/client"
 )
 
-// WatchOptions says where a watch begins. The zero value watches from now on.
+// WatchOptions says what to watch, and where to begin. The zero value watches everything from now on.
 type WatchOptions struct {
+	// Prefix selects the rows of a table whose primary key, as text, begins with it, such as "row-a/".
+	Prefix string
 	// Present asks for an initial snapshot of a table's rows.
 	Present bool
 	// From is the first revision, such as the Resume of an earlier event.
@@ -43,7 +45,7 @@ type Message[T any] struct {
 
 // WatchTable watches the rows of a table. An error is always the last item.
 func WatchTable[K, R any](ctx context.Context, p Plugin, table string, options WatchOptions) iter.Seq2[RowEvent[K, R], error] {
-	subject := hostd.Watch{Prefix: table + "/", Present: options.Present}
+	subject := hostd.Watch{Prefix: table + "/" + options.Prefix, Present: options.Present}
 	return watch(ctx, p, subject, options, func(event hostd.Event) (_ *RowEvent[K, R], err error) {
 		row := RowEvent[K, R]{Type: event.Type, Revision: event.Revision, Resume: event.Resume}
 		switch event.Type {
@@ -61,6 +63,11 @@ func WatchTable[K, R any](ctx context.Context, p Plugin, table string, options W
 
 // WatchTopic watches a topic, and those under it. An error is always the last item.
 func WatchTopic[T any](ctx context.Context, p Plugin, topic string, options WatchOptions) iter.Seq2[Message[T], error] {
+	if options.Prefix != "" || options.Present {
+		return func(yield func(Message[T], error) bool) {
+			yield(Message[T]{}, &hostd.Error{Code: "invalid_argument", Message: "Prefix and Present are only for tables"})
+		}
+	}
 	return watch(ctx, p, hostd.Watch{Prefix: topic, Topics: true}, options, func(event hostd.Event) (*Message[T], error) {
 		// The node also sends topics whose names only begin with this one.
 		if name, _, _ := strings.Cut(event.Key, "/"); event.Type != hostd.EventPublish || name != topic {

@@ -39,6 +39,9 @@ pub struct Message<T> {
 #[derive(Debug)]
 pub struct TableWatcher<K, R> {
     watcher: Watcher,
+    plugin: Plugin,
+    start: Start,
+    /// The table's name and `/`.
     prefix: String,
     key_fields: &'static [&'static str],
     pending: VecDeque<Result<RowEvent<K, R>, Mismatch>>,
@@ -64,6 +67,8 @@ impl Plugin {
         let prefix = format!("{name}/");
         TableWatcher {
             watcher: self.watch(Watch::keys(prefix.as_str()), start),
+            plugin: self.clone(),
+            start,
             prefix,
             key_fields,
             pending: VecDeque::new(),
@@ -86,6 +91,17 @@ impl Plugin {
 }
 
 impl<K: Decode, R: Decode> TableWatcher<K, R> {
+    /// The same watch from its start, of only the rows whose primary key begins with this text, such as `row-a/`.
+    #[must_use]
+    pub fn with_prefix(self, prefix: &str) -> Self {
+        let keys = Watch::keys(format!("{}{prefix}", self.prefix).as_str());
+        Self {
+            watcher: self.plugin.watch(keys, self.start),
+            pending: VecDeque::new(),
+            ..self
+        }
+    }
+
     /// Waits for the next event. Dropping the future loses nothing, and the watch goes on after an [`Error::Mismatch`].
     pub async fn next(&mut self) -> Result<RowEvent<K, R>, Error> {
         loop {

@@ -6,7 +6,7 @@
  */
 
 import type { Client } from "./client.js";
-import { type ErrorDetails, HostdError, RejectedError } from "./errors.js";
+import { type ErrorDetails, failure, HostdError, RejectedError } from "./errors.js";
 import { decodeReply } from "./json.js";
 import type { Json, Reply, RequestOptions, WatchEvent, WatchOptions as UntypedOptions } from "./types.js";
 import type { Watch as UntypedWatch } from "./watch.js";
@@ -41,6 +41,11 @@ function isObject(json: Json): json is JsonObject {
 
 function isNot(expected: string): never {
   throw new MismatchError(`is not ${expected}`);
+}
+
+/** For what the node cannot notice: callers in JavaScript have no compiler, and a wrong value would become a valid one. */
+function mustBe(expected: string): never {
+  throw failure("invalid_argument", `the plugin takes ${expected}, and got a value of another type`);
 }
 
 function unknownVariant(name: string): never {
@@ -85,7 +90,10 @@ export const bigint: Codec<bigint> = {
 };
 
 export const bytes: Codec<Uint8Array> = {
-  encode: (value) => btoa(Array.from(value, (byte) => String.fromCharCode(byte)).join("")),
+  encode(value) {
+    if (!(value instanceof Uint8Array)) mustBe("a Uint8Array");
+    return btoa(Array.from(value, (byte) => String.fromCharCode(byte)).join(""));
+  },
   decode(json) {
     try {
       return Uint8Array.from(atob(text.decode(json)), (character) => character.charCodeAt(0));
@@ -148,7 +156,10 @@ export function list<T>(item: Codec<T>): Codec<T[]> {
 
 export function tuple<T extends unknown[]>(...items: { [I in keyof T]: Codec<T[I]> }): Codec<T> {
   return {
-    encode: (values) => items.map((item, index) => item.encode(values[index])),
+    encode(values) {
+      if (!Array.isArray(values) || values.length !== items.length) mustBe(`a tuple of ${items.length}`);
+      return items.map((item, index) => item.encode(values[index]));
+    },
     decode(json) {
       if (!Array.isArray(json) || json.length !== items.length) return isNot(`a tuple of ${items.length}`);
       return items.map((item, index) => decodeAt(index, item, json[index])) as T;
@@ -159,7 +170,10 @@ export function tuple<T extends unknown[]>(...items: { [I in keyof T]: Codec<T[I
 /** A node accepts pairs for every map, and sends an object. */
 export function map<K, V>(key: Codec<K>, value: Codec<V>): Codec<Map<K, V>> {
   return {
-    encode: (entries) => Array.from(entries, ([k, v]) => [key.encode(k), value.encode(v)]),
+    encode(entries) {
+      if (!(Symbol.iterator in entries)) mustBe("a Map");
+      return Array.from(entries, ([k, v]) => [key.encode(k), value.encode(v)]);
+    },
     decode(json) {
       const entries = isObject(json) ? Object.entries(json) : isNot("a map");
       return new Map(entries.map(([k, v]) => [decodeAt("key", key, k), decodeAt("value", value, v)]));
@@ -210,8 +224,11 @@ export function union<T extends { kind: string; value?: unknown }>(variants: () 
   };
 }
 
-/** Where a watch begins, and what cancels it. */
-export type WatchOptions = Pick<UntypedOptions, "present" | "from" | "timeoutMs" | "signal">;
+/** What to watch, where to begin, and what cancels the watch. */
+export interface WatchOptions extends Pick<UntypedOptions, "present" | "from" | "timeoutMs" | "signal"> {
+  /** Watch the rows whose primary key, as text, begins with this, such as `"row-a/"`. */
+  prefix?: string;
+}
 
 /** What has happened in a table with primary keys `K` and rows `R`. The types are those of a `WatchEvent`. */
 export type RowEvent<K, R> =
@@ -301,7 +318,7 @@ export class Plugin {
   }
 
   async watchTable<K, R>(table: string, key: Codec<K>, row: Codec<R>, options: WatchOptions): Promise<Watch<RowEvent<K, R>>> {
-    const watch = await this.#client.watch({ ...options, plugin: this.#name, prefix: `${table}/` });
+    const watch = await this.#client.watch({ ...options, plugin: this.#name, prefix: `${table}/${options.prefix ?? ""}` });
     return new Watch(watch, (event): RowEvent<K, R> | undefined => {
       if (event.type === "synced" || event.type === "reset") return { type: event.type };
       if (!("key" in event)) return undefined;

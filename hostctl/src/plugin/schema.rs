@@ -1,8 +1,9 @@
 //! `hostctl plugin schema`: prints the schema of a running plugin, or of a file.
 
+use std::error::Error;
 use std::path::{Path, PathBuf};
 
-use hostd_protocol::Consistency;
+use hostd_protocol::{Consistency, text};
 
 use super::check::Report;
 use crate::args::{Format, Global};
@@ -24,28 +25,56 @@ pub(crate) struct Schema {
 }
 
 pub(super) fn run(global: &Global, schema: Schema) -> Result<(), Exit> {
-    let text = schema.plugin.to_str();
-    match text.filter(|text| !text.contains(['/', '.'])) {
-        Some(name) => run_here(of_running(global, name)),
-        None => print(&of_file(&schema.plugin)?, global.output),
+    with_schema(global, &schema.plugin, |schema| {
+        print(schema, global.output)
+    })
+}
+
+/// Passes on the schema that a `NAME|FILE` stands for. Only a name needs a server.
+pub(super) fn with_schema(
+    global: &Global,
+    plugin: &Path,
+    then: impl FnOnce(&hostd_schema::Schema) -> Result<(), Exit>,
+) -> Result<(), Exit> {
+    match plugin.to_str().filter(|text| !text.contains(['/', '.'])) {
+        Some(name) => run_here(async {
+            let client = connect::one_shot(global).await?;
+            let schema = schemas::fetch(&client, name, Consistency::Linearizable).await;
+            client.close().await;
+            then(&schema?)
+        }),
+        None => then(&of_file(plugin)?),
     }
 }
 
-async fn of_running(global: &Global, name: &str) -> Result<(), Exit> {
-    let client = connect::one_shot(global).await?;
-    let schema = schemas::fetch(&client, name, Consistency::Linearizable).await;
-    client.close().await;
-    print(&schema?, global.output)
-}
-
+/// The file is a plugin, or what this command has printed.
 fn of_file(file: &Path) -> Result<hostd_schema::Schema, Exit> {
-    let report = Report::of(&super::read(file)?)?;
-    report.into_schema().ok_or_else(|| {
-        let file = file.display();
+    let (content, shown) = (super::read(file)?, file.display());
+    let extension = file.extension().unwrap_or_default();
+    if extension.eq_ignore_ascii_case("json") {
+        return of_json(&content).map_err(|why| {
+            Exit::invalid(format!(
+                "{shown} is not the output of `hostctl plugin schema`: {why}"
+            ))
+        });
+    }
+    Report::of(&content)?.into_schema().ok_or_else(|| {
         Exit::invalid(format!(
-            "{file} is not a plugin; `hostctl plugin check {file}` says why"
+            "{shown} is not a plugin; `hostctl plugin check {shown}` says why"
         ))
     })
+}
+
+fn of_json(content: &[u8]) -> Result<hostd_schema::Schema, Box<dyn Error>> {
+    // PowerShell's `>` writes UTF-16.
+    let json = text::decode(content)?;
+    let schema: hostd_schema::Schema = serde_json::from_str(&json)?;
+    // Every property has a default, so any object would pass, such as a package.json.
+    let document: serde_json::Value = serde_json::from_str(&json)?;
+    if schema.name.is_empty() || document.get("commands").is_none() {
+        return Err("it needs a `name` and `commands`".into());
+    }
+    Ok(schema)
 }
 
 fn print(schema: &hostd_schema::Schema, format: Format) -> Result<(), Exit> {

@@ -168,3 +168,27 @@ fn only_a_generated_file_is_replaced() -> Result<()> {
     assert_eq!(fs::read_to_string(&file)?, "# mine\n");
     Ok(())
 }
+
+#[test]
+fn a_schema_file_is_read_however_it_was_saved() -> Result<()> {
+    let (artifacts, place) = (Artifacts::locate()?, tempfile::tempdir()?);
+    let generate = |content: &[u8]| {
+        fs::write(place.path().join("SAVED.JSON"), content)?;
+        let mut command = Command::new(&artifacts.hostctl);
+        command.args(["plugin", "client", "SAVED.JSON", "--lang=go", "--out=."]);
+        let output = command.current_dir(&place).output()?;
+        ensure!(output.status.success(), String::from_utf8(output.stderr)?);
+        Ok(fs::read(place.path().join("awkward_client.go"))?)
+    };
+    let json = fs::read_to_string(programs().join("awkward.json"))?;
+    let expected = generate(json.as_bytes())?;
+
+    let windows = format!("\u{feff}{}", json.replace('\n', "\r\n"));
+    let utf16: Vec<_> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    assert_eq!(generate(windows.as_bytes())?, expected);
+    assert_eq!(generate(&utf16)?, expected);
+
+    let error = generate(br#"{"name": "awkward", "version": "1.0.0"}"#).unwrap_err();
+    assert!(error.to_string().contains("`commands`"), "{error}");
+    Ok(())
+}

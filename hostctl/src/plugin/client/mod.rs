@@ -15,14 +15,13 @@ mod typescript;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use hostd_protocol::Consistency;
 use hostd_schema::Schema;
 use serde_json::json;
 
-use super::check::Report;
+use super::schema::with_schema;
 use crate::args::{Format, Global};
 use crate::exit::Exit;
-use crate::{connect, output, run_here, schemas};
+use crate::output;
 use model::Model;
 use names::Case;
 
@@ -58,42 +57,8 @@ enum Language {
 }
 
 pub(super) fn run(global: &Global, client: Client) -> Result<(), Exit> {
-    match client
-        .plugin
-        .to_str()
-        .filter(|text| !text.contains(['/', '.']))
-    {
-        Some(name) => run_here(async {
-            let cluster = connect::one_shot(global).await?;
-            let schema = schemas::fetch(&cluster, name, Consistency::Linearizable).await;
-            cluster.close().await;
-            generate(&schema?, &client, global.output)
-        }),
-        None => generate(&schema_in(&client.plugin)?, &client, global.output),
-    }
-}
-
-fn schema_in(file: &Path) -> Result<Schema, Exit> {
-    let (content, shown) = (super::read(file)?, file.display());
-    if file
-        .extension()
-        .is_some_and(|extension| extension == "json")
-    {
-        let schema = serde_json::from_slice::<Schema>(&content).map_err(|error| error.to_string());
-        let named = schema.and_then(|schema| match schema.name.as_str() {
-            "" => Err("it names no plugin".into()),
-            _ => Ok(schema),
-        });
-        return named.map_err(|why| {
-            Exit::invalid(format!(
-                "{shown} is not the output of `hostctl plugin schema`: {why}"
-            ))
-        });
-    }
-    Report::of(&content)?.into_schema().ok_or_else(|| {
-        Exit::invalid(format!(
-            "{shown} is not a plugin; `hostctl plugin check {shown}` says why"
-        ))
+    with_schema(global, &client.plugin, |schema| {
+        generate(schema, &client, global.output)
     })
 }
 

@@ -207,6 +207,7 @@ impl Python<'_> {
         for table in &model.tables {
             let types = format!("{}, {}", self.ty(&table.key), self.ty(&table.row));
             let parameters = [
+                format!("prefix: {text} = \"\""),
                 format!("present: {} = False", self.builtin("bool")),
                 from.clone(),
             ];
@@ -215,7 +216,7 @@ impl Python<'_> {
                 "table",
                 &parameters,
                 format!("RowEvent[{types}]"),
-                format!("{types}, present"),
+                format!("{types}, prefix, present"),
             );
         }
         for topic in &model.topics {
@@ -247,10 +248,11 @@ impl Python<'_> {
                     .keyword()
                     .map(|word| format!("`{name}` is {word}.")),
             );
-            entries.push(match argument.ty {
-                Type::Word => format!("{}: typed.word({name})", quote(&argument.name)),
-                _ => format!("{}: {name}", quote(&argument.name)),
-            });
+            entries.push(format!(
+                "{}: typed.encode({name}, {})",
+                quote(&argument.name),
+                self.ty(&argument.parameter_type())
+            ));
         }
         parameters.extend(options);
         parameters.push("options: hostd.CallOptions | None = None".into());

@@ -191,7 +191,7 @@ impl TypeScript<'_> {
             watch(
                 &topic.name,
                 "Topic",
-                "Omit<typed.WatchOptions, \"present\">",
+                "Omit<typed.WatchOptions, \"prefix\" | \"present\">",
                 "Message",
                 &[&topic.payload],
             );

@@ -103,7 +103,17 @@ func writes(ctx context.Context, z *zoo.Client) {
 	equal([]bool{errors.Is(err, zoo.ErrNoRoom), errors.Is(err, zoo.ErrDuplicate)}, []bool{true, false})
 	equal(errors.Is(z.Release(ctx, "attic", 0), hostd.ErrNotFound), true)
 
-	pull, stop := iter.Pull2(z.WatchAnimals(ctx, typed.WatchOptions{Present: true}))
+	for event, err := range z.WatchAnimals(ctx, typed.WatchOptions{Prefix: "b", Present: true}) {
+		if must(event, err).Type != hostd.EventBegin {
+			equal(event.Type, hostd.EventSynced)
+			break
+		}
+	}
+	for _, err := range z.WatchArrived(ctx, typed.WatchOptions{Prefix: "b"}) {
+		equal(strings.Contains(err.Error(), "only for tables"), true)
+	}
+
+	pull, stop := iter.Pull2(z.WatchAnimals(ctx, typed.WatchOptions{Prefix: "a%2Fb/", Present: true}))
 	defer stop()
 	expect := func(kind hostd.EventType, key zoo.AnimalsKey, row zoo.WatchedAnimal) {
 		event, err, _ := pull()
@@ -123,6 +133,7 @@ func writes(ctx context.Context, z *zoo.Client) {
 
 func olderClient(ctx context.Context, older *awkward.Client) {
 	equal(must(older.Find(ctx, "a/b", math.MaxUint64, hostd.WithPlugin("zoo"))), &awkward.FindReply{ID: math.MaxUint64})
+	equal(must(older.List(ctx, []string{"a"}, []uint16{7}, hostd.WithPlugin("zoo")))[0].V1, 7)
 	_, err := older.EchoOrigin(ctx, awkward.EchoOriginOrigin{Zoo: typed.Some("a")}, hostd.WithPlugin("zoo"))
 	equal(errors.Is(err, typed.ErrMismatch) && strings.Contains(err.Error(), `unknown variant "zoo"`), true)
 }

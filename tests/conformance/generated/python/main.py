@@ -1,10 +1,12 @@
 """Calls the plugins zoo and kv through generated clients."""
 
 import asyncio
+import dataclasses
 import math
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
+from typing import Any
 
 import awkward_client as awkward
 import hostd
@@ -55,6 +57,21 @@ def values(z: zoo.ZooClient) -> None:
     with raises(ValueError, "time zone"):
         z.echo_scalars(1, 1, True, b"", sample.born_at.replace(tzinfo=None), sample.nap, zoo.Diet.PLANTS)
 
+    # The node would read "abcd" as base64, and store the base64 of b"a" as text.
+    text: Any = "abcd"
+    with raises(TypeError, "takes bytes"):
+        z.echo_scalars(1, 1, True, text, sample.born_at, sample.nap, zoo.Diet.PLANTS)
+    confused: list[dict[str, Any]] = [
+        {"bytes": text},
+        {"by_bytes": [(text, 7)]},
+        {"class_": b"a"},
+        {"gaps": [b"a"]},
+        {"by_name": {b"a": 1}},
+    ]
+    for fields in confused:
+        with raises(TypeError, "bytes here"):
+            z.echo(dataclasses.replace(sample, **fields))
+
 
 def arguments(z: zoo.ZooClient) -> None:
     assert z.describe("a", options={"stale": True}) == "[97] None None None false"
@@ -82,7 +99,9 @@ async def writes(z: zoo.ZooClient, concurrent: zoo.AsyncZooClient) -> None:
     with raises(hostd.NotFoundError, "no such animal"):
         z.release("attic", 0)
 
-    with z.watch_animals(present=True) as events:
+    with z.watch_animals(prefix="b", present=True) as events:
+        assert next(events) == typed.Marker("synced")
+    with z.watch_animals(prefix="a%2Fb/", present=True) as events:
         z.release("a/b", MOST)
         z.admit(animal)
         match next(events), next(events), next(events), next(events):

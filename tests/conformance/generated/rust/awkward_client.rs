@@ -13,7 +13,7 @@ use std::time::{Duration, SystemTime};
 
 use hostd_client::typed;
 
-/// Names and help that must not become code. `find` and `echo-origin` are those of an older zoo. */ boom() /* """ \\
+/// Names and help that must not become code. `find`, `list` and `echo-origin` are those of an older zoo. */ boom() /* """ \\
 #[derive(Clone, Debug)]
 pub struct AwkwardClient(typed::Plugin);
 
@@ -104,8 +104,11 @@ impl AwkwardClient {
         self.0.call("then").send().await
     }
 
-    pub async fn list(&self) -> Result<Vec<String>, Error> {
-        self.0.call("list").send().await
+    pub async fn list(&self, name: &[&str], count: &[u16]) -> Result<Vec<(String, i64)>, Error> {
+        self.0.call("list")
+            .repeated("name", name)
+            .repeated("count", count)
+            .send().await
     }
 
     pub async fn read_byte(&self) -> Result<(), Error> {

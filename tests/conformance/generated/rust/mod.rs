@@ -143,7 +143,11 @@ async fn writes(zoo: &ZooClient) -> Result<()> {
     );
     assert!(matches!(zoo.admit(&animal).await, Err(Error::Duplicate(_))));
 
-    let mut events = zoo.watch_animals(Start::Present);
+    let mut others = zoo.watch_animals(Start::Present).with_prefix("b");
+    assert_eq!(others.next().await?, RowEvent::Begin);
+    assert_eq!(others.next().await?, RowEvent::Synced);
+
+    let mut events = zoo.watch_animals(Start::Present).with_prefix("a%2Fb/");
     assert_eq!(events.next().await?, RowEvent::Begin);
     assert!(
         matches!(events.next().await?, RowEvent::Present { key, row, .. } if key == animal_key && row == watched)

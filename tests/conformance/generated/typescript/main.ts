@@ -36,6 +36,11 @@ async function values(zoo: ZooClient): Promise<void> {
   assert.deepEqual(await zoo.echo(sample), sample);
   for (const origin of sample.origins) assert.deepEqual(await zoo.echoOrigin(origin), origin);
 
+  // These would become zeros, no bytes, an empty map and a shorter tuple.
+  for (const wrong of [{ bytes: "ab" }, { bytes: new ArrayBuffer(2) }, { byName: { a: 1 } }, { pair: ["a", 1n, 2n] }]) {
+    await assert.rejects(zoo.echo({ ...sample, ...(wrong as object) }), { code: "invalid_argument" });
+  }
+
   const { bytes, bornAt, nap } = sample;
   const scalars = await zoo.echoScalars(MOST, Infinity, true, bytes, bornAt, nap, "raw_meat");
   assert.deepEqual(scalars, [[MOST, Infinity, true], bytes, [bornAt, nap], "raw_meat"]);
@@ -65,7 +70,12 @@ async function writes(zoo: ZooClient): Promise<void> {
   await assert.rejects(zoo.admit(animal), DuplicateError);
   await assert.rejects(zoo.release("attic", 0n), NotFoundError);
 
-  const watch = await zoo.watchAnimals({ present: true });
+  for await (const event of await zoo.watchAnimals({ prefix: "b", present: true })) {
+    assert.equal(event.type, "synced");
+    break;
+  }
+
+  const watch = await zoo.watchAnimals({ prefix: "a%2Fb/", present: true });
   await zoo.release("a/b", MOST);
   await zoo.admit(animal);
   const events = [];

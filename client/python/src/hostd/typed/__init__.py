@@ -4,7 +4,7 @@ Programs meet `MismatchError` and the types of watches. The rest is for generate
 """
 
 from ._plugin import AsyncPlugin, Plugin
-from ._values import MismatchError, Variant, word
+from ._values import MismatchError, Variant, encode
 from ._watch import AsyncWatch, Marker, Message, Removed, Row, RowEvent, Watch
 
 __all__ = [
@@ -19,5 +19,5 @@ __all__ = [
     "RowEvent",
     "Variant",
     "Watch",
-    "word",
+    "encode",
 ]

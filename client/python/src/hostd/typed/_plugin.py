@@ -9,11 +9,12 @@ from .._async import AsyncClient
 from .._errors import RejectedError
 from .._request import CallOptions
 from .._sync import Client
-from ._values import decode, encode
+from ._values import decode
 from ._watch import AsyncWatch, Message, RowEvent, Watch, message, row_event
 
 T = TypeVar("T")
 
+Encoded = Mapping[str, Any]
 Rejections = Mapping[str, type[RejectedError]]
 
 
@@ -38,16 +39,16 @@ class Plugin:
 
     # `type[T]` alone would refuse annotations such as `int | None`. Type checkers take `T` from the caller's result.
     def call(
-        self, command: str, arguments: object, reply: type[T] | object, options: CallOptions | None, *, writes: bool
+        self, command: str, arguments: Encoded, reply: type[T] | object, options: CallOptions | None, *, writes: bool
     ) -> T:
         with _raising(self._rejections):
-            json = self._client.call_typed(self._name, command, encode(arguments), writes=writes, **options or {})
+            json = self._client.call_typed(self._name, command, arguments, writes=writes, **options or {})
         return cast(T, decode(reply, json))
 
     def watch_table(
-        self, table: str, key: object, row: object, present: bool, from_revision: str | None
+        self, table: str, key: object, row: object, prefix: str, present: bool, from_revision: str | None
     ) -> Watch[RowEvent[Any, Any]]:
-        watch = self._client.watch(self._name, prefix=f"{table}/", present=present, from_revision=from_revision)
+        watch = self._client.watch(self._name, prefix=f"{table}/{prefix}", present=present, from_revision=from_revision)
         return Watch(watch, partial(row_event, key, row))
 
     def watch_topic(self, topic: str, payload: object, from_revision: str | None) -> Watch[Message[Any]]:
@@ -64,16 +65,16 @@ class AsyncPlugin:
         self._rejections = rejections
 
     async def call(
-        self, command: str, arguments: object, reply: type[T] | object, options: CallOptions | None, *, writes: bool
+        self, command: str, arguments: Encoded, reply: type[T] | object, options: CallOptions | None, *, writes: bool
     ) -> T:
         with _raising(self._rejections):
-            json = await self._client.call_typed(self._name, command, encode(arguments), writes=writes, **options or {})
+            json = await self._client.call_typed(self._name, command, arguments, writes=writes, **options or {})
         return cast(T, decode(reply, json))
 
     def watch_table(
-        self, table: str, key: object, row: object, present: bool, from_revision: str | None
+        self, table: str, key: object, row: object, prefix: str, present: bool, from_revision: str | None
     ) -> AsyncWatch[RowEvent[Any, Any]]:
-        watch = self._client.watch(self._name, prefix=f"{table}/", present=present, from_revision=from_revision)
+        watch = self._client.watch(self._name, prefix=f"{table}/{prefix}", present=present, from_revision=from_revision)
         return AsyncWatch(watch, partial(row_event, key, row))
 
     def watch_topic(self, topic: str, payload: object, from_revision: str | None) -> AsyncWatch[Message[Any]]:

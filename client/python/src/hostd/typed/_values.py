@@ -35,29 +35,26 @@ class Variant:
         cls.schema_name = name
 
 
-def word(value: object) -> object:
-    """Prepares an argument that takes text or bytes, or a repeated one, for `encode`."""
-    match value:
-        case bytes() | bytearray() | memoryview():
-            return {"base64": value}
-        case str():
-            return value
-        case Sequence():
-            return [word(item) for item in value]
-    return value
+def encode(value: object, annotation: Any = Any) -> Any:
+    """The typed JSON of a value. The node checks it, and names the field that is wrong.
 
-
-def encode(value: object) -> Any:
-    """The typed JSON of a value. The node checks it, and names the field that is wrong."""
+    Text and bytes are both strings in JSON, so only `annotation` shows that one was given for the other.
+    """
+    choices = _choices(annotation)
     match value:
         case float() if not math.isfinite(value):
             return "NaN" if math.isnan(value) else "Infinity" if value > 0 else "-Infinity"
+        case str() if choices == [bytes]:
+            raise TypeError("the plugin takes bytes here, not a str; convert it with .encode()")
         case enum.Enum():
             return value.value
         case None | int() | float() | str():
             return value
         case bytes() | bytearray() | memoryview():
-            return base64.b64encode(value).decode()
+            if bytes not in choices and annotation is not Any:
+                raise TypeError("the plugin does not take bytes here; if they are text, convert them with .decode()")
+            text = base64.b64encode(value).decode()
+            return {"base64": text} if str in choices else text
         case datetime() if value.utcoffset() is None:
             raise ValueError("a datetime needs a time zone, as in datetime.now(UTC)")
         case datetime():
@@ -66,14 +63,36 @@ def encode(value: object) -> Any:
             seconds = value // timedelta(seconds=1)
             return f"{seconds}s{value.microseconds}us" if value.microseconds else f"{seconds}s"
         case Variant():
-            return {value.schema_name: encode(value.value)} if hasattr(value, "value") else value.schema_name
-        case Mapping():
-            return {str(encode(key)): encode(item) for key, item in value.items()}
-        case Sequence():
-            return [encode(item) for item in value]
+            content = _encode_fields(value)
+            return {value.schema_name: content["value"]} if content else value.schema_name
+        case Mapping() | Sequence():
+            return _encode_collection(value, choices[0])
         case _ if dataclasses.is_dataclass(value):
-            return {name: encode(getattr(value, attribute)) for attribute, name, _ in _fields(type(value))}
+            return _encode_fields(value)
     raise TypeError(f"a value of the type {type(value).__name__} cannot be sent")
+
+
+def _encode_collection(value: Mapping[Any, Any] | Sequence[Any], annotation: Any) -> Any:
+    origin, arguments = typing.get_origin(annotation), typing.get_args(annotation)
+    if isinstance(value, Mapping):
+        if dataclasses.is_dataclass(annotation):
+            raise TypeError(f"the plugin takes a record here, not a {type(value).__name__}; use the generated class")
+        key, item = arguments if origin is dict else (Any, Any)
+        return {str(encode(k, key)): encode(v, item) for k, v in value.items()}
+    if origin is tuple and len(arguments) == len(value):
+        return [encode(item, hint) for item, hint in zip(value, arguments, strict=True)]
+    return [encode(item, arguments[0] if origin is list else Any) for item in value]
+
+
+def _encode_fields(record: object) -> dict[str, Any]:
+    return {name: encode(getattr(record, attribute), hint) for attribute, name, hint in _fields(type(record))}
+
+
+def _choices(annotation: Any) -> list[Any]:
+    """The members of a union other than `None`, or the annotation alone."""
+    if typing.get_origin(annotation) in (types.UnionType, typing.Union):
+        return [choice for choice in typing.get_args(annotation) if choice is not types.NoneType]
+    return [annotation]
 
 
 def decode(annotation: Any, json: Any, path: str = "") -> Any:
@@ -85,7 +104,7 @@ def decode(annotation: Any, json: Any, path: str = "") -> Any:
     if annotation is Any:
         return decode_reply(json)
     if origin is types.UnionType or origin is typing.Union:
-        choices = [choice for choice in arguments if choice is not types.NoneType]
+        choices = _choices(annotation)
         if json is None and len(choices) < len(arguments):
             return None
         return decode(choices[0], json, path) if len(choices) == 1 else _variant(choices, json, path)

@@ -102,6 +102,7 @@ impl<'a> Builder<'a> {
             kind: argument.kind.clone(),
             ty: match ty {
                 None | Some(Type::Any | Type::Unit | Type::Option(_)) => Type::Word,
+                Some(ty) if argument.kind == Kind::Repeated => as_item(ty),
                 Some(ty) => ty,
             },
             secret: argument.secret,
@@ -162,11 +163,7 @@ impl<'a> Builder<'a> {
                 content @ (Type::Any | Type::Option(_)) => content,
                 content => Type::Option(content.into()),
             },
-            T::List(item) => Type::List(Box::new(match child(item) {
-                // Go and Rust could not tell the list from bytes, whose JSON is different.
-                item if item == integer(false, 8) => integer(false, 16),
-                item => item,
-            })),
+            T::List(item) => Type::List(as_item(child(item)).into()),
             T::Tuple(items) if (1..=TUPLE_MAX).contains(&items.len()) => {
                 Type::Tuple(items.iter().map(child).collect())
             }
@@ -289,6 +286,15 @@ impl<'a> Builder<'a> {
         }
         false
     }
+}
+
+/// Go and Rust could not tell a list of `u8` from bytes, whose JSON is different.
+fn as_item(ty: Type) -> Type {
+    let unsigned = |bits| Type::Integer {
+        signed: false,
+        bits,
+    };
+    if ty == unsigned(8) { unsigned(16) } else { ty }
 }
 
 #[cfg(test)]
