@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use axum::extract::{Extension, Request, State};
 use axum::response::{IntoResponse, Response};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use hyper::header::{
     CONNECTION, HeaderName, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_VERSION, UPGRADE,
 };
@@ -20,6 +22,9 @@ use crate::{Service, socket};
 /// The only version of the protocol.
 const VERSION: &str = "13";
 
+/// Random bytes in the client's key.
+const KEY_BYTES: usize = 16;
+
 /// GET: answers the handshake, and leaves the connection to the WebSocket frontend.
 pub(super) async fn open<S: Service>(
     State(shared): State<Arc<Shared<S>>>,
@@ -32,7 +37,8 @@ pub(super) async fn open<S: Service>(
         let message = "this route is a WebSocket: connect to ws://ADDRESS/v1/socket or wss://… over HTTP/1.1, or call \
                        commands at /v1/call/PLUGIN/COMMAND";
         let refused = Refused::new(StatusCode::UPGRADE_REQUIRED, "invalid_argument", message);
-        return ([(SEC_WEBSOCKET_VERSION, VERSION)], refused).into_response();
+        let headers = [(UPGRADE, "websocket"), (SEC_WEBSOCKET_VERSION, VERSION)];
+        return (headers, refused).into_response();
     };
     let permit = connection.peer.permit;
     *connection.upgrade.lock() = Some(Upgrade {
@@ -62,5 +68,6 @@ fn accept_key(request: &Request) -> Option<String> {
         && has(UPGRADE, "websocket")
         && has(SEC_WEBSOCKET_VERSION, VERSION);
     let key = request.headers().get(SEC_WEBSOCKET_KEY)?;
-    is_handshake.then(|| derive_accept_key(key.as_bytes()))
+    let is_key = STANDARD.decode(key).is_ok_and(|key| key.len() == KEY_BYTES);
+    (is_handshake && is_key).then(|| derive_accept_key(key.as_bytes()))
 }

@@ -145,7 +145,7 @@ impl Decoder {
             unmask(&mut payload, mask);
             match control {
                 Control::Ping => return Ok(Some(Received::Ping(payload))),
-                Control::Close => return Ok(Some(Received::Close)),
+                Control::Close => return check_close(&payload).map(|()| Some(Received::Close)),
                 Control::Pong | Control::Reserved(_) => {}
             }
         }
@@ -175,6 +175,18 @@ impl Decoder {
                 .mask
                 .ok_or_else(|| broken("a client must mask its frames")),
         }
+    }
+}
+
+/// The payload of a close frame is empty, or a code and a text (RFC 6455, section 5.5.1).
+fn check_close(payload: &[u8]) -> Result<(), Close> {
+    match payload.split_first_chunk() {
+        None if payload.is_empty() => Ok(()),
+        Some((code, reason)) if CloseCode::from(u16::from_be_bytes(*code)).is_allowed() => {
+            let invalid = |_| Close::new(CloseCode::Invalid, "a close reason must be UTF-8");
+            str::from_utf8(reason).map(drop).map_err(invalid)
+        }
+        _ => Err(broken("a close frame must begin with a valid code")),
     }
 }
 
@@ -227,12 +239,14 @@ mod tests {
             frame(0x80, second),
             frame(0x81, b""),
             frame(0x88, b""),
+            frame(0x88, b"\x03\xe8done"),
         ];
         for piece_bytes in 1..20 {
             let expected = vec![
                 Received::Ping(b"there?".into()),
                 Received::Text("größer als".into()),
                 Received::Text(String::new()),
+                Received::Close,
                 Received::Close,
             ];
             assert_eq!(decode(&frames.concat(), piece_bytes), Ok(expected));
@@ -250,6 +264,9 @@ mod tests {
             (frame(0x09, b""), CloseCode::Protocol),
             (vec![0x89, 0xfe, 0, 126, 0, 0, 0, 0], CloseCode::Protocol),
             (frame(0x80, b"1"), CloseCode::Protocol),
+            (frame(0x88, b"1"), CloseCode::Protocol),
+            (frame(0x88, &1005_u16.to_be_bytes()), CloseCode::Protocol),
+            (frame(0x88, b"\x03\xe8\xff"), CloseCode::Invalid),
             (after_fragment(frame(0x81, b"1")), CloseCode::Protocol),
             (frame(0x82, b"1"), CloseCode::Unsupported),
             (frame(0x81, b"\xff"), CloseCode::Invalid),

@@ -14,7 +14,7 @@ use crate::auth::audit_refusal;
 use crate::context::Shared;
 use crate::login::{self, Login, WRONG_PAUSE};
 use crate::refused::Refused;
-use crate::{Authenticator, Caller, Service};
+use crate::{Authenticator, Caller, Credential, Service};
 
 /// Bytes of the first message. Clients that are not authenticated must cost little.
 const HELLO_BYTES_MAX: usize = 16 << 10;
@@ -68,9 +68,10 @@ pub(super) async fn hello<S: Service>(
             if has_secret {
                 sleep(WRONG_PAUSE).await;
             }
-            let close = Close::new(CloseCode::Policy, &refused.message);
+            // Not the message: the reason is logged, and an error of the JSON parser may quote a password.
+            let reason = format!("hello was refused: {}", refused.code);
             wire.push(&Answer::error(id, refused));
-            Err(close.into())
+            Err(Close::new(CloseCode::Policy, reason).into())
         }
     }
 }
@@ -120,12 +121,27 @@ impl Identity {
     /// Checks that the node would still accept this client, as HTTP does for each request.
     pub(super) fn verify(&self, node: &impl Authenticator) -> Result<(), Refused> {
         let Caller { identity, from, .. } = &self.caller;
-        let reason = match node.verify(&self.caller) {
-            Err(revoked) => revoked.message,
-            Ok(()) if self.has_logged_in || node.anonymous().identity.is_some() => return Ok(()),
-            Ok(()) => "this node no longer serves clients that have not logged in".to_owned(),
-        };
-        audit_refusal(node, *from, identity, "use a WebSocket", &reason);
-        Err(Refused::unauthenticated(reason))
+        self.check(node).inspect_err(|refused| {
+            audit_refusal(node, *from, identity, "use a WebSocket", &refused.message);
+        })
+    }
+
+    fn check(&self, node: &impl Authenticator) -> Result<(), Refused> {
+        node.verify(&self.caller)
+            .map_err(|revoked| Refused::unauthenticated(revoked.message))?;
+        if matches!(self.caller.credential, Some(Credential::Certificate(_))) {
+            return Ok(());
+        }
+        let anonymous = node.anonymous();
+        // A node closes when its last access rule is removed. Its users could do everything from then on.
+        if let Some(reason) = anonymous.closed {
+            return Err(Refused::forbidden(reason));
+        }
+        if !self.has_logged_in && anonymous.identity.is_none() {
+            return Err(Refused::unauthenticated(
+                "this node no longer serves clients that have not logged in",
+            ));
+        }
+        Ok(())
     }
 }

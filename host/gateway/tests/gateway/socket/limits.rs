@@ -50,6 +50,7 @@ async fn calls_beyond_the_limit_wait_in_their_connection() {
     let mut socket = client(&world).await;
     let held: Value = (1..=40).map(|id| call(id, "hold", "")).collect();
     socket.send(held).await;
+    eventually(|| world.service.handled.load(Ordering::Relaxed) > 16).await;
     let members = socket.ask(json!({ "id": 0, "op": "members" })).await;
     assert_eq!(members["id"], 0);
     // With `hello` and `members`.
@@ -148,11 +149,14 @@ async fn a_socket_stays_open_as_long_as_it_has_a_watch_and_answers_pings() {
         limits.stall_timeout = SHORT;
     })
     .await;
-    let mut clients = [client(&world).await, client(&world).await];
-    for socket in &mut clients {
-        socket.send(quiet_watch(1)).await;
-    }
-    let [mut watcher, mut dead] = clients;
+    let watching = async || {
+        let mut socket = Socket::open(world.address, &[]).await.unwrap();
+        // In one message, so that the socket is never idle, however slow the machine is.
+        let hello = json!({ "id": 0, "op": "hello", "secret": "right" });
+        socket.ask(json!([hello, quiet_watch(1)])).await;
+        socket
+    };
+    let (mut dead, mut watcher) = (watching().await, watching().await);
     // Longer than the time limits of HTTP.
     for _ in 0..3 {
         assert!(watcher.stream.next().await.unwrap().unwrap().is_ping());

@@ -57,6 +57,33 @@ async fn a_wrong_secret_is_delayed_and_audited_and_ends_the_connection() {
 }
 
 #[tokio::test]
+async fn the_close_reason_does_not_quote_a_password() {
+    let world = World::new(Limits::default()).await;
+    let mut socket = open(&world, &[]).await;
+    let hello = json!({ "id": 0, "op": "hello", "password": 918_273 });
+    assert_eq!(socket.ask(hello).await["error"]["code"], "invalid_argument");
+    let reason = socket.message().await.into_text().unwrap();
+    assert_eq!(reason, "hello was refused: invalid_argument");
+}
+
+#[tokio::test]
+async fn a_node_that_closes_keeps_only_the_sockets_with_a_certificate() {
+    let world = World::new(Limits::default()).await;
+    let (mut user, mut late) = (client(&world).await, open(&world, &[]).await);
+    let stream = dial(&world, b"http/1.1").await;
+    let mut certified = Socket::over(stream, &[]).await.unwrap();
+    certified.hello(None).await;
+
+    world.service.closed.store(true, Ordering::Relaxed);
+    let answer = user.ask(call(1, "who", "")).await;
+    assert_eq!(answer["error"]["code"], "permission_denied");
+    assert_eq!(user.closed().await, 1008);
+    let answer = late.hello(Some("right")).await;
+    assert_eq!(answer["error"]["code"], "permission_denied");
+    certified.settle().await;
+}
+
+#[tokio::test]
 async fn nothing_is_served_before_hello() {
     let world = World::new(Limits::default()).await;
     world.service.anonymous.store(true, Ordering::Relaxed);
@@ -147,5 +174,15 @@ async fn a_plain_request_is_told_what_the_route_is() {
     let world = World::new(Limits::default()).await;
     let answer = asked(&world, "GET /v1/socket HTTP/1.0\r\n\r\n").await;
     assert!(answer.starts_with("HTTP/1.0 426 "), "{answer}");
+    assert!(answer.contains("upgrade: websocket\r\n"), "{answer}");
     assert!(answer.contains("ws://ADDRESS/v1/socket"), "{answer}");
+}
+
+#[tokio::test]
+async fn a_handshake_needs_a_key_of_sixteen_bytes() {
+    let world = World::new(Limits::default()).await;
+    for key in ["", "AAAA", "not base64"] {
+        let refused = Socket::open(world.address, &[("Sec-WebSocket-Key", key)]).await;
+        assert_eq!(refused.err(), Some(426), "{key}");
+    }
 }
