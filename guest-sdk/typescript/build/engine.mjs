@@ -10,6 +10,9 @@ const ARENA_BYTES = 16 << 10;
 /** Stack for JavaScript. The engine throws a RangeError beyond it, before hostd's own limit ends the command with a trap. */
 const STACK_BYTES = 160 << 10;
 
+/** The engine asks whether to go on after every 10 000 jumps and calls. A module that needs more is taken to be in an endless loop. */
+const POLLS_MAX = 20_000;
+
 const EXCEPTION = 6n << 32n;
 
 /**
@@ -18,7 +21,7 @@ const EXCEPTION = 6n << 32n;
  * @typedef {{ memory: WebAssembly.Memory, __indirect_function_table: WebAssembly.Table, __stack_pointer: WebAssembly.Global }
  *   & Record<"_initialize" | "qjs_init" | "qjs_get_context_ptr" | "qjs_get_runtime_ptr" | "calloc" | "free"
  *     | "JS_SetMaxStackSize" | "JS_SetHostPromiseRejectionTracker" | "JS_SetPropertyStr" | "JS_ToCStringLen2" | "JS_FreeCString"
- *     | "JS_FreeValue", (...values: (number | bigint)[]) => number>
+ *     | "JS_FreeValue" | "JS_ComputeMemoryUsage" | "qjs_set_interrupt_handler", (...values: (number | bigint)[]) => number>
  *   & Record<"JS_Eval" | "JS_GetException" | "JS_NewCFunction2", (...values: (number | bigint)[]) => bigint>} Exports
  */
 
@@ -38,9 +41,14 @@ export class Engine {
     // The time is 0 and the seed of hashes is fixed, so that the same sources make the same plugin.
     /** @type {(clock: number, precision: bigint, at: number) => number} */
     const clock = (_clock, _precision, at) => (this.memory.fill(0, at, at + 8), 0);
-    const engine = /** @type {Exports} */ (
-      instantiate(engineBinary, (_, name) => (name === "clock_time_get" ? clock : () => 0))
-    );
+    let polls = 0;
+    const poll = () => {
+      if (++polls < POLLS_MAX) return 0;
+      throw new BuildError("the plugin does not finish loading; look for an endless loop at the top level of a module");
+    };
+    /** @type {Record<string, unknown>} */
+    const imports = { clock_time_get: clock, host_interrupt: poll };
+    const engine = /** @type {Exports} */ (instantiate(engineBinary, (_, name) => imports[name] ?? (() => 0)));
     this.#engine = engine;
     const host = this.#host();
     this.#glue = instantiate(glueBinary, (module, name) =>
@@ -51,6 +59,7 @@ export class Engine {
 
     engine._initialize();
     engine.qjs_init();
+    engine.qjs_set_interrupt_handler(1);
     this.#context = engine.qjs_get_context_ptr();
     this.#runtime = engine.qjs_get_runtime_ptr();
     engine.JS_SetMaxStackSize(this.#runtime, STACK_BYTES);
@@ -127,6 +136,7 @@ export class Engine {
     const address = (/** @type {string} */ code) => Number(BigInt.asUintN(32, this.evaluate(code)));
     this.set({ dispatch: address("__sdk.dispatch") });
     this.evaluate("__sdk = undefined; __native.collect(); delete globalThis.__native");
+    this.#engine.qjs_set_interrupt_handler(0);
     /** @type {Record<string, number>} */
     const globals = {};
     for (const [name, item] of Object.entries(this.#glue)) {
@@ -134,6 +144,16 @@ export class Engine {
     }
     // The stack is at the start of the memory, and unused now.
     return { memory: this.memory.fill(0, 0, this.#engine.__stack_pointer.value), globals };
+  }
+
+  /** How many objects the collector has to visit. */
+  countObjects() {
+    // A `JSMemoryUsage`: integers of 64 bits, of which the tenth is this number.
+    const usage = this.allocate(256);
+    this.#engine.JS_ComputeMemoryUsage(this.#runtime, usage);
+    const count = this.memory.readUint32LE(usage + 9 * 8);
+    this.#engine.free(usage);
+    return count;
   }
 
   /** Has the engine tell the SDK of promises that are rejected without a handler. */

@@ -10,6 +10,9 @@ import { storeDescription } from "./describe.mjs";
 import { Engine } from "./engine.mjs";
 import { BuildError, checkTypes, tool } from "./tools.mjs";
 
+/** To collect garbage among so many objects takes about a quarter of a command's fuel. */
+const OBJECTS_MAX = 50_000;
+
 /** @param {string} work */
 async function snapshot(work) {
   const manifest = JSON.parse(await readFile("package.json", "utf8"));
@@ -27,6 +30,14 @@ async function snapshot(work) {
   );
   if ("error" in loaded) throw new BuildError(`the plugin failed while it loaded: ${loaded.error}`);
   storeDescription(engine, loaded);
+
+  const objects = engine.countObjects();
+  if (objects > OBJECTS_MAX) {
+    process.stdout.write(
+      `warning: the plugin keeps ${objects} objects after it has loaded, so a command that collects garbage can run out of ` +
+        "fuel. Keep large data in a table, a string or a typed array\n",
+    );
+  }
 
   const { memory, globals } = engine.snapshot();
   await writeFile(join(work, "engine.wasm"), binary);
