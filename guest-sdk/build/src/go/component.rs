@@ -21,14 +21,13 @@ const BAD_DESCRIPTOR: u32 = 8;
 const NOT_IMPLEMENTED: u32 = 52;
 
 /// hostd's limit for a table. Go's has an element for each function, after 4096 unused ones.
-const TABLE_ELEMENTS_MAX: u64 = 10_000;
+const TABLE_ELEMENTS_MAX: u64 = 20_000;
 
 pub(super) fn make(module: &[u8]) -> Result<Vec<u8>> {
     let interface = Interface::of(module)?;
     if interface.table_elements > TABLE_ELEMENTS_MAX {
         bail!(
-            "the plugin has {} functions more than hostd can run; remove large dependencies, such as net/http or \
-             text/template",
+            "the plugin has {} functions more than hostd can run; remove large dependencies",
             interface.table_elements - TABLE_ELEMENTS_MAX
         );
     }
@@ -151,7 +150,7 @@ mod tests {
 
     #[test]
     fn a_module_with_too_many_functions_is_refused() {
-        let module = wat::parse_str("(module (table 10003 funcref))").unwrap();
+        let module = wat::parse_str("(module (table 20003 funcref))").unwrap();
         let error = make(&module).unwrap_err().to_string();
         assert!(error.contains("3 functions more"), "{error}");
     }

@@ -10,7 +10,7 @@ use wasmtime::{Config, InstanceAllocationStrategy, PoolingAllocationConfig};
 use super::code_cache::CodeCache;
 use super::compiled::Compiled;
 use super::errors::own_failure;
-use super::host::HostState;
+use super::host::{HostState, TYPED_TABLE_ELEMENTS_MAX};
 use super::slots::{QUERY_INSTANCES_MAX, Slots};
 use super::{Plugin, address_space, imports};
 use crate::Fault;
@@ -256,6 +256,7 @@ fn pool(instances: u32) -> PoolingAllocationConfig {
         .max_core_instances_per_component(PARTS_MAX)
         .max_memories_per_component(1)
         .max_tables_per_component(PARTS_MAX)
+        .table_elements(TYPED_TABLE_ELEMENTS_MAX)
         .max_memory_size(POOL_MEMORY_BYTES as usize);
     pool
 }

@@ -19,8 +19,12 @@ use crate::store::{Key, Layers, Span, Writes};
 /// instruction. Fixed by the cluster version: see [`hostd_protocol::EngineIdentity`].
 pub(super) const HOST_CALL_FUEL: u64 = 500;
 
-/// Table elements that one instance may have.
-const TABLE_ELEMENTS_MAX: usize = 10_000;
+/// Elements that one table may have. Fixed by the cluster version.
+pub(super) const TABLE_ELEMENTS_MAX: usize = 10_000;
+
+/// The same for a plugin that imports `hostd:plugin/typed`: Go needs an element for each function. It is also the size of
+/// the pool's tables, so a larger number would change why other plugins are refused.
+pub(super) const TYPED_TABLE_ELEMENTS_MAX: usize = 20_000;
 
 /// Data of a wasmtime store.
 pub(super) struct HostState {
@@ -240,6 +244,7 @@ pub(super) fn metered<T>(
 /// it: the guest gets an error and continues.
 pub(super) struct MemoryLimiter {
     pub(super) bytes_max: usize,
+    pub(super) table_elements_max: usize,
 }
 
 impl ResourceLimiter for MemoryLimiter {
@@ -267,7 +272,7 @@ impl ResourceLimiter for MemoryLimiter {
         desired: usize,
         maximum: Option<usize>,
     ) -> wasmtime::Result<bool> {
-        if desired > TABLE_ELEMENTS_MAX {
+        if desired > self.table_elements_max {
             return Err(out_of_memory().into());
         }
         Ok(maximum.is_none_or(|maximum| desired <= maximum))

@@ -9,7 +9,10 @@ use wasmtime::Store;
 use wasmtime::component::{self, ComponentNamedList, InstancePre, Lift, Lower, TypedFunc};
 
 use super::errors::{loses_fuel, sort, sorted};
-use super::host::{Event, HostState, MemoryLimiter, Scope, Task};
+use super::host::{
+    Event, HostState, MemoryLimiter, Scope, TABLE_ELEMENTS_MAX, TYPED_TABLE_ELEMENTS_MAX, Task,
+};
+use super::imports::typed;
 use super::output::Message;
 use super::slots::{Purpose, Slot};
 use super::types::{Description, Refused, Token, pack};
@@ -102,7 +105,7 @@ impl Instance {
     ) -> Result<Result<Self, Rejection>, Fault> {
         let make = || -> wasmtime::Result<Self> {
             // Not `instantiate`: this error can be a replicated outcome, whose text is fixed.
-            let mut store = new_store(engine, memory_bytes, fuel);
+            let mut store = new_store(engine, &plugin.code, memory_bytes, fuel);
             let instance = plugin.code.instantiate(&mut store)?;
             Ok(Self {
                 apply: instance.get_typed_func(&mut store, "apply")?,
@@ -344,7 +347,7 @@ pub(super) fn instantiate(
     memory_bytes: u64,
     fuel: u64,
 ) -> wasmtime::Result<(Store<HostState>, component::Instance)> {
-    let mut store = new_store(engine, memory_bytes, fuel);
+    let mut store = new_store(engine, code, memory_bytes, fuel);
     let instance = code.instantiate(&mut store);
     let instance = with_standard_error(&mut store, instance)?;
     Ok((store, instance))
@@ -367,9 +370,19 @@ fn with_standard_error<T>(
     })
 }
 
-fn new_store(engine: &Engine, memory_bytes: u64, fuel: u64) -> Store<HostState> {
+fn new_store(
+    engine: &Engine,
+    code: &InstancePre<HostState>,
+    memory_bytes: u64,
+    fuel: u64,
+) -> Store<HostState> {
+    let component = code.component().component_type();
     let memory = MemoryLimiter {
         bytes_max: memory_bytes as usize,
+        table_elements_max: match component.get_import(&engine.wasmtime, typed::INTERFACE) {
+            Some(_) => TYPED_TABLE_ELEMENTS_MAX,
+            None => TABLE_ELEMENTS_MAX,
+        },
     };
     let mut store = Store::new(
         &engine.wasmtime,

@@ -18,6 +18,7 @@ fn start(is_typed: bool, body: &str) -> Option<String> {
             (import "wasi:io/streams@0.2.0" "[method]output-stream.blocking-write-and-flush"
                 (func $write (param i32 i32 i32 i32)))
             (memory (export "memory") 1)
+            (table 0 funcref)
             (data (i32.const 16) "first\nlast")
             (func $complain (call $write (call $stderr) (i32.const 16) (i32.const 10) (i32.const 0)))
             (func (export "_initialize") {body}))"#
@@ -48,6 +49,18 @@ fn the_monotonic_clock_begins_at_1_only_for_a_typed_plugin() {
     let expect = |time| format!("(if (i64.ne (call $now) (i64.const {time})) (then unreachable))");
     assert_eq!(start(true, &expect(1)), None);
     assert_eq!(start(false, &expect(0)), None);
+}
+
+#[test]
+fn only_a_typed_plugin_has_larger_tables() {
+    for (is_typed, elements_max) in [(false, 10_000), (true, 20_000)] {
+        let grow = |elements: u32| {
+            let grow = format!("(table.grow (ref.null func) (i32.const {elements}))");
+            start(is_typed, &format!("(if {grow} (then unreachable))"))
+        };
+        assert_eq!(grow(elements_max), None);
+        assert!(grow(elements_max + 1).unwrap().contains("more memory"));
+    }
 }
 
 #[test]
