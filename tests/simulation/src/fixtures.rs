@@ -10,6 +10,7 @@ use hostd_client::Credentials;
 use hostd_machine::Engine;
 
 use crate::entropy;
+use crate::operations::plugins::versions;
 use crate::pki::Pki;
 use crate::workloads::access::GUEST;
 
@@ -61,6 +62,17 @@ impl std::fmt::Debug for Fixtures {
 impl Fixtures {
     /// Compiles the cluster's plugins from one directory, and creates certificates in another.
     pub(crate) fn prepare(plugins: &Path, names: &[&str], directory: &Path) -> Result<Self> {
+        // Each run has its own process. Without this, compiling would take much of its time.
+        let compiled = std::env::current_exe()?.with_file_name("compiled");
+        Self::with_cache(plugins, names, directory, compiled)
+    }
+
+    fn with_cache(
+        plugins: &Path,
+        names: &[&str],
+        directory: &Path,
+        compiled: PathBuf,
+    ) -> Result<Self> {
         let files: Vec<PathBuf> = names
             .iter()
             .map(|name| plugins.join(format!("{name}.wasm")))
@@ -88,8 +100,6 @@ impl Fixtures {
             next: read("orders-next")?,
             broken: read("orders-broken")?,
         };
-        // Each run has its own process. Without this, compiling would take much of its time.
-        let compiled = std::env::current_exe()?.with_file_name("compiled");
         let engine = Arc::new(Engine::new()?.keep_compiled(compiled).with_all_imports());
         let plugins = hostd::load_plugins(&engine, &files)?;
         let (nodes, client, guest) = certificates(directory)?;
@@ -97,7 +107,7 @@ impl Fixtures {
             [.., before, _] => engine.up_to_cluster_version(before.rules),
             _ => return Err(anyhow!("there are no older rules to upgrade from")),
         };
-        Ok(Self {
+        let fixtures = Self {
             older: Arc::new(older),
             engine,
             plugins,
@@ -107,7 +117,23 @@ impl Fixtures {
             client,
             guest,
             directory: directory.to_owned(),
-        })
+        };
+        // Compiling makes hash maps, which changes the order of all later ones in its thread. So the simulation's thread
+        // must always find the code in the cache.
+        for plugin in fixtures.installed_later() {
+            fixtures.engine.compile(&plugin)?;
+        }
+        Ok(fixtures)
+    }
+
+    /// The plugins that a run may install after its start.
+    fn installed_later(&self) -> impl Iterator<Item = Arc<[u8]>> {
+        let Orders {
+            first,
+            next,
+            broken,
+        } = self.orders.clone();
+        versions(&self.tallies).chain([first, next, broken])
     }
 }
 
@@ -130,4 +156,31 @@ fn certificates(directory: &Path) -> Result<Certificates> {
         .map_err(|_| anyhow!("panicked"))
         .flatten()
         .context("making certificates")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::hash::{BuildHasher as _, RandomState};
+
+    use super::*;
+    use crate::run::simulating;
+
+    #[test]
+    fn the_order_of_hash_maps_does_not_depend_on_the_cache_of_compiled_code() {
+        let directory = tempfile::tempdir().unwrap();
+        let (plugins, empty) = (crate::effects::plugins(), directory.path().join("compiled"));
+        let pki = tempfile::tempdir().unwrap();
+        let fixtures = Fixtures::with_cache(&plugins, &[], pki.path(), empty).unwrap();
+        let [first, second] = [fixtures.clone(), fixtures].map(|fixtures| {
+            let hash = simulating(1, false, move |_| {
+                let tally = versions(&fixtures.tallies).last().unwrap();
+                for plugin in [tally, fixtures.orders.next] {
+                    fixtures.engine.compile(&plugin).unwrap();
+                }
+                RandomState::new().hash_one(0)
+            });
+            hash.unwrap()
+        });
+        assert_eq!(first, second);
+    }
 }

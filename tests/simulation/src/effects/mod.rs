@@ -89,7 +89,7 @@ fn quiet(seed: u64) -> Plan {
     }
 }
 
-fn plugins() -> PathBuf {
+pub(crate) fn plugins() -> PathBuf {
     let program = std::env::current_exe().unwrap();
     // The program is in target/PROFILE/deps.
     program.ancestors().nth(3).unwrap().join("plugins")

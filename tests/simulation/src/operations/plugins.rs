@@ -18,6 +18,17 @@ pub(crate) fn component(world: &World, layout: u32, variant: u64) -> Option<Arc<
         .fixtures
         .tallies
         .get((layout as usize).checked_sub(1)?)?;
+    Some(renamed(original, layout, variant))
+}
+
+/// All versions of these layouts.
+pub(crate) fn versions(layouts: &[Arc<[u8]>]) -> impl Iterator<Item = Arc<[u8]>> {
+    layouts.iter().zip(1..).flat_map(|(original, layout)| {
+        (0..VARIANTS).map(move |variant| renamed(original, layout, variant))
+    })
+}
+
+fn renamed(original: &[u8], layout: u32, variant: u64) -> Arc<[u8]> {
     let (from, to) = (format!("{layout}.0.0"), format!("{layout}.{variant}.0"));
     let mut bytes = original.to_vec();
     for at in 1..bytes.len() - from.len() {
@@ -25,7 +36,7 @@ pub(crate) fn component(world: &World, layout: u32, variant: u64) -> Option<Arc<
             bytes[at..at + to.len()].copy_from_slice(to.as_bytes());
         }
     }
-    Some(bytes.into())
+    bytes.into()
 }
 
 /// The plugin's entry in the list, or `None` if it is not installed.
