@@ -30,6 +30,8 @@ pub(crate) fn build(directory: &Path, _options: &Options) -> Result<Vec<u8>> {
     reader.args([
         "run",
         "-buildvcs=false",
+        // `go mod vendor` does not copy the tool.
+        "-mod=readonly",
         &format!("{SDK}/internal/cmd/source"),
     ]);
     let source =

@@ -14,16 +14,28 @@ const INSTALL: &str = "install Go 1.24 or later from https://go.dev/dl";
 /// A Go that can build plugins, for the module in a directory. Its go.mod can choose another toolchain.
 pub(super) struct Go {
     directory: PathBuf,
+    /// Whether a go.work in a parent directory is for other modules. Go would refuse to build with it.
+    ignores_workspace: bool,
 }
 
 impl Go {
     pub(super) fn find(directory: &Path) -> Result<Self> {
-        let go = Self {
+        let mut go = Self {
             directory: directory.to_owned(),
+            ignores_workspace: false,
         };
         let version = Self::output(go.native().arg("version"))?;
         check_version(&String::from_utf8_lossy(&version))?;
+        go.ignores_workspace = !go.is_main_module();
         Ok(go)
+    }
+
+    fn is_main_module(&self) -> bool {
+        let listed = Self::output(self.native().args(["list", "-m", "-f", "{{.Dir}}"]));
+        let own = self.directory.canonicalize().ok();
+        String::from_utf8_lossy(&listed.unwrap_or_default())
+            .lines()
+            .any(|module| Path::new(module).canonicalize().ok() == own)
     }
 
     /// A command for this machine, without the variables that would make a plugin's bytes depend on the shell.
@@ -32,6 +44,9 @@ impl Go {
         command.current_dir(&self.directory).stdin(Stdio::null());
         for variable in ["GOOS", "GOARCH", "GOWASM", "GOEXPERIMENT", "GOFIPS140"] {
             command.env_remove(variable);
+        }
+        if self.ignores_workspace {
+            command.env("GOWORK", "off");
         }
         command.env("CGO_ENABLED", "0");
         command
@@ -78,6 +93,24 @@ fn check_version(line: &str) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_workspace_counts_only_for_its_own_modules() {
+        let root = tempfile::tempdir().unwrap();
+        let write = |path: &str, text: &str| {
+            let path = root.path().join(path);
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            std::fs::write(path, text).unwrap();
+        };
+        write("go.work", "go 1.24\nuse ./member\n");
+        for (module, is_ignored) in [("member", false), ("member/an other", true)] {
+            write(&format!("{module}/go.mod"), "module m\ngo 1.24\n");
+            write(&format!("{module}/main.go"), "package main\n");
+            let go = Go::find(&root.path().join(module)).unwrap();
+            assert_eq!(go.ignores_workspace, is_ignored);
+            Go::output(&mut go.for_plugins("list")).unwrap();
+        }
+    }
 
     #[test]
     fn an_old_go_is_refused() {
