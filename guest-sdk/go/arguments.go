@@ -45,9 +45,7 @@ type parser struct {
 }
 
 func newParser(goType reflect.Type, place string) parser {
-	// time.Time parses itself, but its values would not be on the cluster's clock.
-	_, parsesItself := reflect.New(goType).Interface().(encoding.TextUnmarshaler)
-	if parsesItself && goType.PkgPath() != "time" {
+	if parsesItself(goType) {
 		return parser{goType: goType}
 	}
 	value := codec.Stored(goType, place)
@@ -55,6 +53,12 @@ func newParser(goType reflect.Type, place string) parser {
 		codec.Mistake(place, "%v cannot be an argument here", goType)
 	}
 	return parser{value, goType}
+}
+
+func parsesItself(goType reflect.Type) bool {
+	_, ok := reflect.New(goType).Interface().(encoding.TextUnmarshaler)
+	// time.Time does, but its values would not be on the cluster's clock.
+	return ok && goType.PkgPath() != "time"
 }
 
 func (p parser) isCompound() bool { return p.value != nil && !p.value.IsScalar() }
@@ -106,7 +110,7 @@ func newArgument(f codec.Field, goType reflect.Type, place string) argument {
 		a.kind, a.keyword, goType = keyword, strings.ToUpper(f.Options["keyword"]), goType.Elem()
 	case goType.Kind() == reflect.Pointer:
 		a.kind, goType = optional, goType.Elem()
-	case goType.Kind() == reflect.Slice && goType.Elem().Kind() != reflect.Uint8 && !f.Options.Has("json"):
+	case goType.Kind() == reflect.Slice && goType.Elem().Kind() != reflect.Uint8 && !f.Options.Has("json") && !parsesItself(goType):
 		a.kind, a.slice, a.Offset, goType = repeated, &repetition{f.Offset, goType}, 0, goType.Elem()
 	}
 	a.parser = newParser(goType, place)

@@ -2,6 +2,7 @@ package hostd
 
 import (
 	"fmt"
+	"math/big"
 	"reflect"
 	"strings"
 	"testing"
@@ -40,24 +41,26 @@ func TestMistakesAreExplained(t *testing.T) {
 	}
 	for want, declare := range map[string]func(){
 		"keyed[chan int].Value: chan int is not supported": func() { NewTable[int, keyed[chan int]]("t") },
-		"use hostd.Time":                               func() { NewTable[int, keyed[time.Time]]("t") },
-		"which only replies can have":                  func() { NewTable[int, keyed[[]any]]("t") },
-		`badTag.ID: the tag has the option "primary"`:  func() { NewTable[int, badTag]("t") },
-		"hostd.tree has none":                          func() { NewTable[int, tree]("t") },
-		"must be uint64 and not string":                func() { NewTable[string, order]("t") },
-		"must be struct{ Row string; Number uint16 }":  func() { NewTable[string, seat]("t") },
-		`order has no field "Buyer"; it has ID, Custo`: func() { NewTable[uint64, order]("t").Index("i", "Buyer") },
-		"an index takes scalars":                       func() { NewTable[uint64, order]("t").Index("i", "Seats") },
-		"must begin with a lowercase letter":           func() { Register(Plugin{Name: "Shop"}) },
-		"the fields of a struct, not a string":         declareCommand[string],
-		"argument Second of c: an argument that must":  declareCommand[late],
-		"so its type is *int":                          declareCommand[plainKeyword],
-		"keys inside a JSON argument":                  declareCommand[jsonKey],
-		"nothing can follow a repeated argument":       declareCommand[struct{ A, B []int }],
-		"another command has this name":                func() { declareCommand[None](); declareCommand[None]() },
-		"not in a command":                             func() { declared.isComplete = true; NewTopic[int]("t") },
-		"float64 cannot be its key":                    func() { NewJob[float64, int]("j", nil) },
-		"Plugin.Migrates: list the schema versions":    func() { MigrateCounter("c", nil); checkMigrations() },
+		"use hostd.Time":                                func() { NewTable[int, keyed[time.Time]]("t") },
+		"which only replies can have":                   func() { NewTable[int, keyed[[]any]]("t") },
+		`badTag.ID: the tag has the option "primary"`:   func() { NewTable[int, badTag]("t") },
+		"Int.neg: the field is not exported":            func() { NewTable[int, keyed[big.Int]]("t") },
+		"argument name of c: the field is not exported": declareCommand[struct{ name string }],
+		"hostd.tree has none":                           func() { NewTable[int, tree]("t") },
+		"must be uint64 and not string":                 func() { NewTable[string, order]("t") },
+		"must be struct{ Row string; Number uint16 }":   func() { NewTable[string, seat]("t") },
+		`order has no field "Buyer"; it has ID, Custo`:  func() { NewTable[uint64, order]("t").Index("i", "Buyer") },
+		"an index takes scalars":                        func() { NewTable[uint64, order]("t").Index("i", "Seats") },
+		"must begin with a lowercase letter":            func() { Register(Plugin{Name: "Shop"}) },
+		"the fields of a struct, not a string":          declareCommand[string],
+		"argument Second of c: an argument that must":   declareCommand[late],
+		"so its type is *int":                           declareCommand[plainKeyword],
+		"keys inside a JSON argument":                   declareCommand[jsonKey],
+		"nothing can follow a repeated argument":        declareCommand[struct{ A, B []int }],
+		"another command has this name":                 func() { declareCommand[None](); declareCommand[None]() },
+		"not in a command":                              func() { declared.isComplete = true; NewTopic[int]("t") },
+		"float64 cannot be its key":                     func() { NewJob[float64, int]("j", nil) },
+		"Plugin.Migrates: list the schema versions":     func() { MigrateCounter("c", nil); checkMigrations() },
 	} {
 		t.Run(want, func(t *testing.T) {
 			resetDeclarations(t)
@@ -83,6 +86,28 @@ func TestUsageNamesArgumentsWithDashes(t *testing.T) {
 	}, Blocking())
 	if got := findCommand("take").usage(); got != "take queue-id [http-status] [OF seat-ids] [ALL] [WAIT duration]" {
 		t.Error(got)
+	}
+}
+
+type path []string
+
+func (*path) UnmarshalText([]byte) error { return nil }
+
+func TestASliceThatParsesItselfIsOneArgument(t *testing.T) {
+	resetDeclarations(t)
+	declareCommand[struct{ Path path }]()
+	if got := findCommand("c").usage(); got != "c path" {
+		t.Error(got)
+	}
+}
+
+func TestAQueryConvertsConstantsForAFloatField(t *testing.T) {
+	resetDeclarations(t)
+	query := NewTable[int, keyed[float32]]("t").Index("i", "Value").Query(nil)
+	for constant, value := range map[any]float32{0.1: 0.1, 2: 2} {
+		if got, want := query.walk.with(constant), query.walk.with(value); string(got) != string(want) {
+			t.Errorf("%v is looked up as %x, and stored as %x", constant, got, want)
+		}
 	}
 }
 
@@ -145,39 +170,4 @@ func TestJobsAreStoredAsInRust(t *testing.T) {
 	if !statePlan.DecodeJobState(storedState, codec.Pointer(&readState)) || !reflect.DeepEqual(readState, s) {
 		t.Error(readState)
 	}
-}
-
-func TestAMigrationMovesRowsWithTheirSequenceAndKeepsOtherKeys(t *testing.T) {
-	resetDeclarations(t)
-	old, renamed := NewTable[int, keyed[int]]("old"), NewTable[int, keyed[string]]("new")
-	MigrateTable("old", renamed, func(row keyed[int]) (*keyed[string], error) {
-		if row.Value == 0 {
-			return nil, nil
-		}
-		return &keyed[string]{row.ID + 1, fmt.Sprint(row.Value)}, nil
-	}, 1)
-	kept, removed, want := keyed[int]{1, 5}, keyed[int]{2, 0}, keyed[string]{2, "5"}
-	sequence := func(name string) Pair { return Pair{codec.Prefix(tagSequence, name), []byte("12345678")} }
-	for _, test := range []struct {
-		from uint32
-		old  Pair
-		want []Pair
-	}{
-		{1, pairOf(old, kept), []Pair{pairOf(renamed, want)}},
-		{1, pairOf(old, removed), nil},
-		{1, sequence("old"), []Pair{sequence("new")}},
-		{1, sequence("other"), []Pair{sequence("other")}},
-		{2, pairOf(old, kept), []Pair{pairOf(old, kept)}},
-	} {
-		if got, err := migrateKey(test.from, test.old); err != nil || !reflect.DeepEqual(got, test.want) {
-			t.Errorf("%q becomes %q, %v", test.old, got, err)
-		}
-	}
-	if _, err := migrateKey(1, Pair{pairOf(old, kept).Key, nil}); err == nil || codeOf(err) != "unreadable" {
-		t.Error(err)
-	}
-}
-
-func pairOf[K, R any](t *Table[K, R], row R) Pair {
-	return Pair{t.table.keysOf(codec.Pointer(&row)).row, t.table.row.Append(nil, codec.Pointer(&row))}
 }

@@ -164,6 +164,10 @@ func (w *walk) with(value any) []byte {
 			return append(w.fixed, 0)
 		}
 	}
+	if wanted.Kind == codec.Float && (given.CanInt() || given.CanFloat()) {
+		// The constant 1 has become an int, and 0.1 a float64 that no float32 is equal to.
+		given = given.Convert(wanted.Go)
+	}
 	if given.IsValid() {
 		if actual, p := codec.Copy(given); sortsAs(actual, wanted) {
 			return actual.AppendKey(w.fixed, p)

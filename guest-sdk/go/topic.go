@@ -9,7 +9,7 @@ import (
 )
 
 // Publish publishes any bytes on any topic. Subscribers get them after the command took effect, and not at all if it fails.
-func (*Context) Publish(topic string, payload []byte) { host.Publish(topic, payload) }
+func (*Context) Publish(topic string, payload []byte) { host.Publish(codec.ValidText(topic), payload) }
 
 // Topic is a topic whose events are of the type T. Subscribers get them as JSON, without secret fields.
 type Topic[T any] struct{ topic topic }
@@ -41,5 +41,5 @@ func (t *Topic[T]) Publish(_ *Context, event T) {
 
 // PublishUnder publishes an event under name/suffix, so that a client can subscribe to a part of the events.
 func (t *Topic[T]) PublishUnder(_ *Context, suffix string, event T) {
-	host.Publish(t.topic.name+"/"+suffix, t.topic.payload.Append(nil, codec.Pointer(&event)))
+	host.Publish(t.topic.name+"/"+codec.ValidText(suffix), t.topic.payload.Append(nil, codec.Pointer(&event)))
 }

@@ -16,7 +16,7 @@ func (t *Type) Append(out []byte, p unsafe.Pointer) []byte {
 		number, isNegative := t.integer(p)
 		return appendInteger(out, number, isNegative)
 	case Text:
-		return append(out, validText(*(*string)(p))...)
+		return append(out, ValidText(*(*string)(p))...)
 	case Record:
 		for i := range t.Fields {
 			f := &t.Fields[i]
@@ -109,8 +109,8 @@ func floatBits(number float64) uint64 {
 	return math.Float64bits(number)
 }
 
-// validText keeps text out of the state that hostd and other SDKs could not read.
-func validText(text string) string {
+// ValidText panics at text that hostd and other SDKs could not read.
+func ValidText(text string) string {
 	if !utf8.ValidString(text) {
 		panic("a string is not valid UTF-8; use []byte for other bytes")
 	}

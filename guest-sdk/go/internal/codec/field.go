@@ -46,6 +46,9 @@ func ReadField(field reflect.StructField, place string, allowed ...string) (Fiel
 		Mistake(place, "the tag is malformed; write it as `hostd:\"key\"`")
 	case field.Anonymous:
 		Mistake(place, "embedded fields are not supported; give it a name. hostd.Tuple and hostd.OneOf come first")
+	case !field.IsExported():
+		// To skip it would silently lose data, and to store it would show the private parts of types such as big.Int.
+		Mistake(place, "the field is not exported; begin its name with a capital letter, or leave it out with `hostd:\"-\"`")
 	case tag == "":
 		return f, true
 	}

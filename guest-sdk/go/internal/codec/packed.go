@@ -54,7 +54,9 @@ func (t *Type) signBit() byte {
 // AppendJobKey appends the key of a job.
 func (t *Type) AppendJobKey(out []byte, p unsafe.Pointer) []byte {
 	switch t.Kind {
-	case Text, Bytes:
+	case Text:
+		return append(appendEscaped(out, ValidText(t.content(p))), 0, 0)
+	case Bytes:
 		return append(appendEscaped(out, t.content(p)), 0, 0)
 	case Bool, FixedBytes:
 		return append(out, t.memory(p)...)

@@ -35,7 +35,7 @@ func (t *Type) appendOtherReply(out []host.Token, p unsafe.Pointer) []host.Token
 		nanoseconds, _ := t.integer(p)
 		return appendText(out, durationText(time.Duration(nanoseconds)))
 	case Text:
-		return appendText(out, validText(t.content(p)))
+		return appendText(out, ValidText(t.content(p)))
 	case Bytes, FixedBytes:
 		return append(out, host.Blob(host.Bytes, t.content(p)))
 	case Option:

@@ -8,6 +8,8 @@ const (
 	chunkSize = 16 << 10
 	// A larger value gets an allocation of its own.
 	sharedSizeMax = chunkSize / 4
+	// The collector gets a turn after so many bytes.
+	unseenSizeMax = 256 << 10
 )
 
 var (
@@ -16,6 +18,8 @@ var (
 	next, end uint32
 	// The collector does not take an address for a pointer. This keeps memory to which only addresses may lead.
 	held [][]byte
+	// unseen counts the bytes that were allocated while no collection could start.
+	unseen uint32
 )
 
 // allocate is how hostd gets memory for arguments and results. It never resizes.
@@ -38,6 +42,7 @@ func allocate(_, _, align, size uint32) uint32 {
 }
 
 func allocateAnew(size uint32) uint32 {
+	unseen += max(size, chunkSize)
 	if size > sharedSizeMax {
 		own := make([]byte, size)
 		held = append(held, own)
@@ -53,7 +58,22 @@ func allocateAnew(size uint32) uint32 {
 // Release says that all addresses from hostd have become pointers, and that hostd has read all exported values.
 func Release() {
 	if len(held) > 0 {
-		held = nil
+		release()
+	}
+}
+
+// Go starts and advances collections only when it allocates. Without an ordinary allocation now and then, commands that
+// only pass values on would fill the memory.
+//
+//go:noinline
+func release() {
+	held = nil
+	if unseen >= unseenSizeMax {
+		unseen = 0
+		// An object of this size has a span of its own, and each new span makes the allocator look at the heap.
+		chunk = make([]byte, chunkSize)
+		next = address(chunk)
+		end = next + chunkSize
 	}
 }
 

@@ -10,6 +10,8 @@ const (
 		"Time stands still in a command; to act later, use ctx.SetTimer or a job"
 	leftOverAdvice = "it must end before its command does. " +
 		"Wait for it, as with a sync.WaitGroup; to act later, use ctx.SetTimer or a job"
+	timerAdvice = "time stands still in a command, so time.AfterFunc and the deadline of a context never fire. " +
+		"Stop or cancel it before the command ends; to act later, use ctx.SetTimer or a job"
 	startedEarlyAdvice = "it was started while packages were initialized; start goroutines only in commands"
 )
 
@@ -32,9 +34,10 @@ func Begin() {
 }
 
 // Settle lets the command's goroutines end. If one does not, the command traps, so that it cannot act in another one.
+// It also traps if it leaves a timer of Go behind.
 func Settle() {
 	if clockWasRead || runtime.NumGoroutine() > 1 {
-		settle(leftOverAdvice)
+		settle()
 	}
 }
 
@@ -43,23 +46,25 @@ func Check() {
 	if runtime.NumGoroutine() > 1 {
 		failWithGoroutine(startedEarlyAdvice)
 	}
+	checkTimers()
 	if !canReseed() {
 		fail("unsupported Go", "", "this SDK cannot seed the random numbers of "+runtime.Version()+
 			"; update it with `hostctl plugin sdk`, and build with `hostctl plugin build`")
 	}
 }
 
-func settle(advice string) {
+func settle() {
 	// A goroutine that has signalled its end still has to return. The first turn also runs timers that are due at once.
 	const turnsMax = 100
 	for range turnsMax {
 		runtime.Gosched()
 		if runtime.NumGoroutine() == 1 {
+			checkTimers()
 			clockWasRead = false
 			return
 		}
 	}
-	failWithGoroutine(advice)
+	failWithGoroutine(leftOverAdvice)
 }
 
 func failWithGoroutine(advice string) {

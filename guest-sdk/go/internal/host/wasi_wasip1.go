@@ -17,9 +17,10 @@ const (
 // clockWasRead is set when the runtime reads its monotonic clock, as it does whenever a timer is started.
 var clockWasRead bool
 
-// Go's monotonic clock always shows 1. So a timer that one command leaves behind never fires in another, and the
-// collector and the scheduler need no calls to hostd. At 0 the runtime would not start.
-//
+// monotonicTime is what Go's monotonic clock always shows. So no timer fires in a later command, and the collector and
+// the scheduler need no calls to hostd. At 0 the runtime would not start.
+const monotonicTime = 1
+
 //go:wasmexport hostd_clock_time_get
 //go:nosplit
 func clockTimeGet(clock uint32, _ uint64, time *uint64) uint32 {
@@ -27,7 +28,7 @@ func clockTimeGet(clock uint32, _ uint64, time *uint64) uint32 {
 	if clock == wall {
 		*time = Date()
 	} else {
-		*time, clockWasRead = 1, true
+		*time, clockWasRead = monotonicTime, true
 	}
 	return success
 }
