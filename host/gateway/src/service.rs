@@ -94,6 +94,11 @@ pub trait Service: Catalogue + Authenticator + Clone + Send + Sync + 'static {
         1
     }
 
+    /// The cluster's identity, which a restore changes; `None` while this node does not know it yet.
+    fn cluster_id(&self) -> Option<String> {
+        Some(String::new())
+    }
+
     /// The first revision that this node has not applied yet.
     fn next_revision(&self) -> Revision {
         Revision::default()

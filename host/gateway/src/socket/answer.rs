@@ -1,7 +1,7 @@
 //! Runs the requests that get one answer, and encodes all that the node sends.
 
 use hostd_protocol::json::of_reply;
-use hostd_protocol::{Request as NodeRequest, Response};
+use hostd_protocol::{CallError, Failure, FailureCode, Request as NodeRequest, Response};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -62,7 +62,7 @@ pub(super) async fn answer<S: Service>(
 ) -> Answer {
     let answered = match request {
         Request::Call(request) => call(client, request).await,
-        Request::Members => Ok(members(client).await),
+        Request::Members => members(client).await,
         Request::OpenSession => ask(client, NodeRequest::OpenSession).await,
         Request::CloseSession(session) => ask(client, NodeRequest::CloseSession { session }).await,
     };
@@ -93,8 +93,12 @@ async fn ask<S: Service>(client: &Client<'_, S>, request: NodeRequest) -> Result
     body(client.shared.service.handle(client.caller, request).await?)
 }
 
-async fn members<S: Service>(client: &Client<'_, S>) -> Body {
+async fn members<S: Service>(client: &Client<'_, S>) -> Result<Body, Refused> {
     let service = &client.shared.service;
+    let Some(cluster) = service.cluster_id() else {
+        let message = "this node has not joined its cluster yet; ask another one";
+        return Err(CallError::from(Failure::new(FailureCode::Unreachable, message)).into());
+    };
     let members = match service.handle(client.caller, NodeRequest::Members).await {
         Ok(Response::Members(members)) => members,
         _ => Vec::new(),
@@ -105,11 +109,11 @@ async fn members<S: Service>(client: &Client<'_, S>) -> Body {
         .map(|member| json!({ "id": member.id, "address": member.address, "voter": member.voter }));
     let result = json!({
         "node": service.node(),
-        "cluster": client.shared.cluster,
+        "cluster": cluster,
         "leader": leader.map(|leader| leader.id),
         "members": listed.collect::<Value>(),
     });
-    Body::Result { result }
+    Ok(Body::Result { result })
 }
 
 fn body(response: Response) -> Result<Body, Refused> {

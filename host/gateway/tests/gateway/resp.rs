@@ -33,6 +33,19 @@ async fn answers(world: &World, sent: String) -> String {
 }
 
 #[tokio::test]
+async fn a_node_that_closes_ends_open_connections() {
+    let world = World::new(Limits::default()).await;
+    let mut stream = TcpStream::connect(world.address).await.unwrap();
+    stream.write_all(b"AUTH right\r\n").await.unwrap();
+    stream.read_exact(&mut [0; 5]).await.unwrap();
+
+    world.service.closed.store(true, Ordering::Relaxed);
+    stream.write_all(b"PING\r\n").await.unwrap();
+    let read = stream.read(&mut [0; 16]).await;
+    assert!(matches!(read, Ok(0) | Err(_)), "it was answered");
+}
+
+#[tokio::test]
 async fn only_a_client_that_has_logged_in_may_send_large_commands() {
     const REFUSED: &str = "-NOAUTH Authentication required.\r\n";
     let world = World::new(Limits::default()).await;

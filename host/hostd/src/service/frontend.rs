@@ -100,6 +100,10 @@ impl hostd_gateway::Service for Service {
         self.replica.id()
     }
 
+    fn cluster_id(&self) -> Option<String> {
+        self.replica.cluster()
+    }
+
     fn next_revision(&self) -> Revision {
         Revision::start_of(self.replica.applied_index() + 1)
     }

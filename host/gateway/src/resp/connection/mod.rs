@@ -174,6 +174,14 @@ impl<'a, S: Service, T: Io> Connection<'a, S, T> {
                 "its certificate was revoked, or the user or token that it logged in with was removed",
             )));
         }
+        // Without its last access rule, the node would let this client do everything.
+        if self.session.peer.certificate.is_none()
+            && self.shared.service.anonymous().closed.is_some()
+        {
+            return Poll::Ready(Err(Ended::Cut(
+                "the node serves only clients with a certificate now",
+            )));
+        }
         loop {
             let mut moved = self.take_in(context)?;
             if self.socket.is_peer_closed && self.in_flight.is_blocked() {

@@ -14,7 +14,7 @@ async fn hello_and_members_name_the_nodes() {
     let world = World::new(Limits::default()).await;
     let mut socket = Socket::open(world.address, &[]).await.unwrap();
     let expected = json!({
-        "node": 1, "cluster": world.cluster, "leader": 2,
+        "node": 1, "cluster": "restored", "leader": 2,
         "members": [{ "id": 2, "address": "two:11001", "voter": true }],
     });
     assert_eq!(socket.hello(Some("right")).await["result"], expected);

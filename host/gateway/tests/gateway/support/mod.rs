@@ -330,6 +330,10 @@ impl Service for TestService {
             other => panic!("unexpected command {other}"),
         }
     }
+
+    fn cluster_id(&self) -> Option<String> {
+        Some("restored".into())
+    }
 }
 
 pub fn call(command: &str, argument: &[u8]) -> Request {
