@@ -101,7 +101,8 @@ fn next_steps(directory: &Path, name: &Name, sdk: &Sdk, files: &[&str]) -> Strin
     let enter = if directory == Path::new(".") {
         String::new()
     } else {
-        format!("  cd {shown}\n")
+        let path = directory.to_string_lossy();
+        format!("  cd {}\n", shlex::try_quote(&path).unwrap_or(path.clone()))
     };
     format!(
         "made the plugin {name} in {shown}:\n{files}{sdk}\n\nnext:\n{enter}\
