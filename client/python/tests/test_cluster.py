@@ -80,14 +80,3 @@ def test_a_wrong_secret_is_not_retried_or_logged(cluster: FakeCluster, caplog: p
         client.connect()
     assert (raised.value.code, len(cluster.messages)) == ("unauthenticated", 1)
     assert not [line for line in caplog.records if line.name != "websockets.server" and "hunter2" in line.getMessage()]
-
-
-def test_a_session_is_not_carried_into_another_cluster(
-    cluster: FakeCluster, client: hostd.Client, pool: ThreadPoolExecutor
-) -> None:
-    call = pool.submit(client.call_typed, "kv", "incr", {}, writes=True)
-    asked = cluster.expect("call")
-    cluster.identity = "other"
-    asked.disconnect()
-    with pytest.raises(hostd.OutcomeUnknownError, match="another cluster"):
-        call.result()

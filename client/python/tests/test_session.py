@@ -6,7 +6,7 @@ from hostd._session import WINDOW, Session, SessionSlot
 
 
 def test_acknowledged_stays_below_the_oldest_open_write() -> None:
-    session = Session("7")
+    session = Session("7", "c0ffee")
     assert [session.begin() for _ in range(3)] == [1, 2, 3]
     acknowledged = []
     for sequence in 2, 1, 3:
@@ -16,9 +16,9 @@ def test_acknowledged_stays_below_the_oldest_open_write() -> None:
 
 
 def test_a_full_window_waits_for_its_oldest_write() -> None:
-    async def open_session() -> str:
+    async def open_session() -> Session:
         await asyncio.sleep(0)
-        return "7"
+        return Session("7", "c0ffee")
 
     async def scenario() -> None:
         slot = SessionSlot()
@@ -36,6 +36,6 @@ def test_a_full_window_waits_for_its_oldest_write() -> None:
 
 def test_a_late_expiry_does_not_drop_the_new_session() -> None:
     slot = SessionSlot()
-    new = slot.session = Session("2")
-    slot.expire(Session("1"))
+    new = slot.session = Session("2", "c0ffee")
+    slot.expire(Session("1", "c0ffee"))
     assert slot.session is new

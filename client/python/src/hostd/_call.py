@@ -1,6 +1,7 @@
 """One call from start to end: as a read, as a write in a session, and again if it blocks."""
 
 import asyncio
+import functools
 import math
 from typing import Any
 
@@ -115,22 +116,23 @@ class Call:
             numbers = b',"session":["%b",%d,%d]' % (session.number.encode(), sequence, session.acknowledged)
             return self._encode(b"call") + numbers
 
-        answer = await self._retrier.send(encode, writes=True, blocks=self._blocks_until is not None)
+        send = functools.partial(self._retrier.send, writes=True, only_in=session.cluster)
+        answer = await send(encode, blocks=self._blocks_until is not None)
         if "blocks" not in answer or not self.may_have_run or self._blocks_until is not None:
             return answer
         # During an upgrade, another node may have run the lost attempt without blocking. The call is about to get a
         # new number, so one attempt with the old one finds that out.
-        last = await self._retrier.send(lambda: encode() + b',"wait_ms":0', writes=True)
+        last = await send(lambda: encode() + b',"wait_ms":0')
         if last.get("result") is not None:
             return last
         self._retrier.may_have_run = False
         return answer
 
-    async def _open_session(self) -> str:
+    async def _open_session(self) -> Session:
         number = (await self._retrier.send(lambda: b'"op":"open_session"')).get("result")
         if not (isinstance(number, str) and number.isdecimal()):
             raise misunderstood()
-        return number
+        return Session(number, self._retrier.answered_by)
 
     def _encode(self, op: bytes) -> bytes:
         properties = b'"op":"%b","timeout_ms":%d,%b' % (op, self._retrier.node_timeout_ms(), self._request.properties)

@@ -10,7 +10,7 @@ from collections.abc import Container
 from ._address import Address, parse_address
 from ._config import Config
 from ._connection import Connection
-from ._dial import dial
+from ._dial import Status, dial
 from ._errors import ConfigError, Error
 from ._waiting import Backoff
 
@@ -136,10 +136,9 @@ class Cluster:
     async def _connect(self, address: Address, node: _Node) -> None:
         try:
             socket, status = await dial(address, self._config)
-            # Sessions and revisions mean something else in another cluster.
-            if self._identity and status.cluster and status.cluster != self._identity:
+            if status.cluster != self._identity and not self._adopt(address, status):
                 socket.transport.abort()
-                raise Error("unauthenticated", f"{address} belongs to another cluster than before; make a new client")
+                raise Error("unreachable", f"{address}: it belongs to another cluster")
         except Error as error:
             node.error = error
             node.redial_at = time.monotonic() + (_REFUSAL_SECONDS if error.code in REFUSALS else node.backoff.next())
@@ -151,9 +150,20 @@ class Cluster:
             node.dialling = None
             self._changed.set()
 
+    def _adopt(self, address: Address, status: Status) -> bool:
+        """Goes on with this node's cluster, such as a restored one, unless the present one serves as well."""
+        old = [node.connection for node in self._nodes.values() if node.connection]
+        is_better = all(connection.status.is_leaderless and not status.is_leaderless for connection in old)
+        # A member's address may mean another machine here, so only a given server decides which cluster is meant.
+        if address not in self._config.servers or not is_better:
+            return False
+        for connection in old:
+            connection.end("its cluster was replaced")
+        self._identity, self._members = status.cluster, {}
+        return True
+
     def _update(self, connection: Connection) -> None:
         if connection.is_open:
-            self._identity = self._identity or connection.status.cluster
             self._learn(connection)
         else:
             node = self._nodes[connection.address]

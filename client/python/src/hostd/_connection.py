@@ -73,7 +73,7 @@ class Connection:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(0.5):
                 await self._socket.close()
-        self._end("the client closed it")
+        self.end("the client closed it")
         await asyncio.wait(self._tasks)
 
     def _queue(self, request_id: int | None, text: bytes) -> None:
@@ -87,9 +87,9 @@ class Connection:
         except Exception as error:
             reason = str(error) or type(error).__name__
         finally:
-            self._end(reason)
+            self.end(reason)
 
-    def _end(self, reason: str) -> None:
+    def end(self, reason: str) -> None:
         if not self.is_open:
             return
         log.debug("the connection to %s has ended: %s", self.address, reason)

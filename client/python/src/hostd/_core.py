@@ -11,7 +11,7 @@ from ._errors import Error, closed
 from ._request import encode
 from ._retry import Retrier
 from ._scope import Scope
-from ._session import Sessions
+from ._session import Session, Sessions
 
 T = TypeVar("T")
 
@@ -58,13 +58,13 @@ class Core:
         if self._scopes:
             await self._drained.wait()
         if self.cluster.is_connected:
-            await asyncio.gather(*map(self._close_session, self.sessions.numbers()))
+            await asyncio.gather(*map(self._close_session, self.sessions.opened()))
         await self.cluster.close()
 
-    async def _close_session(self, number: str) -> None:
+    async def _close_session(self, session: Session) -> None:
         scope = Scope()
         retrier = Retrier(self.cluster, scope, _CLOSE_SESSION_SECONDS)
-        properties = encode({"op": "close_session", "session": number})
+        properties = encode({"op": "close_session", "session": session.number})
         # If this fails, the session expires by itself.
         with contextlib.suppress(Error, TimeoutError):
-            await scope.run(retrier.send(lambda: properties), _CLOSE_SESSION_SECONDS)
+            await scope.run(retrier.send(lambda: properties, only_in=session.cluster), _CLOSE_SESSION_SECONDS)

@@ -59,7 +59,7 @@ class Status:
     """A node's answer to `hello` and `members`."""
 
     node: int
-    cluster: str | None
+    cluster: str
     leader: int | None
     members: dict[int, str]
 

@@ -31,6 +31,8 @@ class Retrier:
 
     def __init__(self, cluster: Cluster, scope: Scope, timeout: float) -> None:
         self.may_have_run = False
+        # The identity of the cluster that gave the latest answer.
+        self.answered_by = ""
         self._cluster = cluster
         self._scope = scope
         self._timeout = timeout
@@ -48,14 +50,21 @@ class Retrier:
         message = f"no answer within {self._timeout:g} s; check the cluster with `hostctl status`"
         return self._last_error or Error("timeout", message)
 
-    async def send(self, encode: Callable[[], bytes], *, writes: bool = False, blocks: bool = False) -> Message:
-        """Returns the first answer that is not an error. `encode` makes the properties of each attempt."""
+    async def send(
+        self, encode: Callable[[], bytes], *, writes: bool = False, blocks: bool = False, only_in: str | None = None
+    ) -> Message:
+        """Returns the first answer that is not an error. `encode` makes the properties of each attempt.
+
+        `only_in` is the identity of a cluster. The request ends with `session_expired` before it would go to another.
+        """
         answers: Inbox[tuple[Connection, Message | None]] = Inbox()
         asked: dict[Connection, int] = {}
         backoff = Backoff(0.02, 0.5)
         hedge_after = HEDGE_SECONDS
 
         def ask(connection: Connection) -> None:
+            if only_in not in (None, connection.status.cluster):
+                raise Error("session_expired", "the cluster was replaced by another one")
             asked[connection] = connection.request(encode(), lambda answer: answers.put((connection, answer)))
 
         try:
@@ -75,6 +84,7 @@ class Retrier:
                 connection, answer = received
                 del asked[connection]
                 if answer is not None and "error" not in answer:
+                    self.answered_by = connection.status.cluster
                     return answer
                 error = self._judge(connection, answer, writes, asked)
                 wait = backoff.next()

@@ -10,8 +10,10 @@ WINDOW = 2048
 class Session:
     """Numbers writes from 1, and knows up to which number none will be sent again."""
 
-    def __init__(self, number: str) -> None:
+    def __init__(self, number: str, cluster: str) -> None:
         self.number = number
+        # In another cluster, such as a restored one, the same number may belong to another client.
+        self.cluster = cluster
         self.acknowledged = 0
         self._last = 0
         self._ended: set[int] = set()
@@ -39,14 +41,14 @@ class SessionSlot:
         self._turn = asyncio.Lock()
         self._advanced = asyncio.Event()
 
-    async def begin(self, open_session: Callable[[], Awaitable[str]]) -> tuple[Session, int]:
+    async def begin(self, open_session: Callable[[], Awaitable[Session]]) -> tuple[Session, int]:
         """Waits for a place in the window. The caller must `end` the write."""
         async with self._turn:
             while self.session and self.session.is_full:
                 self._advanced.clear()
                 await self._advanced.wait()
             if not self.session:
-                self.session = Session(await open_session())
+                self.session = await open_session()
             return self.session, self.session.begin()
 
     def end(self, session: Session, sequence: int) -> None:
@@ -66,5 +68,5 @@ class Sessions:
         self.shared = SessionSlot()
         self.spare: list[SessionSlot] = []
 
-    def numbers(self) -> list[str]:
-        return [slot.session.number for slot in (self.shared, *self.spare) if slot.session]
+    def opened(self) -> list[Session]:
+        return [slot.session for slot in (self.shared, *self.spare) if slot.session]

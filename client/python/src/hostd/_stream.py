@@ -84,7 +84,8 @@ class Stream:
         self._subscription: _Subscription | None = None
         self._scopes: set[Scope] = set()
         self._turn = asyncio.Lock()
-        self._has_begun = False
+        # The cluster whose revisions the watch has seen. It is `None` until the watch has begun.
+        self._identity: str | None = None
         self._has_partial_snapshot = False
         self._last_error: Error | None = None
         self._failure: Error | None = None
@@ -108,7 +109,7 @@ class Stream:
 
     async def begin(self) -> None:
         """Waits until a node serves the watch for the first time, at most as long as a call may take."""
-        if not self._has_begun:
+        if self._identity is None:
             try:
                 await self._run(self._begin(), self._core.timeout)
             except TimeoutError:
@@ -148,7 +149,7 @@ class Stream:
 
     async def _begin(self) -> None:
         async with self._turn:
-            if not self._has_begun:
+            if self._identity is None:
                 await self._subscribe()
 
     async def _fill(self) -> None:
@@ -217,6 +218,8 @@ class Stream:
             raise known[1]
         properties = self._properties
         if self._resume is not None:
+            if self._identity not in (None, connection.status.cluster):
+                raise Error("compacted", "the cluster was replaced by another one; begin again with present=True")
             properties += b"," + encode({"from": self._resume})
         elif self._present:
             properties += b',"present":true'
@@ -228,7 +231,7 @@ class Stream:
             if isinstance(error, Error) and error.code in _TRANSIENT:
                 self._core.cluster.avoid(connection)
             raise
-        self._has_begun = True
+        self._identity = connection.status.cluster
         self._subscription = subscription
         return subscription
 
