@@ -20,8 +20,6 @@ export function encode(value: unknown, depth = 0): string {
       return JSON.stringify(value);
     case "number":
       if (!Number.isFinite(value)) return `"${value}"`;
-      // `String` drops the sign.
-      if (Object.is(value, -0)) return "-0.0";
       // `String` rounds large integers to the shortest digits that identify them.
       return Math.abs(value) > Number.MAX_SAFE_INTEGER && Math.abs(value) < 2 ** 64 ? `${BigInt(value)}` : `${value}`;
     case "bigint":

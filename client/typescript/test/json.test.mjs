@@ -18,11 +18,6 @@ test("digits in strings and in floats stay what they are", () => {
   });
 });
 
-test("negative zero keeps its sign", () => {
-  assert.equal(encodeArguments([-0, 0]), "[-0.0,0]");
-  assert.deepEqual(decode(encode({ list: [-0, 0] })), { list: [-0, 0] });
-});
-
 test("bytes that are not UTF-8 go both ways", () => {
   const bytes = Uint8Array.from({ length: 20_000 }, (_, index) => 255 - (index % 256));
   assert.deepEqual(decodeReply(decode(encode({ list: [bytes] }))), { list: [bytes] });
