@@ -117,6 +117,8 @@ fn describe_better(what: &str) -> &'static str {
         "trapped: panic",
         "trapped: goroutine",
         "trapped: blocked",
+        "trapped: timer",
+        "memory_exceeded",
         "trapped: the plugin wrote",
     ]) {
         "the plugin fails while it starts; correct what the message names"
