@@ -1,4 +1,6 @@
 //! The origin of a web page (RFC 6454), as `--cors` names it.
+//!
+//! It must not know requests or connections.
 
 use std::fmt;
 use std::str::FromStr;

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use hostd_plugin_build::{Language, Options};
 
+use super::sdk;
 use crate::exit::Exit;
 use crate::output;
 
@@ -14,15 +15,10 @@ pub(super) struct Built {
     pub(super) file: Option<PathBuf>,
 }
 
-/// The language of the plugin in a directory.
-pub(super) fn language(directory: &Path) -> Result<Language, Exit> {
-    Language::of(directory).map_err(|error| Exit::Usage(format!("{} {error}", directory.display())))
-}
-
 /// Builds the plugin in a directory. Its compiler writes to standard error meanwhile.
 pub(super) fn build(directory: &Path, release: bool) -> Result<Built, Exit> {
-    let language = language(directory)?;
-    super::sdk::note_other_version(directory);
+    let language = sdk::language(directory)?;
+    sdk::note_other_version(directory);
     let failed = |error| Exit::Build(format!("{error:#}").trim().to_owned());
     let mut options = Options {
         release,

@@ -11,7 +11,7 @@ use hostd_plugin_build::Language;
 use serde_json::json;
 use toml_edit::DocumentMut;
 
-use super::{package, write_file};
+use super::write_file;
 use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::output;
@@ -34,7 +34,7 @@ pub(crate) struct Sdk {
 
 pub(super) fn run(global: &Global, Sdk { directory }: Sdk) -> Result<(), Exit> {
     let before = sources::version_in(&directory);
-    let changed = match package::language(&directory)? {
+    let changed = match language(&directory)? {
         Language::Rust => update_crate(&directory)?,
         language => update(&directory, language)?,
     };
@@ -93,6 +93,11 @@ fn update(directory: &Path, language: Language) -> Result<bool, Exit> {
         "{} does not use a copy of the SDK; if this is a plugin, give it `{line}` first",
         file.display()
     )))
+}
+
+/// The language of the plugin in a directory.
+pub(super) fn language(directory: &Path) -> Result<Language, Exit> {
+    Language::of(directory).map_err(|error| Exit::Usage(format!("{} {error}", directory.display())))
 }
 
 /// Tells the author if a plugin has the SDK of another hostctl.
