@@ -28,8 +28,8 @@ use names::Case;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  hostctl plugin client votes --lang go --out votes            for the version that runs
-  hostctl plugin client votes.wasm --lang python --out src     for a file; needs no server
+  hostctl plugin client votes --lang go --out votes         the running version
+  hostctl plugin client votes.wasm --lang python --out src  needs no server
 
 Writes one file, such as votes_client.go, with a function for each command and the plugin's types and rejections. It \
 replaces that file only if it was generated. docs/generated-clients.md shows how to use it.")]
