@@ -173,13 +173,15 @@ fn hostd_dev_takes_up_an_edit(sdk: Sdk) -> Result<()> {
 fn all_nodes_compute_the_same(sdk: Sdk) -> Result<()> {
     let calls =
         std::env::var("HOSTD_TEST_CALLS").map_or(Ok(24_000), |calls| calls.parse::<u64>())?;
-    let mut cluster = Cluster::of(3, &["kv"])?;
+    let mut cluster = Cluster::of(1, &["kv"])?;
     let fixture = sdk.directory().join("test/fixtures/stress");
     let file = build(&fixture, cluster.directory())?;
     cluster
         .hostctl()
         .timeout("2m")
         .ok(["plugin", "install", &file])?;
+    // The others find the compiled code in the cache that they share.
+    cluster.grow_to(3)?;
     let churn = |cluster: &Cluster| {
         let count = (calls / 4).to_string();
         let words = ["bench", "churn", "--in-flight", "200", "--count", &count];

@@ -276,10 +276,11 @@ const SIM: Step = Step {
     },
 };
 
+/// It mostly waits for package managers, and its lane would otherwise end minutes before the other.
 const LINT: Step = Step {
     name: "lint",
     what: "no lints in Python, JavaScript, TypeScript, Go, Ruby and shell scripts",
-    lane: Lane::Computing,
+    lane: Lane::Nodes,
     targets: &[],
     run: |_| lint::check(),
 };

@@ -61,13 +61,13 @@ pub(in crate::plugin) fn copy_into(directory: &Path, language: Language) -> Resu
     Ok(true)
 }
 
-/// The version of the copy in a plugin's directory, if there is one. Older copies have it only in their Cargo.toml.
+/// The version of the copy in a plugin's directory, if there is one. Older copies for Rust have no `VERSION`.
 pub(super) fn version_in(directory: &Path) -> Option<String> {
     let read = |file| std::fs::read_to_string(directory.join(DIRECTORY).join(file)).ok();
-    if let Some(version) = read(VERSION_FILE) {
-        return Some(version.trim().to_owned());
-    }
-    let manifest: DocumentMut = read("Cargo.toml")?.parse().ok()?;
+    let Some(manifest) = read("Cargo.toml") else {
+        return Some(read(VERSION_FILE)?.trim().to_owned());
+    };
+    let manifest: DocumentMut = manifest.parse().ok()?;
     let version = manifest.get("workspace")?.get("package")?.get("version")?;
     version.as_str().map(str::to_owned)
 }
