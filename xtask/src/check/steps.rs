@@ -1,7 +1,7 @@
 //! The two suites and their steps. To move a step to the other suite, move its name.
 
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use anyhow::Result;
 use cluster_tests::{Tool, has, skip, workspace_root};
@@ -271,10 +271,25 @@ const SIM: Step = Step {
     targets: &["--test=runs"],
     run: |build| {
         tests(build, SIM.targets, &[])?;
-        let seeds = ["--iterations", "16", "--minutes", "20"];
-        passes(&mut sim::simulator(&seeds))
+        let (minutes, begun) = (minutes_for_seeds(), Instant::now());
+        let seeds = ["--iterations", "16", "--minutes", &minutes.to_string()];
+        let outcome = passes(&mut sim::simulator(&seeds))?;
+        if begun.elapsed() >= Duration::from_mins(minutes) {
+            skip("the time was over, so not all 16 seeds may have run");
+        }
+        Ok(outcome)
     },
 };
+
+/// What is left until `HOSTD_TEST_DEADLINE`, in seconds since the Unix epoch, which `.ci/run` sets.
+fn minutes_for_seeds() -> u64 {
+    const MINUTES_MAX: u64 = 20;
+    let left = || {
+        let deadline: u64 = std::env::var("HOSTD_TEST_DEADLINE").ok()?.parse().ok()?;
+        Some(deadline.saturating_sub(UNIX_EPOCH.elapsed().ok()?.as_secs()) / 60)
+    };
+    left().map_or(MINUTES_MAX, |left| left.clamp(1, MINUTES_MAX))
+}
 
 /// It mostly waits for package managers, and its lane would otherwise end minutes before the other.
 const LINT: Step = Step {
