@@ -230,7 +230,7 @@ func (c *conn) monitor(tick time.Duration, learn func(*conn)) error {
 	probe := make(chan answer, 1)
 	var probeID uint64
 	var probing bool
-	var sinceProbe, silent, patience int
+	var sinceProbe, silent, silentMax int
 	for {
 		select {
 		case <-c.ctx.Done():
@@ -248,7 +248,7 @@ func (c *conn) monitor(tick time.Duration, learn func(*conn)) error {
 		if silent++; c.heard.Swap(false) {
 			silent = 0
 		}
-		if probing && silent >= patience {
+		if probing && silent >= silentMax {
 			return errors.New("the node does not answer")
 		}
 		if probing || sinceProbe < probeTicks {
@@ -258,7 +258,7 @@ func (c *conn) monitor(tick time.Duration, learn func(*conn)) error {
 			probeID, _ = c.send(&request{op: "members"}, probe)
 			probing, sinceProbe, silent = true, 0, 0
 			// The probe may have to wait behind a large request.
-			patience = silentTicksMax + int(transferTime(largest)/time.Second)
+			silentMax = silentTicksMax + int(transferTime(largest)/time.Second)
 		}
 	}
 }

@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from fake import PATIENCE, FakeCluster
+from fake import TIMEOUT, FakeCluster
 
 import hostd
 
@@ -22,7 +22,7 @@ def isolated(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr("hostd._cluster._REFUSAL_SECONDS", 3600)
     monkeypatch.setattr("hostd._connection.TICK_SECONDS", 3600)
     for name in "_core._CLOSE_SESSION_SECONDS", "_dial._DIAL_SECONDS", "_stream._BEGIN_SECONDS":
-        monkeypatch.setattr(f"hostd.{name}", PATIENCE)
+        monkeypatch.setattr(f"hostd.{name}", TIMEOUT)
 
 
 @pytest.fixture
@@ -42,5 +42,5 @@ def pool() -> Iterator[ThreadPoolExecutor]:
 @pytest.fixture
 def client(cluster: FakeCluster, pool: ThreadPoolExecutor) -> Iterator[hostd.Client]:
     """Closed before the pool, which ends the calls that a failed test leaves waiting."""
-    with hostd.Client(cluster.nodes[0].address, timeout=PATIENCE) as client:
+    with hostd.Client(cluster.nodes[0].address, timeout=TIMEOUT) as client:
         yield client

@@ -13,7 +13,7 @@ from websockets.exceptions import ConnectionClosed
 from websockets.sync.server import ServerConnection, serve
 
 # Only a failing test waits this long.
-PATIENCE = 20
+TIMEOUT = 20
 
 
 @dataclass
@@ -51,7 +51,7 @@ class FakeCluster:
 
     def expect(self, op: str) -> Asked:
         """The next request, at any node."""
-        asked = self.requests.get(timeout=PATIENCE)
+        asked = self.requests.get(timeout=TIMEOUT)
         assert asked["op"] == op, asked.request
         return asked
 

@@ -4,7 +4,7 @@ import asyncio
 import json
 
 import pytest
-from fake import PATIENCE, Asked, FakeCluster
+from fake import TIMEOUT, Asked, FakeCluster
 
 import hostd
 from hostd._connection import BATCH_BYTES_MAX
@@ -25,7 +25,7 @@ def test_a_timeout_of_asyncio_cancels_a_blocked_call(cluster: FakeCluster, write
         assert (await expect(cluster, "cancel"))["id"] == blocked["id"]
 
     async def scenario() -> None:
-        async with hostd.AsyncClient(cluster.nodes[0].address, timeout=PATIENCE) as client:
+        async with hostd.AsyncClient(cluster.nodes[0].address, timeout=TIMEOUT) as client:
             limit = asyncio.timeout(None)
             node = asyncio.create_task(block_and_expire(limit))
             with pytest.raises(TimeoutError) as raised:
@@ -39,7 +39,7 @@ def test_a_timeout_of_asyncio_cancels_a_blocked_call(cluster: FakeCluster, write
 
 def test_cancelling_a_task_cancels_its_watch(cluster: FakeCluster) -> None:
     async def scenario() -> None:
-        async with hostd.AsyncClient(cluster.nodes[0].address, timeout=PATIENCE) as client:
+        async with hostd.AsyncClient(cluster.nodes[0].address, timeout=TIMEOUT) as client:
             watch = client.watch("kv", topics="news")
             reader = asyncio.create_task(anext(watch))
             asked = await expect(cluster, "watch")
@@ -57,7 +57,7 @@ def test_cancelling_a_task_cancels_its_watch(cluster: FakeCluster) -> None:
 
 def test_requests_that_are_ready_together_leave_in_bounded_batches(cluster: FakeCluster) -> None:
     async def scenario() -> None:
-        async with hostd.AsyncClient(cluster.nodes[0].address, timeout=PATIENCE) as client:
+        async with hostd.AsyncClient(cluster.nodes[0].address, timeout=TIMEOUT) as client:
             await client.connect()
             calls = asyncio.gather(*(client.call("get", n, "x" * (BATCH_BYTES_MAX // 4)) for n in range(6)))
             for asked in reversed([await expect(cluster, "read") for _ in range(6)]):

@@ -5,7 +5,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any
 
 import pytest
-from fake import PATIENCE, FakeCluster
+from fake import TIMEOUT, FakeCluster
 
 import hostd
 from hostd._errors import as_unknown
@@ -16,7 +16,7 @@ def write(client: hostd.Client, pool: ThreadPoolExecutor, **options: Any) -> Fut
 
 
 def failure(call: Future[Any]) -> hostd.Error:
-    error = call.exception(PATIENCE)
+    error = call.exception(TIMEOUT)
     assert isinstance(error, hostd.Error)
     return error
 

@@ -5,7 +5,7 @@ import socket
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from fake import PATIENCE, FakeCluster
+from fake import TIMEOUT, FakeCluster
 
 import hostd
 
@@ -57,7 +57,7 @@ def test_a_client_that_may_not_list_members_hedges_too(
 ) -> None:
     monkeypatch.setattr("hostd._retry.HEDGE_SECONDS", 0.01)
     cluster.lists_members, cluster.leader = False, None
-    with hostd.Client([node.address for node in cluster.nodes], timeout=PATIENCE) as client:
+    with hostd.Client([node.address for node in cluster.nodes], timeout=TIMEOUT) as client:
         pool.submit(client.call, "get", "n")
         assert {cluster.expect("read").node.number for _ in range(2)} == {1, 2}
 
@@ -66,7 +66,7 @@ def test_a_dead_address_is_passed_over_and_named(cluster: FakeCluster) -> None:
     with socket.socket() as refusing:
         refusing.bind(("127.0.0.1", 0))
         dead = f"127.0.0.1:{refusing.getsockname()[1]}"
-        with hostd.Client([dead, cluster.nodes[0].address], timeout=PATIENCE) as client:
+        with hostd.Client([dead, cluster.nodes[0].address], timeout=TIMEOUT) as client:
             client.connect()
         with hostd.Client(dead, timeout=0.1) as client, pytest.raises(hostd.Error, match=dead) as raised:
             client.call("incr", "n", idempotency_key="k")

@@ -8,7 +8,7 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-from fake import PATIENCE, FakeCluster
+from fake import TIMEOUT, FakeCluster
 
 import hostd
 
@@ -29,7 +29,7 @@ def running(cluster: FakeCluster, program: str) -> Iterator[subprocess.Popen[byt
     with subprocess.Popen(command, env=environment, process_group=0) as process:
         try:
             yield process
-            assert process.wait(PATIENCE) == 0
+            assert process.wait(TIMEOUT) == 0
         finally:
             # The group, because the program may have forked.
             with contextlib.suppress(ProcessLookupError):

@@ -4,7 +4,7 @@ import asyncio
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from fake import PATIENCE, Asked, FakeCluster
+from fake import TIMEOUT, Asked, FakeCluster
 from test_calls import failure, write
 from test_watch import begin, change, line, take
 
@@ -99,4 +99,4 @@ def test_only_a_given_server_with_a_leader_replaces_a_cluster_that_has_none(
         finally:
             await nodes.close()
 
-    asyncio.run(asyncio.wait_for(scenario(), PATIENCE))
+    asyncio.run(asyncio.wait_for(scenario(), TIMEOUT))

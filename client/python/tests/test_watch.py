@@ -4,7 +4,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
-from fake import PATIENCE, Asked, FakeCluster
+from fake import TIMEOUT, Asked, FakeCluster
 
 import hostd
 from hostd._stream import CREDIT
@@ -28,7 +28,7 @@ def change(asked: Asked, index: int, *keys: str) -> None:
 
 
 def take(watch: hostd.Watch) -> hostd.Event:
-    event = watch.next(PATIENCE)
+    event = watch.next(TIMEOUT)
     assert event
     return event
 
@@ -106,7 +106,7 @@ def test_close_from_another_thread_ends_the_iteration(
     watch, asked = begin(cluster, client, pool)
     events = pool.submit(lambda: list(watch))
     watch.close()
-    assert events.result(PATIENCE) == []
+    assert events.result(TIMEOUT) == []
     assert cluster.expect("cancel")["id"] == asked["id"]
 
 

@@ -14,8 +14,8 @@ const ROUND_END_MS = 1_000;
 const ROUND_PAUSE_MS_MAX = 500;
 
 /** The time for the answer to a probe. It doubles while one node after another seems silent, as on a slow link. */
-const PATIENCE_MS = 1_000;
-const PATIENCE_MS_MAX = 30_000;
+const PROBE_TIMEOUT_MS = 1_000;
+const PROBE_TIMEOUT_MS_MAX = 30_000;
 
 /** How often an idle client asks for the members, so that it knows new ones before it needs them. */
 const REFRESH_MS = 30_000;
@@ -41,7 +41,7 @@ export class Cluster {
   readonly #observer: Observer = {
     viewed: (connection) => this.#learn(connection),
     closed: (_, wasSilent) => wasSilent && this.#countSilence(),
-    patienceMs: () => this.#patienceMs(),
+    probeTimeoutMs: () => this.#probeTimeoutMs(),
   };
 
   constructor(settings: Settings) {
@@ -189,11 +189,11 @@ export class Cluster {
     this.#isSeekingLeader = false;
   }
 
-  #patienceMs(): number {
-    const ms = Math.min(PATIENCE_MS * 2 ** Math.max(this.#silences - 1, 0), PATIENCE_MS_MAX);
+  #probeTimeoutMs(): number {
+    const ms = Math.min(PROBE_TIMEOUT_MS * 2 ** Math.max(this.#silences - 1, 0), PROBE_TIMEOUT_MS_MAX);
     if (performance.now() - this.#silentAt < 4 * ms) return ms;
     this.#silences = 0;
-    return PATIENCE_MS;
+    return PROBE_TIMEOUT_MS;
   }
 
   #countSilence(): void {

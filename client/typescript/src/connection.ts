@@ -33,7 +33,7 @@ export interface Observer {
   viewed(connection: Connection): void;
   closed(error: HostdError, wasSilent: boolean): void;
   /** How long the node may take to answer a probe. */
-  patienceMs(): number;
+  probeTimeoutMs(): number;
 }
 
 export function errorOf({ code, message, plugin_code, field }: WireError): HostdError {
@@ -191,7 +191,7 @@ export class Connection {
     }
     const overdueTicks = ++this.#silentTicks - PROBE_AFTER_TICKS;
     if (overdueTicks >= 0) void this.probe();
-    if (overdueTicks > 0 && overdueTicks * TICK_MS >= this.#observer.patienceMs() + this.#uploadMs()) {
+    if (overdueTicks > 0 && overdueTicks * TICK_MS >= this.#observer.probeTimeoutMs() + this.#uploadMs()) {
       this.close(this.#lost("it has stopped answering"), true);
     }
   }

@@ -8,10 +8,10 @@ import { createClient } from "@hostd/client";
 
 import { Endpoint } from "../dist/endpoint.js";
 import { settingsOf } from "../dist/settings.js";
-import { error, PATIENCE_MS, start, stopTimeouts } from "./fake.mjs";
+import { error, TEST_TIMEOUT_MS, start, stopTimeouts } from "./fake.mjs";
 
 // Several of these wait for the client's own timers.
-describe("the choice of the node", { concurrency: true, timeout: PATIENCE_MS }, () => {
+describe("the choice of the node", { concurrency: true, timeout: TEST_TIMEOUT_MS }, () => {
   test("the leader is followed, also after it has changed", async (t) => {
     const { client, cluster, nodes } = await start(t, 3);
     for (const leader of [2, 3]) {

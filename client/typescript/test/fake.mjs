@@ -11,13 +11,13 @@ import { createClient } from "@hostd/client";
 export const DROP = Symbol("drop");
 
 /** Only a failing test waits this long. */
-export const PATIENCE_MS = 120_000;
+export const TEST_TIMEOUT_MS = 120_000;
 
 export const error = (code, more) => ({ error: { code, message: `fake ${code}`, ...more } });
 
 /** Postpones all new timeouts, so that a slow machine cannot change the course of a test. Not for concurrent tests. */
 export function stopTimeouts(test) {
-  test.mock.method(globalThis, "setTimeout", (callback) => setTimeout(callback, PATIENCE_MS));
+  test.mock.method(globalThis, "setTimeout", (callback) => setTimeout(callback, TEST_TIMEOUT_MS));
 }
 
 export class FakeNode extends EventEmitter {
@@ -89,7 +89,7 @@ export async function start(test, count = 1, options = {}) {
   const nodes = Array.from({ length: count }, (_, index) => new FakeNode(index + 1, cluster));
   await Promise.all(nodes.map(({ server }) => once(server, "listening")));
   cluster.members = nodes.map(({ id, address }) => ({ id, address, voter: true }));
-  const client = createClient({ servers: nodes[0].address, tls: false, timeoutMs: PATIENCE_MS, ...options });
+  const client = createClient({ servers: nodes[0].address, tls: false, timeoutMs: TEST_TIMEOUT_MS, ...options });
   test.after(async () => {
     await client.close();
     for (const { server } of nodes) {
