@@ -196,9 +196,9 @@ func TestCallsFollowANewLeader(t *testing.T) {
 	t.Parallel()
 	one, two := newFakeNode(t), newFakeNode(t)
 	one.setView("c1", 1, 1, one, two)
+	two.setView("c1", 2, 2, one, two)
 	client := probingClientOf(t, one, tick)
 	one.setView("c1", 1, 2, one, two)
-	two.setView("c1", 2, 2, one, two)
 	// The loop ends by the call's timeout if the client stays.
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

@@ -58,9 +58,7 @@ func TestSecretGoesInClearOnlyToLoopback(t *testing.T) {
 	node := newFakeNode(t)
 	// The client only lists members that are not the leader, and does not dial them.
 	node.setView("c1", 1, 1, node, &fakeNode{address: "db2.invalid:1"}, &fakeNode{address: "localhost:1"})
-	client, err := Connect(t.Context(), Config{Servers: []string{node.address}, Secret: "right", Timeout: time.Minute})
-	equal(t, err, nil)
-	defer client.Close()
+	client := connected(t, Config{Servers: []string{node.address}, Secret: "right"}, time.Hour)
 	equal(t, fmt.Sprint(client.cluster.addresses()), fmt.Sprint([]string{node.address, "localhost:1"}))
 }
 

@@ -16,7 +16,7 @@ import (
 	"github.com/coder/websocket"
 )
 
-const dialTimeout = 5 * time.Second
+var dialTimeout = 5 * time.Second
 
 // dial returns a connection that lives at most as long as ctx. The caller must serve it.
 func (s *settings) dial(ctx context.Context, address string) (*conn, *Error) {

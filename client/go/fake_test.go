@@ -23,7 +23,7 @@ func TestMain(m *testing.M) {
 		os.Unsetenv("HOSTCTL_" + name)
 	}
 	// On a busy machine, a timer that runs out would add requests that a test does not expect, or drop some.
-	goodbyeTimeout, beginTimeout = time.Minute, time.Minute
+	goodbyeTimeout, beginTimeout, dialTimeout = time.Minute, time.Minute, time.Minute
 	os.Exit(m.Run())
 }
 
@@ -32,6 +32,8 @@ type fakeNode struct {
 	t        *testing.T
 	address  string
 	requests chan *fakeRequest
+	// These requests have no answer. Timing decides whether a client sends them, and before or after which other one.
+	credits, cancels chan *fakeRequest
 	// view is the result of hello and members.
 	view     atomic.Value
 	silent   atomic.Bool
@@ -53,7 +55,8 @@ type fakeRequest struct {
 func newFakeNode(t *testing.T) *fakeNode { return newFakeTLSNode(t, nil) }
 
 func newFakeTLSNode(t *testing.T, config *tls.Config) *fakeNode {
-	node := &fakeNode{t: t, requests: make(chan *fakeRequest, 2*window)}
+	queue := func() chan *fakeRequest { return make(chan *fakeRequest, 2*window) }
+	node := &fakeNode{t: t, requests: queue(), credits: queue(), cancels: queue()}
 	node.setView("c1", 1, 1)
 	server := httptest.NewUnstartedServer(node)
 	server.Config.ErrorLog = log.New(io.Discard, "", 0)
@@ -109,16 +112,26 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 				n.closed.Add(1)
 				req.answer(`"result":null`)
 			default:
-				n.requests <- req
+				n.queueOf(req.Op) <- req
 			}
 		}
 	}
 }
 
-// next returns the next request, which must have this op.
+func (n *fakeNode) queueOf(op string) chan *fakeRequest {
+	switch op {
+	case "credit":
+		return n.credits
+	case "cancel":
+		return n.cancels
+	}
+	return n.requests
+}
+
+// next returns the next request, which must have this op. credit and cancel each have their own order.
 func (n *fakeNode) next(op string) *fakeRequest {
 	n.t.Helper()
-	req := receive(n.t, n.requests)
+	req := receive(n.t, n.queueOf(op))
 	equal(n.t, req.Op, op)
 	return req
 }
@@ -141,7 +154,12 @@ func (r *fakeRequest) fail(code string) {
 func clientOf(t *testing.T, node *fakeNode) *Client { return probingClientOf(t, node, time.Hour) }
 
 func probingClientOf(t *testing.T, node *fakeNode, tick time.Duration) *Client {
-	client, err := New(Config{Servers: []string{node.address}, Timeout: time.Minute})
+	return connected(t, Config{Servers: []string{node.address}}, tick)
+}
+
+func connected(t *testing.T, config Config, tick time.Duration) *Client {
+	config.Timeout = time.Minute
+	client, err := New(config)
 	equal(t, err, nil)
 	t.Cleanup(func() { client.Close() })
 	client.cluster.settings.tick = tick

@@ -82,6 +82,7 @@ func TestWatchGivesCreditForWhatWasReadAndDelaysNoCall(t *testing.T) {
 	done := call(t.Context(), client, "get")
 	node.next("read").answer(`"result":1`)
 	equal(t, receive(t, done), result{reply: "1"})
+	equal(t, len(node.credits), 0)
 	for range req.Credit / 2 {
 		expect(t, lines, `progress ""= 1-0`)
 	}

@@ -15,6 +15,9 @@ import hostd
 
 Order = dict[str, Any]
 
+# For the beginning of a watch. The scenario gives each call as much.
+TIMEOUT = 60
+
 _output = threading.Lock()
 
 
@@ -82,7 +85,7 @@ async def run_async(client: hostd.AsyncClient, order: Order) -> None:
 
 async def main_async() -> None:
     tasks: dict[int, asyncio.Task[None]] = {}
-    async with asyncio.TaskGroup() as group, hostd.AsyncClient() as client:
+    async with asyncio.TaskGroup() as group, hostd.AsyncClient(timeout=TIMEOUT) as client:
         while line := await asyncio.to_thread(sys.stdin.readline):
             order = json.loads(line)
             if order["do"] != "cancel":
@@ -134,7 +137,7 @@ class Job(threading.Thread):
 
 def main_sync() -> None:
     jobs: dict[int, Job] = {}
-    with hostd.Client() as client:
+    with hostd.Client(timeout=TIMEOUT) as client:
         for line in sys.stdin:
             order = json.loads(line)
             if order["do"] != "cancel":

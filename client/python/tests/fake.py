@@ -40,6 +40,9 @@ class Asked:
 class FakeCluster:
     def __init__(self, size: int) -> None:
         self.requests: queue.Queue[Asked] = queue.Queue()
+        # These have no answer. Timing decides whether a client sends them, and before or after which other request.
+        self.credits: queue.Queue[Asked] = queue.Queue()
+        self.cancels: queue.Queue[Asked] = queue.Queue()
         self.session_numbers = itertools.count(1)
         self.closed_sessions: list[str] = []
         self.messages: list[str | bytes] = []
@@ -50,10 +53,13 @@ class FakeCluster:
         self.nodes = [Node(self, number) for number in range(1, size + 1)]
 
     def expect(self, op: str) -> Asked:
-        """The next request, at any node."""
-        asked = self.requests.get(timeout=TIMEOUT)
+        """The next request, at any node. `credit` and `cancel` are in nobody's way: each has its own order."""
+        asked = self.queue_of(op).get(timeout=TIMEOUT)
         assert asked["op"] == op, asked.request
         return asked
+
+    def queue_of(self, op: str) -> queue.Queue[Asked]:
+        return {"credit": self.credits, "cancel": self.cancels}.get(op, self.requests)
 
 
 class Node:
@@ -94,4 +100,4 @@ class Node:
                 cluster.closed_sessions.append(asked["session"])
                 asked.answer(result=None)
             case _:
-                cluster.requests.put(asked)
+                cluster.queue_of(asked["op"]).put(asked)

@@ -2,6 +2,7 @@
 
 import logging
 import socket
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -11,7 +12,8 @@ import hostd
 
 
 def read_until_at(node: int, cluster: FakeCluster, client: hostd.Client, pool: ThreadPoolExecutor) -> None:
-    for _ in range(10_000):
+    deadline = time.monotonic() + TIMEOUT
+    while time.monotonic() < deadline:
         call = pool.submit(client.call, "get", "n")
         asked = cluster.expect("read")
         asked.answer(result=None)
@@ -35,11 +37,10 @@ def test_a_call_leaves_a_silent_node(
     cluster: FakeCluster, client: hostd.Client, pool: ThreadPoolExecutor, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("hostd._connection.TICK_SECONDS", 0.05)
-    pool.submit(client.call, "get", "n")
-    cluster.expect("read")
+    client.connect()
     cluster.nodes[0].is_silent = True
-    while cluster.expect("read").node.number != 2:
-        pass
+    pool.submit(client.call, "get", "n")
+    assert cluster.expect("read").node.number == 2
 
 
 def test_a_write_is_hedged_if_its_node_answers_only_probes(
@@ -76,7 +77,8 @@ def test_a_dead_address_is_passed_over_and_named(cluster: FakeCluster) -> None:
 def test_a_wrong_secret_is_not_retried_or_logged(cluster: FakeCluster, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.DEBUG)
     cluster.secret = "right"
-    with hostd.Client(cluster.nodes[0].address, secret="hunter2") as client, pytest.raises(hostd.Error) as raised:
+    client = hostd.Client(cluster.nodes[0].address, secret="hunter2", timeout=TIMEOUT)
+    with client, pytest.raises(hostd.Error) as raised:
         client.connect()
     assert (raised.value.code, len(cluster.messages)) == ("unauthenticated", 1)
     assert not [line for line in caplog.records if line.name != "websockets.server" and "hunter2" in line.getMessage()]

@@ -33,6 +33,13 @@ def take(watch: hostd.Watch) -> hostd.Event:
     return event
 
 
+def round_trip(cluster: FakeCluster, client: hostd.Client, pool: ThreadPoolExecutor) -> None:
+    """Afterwards, the client and its node each have all that the other has sent before."""
+    call = pool.submit(client.call, "get", "a")
+    cluster.expect("read").answer(result=None)
+    call.result()
+
+
 def test_a_watch_resumes_after_its_last_change(
     cluster: FakeCluster, client: hostd.Client, pool: ThreadPoolExecutor
 ) -> None:
@@ -54,17 +61,28 @@ def test_a_watch_resumes_after_its_last_change(
         take(watch)
 
 
-def test_a_broken_snapshot_begins_again(cluster: FakeCluster, client: hostd.Client, pool: ThreadPoolExecutor) -> None:
+@pytest.mark.parametrize("is_read_first", [True, False])
+def test_a_broken_snapshot_begins_again(
+    cluster: FakeCluster, client: hostd.Client, pool: ThreadPoolExecutor, is_read_first: bool
+) -> None:
     watch, asked = begin(cluster, client, pool, present=True)
-    types = pool.submit(lambda: [take(watch).type for _ in range(4)])
     asked.answer(event="present", data={"keys": [line("present", "a", 2)]})
+    if is_read_first:
+        assert take(watch).type == "present"
+        round_trip(cluster, client, pool)
     asked.fail("no_leader")
+    if not is_read_first:
+        round_trip(cluster, client, pool)
+        assert take(watch).type == "present"
+    round_trip(cluster, client, pool)
+    assert cluster.credits.qsize() == is_read_first, "a watch gets credit only until it has ended"
+    types = pool.submit(lambda: [take(watch).type for _ in range(3)])
     again = cluster.expect("watch")
     assert (again["present"], again["from"]) == (True, None)
     again.answer(event="begin")
     again.answer(event="present", data={"keys": [line("present", "a", 2)]})
     again.answer(event="synced", resume="3-0")
-    assert types.result() == ["present", "reset", "present", "synced"]
+    assert types.result() == ["reset", "present", "synced"]
     assert watch.resume_from == "3-0"
 
 
@@ -91,11 +109,9 @@ def test_credit_is_given_only_when_the_reader_reads(
     watch, asked = begin(cluster, client, pool)
     for index in range(1, CREDIT):
         change(asked, index, "a")
-    # The client has received all events once it has a later answer.
-    call = pool.submit(client.call, "get", "a")
-    cluster.expect("read").answer(result=None)
-    call.result()
-    assert not [message for message in cluster.messages if '"op":"credit"' in str(message)]
+    for _ in range(2):  # The first brings the events to the client, the second would bring its credit to the node.
+        round_trip(cluster, client, pool)
+    assert cluster.credits.empty()
     take(watch)
     assert cluster.expect("credit")["count"] + cluster.expect("credit")["count"] == CREDIT
 
@@ -133,6 +149,5 @@ def test_each_part_of_a_snapshot_gets_credit_when_it_is_read(
         asked.answer(event="present", data={"keys": [line("present", key, 2)]})
     for key, count in ("a", 2), ("b", 1), ("c", 1):
         assert (take(watch).key, cluster.expect("credit")["count"]) == (key, count)
-        call = pool.submit(client.call, "get", "a")
-        cluster.expect("read").answer(result=None)
-        call.result()
+        round_trip(cluster, client, pool)
+        assert cluster.credits.empty()

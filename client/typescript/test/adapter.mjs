@@ -30,7 +30,8 @@ async function call(client, { command, args, stale, key, timeout_ms }, signal, w
 async function watch(client, { plugin, prefix, topics, present, from }, signal, write) {
   // The protocol of adapters has no `reset`, so the initial snapshot is written when it is complete.
   const snapshot = [];
-  for await (const event of await client.watch({ plugin, prefix, topics, present, from, signal })) {
+  const timeoutMs = 60_000; // For the beginning. The scenario gives each call as much.
+  for await (const event of await client.watch({ plugin, prefix, topics, present, from, signal, timeoutMs })) {
     const { type, revision } = event;
     const line = { type, key: event.key ?? event.topic, value: event.value ?? event.payload, revision };
     if (type === "present") snapshot.push(line);

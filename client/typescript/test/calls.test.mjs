@@ -3,7 +3,7 @@ import { test } from "node:test";
 
 import { HostdError, NotFoundError, OutcomeUnknownError, RejectedError } from "@hostd/client";
 
-import { DROP, error, start, stopTimeouts } from "./fake.mjs";
+import { DROP, error, start } from "./fake.mjs";
 
 const sessions = (node) => node.got("call").map(({ session }) => session);
 
@@ -22,7 +22,6 @@ test("every attempt at a write has the same number", async (t) => {
   await client.call("incr");
   assert.deepEqual(sessions(node), [...Array(4).fill(["1", 1, 0]), ["1", 2, 1]]);
   assert.equal(node.got("read").length, 1);
-  stopTimeouts(t);
   await client.close();
   assert.equal(node.got("close_session")[0].session, "1");
   await assert.rejects(client.call("incr"), { code: "closed" });
@@ -73,7 +72,6 @@ test("a session is not closed in another cluster", async (t) => {
   await client.call("incr");
   node.answers.close_session = () => ((cluster.name = "restored"), DROP);
   await client.close();
-  await node.request("close_session");
   assert.equal(node.got("close_session").length, 1);
 });
 

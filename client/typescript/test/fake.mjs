@@ -15,7 +15,14 @@ export const TEST_TIMEOUT_MS = 120_000;
 
 export const error = (code, more) => ({ error: { code, message: `fake ${code}`, ...more } });
 
-/** Postpones all new timeouts, so that a slow machine cannot change the course of a test. Not for concurrent tests. */
+/** The client's pauses are shorter than this, and its time limits, as for a handshake or for closing, are not. */
+const LIMIT_MS_MIN = 1_000;
+
+// On a slow machine, a limit that runs out would add requests that a test does not expect, or drop some.
+globalThis.setTimeout = (callback, ms, ...args) =>
+  setTimeout(callback, ms >= LIMIT_MS_MIN ? Math.max(ms, TEST_TIMEOUT_MS) : ms, ...args);
+
+/** Postpones the pauses too, such as the head start of one address over the next. Not for concurrent tests. */
 export function stopTimeouts(test) {
   test.mock.method(globalThis, "setTimeout", (callback) => setTimeout(callback, TEST_TIMEOUT_MS));
 }

@@ -134,7 +134,8 @@ async fn rust() -> Result<()> {
     }
 
     let credentials = Credentials::from_dir_client(&cluster.pki(), "admin")?;
-    let builder = Client::builder().servers(cluster.addresses());
+    let builder = Client::builder().timeout(PATIENCE);
+    let builder = builder.servers(cluster.addresses());
     let client = builder.credentials(credentials).connect().await?;
     tokio::time::timeout(PATIENCE, program::run(&client)).await?
 }

@@ -36,7 +36,8 @@ type request struct {
 type object = map[string]any
 
 func main() {
-	client, err := hostd.New(hostd.Config{})
+	// The timeout is for the beginning of a watch. The scenario gives each call as much.
+	client, err := hostd.New(hostd.Config{Timeout: time.Minute})
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -96,18 +97,29 @@ func watch(ctx context.Context, client *hostd.Client, req request) {
 	if req.Topics != nil {
 		what.Topics, what.Prefix = true, *req.Topics
 	}
+	// A snapshot that is broken off begins again. The scenario has no line for that, so only a complete one is written.
+	var snapshot []object
 	for event, err := range client.Watch(ctx, what) {
 		switch {
 		case err != nil:
 			fail(req, err)
+		case event.Type == hostd.EventBegin:
+			snapshot = nil
 		case event.Type == hostd.EventSynced:
+			for _, line := range snapshot {
+				emit(line)
+			}
 			emit(object{"id": req.ID, "type": event.Type})
-		case event.Type != hostd.EventBegin && event.Type != hostd.EventProgress:
+		case event.Type != hostd.EventProgress:
 			line := object{"id": req.ID, "type": event.Type, "key": shown([]byte(event.Key)), "revision": event.Revision}
 			if event.Value != nil {
 				line["value"] = shown(event.Value)
 			}
-			emit(line)
+			if event.Type == hostd.EventPresent {
+				snapshot = append(snapshot, line)
+			} else {
+				emit(line)
+			}
 		}
 	}
 }

@@ -37,7 +37,7 @@ func equal[T any](got, want T) {
 
 func main() {
 	ctx := context.Background()
-	client := must(hostd.Connect(ctx, hostd.Config{}))
+	client := must(hostd.Connect(ctx, hostd.Config{Timeout: time.Minute}))
 	defer client.Close()
 	values(ctx, zoo.New(client))
 	arguments(ctx, zoo.New(client))

@@ -123,10 +123,10 @@ def without_schema(k: kv.KvClient) -> None:
 
 
 async def main() -> None:
-    with hostd.Client() as client:
+    with hostd.Client(timeout=60) as client:
         values(zoo.ZooClient(client))
         arguments(zoo.ZooClient(client))
-        async with hostd.AsyncClient() as async_client:
+        async with hostd.AsyncClient(timeout=60) as async_client:
             await writes(zoo.ZooClient(client), zoo.AsyncZooClient(async_client))
         older_client(awkward.AwkwardClient(client, "zoo"))
         without_schema(kv.KvClient(client))

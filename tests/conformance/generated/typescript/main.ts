@@ -97,7 +97,7 @@ async function withoutSchema(kv: KvClient): Promise<void> {
   assert.deepEqual(await kv.mget(["a", "b"]), [Uint8Array.of(255), null]);
 }
 
-const client = await connect();
+const client = await connect({ timeoutMs: 60_000 });
 await values(new ZooClient(client));
 await arguments_(new ZooClient(client));
 await writes(new ZooClient(client));

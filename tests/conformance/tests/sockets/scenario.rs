@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Cluster, PATIENCE, Signal, free_address, wait_for};
+use cluster_tests::{Cluster, Node, PATIENCE, Signal, free_address, wait_for, wait_for_value};
 use serde_json::{Value, json};
 
 use crate::adapter::{Adapter, Pending};
@@ -189,6 +189,22 @@ fn signal_others(cluster: &Cluster, except: u64, signal: Signal) -> Result<()> {
     others.try_for_each(|node| node.signal(signal))
 }
 
+/// Returns when no thread of a node runs. They go on after the signal until one of them has had time to take it.
+fn freeze_all(cluster: &Cluster) -> Result<()> {
+    signal_others(cluster, 0, Signal::Stop)?;
+    for process in cluster.nodes().filter_map(Node::process_id) {
+        wait_for("a node is frozen", PATIENCE, || {
+            let threads = std::fs::read_dir(format!("/proc/{process}/task"));
+            let mut threads = threads.into_iter().flatten().flatten();
+            threads.all(|thread| {
+                let status = std::fs::read_to_string(thread.path().join("status"));
+                status.is_ok_and(|status| status.contains("State:\tT"))
+            })
+        })?;
+    }
+    Ok(())
+}
+
 /// Counts while one leader freezes and the next is stopped. Returns all replies.
 fn write_during_faults(cluster: &mut Cluster, client: &Adapter) -> Result<Vec<u64>> {
     let (counts, is_over) = (Mutex::new(Vec::new()), AtomicBool::new(false));
@@ -241,18 +257,15 @@ fn each_write_took_effect_once(
         expect(&watch.next()?, "put", expected)?;
     }
     let stored = client.call("get", json!(["count"]))?;
-    ensure!(
-        stored == counts.len().to_string(),
-        "{} writes have counted to {stored}",
-        counts.len()
-    );
+    let writes = counts.len().to_string();
+    ensure!(stored == writes, "{writes} writes have counted to {stored}");
     client.cancel(watch)
 }
 
 fn an_unanswered_write_has_an_unknown_outcome(cluster: &Cluster, client: &Adapter) -> Result<()> {
     cluster.wait_voters(3)?;
     client.call("set", json!(["doubt", 0]))?;
-    signal_others(cluster, 0, Signal::Stop)?;
+    freeze_all(cluster)?;
     let options = json!({ "key": "order-2", "timeout_ms": 1_000 });
     let error = client
         .begin_call("incr", json!(["doubt"]), options)?
@@ -278,8 +291,16 @@ fn only_stale_reads_work_without_a_majority(cluster: &mut Cluster, client: &Adap
     }
     let stale = client.begin_call("get", json!(["doubt"]), json!({ "stale": true }))?;
     ensure!(stale.result()? == "1");
-    let fresh = client.begin_call("get", json!(["doubt"]), json!({ "timeout_ms": 500 }))?;
-    let error = fresh.error()?;
+    // The survivor may have been elected at the last moment. Then it serves reads until its lease ends.
+    let read = || {
+        let options = json!({ "timeout_ms": 500 });
+        client.begin_call("get", json!(["doubt"]), options)?.next()
+    };
+    let refusal = || match read() {
+        Ok(line) if line["result"] == "1" => None,
+        other => Some(other),
+    };
+    let error = wait_for_value("a read fails", PATIENCE, refusal)??["error"].take();
     ensure!(error["unknown"] == false, "a read has no outcome: {error}");
     Ok(())
 }
