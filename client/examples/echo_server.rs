@@ -73,6 +73,9 @@ impl Service for Echo {
             | Request::FailedTimerCounts
             | Request::FailedTimers { .. }
             | Request::ChangeTimers(_)
+            | Request::Endpoints
+            | Request::Outbox(_)
+            | Request::ChangeOutbox(_)
             | Request::Token(_)
             | Request::Watch(_) => {
                 Err(Failure::new(FailureCode::Unsupported, "this is no cluster").into())

@@ -150,6 +150,14 @@ impl<P: Plugin> Guest for P {
         P::step(ctx, &id).unwrap_or_else(|| P::wake(ctx, id))
     }
 
+    fn respond(
+        handler: String,
+        _context: Vec<u8>,
+        _outcome: core::result::Result<crate::bindings::Response, crate::bindings::Undelivered>,
+    ) -> Result<()> {
+        Err(Rejection::not_found(format!("no handler '{handler}'")))
+    }
+
     fn migrate(from_version: u32, cursor: Vec<u8>) -> Result<Option<Vec<u8>>> {
         start();
         P::migrate(&mut Context::new(), from_version, cursor)

@@ -3,12 +3,14 @@
 use wit_parser::{Resolve, SourceMap, WorldId};
 
 /// Each file's name and its text.
-pub const FILES: [(&str, &str); 11] = [
+pub const FILES: [(&str, &str); 13] = [
     ("caller.wit", include_str!("../../../wit/caller.wit")),
+    ("calls.wit", include_str!("../../../wit/calls.wit")),
     ("clock.wit", include_str!("../../../wit/clock.wit")),
     ("databases.wit", include_str!("../../../wit/databases.wit")),
     ("events.wit", include_str!("../../../wit/events.wit")),
     ("log.wit", include_str!("../../../wit/log.wit")),
+    ("outbox.wit", include_str!("../../../wit/outbox.wit")),
     ("random.wit", include_str!("../../../wit/random.wit")),
     ("state.wit", include_str!("../../../wit/state.wit")),
     ("timer.wit", include_str!("../../../wit/timer.wit")),

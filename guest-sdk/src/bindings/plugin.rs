@@ -5,6 +5,8 @@
 //   * export-macro-name: export_plugin
 //   * pub-export-macro
 pub type Token = hostd::plugin::types::Token;
+pub type Response = hostd::plugin::types::Response;
+pub type Undelivered = hostd::plugin::types::Undelivered;
 pub type Error = hostd::plugin::types::Rejection;
 pub type Description = hostd::plugin::types::Description;
 pub type WatchedPart = hostd::plugin::types::WatchedPart;
@@ -304,6 +306,255 @@ pub unsafe fn __post_return_call_packed<T_: Guest>(arg0: *mut u8) {
                             .add(5 * ::core::mem::size_of::<*const u8>())
                             .cast::<usize>();
                         _rt::cabi_dealloc(l19, l20, 1);
+                    }
+                }
+            }
+        }
+    }
+}
+#[doc(hidden)]
+#[allow(non_snake_case, unused_unsafe)]
+pub unsafe fn _export_respond_cabi<T_: Guest>(
+    arg0: *mut u8,
+    arg1: usize,
+    arg2: *mut u8,
+    arg3: usize,
+    arg4: i32,
+    arg5: *mut u8,
+    arg6: *mut u8,
+    arg7: *mut u8,
+    arg8: *mut u8,
+    arg9: usize,
+    arg10: i32,
+) -> *mut u8 {
+    unsafe {
+        #[cfg(target_arch = "wasm32")] _rt::run_ctors_once();
+        let result12 = {
+            let len0 = arg1;
+            let bytes0 = _rt::Vec::from_raw_parts(arg0.cast(), len0, len0);
+            let len1 = arg3;
+            T_::respond(
+                _rt::string_lift(bytes0),
+                <_ as From<
+                    _rt::Vec<_>,
+                >>::from(_rt::Vec::from_raw_parts(arg2.cast(), len1, len1)),
+                match arg4 {
+                    0 => {
+                        let e = {
+                            let base8 = arg6;
+                            let len8 = arg7 as usize;
+                            let mut result8 = _rt::Vec::with_capacity(len8);
+                            for i in 0..len8 {
+                                let base = base8
+                                    .add(i * (4 * ::core::mem::size_of::<*const u8>()));
+                                let e8 = {
+                                    let l2 = *base.add(0).cast::<*mut u8>();
+                                    let l3 = *base
+                                        .add(::core::mem::size_of::<*const u8>())
+                                        .cast::<usize>();
+                                    let len4 = l3;
+                                    let bytes4 = _rt::Vec::from_raw_parts(
+                                        l2.cast(),
+                                        len4,
+                                        len4,
+                                    );
+                                    let l5 = *base
+                                        .add(2 * ::core::mem::size_of::<*const u8>())
+                                        .cast::<*mut u8>();
+                                    let l6 = *base
+                                        .add(3 * ::core::mem::size_of::<*const u8>())
+                                        .cast::<usize>();
+                                    let len7 = l6;
+                                    let bytes7 = _rt::Vec::from_raw_parts(
+                                        l5.cast(),
+                                        len7,
+                                        len7,
+                                    );
+                                    (_rt::string_lift(bytes4), _rt::string_lift(bytes7))
+                                };
+                                result8.push(e8);
+                            }
+                            _rt::cabi_dealloc(
+                                base8,
+                                len8 * (4 * ::core::mem::size_of::<*const u8>()),
+                                ::core::mem::size_of::<*const u8>(),
+                            );
+                            let len9 = arg9;
+                            hostd::plugin::types::Response {
+                                status: arg5 as i32 as u16,
+                                headers: result8,
+                                body: <_ as From<
+                                    _rt::Vec<_>,
+                                >>::from(_rt::Vec::from_raw_parts(arg8.cast(), len9, len9)),
+                                truncated: _rt::bool_lift(arg10 as u8),
+                            }
+                        };
+                        Ok(e)
+                    }
+                    1 => {
+                        let e = {
+                            let len10 = arg6 as usize;
+                            let bytes10 = _rt::Vec::from_raw_parts(
+                                arg5.cast(),
+                                len10,
+                                len10,
+                            );
+                            let len11 = arg8 as usize;
+                            let bytes11 = _rt::Vec::from_raw_parts(
+                                arg7.cast(),
+                                len11,
+                                len11,
+                            );
+                            hostd::plugin::types::Undelivered {
+                                code: _rt::string_lift(bytes10),
+                                message: _rt::string_lift(bytes11),
+                            }
+                        };
+                        Err(e)
+                    }
+                    _ => _rt::invalid_enum_discriminant(),
+                },
+            )
+        };
+        let ptr13 = (&raw mut _RET_AREA.0).cast::<u8>();
+        match result12 {
+            Ok(_) => {
+                *ptr13.add(0).cast::<u8>() = (0i32) as u8;
+            }
+            Err(e) => {
+                *ptr13.add(0).cast::<u8>() = (1i32) as u8;
+                use hostd::plugin::types::Rejection as V20;
+                match e {
+                    V20::NotFound(e) => {
+                        *ptr13.add(::core::mem::size_of::<*const u8>()).cast::<u8>() = (0i32)
+                            as u8;
+                        let vec14 = (e.into_bytes()).into_boxed_slice();
+                        let ptr14 = vec14.as_ptr().cast::<u8>();
+                        let len14 = vec14.len();
+                        ::core::mem::forget(vec14);
+                        *ptr13
+                            .add(3 * ::core::mem::size_of::<*const u8>())
+                            .cast::<usize>() = len14;
+                        *ptr13
+                            .add(2 * ::core::mem::size_of::<*const u8>())
+                            .cast::<*mut u8>() = ptr14.cast_mut();
+                    }
+                    V20::InvalidArgument(e) => {
+                        *ptr13.add(::core::mem::size_of::<*const u8>()).cast::<u8>() = (1i32)
+                            as u8;
+                        let vec15 = (e.into_bytes()).into_boxed_slice();
+                        let ptr15 = vec15.as_ptr().cast::<u8>();
+                        let len15 = vec15.len();
+                        ::core::mem::forget(vec15);
+                        *ptr13
+                            .add(3 * ::core::mem::size_of::<*const u8>())
+                            .cast::<usize>() = len15;
+                        *ptr13
+                            .add(2 * ::core::mem::size_of::<*const u8>())
+                            .cast::<*mut u8>() = ptr15.cast_mut();
+                    }
+                    V20::WrongArity(e) => {
+                        *ptr13.add(::core::mem::size_of::<*const u8>()).cast::<u8>() = (2i32)
+                            as u8;
+                        let vec16 = (e.into_bytes()).into_boxed_slice();
+                        let ptr16 = vec16.as_ptr().cast::<u8>();
+                        let len16 = vec16.len();
+                        ::core::mem::forget(vec16);
+                        *ptr13
+                            .add(3 * ::core::mem::size_of::<*const u8>())
+                            .cast::<usize>() = len16;
+                        *ptr13
+                            .add(2 * ::core::mem::size_of::<*const u8>())
+                            .cast::<*mut u8>() = ptr16.cast_mut();
+                    }
+                    V20::Rejected(e) => {
+                        *ptr13.add(::core::mem::size_of::<*const u8>()).cast::<u8>() = (3i32)
+                            as u8;
+                        let hostd::plugin::types::Refusal {
+                            code: code17,
+                            message: message17,
+                        } = e;
+                        let vec18 = (code17.into_bytes()).into_boxed_slice();
+                        let ptr18 = vec18.as_ptr().cast::<u8>();
+                        let len18 = vec18.len();
+                        ::core::mem::forget(vec18);
+                        *ptr13
+                            .add(3 * ::core::mem::size_of::<*const u8>())
+                            .cast::<usize>() = len18;
+                        *ptr13
+                            .add(2 * ::core::mem::size_of::<*const u8>())
+                            .cast::<*mut u8>() = ptr18.cast_mut();
+                        let vec19 = (message17.into_bytes()).into_boxed_slice();
+                        let ptr19 = vec19.as_ptr().cast::<u8>();
+                        let len19 = vec19.len();
+                        ::core::mem::forget(vec19);
+                        *ptr13
+                            .add(5 * ::core::mem::size_of::<*const u8>())
+                            .cast::<usize>() = len19;
+                        *ptr13
+                            .add(4 * ::core::mem::size_of::<*const u8>())
+                            .cast::<*mut u8>() = ptr19.cast_mut();
+                    }
+                }
+            }
+        };
+        ptr13
+    }
+}
+#[doc(hidden)]
+#[allow(non_snake_case)]
+pub unsafe fn __post_return_respond<T_: Guest>(arg0: *mut u8) {
+    unsafe {
+        let l0 = i32::from(*arg0.add(0).cast::<u8>());
+        match l0 {
+            0 => {}
+            _ => {
+                let l1 = i32::from(
+                    *arg0.add(::core::mem::size_of::<*const u8>()).cast::<u8>(),
+                );
+                match l1 {
+                    0 => {
+                        let l2 = *arg0
+                            .add(2 * ::core::mem::size_of::<*const u8>())
+                            .cast::<*mut u8>();
+                        let l3 = *arg0
+                            .add(3 * ::core::mem::size_of::<*const u8>())
+                            .cast::<usize>();
+                        _rt::cabi_dealloc(l2, l3, 1);
+                    }
+                    1 => {
+                        let l4 = *arg0
+                            .add(2 * ::core::mem::size_of::<*const u8>())
+                            .cast::<*mut u8>();
+                        let l5 = *arg0
+                            .add(3 * ::core::mem::size_of::<*const u8>())
+                            .cast::<usize>();
+                        _rt::cabi_dealloc(l4, l5, 1);
+                    }
+                    2 => {
+                        let l6 = *arg0
+                            .add(2 * ::core::mem::size_of::<*const u8>())
+                            .cast::<*mut u8>();
+                        let l7 = *arg0
+                            .add(3 * ::core::mem::size_of::<*const u8>())
+                            .cast::<usize>();
+                        _rt::cabi_dealloc(l6, l7, 1);
+                    }
+                    _ => {
+                        let l8 = *arg0
+                            .add(2 * ::core::mem::size_of::<*const u8>())
+                            .cast::<*mut u8>();
+                        let l9 = *arg0
+                            .add(3 * ::core::mem::size_of::<*const u8>())
+                            .cast::<usize>();
+                        _rt::cabi_dealloc(l8, l9, 1);
+                        let l10 = *arg0
+                            .add(4 * ::core::mem::size_of::<*const u8>())
+                            .cast::<*mut u8>();
+                        let l11 = *arg0
+                            .add(5 * ::core::mem::size_of::<*const u8>())
+                            .cast::<usize>();
+                        _rt::cabi_dealloc(l10, l11, 1);
                     }
                 }
             }
@@ -2057,6 +2308,15 @@ pub trait Guest {
     /// them, instead of once for each. It uses this export, if there is one, for calls of up to 4 KiB.
     #[allow(async_fn_in_trait)]
     fn call_packed(writes: bool, call: _rt::Vec<u8>) -> Result<_rt::Vec<Token>, Error>;
+    /// Handles the end of a request of the `outbox`, with the request's `handler` and `context`. Atomic, as `apply` is,
+    /// and it takes effect once. A rejection or a trap drops the writes, and the host keeps the request as a failed one,
+    /// which an admin can retry.
+    #[allow(async_fn_in_trait)]
+    fn respond(
+        handler: _rt::String,
+        context: _rt::Vec<u8>,
+        outcome: Result<Response, Undelivered>,
+    ) -> Result<(), Error>;
     /// Returns how many databases the plugin has, from 1 to 64. Clients choose one with Redis's `SELECT`, or as
     /// `plugin@3`. Without this export there is only database 0.
     #[allow(async_fn_in_trait)]
@@ -2129,12 +2389,20 @@ macro_rules! __export_world_typed_plugin_cabi {
         _export_call_packed_cabi::<$ty > (arg0, arg1, arg2) } } #[unsafe (export_name =
         "cabi_post_call-packed")] unsafe extern "C" fn _post_return_call_packed(arg0 : *
         mut u8,) { unsafe { $($path_to_types)*:: __post_return_call_packed::<$ty > (arg0)
-        } } #[unsafe (export_name = "database-count")] unsafe extern "C" fn
-        export_database_count() -> i32 { unsafe { $($path_to_types)*::
-        _export_database_count_cabi::<$ty > () } } #[unsafe (export_name =
-        "waiting-commands")] unsafe extern "C" fn export_waiting_commands() -> * mut u8 {
-        unsafe { $($path_to_types)*:: _export_waiting_commands_cabi::<$ty > () } }
-        #[unsafe (export_name = "cabi_post_waiting-commands")] unsafe extern "C" fn
+        } } #[unsafe (export_name = "respond")] unsafe extern "C" fn export_respond(arg0
+        : * mut u8, arg1 : usize, arg2 : * mut u8, arg3 : usize, arg4 : i32, arg5 : * mut
+        u8, arg6 : * mut u8, arg7 : * mut u8, arg8 : * mut u8, arg9 : usize, arg10 :
+        i32,) -> * mut u8 { unsafe { $($path_to_types)*:: _export_respond_cabi::<$ty >
+        (arg0, arg1, arg2, arg3, arg4, arg5, arg6, arg7, arg8, arg9, arg10) } } #[unsafe
+        (export_name = "cabi_post_respond")] unsafe extern "C" fn
+        _post_return_respond(arg0 : * mut u8,) { unsafe { $($path_to_types)*::
+        __post_return_respond::<$ty > (arg0) } } #[unsafe (export_name =
+        "database-count")] unsafe extern "C" fn export_database_count() -> i32 { unsafe {
+        $($path_to_types)*:: _export_database_count_cabi::<$ty > () } } #[unsafe
+        (export_name = "waiting-commands")] unsafe extern "C" fn
+        export_waiting_commands() -> * mut u8 { unsafe { $($path_to_types)*::
+        _export_waiting_commands_cabi::<$ty > () } } #[unsafe (export_name =
+        "cabi_post_waiting-commands")] unsafe extern "C" fn
         _post_return_waiting_commands(arg0 : * mut u8,) { unsafe { $($path_to_types)*::
         __post_return_waiting_commands::<$ty > (arg0) } } #[unsafe (export_name =
         "describe")] unsafe extern "C" fn export_describe() -> * mut u8 { unsafe {
@@ -2215,6 +2483,908 @@ pub mod hostd {
                 }
             }
         }
+        /// Types that several interfaces share.
+        #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
+        pub mod types {
+            #[used]
+            #[doc(hidden)]
+            static __FORCE_SECTION_REF: fn() = super::super::super::__link_custom_section_describing_imports;
+            use super::super::super::_rt;
+            /// One step of a reply in prefix order. An `array(n)` is followed by its n items, a `map(n)`
+            /// by its n keys and values in turn; items may be arrays and maps themselves. A reply is
+            /// exactly one value. (WIT has no recursive types.)
+            #[derive(Clone)]
+            pub enum Token {
+                /// No value.
+                Nil,
+                /// Success without a value.
+                Ok,
+                Integer(i64),
+                Double(f64),
+                Text(_rt::String),
+                Bytes(_rt::Vec<u8>),
+                Array(u32),
+                Map(u32),
+            }
+            impl ::core::fmt::Debug for Token {
+                fn fmt(
+                    &self,
+                    f: &mut ::core::fmt::Formatter<'_>,
+                ) -> ::core::fmt::Result {
+                    match self {
+                        Token::Nil => f.debug_tuple("Token::Nil").finish(),
+                        Token::Ok => f.debug_tuple("Token::Ok").finish(),
+                        Token::Integer(e) => {
+                            f.debug_tuple("Token::Integer").field(e).finish()
+                        }
+                        Token::Double(e) => {
+                            f.debug_tuple("Token::Double").field(e).finish()
+                        }
+                        Token::Text(e) => f.debug_tuple("Token::Text").field(e).finish(),
+                        Token::Bytes(e) => {
+                            f.debug_tuple("Token::Bytes").field(e).finish()
+                        }
+                        Token::Array(e) => {
+                            f.debug_tuple("Token::Array").field(e).finish()
+                        }
+                        Token::Map(e) => f.debug_tuple("Token::Map").field(e).finish(),
+                    }
+                }
+            }
+            pub type Reply = _rt::Vec<Token>;
+            #[derive(Clone)]
+            pub struct Refusal {
+                /// A short code for programs, of which 64 bytes are kept. Redis clients see a code in capitals, such as
+                /// `WRONGTYPE`, at the start of the error.
+                pub code: _rt::String,
+                /// One line for a person, of which 1 KiB is kept.
+                pub message: _rt::String,
+            }
+            impl ::core::fmt::Debug for Refusal {
+                fn fmt(
+                    &self,
+                    f: &mut ::core::fmt::Formatter<'_>,
+                ) -> ::core::fmt::Result {
+                    f.debug_struct("Refusal")
+                        .field("code", &self.code)
+                        .field("message", &self.message)
+                        .finish()
+                }
+            }
+            /// Why a command is refused. Its writes are dropped.
+            #[derive(Clone)]
+            pub enum Rejection {
+                /// The requested object does not exist.
+                NotFound(_rt::String),
+                /// An argument has the wrong type or is out of range.
+                InvalidArgument(_rt::String),
+                /// There are too few or too many arguments.
+                WrongArity(_rt::String),
+                /// The plugin's own reason.
+                Rejected(Refusal),
+            }
+            impl ::core::fmt::Debug for Rejection {
+                fn fmt(
+                    &self,
+                    f: &mut ::core::fmt::Formatter<'_>,
+                ) -> ::core::fmt::Result {
+                    match self {
+                        Rejection::NotFound(e) => {
+                            f.debug_tuple("Rejection::NotFound").field(e).finish()
+                        }
+                        Rejection::InvalidArgument(e) => {
+                            f.debug_tuple("Rejection::InvalidArgument").field(e).finish()
+                        }
+                        Rejection::WrongArity(e) => {
+                            f.debug_tuple("Rejection::WrongArity").field(e).finish()
+                        }
+                        Rejection::Rejected(e) => {
+                            f.debug_tuple("Rejection::Rejected").field(e).finish()
+                        }
+                    }
+                }
+            }
+            impl ::core::fmt::Display for Rejection {
+                fn fmt(
+                    &self,
+                    f: &mut ::core::fmt::Formatter<'_>,
+                ) -> ::core::fmt::Result {
+                    write!(f, "{:?}", self)
+                }
+            }
+            impl ::core::error::Error for Rejection {}
+            /// An HTTP header: its name and its value.
+            pub type Header = (_rt::String, _rt::String);
+            /// An endpoint's answer to a request of the outbox. Statuses that are retried (408, 425, 429, 5xx) never get here.
+            #[derive(Clone)]
+            pub struct Response {
+                pub status: u16,
+                /// With names in lowercase.
+                pub headers: _rt::Vec<Header>,
+                pub body: _rt::Vec<u8>,
+                /// Whether the body was longer than the endpoint's limit, so that this is only its beginning.
+                pub truncated: bool,
+            }
+            impl ::core::fmt::Debug for Response {
+                fn fmt(
+                    &self,
+                    f: &mut ::core::fmt::Formatter<'_>,
+                ) -> ::core::fmt::Result {
+                    f.debug_struct("Response")
+                        .field("status", &self.status)
+                        .field("headers", &self.headers)
+                        .field("body", &self.body)
+                        .field("truncated", &self.truncated)
+                        .finish()
+                }
+            }
+            /// The retries of a request have ended without a response. The endpoint may have acted on it all the same.
+            #[derive(Clone)]
+            pub struct Undelivered {
+                /// How the last attempt ended: `unreachable`, `timeout` or `status`.
+                pub code: _rt::String,
+                /// One line for a person.
+                pub message: _rt::String,
+            }
+            impl ::core::fmt::Debug for Undelivered {
+                fn fmt(
+                    &self,
+                    f: &mut ::core::fmt::Formatter<'_>,
+                ) -> ::core::fmt::Result {
+                    f.debug_struct("Undelivered")
+                        .field("code", &self.code)
+                        .field("message", &self.message)
+                        .finish()
+                }
+            }
+            /// Hidden bytes at the end of values with this last byte.
+            #[repr(C)]
+            #[derive(Clone, Copy)]
+            pub struct Tail {
+                pub last: u8,
+                /// The number of bytes that are not shown, including the last one.
+                pub bytes: u32,
+                /// Whether the byte before these is hidden, too, and contains the number of further hidden bytes before it.
+                pub counted: bool,
+            }
+            impl ::core::fmt::Debug for Tail {
+                fn fmt(
+                    &self,
+                    f: &mut ::core::fmt::Formatter<'_>,
+                ) -> ::core::fmt::Result {
+                    f.debug_struct("Tail")
+                        .field("last", &self.last)
+                        .field("bytes", &self.bytes)
+                        .field("counted", &self.counted)
+                        .finish()
+                }
+            }
+            /// A part of the state whose changes clients may watch, key by key.
+            #[derive(Clone)]
+            pub struct WatchedPart {
+                /// The prefix of its keys. Keys of other parts must not begin with it.
+                pub prefix: _rt::Vec<u8>,
+                /// The prefix that watchers see instead.
+                pub shown: _rt::Vec<u8>,
+                /// Whether the rest of a key is escaped, as text is in the keys of the SDK's maps: `00 ff` stands
+                /// for a zero byte, `00 00` for the end.
+                pub escaped: bool,
+                /// Bytes at the end of values that watchers do not see, by the value's last byte. Values with another last
+                /// byte are shown whole.
+                pub tails: _rt::Vec<Tail>,
+            }
+            impl ::core::fmt::Debug for WatchedPart {
+                fn fmt(
+                    &self,
+                    f: &mut ::core::fmt::Formatter<'_>,
+                ) -> ::core::fmt::Result {
+                    f.debug_struct("WatchedPart")
+                        .field("prefix", &self.prefix)
+                        .field("shown", &self.shown)
+                        .field("escaped", &self.escaped)
+                        .field("tails", &self.tails)
+                        .finish()
+                }
+            }
+            #[repr(u8)]
+            #[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
+            pub enum Access {
+                /// Runs as a query. It adds no log entry and cannot write.
+                Read,
+                /// Runs through the log.
+                Write,
+            }
+            impl ::core::fmt::Debug for Access {
+                fn fmt(
+                    &self,
+                    f: &mut ::core::fmt::Formatter<'_>,
+                ) -> ::core::fmt::Result {
+                    match self {
+                        Access::Read => f.debug_tuple("Access::Read").finish(),
+                        Access::Write => f.debug_tuple("Access::Write").finish(),
+                    }
+                }
+            }
+            impl Access {
+                #[doc(hidden)]
+                pub unsafe fn _lift(val: u8) -> Access {
+                    if !cfg!(debug_assertions) {
+                        return unsafe { ::core::mem::transmute(val) };
+                    }
+                    match val {
+                        0 => Access::Read,
+                        1 => Access::Write,
+                        _ => panic!("invalid enum discriminant"),
+                    }
+                }
+            }
+            #[derive(Clone)]
+            pub enum ArgumentKind {
+                /// Exactly once, by position.
+                Required,
+                /// At most once, by position.
+                Optional,
+                /// One or more times, by position. Two in a row alternate.
+                Repeated,
+                /// `KEYWORD value`, at most once.
+                Keyword(_rt::String),
+                /// `KEYWORD` alone, at most once.
+                Flag(_rt::String),
+            }
+            impl ::core::fmt::Debug for ArgumentKind {
+                fn fmt(
+                    &self,
+                    f: &mut ::core::fmt::Formatter<'_>,
+                ) -> ::core::fmt::Result {
+                    match self {
+                        ArgumentKind::Required => {
+                            f.debug_tuple("ArgumentKind::Required").finish()
+                        }
+                        ArgumentKind::Optional => {
+                            f.debug_tuple("ArgumentKind::Optional").finish()
+                        }
+                        ArgumentKind::Repeated => {
+                            f.debug_tuple("ArgumentKind::Repeated").finish()
+                        }
+                        ArgumentKind::Keyword(e) => {
+                            f.debug_tuple("ArgumentKind::Keyword").field(e).finish()
+                        }
+                        ArgumentKind::Flag(e) => {
+                            f.debug_tuple("ArgumentKind::Flag").field(e).finish()
+                        }
+                    }
+                }
+            }
+            #[repr(u8)]
+            #[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
+            pub enum ArgumentType {
+                Integer,
+                Double,
+                Text,
+                Bytes,
+            }
+            impl ::core::fmt::Debug for ArgumentType {
+                fn fmt(
+                    &self,
+                    f: &mut ::core::fmt::Formatter<'_>,
+                ) -> ::core::fmt::Result {
+                    match self {
+                        ArgumentType::Integer => {
+                            f.debug_tuple("ArgumentType::Integer").finish()
+                        }
+                        ArgumentType::Double => {
+                            f.debug_tuple("ArgumentType::Double").finish()
+                        }
+                        ArgumentType::Text => {
+                            f.debug_tuple("ArgumentType::Text").finish()
+                        }
+                        ArgumentType::Bytes => {
+                            f.debug_tuple("ArgumentType::Bytes").finish()
+                        }
+                    }
+                }
+            }
+            impl ArgumentType {
+                #[doc(hidden)]
+                pub unsafe fn _lift(val: u8) -> ArgumentType {
+                    if !cfg!(debug_assertions) {
+                        return unsafe { ::core::mem::transmute(val) };
+                    }
+                    match val {
+                        0 => ArgumentType::Integer,
+                        1 => ArgumentType::Double,
+                        2 => ArgumentType::Text,
+                        3 => ArgumentType::Bytes,
+                        _ => panic!("invalid enum discriminant"),
+                    }
+                }
+            }
+            #[derive(Clone)]
+            pub struct Argument {
+                pub name: _rt::String,
+                pub kind: ArgumentKind,
+                pub value: ArgumentType,
+                /// Whether it names a key of this plugin's state, for access rules and watches.
+                pub is_key: bool,
+                /// Whether logs and traces hide its value.
+                pub secret: bool,
+            }
+            impl ::core::fmt::Debug for Argument {
+                fn fmt(
+                    &self,
+                    f: &mut ::core::fmt::Formatter<'_>,
+                ) -> ::core::fmt::Result {
+                    f.debug_struct("Argument")
+                        .field("name", &self.name)
+                        .field("kind", &self.kind)
+                        .field("value", &self.value)
+                        .field("is-key", &self.is_key)
+                        .field("secret", &self.secret)
+                        .finish()
+                }
+            }
+            #[derive(Clone)]
+            pub struct Command {
+                /// In lowercase; callers may use any case.
+                pub name: _rt::String,
+                pub access: Access,
+                /// Keyword arguments and flags come after all others; callers may give them in any order.
+                pub arguments: _rt::Vec<Argument>,
+                /// First line of the help.
+                pub summary: _rt::String,
+                /// The rest of the help; may be empty.
+                pub details: _rt::String,
+                /// Calls as one would type them.
+                pub examples: _rt::Vec<_rt::String>,
+            }
+            impl ::core::fmt::Debug for Command {
+                fn fmt(
+                    &self,
+                    f: &mut ::core::fmt::Formatter<'_>,
+                ) -> ::core::fmt::Result {
+                    f.debug_struct("Command")
+                        .field("name", &self.name)
+                        .field("access", &self.access)
+                        .field("arguments", &self.arguments)
+                        .field("summary", &self.summary)
+                        .field("details", &self.details)
+                        .field("examples", &self.examples)
+                        .finish()
+                }
+            }
+            #[derive(Clone)]
+            pub struct Description {
+                /// A lowercase letter, then lowercase letters, digits and dashes.
+                pub name: _rt::String,
+                /// For people.
+                pub version: _rt::String,
+                pub summary: _rt::String,
+                /// The layout of the state that this code writes.
+                pub state_version: u32,
+                /// Other layouts that this code can read, so that no migration is needed from them.
+                pub reads_state_versions: _rt::Vec<u32>,
+                /// Layouts from which this code can migrate to its own. The host does that when a version
+                /// is activated that cannot read the present layout.
+                pub migrates_state_versions: _rt::Vec<u32>,
+                /// Whether it migrates with `migrate-key`, while writes go on, or with `migrate`, while writes wait.
+                pub migrates_by_key: bool,
+                pub commands: _rt::Vec<Command>,
+            }
+            impl ::core::fmt::Debug for Description {
+                fn fmt(
+                    &self,
+                    f: &mut ::core::fmt::Formatter<'_>,
+                ) -> ::core::fmt::Result {
+                    f.debug_struct("Description")
+                        .field("name", &self.name)
+                        .field("version", &self.version)
+                        .field("summary", &self.summary)
+                        .field("state-version", &self.state_version)
+                        .field("reads-state-versions", &self.reads_state_versions)
+                        .field("migrates-state-versions", &self.migrates_state_versions)
+                        .field("migrates-by-key", &self.migrates_by_key)
+                        .field("commands", &self.commands)
+                        .finish()
+                }
+            }
+        }
+        /// Calls of other plugins' commands, inside the running command.
+        #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
+        pub mod calls {
+            #[used]
+            #[doc(hidden)]
+            static __FORCE_SECTION_REF: fn() = super::super::super::__link_custom_section_describing_imports;
+            use super::super::super::_rt;
+            pub type Reply = super::super::super::hostd::plugin::types::Reply;
+            pub type Rejection = super::super::super::hostd::plugin::types::Rejection;
+            #[allow(unused_unsafe, clippy::all)]
+            /// Runs `target`, such as `ticket.ticket` or `kv@3.get`, which the plugin's schema must list in `calls`.
+            ///
+            /// `arguments` is one value, written as a reply is: an array of the arguments in the order in which a client gives
+            /// them, or a map by their names. The host converts each to the type that the callee declares.
+            ///
+            /// The call is a subtransaction. If it is refused or panics, its writes, timers, events and requests are dropped,
+            /// and the result is the rejection; hostd's own are `rejected`, with codes such as `trapped` and `permission_denied`.
+            /// Other traps, exhausted fuel and a callee that is migrating end the whole command. A read can call only reads.
+            #[allow(async_fn_in_trait)]
+            pub fn call(
+                target: &str,
+                arguments: &[super::super::super::hostd::plugin::types::Token],
+            ) -> Result<Reply, Rejection> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 6 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 6
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let vec0 = target;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let vec4 = &arguments;
+                    let len4 = vec4.len();
+                    let layout4 = _rt::alloc::Layout::from_size_align(
+                            vec4.len() * (8 + 2 * ::core::mem::size_of::<*const u8>()),
+                            8,
+                        )
+                        .unwrap();
+                    let (result4, _cleanup4) = wit_bindgen::rt::Cleanup::new(layout4);
+                    for (i, e) in vec4.into_iter().enumerate() {
+                        let base = result4
+                            .add(i * (8 + 2 * ::core::mem::size_of::<*const u8>()));
+                        {
+                            use super::super::super::hostd::plugin::types::Token as V3;
+                            match e {
+                                V3::Nil => {
+                                    *base.add(0).cast::<u8>() = (0i32) as u8;
+                                }
+                                V3::Ok => {
+                                    *base.add(0).cast::<u8>() = (1i32) as u8;
+                                }
+                                V3::Integer(e) => {
+                                    *base.add(0).cast::<u8>() = (2i32) as u8;
+                                    *base.add(8).cast::<i64>() = _rt::as_i64(e);
+                                }
+                                V3::Double(e) => {
+                                    *base.add(0).cast::<u8>() = (3i32) as u8;
+                                    *base.add(8).cast::<f64>() = _rt::as_f64(e);
+                                }
+                                V3::Text(e) => {
+                                    *base.add(0).cast::<u8>() = (4i32) as u8;
+                                    let vec1 = e;
+                                    let ptr1 = vec1.as_ptr().cast::<u8>();
+                                    let len1 = vec1.len();
+                                    *base
+                                        .add(8 + 1 * ::core::mem::size_of::<*const u8>())
+                                        .cast::<usize>() = len1;
+                                    *base.add(8).cast::<*mut u8>() = ptr1.cast_mut();
+                                }
+                                V3::Bytes(e) => {
+                                    *base.add(0).cast::<u8>() = (5i32) as u8;
+                                    let vec2 = e;
+                                    let ptr2 = vec2.as_ptr().cast::<u8>();
+                                    let len2 = vec2.len();
+                                    *base
+                                        .add(8 + 1 * ::core::mem::size_of::<*const u8>())
+                                        .cast::<usize>() = len2;
+                                    *base.add(8).cast::<*mut u8>() = ptr2.cast_mut();
+                                }
+                                V3::Array(e) => {
+                                    *base.add(0).cast::<u8>() = (6i32) as u8;
+                                    *base.add(8).cast::<i32>() = _rt::as_i32(e);
+                                }
+                                V3::Map(e) => {
+                                    *base.add(0).cast::<u8>() = (7i32) as u8;
+                                    *base.add(8).cast::<i32>() = _rt::as_i32(e);
+                                }
+                            }
+                        }
+                    }
+                    let ptr5 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "hostd:plugin/calls@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "call"]
+                        fn wit_import6(
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                        );
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import6(
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import6(ptr0.cast_mut(), len0, result4, len4, ptr5);
+                    let l7 = i32::from(*ptr5.add(0).cast::<u8>());
+                    let result40 = match l7 {
+                        0 => {
+                            let e = {
+                                let l8 = *ptr5
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l9 = *ptr5
+                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let base22 = l8;
+                                let len22 = l9;
+                                let mut result22 = _rt::Vec::with_capacity(len22);
+                                for i in 0..len22 {
+                                    let base = base22
+                                        .add(i * (8 + 2 * ::core::mem::size_of::<*const u8>()));
+                                    let e22 = {
+                                        let l10 = i32::from(*base.add(0).cast::<u8>());
+                                        use super::super::super::hostd::plugin::types::Token as V21;
+                                        let v21 = match l10 {
+                                            0 => V21::Nil,
+                                            1 => V21::Ok,
+                                            2 => {
+                                                let e21 = {
+                                                    let l11 = *base.add(8).cast::<i64>();
+                                                    l11
+                                                };
+                                                V21::Integer(e21)
+                                            }
+                                            3 => {
+                                                let e21 = {
+                                                    let l12 = *base.add(8).cast::<f64>();
+                                                    l12
+                                                };
+                                                V21::Double(e21)
+                                            }
+                                            4 => {
+                                                let e21 = {
+                                                    let l13 = *base.add(8).cast::<*mut u8>();
+                                                    let l14 = *base
+                                                        .add(8 + 1 * ::core::mem::size_of::<*const u8>())
+                                                        .cast::<usize>();
+                                                    let len15 = l14;
+                                                    let bytes15 = _rt::Vec::from_raw_parts(
+                                                        l13.cast(),
+                                                        len15,
+                                                        len15,
+                                                    );
+                                                    _rt::string_lift(bytes15)
+                                                };
+                                                V21::Text(e21)
+                                            }
+                                            5 => {
+                                                let e21 = {
+                                                    let l16 = *base.add(8).cast::<*mut u8>();
+                                                    let l17 = *base
+                                                        .add(8 + 1 * ::core::mem::size_of::<*const u8>())
+                                                        .cast::<usize>();
+                                                    let len18 = l17;
+                                                    <_ as From<
+                                                        _rt::Vec<_>,
+                                                    >>::from(_rt::Vec::from_raw_parts(l16.cast(), len18, len18))
+                                                };
+                                                V21::Bytes(e21)
+                                            }
+                                            6 => {
+                                                let e21 = {
+                                                    let l19 = *base.add(8).cast::<i32>();
+                                                    l19 as u32
+                                                };
+                                                V21::Array(e21)
+                                            }
+                                            n => {
+                                                debug_assert_eq!(n, 7, "invalid enum discriminant");
+                                                let e21 = {
+                                                    let l20 = *base.add(8).cast::<i32>();
+                                                    l20 as u32
+                                                };
+                                                V21::Map(e21)
+                                            }
+                                        };
+                                        v21
+                                    };
+                                    result22.push(e22);
+                                }
+                                _rt::cabi_dealloc(
+                                    base22,
+                                    len22 * (8 + 2 * ::core::mem::size_of::<*const u8>()),
+                                    8,
+                                );
+                                result22
+                            };
+                            Ok(e)
+                        }
+                        1 => {
+                            let e = {
+                                let l23 = i32::from(
+                                    *ptr5.add(::core::mem::size_of::<*const u8>()).cast::<u8>(),
+                                );
+                                use super::super::super::hostd::plugin::types::Rejection as V39;
+                                let v39 = match l23 {
+                                    0 => {
+                                        let e39 = {
+                                            let l24 = *ptr5
+                                                .add(2 * ::core::mem::size_of::<*const u8>())
+                                                .cast::<*mut u8>();
+                                            let l25 = *ptr5
+                                                .add(3 * ::core::mem::size_of::<*const u8>())
+                                                .cast::<usize>();
+                                            let len26 = l25;
+                                            let bytes26 = _rt::Vec::from_raw_parts(
+                                                l24.cast(),
+                                                len26,
+                                                len26,
+                                            );
+                                            _rt::string_lift(bytes26)
+                                        };
+                                        V39::NotFound(e39)
+                                    }
+                                    1 => {
+                                        let e39 = {
+                                            let l27 = *ptr5
+                                                .add(2 * ::core::mem::size_of::<*const u8>())
+                                                .cast::<*mut u8>();
+                                            let l28 = *ptr5
+                                                .add(3 * ::core::mem::size_of::<*const u8>())
+                                                .cast::<usize>();
+                                            let len29 = l28;
+                                            let bytes29 = _rt::Vec::from_raw_parts(
+                                                l27.cast(),
+                                                len29,
+                                                len29,
+                                            );
+                                            _rt::string_lift(bytes29)
+                                        };
+                                        V39::InvalidArgument(e39)
+                                    }
+                                    2 => {
+                                        let e39 = {
+                                            let l30 = *ptr5
+                                                .add(2 * ::core::mem::size_of::<*const u8>())
+                                                .cast::<*mut u8>();
+                                            let l31 = *ptr5
+                                                .add(3 * ::core::mem::size_of::<*const u8>())
+                                                .cast::<usize>();
+                                            let len32 = l31;
+                                            let bytes32 = _rt::Vec::from_raw_parts(
+                                                l30.cast(),
+                                                len32,
+                                                len32,
+                                            );
+                                            _rt::string_lift(bytes32)
+                                        };
+                                        V39::WrongArity(e39)
+                                    }
+                                    n => {
+                                        debug_assert_eq!(n, 3, "invalid enum discriminant");
+                                        let e39 = {
+                                            let l33 = *ptr5
+                                                .add(2 * ::core::mem::size_of::<*const u8>())
+                                                .cast::<*mut u8>();
+                                            let l34 = *ptr5
+                                                .add(3 * ::core::mem::size_of::<*const u8>())
+                                                .cast::<usize>();
+                                            let len35 = l34;
+                                            let bytes35 = _rt::Vec::from_raw_parts(
+                                                l33.cast(),
+                                                len35,
+                                                len35,
+                                            );
+                                            let l36 = *ptr5
+                                                .add(4 * ::core::mem::size_of::<*const u8>())
+                                                .cast::<*mut u8>();
+                                            let l37 = *ptr5
+                                                .add(5 * ::core::mem::size_of::<*const u8>())
+                                                .cast::<usize>();
+                                            let len38 = l37;
+                                            let bytes38 = _rt::Vec::from_raw_parts(
+                                                l36.cast(),
+                                                len38,
+                                                len38,
+                                            );
+                                            super::super::super::hostd::plugin::types::Refusal {
+                                                code: _rt::string_lift(bytes35),
+                                                message: _rt::string_lift(bytes38),
+                                            }
+                                        };
+                                        V39::Rejected(e39)
+                                    }
+                                };
+                                v39
+                            };
+                            Err(e)
+                        }
+                        _ => _rt::invalid_enum_discriminant(),
+                    };
+                    result40
+                }
+            }
+        }
+        /// HTTP requests to the outside world. A request is committed with its command's writes, and a rejected command sends
+        /// none. The leader then sends it at least once, always with the same header `Idempotency-Key`.
+        #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
+        pub mod outbox {
+            #[used]
+            #[doc(hidden)]
+            static __FORCE_SECTION_REF: fn() = super::super::super::__link_custom_section_describing_imports;
+            use super::super::super::_rt;
+            pub type Header = super::super::super::hostd::plugin::types::Header;
+            #[derive(Clone)]
+            pub struct Request<'a> {
+                /// The name under which an operator has added the endpoint.
+                pub endpoint: &'a str,
+                /// `GET`, `HEAD`, `POST`, `PUT`, `PATCH` or `DELETE`.
+                pub method: &'a str,
+                /// Appended to the endpoint's URL, with a query if it has one. Empty, or it begins with `/` or `?`.
+                pub path: &'a str,
+                pub headers: &'a [&'a Header],
+                pub body: &'a [u8],
+                /// Requests of this plugin to this endpoint with the same key go one after another. Empty for no order.
+                pub ordering_key: &'a [u8],
+                /// For the export `respond`, which gets the response. Empty if the plugin does not want it.
+                pub handler: &'a str,
+                /// For `respond`, too. It is not sent.
+                pub context: &'a [u8],
+            }
+            impl<'a> ::core::fmt::Debug for Request<'a> {
+                fn fmt(
+                    &self,
+                    f: &mut ::core::fmt::Formatter<'_>,
+                ) -> ::core::fmt::Result {
+                    f.debug_struct("Request")
+                        .field("endpoint", &self.endpoint)
+                        .field("method", &self.method)
+                        .field("path", &self.path)
+                        .field("headers", &self.headers)
+                        .field("body", &self.body)
+                        .field("ordering-key", &self.ordering_key)
+                        .field("handler", &self.handler)
+                        .field("context", &self.context)
+                        .finish()
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Adds a request. It ends the command if the endpoint does not exist or is not for this plugin, if its backlog is
+            /// full, or if the request is malformed or too large.
+            #[allow(async_fn_in_trait)]
+            pub fn send(request: Request<'_>) -> () {
+                unsafe {
+                    let Request {
+                        endpoint: endpoint0,
+                        method: method0,
+                        path: path0,
+                        headers: headers0,
+                        body: body0,
+                        ordering_key: ordering_key0,
+                        handler: handler0,
+                        context: context0,
+                    } = request;
+                    let vec1 = endpoint0;
+                    let ptr1 = vec1.as_ptr().cast::<u8>();
+                    let len1 = vec1.len();
+                    let vec2 = method0;
+                    let ptr2 = vec2.as_ptr().cast::<u8>();
+                    let len2 = vec2.len();
+                    let vec3 = path0;
+                    let ptr3 = vec3.as_ptr().cast::<u8>();
+                    let len3 = vec3.len();
+                    let vec7 = headers0;
+                    let len7 = vec7.len();
+                    let layout7 = _rt::alloc::Layout::from_size_align(
+                            vec7.len() * (4 * ::core::mem::size_of::<*const u8>()),
+                            ::core::mem::size_of::<*const u8>(),
+                        )
+                        .unwrap();
+                    let (result7, _cleanup7) = wit_bindgen::rt::Cleanup::new(layout7);
+                    for (i, e) in vec7.into_iter().enumerate() {
+                        let base = result7
+                            .add(i * (4 * ::core::mem::size_of::<*const u8>()));
+                        {
+                            let (t4_0, t4_1) = e;
+                            let vec5 = t4_0;
+                            let ptr5 = vec5.as_ptr().cast::<u8>();
+                            let len5 = vec5.len();
+                            *base
+                                .add(::core::mem::size_of::<*const u8>())
+                                .cast::<usize>() = len5;
+                            *base.add(0).cast::<*mut u8>() = ptr5.cast_mut();
+                            let vec6 = t4_1;
+                            let ptr6 = vec6.as_ptr().cast::<u8>();
+                            let len6 = vec6.len();
+                            *base
+                                .add(3 * ::core::mem::size_of::<*const u8>())
+                                .cast::<usize>() = len6;
+                            *base
+                                .add(2 * ::core::mem::size_of::<*const u8>())
+                                .cast::<*mut u8>() = ptr6.cast_mut();
+                        }
+                    }
+                    let vec8 = body0;
+                    let ptr8 = vec8.as_ptr().cast::<u8>();
+                    let len8 = vec8.len();
+                    let vec9 = ordering_key0;
+                    let ptr9 = vec9.as_ptr().cast::<u8>();
+                    let len9 = vec9.len();
+                    let vec10 = handler0;
+                    let ptr10 = vec10.as_ptr().cast::<u8>();
+                    let len10 = vec10.len();
+                    let vec11 = context0;
+                    let ptr11 = vec11.as_ptr().cast::<u8>();
+                    let len11 = vec11.len();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "hostd:plugin/outbox@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "send"]
+                        fn wit_import12(
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                        );
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import12(
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import12(
+                        ptr1.cast_mut(),
+                        len1,
+                        ptr2.cast_mut(),
+                        len2,
+                        ptr3.cast_mut(),
+                        len3,
+                        result7,
+                        len7,
+                        ptr8.cast_mut(),
+                        len8,
+                        ptr9.cast_mut(),
+                        len9,
+                        ptr10.cast_mut(),
+                        len10,
+                        ptr11.cast_mut(),
+                        len11,
+                    );
+                }
+            }
+        }
         /// Who calls a command.
         #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
         pub mod caller {
@@ -2224,7 +3394,7 @@ pub mod hostd {
             use super::super::super::_rt;
             #[allow(unused_unsafe, clippy::all)]
             /// The client's identity, as access rules name it: the name in its certificate, or the user that it logged in as. It
-            /// is empty in `wake`, `migrate` and `migrate-key`.
+            /// is `plugin:NAME` if another plugin calls, and empty in `wake`, `respond`, `migrate` and `migrate-key`.
             #[allow(async_fn_in_trait)]
             pub fn identity() -> _rt::String {
                 unsafe {
@@ -3119,367 +4289,6 @@ pub mod hostd {
                 }
             }
         }
-        /// Types that several interfaces share.
-        #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
-        pub mod types {
-            #[used]
-            #[doc(hidden)]
-            static __FORCE_SECTION_REF: fn() = super::super::super::__link_custom_section_describing_imports;
-            use super::super::super::_rt;
-            /// One step of a reply in prefix order. An `array(n)` is followed by its n items, a `map(n)`
-            /// by its n keys and values in turn; items may be arrays and maps themselves. A reply is
-            /// exactly one value. (WIT has no recursive types.)
-            #[derive(Clone)]
-            pub enum Token {
-                /// No value.
-                Nil,
-                /// Success without a value.
-                Ok,
-                Integer(i64),
-                Double(f64),
-                Text(_rt::String),
-                Bytes(_rt::Vec<u8>),
-                Array(u32),
-                Map(u32),
-            }
-            impl ::core::fmt::Debug for Token {
-                fn fmt(
-                    &self,
-                    f: &mut ::core::fmt::Formatter<'_>,
-                ) -> ::core::fmt::Result {
-                    match self {
-                        Token::Nil => f.debug_tuple("Token::Nil").finish(),
-                        Token::Ok => f.debug_tuple("Token::Ok").finish(),
-                        Token::Integer(e) => {
-                            f.debug_tuple("Token::Integer").field(e).finish()
-                        }
-                        Token::Double(e) => {
-                            f.debug_tuple("Token::Double").field(e).finish()
-                        }
-                        Token::Text(e) => f.debug_tuple("Token::Text").field(e).finish(),
-                        Token::Bytes(e) => {
-                            f.debug_tuple("Token::Bytes").field(e).finish()
-                        }
-                        Token::Array(e) => {
-                            f.debug_tuple("Token::Array").field(e).finish()
-                        }
-                        Token::Map(e) => f.debug_tuple("Token::Map").field(e).finish(),
-                    }
-                }
-            }
-            pub type Reply = _rt::Vec<Token>;
-            #[derive(Clone)]
-            pub struct Refusal {
-                /// A short code for programs, of which 64 bytes are kept. Redis clients see a code in capitals, such as
-                /// `WRONGTYPE`, at the start of the error.
-                pub code: _rt::String,
-                /// One line for a person, of which 1 KiB is kept.
-                pub message: _rt::String,
-            }
-            impl ::core::fmt::Debug for Refusal {
-                fn fmt(
-                    &self,
-                    f: &mut ::core::fmt::Formatter<'_>,
-                ) -> ::core::fmt::Result {
-                    f.debug_struct("Refusal")
-                        .field("code", &self.code)
-                        .field("message", &self.message)
-                        .finish()
-                }
-            }
-            /// Why a command is refused. Its writes are dropped.
-            #[derive(Clone)]
-            pub enum Rejection {
-                /// The requested object does not exist.
-                NotFound(_rt::String),
-                /// An argument has the wrong type or is out of range.
-                InvalidArgument(_rt::String),
-                /// There are too few or too many arguments.
-                WrongArity(_rt::String),
-                /// The plugin's own reason.
-                Rejected(Refusal),
-            }
-            impl ::core::fmt::Debug for Rejection {
-                fn fmt(
-                    &self,
-                    f: &mut ::core::fmt::Formatter<'_>,
-                ) -> ::core::fmt::Result {
-                    match self {
-                        Rejection::NotFound(e) => {
-                            f.debug_tuple("Rejection::NotFound").field(e).finish()
-                        }
-                        Rejection::InvalidArgument(e) => {
-                            f.debug_tuple("Rejection::InvalidArgument").field(e).finish()
-                        }
-                        Rejection::WrongArity(e) => {
-                            f.debug_tuple("Rejection::WrongArity").field(e).finish()
-                        }
-                        Rejection::Rejected(e) => {
-                            f.debug_tuple("Rejection::Rejected").field(e).finish()
-                        }
-                    }
-                }
-            }
-            impl ::core::fmt::Display for Rejection {
-                fn fmt(
-                    &self,
-                    f: &mut ::core::fmt::Formatter<'_>,
-                ) -> ::core::fmt::Result {
-                    write!(f, "{:?}", self)
-                }
-            }
-            impl ::core::error::Error for Rejection {}
-            /// Hidden bytes at the end of values with this last byte.
-            #[repr(C)]
-            #[derive(Clone, Copy)]
-            pub struct Tail {
-                pub last: u8,
-                /// The number of bytes that are not shown, including the last one.
-                pub bytes: u32,
-                /// Whether the byte before these is hidden, too, and contains the number of further hidden bytes before it.
-                pub counted: bool,
-            }
-            impl ::core::fmt::Debug for Tail {
-                fn fmt(
-                    &self,
-                    f: &mut ::core::fmt::Formatter<'_>,
-                ) -> ::core::fmt::Result {
-                    f.debug_struct("Tail")
-                        .field("last", &self.last)
-                        .field("bytes", &self.bytes)
-                        .field("counted", &self.counted)
-                        .finish()
-                }
-            }
-            /// A part of the state whose changes clients may watch, key by key.
-            #[derive(Clone)]
-            pub struct WatchedPart {
-                /// The prefix of its keys. Keys of other parts must not begin with it.
-                pub prefix: _rt::Vec<u8>,
-                /// The prefix that watchers see instead.
-                pub shown: _rt::Vec<u8>,
-                /// Whether the rest of a key is escaped, as text is in the keys of the SDK's maps: `00 ff` stands
-                /// for a zero byte, `00 00` for the end.
-                pub escaped: bool,
-                /// Bytes at the end of values that watchers do not see, by the value's last byte. Values with another last
-                /// byte are shown whole.
-                pub tails: _rt::Vec<Tail>,
-            }
-            impl ::core::fmt::Debug for WatchedPart {
-                fn fmt(
-                    &self,
-                    f: &mut ::core::fmt::Formatter<'_>,
-                ) -> ::core::fmt::Result {
-                    f.debug_struct("WatchedPart")
-                        .field("prefix", &self.prefix)
-                        .field("shown", &self.shown)
-                        .field("escaped", &self.escaped)
-                        .field("tails", &self.tails)
-                        .finish()
-                }
-            }
-            #[repr(u8)]
-            #[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
-            pub enum Access {
-                /// Runs as a query. It adds no log entry and cannot write.
-                Read,
-                /// Runs through the log.
-                Write,
-            }
-            impl ::core::fmt::Debug for Access {
-                fn fmt(
-                    &self,
-                    f: &mut ::core::fmt::Formatter<'_>,
-                ) -> ::core::fmt::Result {
-                    match self {
-                        Access::Read => f.debug_tuple("Access::Read").finish(),
-                        Access::Write => f.debug_tuple("Access::Write").finish(),
-                    }
-                }
-            }
-            impl Access {
-                #[doc(hidden)]
-                pub unsafe fn _lift(val: u8) -> Access {
-                    if !cfg!(debug_assertions) {
-                        return unsafe { ::core::mem::transmute(val) };
-                    }
-                    match val {
-                        0 => Access::Read,
-                        1 => Access::Write,
-                        _ => panic!("invalid enum discriminant"),
-                    }
-                }
-            }
-            #[derive(Clone)]
-            pub enum ArgumentKind {
-                /// Exactly once, by position.
-                Required,
-                /// At most once, by position.
-                Optional,
-                /// One or more times, by position. Two in a row alternate.
-                Repeated,
-                /// `KEYWORD value`, at most once.
-                Keyword(_rt::String),
-                /// `KEYWORD` alone, at most once.
-                Flag(_rt::String),
-            }
-            impl ::core::fmt::Debug for ArgumentKind {
-                fn fmt(
-                    &self,
-                    f: &mut ::core::fmt::Formatter<'_>,
-                ) -> ::core::fmt::Result {
-                    match self {
-                        ArgumentKind::Required => {
-                            f.debug_tuple("ArgumentKind::Required").finish()
-                        }
-                        ArgumentKind::Optional => {
-                            f.debug_tuple("ArgumentKind::Optional").finish()
-                        }
-                        ArgumentKind::Repeated => {
-                            f.debug_tuple("ArgumentKind::Repeated").finish()
-                        }
-                        ArgumentKind::Keyword(e) => {
-                            f.debug_tuple("ArgumentKind::Keyword").field(e).finish()
-                        }
-                        ArgumentKind::Flag(e) => {
-                            f.debug_tuple("ArgumentKind::Flag").field(e).finish()
-                        }
-                    }
-                }
-            }
-            #[repr(u8)]
-            #[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
-            pub enum ArgumentType {
-                Integer,
-                Double,
-                Text,
-                Bytes,
-            }
-            impl ::core::fmt::Debug for ArgumentType {
-                fn fmt(
-                    &self,
-                    f: &mut ::core::fmt::Formatter<'_>,
-                ) -> ::core::fmt::Result {
-                    match self {
-                        ArgumentType::Integer => {
-                            f.debug_tuple("ArgumentType::Integer").finish()
-                        }
-                        ArgumentType::Double => {
-                            f.debug_tuple("ArgumentType::Double").finish()
-                        }
-                        ArgumentType::Text => {
-                            f.debug_tuple("ArgumentType::Text").finish()
-                        }
-                        ArgumentType::Bytes => {
-                            f.debug_tuple("ArgumentType::Bytes").finish()
-                        }
-                    }
-                }
-            }
-            impl ArgumentType {
-                #[doc(hidden)]
-                pub unsafe fn _lift(val: u8) -> ArgumentType {
-                    if !cfg!(debug_assertions) {
-                        return unsafe { ::core::mem::transmute(val) };
-                    }
-                    match val {
-                        0 => ArgumentType::Integer,
-                        1 => ArgumentType::Double,
-                        2 => ArgumentType::Text,
-                        3 => ArgumentType::Bytes,
-                        _ => panic!("invalid enum discriminant"),
-                    }
-                }
-            }
-            #[derive(Clone)]
-            pub struct Argument {
-                pub name: _rt::String,
-                pub kind: ArgumentKind,
-                pub value: ArgumentType,
-                /// Whether it names a key of this plugin's state, for access rules and watches.
-                pub is_key: bool,
-                /// Whether logs and traces hide its value.
-                pub secret: bool,
-            }
-            impl ::core::fmt::Debug for Argument {
-                fn fmt(
-                    &self,
-                    f: &mut ::core::fmt::Formatter<'_>,
-                ) -> ::core::fmt::Result {
-                    f.debug_struct("Argument")
-                        .field("name", &self.name)
-                        .field("kind", &self.kind)
-                        .field("value", &self.value)
-                        .field("is-key", &self.is_key)
-                        .field("secret", &self.secret)
-                        .finish()
-                }
-            }
-            #[derive(Clone)]
-            pub struct Command {
-                /// In lowercase; callers may use any case.
-                pub name: _rt::String,
-                pub access: Access,
-                /// Keyword arguments and flags come after all others; callers may give them in any order.
-                pub arguments: _rt::Vec<Argument>,
-                /// First line of the help.
-                pub summary: _rt::String,
-                /// The rest of the help; may be empty.
-                pub details: _rt::String,
-                /// Calls as one would type them.
-                pub examples: _rt::Vec<_rt::String>,
-            }
-            impl ::core::fmt::Debug for Command {
-                fn fmt(
-                    &self,
-                    f: &mut ::core::fmt::Formatter<'_>,
-                ) -> ::core::fmt::Result {
-                    f.debug_struct("Command")
-                        .field("name", &self.name)
-                        .field("access", &self.access)
-                        .field("arguments", &self.arguments)
-                        .field("summary", &self.summary)
-                        .field("details", &self.details)
-                        .field("examples", &self.examples)
-                        .finish()
-                }
-            }
-            #[derive(Clone)]
-            pub struct Description {
-                /// A lowercase letter, then lowercase letters, digits and dashes.
-                pub name: _rt::String,
-                /// For people.
-                pub version: _rt::String,
-                pub summary: _rt::String,
-                /// The layout of the state that this code writes.
-                pub state_version: u32,
-                /// Other layouts that this code can read, so that no migration is needed from them.
-                pub reads_state_versions: _rt::Vec<u32>,
-                /// Layouts from which this code can migrate to its own. The host does that when a version
-                /// is activated that cannot read the present layout.
-                pub migrates_state_versions: _rt::Vec<u32>,
-                /// Whether it migrates with `migrate-key`, while writes go on, or with `migrate`, while writes wait.
-                pub migrates_by_key: bool,
-                pub commands: _rt::Vec<Command>,
-            }
-            impl ::core::fmt::Debug for Description {
-                fn fmt(
-                    &self,
-                    f: &mut ::core::fmt::Formatter<'_>,
-                ) -> ::core::fmt::Result {
-                    f.debug_struct("Description")
-                        .field("name", &self.name)
-                        .field("version", &self.version)
-                        .field("summary", &self.summary)
-                        .field("state-version", &self.state_version)
-                        .field("reads-state-versions", &self.reads_state_versions)
-                        .field("migrates-state-versions", &self.migrates_state_versions)
-                        .field("migrates-by-key", &self.migrates_by_key)
-                        .field("commands", &self.commands)
-                        .finish()
-                }
-            }
-        }
     }
 }
 #[rustfmt::skip]
@@ -3487,11 +4296,44 @@ mod _rt {
     #![allow(dead_code, unused_imports, clippy::all)]
     pub use alloc_crate::string::String;
     pub use alloc_crate::vec::Vec;
-    pub unsafe fn string_lift(bytes: Vec<u8>) -> String {
-        if cfg!(debug_assertions) {
-            String::from_utf8(bytes).unwrap()
-        } else {
-            unsafe { String::from_utf8_unchecked(bytes) }
+    pub fn as_i64<T: AsI64>(t: T) -> i64 {
+        t.as_i64()
+    }
+    pub trait AsI64 {
+        fn as_i64(self) -> i64;
+    }
+    impl<'a, T: Copy + AsI64> AsI64 for &'a T {
+        fn as_i64(self) -> i64 {
+            (*self).as_i64()
+        }
+    }
+    impl AsI64 for i64 {
+        #[inline]
+        fn as_i64(self) -> i64 {
+            self as i64
+        }
+    }
+    impl AsI64 for u64 {
+        #[inline]
+        fn as_i64(self) -> i64 {
+            self as i64
+        }
+    }
+    pub fn as_f64<T: AsF64>(t: T) -> f64 {
+        t.as_f64()
+    }
+    pub trait AsF64 {
+        fn as_f64(self) -> f64;
+    }
+    impl<'a, T: Copy + AsF64> AsF64 for &'a T {
+        fn as_f64(self) -> f64 {
+            (*self).as_f64()
+        }
+    }
+    impl AsF64 for f64 {
+        #[inline]
+        fn as_f64(self) -> f64 {
+            self as f64
         }
     }
     pub fn as_i32<T: AsI32>(t: T) -> i32 {
@@ -3553,14 +4395,14 @@ mod _rt {
             self as i32
         }
     }
-    pub unsafe fn invalid_enum_discriminant<T>() -> T {
+    pub use alloc_crate::alloc;
+    pub unsafe fn string_lift(bytes: Vec<u8>) -> String {
         if cfg!(debug_assertions) {
-            panic!("invalid enum discriminant")
+            String::from_utf8(bytes).unwrap()
         } else {
-            unsafe { core::hint::unreachable_unchecked() }
+            unsafe { String::from_utf8_unchecked(bytes) }
         }
     }
-    pub use alloc_crate::alloc;
     pub unsafe fn cabi_dealloc(ptr: *mut u8, size: usize, align: usize) {
         if size == 0 {
             return;
@@ -3570,27 +4412,11 @@ mod _rt {
             alloc::dealloc(ptr, layout);
         }
     }
-    pub fn as_i64<T: AsI64>(t: T) -> i64 {
-        t.as_i64()
-    }
-    pub trait AsI64 {
-        fn as_i64(self) -> i64;
-    }
-    impl<'a, T: Copy + AsI64> AsI64 for &'a T {
-        fn as_i64(self) -> i64 {
-            (*self).as_i64()
-        }
-    }
-    impl AsI64 for i64 {
-        #[inline]
-        fn as_i64(self) -> i64 {
-            self as i64
-        }
-    }
-    impl AsI64 for u64 {
-        #[inline]
-        fn as_i64(self) -> i64 {
-            self as i64
+    pub unsafe fn invalid_enum_discriminant<T>() -> T {
+        if cfg!(debug_assertions) {
+            panic!("invalid enum discriminant")
+        } else {
+            unsafe { core::hint::unreachable_unchecked() }
         }
     }
     #[cfg(target_arch = "wasm32")]
@@ -3606,23 +4432,6 @@ mod _rt {
             }
         } else {
             val != 0
-        }
-    }
-    pub fn as_f64<T: AsF64>(t: T) -> f64 {
-        t.as_f64()
-    }
-    pub trait AsF64 {
-        fn as_f64(self) -> f64;
-    }
-    impl<'a, T: Copy + AsF64> AsF64 for &'a T {
-        fn as_f64(self) -> f64 {
-            (*self).as_f64()
-        }
-    }
-    impl AsF64 for f64 {
-        #[inline]
-        fn as_f64(self) -> f64 {
-            self as f64
         }
     }
     extern crate alloc as alloc_crate;
@@ -3656,61 +4465,73 @@ macro_rules! __export_typed_plugin_impl {
         "wasm32")] #[unsafe (link_section =
         "component-type:wit-bindgen:0.60.0:hostd:plugin@0.1.0:typed-plugin:imports and exports")]
         #[doc(hidden)] #[allow(clippy::octal_escapes)] pub static
-        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 2281] = *
+        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 2786] = *
         b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xe6\x10\x01A\x02\x01\
-AA\x01B\x02\x01@\0\x01\0\x04\0\x07require\x01\0\x03\0\x18hostd:plugin/typed@0.1.\
-0\x05\0\x01B\x02\x01@\0\0s\x04\0\x08identity\x01\0\x03\0\x19hostd:plugin/caller@\
-0.1.0\x05\x01\x01B\x08\x01@\0\0y\x04\0\x08selected\x01\0\x01@\x01\x06numbery\x01\
-\0\x04\0\x06select\x01\x01\x01@\0\x01\0\x04\0\x05clear\x01\x02\x01@\x02\x03oney\x05\
-othery\x01\0\x04\0\x04swap\x01\x03\x03\0\x1chostd:plugin/databases@0.1.0\x05\x02\
-\x01B\x16\x01p}\x01k\0\x01r\x05\x05start\0\x03end\x01\x07reverse\x7f\x09keys-onl\
-y\x7f\x05limity\x04\0\x05range\x03\0\x02\x01@\x01\x03key\0\0\x01\x04\0\x03get\x01\
-\x04\x01p\0\x01p\x01\x01@\x01\x04keys\x05\0\x06\x04\0\x08get-many\x01\x07\x01@\x02\
-\x03key\0\x05value\0\x01\0\x04\0\x03put\x01\x08\x01@\x01\x03key\0\x01\0\x04\0\x06\
-delete\x01\x09\x01o\x02\0\x01\x01p\x0a\x01@\x01\x06writes\x0b\x01\0\x04\0\x0bwri\
-te-batch\x01\x0c\x01@\x01\x05range\x03\0\0\x04\0\x04scan\x01\x0d\x01@\x01\x05ran\
-ge\x03\0w\x04\0\x0cdelete-range\x01\x0e\x03\0\x18hostd:plugin/state@0.1.0\x05\x03\
-\x01B\x02\x01@\0\0w\x04\0\x03now\x01\0\x03\0\x18hostd:plugin/clock@0.1.0\x05\x04\
-\x01B\x05\x01@\0\0w\x04\0\x04next\x01\0\x01p}\x01@\x01\x06lengthy\0\x01\x04\0\x05\
-bytes\x01\x02\x03\0\x19hostd:plugin/random@0.1.0\x05\x05\x01B\x08\x01p}\x01@\x02\
-\x02id\0\x02atw\x01\0\x04\0\x03set\x01\x01\x01@\x01\x02id\0\x01\0\x04\0\x06cance\
-l\x01\x02\x01kw\x01@\x01\x02id\0\0\x03\x04\0\x03get\x01\x04\x03\0\x18hostd:plugi\
-n/timer@0.1.0\x05\x06\x01B\x03\x01p}\x01@\x02\x05topics\x07payload\0\x01\0\x04\0\
-\x07publish\x01\x01\x03\0\x19hostd:plugin/events@0.1.0\x05\x07\x01B\x04\x01m\x05\
-\x05error\x04warn\x04info\x05debug\x05trace\x04\0\x05level\x03\0\0\x01@\x02\x05l\
-evel\x01\x07messages\x01\0\x04\0\x05write\x01\x02\x03\0\x16hostd:plugin/log@0.1.\
-0\x05\x08\x01B\x1e\x01p}\x01q\x08\x03nil\0\0\x02ok\0\0\x07integer\x01x\0\x06doub\
-le\x01u\0\x04text\x01s\0\x05bytes\x01\0\0\x05array\x01y\0\x03map\x01y\0\x04\0\x05\
-token\x03\0\x01\x01p\x02\x04\0\x05reply\x03\0\x03\x01r\x02\x04codes\x07messages\x04\
-\0\x07refusal\x03\0\x05\x01q\x04\x09not-found\x01s\0\x10invalid-argument\x01s\0\x0b\
-wrong-arity\x01s\0\x08rejected\x01\x06\0\x04\0\x09rejection\x03\0\x07\x01r\x03\x04\
-last}\x05bytesy\x07counted\x7f\x04\0\x04tail\x03\0\x09\x01p\x0a\x01r\x04\x06pref\
-ix\0\x05shown\0\x07escaped\x7f\x05tails\x0b\x04\0\x0cwatched-part\x03\0\x0c\x01m\
-\x02\x04read\x05write\x04\0\x06access\x03\0\x0e\x01q\x05\x08required\0\0\x08opti\
-onal\0\0\x08repeated\0\0\x07keyword\x01s\0\x04flag\x01s\0\x04\0\x0dargument-kind\
-\x03\0\x10\x01m\x04\x07integer\x06double\x04text\x05bytes\x04\0\x0dargument-type\
-\x03\0\x12\x01r\x05\x04names\x04kind\x11\x05value\x13\x06is-key\x7f\x06secret\x7f\
-\x04\0\x08argument\x03\0\x14\x01p\x15\x01ps\x01r\x06\x04names\x06access\x0f\x09a\
-rguments\x16\x07summarys\x07detailss\x08examples\x17\x04\0\x07command\x03\0\x18\x01\
-py\x01p\x19\x01r\x08\x04names\x07versions\x07summarys\x0dstate-versiony\x14reads\
--state-versions\x1a\x17migrates-state-versions\x1a\x0fmigrates-by-key\x7f\x08com\
-mands\x1b\x04\0\x0bdescription\x03\0\x1c\x03\0\x18hostd:plugin/types@0.1.0\x05\x09\
-\x02\x03\0\x09\x05token\x03\0\x05token\x03\0\x0a\x02\x03\0\x09\x09rejection\x03\0\
-\x05error\x03\0\x0c\x02\x03\0\x09\x0bdescription\x03\0\x0bdescription\x03\0\x0e\x02\
-\x03\0\x09\x0cwatched-part\x03\0\x0cwatched-part\x03\0\x10\x02\x03\0\x09\x05repl\
-y\x03\0\x05reply\x03\0\x12\x03\0\x09rejection\x03\0\x0c\x01@\0\0s\x04\0\x06schem\
-a\x01\x15\x01p}\x01p\x0b\x01j\x01\x17\x01\x0d\x01@\x02\x06writes\x7f\x04call\x16\
-\0\x18\x04\0\x0bcall-packed\x01\x19\x01@\0\0y\x04\0\x0edatabase-count\x01\x1a\x01\
-ps\x01@\0\0\x1b\x04\0\x10waiting-commands\x01\x1c\x01@\0\0\x0f\x04\0\x08describe\
-\x01\x1d\x01p\x11\x01@\0\0\x1e\x04\0\x07watched\x01\x1f\x01p\x16\x01j\x01\x13\x01\
-\x14\x01@\x02\x07commands\x09arguments\x20\0!\x04\0\x05apply\x01\"\x04\0\x05quer\
-y\x01\"\x01j\0\x01\x14\x01@\x01\x02id\x16\0#\x04\0\x04wake\x01$\x01k\x16\x01j\x01\
-%\x01\x14\x01@\x02\x0cfrom-versiony\x06cursor\x16\0&\x04\0\x07migrate\x01'\x01o\x02\
-\x16\x16\x01p(\x01j\x01)\x01\x14\x01@\x03\x0cfrom-versiony\x03key\x16\x05value\x16\
-\0*\x04\0\x0bmigrate-key\x01+\x04\0\x1fhostd:plugin/typed-plugin@0.1.0\x04\0\x0b\
-\x12\x01\0\x0ctyped-plugin\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwi\
-t-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xdf\x14\x01A\x02\x01\
+AN\x01B\x02\x01@\0\x01\0\x04\0\x07require\x01\0\x03\0\x18hostd:plugin/typed@0.1.\
+0\x05\0\x01B%\x01p}\x01q\x08\x03nil\0\0\x02ok\0\0\x07integer\x01x\0\x06double\x01\
+u\0\x04text\x01s\0\x05bytes\x01\0\0\x05array\x01y\0\x03map\x01y\0\x04\0\x05token\
+\x03\0\x01\x01p\x02\x04\0\x05reply\x03\0\x03\x01r\x02\x04codes\x07messages\x04\0\
+\x07refusal\x03\0\x05\x01q\x04\x09not-found\x01s\0\x10invalid-argument\x01s\0\x0b\
+wrong-arity\x01s\0\x08rejected\x01\x06\0\x04\0\x09rejection\x03\0\x07\x01o\x02ss\
+\x04\0\x06header\x03\0\x09\x01p\x0a\x01r\x04\x06status{\x07headers\x0b\x04body\0\
+\x09truncated\x7f\x04\0\x08response\x03\0\x0c\x01r\x02\x04codes\x07messages\x04\0\
+\x0bundelivered\x03\0\x0e\x01r\x03\x04last}\x05bytesy\x07counted\x7f\x04\0\x04ta\
+il\x03\0\x10\x01p\x11\x01r\x04\x06prefix\0\x05shown\0\x07escaped\x7f\x05tails\x12\
+\x04\0\x0cwatched-part\x03\0\x13\x01m\x02\x04read\x05write\x04\0\x06access\x03\0\
+\x15\x01q\x05\x08required\0\0\x08optional\0\0\x08repeated\0\0\x07keyword\x01s\0\x04\
+flag\x01s\0\x04\0\x0dargument-kind\x03\0\x17\x01m\x04\x07integer\x06double\x04te\
+xt\x05bytes\x04\0\x0dargument-type\x03\0\x19\x01r\x05\x04names\x04kind\x18\x05va\
+lue\x1a\x06is-key\x7f\x06secret\x7f\x04\0\x08argument\x03\0\x1b\x01p\x1c\x01ps\x01\
+r\x06\x04names\x06access\x16\x09arguments\x1d\x07summarys\x07detailss\x08example\
+s\x1e\x04\0\x07command\x03\0\x1f\x01py\x01p\x20\x01r\x08\x04names\x07versions\x07\
+summarys\x0dstate-versiony\x14reads-state-versions!\x17migrates-state-versions!\x0f\
+migrates-by-key\x7f\x08commands\"\x04\0\x0bdescription\x03\0#\x03\0\x18hostd:plu\
+gin/types@0.1.0\x05\x01\x02\x03\0\x01\x05reply\x02\x03\0\x01\x09rejection\x01B\x07\
+\x02\x03\x02\x01\x02\x04\0\x05reply\x03\0\0\x02\x03\x02\x01\x03\x04\0\x09rejecti\
+on\x03\0\x02\x01j\x01\x01\x01\x03\x01@\x02\x06targets\x09arguments\x01\0\x04\x04\
+\0\x04call\x01\x05\x03\0\x18hostd:plugin/calls@0.1.0\x05\x04\x02\x03\0\x01\x06he\
+ader\x01B\x08\x02\x03\x02\x01\x05\x04\0\x06header\x03\0\0\x01p\x01\x01p}\x01r\x08\
+\x08endpoints\x06methods\x04paths\x07headers\x02\x04body\x03\x0cordering-key\x03\
+\x07handlers\x07context\x03\x04\0\x07request\x03\0\x04\x01@\x01\x07request\x05\x01\
+\0\x04\0\x04send\x01\x06\x03\0\x19hostd:plugin/outbox@0.1.0\x05\x06\x01B\x02\x01\
+@\0\0s\x04\0\x08identity\x01\0\x03\0\x19hostd:plugin/caller@0.1.0\x05\x07\x01B\x08\
+\x01@\0\0y\x04\0\x08selected\x01\0\x01@\x01\x06numbery\x01\0\x04\0\x06select\x01\
+\x01\x01@\0\x01\0\x04\0\x05clear\x01\x02\x01@\x02\x03oney\x05othery\x01\0\x04\0\x04\
+swap\x01\x03\x03\0\x1chostd:plugin/databases@0.1.0\x05\x08\x01B\x16\x01p}\x01k\0\
+\x01r\x05\x05start\0\x03end\x01\x07reverse\x7f\x09keys-only\x7f\x05limity\x04\0\x05\
+range\x03\0\x02\x01@\x01\x03key\0\0\x01\x04\0\x03get\x01\x04\x01p\0\x01p\x01\x01\
+@\x01\x04keys\x05\0\x06\x04\0\x08get-many\x01\x07\x01@\x02\x03key\0\x05value\0\x01\
+\0\x04\0\x03put\x01\x08\x01@\x01\x03key\0\x01\0\x04\0\x06delete\x01\x09\x01o\x02\
+\0\x01\x01p\x0a\x01@\x01\x06writes\x0b\x01\0\x04\0\x0bwrite-batch\x01\x0c\x01@\x01\
+\x05range\x03\0\0\x04\0\x04scan\x01\x0d\x01@\x01\x05range\x03\0w\x04\0\x0cdelete\
+-range\x01\x0e\x03\0\x18hostd:plugin/state@0.1.0\x05\x09\x01B\x02\x01@\0\0w\x04\0\
+\x03now\x01\0\x03\0\x18hostd:plugin/clock@0.1.0\x05\x0a\x01B\x05\x01@\0\0w\x04\0\
+\x04next\x01\0\x01p}\x01@\x01\x06lengthy\0\x01\x04\0\x05bytes\x01\x02\x03\0\x19h\
+ostd:plugin/random@0.1.0\x05\x0b\x01B\x08\x01p}\x01@\x02\x02id\0\x02atw\x01\0\x04\
+\0\x03set\x01\x01\x01@\x01\x02id\0\x01\0\x04\0\x06cancel\x01\x02\x01kw\x01@\x01\x02\
+id\0\0\x03\x04\0\x03get\x01\x04\x03\0\x18hostd:plugin/timer@0.1.0\x05\x0c\x01B\x03\
+\x01p}\x01@\x02\x05topics\x07payload\0\x01\0\x04\0\x07publish\x01\x01\x03\0\x19h\
+ostd:plugin/events@0.1.0\x05\x0d\x01B\x04\x01m\x05\x05error\x04warn\x04info\x05d\
+ebug\x05trace\x04\0\x05level\x03\0\0\x01@\x02\x05level\x01\x07messages\x01\0\x04\
+\0\x05write\x01\x02\x03\0\x16hostd:plugin/log@0.1.0\x05\x0e\x02\x03\0\x01\x05tok\
+en\x03\0\x05token\x03\0\x0f\x02\x03\0\x01\x08response\x03\0\x08response\x03\0\x11\
+\x02\x03\0\x01\x0bundelivered\x03\0\x0bundelivered\x03\0\x13\x03\0\x05error\x03\0\
+\x03\x02\x03\0\x01\x0bdescription\x03\0\x0bdescription\x03\0\x16\x02\x03\0\x01\x0c\
+watched-part\x03\0\x0cwatched-part\x03\0\x18\x03\0\x05reply\x03\0\x02\x03\0\x09r\
+ejection\x03\0\x03\x01@\0\0s\x04\0\x06schema\x01\x1c\x01p}\x01p\x10\x01j\x01\x1e\
+\x01\x15\x01@\x02\x06writes\x7f\x04call\x1d\0\x1f\x04\0\x0bcall-packed\x01\x20\x01\
+j\x01\x12\x01\x14\x01j\0\x01\x15\x01@\x03\x07handlers\x07context\x1d\x07outcome!\
+\0\"\x04\0\x07respond\x01#\x01@\0\0y\x04\0\x0edatabase-count\x01$\x01ps\x01@\0\0\
+%\x04\0\x10waiting-commands\x01&\x01@\0\0\x17\x04\0\x08describe\x01'\x01p\x19\x01\
+@\0\0(\x04\0\x07watched\x01)\x01p\x1d\x01j\x01\x1a\x01\x1b\x01@\x02\x07commands\x09\
+arguments*\0+\x04\0\x05apply\x01,\x04\0\x05query\x01,\x01j\0\x01\x1b\x01@\x01\x02\
+id\x1d\0-\x04\0\x04wake\x01.\x01k\x1d\x01j\x01/\x01\x1b\x01@\x02\x0cfrom-version\
+y\x06cursor\x1d\00\x04\0\x07migrate\x011\x01o\x02\x1d\x1d\x01p2\x01j\x013\x01\x1b\
+\x01@\x03\x0cfrom-versiony\x03key\x1d\x05value\x1d\04\x04\0\x0bmigrate-key\x015\x04\
+\0\x1fhostd:plugin/typed-plugin@0.1.0\x04\0\x0b\x12\x01\0\x0ctyped-plugin\x03\0\0\
+\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x070.254.2\x10wit-bind\
+gen-rust\x060.60.0";
         };
     };
 }
@@ -3723,52 +4544,63 @@ pub use __export_typed_plugin_impl as export_plugin;
 )]
 #[doc(hidden)]
 #[allow(clippy::octal_escapes)]
-pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 2005] = *b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xb2\x0e\x01A\x02\x01\
-A\x1f\x01B\x02\x01@\0\x01\0\x04\0\x07require\x01\0\x03\0\x18hostd:plugin/typed@0\
-.1.0\x05\0\x01B\x02\x01@\0\0s\x04\0\x08identity\x01\0\x03\0\x19hostd:plugin/call\
-er@0.1.0\x05\x01\x01B\x08\x01@\0\0y\x04\0\x08selected\x01\0\x01@\x01\x06numbery\x01\
-\0\x04\0\x06select\x01\x01\x01@\0\x01\0\x04\0\x05clear\x01\x02\x01@\x02\x03oney\x05\
-othery\x01\0\x04\0\x04swap\x01\x03\x03\0\x1chostd:plugin/databases@0.1.0\x05\x02\
-\x01B\x16\x01p}\x01k\0\x01r\x05\x05start\0\x03end\x01\x07reverse\x7f\x09keys-onl\
-y\x7f\x05limity\x04\0\x05range\x03\0\x02\x01@\x01\x03key\0\0\x01\x04\0\x03get\x01\
-\x04\x01p\0\x01p\x01\x01@\x01\x04keys\x05\0\x06\x04\0\x08get-many\x01\x07\x01@\x02\
-\x03key\0\x05value\0\x01\0\x04\0\x03put\x01\x08\x01@\x01\x03key\0\x01\0\x04\0\x06\
-delete\x01\x09\x01o\x02\0\x01\x01p\x0a\x01@\x01\x06writes\x0b\x01\0\x04\0\x0bwri\
-te-batch\x01\x0c\x01@\x01\x05range\x03\0\0\x04\0\x04scan\x01\x0d\x01@\x01\x05ran\
-ge\x03\0w\x04\0\x0cdelete-range\x01\x0e\x03\0\x18hostd:plugin/state@0.1.0\x05\x03\
-\x01B\x02\x01@\0\0w\x04\0\x03now\x01\0\x03\0\x18hostd:plugin/clock@0.1.0\x05\x04\
-\x01B\x05\x01@\0\0w\x04\0\x04next\x01\0\x01p}\x01@\x01\x06lengthy\0\x01\x04\0\x05\
-bytes\x01\x02\x03\0\x19hostd:plugin/random@0.1.0\x05\x05\x01B\x08\x01p}\x01@\x02\
-\x02id\0\x02atw\x01\0\x04\0\x03set\x01\x01\x01@\x01\x02id\0\x01\0\x04\0\x06cance\
-l\x01\x02\x01kw\x01@\x01\x02id\0\0\x03\x04\0\x03get\x01\x04\x03\0\x18hostd:plugi\
-n/timer@0.1.0\x05\x06\x01B\x03\x01p}\x01@\x02\x05topics\x07payload\0\x01\0\x04\0\
-\x07publish\x01\x01\x03\0\x19hostd:plugin/events@0.1.0\x05\x07\x01B\x04\x01m\x05\
-\x05error\x04warn\x04info\x05debug\x05trace\x04\0\x05level\x03\0\0\x01@\x02\x05l\
-evel\x01\x07messages\x01\0\x04\0\x05write\x01\x02\x03\0\x16hostd:plugin/log@0.1.\
-0\x05\x08\x01B\x1e\x01p}\x01q\x08\x03nil\0\0\x02ok\0\0\x07integer\x01x\0\x06doub\
-le\x01u\0\x04text\x01s\0\x05bytes\x01\0\0\x05array\x01y\0\x03map\x01y\0\x04\0\x05\
-token\x03\0\x01\x01p\x02\x04\0\x05reply\x03\0\x03\x01r\x02\x04codes\x07messages\x04\
-\0\x07refusal\x03\0\x05\x01q\x04\x09not-found\x01s\0\x10invalid-argument\x01s\0\x0b\
-wrong-arity\x01s\0\x08rejected\x01\x06\0\x04\0\x09rejection\x03\0\x07\x01r\x03\x04\
-last}\x05bytesy\x07counted\x7f\x04\0\x04tail\x03\0\x09\x01p\x0a\x01r\x04\x06pref\
-ix\0\x05shown\0\x07escaped\x7f\x05tails\x0b\x04\0\x0cwatched-part\x03\0\x0c\x01m\
-\x02\x04read\x05write\x04\0\x06access\x03\0\x0e\x01q\x05\x08required\0\0\x08opti\
-onal\0\0\x08repeated\0\0\x07keyword\x01s\0\x04flag\x01s\0\x04\0\x0dargument-kind\
-\x03\0\x10\x01m\x04\x07integer\x06double\x04text\x05bytes\x04\0\x0dargument-type\
-\x03\0\x12\x01r\x05\x04names\x04kind\x11\x05value\x13\x06is-key\x7f\x06secret\x7f\
-\x04\0\x08argument\x03\0\x14\x01p\x15\x01ps\x01r\x06\x04names\x06access\x0f\x09a\
-rguments\x16\x07summarys\x07detailss\x08examples\x17\x04\0\x07command\x03\0\x18\x01\
-py\x01p\x19\x01r\x08\x04names\x07versions\x07summarys\x0dstate-versiony\x14reads\
--state-versions\x1a\x17migrates-state-versions\x1a\x0fmigrates-by-key\x7f\x08com\
-mands\x1b\x04\0\x0bdescription\x03\0\x1c\x03\0\x18hostd:plugin/types@0.1.0\x05\x09\
-\x02\x03\0\x09\x05token\x03\0\x05token\x03\0\x0a\x02\x03\0\x09\x09rejection\x03\0\
-\x05error\x03\0\x0c\x02\x03\0\x09\x0bdescription\x03\0\x0bdescription\x03\0\x0e\x02\
-\x03\0\x09\x0cwatched-part\x03\0\x0cwatched-part\x03\0\x10\x02\x03\0\x09\x05repl\
-y\x03\0\x05reply\x03\0\x12\x03\0\x09rejection\x03\0\x0c\x04\0?hostd:plugin/typed\
--plugin-with-all-of-its-exports-removed@0.1.0\x04\0\x0b2\x01\0,typed-plugin-with\
--all-of-its-exports-removed\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dw\
-it-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
+pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 2455] = *b"\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xf4\x11\x01A\x02\x01\
+A(\x01B\x02\x01@\0\x01\0\x04\0\x07require\x01\0\x03\0\x18hostd:plugin/typed@0.1.\
+0\x05\0\x01B%\x01p}\x01q\x08\x03nil\0\0\x02ok\0\0\x07integer\x01x\0\x06double\x01\
+u\0\x04text\x01s\0\x05bytes\x01\0\0\x05array\x01y\0\x03map\x01y\0\x04\0\x05token\
+\x03\0\x01\x01p\x02\x04\0\x05reply\x03\0\x03\x01r\x02\x04codes\x07messages\x04\0\
+\x07refusal\x03\0\x05\x01q\x04\x09not-found\x01s\0\x10invalid-argument\x01s\0\x0b\
+wrong-arity\x01s\0\x08rejected\x01\x06\0\x04\0\x09rejection\x03\0\x07\x01o\x02ss\
+\x04\0\x06header\x03\0\x09\x01p\x0a\x01r\x04\x06status{\x07headers\x0b\x04body\0\
+\x09truncated\x7f\x04\0\x08response\x03\0\x0c\x01r\x02\x04codes\x07messages\x04\0\
+\x0bundelivered\x03\0\x0e\x01r\x03\x04last}\x05bytesy\x07counted\x7f\x04\0\x04ta\
+il\x03\0\x10\x01p\x11\x01r\x04\x06prefix\0\x05shown\0\x07escaped\x7f\x05tails\x12\
+\x04\0\x0cwatched-part\x03\0\x13\x01m\x02\x04read\x05write\x04\0\x06access\x03\0\
+\x15\x01q\x05\x08required\0\0\x08optional\0\0\x08repeated\0\0\x07keyword\x01s\0\x04\
+flag\x01s\0\x04\0\x0dargument-kind\x03\0\x17\x01m\x04\x07integer\x06double\x04te\
+xt\x05bytes\x04\0\x0dargument-type\x03\0\x19\x01r\x05\x04names\x04kind\x18\x05va\
+lue\x1a\x06is-key\x7f\x06secret\x7f\x04\0\x08argument\x03\0\x1b\x01p\x1c\x01ps\x01\
+r\x06\x04names\x06access\x16\x09arguments\x1d\x07summarys\x07detailss\x08example\
+s\x1e\x04\0\x07command\x03\0\x1f\x01py\x01p\x20\x01r\x08\x04names\x07versions\x07\
+summarys\x0dstate-versiony\x14reads-state-versions!\x17migrates-state-versions!\x0f\
+migrates-by-key\x7f\x08commands\"\x04\0\x0bdescription\x03\0#\x03\0\x18hostd:plu\
+gin/types@0.1.0\x05\x01\x02\x03\0\x01\x05reply\x02\x03\0\x01\x09rejection\x01B\x07\
+\x02\x03\x02\x01\x02\x04\0\x05reply\x03\0\0\x02\x03\x02\x01\x03\x04\0\x09rejecti\
+on\x03\0\x02\x01j\x01\x01\x01\x03\x01@\x02\x06targets\x09arguments\x01\0\x04\x04\
+\0\x04call\x01\x05\x03\0\x18hostd:plugin/calls@0.1.0\x05\x04\x02\x03\0\x01\x06he\
+ader\x01B\x08\x02\x03\x02\x01\x05\x04\0\x06header\x03\0\0\x01p\x01\x01p}\x01r\x08\
+\x08endpoints\x06methods\x04paths\x07headers\x02\x04body\x03\x0cordering-key\x03\
+\x07handlers\x07context\x03\x04\0\x07request\x03\0\x04\x01@\x01\x07request\x05\x01\
+\0\x04\0\x04send\x01\x06\x03\0\x19hostd:plugin/outbox@0.1.0\x05\x06\x01B\x02\x01\
+@\0\0s\x04\0\x08identity\x01\0\x03\0\x19hostd:plugin/caller@0.1.0\x05\x07\x01B\x08\
+\x01@\0\0y\x04\0\x08selected\x01\0\x01@\x01\x06numbery\x01\0\x04\0\x06select\x01\
+\x01\x01@\0\x01\0\x04\0\x05clear\x01\x02\x01@\x02\x03oney\x05othery\x01\0\x04\0\x04\
+swap\x01\x03\x03\0\x1chostd:plugin/databases@0.1.0\x05\x08\x01B\x16\x01p}\x01k\0\
+\x01r\x05\x05start\0\x03end\x01\x07reverse\x7f\x09keys-only\x7f\x05limity\x04\0\x05\
+range\x03\0\x02\x01@\x01\x03key\0\0\x01\x04\0\x03get\x01\x04\x01p\0\x01p\x01\x01\
+@\x01\x04keys\x05\0\x06\x04\0\x08get-many\x01\x07\x01@\x02\x03key\0\x05value\0\x01\
+\0\x04\0\x03put\x01\x08\x01@\x01\x03key\0\x01\0\x04\0\x06delete\x01\x09\x01o\x02\
+\0\x01\x01p\x0a\x01@\x01\x06writes\x0b\x01\0\x04\0\x0bwrite-batch\x01\x0c\x01@\x01\
+\x05range\x03\0\0\x04\0\x04scan\x01\x0d\x01@\x01\x05range\x03\0w\x04\0\x0cdelete\
+-range\x01\x0e\x03\0\x18hostd:plugin/state@0.1.0\x05\x09\x01B\x02\x01@\0\0w\x04\0\
+\x03now\x01\0\x03\0\x18hostd:plugin/clock@0.1.0\x05\x0a\x01B\x05\x01@\0\0w\x04\0\
+\x04next\x01\0\x01p}\x01@\x01\x06lengthy\0\x01\x04\0\x05bytes\x01\x02\x03\0\x19h\
+ostd:plugin/random@0.1.0\x05\x0b\x01B\x08\x01p}\x01@\x02\x02id\0\x02atw\x01\0\x04\
+\0\x03set\x01\x01\x01@\x01\x02id\0\x01\0\x04\0\x06cancel\x01\x02\x01kw\x01@\x01\x02\
+id\0\0\x03\x04\0\x03get\x01\x04\x03\0\x18hostd:plugin/timer@0.1.0\x05\x0c\x01B\x03\
+\x01p}\x01@\x02\x05topics\x07payload\0\x01\0\x04\0\x07publish\x01\x01\x03\0\x19h\
+ostd:plugin/events@0.1.0\x05\x0d\x01B\x04\x01m\x05\x05error\x04warn\x04info\x05d\
+ebug\x05trace\x04\0\x05level\x03\0\0\x01@\x02\x05level\x01\x07messages\x01\0\x04\
+\0\x05write\x01\x02\x03\0\x16hostd:plugin/log@0.1.0\x05\x0e\x02\x03\0\x01\x05tok\
+en\x03\0\x05token\x03\0\x0f\x02\x03\0\x01\x08response\x03\0\x08response\x03\0\x11\
+\x02\x03\0\x01\x0bundelivered\x03\0\x0bundelivered\x03\0\x13\x03\0\x05error\x03\0\
+\x03\x02\x03\0\x01\x0bdescription\x03\0\x0bdescription\x03\0\x16\x02\x03\0\x01\x0c\
+watched-part\x03\0\x0cwatched-part\x03\0\x18\x03\0\x05reply\x03\0\x02\x03\0\x09r\
+ejection\x03\0\x03\x04\0?hostd:plugin/typed-plugin-with-all-of-its-exports-remov\
+ed@0.1.0\x04\0\x0b2\x01\0,typed-plugin-with-all-of-its-exports-removed\x03\0\0\0\
+G\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x070.254.2\x10wit-bindge\
+n-rust\x060.60.0";
 #[inline(never)]
 #[doc(hidden)]
 pub fn __link_custom_section_describing_imports() {

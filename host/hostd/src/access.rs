@@ -135,6 +135,7 @@ fn action(request: &Request) -> Action<'static> {
         | Request::Raft
         | Request::Clocks
         | Request::FailedTimerCounts
+        | Request::Endpoints
         | Request::Certificates { .. } => Action::Observe,
         Request::Member(_)
         | Request::Plugin { .. }
@@ -147,6 +148,8 @@ fn action(request: &Request) -> Action<'static> {
         | Request::Revoked
         | Request::FailedTimers { .. }
         | Request::ChangeTimers(_)
+        | Request::Outbox(_)
+        | Request::ChangeOutbox(_)
         | Request::Snapshot(_)
         | Request::Token(_) => Action::Administer,
     }

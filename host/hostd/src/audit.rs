@@ -241,6 +241,9 @@ pub(crate) fn subject(request: &Request) -> Option<String> {
         | Request::Schema { .. }
         | Request::Rows(_)
         | Request::FailedTimerCounts
+        | Request::Endpoints
+        | Request::Outbox(_)
+        | Request::ChangeOutbox(_)
         | Request::Watch(_) => return None,
     })
 }

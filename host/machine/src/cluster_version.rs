@@ -54,6 +54,12 @@ pub const VERSION_ATTEMPTS: u32 = 12;
 /// From this version on, a timer whose handler fails is kept, and can run again.
 pub const VERSION_FAILED_TIMERS: u32 = hostd_protocol::timers::CLUSTER_VERSION;
 
+/// From this version on, plugins can call each other, and no client has an identity that begins with `plugin:`.
+pub const VERSION_CALLS: u32 = 12;
+
+/// From this version on, there is an outbox.
+pub const VERSION_OUTBOX: u32 = hostd_protocol::outbox::CLUSTER_VERSION;
+
 /// The first version in which a trap costs all fuel if the engine does not know how much was used.
 pub(crate) const VERSION_TRAP_FUEL: u32 = 10;
 

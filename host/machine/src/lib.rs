@@ -56,8 +56,8 @@ mod writers;
 
 pub use catalogue::Catalogue;
 pub use cluster_version::{
-    VERSION_ATTEMPTS, VERSION_CERTIFICATES, VERSION_DATABASES, VERSION_DATES,
-    VERSION_FAILED_TIMERS, VERSION_SCHEMA,
+    VERSION_ATTEMPTS, VERSION_CALLS, VERSION_CERTIFICATES, VERSION_DATABASES, VERSION_DATES,
+    VERSION_FAILED_TIMERS, VERSION_OUTBOX, VERSION_SCHEMA,
 };
 pub use dates::{CORRECTION_NS, Dates};
 pub use fault::{Fault, OpenError};
@@ -73,7 +73,10 @@ pub use store::{FlushJob, Flushed, Frozen, InstallError, SnapshotReader, set_row
 pub use verification::{
     FoundRow, Names, Piece, RowLocation, Rows, RowsAnswer, RowsQuestion, Sum, Verifier,
 };
-pub use view::{Budget, InitialSnapshotCursor, InitialSnapshotPage, Query, QueryTime, View, Views};
+pub use view::{
+    Budget, InitialSnapshotCursor, InitialSnapshotPage, OutboxVersion, Query, QueryTime,
+    ReadyRequest, View, Views,
+};
 pub use watched::{LazyChanged, Past};
 
 pub use hostd_protocol::Revision;

@@ -165,11 +165,19 @@ pub enum Bug {
     SocketDropsSession,
     /// A watch of the WebSocket tells its client to resume at the last change, and not after it.
     SocketResumesEarly,
+    /// The writes of a nested call stay although it was rejected.
+    KeepRejectedCall,
+    /// A request stays in the outbox until its second response, so its handler runs twice.
+    RespondTwice,
+    /// Each leader sends a request with an idempotency key of its own.
+    KeyOfTheTerm,
+    /// The leader sends a request before the one with the same ordering key has ended.
+    IgnoreOrderingKey,
 }
 
 impl Bug {
     /// Every bug with its name on the command line.
-    pub const ALL: [(Bug, &'static str); 77] = [
+    pub const ALL: [(Bug, &'static str); 81] = [
         (Bug::AckBeforeFsync, "ack-before-fsync"),
         (Bug::SkipSync, "skip-sync"),
         (Bug::ReuseJournal, "reuse-journal"),
@@ -247,6 +255,10 @@ impl Bug {
         (Bug::ForgetAttempt, "forget-attempt"),
         (Bug::SocketDropsSession, "socket-drops-session"),
         (Bug::SocketResumesEarly, "socket-resumes-early"),
+        (Bug::KeepRejectedCall, "keep-rejected-call"),
+        (Bug::RespondTwice, "respond-twice"),
+        (Bug::KeyOfTheTerm, "key-of-the-term"),
+        (Bug::IgnoreOrderingKey, "ignore-ordering-key"),
     ];
 
     /// The bug with this name.

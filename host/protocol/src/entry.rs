@@ -3,6 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::outbox::{Delivery, OutboxChange};
 use crate::{Limits, PluginChange, PolicyChange, Revision, TimeNs, TimerChange, TokenChange};
 
 /// One log entry.
@@ -152,6 +153,16 @@ pub enum Command {
         /// What is changed.
         change: TimerChange,
     },
+    /// An operator changes endpoints or their requests. Logged from cluster version 12 on.
+    Outbox {
+        /// Who asked.
+        principal: String,
+        /// What is changed.
+        change: Box<OutboxChange>,
+    },
+    /// The leader has the end of a request of the outbox. Only the first one for a request counts. Logged from cluster
+    /// version 12 on.
+    Respond(Box<Delivery>),
 }
 
 impl Command {

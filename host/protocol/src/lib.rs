@@ -19,6 +19,7 @@ pub mod error;
 pub mod history;
 pub mod json;
 pub mod limits;
+pub mod outbox;
 pub mod outcome;
 pub mod plugin;
 pub mod policy;

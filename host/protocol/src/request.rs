@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
 pub use crate::call::{ARGUMENTS_MAX, Call, Consistency};
+use crate::outbox::{EndpointStatus, OutboxChange, OutboxPage, OutboxQuery};
 use crate::timers::{FailedTimerPage, TimerChange};
 use crate::{
     Candidate, CertificateWarning, ClockComparison, ClockInfo, DryRun, Limits, LogPage, Member,
@@ -160,6 +161,13 @@ pub enum Request {
         /// How long it blocks at most, in milliseconds. A retry has what is left.
         wait_ms: u64,
     },
+    /// The endpoints, each with its backlog. Answered by [`Response::Endpoints`]. Nodes with cluster version 12 or later
+    /// know it, and the next two.
+    Endpoints,
+    /// Lists requests of the outbox. Answered by [`Response::Outbox`].
+    Outbox(OutboxQuery),
+    /// Changes endpoints or their requests. Answered by [`Response::Reply`]: how many it has changed.
+    ChangeOutbox(Box<OutboxChange>),
 }
 
 /// A change of the membership.
@@ -254,4 +262,8 @@ pub enum Response {
         /// How long, in milliseconds; `None` for ever.
         wait_ms: Option<u64>,
     },
+    /// The endpoints, sorted by name.
+    Endpoints(Vec<EndpointStatus>),
+    /// Some requests of the outbox.
+    Outbox(OutboxPage),
 }

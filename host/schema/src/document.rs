@@ -31,6 +31,12 @@ pub struct Schema {
     /// The type as which it parses the ids of its timers; `None` if it has no handler for timers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timer: Option<Type>,
+    /// The commands of other plugins that it may call, each as `plugin.command`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub calls: Vec<String>,
+    /// Its handlers of responses to requests of the outbox.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub handlers: Vec<Handler>,
     /// What its migrations convert.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub conversions: Vec<Conversion>,
@@ -167,6 +173,16 @@ pub struct Job {
     pub key: Type,
     /// The type of their states.
     pub state: Type,
+}
+
+/// A handler of responses.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Handler {
+    /// Requests are stored with this name.
+    pub name: String,
+    /// The type of what the command passes to it, in the value encoding.
+    pub context: Type,
 }
 
 /// A function of a migration that converts the rows of one table, or the states of one kind of jobs.

@@ -33,7 +33,8 @@ pub use arguments::ABSENT;
 pub use call::{CommandSpec, ResolvedCall, ResolvedCommand, arguments_bytes};
 pub use compare::{Finding, Report, Severity, Upgrade};
 pub use document::{
-    Argument, Command, Conversion, Field, Index, Job, Kind, Schema, Table, Topic, Type, Variant,
+    Argument, Command, Conversion, Field, Handler, Index, Job, Kind, Schema, Table, Topic, Type,
+    Variant,
 };
 pub use invalid::Invalid;
 pub use merge::SCHEMA_BYTES_MAX;

@@ -21,6 +21,7 @@ const SHOWN_CHARS: usize = 100;
 pub(super) fn call(record: CallRecord) {
     let mut text = match &record.called {
         Called::Command { name, arguments } => words(name, arguments),
+        Called::Handler { name, .. } => format!("[response] {name}"),
         Called::Timer(id) => format!("[timer] {}", bytes(id)),
     };
     let _ = write!(

@@ -145,6 +145,7 @@ impl Service {
                 count,
             } => self.failed_timers(plugin.as_deref(), &from, count).await,
             Request::ChangeTimers(change) => self.change_timers(principal, change).await,
+            Request::Endpoints | Request::Outbox(_) | Request::ChangeOutbox(_) => todo!(),
             Request::Token(request) => self.tokens(principal, request).await,
             Request::Snapshot(request) => crate::snapshots::answer(&self.replica, request).await,
             Request::Watch(_) => Err(failure(

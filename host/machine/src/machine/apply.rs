@@ -225,6 +225,10 @@ impl Machine {
             Command::Timers { principal, change } => {
                 self.change_timers(moment, &principal, &change)
             }
+            Command::Outbox { principal, change } => {
+                self.change_outbox(moment, &principal, *change)
+            }
+            Command::Respond(delivery) => self.respond(moment, *delivery, events),
             Command::Dates { correction } => {
                 self.correct_dates(moment, correction);
                 Ok(Ok(Reply::Ok))

@@ -258,6 +258,7 @@ impl Machine {
             plugin_name: Arc::clone(&installed.name),
             access,
             migrating: code.migrating,
+            revision: moment.revision,
             time: CommandTime::new(moment.now, moment.now, self.state.system.dates),
             generator: Generator::new(moment.seed, moment.revision.position, origin.step),
             layers: self.state.layers.lend(),

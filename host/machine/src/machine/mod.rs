@@ -17,6 +17,7 @@ mod apply;
 mod call;
 mod checkpoint;
 mod migrate;
+mod outbox;
 mod plugins;
 mod record;
 mod retry;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use hostd_protocol::outbox::RequestId;
 use hostd_protocol::{Outcome, TimeNs};
 use serde_bytes::ByteBuf;
 
@@ -47,6 +48,17 @@ pub enum Called {
     },
     /// A timer's handler.
     Timer(Vec<u8>),
+    /// The handler of a response.
+    Handler {
+        /// Its name.
+        name: String,
+        /// The endpoint of the request.
+        endpoint: String,
+        /// The request.
+        id: RequestId,
+        /// The status of the response; `None` if the request was not delivered.
+        status: Option<u16>,
+    },
 }
 
 /// A change that a call made.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hostd_protocol::{Access, Limits, Rejection, RejectionCode, TimeNs};
+use hostd_protocol::{Access, Limits, Rejection, RejectionCode, Revision, TimeNs};
 use wasmtime::{ResourceLimiter, StoreContextMut};
 
 use super::errors::{out_of_fuel, out_of_memory, trapped};
@@ -70,6 +70,8 @@ pub(crate) struct Task {
     pub(crate) access: Access,
     /// Whether it migrates the state from an older schema version. Timers cannot be changed then.
     pub(crate) migrating: bool,
+    /// Its place in the log. A query has that of no command.
+    pub(crate) revision: Revision,
     pub(crate) time: CommandTime,
     pub(crate) generator: Generator,
     pub(crate) layers: Layers,

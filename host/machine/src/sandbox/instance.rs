@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use hostd_planted::{self as planted, Bug};
-use hostd_protocol::{Access, Outcome, PluginDescription, Rejection, Reply};
+use hostd_protocol::outbox::{self, HttpResponse};
+use hostd_protocol::{Access, Outcome, PluginDescription, Rejection, RejectionCode, Reply};
 use serde_bytes::ByteBuf;
 use wasmtime::Store;
 use wasmtime::component::{self, ComponentNamedList, InstancePre, Lift, Lower, TypedFunc};
@@ -12,6 +13,7 @@ use super::errors::{loses_fuel, sort, sorted};
 use super::host::{
     Event, HostState, MemoryLimiter, Scope, TABLE_ELEMENTS_MAX, TYPED_TABLE_ELEMENTS_MAX, Task,
 };
+use super::imports::outbox::{Response, Undelivered};
 use super::imports::typed;
 use super::output::Message;
 use super::slots::{Purpose, Slot};
@@ -57,6 +59,8 @@ type CallParameters<'a> = (&'a str, &'a [&'a [u8]]);
 type PackedParameters<'a> = (bool, &'a [u8]);
 type CallResults = (Result<Vec<Token>, Refused>,);
 
+type RespondParameters = (String, Vec<u8>, Result<Response, Undelivered>);
+
 type StepResults = (Result<Option<Vec<u8>>, Refused>,);
 type PairParameters = (u32, Arc<[u8]>, Arc<[u8]>);
 type PairResults = (Result<Vec<GuestPair>, Refused>,);
@@ -71,6 +75,7 @@ pub(crate) struct Instance {
     query: TypedFunc<CallParameters<'static>, CallResults>,
     call_packed: Option<TypedFunc<PackedParameters<'static>, CallResults>>,
     wake: TypedFunc<(Vec<u8>,), (Result<(), Refused>,)>,
+    respond: Option<TypedFunc<RespondParameters, (Result<(), Refused>,)>>,
     migrate: TypedFunc<(u32, Vec<u8>), StepResults>,
     migrate_key: TypedFunc<PairParameters, PairResults>,
     /// Reused for packing calls.
@@ -112,6 +117,7 @@ impl Instance {
                 query: instance.get_typed_func(&mut store, "query")?,
                 call_packed: instance.get_typed_func(&mut store, "call-packed").ok(),
                 wake: instance.get_typed_func(&mut store, "wake")?,
+                respond: instance.get_typed_func(&mut store, "respond").ok(),
                 migrate: instance.get_typed_func(&mut store, "migrate")?,
                 migrate_key: instance.get_typed_func(&mut store, "migrate-key")?,
                 store,
@@ -174,6 +180,26 @@ impl Instance {
                 (Ok(()),) => Ok(Ok(Reply::Ok)),
                 (Err(refused),) => Ok(Err(refused.into())),
             }
+        })
+    }
+
+    /// Runs the handler of a response.
+    pub(crate) fn respond(
+        &mut self,
+        task: Task,
+        (handler, context): (String, Vec<u8>),
+        outcome: Result<HttpResponse, outbox::Undelivered>,
+    ) -> Finished {
+        let function = self.respond;
+        let outcome = outcome.map(Response::from).map_err(Undelivered::from);
+        let handed = handler.len() + context.len() + outcome.as_ref().map_or(0, Response::bytes);
+        self.run(task, handed, |store| {
+            let Some(function) = function else {
+                let message = "this version of the plugin has no handlers for responses";
+                return Ok(Err(Rejection::new(RejectionCode::NotFound, message)));
+            };
+            let (result,) = function.call(store, (handler, context, outcome))?;
+            Ok(result.map(|()| Reply::Ok).map_err(Into::into))
         })
     }
 

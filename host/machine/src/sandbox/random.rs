@@ -48,6 +48,13 @@ impl Generator {
         })
     }
 
+    /// A number that is the same for all commands of one log entry, and another for any other entry of any cluster. It
+    /// tells nothing about their random numbers.
+    pub(crate) fn entry_fingerprint(&self) -> u64 {
+        let hash = blake3::derive_key("hostd entry fingerprint", &self.seed);
+        u64::from_le_bytes(*hash.first_chunk().expect("a hash has 32 bytes"))
+    }
+
     pub(crate) fn next(&mut self) -> u64 {
         self.made().next_u64()
     }

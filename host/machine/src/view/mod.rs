@@ -13,6 +13,7 @@
 //! It must not know: the machine, and where entries come from.
 
 mod initial_snapshot;
+mod outbox;
 mod plugins;
 mod query;
 mod rows;
@@ -33,6 +34,7 @@ use hostd_schema::{CommandSpec, Report};
 use serde_bytes::ByteBuf;
 
 pub use initial_snapshot::{InitialSnapshotCursor, InitialSnapshotPage};
+pub use outbox::{OutboxVersion, ReadyRequest};
 pub use query::{Budget, Query, QueryTime};
 
 use crate::catalogue::Catalogue;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use hostd_planted::{self as planted, Bug};
-use hostd_protocol::{Access, Call, Outcome, Rejection, RejectionCode, TimeNs};
+use hostd_protocol::{Access, Call, Outcome, Rejection, RejectionCode, Revision, TimeNs};
 use serde_bytes::ByteBuf;
 
 use super::View;
@@ -200,6 +200,7 @@ impl View {
             migrating: false,
             plugin_name: Arc::clone(&target.installed.name),
             access: Access::Read,
+            revision: Revision::start_of(0),
             time,
             generator: Generator::new(&seed, u32::MAX, 0),
             layers: self.layers.snapshot(),

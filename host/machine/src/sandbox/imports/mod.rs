@@ -1,10 +1,12 @@
 //! The functions that a plugin can import: one file for each interface of `wit/`, with the same name.
 
 pub(super) mod caller;
+pub(super) mod calls;
 mod clock;
 pub(super) mod databases;
 mod events;
 mod log;
+pub(super) mod outbox;
 pub(super) mod random;
 mod state;
 mod timer;
@@ -15,12 +17,14 @@ use wasmtime::component::Linker;
 use super::host::HostState;
 
 /// Every interface that a component may import.
-pub(super) const INTERFACES: [&str; 10] = [
+pub(super) const INTERFACES: [&str; 12] = [
     caller::INTERFACE,
+    calls::INTERFACE,
     clock::INTERFACE,
     databases::INTERFACE,
     events::INTERFACE,
     log::INTERFACE,
+    outbox::INTERFACE,
     random::INTERFACE,
     state::INTERFACE,
     timer::INTERFACE,
@@ -30,10 +34,12 @@ pub(super) const INTERFACES: [&str; 10] = [
 
 pub(super) fn add_all(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
     caller::add(linker)?;
+    calls::add(linker)?;
     clock::add(linker)?;
     databases::add(linker)?;
     events::add(linker)?;
     log::add(linker)?;
+    outbox::add(linker)?;
     random::add(linker)?;
     state::add(linker)?;
     timer::add(linker)?;

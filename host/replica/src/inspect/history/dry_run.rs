@@ -25,7 +25,7 @@ type CallPosition = (u64, u32, Option<Vec<u8>>);
 fn call_position(record: &CallRecord) -> CallPosition {
     let timer = match &record.called {
         Called::Timer(id) => Some(id.clone()),
-        Called::Command { .. } => None,
+        Called::Command { .. } | Called::Handler { .. } => None,
     };
     (record.index, record.offset, timer)
 }
@@ -179,6 +179,11 @@ impl Run {
                 name.clone(),
                 arguments.clone(),
             ),
+            Called::Handler { name, .. } => Logged::Own {
+                principal: String::new(),
+                what: "response".into(),
+                detail: name.clone(),
+            },
             Called::Timer(id) => Logged::Own {
                 principal: String::new(),
                 what: "timer".into(),
@@ -202,7 +207,7 @@ impl Run {
             Called::Command { name, .. } => {
                 takes_secret(&self.plugins, self.record.plugin.as_deref(), name)
             }
-            Called::Timer(_) => false,
+            Called::Timer(_) | Called::Handler { .. } => false,
         }
     }
 
@@ -213,7 +218,7 @@ impl Run {
             Called::Command { name, .. } => {
                 without_secret_fields(&self.plugins, self.record.plugin.as_deref(), name, outcome)
             }
-            Called::Timer(_) => outcome,
+            Called::Timer(_) | Called::Handler { .. } => outcome,
         }
     }
 

@@ -195,6 +195,8 @@ pub(super) fn logged(plugins: &Catalogue, command: Command) -> Logged {
             let detail = format!("{} {}", change.verb(), change.subject());
             own(&principal, "timer", detail)
         }
+        Command::Outbox { principal, .. } => own(&principal, "outbox", String::new()),
+        Command::Respond(_) => own("", "response", String::new()),
         Command::Token { principal, change } => {
             let (what, detail) = token_words(&change);
             own(&principal, what, detail)

@@ -1,0 +1,1 @@
+//! Sends the HTTP requests of the outbox while this node leads, and logs their responses.

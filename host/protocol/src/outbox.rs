@@ -1,0 +1,269 @@
+//! The outbox: endpoints that operators add, HTTP requests that plugins ask for, and how these end.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use serde_bytes::ByteBuf;
+
+use crate::TimeNs;
+
+/// The first cluster version with an outbox. Older nodes do not know the requests about it.
+pub const CLUSTER_VERSION: u32 = 12;
+
+/// Requests that one change affects, and that one page lists.
+pub const REQUESTS_MAX: usize = 1_000;
+
+/// A request's number. Numbers rise in the order of the log, over all endpoints, and are never used again.
+pub type RequestId = u64;
+
+/// An HTTP header: its name in lowercase, and its value.
+pub type Header = (String, String);
+
+/// Where plugins may send requests, and how. It contains no secret, only names of files in each node's directory of
+/// secrets.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Endpoint {
+    /// The name that plugins use.
+    pub name: String,
+    /// Base URLs of one service. The leader goes on to the next when one fails.
+    pub urls: Vec<String>,
+    /// The plugins that may use it.
+    pub plugins: BTreeSet<String>,
+    /// Sent with each request, in place of a plugin's headers of these names.
+    pub headers: Vec<Header>,
+    /// The same, but each value is the name of the file that has it.
+    pub secret_headers: Vec<Header>,
+    /// The file with the secrets that sign each attempt, by the Standard Webhooks convention.
+    pub signing_secret: Option<String>,
+    /// Certificates in PEM that are trusted instead of the system's.
+    pub ca: Option<String>,
+    /// The file with a client certificate and its key, in PEM.
+    pub client_certificate: Option<String>,
+    /// Attempts that are under way at the same time.
+    pub concurrency: u32,
+    /// How long an attempt may take, with the body of its response.
+    pub timeout_ms: u64,
+    /// Attempts of one leader after which a request is undelivered; `None` for no limit.
+    pub attempts_max: Option<u32>,
+    /// Time since a leader's first attempt after which a request is undelivered.
+    pub retry_for_ms: u64,
+    /// The longest pause between two attempts, unless `Retry-After` asks for more.
+    pub backoff_ms_max: u64,
+    /// How much of a response's body is kept.
+    pub response_bytes_max: u64,
+    /// Requests in the backlog, with the failed ones. A command that adds another is refused with `no_space`.
+    pub backlog_max: u64,
+    /// Their size.
+    pub backlog_bytes_max: u64,
+}
+
+impl Endpoint {
+    /// An endpoint with the default settings, for no plugin yet.
+    pub fn new(name: impl Into<String>, urls: Vec<String>) -> Self {
+        Self {
+            name: name.into(),
+            urls,
+            plugins: BTreeSet::new(),
+            headers: Vec::new(),
+            secret_headers: Vec::new(),
+            signing_secret: None,
+            ca: None,
+            client_certificate: None,
+            concurrency: 64,
+            timeout_ms: 30_000,
+            attempts_max: None,
+            retry_for_ms: 24 * 3_600_000,
+            backoff_ms_max: 30_000,
+            response_bytes_max: 1 << 20,
+            backlog_max: 10_000_000,
+            backlog_bytes_max: 8 << 30,
+        }
+    }
+}
+
+/// What a plugin asks to send.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HttpRequest {
+    /// In capitals.
+    pub method: String,
+    /// What follows the endpoint's URL.
+    pub path: String,
+    /// The plugin's headers.
+    pub headers: Vec<Header>,
+    /// The body.
+    pub body: ByteBuf,
+    /// The same in every attempt, and different for every other request of any cluster.
+    pub idempotency_key: String,
+}
+
+/// An endpoint's answer: see `response` in `wit/types.wit`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HttpResponse {
+    /// The status code.
+    pub status: u16,
+    /// The headers.
+    pub headers: Vec<Header>,
+    /// The body, or its beginning.
+    pub body: ByteBuf,
+    /// Whether the body was longer than [`Endpoint::response_bytes_max`].
+    pub truncated: bool,
+}
+
+/// Why an attempt has brought no response for the handler.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Undelivered {
+    /// What kind of failure.
+    pub code: UndeliveredCode,
+    /// One line for a person. It can get into the log and to the plugin, so it has no secret and no URL.
+    pub message: String,
+}
+
+/// Kinds of [`Undelivered`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum UndeliveredCode {
+    /// There was no connection, or it broke.
+    Unreachable,
+    /// The response was not complete in time.
+    Timeout,
+    /// The status was one that is retried.
+    Status,
+}
+
+impl UndeliveredCode {
+    /// The code as plugins and users see it.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Unreachable => "unreachable",
+            Self::Timeout => "timeout",
+            Self::Status => "status",
+        }
+    }
+}
+
+/// How a request has ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Delivery {
+    /// The endpoint's name.
+    pub endpoint: String,
+    /// The request.
+    pub id: RequestId,
+    /// The number of attempts that this leader has made.
+    pub attempts: u32,
+    /// The response, or the last failure.
+    pub outcome: Result<HttpResponse, Undelivered>,
+}
+
+/// An operator's change.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum OutboxChange {
+    /// Adds an endpoint, or replaces its settings. Its requests stay, and so does a pause.
+    SetEndpoint(Endpoint),
+    /// Removes an endpoint that has no requests.
+    RemoveEndpoint(String),
+    /// Stops sending to one endpoint, or to all, also to those that are added later.
+    Pause(Option<String>),
+    /// Ends a pause of one endpoint, or of all.
+    Resume(Option<String>),
+    /// A failed request with a response runs its handler again, and another failed one is sent again.
+    Retry(Selection),
+    /// Removes requests. Their handlers never run.
+    Drop(Selection),
+}
+
+/// Requests of one endpoint.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Selection {
+    /// The endpoint's name.
+    pub endpoint: String,
+    /// At most [`REQUESTS_MAX`]. Those that have ended meanwhile are passed over.
+    pub ids: Vec<RequestId>,
+}
+
+/// An endpoint with its backlog.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EndpointStatus {
+    /// Its settings.
+    pub endpoint: Endpoint,
+    /// Why nothing is sent; `None` if it is not paused.
+    pub paused: Option<Pause>,
+    /// Requests that are still to be answered.
+    pub pending: u64,
+    /// Requests that wait for an operator.
+    pub failed: u64,
+    /// Size of all of them.
+    pub bytes: u64,
+    /// The date on which the oldest pending request was made.
+    pub oldest: Option<TimeNs>,
+    /// Why the last attempt failed, if it did. Only the leader knows it.
+    pub last_error: Option<String>,
+}
+
+/// Why an endpoint is paused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Pause {
+    /// An operator has paused it.
+    Operator,
+    /// The cluster was restored or recovered, so its requests may have been answered before.
+    Restored,
+}
+
+/// Asks for a page of an endpoint's requests, in the order of their numbers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OutboxQuery {
+    /// The endpoint's name.
+    pub endpoint: String,
+    /// The failed requests, or else the pending ones.
+    pub failed: bool,
+    /// 0, or [`OutboxPage::next`] of the page before.
+    pub from: RequestId,
+    /// How many at most.
+    pub count: u32,
+}
+
+/// Some requests.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OutboxPage {
+    /// The requests.
+    pub requests: Vec<RequestInfo>,
+    /// Where the next page begins; `None` on the last one.
+    pub next: Option<RequestId>,
+}
+
+/// A request, for operators. Its query, headers and body are left out: they may be private.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RequestInfo {
+    /// Its number.
+    pub id: RequestId,
+    /// The plugin that made it.
+    pub plugin: String,
+    /// Its handler; empty if it has none.
+    pub handler: String,
+    /// Its method.
+    pub method: String,
+    /// The start of its path.
+    pub path: String,
+    /// Its idempotency key.
+    pub idempotency_key: String,
+    /// The date on which it was made.
+    pub created: TimeNs,
+    /// Where it stands.
+    pub state: RequestState,
+    /// How often it was sent. Of a pending request, only the leader knows it.
+    pub attempts: u32,
+    /// Why it has failed, or why the leader's last attempt did.
+    pub error: Option<String>,
+}
+
+/// Where a request stands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RequestState {
+    /// It is being sent, or will be.
+    Ready,
+    /// It waits for an earlier one with its ordering key.
+    Waiting,
+    /// Its handler has failed with a response. A retry runs the handler, and sends nothing.
+    HandlerFailed,
+    /// It was not delivered and no handler has dealt with that, or it has no handler and its status was not 2xx. A retry
+    /// sends it again.
+    DeliveryFailed,
+}
