@@ -76,6 +76,12 @@ func exportWake(address, size uint32) unsafe.Pointer {
 	return accepted(nil)
 }
 
+//go:wasmexport respond
+func exportRespond(_, _, _, _, _, _, _, _, _, _, _ uint32) unsafe.Pointer {
+	begin()
+	return rejected(Reject("unknown_handler", "the plugin has no response handlers"))
+}
+
 //go:wasmexport migrate
 func exportMigrate(from, address, size uint32) unsafe.Pointer {
 	cursor := host.Import(address, size)
