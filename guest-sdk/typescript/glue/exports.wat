@@ -71,6 +71,19 @@
   (memory.copy (i32.load (local.get $to)) (local.get $bytes) (local.get $size))
   (call $release (local.get $value)))
 
+;; Copies all items of such an array to the arena, as a list of byte strings. Returns its address and length.
+(func $lower-items (param $array i64) (result i32 i32)
+  (local $list i32) (local $length i32) (local $index i32)
+  (local.set $list (call $allocate (i32.shl (local.tee $length (call $length (local.get $array))) (i32.const 3))))
+  (loop $next
+    (if (i32.lt_u (local.get $index) (local.get $length))
+      (then
+        (call $lower-item (local.get $array) (local.get $index) (i32.add (local.get $list) (i32.shl (local.get $index) (i32.const 3))))
+        (local.set $index (i32.add (local.get $index) (i32.const 1)))
+        (br $next))))
+  (local.get $list)
+  (local.get $length))
+
 ;; Calls `dispatch`, and sets the case of the result. If it is an error, this lowers the rejection and returns null.
 (func $call (param $operation i32) (param $subject i64) (result i64)
   (local $value i64)
@@ -99,16 +112,16 @@
   (global.set $consumed (i32.const 1))
   (global.get $result))
 
-;; Makes the result a list of `$count` items of 16 bytes, and returns their address.
-(func $result-list (param $count i32) (result i32)
-  (i32.store offset=4 (global.get $result) (call $allocate (i32.shl (local.get $count) (i32.const 4))))
-  (i32.store offset=8 (global.get $result) (local.get $count))
-  (i32.load offset=4 (global.get $result)))
+(func $set-result-list (param $list i32) (param $count i32)
+  (i32.store offset=4 (global.get $result) (local.get $list))
+  (i32.store offset=8 (global.get $result) (local.get $count)))
 
-(func $lower-tokens (param $reply i64)
+;; Copies the `Tokens` of src/tokens.ts to the arena, and returns their address and number.
+(func $lower-tokens (param $reply i64) (result i32 i32)
   (local $token i32) (local $index i32) (local $length i32) (local $case i32) (local $value i64)
   (local.set $length (call $length (local.get $reply)))
-  (local.set $token (call $result-list (i32.shr_u (local.get $length) (i32.const 1))))
+  (local.tee $token (call $allocate (i32.shl (local.get $length) (i32.const 3))))
+  (i32.shr_u (local.get $length) (i32.const 1))
   (loop $next
     (local.set $case (i32.wrap_i64 (call $JS_GetPropertyUint32 (global.get $context) (local.get $reply) (local.get $index))))
     (local.set $index (i32.add (local.get $index) (i32.const 1)))
@@ -130,9 +143,11 @@
   (local.set $reply (call $call (local.get $writes) (call $new-string (local.get $name) (local.get $name-size))))
   (block $lowered
     (br_if $lowered (i64.eq (local.get $reply) (global.get $NULL)))
-    (if (i32.eq (call $tag (local.get $reply)) (global.get $OBJECT)) (then (call $lower-tokens (local.get $reply)) (br $lowered)))
+    (if (i32.eq (call $tag (local.get $reply)) (global.get $OBJECT))
+      (then (call $set-result-list (call $lower-tokens (local.get $reply))) (br $lowered)))
     ;; The reply is one token: ok, which is case 1, or an integer.
-    (i32.store (local.tee $token (call $result-list (i32.const 1))) (i32.const 1))
+    (call $set-result-list (local.tee $token (call $allocate (i32.const 16))) (i32.const 1))
+    (i32.store (local.get $token) (i32.const 1))
     (br_if $lowered (i64.eq (local.get $reply) (global.get $UNDEFINED)))
     (i32.store (local.get $token) (i32.const 2))
     (i64.store offset=8 (local.get $token) (call $integer (local.get $reply))))
@@ -179,18 +194,10 @@
 
 (func (export "migrate-key") (param $from i32) (param $key i32) (param $key-size i32) (param $value i32) (param $size i32)
   (result i32)
-  (local $pairs i64) (local $length i32) (local $index i32) (local $list i32)
+  (local $pairs i64)
   (call $reserve-words (i32.const 2))
   (call $push-word (local.get $key) (local.get $key-size))
   (call $push-word (local.get $value) (local.get $size))
   (if (i64.ne (local.tee $pairs (call $call (i32.const 4) (call $version (local.get $from)))) (global.get $NULL))
-    (then
-      (local.set $list (call $result-list (i32.shr_u (local.tee $length (call $length (local.get $pairs))) (i32.const 1))))
-      (loop $next
-        (if (i32.lt_u (local.get $index) (local.get $length))
-          (then
-            (call $lower-item (local.get $pairs) (local.get $index)
-              (i32.add (local.get $list) (i32.shl (local.get $index) (i32.const 3))))
-            (local.set $index (i32.add (local.get $index) (i32.const 1)))
-            (br $next))))))
+    (then (call $set-result-list (i32.shr_u (call $lower-items (local.get $pairs)) (i32.const 1)))))
   (call $finish (local.get $pairs)))

@@ -42,9 +42,12 @@
 (import "engine" "JS_ValueToAtom" (func $JS_ValueToAtom (param i32 i64) (result i32)))
 
 (import "hostd:plugin/caller@0.1.0" "identity" (func $caller.identity (param i32)))
+(import "hostd:plugin/calls@0.1.0" "call" (func $calls.call (param i32 i32 i32 i32 i32)))
 (import "hostd:plugin/clock@0.1.0" "now" (func $clock.now (result i64)))
 (import "hostd:plugin/events@0.1.0" "publish" (func $events.publish (param i32 i32 i32 i32)))
 (import "hostd:plugin/log@0.1.0" "write" (func $log.write (param i32 i32 i32)))
+(import "hostd:plugin/outbox@0.1.0" "send"
+  (func $outbox.send (param i32 i32 i32 i32 i32 i32 i32 i32 i32 i32 i32 i32 i32 i32 i32 i32)))
 (import "hostd:plugin/random@0.1.0" "bytes" (func $random.bytes (param i32 i32)))
 (import "hostd:plugin/random@0.1.0" "next" (func $random.next (result i64)))
 (import "hostd:plugin/state@0.1.0" "delete" (func $state.delete (param i32 i32)))

@@ -38,6 +38,11 @@
   (global.set $blocks (local.get $block))
   (i32.add (local.get $block) (i32.const 8)))
 
+;; Frees the blocks now, so that JavaScript can use the memory of a large reply or response that it has copied.
+(func $clear-arena
+  (global.set $consumed (i32.const 1))
+  (drop (call $allocate (i32.const 0))))
+
 ;; The host knows the size of all that it hands in, so it never asks to grow an allocation.
 (func (export "cabi_realloc") (param i32 i32 i32) (param $size i32) (result i32)
   (call $allocate (local.get $size)))

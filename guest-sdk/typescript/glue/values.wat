@@ -84,6 +84,11 @@
 (func $new-string (param $bytes i32) (param $size i32) (result i64)
   (call $JS_NewStringLen (global.get $context) (local.get $bytes) (local.get $size)))
 
+;; The address and size of the string or list that is stored at `$at` in the canonical ABI.
+(func $span (param $at i32) (result i32 i32)
+  (i32.load (local.get $at))
+  (i32.load offset=4 (local.get $at)))
+
 ;; Appends a string as UTF-8. Returns 0 if it is not a string, or has a lone surrogate.
 (func $append-string (param $value i64) (result i32)
   (local $text i32) (local $end i32) (local $at i32) (local $fits i32)
