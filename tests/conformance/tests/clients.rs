@@ -53,7 +53,7 @@ fn redis_py() -> Result<()> {
         create.args(["-m", "venv"]).arg(&directory),
         "venv is needed",
     )?;
-    let install = ["-m", "pip", "install", "--quiet", "--requirement"];
+    let install = ["-m", "pip", "install", "--quiet", "--no-compile", "-r"];
     let mut install_it = Command::new(&python);
     install_it
         .args(install)

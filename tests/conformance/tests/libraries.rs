@@ -73,8 +73,9 @@ fn python() -> Result<()> {
     };
     let create = ["python3", "-m", "venv", "venv"];
     run(&mut command(&directory, &create), "venv is needed")?;
-    let install = ["-m", "pip", "install", "--quiet", "-r", "requirements.txt"];
-    run(&mut python(&install), "they come from PyPI")?;
+    let mut install = python(&["-m", "pip", "install", "--quiet", "--no-compile"]);
+    install.args(["-r", "requirements.txt"]);
+    run(&mut install, "they come from PyPI")?;
 
     let mut cluster = cluster()?;
     for (file, effect) in [

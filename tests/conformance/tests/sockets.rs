@@ -94,7 +94,7 @@ fn python() -> Result<()> {
     let project = Project::new("python", "python", "example.py")?;
     project.install(
         "python3 -m venv env
-         env/bin/pip install --quiet ../client pytest
+         env/bin/pip install --quiet --no-compile ../client pytest
          env/bin/pytest --quiet ../client",
     )?;
     project.run_example("env/bin/python example.py")?;

@@ -65,7 +65,7 @@ fn python(place: &Path) -> Result<Outcome> {
     let (environment, bindings) = (place.join("venv"), place.join("bindings"));
     let installed = |name: &str, words: &[&str]| command(environment.join("bin").join(name), words);
     passes(command("python3", &["-m", "venv"]).arg(&environment))?;
-    let mut pip = installed("pip", &["install", "--quiet"]);
+    let mut pip = installed("pip", &["install", "--quiet", "--no-compile"]);
     for directory in ["tests/lint", PYTHON_PLUGIN] {
         pip.arg(format!("--requirement={directory}/requirements.txt"));
     }

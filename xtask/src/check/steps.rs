@@ -9,14 +9,17 @@ use cluster_tests::{Tool, has, skip, workspace_root};
 use super::lanes::Lane;
 use super::{Outcome, advisories, boundaries, imports, lint, outside};
 use crate::build::{self, Build};
-use crate::{demo, package, run, sim};
+use crate::package::{self, Compression};
+use crate::{demo, run, sim};
 
 /// `cargo xtask test`. It needs only Rust, and has 25 minutes on two cores, most of which go into the build.
 pub(super) const SHORT: &[&Step] = &[&FMT, &BOUNDARIES, &UNIT, &STORIES, &EXCHANGES, &DEMO];
 
 /// `cargo xtask test --long`. Both suites together have an hour.
 ///
-/// Steps of one lane run in this order. Clippy and rustdoc keep cargo's lock, so they run while the stories need none.
+/// Steps of one lane run in this order. Clippy and rustdoc keep cargo's lock, so they run while the stories need none:
+/// as early as possible, but after a short step in which the stories get their turn. The lint is last, because what it
+/// installs makes cargo build hostctl again.
 pub(super) const LONG: &[&Step] = &[
     &DENY,
     &ADVISORIES,
@@ -26,12 +29,13 @@ pub(super) const LONG: &[&Step] = &[
     &PACKAGE,
     &NEMESIS,
     &OUTSIDE,
-    &FUZZ,
+    &DOCTESTS,
     &CLIPPY,
     &DOC,
-    &DOCTESTS,
+    &FUZZ,
     &TOOLS,
     &PLUGIN_CRATES,
+    &WITHOUT_SDK,
     &SIM,
     &LINT,
 ];
@@ -155,11 +159,10 @@ const DEMO: Step = Step {
 /// One at a time: a client's three nodes and its own build are enough.
 const CONFORMANCE: Step = Step {
     name: "conformance",
-    what: "Redis's clients, libraries and tests, plugins without an SDK, and the commands of the manual",
+    what: "Redis's clients, libraries and tests, and the commands of the manual",
     lane: Lane::Nodes,
     targets: &[
         "--test=clients",
-        "--test=languages",
         "--test=libraries",
         "--test=pages",
         "--test=redis_suite",
@@ -262,6 +265,14 @@ const PLUGIN_CRATES: Step = Step {
     run: |build| tests(build, PLUGIN_CRATES.targets, &[]),
 };
 
+const WITHOUT_SDK: Step = Step {
+    name: "without-sdk",
+    what: "plugins in C, JavaScript and Python are built as the manual says, and pass their scripts",
+    lane: Lane::Computing,
+    targets: &["--test=languages"],
+    run: |build| tests(build, WITHOUT_SDK.targets, &[]),
+};
+
 /// Always the same seeds, so that a run shows whether the code has changed for the worse. The limit is for machines that
 /// are far slower than CI's, or busy.
 const SIM: Step = Step {
@@ -324,7 +335,7 @@ fn tests(build: Build, targets: &[&str], arguments: &[&str]) -> Result<Outcome> 
 
 /// With the binaries that are built: tuned ones take an hour.
 fn package() -> Result<Outcome> {
-    let [archive, package] = package::pack_built(&build::quick_directory())?;
+    let [archive, package] = package::pack_built(&build::quick_directory(), Compression::Fast)?;
     // If the package cannot be installed here, the test writes the reason there.
     let skipped = tempfile::NamedTempFile::new()?;
     let mut test = Command::new(workspace_root().join("packaging/test"));

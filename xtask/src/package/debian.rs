@@ -16,8 +16,17 @@ const CONFIGURATION: &str = "/etc/hostd/hostd.toml";
 
 const SCRIPTS: [&str; 3] = ["postinst", "prerm", "postrm"];
 
+/// The level of xz.
+#[derive(Clone, Copy)]
+pub(crate) enum Compression {
+    /// For tests: a tenth of the time.
+    Fast = 0,
+    /// For users.
+    Small = 6,
+}
+
 /// Packs a tree. Needs `dpkg-deb`.
-pub(super) fn package(tree: &Path, directory: &Path) -> Result<PathBuf> {
+pub(super) fn package(tree: &Path, directory: &Path, compression: Compression) -> Result<PathBuf> {
     let root = directory.join("debian");
     if root.exists() {
         fs::remove_dir_all(&root)?;
@@ -41,7 +50,8 @@ pub(super) fn package(tree: &Path, directory: &Path) -> Result<PathBuf> {
 
     let package = directory.join(format!("hostd_{VERSION}_{}.deb", architecture()?));
     let mut pack = Command::new("dpkg-deb");
-    pack.args(["--root-owner-group", "-Zxz", "--build"]);
+    let level = format!("-z{}", compression as u8);
+    pack.args(["--root-owner-group", "-Zxz", &level, "--build"]);
     run::run(pack.arg(&root).arg(&package))?;
     fs::remove_dir_all(&root)?;
     Ok(package)

@@ -13,6 +13,7 @@ use std::process::Command;
 use anyhow::Result;
 use cluster_tests::target_directory;
 
+pub(crate) use self::debian::Compression;
 use crate::{plugins, run};
 
 /// The plugins that are of use as they are.
@@ -32,11 +33,11 @@ pub(crate) struct Options {
 /// Builds everything and packs it.
 pub(crate) fn run(options: &Options) -> Result<()> {
     plugins::build_named(&PLUGINS)?;
-    let packed = match &options.binaries {
-        Some(binaries) => pack_built(&std::path::absolute(binaries)?)?,
-        None => pack_built(&tuned::build(&directory()?)?)?,
+    let binaries = match &options.binaries {
+        Some(binaries) => std::path::absolute(binaries)?,
+        None => tuned::build(&directory()?)?,
     };
-    for file in packed {
+    for file in pack_built(&binaries, Compression::Small)? {
         let megabytes = fs::metadata(&file)?.len() as f64 / 1e6;
         println!("{} ({megabytes:.1} MB)", file.display());
     }
@@ -48,7 +49,7 @@ fn directory() -> Result<PathBuf> {
 }
 
 /// Packs programs, with the plugins that are built, and returns the archive and the package.
-pub(crate) fn pack_built(binaries: &Path) -> Result<[PathBuf; 2]> {
+pub(crate) fn pack_built(binaries: &Path, compression: Compression) -> Result<[PathBuf; 2]> {
     let directory = &directory()?;
     let platform = format!("{}-{}", std::env::consts::ARCH, std::env::consts::OS);
     let name = format!("hostd-{VERSION}-{platform}");
@@ -59,6 +60,6 @@ pub(crate) fn pack_built(binaries: &Path) -> Result<[PathBuf; 2]> {
     let mut tar = Command::new("tar");
     tar.args(["--owner=0", "--group=0", "-czf"]).arg(&archive);
     run::run(tar.arg("-C").arg(directory).arg(&name))?;
-    let package = debian::package(&tree, directory)?;
+    let package = debian::package(&tree, directory, compression)?;
     Ok([archive, package])
 }
