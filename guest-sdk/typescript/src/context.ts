@@ -1,9 +1,13 @@
 // What a command works on.
 
 import { type Bytes, toBytes, utf8 } from "./bytes";
+import { call, callByName } from "./calls";
+import type { Callee } from "./calls/callee";
+import type { Argument, Reply } from "./calls/untyped";
 import { collectionKey } from "./codec/packed";
 import { type Job, type JobKind, type ReadJob, StoredJob, jobKeys } from "./job";
 import { native } from "./native";
+import { Endpoint } from "./outbox/endpoint";
 import { type Random, random } from "./random";
 import { Rejection } from "./rejection";
 import { type Counter, type ReadCounter, type ReadState, type State, StoredCounter, state } from "./state";
@@ -39,8 +43,14 @@ export interface View<Code extends string = never> {
   timeOf(date: Date): bigint;
   /** The command's random numbers. `Math.random()` draws from them too. */
   readonly random: Random;
-  /** The client's identity. It is empty for a timer, a job and a migration. */
+  /** The client's identity. It is `plugin:NAME` in a nested call, and empty for a timer, job, handler or migration. */
   caller(): string;
+  /** Runs a declared command of another plugin inside this one, and returns its reply or throws its rejection. */
+  call<P extends unknown[], R>(callee: Callee<P, R, false>, ...args: NoInfer<P>): R;
+  /** The same without types. The arguments are in the order in which a client gives them, with keywords as strings. */
+  call(target: string, ...args: Argument[]): Reply;
+  /** The same without types, with the arguments by name. */
+  callByName(target: string, args: Readonly<Record<string, Argument>>): Reply;
   /** Makes a rejection with one of the command's `rejects`: `throw ctx.reject("sold_out", "no seat is left")`. */
   reject(code: Code, message: string): Rejection;
 }
@@ -52,6 +62,12 @@ export interface Context<Code extends string = never> extends View<Code> {
   readonly state: State;
   timer(id: TimerId): Timer;
   job<K, S>(kind: JobKind<K, S>, ...key: KeyParameter<NoInfer<K>>): Job<S>;
+  /** Runs a declared command of another plugin inside this one. If that is rejected, it has no effect, and this throws. */
+  call<P extends unknown[], R>(callee: Callee<P, R>, ...args: NoInfer<P>): R;
+  /** The same without types. The arguments are in the order in which a client gives them, with keywords as strings. */
+  call(target: string, ...args: Argument[]): Reply;
+  /** Opens an endpoint of the outbox, to send HTTP requests. */
+  endpoint(name: string): Endpoint;
   /** Opens a declared topic. */
   topic<T>(kind: TopicKind<T>): Topic<T>;
   /** Publishes any bytes on any topic, without a declaration. */
@@ -79,6 +95,9 @@ export const context: Context = Object.freeze<Context>({
   timeOf: (date) => timeOfDate(BigInt(date.getTime()) * 1_000_000n),
   random,
   caller: native.caller,
+  call: call as Context["call"],
+  callByName,
+  endpoint: (name) => new Endpoint(name),
   reject: (code, message) => new Rejection(code, message),
   topic: openTopic,
   publish: (topic, payload) => native.publish(utf8(topic), toBytes(payload, "payload")),

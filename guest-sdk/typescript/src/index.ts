@@ -5,10 +5,15 @@
  */
 
 export type { Bytes } from "./bytes";
+export { type Callee, type CalleeOptions, callee } from "./calls/callee";
+export type { Argument, Reply } from "./calls/untyped";
 export { type Awaitable, type Command, type CommandOptions, read, write } from "./command";
 export type { Context, View } from "./context";
 export { type Job, type JobKind, type JobOptions, type JobStatus, type ReadJob, job } from "./job";
 export { type Conversion, type ConversionOptions, type Pair, convertJob, convertTable } from "./migration";
+export type { Endpoint, Method, Path, RequestOptions } from "./outbox/endpoint";
+export { type Handler, type HandlerOptions, handler } from "./outbox/handler";
+export type { HttpResponse, Outcome, Undelivered } from "./outbox/response";
 export { type Plugin, type PluginOptions, plugin } from "./plugin";
 export type { Random } from "./random";
 export { Rejection } from "./rejection";
@@ -18,4 +23,4 @@ export type { Bounds, Query } from "./table/query";
 export { duration } from "./time";
 export { type ReadTimer, type Timer, type TimerId, type Wake, wake } from "./timer";
 export { type Topic, type TopicKind, topic } from "./topic";
-export { type Fields, type Infer, type Page, type Type, type Values, t } from "./types";
+export { type Fields, type Flag, type Infer, type Page, type Type, type Values, t } from "./types";

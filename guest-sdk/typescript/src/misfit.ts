@@ -5,9 +5,9 @@ export class Misfit extends TypeError {
   private path = "";
   private readonly problem: string;
 
-  constructor(wanted: string, value: unknown) {
+  constructor(wanted: string, value: unknown, kind = kindOf(value, wanted)) {
     super();
-    this.problem = `must be ${wanted}, but is ${kindOf(value, wanted)}`;
+    this.problem = `must be ${wanted}, but is ${kind}`;
     this.message = `the value ${this.problem}`;
   }
 

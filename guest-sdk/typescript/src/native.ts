@@ -1,5 +1,7 @@
 // The functions of glue/*.wat. They do not check their arguments' types, except as a plan says.
 
+import type { Tokens } from "./tokens";
+
 /** The address of a plan of codec/plan.ts, or 0 for a type that has none. */
 export type Plan = number;
 
@@ -60,6 +62,10 @@ export interface Native {
   publish(this: void, topic: Uint8Array, payload: Uint8Array): void;
   log(this: void, level: number, message: Uint8Array): void;
   caller(this: void): string;
+  /** Returns the reply. A rejection begins with its first text instead; then come its case and any second text. */
+  call(this: void, target: Uint8Array, args: Tokens): Tokens;
+  /** Endpoint, method, path, body, ordering key, handler and context, and then the headers' names and values in turn. */
+  send(this: void, parts: readonly (Uint8Array | string)[]): void;
   /** Ends the command with `trapped` and this line. hostd drops the instance. */
   crash(this: void, line: Uint8Array): never;
 }

@@ -28,7 +28,7 @@ export function isCompound(shape: Shape): boolean {
   return ["record", "list", "tuple", "map", "lazy"].includes(shape.kind);
 }
 
-function parseText(shape: Shape, text: string): unknown {
+export function parseText(shape: Shape, text: string): unknown {
   switch (shape.kind) {
     case "text":
       return shape.isCursor && !decodeCursor(text) ? undefined : text;

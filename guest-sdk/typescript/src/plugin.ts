@@ -1,10 +1,12 @@
 // How a plugin is declared.
 
 import type { Bytes } from "./bytes";
+import type { Callee } from "./calls/callee";
 import type { Awaitable, Command } from "./command";
 import type { Context } from "./context";
 import type { JobKind } from "./job";
 import type { Conversion, Pair } from "./migration";
+import type { Handler } from "./outbox/handler";
 import type { TableDefinition } from "./table";
 import type { Wake } from "./timer";
 import type { TopicKind } from "./topic";
@@ -25,6 +27,10 @@ export interface PluginOptions {
   topics?: readonly TopicKind[];
   /** All kinds of jobs that it uses. */
   jobs?: readonly JobKind[];
+  /** All commands of other plugins that it calls: callees, or names such as `kv.get`. */
+  calls?: readonly (Callee | string)[];
+  /** All handlers of responses that it uses. Keep one for as long as requests with it can be pending. */
+  handlers?: readonly Handler[];
   /** What is called when a timer is due. */
   wake?: Wake;
   /** Prefixes of plain keys that clients may watch. They see the keys without the prefix. */
@@ -61,5 +67,8 @@ export function plugin(options: PluginOptions): Plugin {
   if (migrates.length > 0 !== (isByKey || migrate !== undefined)) {
     throw new TypeError("a migration needs both `migrates`, and one of `conversions`, `migrateKey` and `migrate`");
   }
+  const names = (options.handlers ?? []).map(({ name }) => name);
+  const twice = names.find((name, index) => names.indexOf(name) !== index);
+  if (twice) throw new TypeError(`two handlers have the name '${twice}'`);
   return new Plugin(options);
 }

@@ -4,20 +4,9 @@ import { Misfit, within } from "./misfit";
 import * as shapes from "./shape";
 import type { Shape } from "./shape";
 import { formatDuration } from "./time";
-
-const NIL = 0;
-const OK = 1;
-const INTEGER = 2;
-const DOUBLE = 3;
-const TEXT = 4;
-const BYTES = 5;
-const ARRAY = 6;
-const MAP = 7;
+import { ARRAY, BYTES, DOUBLE, INTEGER, MAP, NIL, OK, TEXT, type Tokens } from "./tokens";
 
 const I64_MAX = 2n ** 63n - 1n;
-
-/** For each token, its case and its value. */
-type Tokens = (number | bigint | string | Uint8Array)[];
 
 /** What the glue takes: tokens, or one integer, or `undefined` for `OK`. */
 export type Reply = Tokens | number | bigint | undefined;
@@ -42,7 +31,7 @@ export function replier(shape: Shape): (value: unknown) => Reply {
 }
 
 /** `step` leads to the value from the one that contains it: a field's name, or an index. */
-function addAt(step: string | number, shape: Shape, value: unknown, out: Tokens): void {
+export function addAt(step: string | number, shape: Shape, value: unknown, out: Tokens): void {
   try {
     add(shape, value, out);
   } catch (error) {

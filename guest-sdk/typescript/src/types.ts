@@ -59,6 +59,11 @@ export class Type<T = unknown> {
   }
 }
 
+/** The type of an argument that is a keyword alone. */
+export interface Flag extends Type<boolean> {
+  readonly marks: Marks & { flag: string };
+}
+
 /** The TypeScript type of a {@link Type}: `type Order = Infer<typeof Order>`. */
 export type Infer<T extends Type> = T["inferred"];
 
@@ -226,7 +231,7 @@ export const t = {
     }),
 
   /** An argument that is a keyword alone, such as `NX`, anywhere after the others. */
-  flag: (keyword: string) => new Type<boolean>({ kind: "bool" }, { flag: keyword }),
+  flag: (keyword: string) => new Type<boolean>({ kind: "bool" }, { flag: keyword }) as Flag,
 
   /** Arguments that are given in turn, once or more often, as in `key value [key value ...]`. They come last. */
   alternating: <F extends Fields>(parts: F) => new Type<Values<F>[]>({ kind: "unit" }, { alternating: parts }),

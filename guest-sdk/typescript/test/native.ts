@@ -11,6 +11,9 @@ export const NOW = 1_000_000_000_000n;
 /** The words of the running call. */
 export const words: (string | Uint8Array)[] = [];
 
+/** The functions through which calls and requests leave the plugin. A test replaces them. */
+export const host: Pick<Native, "call" | "send"> = { call: () => [], send: () => undefined };
+
 const native: Partial<Native> = {
   toBytes: (text) => (text.isWellFormed() ? new TextEncoder().encode(text) : undefined),
   toText: (bytes) => Buffer.from(bytes).toString(),
@@ -20,6 +23,8 @@ const native: Partial<Native> = {
   runJobs: () => undefined,
   parseWord: (_text, index) => words[index],
   compare: Buffer.compare,
+  call: (target, args) => host.call(target, args),
+  send: (parts) => host.send(parts),
   plan: () => 0,
   atom: () => 0,
   now: () => NOW,

@@ -2,10 +2,11 @@
 
 import type { Parameter } from "../arguments";
 import { toBytes } from "../bytes";
+import { declaredName } from "../calls/callee";
 import { planOf } from "../codec/plan";
 import type { PluginOptions } from "../plugin";
 import type { Shape } from "../shape";
-import type { Handler } from "./dispatch";
+import type { Installed } from "./dispatch";
 
 /** What package.json says. */
 export interface Manifest {
@@ -17,7 +18,7 @@ export interface Manifest {
 /** The results of the plugin's constant exports. */
 export type Described = ReturnType<typeof describe>;
 
-export function describe(plugin: PluginOptions, handlers: Handler[], manifest: Manifest) {
+export function describe(plugin: PluginOptions, commands: Installed[], manifest: Manifest) {
   const name = plugin.name ?? manifest.name?.replace(/^@.*\//, "") ?? "";
   if (!/^[a-z][a-z\d-]*$/.test(name)) {
     throw new TypeError(
@@ -34,7 +35,7 @@ export function describe(plugin: PluginOptions, handlers: Handler[], manifest: M
       reads: plugin.reads ?? [],
       migrates,
       migratesByKey: migrates.length > 0 && !plugin.migrate,
-      commands: handlers.map(({ name, command, args }) => ({
+      commands: commands.map(({ name, command, args }) => ({
         name,
         writes: command.writes,
         arguments: args.parameters.map(describeArgument),
@@ -42,9 +43,9 @@ export function describe(plugin: PluginOptions, handlers: Handler[], manifest: M
         examples: command.examples ?? [],
       })),
     },
-    schema: schema(plugin, handlers),
+    schema: schema(plugin, commands),
     watched: (plugin.watched ?? []).map((prefix) => Array.from(toBytes(prefix, "watched"))),
-    waiting: handlers.filter(({ command }) => command.waits).map(({ name }) => name),
+    waiting: commands.filter(({ command }) => command.waits).map(({ name }) => name),
   };
 }
 
@@ -62,11 +63,11 @@ function splitHelp(help: string): { summary: string; details: string } {
   return { summary: summary.replace(/\s*\n\s*/g, " "), details: lines.join("\n") };
 }
 
-function schema(plugin: PluginOptions, handlers: Handler[]): object {
-  const { tables = [], topics = [], jobs = [], conversions = [], wake } = plugin;
+function schema(plugin: PluginOptions, commands: Installed[]): object {
+  const { tables = [], topics = [], jobs = [], calls = [], handlers = [], conversions = [], wake } = plugin;
   const types = new Types();
   return {
-    commands: handlers.map(({ name, command, args }) => ({
+    commands: commands.map(({ name, command, args }) => ({
       name,
       arguments: args.parameters.map(({ shape }) => ({ type: types.of(shape) })),
       reply: command.reply ? types.of(command.reply.shape) : "unit",
@@ -89,6 +90,8 @@ function schema(plugin: PluginOptions, handlers: Handler[]): object {
     topics: topics.map(({ name, payload }) => ({ name, payload: types.of(payload) })),
     jobs: jobs.map(({ name, key, state }) => ({ name, key: types.of(key), state: types.of(state) })),
     timer: wake && types.of(wake.id),
+    calls: [...new Set(calls.map(declaredName))],
+    handlers: handlers.map(({ name, context }) => ({ name, context: types.of(context) })),
     conversions: [
       ...conversions.map(({ from, subject, old }) => ({ from, ...subject, old: types.of(old) })),
       ...convertedAsBytes(plugin),

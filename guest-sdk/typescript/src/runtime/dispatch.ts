@@ -7,9 +7,10 @@ import type { Command } from "../command";
 import { context } from "../context";
 import { StoredJob, dueJob } from "../job";
 import { native } from "../native";
+import { type Ended, respond } from "../outbox/handler";
 import { parseWord, wanted } from "../parse";
 import type { PluginOptions } from "../plugin";
-import { Rejection } from "../rejection";
+import { type Lowered, Rejection, lower } from "../rejection";
 import { type Reply, replier } from "../replies";
 import { Rows } from "../table/rows";
 import { t } from "../types";
@@ -21,8 +22,9 @@ const { parseWords, runJobs, word } = native;
 // The operations of the glue. 0 is a read, and 1 a write.
 const WAKE = 2;
 const MIGRATE = 3;
+const RESPOND = 5;
 
-export interface Handler {
+export interface Installed {
   name: string;
   command: Command;
   args: Arguments;
@@ -35,10 +37,11 @@ const commands: Record<string, (() => Reply) | undefined>[] = [Object.create(nul
 const declarations = new Map<unknown, string>();
 
 /** Makes the plugin the one that `dispatch` runs. */
-export function install(options: PluginOptions): Handler[] {
+export function install(options: PluginOptions): Installed[] {
   plugin = options;
   for (const table of options.tables ?? []) table.rows = new Rows(table.layout);
-  for (const kind of [...(options.topics ?? []), ...(options.jobs ?? [])]) kind.isListed = true;
+  const { topics = [], jobs = [], handlers = [] } = options;
+  for (const kind of [...topics, ...jobs, ...handlers]) kind.isListed = true;
   return Object.entries(options.commands).map(([property, command]) => {
     const name = dashed(property);
     if (declarations.has(name)) throw new TypeError(`two commands have the name '${name}'`);
@@ -59,20 +62,21 @@ export function install(options: PluginOptions): Handler[] {
 }
 
 /**
- * Runs an export. `subject` is the name of a command, or the state version that is migrated. If the author's code
- * rejects, this throws the rejection as an array: its case in wit/types.wit, and its two texts.
+ * Runs an export. `subject` is the name of a command, the state version that is migrated, or a request that has ended.
+ * If the author's code rejects, this throws the rejection as `Lowered`.
  */
-export function dispatch(operation: number, subject: string | number): unknown {
+export function dispatch(operation: number, subject: string | number | Ended): unknown {
   try {
-    if (operation < WAKE) return (commands[operation]![subject] ?? unknown(subject))();
+    if (operation < WAKE) return (commands[operation]![subject as string] ?? unknown(subject as string))();
     if (operation === WAKE) return wake(word(0));
+    if (operation === RESPOND) return void settle(respond(plugin.handlers ?? [], context, subject as Ended));
     return operation === MIGRATE ? migrate(Number(subject), word(0)) : migrateKey(Number(subject), word(0), word(1));
   } catch (error) {
     throw refusal(error, declarations.get(subject));
   }
 }
 
-function unknown(name: string | number): never {
+function unknown(name: string): never {
   throw Rejection.invalidArgument(`unknown command '${name}'`);
 }
 
@@ -83,10 +87,10 @@ function crash(error: unknown, declaration: string): never {
   return native.crash(utf8(`${summary.replace(/\s*\n\s*/g, " ").toWellFormed()}\n`));
 }
 
-function refusal(error: unknown, declaration = ""): [number, string, string] {
+function refusal(error: unknown, declaration = ""): Lowered {
   if (!(error instanceof Rejection)) crash(error, declaration);
   // What the command has left runs now, where its writes are dropped.
-  for (let isDone = false; !isDone; ) {
+  for (let isDone = false; !isDone;) {
     try {
       runJobs();
       isDone = true;
@@ -95,9 +99,7 @@ function refusal(error: unknown, declaration = ""): [number, string, string] {
     }
   }
   unhandled = undefined;
-  const message = String(error.message).toWellFormed();
-  const known = ["not_found", "invalid_argument", "wrong_arity"].indexOf(error.code);
-  return known < 0 ? [3, String(error.code).toWellFormed(), message] : [known, message, ""];
+  return lower(error);
 }
 
 /** The reasons of promises that were rejected, and have no handler yet. */

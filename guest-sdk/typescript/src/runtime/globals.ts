@@ -86,5 +86,7 @@ export function installGlobals(): void {
   for (const name of ["setTimeout", "setInterval", "setImmediate"]) {
     Object.assign(globalThis, { [name]: refused(name, "a command runs to its end at once; use ctx.timer or a job") });
   }
-  Object.assign(globalThis, { fetch: refused("fetch", "every node must compute the same, so it has no network") });
+  Object.assign(globalThis, {
+    fetch: refused("fetch", "every node must compute the same; send the request through the outbox, with ctx.endpoint"),
+  });
 }
