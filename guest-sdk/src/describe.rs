@@ -27,7 +27,7 @@ pub struct PluginInfo {
     pub databases: u32,
     /// Its commands, a table for each group.
     pub commands: &'static [&'static [CommandInfo]],
-    /// What it stores and publishes.
+    /// What it stores, publishes and calls.
     pub data: DataInfo,
 }
 
@@ -152,6 +152,7 @@ impl PluginInfo {
     /// Whether it works only with a host that reads its schema.
     pub const fn needs_host(&self) -> bool {
         let mut needs = !self.data.tables.is_empty() || !self.data.topics.is_empty();
+        needs |= !self.data.calls.is_empty() || !self.data.handlers.is_empty();
         let mut groups = self.commands;
         while let [group, later @ ..] = groups {
             let mut commands = *group;

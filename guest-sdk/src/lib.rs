@@ -119,6 +119,12 @@
 //! For work that is too much for one command, a command starts a [job](Context::job) and replies at once. A method
 //! with [`#[step]`](macro@step) then does the work piece by piece.
 //!
+//! # Other plugins and the outside world
+//!
+//! [`View::call`] runs a command of another plugin inside this one, all or nothing. [`Context::endpoint`] adds an HTTP
+//! request to the [outbox], and a method with [`#[response]`](macro@response) gets the response. Both need a cluster of
+//! version 12.
+//!
 //! # Callers, databases, waiting
 //!
 //! [`View::caller`] tells who calls. With `#[plugin(databases = 16)]`, clients choose one of several [`Databases`]. A command
@@ -133,13 +139,16 @@ mod access;
 mod arguments;
 #[doc(hidden)]
 pub mod bindings;
+pub mod calls;
 mod clock;
 mod context;
 mod databases;
 mod describe;
 mod events;
+mod from_reply;
 pub mod log;
 mod memory;
+pub mod outbox;
 mod own;
 mod plugin;
 mod random;
@@ -160,9 +169,11 @@ pub use clock::Time;
 pub use context::{Context, View};
 pub use databases::Databases;
 pub use events::{Topic, TopicKind};
+pub use from_reply::FromReply;
 pub use hostd_sdk_macros::Record;
 pub use hostd_sdk_macros::{
-    IntoReply, StateValue, commands, migrate, migrate_key, plugin, read, step, wake, write,
+    FromReply, IntoReply, StateValue, commands, migrate, migrate_key, plugin, read, response, step,
+    wake, write,
 };
 pub use memory::CommandMemory;
 pub use own::OwnCommand;
@@ -170,6 +181,9 @@ pub use random::Random;
 pub use redis::{Blocking, ReplyShape};
 pub use rejection::{Refusal, Rejection};
 pub use replies::{IntoReply, Map as ReplyMap, Reply, ReplyBuffer};
+/// For `serde_json::json!` and `serde_json::Value` in requests and responses.
+#[cfg(feature = "serde")]
+pub use serde_json;
 pub use timer::Timer;
 pub use value::Value;
 pub use watched::{Tail, Watched};
@@ -179,10 +193,11 @@ pub type Result<T, E = Rejection> = core::result::Result<T, E>;
 
 /// The names that nearly every plugin uses.
 pub mod prelude {
+    pub use crate::outbox::{Response, Undelivered};
     pub use crate::{
-        Context, IntoReply, Key, Record, Rejection, Reply, Result, StateValue, Tail, Time, View,
-        Watched, commands, debug, error, info, migrate, migrate_key, plugin, read, step, trace,
-        wake, warn, write,
+        Context, FromReply, IntoReply, Key, Record, Rejection, Reply, Result, StateValue, Tail,
+        Time, View, Watched, commands, debug, error, info, migrate, migrate_key, plugin, read,
+        response, step, trace, wake, warn, write,
     };
     pub use core::time::Duration;
 }
@@ -210,6 +225,7 @@ pub mod __private {
     pub mod __sdk {
         pub use crate::arguments::Compound;
         pub use crate::describe::Kind;
+        pub use crate::from_reply::{Fields, items, unknown_variant, variant};
         pub use crate::plugin::Unit;
         pub use crate::redis::RedisInfo;
     }

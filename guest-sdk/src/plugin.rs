@@ -1,10 +1,11 @@
 //! Connects the exports of the plugin world with the code that the macros write.
 
 use crate::arguments::{Argument, Arguments, Errors};
-use crate::bindings::Guest;
 use crate::bindings::hostd::plugin::typed;
 use crate::bindings::hostd::plugin::types::{Description, Token, WatchedPart};
+use crate::bindings::{Guest, Response, Undelivered};
 use crate::describe::{CommandInfo, PluginInfo};
+use crate::outbox::Ended;
 use crate::redis::RedisInfo;
 use crate::replies::ReplyBuffer;
 use crate::{Context, IntoReply, Rejection, Result, View, Watched};
@@ -57,6 +58,12 @@ pub trait Plugin {
     fn step(ctx: &mut Context, id: &[u8]) -> Option<Result<()>> {
         let _ = (ctx, id);
         None
+    }
+
+    /// A request of the outbox has ended.
+    fn respond(ctx: &mut Context, ended: Ended) -> Result<()> {
+        let _ = ctx;
+        Err(ended.unknown())
     }
 
     /// Changes state of another layout into this version's, one step at a time.
@@ -152,10 +159,16 @@ impl<P: Plugin> Guest for P {
 
     fn respond(
         handler: String,
-        _context: Vec<u8>,
-        _outcome: core::result::Result<crate::bindings::Response, crate::bindings::Undelivered>,
+        context: Vec<u8>,
+        outcome: Result<Response, Undelivered>,
     ) -> Result<()> {
-        Err(Rejection::not_found(format!("no handler '{handler}'")))
+        start();
+        let ended = Ended {
+            handler,
+            context,
+            outcome,
+        };
+        P::respond(&mut Context::new(), ended)
     }
 
     fn migrate(from_version: u32, cursor: Vec<u8>) -> Result<Option<Vec<u8>>> {
@@ -167,6 +180,11 @@ impl<P: Plugin> Guest for P {
         start();
         P::migrate_key(from_version, key, value)
     }
+}
+
+/// Makes a plugin that contains the caller import `typed`, so that an older cluster refuses it. It calls nothing.
+pub(crate) fn import_typed() {
+    core::hint::black_box::<fn()>(typed::require);
 }
 
 /// Runs a write command or a read command. Not inlined, so that a plugin has its commands' code once.

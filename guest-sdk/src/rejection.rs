@@ -26,4 +26,25 @@ impl Rejection {
     pub fn wrong_arity(message: impl Into<String>) -> Self {
         Rejection::WrongArity(message.into())
     }
+
+    /// Its code, to tell why a [call](crate::View::call) was rejected: `not_found`, `invalid_argument`, `wrong_arity`,
+    /// a plugin's own code, or one of hostd such as `trapped`.
+    pub fn code(&self) -> &str {
+        match self {
+            Rejection::NotFound(_) => "not_found",
+            Rejection::InvalidArgument(_) => "invalid_argument",
+            Rejection::WrongArity(_) => "wrong_arity",
+            Rejection::Rejected(refusal) => &refusal.code,
+        }
+    }
+
+    /// One line for a person.
+    pub fn message(&self) -> &str {
+        match self {
+            Rejection::NotFound(message)
+            | Rejection::InvalidArgument(message)
+            | Rejection::WrongArity(message) => message,
+            Rejection::Rejected(refusal) => &refusal.message,
+        }
+    }
 }

@@ -3,6 +3,7 @@
 use core::fmt::Write as _;
 use core::time::Duration;
 use std::collections::BTreeMap;
+use std::vec;
 
 use crate::bindings::hostd::plugin::types::Token;
 use crate::schema::{Type, Types};
@@ -29,6 +30,27 @@ pub enum Reply {
     Map(Vec<(Reply, Reply)>),
 }
 
+impl Reply {
+    /// Takes one value off the front of tokens. hostd has checked that they are complete, and not nested too deep.
+    pub(crate) fn take(tokens: &mut vec::IntoIter<Token>) -> Self {
+        match tokens.next() {
+            None | Some(Token::Nil) => Reply::Nil,
+            Some(Token::Ok) => Reply::Ok,
+            Some(Token::Integer(number)) => Reply::Integer(number),
+            Some(Token::Double(number)) => Reply::Double(number),
+            Some(Token::Text(text)) => Reply::Text(text),
+            Some(Token::Bytes(bytes)) => Reply::Bytes(bytes),
+            Some(Token::Array(length)) => {
+                Reply::Array((0..length).map(|_| Self::take(tokens)).collect())
+            }
+            Some(Token::Map(length)) => {
+                let pair = |_| (Self::take(tokens), Self::take(tokens));
+                Reply::Map((0..length).map(pair).collect())
+            }
+        }
+    }
+}
+
 /// A type that a command can return.
 ///
 /// | type | reply |
@@ -45,6 +67,7 @@ pub enum Reply {
 /// | `BTreeMap`, [`ReplyMap`](crate::ReplyMap) | a map |
 /// | structs, enums with [`#[derive(IntoReply)]`](derive@crate::IntoReply) | a map of the fields, the variant's name or what it holds |
 /// | `Result` | what is inside, or a rejection |
+/// | `&T` | that of a clone |
 ///
 /// A type of your own appends exactly one value to the [`ReplyBuffer`]:
 ///
@@ -95,6 +118,11 @@ impl ReplyBuffer {
 
     pub(crate) fn into_tokens(self) -> Vec<Token> {
         self.0
+    }
+
+    /// Appends the values of another buffer.
+    pub(crate) fn append(&mut self, other: Self) {
+        self.0.extend(other.0);
     }
 
     fn push(&mut self, token: Token) {
@@ -335,6 +363,17 @@ impl IntoReply for Duration {
 
     fn reply_type(_: &mut Types) -> Type {
         Type::Duration
+    }
+}
+
+/// So that a call can borrow its arguments.
+impl<T: IntoReply + Clone> IntoReply for &T {
+    fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
+        T::clone(self).into_reply(out)
+    }
+
+    fn reply_type(types: &mut Types) -> Type {
+        T::reply_type(types)
     }
 }
 

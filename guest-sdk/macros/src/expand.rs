@@ -10,6 +10,7 @@ use crate::help;
 use crate::methods::{Command, Handler, Methods};
 use crate::parameter::Parameter;
 use crate::plugin::Arguments;
+use crate::response;
 use crate::schema;
 use crate::step;
 
@@ -53,6 +54,7 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
     let declarations = schema::declarations(&arguments, owner);
     let wake = methods.wake.as_ref().map(|handler| wake(owner, handler));
     let (job_kinds, step) = (step::constants(&methods), step::step(&methods));
+    let (handlers, respond) = (response::constants(&methods), response::respond(&methods));
     let migrate = methods
         .migrate
         .as_ref()
@@ -61,6 +63,7 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
     Ok(quote! {
         #block
         #job_kinds
+        #handlers
         #declarations
 
         const _: () = {
@@ -123,6 +126,7 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
 
                 #wake
                 #step
+                #respond
                 #migrate
 
                 #migrate_key
@@ -164,6 +168,7 @@ pub(crate) fn commands(arguments: TokenStream, item: TokenStream) -> Result<Toke
     let mut misplaced = handlers
         .map(|one| &one.method)
         .chain(methods.steps.iter().map(|one| &one.method))
+        .chain(methods.responses.iter().map(|one| &one.method))
         .chain(methods.conversions.iter().map(|one| &one.method));
     if let Some(method) = misplaced.next() {
         return Err(Error::new(
@@ -513,6 +518,17 @@ mod tests {
         assert!(with(quote!(groups = [a::B, C], errors = "redis")).is_ok());
         assert!(with(quote!(tables = [a::B], topics = [sold: Vec<Sale>, gone: u64])).is_ok());
         assert!(with(quote!(topics = [sold])).is_err());
+        assert!(with(quote!(calls = ["kv.get", "time-series.add", log::APPEND])).is_ok());
+        for (calls, advice) in [
+            (quote!("ticket"), "`plugin.command`"),
+            (quote!("kv.GET"), "lowercase"),
+            (quote!("kv.*"), "each command"),
+            (quote!("kv@3.get"), "without the database"),
+            (quote!("kv.get", "kv.get"), "twice"),
+        ] {
+            let error = with(quote!(calls = [#calls])).unwrap_err().to_string();
+            assert!(error.contains(advice), "{calls}: {error}");
+        }
         assert!(with(quote!(errors = "loud")).is_err());
         assert!(with(quote!(nmae = "x")).is_err());
     }

@@ -8,6 +8,7 @@
 
 mod conversion;
 mod expand;
+mod from_reply;
 mod help;
 mod methods;
 mod parameter;
@@ -16,6 +17,7 @@ mod record;
 mod redis;
 mod rejections;
 mod reply;
+mod response;
 mod schema;
 mod step;
 mod value;
@@ -60,6 +62,7 @@ use syn::Error;
 ///   does not compile;
 /// - `topics = [sold: Sale, …]`: topics whose events have a type. Each becomes a constant, here `Self::SOLD`, for
 ///   `Context::topic`;
+/// - `calls = ["ticket.ticket", …]`: the commands of other plugins that it may run with `Context::call`;
 /// - `groups = [path::Type, …]`: further commands, each type with [`macro@commands`] on an `impl`
 ///   block;
 /// - `state_version = N`: the layout of the state that this code writes, by default 1. Change it
@@ -71,7 +74,8 @@ use syn::Error;
 /// - `errors = "redis"`: use Redis's wording for errors about arguments.
 ///
 /// Methods with [`macro@write`] and [`macro@read`] are commands; at most one each has [`macro@wake`]
-/// and [`macro@migrate`]. Several can have [`macro@step`] or [`macro@migrate_key`]. Other methods stay as they are.
+/// and [`macro@migrate`]. Several can have [`macro@step`], [`macro@response`] or [`macro@migrate_key`]. Other methods
+/// stay as they are.
 #[proc_macro_attribute]
 pub fn plugin(arguments: TokenStream, item: TokenStream) -> TokenStream {
     finish(expand::plugin(arguments.into(), item.into()))
@@ -178,6 +182,23 @@ pub fn step(_: TokenStream, item: TokenStream) -> TokenStream {
     misplaced("step", item)
 }
 
+/// Marks a method that handles the end of an HTTP request. `hostd_sdk::outbox` has an example.
+///
+/// The method takes `(ctx, context, response: Result<Response, Undelivered>)`. The context is what the command has passed to
+/// `Request::then`, of any type that a [`Record`](derive@Record) can hold. A method that needs none leaves it out. The
+/// method returns nothing or `Result<()>`.
+///
+/// The macro adds a constant with the method's name in capitals, for `Request::then`. Requests are stored with the
+/// method's name; after renaming it, keep the old one with `#[response(name = "…")]`.
+///
+/// The method is atomic, can do all that a write command can, and takes effect exactly once for each request. If it
+/// returns an error, panics or runs out of fuel, it has no effect, and hostd keeps the request as a failed one.
+/// `hostctl outbox retry` then runs the method again with the same response, or sends an undelivered request again.
+#[proc_macro_attribute]
+pub fn response(_: TokenStream, item: TokenStream) -> TokenStream {
+    misplaced("response", item)
+}
+
 /// Marks a function that converts the values of one collection from an older layout to this version's layout.
 ///
 /// ```
@@ -272,6 +293,25 @@ pub fn state_value(item: TokenStream) -> TokenStream {
 #[proc_macro_derive(IntoReply)]
 pub fn into_reply(item: TokenStream) -> TokenStream {
     finish(reply::derive(item.into()))
+}
+
+/// Allows a struct or an enum as the reply of a call to another plugin. It reads what [`IntoReply`](derive@IntoReply)
+/// writes. A [`Record`](derive@Record) can do that already.
+///
+/// A struct needs only the fields that the caller uses. Of an enum's variants with a value, the first that fits is taken.
+///
+/// ```
+/// use hostd_sdk::prelude::*;
+///
+/// #[derive(FromReply)]
+/// struct Facts {
+///     first: u64,
+///     oldest: Option<String>,
+/// }
+/// ```
+#[proc_macro_derive(FromReply)]
+pub fn from_reply(item: TokenStream) -> TokenStream {
+    finish(from_reply::derive(item.into()))
 }
 
 /// Gives a struct or an enum a type that hostd knows. It can then be an argument, a reply, an event, a value in any

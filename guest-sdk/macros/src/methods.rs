@@ -1,8 +1,10 @@
-//! Reads the methods of an `impl` block and finds commands, the timer handler and migrations.
+//! Reads the methods of an `impl` block and finds commands, handlers and migrations.
 
 use std::collections::BTreeSet;
 
 use proc_macro2::TokenStream;
+use quote::format_ident;
+use syn::ext::IdentExt as _;
 use syn::spanned::Spanned as _;
 use syn::{
     Attribute, Error, FnArg, Ident, ImplItem, ImplItemFn, ItemImpl, LitStr, Path, Result, Type,
@@ -15,6 +17,7 @@ use crate::parameter::{self, Parameter};
 use crate::plugin;
 use crate::redis;
 use crate::rejections::Rejections;
+use crate::response::Response;
 use crate::step::Step;
 
 /// The content of an `impl` block.
@@ -29,6 +32,7 @@ pub(crate) struct Methods {
     /// The methods with `#[migrate_key(…)]` for one collection.
     pub(crate) conversions: Vec<Conversion>,
     pub(crate) steps: Vec<Step>,
+    pub(crate) responses: Vec<Response>,
 }
 
 /// A method with `#[write]` or `#[read]`.
@@ -65,6 +69,7 @@ enum Role {
     Read,
     Wake,
     Step,
+    Response,
     Migrate,
     MigrateKey,
 }
@@ -80,6 +85,7 @@ impl Methods {
             migrate_key: None,
             conversions: Vec::new(),
             steps: Vec::new(),
+            responses: Vec::new(),
         };
         let mut errors: Option<Error> = None;
         for item in &mut block.items {
@@ -123,6 +129,10 @@ impl Methods {
             Role::Step => self
                 .steps
                 .push(Step::parse(method, &attribute, &self.steps)?),
+            Role::Response => {
+                self.responses
+                    .push(Response::parse(method, &attribute, &self.responses)?)
+            }
             Role::MigrateKey if !matches!(attribute.meta, syn::Meta::Path(_)) => {
                 self.conversions
                     .push(Conversion::parse(method, &attribute)?);
@@ -291,7 +301,7 @@ fn take_role(attributes: &mut Vec<Attribute>) -> Result<Option<(Role, Attribute)
             Some(_) if found.is_some() => {
                 return Err(Error::new_spanned(
                     attribute,
-                    "a method is one of write, read, wake, step, migrate and migrate_key",
+                    "a method is one of write, read, wake, step, response, migrate and migrate_key",
                 ));
             }
             Some(role) => found = Some((role, attribute)),
@@ -309,6 +319,7 @@ fn role(path: &Path) -> Option<Role> {
         "read" => Some(Role::Read),
         "wake" => Some(Role::Wake),
         "step" => Some(Role::Step),
+        "response" => Some(Role::Response),
         "migrate" => Some(Role::Migrate),
         "migrate_key" => Some(Role::MigrateKey),
         _ => None,
@@ -404,6 +415,37 @@ pub(crate) fn stored_parameters(method: &mut ImplItemFn, skip: usize) -> Result<
         FnArg::Typed(typed) => Ok(Type::clone(&typed.ty)),
     };
     method.sig.inputs.iter().skip(skip).map(stored).collect()
+}
+
+/// The name by which the state refers to a method: its own, unless the attribute has `name = "…"`. `taken` are the other
+/// methods of its kind, with their names.
+pub(crate) fn stored_name<'a>(
+    method: &ImplItemFn,
+    attribute: &Attribute,
+    mut taken: impl Iterator<Item = (&'a Ident, &'a str)>,
+) -> Result<String> {
+    let ident = &method.sig.ident;
+    let mut name = ident.unraw().to_string();
+    if !matches!(attribute.meta, syn::Meta::Path(_)) {
+        attribute.parse_nested_meta(|meta| {
+            if !meta.path.is_ident("name") {
+                return Err(meta.error("expected `name = \"...\"`"));
+            }
+            name = meta.value()?.parse::<LitStr>()?.value();
+            Ok(())
+        })?;
+    }
+    if let Some((other, _)) = taken.find(|(_, other)| *other == name) {
+        let message = format!("the method `{other}` has the name `{name}` already");
+        return Err(Error::new(ident.span(), message));
+    }
+    Ok(name)
+}
+
+/// The constant by which commands refer to a method: `PURGE` for `purge`.
+pub(crate) fn constant_name(method: &Ident) -> Ident {
+    let name = method.unraw().to_string().to_uppercase();
+    format_ident!("{name}", span = method.span())
 }
 
 /// The members of a JSON object. hostd checks them when it reads the schema.

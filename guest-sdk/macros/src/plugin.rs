@@ -5,7 +5,10 @@ use quote::quote;
 use syn::meta::ParseNestedMeta;
 use syn::parse::{Parse, ParseStream, Parser as _};
 use syn::punctuated::Punctuated;
-use syn::{Error, Expr, ExprArray, Ident, LitInt, LitStr, Path, Result, Token, Type, bracketed};
+use syn::{
+    Error, Expr, ExprArray, ExprLit, Ident, Lit, LitInt, LitStr, Path, Result, Token, Type,
+    bracketed,
+};
 
 /// The arguments of `#[plugin]`, checked as far as their text goes.
 #[derive(Default)]
@@ -22,6 +25,8 @@ pub(crate) struct Arguments {
     pub(crate) redis_errors: bool,
     pub(crate) tables: Vec<Type>,
     pub(crate) topics: Vec<Topic>,
+    /// Literals or constants.
+    pub(crate) calls: Vec<Expr>,
 }
 
 /// `sold: Sale`.
@@ -50,6 +55,41 @@ pub(crate) fn list<T: Parse>(meta: &ParseNestedMeta<'_>) -> Result<Vec<T>> {
     Ok(items.into_iter().collect())
 }
 
+/// Checks the literals among the `calls`. hostd checks the values of constants.
+fn check_calls(calls: &[Expr]) -> Result<()> {
+    let mut seen = Vec::new();
+    for call in calls {
+        let Expr::Lit(ExprLit {
+            lit: Lit::Str(literal),
+            ..
+        }) = call
+        else {
+            continue;
+        };
+        let target = literal.value();
+        let is_part = |part: &str| !part.is_empty() && !part.contains(char::is_whitespace);
+        let has_parts = target
+            .split_once('.')
+            .is_some_and(|(plugin, command)| is_part(plugin) && is_part(command));
+        let mistake = if !has_parts {
+            "expected `plugin.command`, such as \"ticket.ticket\""
+        } else if target.contains('@') {
+            "list it without the database: \"kv.get\" also allows a call of \"kv@3.get\""
+        } else if target.contains('*') {
+            "list each command by its name"
+        } else if target.contains(char::is_uppercase) {
+            "plugins and commands have lowercase names"
+        } else if seen.contains(&target) {
+            "this command is listed twice"
+        } else {
+            seen.push(target);
+            continue;
+        };
+        return Err(Error::new_spanned(literal, mistake));
+    }
+    Ok(())
+}
+
 impl Arguments {
     pub(crate) fn parse(tokens: TokenStream) -> Result<Self> {
         let mut arguments = Self::default();
@@ -76,6 +116,9 @@ impl Arguments {
             self.tables = list(meta)?;
         } else if path.is_ident("topics") {
             self.topics = list(meta)?;
+        } else if path.is_ident("calls") {
+            self.calls = list(meta)?;
+            check_calls(&self.calls)?;
         } else if path.is_ident("state_version") {
             self.state_version = Some(meta.value()?.parse()?);
         } else if path.is_ident("reads") {
@@ -103,7 +146,7 @@ impl Arguments {
             };
         } else {
             return Err(meta.error(
-                "expected name, version, summary, groups, tables, topics, state_version, reads, migrates, watched, databases or errors",
+                "expected name, version, summary, groups, tables, topics, calls, state_version, reads, migrates, watched, databases or errors",
             ));
         }
         Ok(())

@@ -9,7 +9,7 @@ use syn::{Fields, Ident, Member};
 use crate::methods::{Command, Methods};
 use crate::parameter::Parameter;
 use crate::plugin::{Arguments, Topic};
-use crate::{conversion, help, step};
+use crate::{conversion, help, response, step};
 
 /// The plugin's `DataInfo`.
 pub(crate) fn data(arguments: &Arguments, methods: &Methods) -> TokenStream {
@@ -35,6 +35,7 @@ pub(crate) fn data(arguments: &Arguments, methods: &Methods) -> TokenStream {
             quote!(::core::option::Option::Some(::hostd_sdk::schema::timer_type::<#id>))
         },
     );
+    let (calls, handlers) = (&arguments.calls, response::describe(methods));
     let conversions = conversion::describe(methods);
     let migrates_bytes = methods.migrate.is_some() || methods.migrate_key.is_some();
     quote! {
@@ -43,6 +44,8 @@ pub(crate) fn data(arguments: &Arguments, methods: &Methods) -> TokenStream {
             topics: &[#(#topics),*],
             jobs: #jobs,
             timer: #timer,
+            calls: &[#(#calls),*],
+            handlers: #handlers,
             conversions: #conversions,
             migrates_bytes: #migrates_bytes,
         }

@@ -3,10 +3,9 @@
 
 use proc_macro2::TokenStream;
 use quote::{format_ident, quote, quote_spanned};
-use syn::ext::IdentExt as _;
-use syn::{Attribute, Error, Ident, ImplItemFn, LitStr, Result, Type, Visibility};
+use syn::{Attribute, Error, Ident, ImplItemFn, Result, Type, Visibility};
 
-use crate::methods::{Methods, stored_parameters, takes_write_context};
+use crate::methods::{Methods, constant_name, stored_name, stored_parameters, takes_write_context};
 
 /// A method with `#[step]`.
 pub(crate) struct Step {
@@ -25,24 +24,8 @@ impl Step {
         attribute: &Attribute,
         others: &[Self],
     ) -> Result<Self> {
-        let ident = method.sig.ident.clone();
-        let mut name = ident.unraw().to_string();
-        if !matches!(attribute.meta, syn::Meta::Path(_)) {
-            attribute.parse_nested_meta(|meta| {
-                if !meta.path.is_ident("name") {
-                    return Err(meta.error("expected `name = \"...\"`"));
-                }
-                name = meta.value()?.parse::<LitStr>()?.value();
-                Ok(())
-            })?;
-        }
-        if let Some(other) = others.iter().find(|other| other.name == name) {
-            let message = format!(
-                "the method `{}` has the name `{name}` already",
-                other.method
-            );
-            return Err(Error::new(ident.span(), message));
-        }
+        let taken = others.iter().map(|other| (&other.method, &*other.name));
+        let name = stored_name(method, attribute, taken)?;
         let types = if takes_write_context(method)? {
             stored_parameters(method, 1)?
         } else {
@@ -57,17 +40,12 @@ impl Step {
             }
         };
         Ok(Self {
-            method: ident,
+            method: method.sig.ident.clone(),
             visibility: method.vis.clone(),
             name,
             key,
             state,
         })
-    }
-
-    fn constant_name(&self) -> Ident {
-        let name = self.method.unraw().to_string().to_uppercase();
-        format_ident!("{name}", span = self.method.span())
     }
 }
 
@@ -82,7 +60,7 @@ pub(crate) fn constants(methods: &Methods) -> TokenStream {
             key,
             state,
         } = step;
-        let constant = step.constant_name();
+        let constant = constant_name(method);
         let key = key.as_ref().map_or_else(|| quote!(()), |key| quote!(#key));
         let doc = format!("The jobs whose steps `{method}` runs.");
         let value = quote_spanned!(method.span() => ::hostd_sdk::state::JobKind::new(#name));
@@ -121,7 +99,7 @@ pub(crate) fn step(methods: &Methods) -> Option<TokenStream> {
     }
     let owner = &methods.owner;
     let branches = methods.steps.iter().map(|step| {
-        let (method, constant) = (&step.method, step.constant_name());
+        let (method, constant) = (&step.method, constant_name(&step.method));
         let call = if step.key.is_some() {
             quote!(|key, state| #owner::#method(ctx, key, state))
         } else {

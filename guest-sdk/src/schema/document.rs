@@ -43,6 +43,15 @@ pub(crate) fn document(plugin: &PluginInfo, errors: Errors) -> String {
     if let Some(timer) = data.timer {
         json.key("timer").ty(&timer(types));
     }
+    if !data.calls.is_empty() {
+        json.key("calls").texts(data.calls);
+    }
+    if !data.handlers.is_empty() {
+        json.key("handlers").array(data.handlers, |json, handler| {
+            json.named(handler.name).key("context");
+            json.ty(&(handler.context)(types)).append("}");
+        });
+    }
     if !plugin.migrates.is_empty() {
         conversions(&mut json, types, plugin);
     }

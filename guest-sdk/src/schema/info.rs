@@ -5,7 +5,7 @@ use crate::state::ConversionInfo;
 use crate::table::TableInfo;
 use crate::{Argument, IntoReply};
 
-/// What a plugin stores and publishes.
+/// What a plugin stores, publishes and calls.
 #[derive(Debug)]
 pub struct DataInfo {
     /// Its tables.
@@ -16,6 +16,10 @@ pub struct DataInfo {
     pub jobs: &'static [JobInfo],
     /// The type of its timers' ids, if it has a method with `#[wake]`.
     pub timer: Option<fn(&mut Types) -> Type>,
+    /// The commands of other plugins that it may call.
+    pub calls: &'static [&'static str],
+    /// Its handlers of responses.
+    pub handlers: &'static [HandlerInfo],
     /// Its typed conversions of tables and jobs.
     pub conversions: &'static [ConversionInfo],
     /// Whether it has a migration that works on bytes, and so may convert anything.
@@ -40,6 +44,15 @@ pub struct JobInfo {
     pub key: fn(&mut Types) -> Type,
     /// The type of their states.
     pub state: fn(&mut Types) -> Type,
+}
+
+/// A handler of responses.
+#[derive(Debug)]
+pub struct HandlerInfo {
+    /// The name with which its requests are stored.
+    pub name: &'static str,
+    /// The type of their contexts.
+    pub context: fn(&mut Types) -> Type,
 }
 
 /// Describes what a closure returns, without calling it. This also works for types that cannot be named outside the

@@ -11,7 +11,9 @@ mod types;
 
 pub(crate) use document::document;
 #[doc(hidden)]
-pub use info::{DataInfo, JobInfo, TopicInfo, any_argument, reply_type_of, timer_type};
+pub use info::{
+    DataInfo, HandlerInfo, JobInfo, TopicInfo, any_argument, reply_type_of, timer_type,
+};
 #[doc(hidden)]
 pub use stored::StoredType;
 pub use types::{Field, Type, Types, Variant};

@@ -2,9 +2,10 @@
 
 use core::fmt;
 
+use crate::from_reply::Fields;
 use crate::replies::ReplyBuffer;
 use crate::schema::{Field, Type, Types};
-use crate::{Argument, ArgumentType, IntoReply, Result};
+use crate::{Argument, ArgumentType, FromReply, IntoReply, Reply, Result};
 
 /// Some rows of a query, from [`Query::page`](super::Query::page). As a reply it is a map with `rows` and `next`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,6 +50,16 @@ impl<T: IntoReply> IntoReply for Page<T> {
                 "Where the next page begins; absent on the last page.",
             ),
         ])
+    }
+}
+
+impl<T: FromReply> FromReply for Page<T> {
+    fn from_reply(reply: Reply) -> Result<Self> {
+        let mut fields = Fields::of(reply)?;
+        Ok(Self {
+            rows: fields.take("rows")?,
+            next: fields.take("next")?,
+        })
     }
 }
 
@@ -122,6 +133,14 @@ impl IntoReply for Cursor {
 
     fn reply_type(_: &mut Types) -> Type {
         Type::Text
+    }
+}
+
+impl FromReply for Cursor {
+    fn from_reply(reply: Reply) -> Result<Self> {
+        let text = reply.as_text();
+        let cursor = text.and_then(|text| Self::from_text(text.as_bytes()));
+        cursor.ok_or_else(|| reply.mismatch("a cursor"))
     }
 }
 

@@ -6,9 +6,9 @@ mod containers;
 pub(crate) mod parts;
 mod scalars;
 
-use crate::Result;
 use crate::replies::ReplyBuffer;
 use crate::schema::{Type, Types};
+use crate::{FromReply, Result};
 
 /// A type that a field of a record can have. [`#[derive(Record)]`](derive@crate::Record) implements it.
 ///
@@ -24,7 +24,7 @@ use crate::schema::{Type, Types};
     message = "a record cannot hold `{Self}`",
     note = "use #[derive(Record)] on your own types; integers have at most 64 bits, and `usize` is not one of them"
 )]
-pub trait Value: Sized {
+pub trait Value: FromReply {
     /// Its type in the schema.
     fn value_type(types: &mut Types) -> Type;
 

@@ -20,6 +20,7 @@ struct Parts {
     encode: TokenStream,
     decode: TokenStream,
     reply: TokenStream,
+    from_reply: TokenStream,
     /// Further methods of `Value`.
     more_methods: TokenStream,
     /// Implementations of further traits.
@@ -58,6 +59,7 @@ fn struct_parts(input: &DeriveInput, fields: &Fields) -> Result<Parts> {
         encode: quote!(let #pattern = self; #encode),
         decode: shape.decode(&quote!(Self)),
         reply: quote!(let #pattern = self; #reply),
+        from_reply: shape.read_reply(&quote!(Self)),
         more_methods: quote!(),
         more_items: table::expand(input, &shape.fields)?,
     };
@@ -160,6 +162,7 @@ fn value(input: &DeriveInput, parts: &Parts) -> TokenStream {
         encode,
         decode,
         reply,
+        from_reply,
         more_methods,
         ..
     } = parts;
@@ -189,7 +192,15 @@ fn value(input: &DeriveInput, parts: &Parts) -> TokenStream {
 
         #more_methods
     };
-    implement(input, quote!(Value), None, body)
+    let from_reply = quote! {
+        fn from_reply(reply: ::hostd_sdk::Reply) -> ::hostd_sdk::Result<Self> {
+            #from_reply
+        }
+    };
+    TokenStream::from_iter([
+        implement(input, quote!(Value), None, body),
+        implement(input, quote!(FromReply), None, from_reply),
+    ])
 }
 
 /// The traits for replies and for the other collections.

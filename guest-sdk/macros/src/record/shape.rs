@@ -223,6 +223,35 @@ impl Shape {
         }
     }
 
+    /// An expression that reads a `Result<Self>` from `reply`.
+    pub(super) fn read_reply(&self, path: &TokenStream) -> TokenStream {
+        let members = self.fields.iter().map(|field| &field.member);
+        let bindings = self.fields.iter().map(|field| &field.binding);
+        let split = match self.kind {
+            Kind::Record if self.fields.is_empty() => {
+                quote!(::hostd_sdk::__private::__sdk::Fields::of(reply)?;)
+            }
+            Kind::Record => {
+                quote!(let mut fields = ::hostd_sdk::__private::__sdk::Fields::of(reply)?;)
+            }
+            Kind::Transparent => quote!(let #(#bindings)* = reply;),
+            Kind::Tuple => {
+                quote!(let [#(#bindings),*] = ::hostd_sdk::__private::__sdk::items(reply)?;)
+            }
+        };
+        let values = self.each(|field, _, binding| {
+            let name = field.name();
+            match self.kind {
+                Kind::Record => quote!(fields.take(#name)?),
+                _ => quote!(::hostd_sdk::FromReply::from_reply(#binding)?),
+            }
+        });
+        quote!({
+            #split
+            ::core::result::Result::Ok(#path { #(#members: #values),* })
+        })
+    }
+
     /// Statements that append the bound fields to the reply `out`.
     pub(super) fn reply(&self) -> TokenStream {
         let count = self.fields.len();

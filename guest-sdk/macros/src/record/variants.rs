@@ -57,6 +57,15 @@ impl Variant {
         quote!(#tag => #value,)
     }
 
+    fn read_reply(&self) -> TokenStream {
+        let (path, name) = (&self.path, &self.name.text);
+        if !self.has_value() {
+            return quote!((#name, _) => ::core::result::Result::Ok(#path {}),);
+        }
+        let value = self.shape.read_reply(path);
+        quote!((#name, ::core::option::Option::Some(reply)) => #value,)
+    }
+
     fn reply(&self) -> TokenStream {
         let (pattern, name) = (self.shape.pattern(&self.path), &self.name.text);
         let name = quote!(::hostd_sdk::IntoReply::into_reply(#name, out)?;);
@@ -84,6 +93,9 @@ pub(super) fn parts(input: &DeriveInput, data: &DataEnum) -> Result<Parts> {
     let all = |code: fn(&Variant) -> TokenStream| variants.iter().map(code);
     let (types, encode) = (all(Variant::describe), all(Variant::encode));
     let (decode, reply) = (all(Variant::decode), all(Variant::reply));
+    let from_reply = all(Variant::read_reply);
+    let names: Vec<_> = variants.iter().map(|one| &*one.name.text).collect();
+    let names = names.join(", ");
     Ok(Parts {
         is_named: true,
         describe: quote!(::hostd_sdk::schema::Type::Enum(::std::vec![#(#types),*])),
@@ -96,6 +108,13 @@ pub(super) fn parts(input: &DeriveInput, data: &DataEnum) -> Result<Parts> {
             }
         },
         reply: quote!(match self { #(#reply)* }),
+        from_reply: quote! {
+            let (name, value) = ::hostd_sdk::__private::__sdk::variant(reply)?;
+            match (name.as_str(), value) {
+                #(#from_reply)*
+                _ => ::core::result::Result::Err(::hostd_sdk::__private::__sdk::unknown_variant(#names)),
+            }
+        },
         more_methods: quote!(),
         more_items: if variants.iter().any(Variant::has_value) {
             compound_argument(input)
