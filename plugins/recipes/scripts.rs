@@ -44,3 +44,8 @@ fn lock() {
 fn queue() {
     tell("queue");
 }
+
+#[test]
+fn webhook() {
+    tell("webhook");
+}
