@@ -1,9 +1,23 @@
 //! The outbox: endpoints that operators add, HTTP requests that plugins ask for, and how these end.
+//!
+//! The checks in `endpoint`, `http` and `path` decide the outcomes of log entries. So they and their limits are fixed by
+//! the cluster version, and they use no parser of a library.
+
+mod endpoint;
+mod http;
+mod path;
 
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
+
+pub use endpoint::{CA_BYTES_MAX, CONCURRENCY_MAX, ENDPOINTS_MAX, URLS_MAX, is_file_name};
+pub use http::{
+    BODY_BYTES_MAX, CONTEXT_BYTES_MAX, HEADER_BYTES_MAX, HEADERS_MAX, ORDERING_KEY_BYTES_MAX,
+    RESPONSE_BYTES_MAX, RESPONSE_HEADER_BYTES_MAX, RESPONSE_HEADERS_MAX, check_handler,
+};
+pub use path::{PATH_BYTES_MAX, check_path};
 
 use crate::TimeNs;
 
@@ -155,6 +169,7 @@ pub struct Delivery {
 
 /// An operator's change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::large_enum_variant, reason = "requests and commands box it")]
 pub enum OutboxChange {
     /// Adds an endpoint, or replaces its settings. Its requests stay, and so does a pause.
     SetEndpoint(Endpoint),
@@ -170,7 +185,56 @@ pub enum OutboxChange {
     Drop(Selection),
 }
 
+impl OutboxChange {
+    /// What is done, as the command of `hostctl` has it.
+    pub fn verb(&self) -> &'static str {
+        match self {
+            Self::SetEndpoint(_) => "endpoint add",
+            Self::RemoveEndpoint(_) => "endpoint remove",
+            Self::Pause(_) => "outbox pause",
+            Self::Resume(_) => "outbox resume",
+            Self::Retry(_) => "outbox retry",
+            Self::Drop(_) => "outbox drop",
+        }
+    }
+
+    /// To what it is done, in one short line. The change may be unchecked. No header is shown, and only valid URLs.
+    pub fn subject(&self) -> String {
+        match self {
+            Self::SetEndpoint(endpoint) => {
+                let mut words = vec![shown(&endpoint.name)];
+                if endpoint.check().is_ok() {
+                    words.extend(endpoint.urls.iter().map(|url| endpoint::origin(url).into()));
+                    let plugins = endpoint.plugins.iter();
+                    words.extend(plugins.map(|plugin| format!("--plugin {plugin}")));
+                }
+                words.join(" ")
+            }
+            Self::RemoveEndpoint(name) | Self::Pause(Some(name)) | Self::Resume(Some(name)) => {
+                shown(name)
+            }
+            Self::Pause(None) | Self::Resume(None) => "(all endpoints)".into(),
+            Self::Retry(Selection { endpoint, ids }) | Self::Drop(Selection { endpoint, ids }) => {
+                match ids[..] {
+                    [id] => format!("{} {id}", shown(endpoint)),
+                    _ => format!("{} ({} requests)", shown(endpoint), ids.len()),
+                }
+            }
+        }
+    }
+}
+
+/// A name that may be invalid, for a message: its start, with `?` for each character that is not printable ASCII.
+pub fn shown(name: &str) -> String {
+    let printable = |one: char| if matches!(one, ' '..='~') { one } else { '?' };
+    name.chars().take(64).map(printable).collect()
+}
+
 /// Requests of one endpoint.
+///
+/// A change takes them in the order given, and replies how many it has dealt with. One log command does a limited amount
+/// of work, so these may be fewer than all. The caller then skips that many ids and asks again, until none is left or the
+/// reply is 0.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Selection {
     /// The endpoint's name.
