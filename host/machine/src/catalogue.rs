@@ -17,7 +17,7 @@ use serde_bytes::ByteBuf;
 
 use crate::databases::Database;
 use crate::prefetch::KeyPatterns;
-use crate::sandbox::{CompileError, Engine, InstancePool, Plugin, UsageMetrics};
+use crate::sandbox::{Blueprint, CompileError, Engine, InstancePool, Plugin, UsageMetrics};
 use crate::store::usage::{Usage, Usages};
 use crate::store::{
     Key, KeyHashes, Layers, Table, Value, decode_with, encode_with, prefix_end, space_prefix,
@@ -132,6 +132,25 @@ impl Installed {
         databases.find_map(|(number, database)| {
             Some((number, row_key.strip_prefix(&space_prefix(database.space))?))
         })
+    }
+
+    /// How its instances are made, and where they are kept.
+    pub(crate) fn blueprint(&self) -> Blueprint<'_> {
+        Blueprint {
+            plugin: &self.plugin,
+            limits: &self.limits,
+            space: self.databases[0].space,
+            pool: &self.instance_pool,
+        }
+    }
+
+    /// The rejection of a write that has to wait for its migration.
+    pub(crate) fn migrating(&self) -> Rejection {
+        let name = &self.name;
+        Rejection::new(
+            RejectionCode::Migrating,
+            format!("the state of '{name}' is being migrated; writes go on when that is done"),
+        )
     }
 
     /// Whether the plugin shows any of its state to watchers.

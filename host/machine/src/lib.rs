@@ -15,15 +15,16 @@
 //! |---|---|
 //! | `fault`, `position`, `moment`, `dates`, `cluster_version` | plain types |
 //! | `store` | the rows of the state, in memory and on disk |
-//! | `failed_timers`, `timers`, `indexes`, `sessions`, `uploads`, `policy`, `revoked`, `tokens` | parts of the state that need no plugin |
+//! | `failed_timers`, `timers`, `indexes`, `outbox`, `sessions`, `uploads`, `policy`, `revoked`, `tokens` | parts of the state that need no plugin |
 //! | `sandbox` | compiles plugins and runs their code |
-//! | `catalogue`, `migrations`, `removals`, `system`, `watched`, `writers` | parts of the state that know plugins |
+//! | `callees`, `catalogue`, `migrations`, `removals`, `system`, `watched`, `writers` | parts of the state that know plugins |
 //! | `state`, `view` | all parts together; the same for readers |
 //! | `verification`, `machine` | sums of the rows; applies log entries |
 //! | `replay`, `restore` | uses of a machine that is not the node's own |
 
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
+mod callees;
 mod catalogue;
 mod cluster_version;
 mod databases;
@@ -34,6 +35,7 @@ mod indexes;
 mod machine;
 mod migrations;
 mod moment;
+mod outbox;
 pub mod policy;
 mod position;
 mod prefetch;
@@ -62,19 +64,20 @@ pub use cluster_version::{
 pub use dates::{CORRECTION_NS, Dates};
 pub use fault::{Fault, OpenError};
 pub use machine::{Applied, Durable, Input, Machine};
-pub use machine::{CallRecord, Called, Change, Sink, Subject};
+pub use machine::{CallRecord, Called, Change, NestedCall, Sink, Subject};
+pub use outbox::{OutboxVersion, RequestRecord};
 pub use position::Position;
 pub use replay::{Replay, ReplaySource};
 pub use restore::{SnapshotSum, check_snapshot, restore};
 pub use sandbox::{
-    CompileError, Engine, Event, Inspection, Plugin, PluginError, UsageMetrics, is_name,
+    CALL_DEPTH_MAX, CompileError, Engine, Event, Inspection, Plugin, PluginError, UsageMetrics, is_name,
 };
 pub use store::{FlushJob, Flushed, Frozen, InstallError, SnapshotReader, set_row_cache_bytes};
 pub use verification::{
     FoundRow, Names, Piece, RowLocation, Rows, RowsAnswer, RowsQuestion, Sum, Verifier,
 };
 pub use view::{
-    Budget, InitialSnapshotCursor, InitialSnapshotPage, OutboxVersion, Query, QueryTime,
+    Budget, InitialSnapshotCursor, InitialSnapshotPage, PluginBacklog, Query, QueryTime,
     ReadyRequest, View, Views,
 };
 pub use watched::{LazyChanged, Past};

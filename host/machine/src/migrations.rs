@@ -120,3 +120,9 @@ pub(crate) fn load(engine: &Engine, layers: &Layers) -> Result<Migrations, Fault
 pub(crate) fn row_key(plugin: u32) -> Key {
     Table::Migration.key(&[&plugin.to_be_bytes()])
 }
+
+/// Whether calls that write to this plugin wait for its migration.
+pub(crate) fn writes_wait(migrations: &Migrations, plugin: u32) -> bool {
+    let moving = migrations.get(&plugin);
+    moving.is_some_and(|moving| moving.row.phase == Phase::Steps)
+}

@@ -21,6 +21,9 @@ use crate::revoked;
 /// In place of a plugin's name, for all of them.
 pub const EVERY_PLUGIN: &str = "*";
 
+/// What the identity of a plugin that calls another one begins with. Its name follows.
+pub const PLUGIN_PREFIX: &str = "plugin:";
+
 /// An action that needs permission.
 #[derive(Clone, Copy, Debug)]
 pub enum Action<'a> {

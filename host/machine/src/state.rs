@@ -11,7 +11,8 @@ use hostd_protocol::{Limits, Policy, TimeNs};
 use crate::catalogue::Catalogue;
 use crate::databases::Database;
 use crate::failed_timers::Groups;
-use crate::migrations::{self, Migrations, Phase};
+use crate::migrations::{self, Migrations};
+use crate::outbox::OutboxVersion;
 use crate::sandbox::Engine;
 use crate::sessions::Sessions;
 use crate::store::usage::{self, Usage};
@@ -45,6 +46,8 @@ pub(crate) struct State {
     pub(crate) failed: Groups,
     /// When the first timer is due.
     pub(crate) next_timer: Option<TimeNs>,
+    /// A copy of its row.
+    pub(crate) outbox: OutboxVersion,
 }
 
 /// The rows. A plugin that runs for a command has them, and nobody else may ask for them meanwhile.
@@ -78,6 +81,17 @@ impl DerefMut for Lendable {
 pub(crate) struct Counted {
     old: Vec<Old>,
     usage: Vec<(u32, Usage)>,
+}
+
+impl Counted {
+    /// The same for some key spaces and timers only, to compare them with a quota.
+    pub(crate) fn usage_of(&self, is_wanted: impl Fn(u32) -> bool) -> Self {
+        let usage = self.usage.iter().filter(|(number, _)| is_wanted(*number));
+        Self {
+            old: Vec::new(),
+            usage: usage.copied().collect(),
+        }
+    }
 }
 
 impl State {
@@ -120,6 +134,7 @@ impl State {
             timers: Front::default(),
             failed: Groups::load(&layers)?,
             next_timer: None,
+            outbox: OutboxVersion::load(&layers)?,
             layers: Lendable(Some(layers)),
             system,
         };
@@ -155,9 +170,7 @@ impl State {
 
     /// Whether calls that write to this plugin wait for a migration.
     pub(crate) fn writes_wait(&self, plugin: u32) -> bool {
-        self.migrations
-            .get(&plugin)
-            .is_some_and(|moving| moving.row.phase == Phase::Steps)
+        migrations::writes_wait(&self.migrations, plugin)
     }
 
     /// Finds out what writes change.
@@ -195,6 +208,7 @@ impl State {
     ) -> Result<(), Fault> {
         self.system.running.usage.extend(counted.usage);
         self.timers.note(&writes);
+        self.outbox.note(&writes)?;
         if self.failed.note(&writes, &counted.old) {
             self.failed.save(&mut self.layers, revision);
         }

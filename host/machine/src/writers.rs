@@ -10,6 +10,7 @@ use hostd_schema::{
 
 use crate::Fault;
 use crate::catalogue::{Catalogue, Record};
+use crate::databases::Database;
 use crate::sandbox::{Plugin, Shape};
 use crate::store::{Key, Layers, Span, Table, Writes, prefix_end, space_prefix};
 
@@ -17,22 +18,27 @@ fn row_key(plugin: u32, shape: &Shape) -> Key {
     Table::Writer.key(&[&plugin.to_be_bytes(), &shape.prefix, &shape.digest])
 }
 
-/// Adds the rows for shapes in which a command is the first to write.
+/// Adds the rows for shapes in which a command is the first to write to these databases of a plugin.
 pub(crate) fn note(
     layers: &Layers,
-    plugin: u32,
+    (plugin, databases): (u32, &[Database]),
     shapes: &[Shape],
     writes: &mut Writes,
 ) -> Result<(), Fault> {
     let mut written: Vec<&Shape> = Vec::new();
     for (key, write) in &*writes {
-        let Some([table, _, _, _, _, own @ ..]) = write.as_ref().map(|_| &key[..]) else {
+        let Some((space, own)) = write.as_ref().and_then(|_| key.split_first_chunk()) else {
             continue;
         };
         let is_noted = written
             .last()
             .is_some_and(|last| own.starts_with(&last.prefix));
-        if *table == Table::Data as u8 && matches!(own, [ROW_TAG | JOB_TAG, ..]) && !is_noted {
+        let is_own = || {
+            databases
+                .iter()
+                .any(|one| space_prefix(one.space) == *space)
+        };
+        if matches!(own, [ROW_TAG | JOB_TAG, ..]) && !is_noted && is_own() {
             written.extend(shapes.iter().find(|shape| own.starts_with(&shape.prefix)));
         }
     }
@@ -120,6 +126,7 @@ pub(crate) fn check(
         state_version: record.state_version,
         migrates,
         has_timers,
+        has_requests: false,
         has_other_rows: has_other_rows && !migrates,
     };
     Ok(upgrade.check())

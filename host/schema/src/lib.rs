@@ -18,6 +18,7 @@ mod key;
 mod lookup;
 mod merge;
 mod named;
+mod nested;
 mod redis;
 mod reply;
 mod scalar;
@@ -31,7 +32,7 @@ mod watch;
 
 pub use arguments::ABSENT;
 pub use call::{CommandSpec, ResolvedCall, ResolvedCommand, arguments_bytes};
-pub use compare::{Finding, Report, Severity, Upgrade};
+pub use compare::{Finding, Plugins, Report, Severity, Upgrade};
 pub use document::{
     Argument, Command, Conversion, Field, Handler, Index, Job, Kind, Schema, Table, Topic, Type,
     Variant,

@@ -7,11 +7,24 @@ use crate::encode::{base64, scalar_of};
 use crate::scalar::{self, Scalar};
 use crate::{ABSENT, Argument, Command, Dates, Invalid, Kind, Schema, Type};
 
+/// A value that is given for an argument's name.
+pub(crate) trait Named: Sized {
+    /// Whether it means the same as no value.
+    fn is_absent(&self) -> bool;
+    /// Its items, if it is an array.
+    fn items(&self) -> Option<&[Self]>;
+    /// Its meaning for a flag.
+    fn is_set(&self) -> Result<bool, Invalid>;
+}
+
+/// Converts one value of an argument to what is sent.
+type Word<'a, V> = &'a dyn Fn(&Argument, &V) -> Result<Vec<u8>, Invalid>;
+
 /// An argument of a command, and what the caller gave for it.
-struct Given<'a> {
+struct Given<'a, V> {
     argument: &'a Argument,
     /// `None` if it is missing or null.
-    json: Option<&'a Value>,
+    value: Option<&'a V>,
 }
 
 impl Schema {
@@ -21,34 +34,45 @@ impl Schema {
         command: &Command,
         named: &Map<String, Value>,
     ) -> Result<Vec<ByteBuf>, Invalid> {
+        let named = named.iter().map(|(name, json)| (name.as_str(), json));
+        self.in_order(command, named, &|argument, json| self.word(argument, json))
+    }
+
+    /// Puts values that are given by name in the order of the command's arguments, with their keywords.
+    pub(crate) fn in_order<'a, V: Named + 'a>(
+        &self,
+        command: &'a Command,
+        named: impl Iterator<Item = (&'a str, &'a V)>,
+        word_of: Word<'_, V>,
+    ) -> Result<Vec<ByteBuf>, Invalid> {
         let given = match_names(command, named)?;
         let mut words: Vec<Vec<u8>> = Vec::new();
         // Optional arguments that were left out since the last positional one.
         let mut skipped: Vec<&Argument> = Vec::new();
-        let both_repeat = |a: &Given, b: &Given| {
+        let both_repeat = |a: &Given<V>, b: &Given<V>| {
             a.argument.kind == Kind::Repeated && b.argument.kind == Kind::Repeated
         };
         for group in given.chunk_by(both_repeat) {
-            let Given { argument, json } = group[0];
+            let Given { argument, value } = group[0];
             let within = |error: Invalid| error.within(&argument.json_name());
-            let word = |json| self.word(argument, json).map_err(within);
-            let positional = match (&argument.kind, json) {
-                (Kind::Repeated, _) => self.alternating(group)?,
+            let word = |value| word_of(argument, value).map_err(within);
+            let positional = match (&argument.kind, value) {
+                (Kind::Repeated, _) => alternating(group, word_of)?,
                 (Kind::Required, None) => return Err(Invalid::missing(&argument.json_name())),
-                (Kind::Required, Some(json)) => vec![word(json)?],
-                (Kind::Optional, Some(json)) => {
-                    vec![unambiguous(command, word(json)?).map_err(within)?]
+                (Kind::Required, Some(value)) => vec![word(value)?],
+                (Kind::Optional, Some(value)) => {
+                    vec![unambiguous(command, word(value)?).map_err(within)?]
                 }
                 (Kind::Optional, None) => {
                     skipped.push(argument);
                     continue;
                 }
-                (Kind::Keyword(keyword), Some(json)) => {
-                    words.extend([keyword.clone().into(), word(json)?]);
+                (Kind::Keyword(keyword), Some(value)) => {
+                    words.extend([keyword.clone().into(), word(value)?]);
                     continue;
                 }
-                (Kind::Flag(keyword), Some(json)) => {
-                    if is_set(json).map_err(within)? {
+                (Kind::Flag(keyword), Some(value)) => {
+                    if value.is_set().map_err(within)? {
                         words.push(keyword.clone().into());
                     }
                     continue;
@@ -67,36 +91,6 @@ impl Schema {
             words.extend(positional);
         }
         Ok(words.into_iter().map(ByteBuf::from).collect())
-    }
-
-    /// The items of repeated arguments, one of each in turn.
-    fn alternating(&self, group: &[Given]) -> Result<Vec<Vec<u8>>, Invalid> {
-        let mut columns: Vec<&[Value]> = Vec::new();
-        for Given { argument, json } in group {
-            let name = argument.json_name();
-            let items = json.ok_or_else(|| Invalid::missing(&name))?.as_array();
-            let Some(items) = items.filter(|items| !items.is_empty()) else {
-                return Err(Invalid::must_be("an array with at least one item").within(&name));
-            };
-            if columns
-                .first()
-                .is_some_and(|first| first.len() != items.len())
-            {
-                let first = group[0].argument.json_name();
-                return Err(
-                    Invalid::new(format!("must have as many items as `{first}`")).within(&name),
-                );
-            }
-            columns.push(items);
-        }
-        let mut words = Vec::new();
-        for index in 0..columns[0].len() {
-            for (Given { argument, .. }, items) in group.iter().zip(&columns) {
-                let word = self.word(argument, &items[index]);
-                words.push(word.map_err(|error| error.at(index).within(&argument.json_name()))?);
-            }
-        }
-        Ok(words)
     }
 
     /// One value as it is sent.
@@ -134,23 +128,56 @@ impl Argument {
     }
 }
 
-fn match_names<'a>(
+/// The items of repeated arguments, one of each in turn.
+fn alternating<V: Named>(
+    group: &[Given<V>],
+    word_of: Word<'_, V>,
+) -> Result<Vec<Vec<u8>>, Invalid> {
+    let mut columns: Vec<&[V]> = Vec::new();
+    for Given { argument, value } in group {
+        let name = argument.json_name();
+        let items = value.ok_or_else(|| Invalid::missing(&name))?.items();
+        let Some(items) = items.filter(|items| !items.is_empty()) else {
+            return Err(Invalid::must_be("an array with at least one item").within(&name));
+        };
+        if columns
+            .first()
+            .is_some_and(|first| first.len() != items.len())
+        {
+            let first = group[0].argument.json_name();
+            return Err(
+                Invalid::new(format!("must have as many items as `{first}`")).within(&name),
+            );
+        }
+        columns.push(items);
+    }
+    let mut words = Vec::new();
+    for index in 0..columns[0].len() {
+        for (Given { argument, .. }, items) in group.iter().zip(&columns) {
+            let word = word_of(argument, &items[index]);
+            words.push(word.map_err(|error| error.at(index).within(&argument.json_name()))?);
+        }
+    }
+    Ok(words)
+}
+
+fn match_names<'a, V: Named>(
     command: &'a Command,
-    named: &'a Map<String, Value>,
-) -> Result<Vec<Given<'a>>, Invalid> {
+    named: impl Iterator<Item = (&'a str, &'a V)>,
+) -> Result<Vec<Given<'a, V>>, Invalid> {
     let arguments = command.arguments.iter();
     let names: Vec<_> = arguments.clone().map(Argument::json_name).collect();
     let mut given: Vec<_> = arguments
         .map(|argument| Given {
             argument,
-            json: None,
+            value: None,
         })
         .collect();
-    for (name, json) in named {
+    for (name, value) in named {
         let normal = name.replace('-', "_");
         let index = names.iter().position(|known| *known == normal);
         let index = index.ok_or_else(|| Invalid::unknown(name, "argument"))?;
-        if !json.is_null() && given[index].json.replace(json).is_some() {
+        if !value.is_absent() && given[index].value.replace(value).is_some() {
             return Err(Invalid::new("is given twice").within(&normal));
         }
     }
@@ -172,13 +199,23 @@ fn unambiguous(command: &Command, word: Vec<u8>) -> Result<Vec<u8>, Invalid> {
     Ok(word)
 }
 
-fn is_set(json: &Value) -> Result<bool, Invalid> {
-    let dates = Dates::default();
-    let scalar = match json {
-        Value::String(text) => scalar::parse(&Type::Bool, text.as_bytes(), dates)?,
-        _ => scalar_of(&Type::Bool, json, dates)?,
-    };
-    Ok(matches!(scalar, Scalar::Bool(true)))
+impl Named for Value {
+    fn is_absent(&self) -> bool {
+        self.is_null()
+    }
+
+    fn items(&self) -> Option<&[Self]> {
+        self.as_array().map(Vec::as_slice)
+    }
+
+    fn is_set(&self) -> Result<bool, Invalid> {
+        let dates = Dates::default();
+        let scalar = match self {
+            Value::String(text) => scalar::parse(&Type::Bool, text.as_bytes(), dates)?,
+            _ => scalar_of(&Type::Bool, self, dates)?,
+        };
+        Ok(matches!(scalar, Scalar::Bool(true)))
+    }
 }
 
 /// A value whose syntax only the plugin knows.

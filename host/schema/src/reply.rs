@@ -12,17 +12,41 @@ use crate::{Dates, Field, Schema, Type};
 /// The largest integer up to which JavaScript reads all integers exactly.
 const EXACT_MAX: u64 = 1 << 53;
 
+/// What JSON has for an optional field that a reply does not have.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Absent {
+    Null,
+    /// Nothing, so that the JSON is not much larger than the reply.
+    LeftOut,
+}
+
 impl Schema {
     /// The typed JSON of a reply. A part of it that does not fit its type is shown as `any`.
     pub fn reply_json(&self, ty: &Type, reply: &Reply, dates: Dates) -> Value {
-        self.fitting_json(ty, reply, dates)
+        self.typed_json(ty, reply, dates, Absent::Null)
+    }
+
+    pub(crate) fn typed_json(
+        &self,
+        ty: &Type,
+        reply: &Reply,
+        dates: Dates,
+        absent: Absent,
+    ) -> Value {
+        self.fitting_json(ty, reply, dates, absent)
             .unwrap_or_else(|| any_json(reply))
     }
 
     /// `None` is decided before any child is converted, so no part is converted twice. The reply's own depth, which is
     /// limited, bounds the recursion.
-    fn fitting_json(&self, ty: &Type, reply: &Reply, dates: Dates) -> Option<Value> {
-        let child = |ty, reply| self.reply_json(ty, reply, dates);
+    fn fitting_json(
+        &self,
+        ty: &Type,
+        reply: &Reply,
+        dates: Dates,
+        absent: Absent,
+    ) -> Option<Value> {
+        let child = |ty, reply| self.typed_json(ty, reply, dates, absent);
         let (ty, _) = self.without_option(ty);
         let integer = |number: i128| {
             ty.stored_integers()?
@@ -52,7 +76,9 @@ impl Schema {
                     .map(|pair| (child(key, &pair.0), child(value, &pair.1)));
                 map_json(pairs.collect(), self.is_object_key(key))
             }
-            (Type::Record(fields), Reply::Map(pairs)) => self.record_json(fields, pairs, dates)?,
+            (Type::Record(fields), Reply::Map(pairs)) => {
+                self.record_json(fields, pairs, dates, absent)?
+            }
             (Type::Enum(variants), Reply::Map(pairs)) => {
                 let [(name, value)] = pairs.as_slice() else {
                     return None;
@@ -71,15 +97,16 @@ impl Schema {
         fields: &[Field],
         pairs: &[(Reply, Reply)],
         dates: Dates,
+        absent: Absent,
     ) -> Option<Value> {
         let names: Option<Vec<_>> = pairs.iter().map(|(name, _)| text_of(name)).collect();
         let mut object = Map::new();
         for (name, (_, reply)) in names?.into_iter().zip(pairs) {
             let field = fields.iter().find(|field| field.name == name);
             let ty = field.map_or(&Type::Any, |field| &field.ty);
-            object.insert(name.into(), self.reply_json(ty, reply, dates));
+            object.insert(name.into(), self.typed_json(ty, reply, dates, absent));
         }
-        for field in fields {
+        for field in fields.iter().filter(|_| absent == Absent::Null) {
             if !object.contains_key(&field.name) && self.without_option(&field.ty).1 {
                 object.insert(field.name.clone(), Value::Null);
             }

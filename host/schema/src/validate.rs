@@ -13,6 +13,8 @@ const MEMBERS_MAX: usize = 1024;
 const STORED_BYTES_MAX: usize = 4 << 20;
 /// The most fields of a key or an index, and the most indexes of a table.
 const KEY_PARTS_MAX: usize = 64;
+/// The most commands that a plugin may call. They are searched for each call.
+const CALLS_MAX: usize = 256;
 
 type Checked = Result<(), String>;
 
@@ -70,6 +72,18 @@ impl Schema {
                     .map_err(at("job", &job.name))?;
             }
         }
+        at_most(CALLS_MAX, "calls", self.calls.len())?;
+        distinct("calls", self.calls.iter())?;
+        for call in &self.calls {
+            self.callee(call).map_err(at("call", call))?;
+        }
+        at_most(MEMBERS_MAX, "handlers", self.handlers.len())?;
+        distinct("handlers", self.handlers.iter().map(|one| &one.name))?;
+        for handler in &self.handlers {
+            any_name(&handler.name)
+                .and_then(|()| validator.ty(&handler.context, Usage::Value))
+                .map_err(at("handler", &handler.name))?;
+        }
         at_most(MEMBERS_MAX, "stored types", self.stored.len())?;
         for (name, ty) in &self.stored {
             validator
@@ -95,6 +109,17 @@ impl Schema {
             )?;
         }
         Ok(())
+    }
+
+    fn callee(&self, call: &str) -> Checked {
+        let is_name = |name: &str| lowercase_name(name, "_-").is_ok();
+        match call.split_once('.') {
+            Some((plugin, _)) if plugin == self.name => {
+                Err("a plugin cannot call itself; call the function instead".into())
+            }
+            Some((plugin, command)) if is_name(plugin) && is_name(command) => Ok(()),
+            _ => Err("it must be `plugin.command`, in lowercase and without a database".into()),
+        }
     }
 }
 

@@ -1,29 +1,28 @@
-//! Executes one call of a plugin's command: checks it, runs the plugin's code, and commits what that wrote.
+//! Executes one call of a plugin's command: checks it, and runs the plugin's code.
 //!
-//! `call` (deduplication) → `call_plugin` (arguments, access rules) → `run` → `run_guest` → `commit`. Timers enter at
-//! `run`, and migrations at `run_guest`.
+//! `call` (deduplication) → `call_plugin` (arguments, access rules) → `run` → `run_guest`, and then `commit` in the file
+//! of that name. Timers and responses enter at `run`, and migrations at `run_guest`.
 
-use std::collections::btree_map;
 use std::sync::Arc;
 
 use hostd_planted::{self as planted, Bug};
 use hostd_protocol::{Access, Once, Outcome, Rejection, RejectionCode, Reply};
-use hostd_schema::{Dates, Schema};
 use serde_bytes::ByteBuf;
 
+use super::commit::Ran;
 use super::{Called, Machine};
+use crate::Fault;
+use crate::callees::Callees;
 use crate::catalogue::{Catalogue, Installed, Target};
 use crate::cluster_version::VERSION_SCHEMA;
 use crate::databases::{Database, Selection};
 use crate::moment::Moment;
 use crate::sandbox::{
-    CommandTime, Event, Finished, Generator, Instance, Messages, Plugin, Purpose, Task, out_of_fuel,
+    Blueprint, CommandTime, Event, Finished, Generator, Instance, Instances, Messages, Nesting,
+    Plugin, Published, Purpose, Task, Writer, out_of_fuel,
 };
 use crate::sessions::{Admission, fingerprint};
 use crate::state::State;
-use crate::store::{Writes, writes_bytes};
-use crate::system::Dropping;
-use crate::{Fault, writers};
 
 /// A call, as it is in the log.
 pub(super) struct Call<'a> {
@@ -52,16 +51,6 @@ pub(super) struct Origin<'a> {
     pub(super) database: u32,
     /// Empty unless it is a call.
     pub(super) principal: &'a str,
-}
-
-/// The result of guest code, before any of it is part of the state.
-pub(super) struct Ran {
-    pub(super) outcome: Outcome,
-    /// `None` unless the outcome is ok and the command has replaced a database.
-    pub(super) databases: Option<Selection>,
-    /// Empty unless the outcome is ok.
-    pub(super) writes: Writes,
-    pub(super) events: Vec<Event>,
 }
 
 impl Machine {
@@ -229,28 +218,18 @@ impl Machine {
         }
         let cluster_version = self.cluster_version();
         let reply_budget = self.reply_budget(limits);
-        let (space, origin) = (code.databases[0].space, code.origin);
-        let instance = match self.instances.entry(space) {
-            btree_map::Entry::Occupied(entry) => entry.into_mut(),
-            btree_map::Entry::Vacant(entry) => {
-                let purpose = if self.is_replay {
-                    Purpose::Replay
-                } else {
-                    Purpose::Log
-                };
-                let instance = Instance::new(
-                    &self.engine,
-                    purpose,
-                    code.plugin,
-                    limits.memory_bytes_max,
-                    limits.fuel_per_command,
-                );
-                match instance? {
-                    Ok(instance) => entry.insert(instance),
-                    Err(rejection) => return Ok(Err(rejection)),
-                }
-            }
+        let origin = code.origin;
+        let blueprint = Blueprint {
+            plugin: code.plugin,
+            space: code.databases[0].space,
+            ..installed.blueprint()
         };
+        let mut instance =
+            match blueprint.for_log(&self.engine, self.purpose(), &mut self.instances)? {
+                Ok(instance) => instance,
+                Err(rejection) => return Ok(Err(rejection)),
+            };
+        let makes_calls = !code.migrating && !code.plugin.schema().calls.is_empty();
         let next_number = self.state.system.running.next_plugin;
         let task = Task {
             databases: Selection::new(code.databases, origin.database, next_number),
@@ -271,134 +250,65 @@ impl Machine {
             } else {
                 Messages::Logged
             },
+            published: Published::default(),
+            nesting: makes_calls.then(|| self.begin_nesting()),
         };
-        let finished = call(instance, task);
-        if instance.poisoned {
-            self.instances.remove(&space);
-        }
+        let mut finished = call(&mut instance, task);
+        let callees = finished
+            .nesting
+            .take()
+            .map(|nesting| self.end_nesting(*nesting));
+        blueprint.keep(instance, &mut self.instances);
         self.state.system.running.fuel += finished.fuel;
         if let Some(fuel) = &mut self.transaction_fuel {
             *fuel = fuel.saturating_sub(finished.fuel);
         }
-        installed
-            .usage_metrics
-            .add(&finished.outcome, finished.fuel);
+        installed.usage_metrics.add(&finished);
         self.state.layers.take_back(finished.layers);
         let outcome = finished.outcome?;
         Ok(Ok(Ran {
             databases: Some(finished.databases).filter(|all| all.is_changed && outcome.is_ok()),
+            callees: callees.filter(|_| outcome.is_ok()).unwrap_or_default(),
             outcome,
             writes: finished.writes,
             events: finished.events,
         }))
     }
 
-    /// Commits a command's write set and events. If they exceed a limit, nothing takes effect and the outcome is a
-    /// rejection.
-    fn commit(
-        &mut self,
-        moment: &Moment<'_>,
-        step: u32,
-        installed: &Installed,
-        ran: Ran,
-        events: &mut Vec<Event>,
-    ) -> Result<Outcome, Fault> {
-        let Ran {
-            outcome,
-            databases,
-            mut writes,
-            events: mut published,
-        } = ran;
-        let dates = self.schema_dates(moment);
-        decode_payloads(installed.plugin.schema(), &mut published, dates);
-        if writes.is_empty() && databases.is_none() {
-            self.collector
-                .note(installed, &writes, &published, (step > 0, dates));
-            events.append(&mut published);
-            return Ok(outcome);
+    fn purpose(&self) -> Purpose {
+        if self.is_replay {
+            Purpose::Replay
+        } else {
+            Purpose::Log
         }
-        let shapes = installed.plugin.shapes();
-        if !shapes.is_empty() && self.cluster_version() >= VERSION_SCHEMA {
-            writers::note(&self.state.layers, installed.id, shapes, &mut writes)?;
-        }
-        let mut halted = None;
-        // A command that replaces a database restarts the migration instead, below.
-        if databases.is_none() {
-            match self.mirrored(moment, installed, &writes)? {
-                Ok(mirrored) => writes.extend(mirrored),
-                Err(reason) => halted = Some(reason),
-            }
-        }
-        let overlay_bytes = self.state.layers.overlay_bytes() + writes_bytes(&writes);
-        // A timer's handler, which no client would repeat, is let through; `wake` stops behind it.
-        if step == 0 && overlay_bytes > self.state.limits.overlay_bytes_max {
-            return Ok(Err(overlay_is_full()));
-        }
-        let counted = self.state.count(&writes)?;
-        let all = databases
-            .as_ref()
-            .map_or(&installed.databases, |new| &new.all);
-        if let Some(reason) =
-            self.state
-                .over_quota(&counted, [&installed.databases, all], &installed.limits)
-            && !planted::active(Bug::IgnoreQuota)
-        {
-            return Ok(Err(Rejection::new(RejectionCode::NoSpace, reason)));
-        }
-        let replaced = databases.map(|new| self.replace_databases(moment, installed, &new));
-        let installed = replaced.as_deref().unwrap_or(installed);
-        if let Some(recorder) = &mut self.recorder {
-            recorder.note(installed, &writes);
-        }
-        self.collector
-            .note(installed, &writes, &published, (step > 0, dates));
-        let is_shown = |row_key: &[u8]| {
-            let own = installed.own_key(row_key);
-            own.is_some_and(|(_, key)| installed.plugin.watched().of(key).is_some())
-        };
-        let removals = &mut self.state.system.removals;
-        removals.note(&writes, is_shown, moment.revision.index);
-        self.state.merge(writes, counted, moment.revision)?;
-        if replaced.is_some() {
-            self.restart_migration(moment, installed)?;
-        }
-        events.append(&mut published);
-        if let Some(reason) = halted {
-            self.fail_migration(moment, installed.id, reason)?;
-        }
-        Ok(outcome)
     }
 
-    /// Gives a plugin the databases that its command has left, and returns the plugin as it is then.
-    fn replace_databases(
-        &mut self,
-        moment: &Moment<'_>,
-        installed: &Installed,
-        new: &Selection,
-    ) -> Arc<Installed> {
-        let mut databases = new.all.to_vec();
-        let running = &mut self.state.system.running;
-        running.next_plugin = new.next_number;
-        for (number, old) in installed.databases.iter().enumerate() {
-            if databases[number].space != old.space {
-                databases[number].since = moment.revision;
-                databases[number].before = (old.space, old.since);
-                self.collector.note_database(installed, number);
-            }
-            if !new.all.iter().any(|kept| kept.space == old.space) {
-                running.dropping.push(Dropping::new(old.space));
-            }
+    /// Lends a command what it needs to call other plugins.
+    fn begin_nesting(&mut self) -> Box<Nesting> {
+        let callees = Callees {
+            catalogue: Arc::clone(&self.state.catalogue),
+            policy: Arc::clone(&self.state.policy),
+            migrations: Arc::clone(&self.state.migrations),
+        };
+        let instances = Instances::Log {
+            engine: Arc::clone(&self.engine),
+            purpose: self.purpose(),
+            instances: std::mem::take(&mut self.instances),
+        };
+        let mut nesting = Nesting::new(Arc::new(callees), instances, 1);
+        nesting.trace = self.recorder.as_ref().map(|_| Vec::new());
+        Box::new(nesting)
+    }
+
+    /// Takes back what [`Self::begin_nesting`] has lent. Returns the callees that have written.
+    fn end_nesting(&mut self, nesting: Nesting) -> Vec<Writer> {
+        if let Instances::Log { instances, .. } = nesting.instances {
+            self.instances = instances;
         }
-        let mut record = installed.record.clone();
-        self.instances.remove(&record.space);
-        record.set_databases(databases);
-        self.put_record(moment, record, Arc::clone(&installed.plugin));
-        if planted::active(Bug::ForgetSwap) {
-            let (key, row) = installed.record.row(&installed.name);
-            self.state.layers.set(key, row, moment.revision);
+        if let (Some(recorder), Some(trace)) = (&mut self.recorder, nesting.trace) {
+            recorder.trace = trace;
         }
-        let replaced = self.state.catalogue.get(&installed.name);
-        Arc::clone(replaced.expect("the record was just set"))
+        nesting.writers
     }
 }
 
@@ -415,30 +325,7 @@ fn admitted<'a>(
         state.authorize(call.principal, &target.spec, &call.arguments)?;
     }
     if description.access == Access::Write && state.writes_wait(installed.id) {
-        return Err(Rejection::new(
-            RejectionCode::Migrating,
-            format!(
-                "the state of '{}' is being migrated; writes go on when that is done",
-                installed.name
-            ),
-        ));
+        return Err(installed.migrating());
     }
     Ok((target, database))
-}
-
-/// Subscribers get the payloads of typed topics as JSON. One that does not have its type is `null`, as a row is.
-fn decode_payloads(schema: &Schema, events: &mut [Event], dates: Dates) {
-    for event in events {
-        if let Some(topic) = schema.topic_of(&event.topic) {
-            let json = schema.value_json(&topic.payload, &event.payload, dates);
-            event.payload = json.unwrap_or_default().to_string().into_bytes().into();
-        }
-    }
-}
-
-pub(super) fn overlay_is_full() -> Rejection {
-    Rejection::new(
-        RejectionCode::NoSpace,
-        "too much was changed since the last checkpoint; try again after the next one",
-    )
 }

@@ -9,7 +9,8 @@ use hostd_planted::{self as planted, Bug};
 use hostd_protocol::{Access, FailedMigration, Outcome, Rejection, Reply, hex};
 
 use super::Machine;
-use super::call::{Code, Origin, Ran};
+use super::call::{Code, Origin};
+use super::commit::Ran;
 use crate::Fault;
 use crate::catalogue::{Installed, Record};
 use crate::indexes::{self, Indexes};

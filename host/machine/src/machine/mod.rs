@@ -1,41 +1,45 @@
 //! The state machine: one log entry in, its outcomes out.
 //!
-//! A write passes two files:
+//! A write passes three files:
 //!
 //! | file | what happens there |
 //! |---|---|
 //! | `apply` | the next entry is taken, and the commands of its batch run in order, each with its own [`Moment`] |
-//! | `call` | a call is checked, the plugin's code runs, and its write set is committed unless it exceeds a limit |
+//! | `call` | a call is checked, and the plugin's code runs, with that of the plugins that it calls |
+//! | `commit` | its write set becomes part of the state, unless it exceeds a limit |
 //!
 //! `wake` runs the handlers of due timers through `call`, and `retry` lets failed ones run again. `transaction`
 //! decides whether a group of calls runs. `plugins`, `schemas` and `migrate` change plugins and their states, and
 //! `checkpoint` hands the state to the disk and takes it from there.
+//!
+//! `respond` ends requests of the outbox and runs their handlers, and `outbox` has the operators' commands for it.
 //!
 //! It must not know: consensus, clients, what reads the state.
 
 mod apply;
 mod call;
 mod checkpoint;
+mod commit;
 mod migrate;
 mod outbox;
 mod plugins;
 mod record;
+mod respond;
 mod retry;
 mod schemas;
 mod transaction;
 mod wake;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hostd_planted::{self as planted, Bug};
 use hostd_protocol::{Batch, Entry, Outcome, Policy, Revision, TimeNs};
 use redb::StorageBackend;
 
-pub use record::{CallRecord, Called, Change, Sink, Subject};
+pub use record::{CallRecord, Called, Change, NestedCall, Sink, Subject};
 
 use crate::moment::Moment;
-use crate::sandbox::{Engine, Event, Instance};
+use crate::sandbox::{Engine, Event, LogInstances};
 use crate::state::State;
 use crate::store::{Checkpoint, FlushJob, RetainedCheckpoints, Store};
 use crate::verification::Verifier;
@@ -95,7 +99,7 @@ pub struct Machine {
     pub(crate) store: Store,
     pub(crate) state: State,
     /// Instances for log commands, by key space. Dropped at every checkpoint.
-    instances: BTreeMap<u32, Instance>,
+    instances: LogInstances,
     /// Size of the replies of the batch that is being applied.
     batch_reply_bytes: usize,
     /// Fuel that the remaining calls of the running transaction can use together.
@@ -171,7 +175,7 @@ impl Machine {
             engine,
             store,
             state,
-            instances: BTreeMap::new(),
+            instances: LogInstances::new(),
             batch_reply_bytes: 0,
             transaction_fuel: None,
             frozen_membership: None,

@@ -3,12 +3,14 @@
 use std::sync::Arc;
 
 use hostd_protocol::outbox::RequestId;
-use hostd_protocol::{Outcome, TimeNs};
+use hostd_protocol::{Outcome, TimeNs, database};
 use serde_bytes::ByteBuf;
 
 use super::Machine;
-use crate::catalogue::Installed;
+use crate::catalogue::{Catalogue, Installed};
 use crate::moment::Moment;
+use crate::outbox::{self, RequestRecord};
+use crate::sandbox::Traced;
 use crate::store::{Table, Writes};
 
 /// One run of a command, or of a timer's handler.
@@ -30,10 +32,35 @@ pub struct CallRecord {
     pub called: Called,
     /// Its outcome.
     pub outcome: Outcome,
-    /// The fuel that it used.
+    /// The fuel that it used, with that of its nested calls.
     pub fuel: u64,
-    /// The changes that took effect, by key.
+    /// The changes of its own plugin that took effect, by key.
     pub writes: Vec<Change>,
+    /// Its calls of other plugins, and theirs, in the order in which they began.
+    pub nested: Vec<NestedCall>,
+    /// The requests that it has added to the outbox, with those of its nested calls.
+    pub requests: Vec<RequestRecord>,
+}
+
+/// A call that a plugin made of another one.
+#[derive(Clone, Debug, PartialEq)]
+pub struct NestedCall {
+    /// 1 for a call by the command itself. Any other was made by the last call before it that is less deep.
+    pub depth: usize,
+    /// The callee, with its database if the caller named one, as in `kv@3`. It may not exist.
+    pub plugin: String,
+    /// The command, in lowercase.
+    pub command: String,
+    /// As a client would send them, with those that are secret. Empty if hostd refused the call.
+    pub arguments: Vec<ByteBuf>,
+    /// Its outcome.
+    pub outcome: Outcome,
+    /// The fuel that it used, with that of its own nested calls.
+    pub fuel: u64,
+    /// The changes that it made to its own plugin, by key. Empty if it was rejected.
+    pub writes: Vec<Change>,
+    /// Whether it succeeded, and so did all its callers. Otherwise its changes were dropped.
+    pub took_effect: bool,
 }
 
 /// What ran.
@@ -90,6 +117,9 @@ pub(super) struct Recorder {
     pub(super) recycle: bool,
     /// What the call that runs has written.
     changes: Vec<Change>,
+    requests: Vec<RequestRecord>,
+    /// Its nested calls.
+    pub(super) trace: Vec<Traced>,
 }
 
 impl Recorder {
@@ -98,12 +128,15 @@ impl Recorder {
             sink,
             recycle,
             changes: Vec::new(),
+            requests: Vec::new(),
+            trace: Vec::new(),
         }
     }
 
     /// Saves the changes of the running command, once they have taken effect.
     pub(super) fn note(&mut self, installed: &Installed, writes: &Writes) {
         self.changes = changes(installed, writes);
+        self.requests = outbox::requests_in(writes);
     }
 }
 
@@ -146,8 +179,36 @@ impl Machine {
             outcome: outcome.clone(),
             fuel,
             writes: std::mem::take(&mut recorder.changes),
+            requests: std::mem::take(&mut recorder.requests),
+            nested: nested_calls(
+                &self.state.catalogue,
+                std::mem::take(&mut recorder.trace),
+                outcome,
+            ),
         });
     }
+}
+
+/// The nested calls of a command that had this outcome.
+fn nested_calls(catalogue: &Catalogue, trace: Vec<Traced>, outcome: &Outcome) -> Vec<NestedCall> {
+    // Whether the latest call at each depth took effect.
+    let mut took_effect = vec![outcome.is_ok()];
+    let calls = trace.into_iter().map(|call| {
+        took_effect.truncate(call.depth);
+        took_effect.push(took_effect[call.depth - 1] && call.outcome.is_ok());
+        let installed = catalogue.get(database::split(&call.plugin).0);
+        NestedCall {
+            depth: call.depth,
+            writes: installed.map_or_else(Vec::new, |one| changes(one, &call.writes)),
+            plugin: call.plugin,
+            command: call.command,
+            arguments: call.arguments,
+            outcome: call.outcome,
+            fuel: call.fuel,
+            took_effect: took_effect[call.depth],
+        }
+    });
+    calls.collect()
 }
 
 /// The changes as the plugin made them, without the copies that a running migration makes.

@@ -7,7 +7,7 @@ use hostd_protocol::{
 use serde_bytes::ByteBuf;
 
 use super::Machine;
-use super::call::overlay_is_full;
+use super::commit::overlay_is_full;
 use crate::catalogue::Record;
 use crate::cluster_version::VERSION_FAILED_TIMERS;
 use crate::failed_timers::{self, Failure, Sweep};

@@ -7,8 +7,9 @@ use hostd_planted::{self as planted, Bug};
 use hostd_protocol::{Access, Command, Outcome, Rejection, RejectionCode, Reply, SeenKey};
 
 use super::Machine;
-use super::call::overlay_is_full;
+use super::commit::overlay_is_full;
 use crate::Fault;
+use crate::callees::can_reach_migration;
 use crate::cluster_version::VERSION_WHOLE_TRANSACTIONS;
 use crate::databases::Database;
 use crate::moment::Moment;
@@ -150,7 +151,10 @@ fn may_run(state: &State, command: &Command) -> Result<(), Rejection> {
     let description = target.description();
     target.check_arguments(arguments)?;
     state.authorize(principal, &target.spec, arguments)?;
-    if description.access == Access::Write && state.writes_wait(target.installed.id) {
+    // Whether it calls a plugin that is migrated would show only when the calls before it have taken effect.
+    if description.access == Access::Write
+        && can_reach_migration(&state.catalogue, &state.migrations, &target.installed)
+    {
         return Err(migrating());
     }
     Ok(())

@@ -14,7 +14,7 @@ use crate::sandbox::Event;
 use crate::store::Writes;
 use crate::timers::{self, Timer};
 
-/// Delay of a timer that becomes due while its plugin's writes wait.
+/// Delay of a timer that becomes due while the writes of its plugin wait, or those of a plugin that it calls.
 const TIMER_WAIT_NS: TimeNs = 100_000_000;
 
 /// A handler that exceeds its plugin's quota runs again after this delay, which doubles each time, because other timers
@@ -60,9 +60,15 @@ impl Machine {
                 database,
                 principal: "",
             };
-            if let Err(rejection) = self.fire(&firing, origin, &installed, &timer.id, events)? {
-                let attempts = attempts.saturating_add(1);
-                self.keep_failed(&firing, &installed, &timer, attempts, &rejection)?;
+            match self.fire(&firing, origin, &installed, &timer.id, events)? {
+                Ok(_) => {}
+                Err(rejection) if rejection.code == RejectionCode::Migrating => {
+                    self.remove_timer(moment, &timer, attempts, true)?;
+                }
+                Err(rejection) => {
+                    let attempts = attempts.saturating_add(1);
+                    self.keep_failed(&firing, &installed, &timer, attempts, &rejection)?;
+                }
             }
         }
         Ok(Ok(Reply::Integer(i64::from(fired))))
@@ -135,6 +141,7 @@ impl Machine {
             self.record_call(moment, "", Some(installed), called, came_to);
         }
         if let Err(rejection) = &outcome
+            && rejection.code != RejectionCode::Migrating
             && !self.is_replay
         {
             // As a string, whose line breaks are escaped: the plugin chose the message.

@@ -118,7 +118,8 @@ impl Engine {
         let schema = Arc::new(schema);
         let asks_caller = has(imports::caller::INTERFACE);
         let is_extended = asks_caller || has(imports::databases::INTERFACE);
-        let cluster_version_min = match (is_typed, is_extended) {
+        let reaches_out = has(imports::calls::INTERFACE) || has(imports::outbox::INTERFACE);
+        let cluster_version_min = match (is_typed || reaches_out, is_extended) {
             (true, _) => VERSION_SCHEMA,
             (false, true) => VERSION_DATABASES,
             (false, false) => 0,

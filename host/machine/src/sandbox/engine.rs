@@ -17,7 +17,7 @@ use crate::Fault;
 use crate::cluster_version::supported;
 
 /// Native stack that plugins may use. The thread that runs them must have far more.
-const WASM_STACK_BYTES: usize = 512 << 10;
+pub(super) const WASM_STACK_BYTES: usize = 512 << 10;
 
 /// Linear memory that one instance can have. Replicated limits above this are refused.
 const POOL_MEMORY_BYTES: u64 = 1 << 30;

@@ -59,6 +59,20 @@ pub(super) fn loses_fuel(error: &wasmtime::Error) -> bool {
     }
 }
 
+/// Whether a plugin that calls another one can go on after this error of the callee: a panic, an exit, or a refusal by a
+/// host function. All of these leave the fuel known, and do not depend on the size of stack frames.
+pub(super) fn is_recoverable(error: &wasmtime::Error) -> bool {
+    use RejectionCode::{FuelExhausted, MemoryExceeded};
+    match (
+        error.downcast_ref::<Trap>(),
+        error.downcast_ref::<Rejection>(),
+    ) {
+        (Some(trap), _) => *trap == Trap::UnreachableCodeReached,
+        (None, Some(rejection)) => !matches!(rejection.code, FuelExhausted | MemoryExceeded),
+        (None, None) => false,
+    }
+}
+
 fn of_trap(trap: Option<&Trap>) -> Rejection {
     let message = match trap {
         Some(Trap::OutOfFuel) => return out_of_fuel(),

@@ -6,6 +6,7 @@ use hostd_protocol::{Access, Limits, Rejection, RejectionCode, Revision, TimeNs}
 use wasmtime::{ResourceLimiter, StoreContextMut};
 
 use super::errors::{out_of_fuel, out_of_memory, trapped};
+use super::nested::Nesting;
 use super::output::{Level, Messages, Output};
 use super::random::Generator;
 use super::reply::ReplyBudget;
@@ -30,6 +31,8 @@ pub(super) const TYPED_TABLE_ELEMENTS_MAX: usize = 20_000;
 pub(super) struct HostState {
     pub(super) scope: Scope,
     pub(super) memory: MemoryLimiter,
+    /// Whether the plugin imports `hostd:plugin/typed`.
+    pub(super) is_typed: bool,
 }
 
 /// An event that a plugin has published.
@@ -49,8 +52,8 @@ pub(super) struct Scope {
     pub(super) task: Option<Task>,
     pub(super) writes: Writes,
     pub(super) events: Vec<Event>,
-    /// Total size of topics and payloads in `events`.
-    pub(super) event_bytes: usize,
+    /// The fuel that the plugins that it called have used.
+    pub(super) callees_fuel: u64,
     pub(super) output: Output,
     /// Reused for building keys.
     pub(super) buffer: Vec<u8>,
@@ -81,6 +84,18 @@ pub(crate) struct Task {
     pub(crate) cluster_version: u32,
     pub(crate) reply_budget: ReplyBudget,
     pub(crate) messages: Messages,
+    /// What its plugin has published in this command, also in earlier nested calls.
+    pub(crate) published: Published,
+    /// `None` if the command's plugin declares no calls, and while a callee has it.
+    pub(crate) nesting: Option<Box<Nesting>>,
+}
+
+/// Events that count towards a plugin's limits.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Published {
+    pub(super) events: u64,
+    /// Total size of their topics and payloads.
+    pub(super) bytes: u64,
 }
 
 impl Task {
@@ -94,6 +109,7 @@ impl Task {
 }
 
 /// The time for a command. It stands still while the command runs.
+#[derive(Clone)]
 pub(crate) struct CommandTime {
     now: TimeNs,
     /// The latest time that it can be. Later than `now` only in a query, whose view may be older.
@@ -135,6 +151,16 @@ impl CommandTime {
     pub(crate) fn was_asked(&self) -> bool {
         self.asked
     }
+
+    /// The outcome depends on the time if that of a callee does.
+    pub(super) fn note_asked(&mut self, by_callee: bool) {
+        self.asked |= by_callee;
+    }
+
+    /// What turns times into dates.
+    pub(super) fn schema_dates(&self) -> hostd_schema::Dates {
+        hostd_schema::Dates(self.dates.correction_at(self.now))
+    }
 }
 
 impl Scope {
@@ -143,7 +169,7 @@ impl Scope {
             task: None,
             writes: Writes::new(),
             events: Vec::new(),
-            event_bytes: 0,
+            callees_fuel: 0,
             output: Output::default(),
             buffer: Vec::new(),
             used_keys: None,
@@ -220,6 +246,10 @@ pub(super) struct Meter {
 }
 
 impl Meter {
+    pub(super) fn left(&self) -> u64 {
+        self.left
+    }
+
     /// Takes so much, or all there is and ends the command.
     pub(super) fn take(&mut self, units: u64) -> wasmtime::Result<()> {
         let left = self.left.checked_sub(units);

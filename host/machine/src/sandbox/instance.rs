@@ -9,12 +9,14 @@ use serde_bytes::ByteBuf;
 use wasmtime::Store;
 use wasmtime::component::{self, ComponentNamedList, InstancePre, Lift, Lower, TypedFunc};
 
-use super::errors::{loses_fuel, sort, sorted};
+use super::errors::{is_recoverable, loses_fuel, sort, sorted};
 use super::host::{
-    Event, HostState, MemoryLimiter, Scope, TABLE_ELEMENTS_MAX, TYPED_TABLE_ELEMENTS_MAX, Task,
+    Event, HostState, MemoryLimiter, Published, Scope, TABLE_ELEMENTS_MAX,
+    TYPED_TABLE_ELEMENTS_MAX, Task,
 };
 use super::imports::outbox::{Response, Undelivered};
 use super::imports::typed;
+use super::nested::Nesting;
 use super::output::Message;
 use super::slots::{Purpose, Slot};
 use super::types::{Description, Refused, Token, pack};
@@ -48,7 +50,14 @@ pub(crate) struct Finished {
     pub(crate) writes: Writes,
     /// Empty unless the outcome is ok.
     pub(crate) events: Vec<Event>,
+    pub(super) published: Published,
+    /// With that of its callees.
     pub(crate) fuel: u64,
+    pub(super) callees_fuel: u64,
+    /// Whether it has failed in a way that ends the whole command, if it is a nested call.
+    pub(super) is_fatal: bool,
+    /// The task's, after its nested calls.
+    pub(crate) nesting: Option<Box<Nesting>>,
     /// Whether it asked what time it is.
     pub(crate) asked_time: bool,
     /// Messages that were kept.
@@ -81,6 +90,8 @@ pub(crate) struct Instance {
     /// Reused for packing calls.
     packed: Vec<u8>,
     calls: u32,
+    /// The fuel that its code used while it was made.
+    pub(super) start_fuel: u64,
     /// Set after a trap: the plugin's memory is then undefined, and the instance must be dropped.
     pub(crate) poisoned: bool,
     /// Declared last: free once the store is gone.
@@ -89,19 +100,7 @@ pub(crate) struct Instance {
 
 impl Instance {
     /// Makes an instance. `fuel` limits the code that runs while it is made.
-    pub(crate) fn new(
-        engine: &Engine,
-        purpose: Purpose,
-        plugin: &Plugin,
-        memory_bytes: u64,
-        fuel: u64,
-    ) -> Result<Result<Self, Rejection>, Fault> {
-        let slot = engine.slots.take(purpose)?;
-        Self::in_slot(engine, slot, plugin, memory_bytes, fuel)
-    }
-
-    /// As [`Instance::new`], in a slot that was taken before.
-    pub(super) fn in_slot(
+    pub(super) fn new(
         engine: &Engine,
         slot: Slot,
         plugin: &Plugin,
@@ -120,6 +119,7 @@ impl Instance {
                 respond: instance.get_typed_func(&mut store, "respond").ok(),
                 migrate: instance.get_typed_func(&mut store, "migrate")?,
                 migrate_key: instance.get_typed_func(&mut store, "migrate-key")?,
+                start_fuel: fuel - store.get_fuel()?,
                 store,
                 packed: Vec::new(),
                 calls: 0,
@@ -128,6 +128,12 @@ impl Instance {
             })
         };
         sorted(make())
+    }
+
+    /// Drops the instance, and keeps its slot for another one.
+    pub(super) fn into_slot(self) -> Slot {
+        drop(self.store);
+        self.slot
     }
 
     /// Runs a command. Now and then, `patterns` learns which keys it uses.
@@ -274,12 +280,14 @@ impl Instance {
         let messages = scope.output.end(&task.plugin_name);
         let mut writes = std::mem::take(&mut scope.writes);
         let mut events = std::mem::take(&mut scope.events);
-        scope.event_bytes = 0;
+        let callees_fuel = std::mem::take(&mut scope.callees_fuel);
+        let is_fatal = result.as_ref().is_err_and(|error| !is_recoverable(error));
         let outcome = result.or_else(|error| {
             self.poisoned = true;
             sort(error).map(Err)
         });
-        let kept = planted::active(Bug::KeepTrappedWrites) && self.poisoned;
+        let kept = (planted::active(Bug::KeepTrappedWrites) && self.poisoned)
+            || (planted::active(Bug::KeepRejectedCall) && !task.layers.callers.is_empty());
         if !matches!(outcome, Ok(Ok(_))) && !kept {
             writes.clear();
             events.clear();
@@ -290,7 +298,11 @@ impl Instance {
             databases: task.databases,
             writes,
             events,
+            published: task.published,
             fuel,
+            callees_fuel,
+            is_fatal,
+            nesting: task.nesting,
             asked_time: task.time.was_asked(),
             messages,
         }
@@ -325,7 +337,10 @@ pub(super) fn mistyped_exports(
         mistyped::<PairParameters, PairResults>(store, instance, "migrate-key"),
         mistyped::<(), (Description,)>(store, instance, "describe"),
     ];
-    looked_up.into_iter().flatten().collect()
+    // Older cluster versions accept any export of this name, and none of their plugins imports `typed`.
+    let respond = (store.data().is_typed && instance.get_func(&mut *store, "respond").is_some())
+        .then(|| mistyped::<RespondParameters, (Result<(), Refused>,)>(store, instance, "respond"));
+    looked_up.into_iter().chain(respond).flatten().collect()
 }
 
 fn mistyped<P: ComponentNamedList + Lower, R: ComponentNamedList + Lift>(
@@ -403,11 +418,15 @@ fn new_store(
     fuel: u64,
 ) -> Store<HostState> {
     let component = code.component().component_type();
+    let is_typed = component
+        .get_import(&engine.wasmtime, typed::INTERFACE)
+        .is_some();
     let memory = MemoryLimiter {
         bytes_max: memory_bytes as usize,
-        table_elements_max: match component.get_import(&engine.wasmtime, typed::INTERFACE) {
-            Some(_) => TYPED_TABLE_ELEMENTS_MAX,
-            None => TABLE_ELEMENTS_MAX,
+        table_elements_max: if is_typed {
+            TYPED_TABLE_ELEMENTS_MAX
+        } else {
+            TABLE_ELEMENTS_MAX
         },
     };
     let mut store = Store::new(
@@ -415,6 +434,7 @@ fn new_store(
         HostState {
             scope: Scope::new(),
             memory,
+            is_typed,
         },
     );
     store.limiter(|state| &mut state.memory);

@@ -8,7 +8,9 @@
 //! | `compile`, `compile_cost`, `inspect` | make a [`Plugin`] of a component, or say what is wrong with it |
 //! | `parts`, `shapes` | what follows from its declarations: what watchers see, and how it stores rows |
 //! | `engine`, `compiled`, `code_cache` | wasmtime with the settings that all nodes share, and compiled code |
-//! | `instance`, `instance_pool` | call a plugin; idle instances for the next query |
+//! | `instance` | calls a plugin |
+//! | `nested` | runs a command of another plugin inside the running one |
+//! | `instances`, `instance_pool` | where commands and queries get instances; idle ones for the next query |
 //! | `slots`, `address_space` | how many instances there can be, and which of them get a slot first |
 //! | `host` | what one command works on, and its fuel |
 //! | `imports`, `wasi` | the functions that a plugin can call |
@@ -28,6 +30,8 @@ mod imports;
 mod inspect;
 mod instance;
 mod instance_pool;
+mod instances;
+mod nested;
 mod output;
 mod parts;
 mod plugin;
@@ -44,10 +48,13 @@ pub use compile::is_name;
 pub use engine::Engine;
 pub(crate) use errors::out_of_fuel;
 pub use host::Event;
-pub(crate) use host::{CommandTime, Task};
+pub(crate) use host::{CommandTime, Published, Task};
 pub use inspect::Inspection;
 pub(crate) use instance::{Finished, GuestPair, Instance};
-pub(crate) use instance_pool::{InstancePool, QueryInstance};
+pub(crate) use instance_pool::InstancePool;
+pub(crate) use instances::{Blueprint, Instances, LogInstances, QueryInstances};
+pub use nested::CALL_DEPTH_MAX;
+pub(crate) use nested::{Callee, Caller, Directory, Named, Nesting, Traced, Writer};
 pub(crate) use output::{Message, Messages};
 pub(crate) use parts::Parts;
 pub use plugin::{CompileError, Plugin, PluginError};

@@ -96,6 +96,23 @@ impl Output {
         self.last_error.clear();
     }
 
+    /// What happens with the messages of a callee: [`Self::adopt`] gets them.
+    pub(super) fn for_callee(&self) -> Messages {
+        match self.messages {
+            Messages::Dropped => Messages::Dropped,
+            Messages::Logged | Messages::Collected(_) => Messages::Collected(Vec::new()),
+        }
+    }
+
+    /// Writes a callee's messages. They count as the command's, so that many calls cannot write more than one.
+    pub(super) fn adopt(&mut self, messages: Vec<Message>) {
+        for message in messages {
+            if self.admit(message.text.len()) {
+                self.emit(message);
+            }
+        }
+    }
+
     /// The first lines of standard error outside of a command.
     pub(super) fn first_errors(&mut self) -> &[String] {
         self.end_line(None, STDERR);
@@ -120,11 +137,14 @@ impl Output {
         if let Some(instead) = instead(&text) {
             text = format!("{text}: {instead}");
         }
-        let message = Message {
+        self.emit(Message {
             plugin: plugin.cloned(),
             level,
             text,
-        };
+        });
+    }
+
+    fn emit(&mut self, message: Message) {
         match &mut self.messages {
             Messages::Logged => message.log(),
             Messages::Dropped => {}

@@ -10,6 +10,8 @@ pub(crate) struct Generator {
     seed: [u8; 16],
     position: u32,
     step: u32,
+    /// The number of the nested call; 0 for the command itself.
+    call: u32,
     /// Made with the first number: most commands draw none.
     made: Option<Pcg64>,
 }
@@ -22,7 +24,16 @@ impl Generator {
             seed: *batch_seed,
             position,
             step,
+            call: 0,
             made: None,
+        }
+    }
+
+    /// The generator of a nested call of the same command. Calls are numbered from 1.
+    pub(crate) fn for_call(&self, call: u32) -> Self {
+        Self {
+            call,
+            ..Self::new(&self.seed, self.position, self.step)
         }
     }
 
@@ -31,6 +42,7 @@ impl Generator {
             seed,
             position,
             step,
+            call,
             made,
         } = self;
         made.get_or_insert_with(|| {
@@ -39,6 +51,9 @@ impl Generator {
             hasher.update(seed);
             hasher.update(&position.to_le_bytes());
             hasher.update(&step.to_le_bytes());
+            if *call > 0 {
+                hasher.update(&call.to_le_bytes());
+            }
             if planted::active(Bug::OwnRandom) {
                 use std::sync::atomic::{AtomicU64, Ordering};
                 static DRAWN: AtomicU64 = AtomicU64::new(0);

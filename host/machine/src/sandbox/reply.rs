@@ -26,11 +26,7 @@ pub(crate) fn busy() -> Rejection {
 /// A list that is not exactly one value, too deep or too large is the plugin's fault and rejected, identically on
 /// every replica.
 pub(super) fn assemble(tokens: Vec<Token>, budget: ReplyBudget) -> Outcome {
-    let mut tokens = tokens.into_iter();
-    let reply = value(&mut tokens, 0)?;
-    if tokens.next().is_some() {
-        return Err(malformed());
-    }
+    let reply = tree(tokens)?;
     let ReplyBudget { bytes_max, grows } = budget;
     if reply.size_bytes() > bytes_max {
         if grows {
@@ -42,6 +38,47 @@ pub(super) fn assemble(tokens: Vec<Token>, budget: ReplyBudget) -> Outcome {
         ));
     }
     Ok(reply)
+}
+
+/// As [`assemble`], without a limit on the size.
+pub(super) fn tree(tokens: Vec<Token>) -> Outcome {
+    let mut tokens = tokens.into_iter();
+    let reply = value(&mut tokens, 0)?;
+    match tokens.next() {
+        Some(_) => Err(malformed()),
+        None => Ok(reply),
+    }
+}
+
+/// The tokens of a reply that [`assemble`] has built, for the plugin that called.
+pub(super) fn tokens(reply: Reply) -> Vec<Token> {
+    let mut tokens = Vec::new();
+    flatten(reply, &mut tokens);
+    tokens
+}
+
+fn flatten(reply: Reply, tokens: &mut Vec<Token>) {
+    match reply {
+        Reply::Nil => tokens.push(Token::Nil),
+        Reply::Ok => tokens.push(Token::Ok),
+        Reply::Integer(value) => tokens.push(Token::Integer(value)),
+        Reply::Double(value) => tokens.push(Token::Double(value)),
+        Reply::Text(text) => tokens.push(Token::Text(text)),
+        Reply::Bytes(bytes) => tokens.push(Token::Bytes(bytes)),
+        Reply::Array(items) => {
+            tokens.push(Token::Array(items.len() as u32));
+            for item in items {
+                flatten(item, tokens);
+            }
+        }
+        Reply::Map(pairs) => {
+            tokens.push(Token::Map(pairs.len() as u32));
+            for (key, value) in pairs {
+                flatten(key, tokens);
+                flatten(value, tokens);
+            }
+        }
+    }
 }
 
 fn value(tokens: &mut std::vec::IntoIter<Token>, depth: usize) -> Outcome {

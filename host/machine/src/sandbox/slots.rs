@@ -1,7 +1,8 @@
 //! Shares the engine's pool of instances. Each instance has a slot, so wasmtime never finds its pool full.
 //!
 //! Instances of the log live until the next checkpoint, and results depend on that. They can have all slots but one.
-//! Queries and descriptions take turns in the slots that are left, so waiting for one always ends.
+//! Queries and descriptions take turns in the slots that are left, so waiting for one always ends. Only one thread
+//! at a time waits for a slot while it has others for a query.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
@@ -40,6 +41,8 @@ pub(super) struct Slots {
     changed: Condvar,
     /// Whether a thread waits. Each query reads it, without the lock.
     is_wanted: AtomicBool,
+    /// Held by the query that collects several slots.
+    collecting: Mutex<()>,
     /// Where idle instances may be.
     pools: Mutex<Vec<Weak<dyn Evict>>>,
 }
@@ -69,12 +72,14 @@ impl Usage {
         self.taken(Purpose::Log) + self.taken(Purpose::Replay)
     }
 
-    fn decide(&self, purpose: Purpose, total: u32) -> Decision {
+    /// `together` is how many slots the thread needs at once, with those that it has.
+    fn decide(&self, purpose: Purpose, together: u32, total: u32) -> Decision {
         let commands_are_full = self.for_commands() + 1 >= total;
         let others_wait = self.waiting.iter().sum::<u32>() > self.waiting[Purpose::Query as usize];
         match purpose {
             Purpose::Log if commands_are_full && self.taken(Purpose::Replay) > 0 => Decision::Wait,
             Purpose::Log | Purpose::Replay if commands_are_full => Decision::Refuse,
+            Purpose::Query if self.for_commands() + together > total => Decision::Refuse,
             Purpose::Query if others_wait || self.taken(purpose) >= QUERY_INSTANCES_MAX => {
                 Decision::Wait
             }
@@ -111,6 +116,7 @@ impl Slots {
             usage: Mutex::default(),
             changed: Condvar::new(),
             is_wanted: AtomicBool::new(false),
+            collecting: Mutex::default(),
             pools: Mutex::default(),
         }
     }
@@ -131,13 +137,26 @@ impl Slots {
     /// # Errors
     /// If commands have all the slots that they can have.
     pub(super) fn take(self: &Arc<Self>, purpose: Purpose) -> Result<Slot, Fault> {
-        if let Ok(slot) = self.take_now(purpose)? {
+        self.take_one_of(purpose, 1)
+    }
+
+    /// Takes several slots for a query whose thread has none yet. `None` if commands leave fewer than that, now or while it
+    /// waits: they keep theirs until the next checkpoint, and may need one of those that it has collected.
+    pub(super) fn take_for_query(self: &Arc<Self>, count: usize) -> Option<Vec<Slot>> {
+        // Two queries that each have some of their slots would wait for each other.
+        let _turn = self.collecting.lock();
+        let take = |_| self.take_one_of(Purpose::Query, count as u32).ok();
+        (0..count).map(take).collect()
+    }
+
+    fn take_one_of(self: &Arc<Self>, purpose: Purpose, together: u32) -> Result<Slot, Fault> {
+        if let Ok(slot) = self.take_now(purpose, together)? {
             return Ok(slot);
         }
         // From here on queries drop their instances when they end. Those that became idle before are found below.
         self.change(|usage| usage.waiting[purpose as usize] += 1);
         let slot = loop {
-            match self.take_now(purpose) {
+            match self.take_now(purpose, together) {
                 Ok(Ok(slot)) => break Ok(slot),
                 Ok(Err(changes)) => {
                     let mut usage = self.usage.lock();
@@ -156,16 +175,25 @@ impl Slots {
         if self.is_wanted.load(Ordering::SeqCst) {
             return None;
         }
-        self.take_now(Purpose::Query).ok()?.ok()
+        self.take_now(Purpose::Query, 1).ok()?.ok()
     }
 
     /// A slot, or the number of changes at which there was none.
-    fn take_now(self: &Arc<Self>, purpose: Purpose) -> Result<Result<Slot, u64>, Fault> {
+    fn take_now(
+        self: &Arc<Self>,
+        purpose: Purpose,
+        together: u32,
+    ) -> Result<Result<Slot, u64>, Fault> {
         loop {
             let mut usage = self.usage.lock();
-            match usage.decide(purpose, self.total) {
+            match usage.decide(purpose, together, self.total) {
                 Decision::Take => {
                     usage.taken[purpose as usize] += 1;
+                    // A query that waits for several slots may have to give up now.
+                    if usage.waiting != [0; 4] {
+                        usage.changes += 1;
+                        self.changed.notify_all();
+                    }
                     let slots = Arc::clone(self);
                     return Ok(Ok(Slot { slots, purpose }));
                 }
@@ -242,7 +270,7 @@ mod tests {
                     assert!(!log.is_finished());
                     std::thread::yield_now();
                 }
-                let decision = slots.usage.lock().decide(Purpose::Query, 100);
+                let decision = slots.usage.lock().decide(Purpose::Query, 1, 100);
                 assert_eq!(decision, Decision::Wait);
                 drop(taken);
                 log.join().unwrap().unwrap();

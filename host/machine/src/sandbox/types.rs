@@ -1,11 +1,11 @@
 //! The types of `wit/types.wit` as wasmtime reads them, and their conversion to the types of [`hostd_protocol`].
 
 use hostd_protocol as protocol;
-use wasmtime::component::{ComponentType, Lift};
+use wasmtime::component::{ComponentType, Lift, Lower};
 
 use super::parts::{Part, Tail};
 
-#[derive(ComponentType, Lift)]
+#[derive(ComponentType, Lift, Lower)]
 #[component(variant)]
 pub(super) enum Token {
     #[component(name = "nil")]
@@ -26,7 +26,7 @@ pub(super) enum Token {
     Map(u32),
 }
 
-#[derive(ComponentType, Lift)]
+#[derive(ComponentType, Lift, Lower)]
 #[component(variant)]
 pub(super) enum Refused {
     #[component(name = "not-found")]
@@ -39,7 +39,7 @@ pub(super) enum Refused {
     Rejected(Refusal),
 }
 
-#[derive(ComponentType, Lift)]
+#[derive(ComponentType, Lift, Lower)]
 #[component(record)]
 pub(super) struct Refusal {
     code: String,
@@ -179,6 +179,20 @@ impl From<Refused> for protocol::Rejection {
         };
         shorten(&mut message, MESSAGE_BYTES_MAX);
         Self { code, message }
+    }
+}
+
+impl From<protocol::Rejection> for Refused {
+    fn from(protocol::Rejection { code, message }: protocol::Rejection) -> Self {
+        use protocol::RejectionCode;
+        let code = match code {
+            RejectionCode::NotFound => return Self::NotFound(message),
+            RejectionCode::InvalidArgument => return Self::InvalidArgument(message),
+            RejectionCode::WrongArity => return Self::WrongArity(message),
+            RejectionCode::Rejected(own) => own,
+            of_host => of_host.as_str().to_owned(),
+        };
+        Self::Rejected(Refusal { code, message })
     }
 }
 

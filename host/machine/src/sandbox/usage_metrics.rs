@@ -3,9 +3,9 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use hostd_protocol::{Outcome, RejectionCode};
+use hostd_protocol::RejectionCode;
 
-use crate::Fault;
+use super::instance::Finished;
 
 /// Sums over all runs of a plugin's code, for log entries and for queries.
 #[derive(Debug, Default)]
@@ -16,15 +16,17 @@ pub struct UsageMetrics {
 }
 
 impl UsageMetrics {
-    pub(crate) fn add(&self, outcome: &Result<Outcome, Fault>, fuel: u64) {
+    pub(crate) fn add(&self, finished: &Finished) {
+        let fuel = finished.fuel.saturating_sub(finished.callees_fuel);
         self.runs.fetch_add(1, Ordering::Relaxed);
         self.fuel.fetch_add(fuel, Ordering::Relaxed);
-        if matches!(outcome, Ok(Err(rejection)) if rejection.code == RejectionCode::Trapped) {
+        if matches!(&finished.outcome, Ok(Err(rejection)) if rejection.code == RejectionCode::Trapped)
+        {
             self.traps.fetch_add(1, Ordering::Relaxed);
         }
     }
 
-    /// Runs of commands, timers' handlers and queries.
+    /// Runs of commands, also as nested calls, of timers' handlers and queries.
     pub fn runs(&self) -> u64 {
         self.runs.load(Ordering::Relaxed)
     }
@@ -34,7 +36,7 @@ impl UsageMetrics {
         self.traps.load(Ordering::Relaxed)
     }
 
-    /// Fuel that they used.
+    /// Fuel that they used, without that of the plugins that they called.
     pub fn fuel(&self) -> u64 {
         self.fuel.load(Ordering::Relaxed)
     }

@@ -109,6 +109,9 @@ pub(crate) struct Layers {
     pub(crate) active: Changes,
     pub(crate) frozen: Option<Changes>,
     pub(crate) base: Arc<Base>,
+    /// While a nested call runs: what the plugins that wait for it have written, the outermost first. It lies between
+    /// `active` and the call's own writes, for [`Self::get_with`] and for scans.
+    pub(crate) callers: Vec<Writes>,
 }
 
 /// What a key had before a write.
@@ -134,7 +137,13 @@ impl Layers {
             active: Changes::default(),
             frozen: None,
             base,
+            callers: Vec::new(),
         }
+    }
+
+    /// Moves the rows out. Nothing may be read here until they are put back.
+    pub(crate) fn take(&mut self) -> Self {
+        std::mem::replace(self, Self::new(Arc::clone(&self.base)))
     }
 
     /// The state as it is now, for reading.
@@ -143,6 +152,7 @@ impl Layers {
             active: self.active.snapshot(),
             frozen: self.frozen.as_ref().map(Changes::snapshot),
             base: Arc::clone(&self.base),
+            callers: Vec::new(),
         }
     }
 
@@ -239,7 +249,8 @@ impl Layers {
 
     /// The value at `key`, as the command that made `writes` sees it.
     pub(crate) fn get_with(&self, writes: &Writes, key: &[u8]) -> Result<Option<Value>, Fault> {
-        match writes.get(key) {
+        let of_callers = || self.callers.iter().rev().find_map(|writes| writes.get(key));
+        match writes.get(key).or_else(of_callers) {
             Some(write) => Ok(write.clone()),
             None => Ok(self.get(key)?.map(|row| row.value)),
         }

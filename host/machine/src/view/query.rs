@@ -9,10 +9,14 @@ use serde_bytes::ByteBuf;
 
 use super::View;
 use crate::Fault;
-use crate::catalogue::{Installed, Target};
+use crate::callees::Callees;
+use crate::catalogue::Target;
 use crate::databases::Selection;
 use crate::policy::{self, Action};
-use crate::sandbox::{CommandTime, Generator, Message, Messages, QueryInstance, ReplyBudget, Task};
+use crate::sandbox::{
+    CommandTime, Generator, Instances, Message, Messages, Nesting, Published, QueryInstances,
+    ReplyBudget, Task,
+};
 
 /// A query may use this many times the fuel of a command. The log waits for commands, but not for queries.
 const FULL_TIMES: u64 = 10;
@@ -64,9 +68,22 @@ struct Ran {
     asked_time: bool,
     /// What the plugin has logged. Queries may run several times for one answer, and only one run is to be in the log.
     messages: Vec<Message>,
+    /// How many instances it needs at once, if it has ended because there was none for a callee.
+    slots_needed: Option<usize>,
 }
 
 impl Ran {
+    /// A query that was refused before its plugin ran.
+    fn refused(rejection: Rejection) -> Self {
+        Self {
+            outcome: Err(rejection),
+            fuel: 0,
+            asked_time: false,
+            messages: Vec::new(),
+            slots_needed: None,
+        }
+    }
+
     /// The outcome and the fuel of the run that gives the answer. Logs its messages, unless the query runs again because this
     /// budget was too short.
     fn ended(self, budget: Budget) -> (Outcome, u64) {
@@ -166,18 +183,11 @@ impl View {
         time: CommandTime,
         number: u64,
     ) -> Result<Ran, Fault> {
-        let refused = |rejection| {
-            Ok(Ran {
-                outcome: Err(rejection),
-                fuel: 0,
-                asked_time: false,
-                messages: Vec::new(),
-            })
-        };
+        let refused = |rejection| Ok(Ran::refused(rejection));
         if let Err(rejection) = target.check_arguments(query.arguments) {
             return refused(rejection);
         }
-        let (description, limits) = (target.description(), &target.installed.limits);
+        let description = target.description();
         if description.access == Access::Write {
             let message = format!("'{}' is a write command", description.name);
             return refused(Rejection::new(RejectionCode::ReadOnly, message));
@@ -186,10 +196,47 @@ impl View {
             Ok(encoded) => encoded,
             Err(rejection) => return refused(rejection),
         };
-        let arguments = encoded.as_deref().unwrap_or(query.arguments);
-        let mut held = match self.instance(&target.installed, budget)? {
-            Ok(held) => held,
-            Err(rejection) => return refused(rejection),
+        let query = Query {
+            arguments: encoded.as_deref().unwrap_or(query.arguments),
+            ..query
+        };
+        // It needs more slots each time, and no more than one for each level of calls.
+        let mut reserved = None;
+        loop {
+            let ran = self.run_plugin(
+                (target, database),
+                query,
+                budget,
+                (time.clone(), number),
+                reserved,
+            )?;
+            reserved = ran.slots_needed;
+            if reserved.is_none() || budget == Budget::Short {
+                return Ok(ran);
+            }
+        }
+    }
+
+    /// Runs the plugin once. With `reserved`, it first waits until it has so many slots for itself and its callees.
+    fn run_plugin(
+        &self,
+        (target, database): (&Target, u32),
+        query: Query<'_>,
+        budget: Budget,
+        (time, number): (CommandTime, u64),
+        reserved: Option<usize>,
+    ) -> Result<Ran, Fault> {
+        let (blueprint, limits) = (target.installed.blueprint(), &target.installed.limits);
+        let makes_calls = !blueprint.plugin.schema().calls.is_empty();
+        let mut instances = makes_calls
+            .then(|| QueryInstances::new(Arc::clone(&self.engine), self.checkpoint, self.recycle));
+        let taken = match (&mut instances, reserved) {
+            (Some(instances), Some(slots)) => instances.reserve(slots, blueprint),
+            _ => blueprint.for_query(&self.engine, self.checkpoint, budget == Budget::Full),
+        };
+        let mut instance = match taken? {
+            Ok(instance) => instance,
+            Err(rejection) => return Ok(Ran::refused(rejection)),
         };
         let mut seed = [0; 16];
         seed[..8].copy_from_slice(&self.time.to_le_bytes());
@@ -216,42 +263,37 @@ impl View {
                 grows: false,
             },
             messages: Messages::Collected(Vec::new()),
+            published: Published::default(),
+            nesting: instances.map(|instances| self.nesting(instances)),
         };
-        let finished = held.instance.call(
-            task,
-            &target.description().name,
-            arguments,
-            &target.key_patterns,
-        );
-        target
-            .installed
-            .usage_metrics
-            .add(&finished.outcome, finished.fuel);
-        if !held.instance.poisoned && !self.recycle {
-            target.installed.instance_pool.put(held);
+        let command = &target.description().name;
+        let finished = instance.call(task, command, query.arguments, &target.key_patterns);
+        target.installed.usage_metrics.add(&finished);
+        if !instance.poisoned && !self.recycle {
+            blueprint.pool.put(instance, self.checkpoint);
         }
         Ok(Ran {
             outcome: finished.outcome?,
             fuel: finished.fuel,
             asked_time: finished.asked_time,
             messages: finished.messages,
+            slots_needed: finished
+                .nesting
+                .and_then(|nesting| nesting.instances.slots_needed()),
         })
     }
 
-    fn instance(
-        &self,
-        installed: &Installed,
-        budget: Budget,
-    ) -> Result<Result<QueryInstance, Rejection>, Fault> {
-        if let Some(idle) = installed.instance_pool.take(self.checkpoint) {
-            return Ok(Ok(idle));
-        }
-        let limits = (
-            installed.limits.memory_bytes_max,
-            installed.limits.fuel_per_command,
-        );
-        let plugin = (&*installed.plugin, &installed.instance_pool);
-        let may_wait = budget == Budget::Full;
-        QueryInstance::new(&self.engine, plugin, limits, self.checkpoint, may_wait)
+    /// What a query needs to call other plugins.
+    fn nesting(&self, instances: QueryInstances) -> Box<Nesting> {
+        let callees = Arc::new(Callees {
+            catalogue: Arc::clone(&self.catalogue),
+            policy: Arc::clone(&self.policy),
+            migrations: Arc::clone(&self.migrations),
+        });
+        Box::new(Nesting::new(
+            callees,
+            Instances::Query(instances),
+            FULL_TIMES,
+        ))
     }
 }

@@ -77,12 +77,11 @@ impl Collector {
         });
     }
 
-    /// Adds the changes that a plugin's command or timer made to the watched state, and what it published.
+    /// Adds the changes that a plugin's command or timer made to its watched state.
     pub(crate) fn note(
         &mut self,
         installed: &Installed,
         writes: &Writes,
-        events: &[Event],
         (expired, dates): (bool, Dates),
     ) {
         let parts = installed.plugin.watched();
@@ -109,10 +108,14 @@ impl Collector {
                 self.running.push(&installed.names[database], written);
             }
         }
-        for Event { topic, payload, .. } in events {
-            let payload = Bytes::new(payload);
+    }
+
+    /// Adds what a command has published, after its changes.
+    pub(crate) fn note_events(&mut self, events: &[Event]) {
+        for event in events {
+            let (topic, payload) = (&*event.topic, Bytes::new(&event.payload));
             self.running
-                .push(&installed.name, Written::Published { topic, payload });
+                .push(&event.plugin, Written::Published { topic, payload });
         }
     }
 

@@ -1,11 +1,35 @@
 //! The import `wit/calls.wit`: a plugin calls another one.
 
+use wasmtime::StoreContextMut;
 use wasmtime::component::Linker;
 
-use crate::sandbox::host::HostState;
+use crate::sandbox::errors::trapped;
+use crate::sandbox::host::{HostState, metered};
+use crate::sandbox::types::{Refused, Token};
+use crate::sandbox::{nested, reply};
 
 pub(in crate::sandbox) const INTERFACE: &str = "hostd:plugin/calls@0.1.0";
 
-pub(super) fn add(_linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
-    Ok(())
+/// Fuel of a call, besides what the callee uses and one unit for each byte of arguments and reply. Fixed by the
+/// cluster version.
+const CALL_FUEL: u64 = 1_000;
+
+pub(super) fn add(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
+    linker.instance(INTERFACE)?.func_wrap(
+        "call",
+        |mut store: StoreContextMut<'_, HostState>, (target, arguments): (String, Vec<Token>)| {
+            metered(&mut store, |scope, meter| {
+                let arguments = reply::tree(arguments)
+                    .map_err(|_| trapped("the arguments of the plugin's call are malformed"))?;
+                meter.take(CALL_FUEL + (target.len() + arguments.size_bytes()) as u64)?;
+                let outcome = nested::call(scope, meter, &target, &arguments)?;
+                let bytes = match &outcome {
+                    Ok(reply) => reply.size_bytes(),
+                    Err(rejection) => rejection.message.len(),
+                };
+                meter.take(bytes as u64)?;
+                Ok((outcome.map(reply::tokens).map_err(Refused::from),))
+            })
+        },
+    )
 }

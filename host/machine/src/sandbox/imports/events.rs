@@ -21,12 +21,13 @@ pub(super) fn add(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
             let scope = &mut store.data_mut().scope;
             let (task, _) = scope.writable()?;
             let plugin = Arc::clone(&task.plugin_name);
-            let limits = Arc::clone(&task.limits);
-            if scope.events.len() as u64 >= limits.events_max {
+            let (limits, published) = (&task.limits, &mut task.published);
+            if published.events >= limits.events_max {
                 return Err(too_large("more events than one command may publish").into());
             }
-            scope.event_bytes += bytes;
-            if scope.event_bytes as u64 > limits.event_bytes_max {
+            published.events += 1;
+            published.bytes += bytes as u64;
+            if published.bytes > limits.event_bytes_max {
                 let message = "more bytes of events than one command may publish";
                 return Err(too_large(message).into());
             }

@@ -1,0 +1,277 @@
+//! Makes what a command wrote part of the state: its own plugin's part and those of the plugins that it called, all with
+//! one revision, or none of them.
+
+use std::sync::Arc;
+
+use hostd_planted::{self as planted, Bug};
+use hostd_protocol::{Outcome, Rejection, RejectionCode};
+use hostd_schema::Dates;
+
+use super::Machine;
+use crate::catalogue::{Catalogue, Installed};
+use crate::cluster_version::VERSION_SCHEMA;
+use crate::databases::{Database, Selection};
+use crate::moment::Moment;
+use crate::sandbox::{Event, Writer};
+use crate::state::Counted;
+use crate::store::{Table, Writes, space_prefix, writes_bytes};
+use crate::system::Dropping;
+use crate::{Fault, writers};
+
+/// The result of guest code, before any of it is part of the state.
+pub(super) struct Ran {
+    pub(super) outcome: Outcome,
+    /// `None` unless the outcome is ok and the command has replaced a database of its own plugin.
+    pub(super) databases: Option<Selection>,
+    /// With those of nested calls. Empty unless the outcome is ok.
+    pub(super) writes: Writes,
+    pub(super) events: Vec<Event>,
+    /// The plugins whose write commands it has called. Empty unless the outcome is ok.
+    pub(super) callees: Vec<Writer>,
+}
+
+/// A plugin to which a command may have written.
+struct Part<'a> {
+    /// As it was before the command.
+    installed: &'a Installed,
+    /// `None` unless the command has replaced one of its databases.
+    databases: Option<Selection>,
+    /// The plugin with these databases, once it has them.
+    replaced: Option<Arc<Installed>>,
+    /// Why its migration has to end.
+    halted: Option<String>,
+}
+
+impl<'a> Part<'a> {
+    fn new(installed: &'a Installed, databases: Option<Selection>) -> Self {
+        Self {
+            installed,
+            databases: databases.filter(|databases| databases.is_changed),
+            replaced: None,
+            halted: None,
+        }
+    }
+
+    /// Its databases after the command.
+    fn databases(&self) -> &[Database] {
+        let new = self.databases.as_ref().map(|new| &new.all);
+        new.unwrap_or(&self.installed.databases)
+    }
+
+    fn installed(&self) -> &Installed {
+        self.replaced.as_deref().unwrap_or(self.installed)
+    }
+}
+
+impl Machine {
+    /// Commits a command's write set and events. If they exceed a limit, nothing takes effect and the outcome is a
+    /// rejection.
+    pub(super) fn commit(
+        &mut self,
+        moment: &Moment<'_>,
+        step: u32,
+        installed: &Installed,
+        mut ran: Ran,
+        events: &mut Vec<Event>,
+    ) -> Result<Outcome, Fault> {
+        let own = Part::new(installed, ran.databases);
+        let committed = if ran.callees.is_empty() {
+            self.commit_parts(moment, step, &mut [own], ran.writes)?
+        } else {
+            let catalogue = Arc::clone(&self.state.catalogue);
+            let callees = ran.callees.into_iter().map(|callee| {
+                let installed = catalogue.get(&callee.name).expect("it has just run");
+                Part::new(installed, Some(callee.databases))
+            });
+            let mut parts: Vec<_> = std::iter::once(own).chain(callees).collect();
+            drop_cleared(&parts, &mut ran.writes);
+            self.commit_parts(moment, step, &mut parts, ran.writes)?
+        };
+        if let Err(rejection) = committed {
+            return Ok(Err(rejection));
+        }
+        if !ran.events.is_empty() {
+            let dates = self.schema_dates(moment);
+            decode_payloads(&self.state.catalogue, &mut ran.events, dates);
+            self.collector.note_events(&ran.events);
+            events.append(&mut ran.events);
+        }
+        Ok(ran.outcome)
+    }
+
+    /// The first part is that of the command's own plugin.
+    fn commit_parts(
+        &mut self,
+        moment: &Moment<'_>,
+        step: u32,
+        parts: &mut [Part<'_>],
+        mut writes: Writes,
+    ) -> Result<Result<(), Rejection>, Fault> {
+        if writes.is_empty() && parts.iter().all(|part| part.databases.is_none()) {
+            return Ok(Ok(()));
+        }
+        for part in &mut *parts {
+            self.add_derived_rows(moment, part, &mut writes)?;
+        }
+        let overlay_bytes = self.state.layers.overlay_bytes() + writes_bytes(&writes);
+        // A timer's handler, which no client would repeat, is let through; `wake` stops behind it.
+        if step == 0 && overlay_bytes > self.state.limits.overlay_bytes_max {
+            return Ok(Err(overlay_is_full()));
+        }
+        let counted = self.state.count(&writes)?;
+        if let Some(reason) = self.over_any_quota(parts, &counted)
+            && !planted::active(Bug::IgnoreQuota)
+        {
+            return Ok(Err(Rejection::new(RejectionCode::NoSpace, reason)));
+        }
+        for (number, part) in parts.iter_mut().enumerate() {
+            if let Some(new) = &part.databases {
+                part.replaced = Some(self.replace_databases(moment, part.installed, new));
+            }
+            // What a timer's handler removes has expired. What its callees remove has not.
+            self.note_changes(moment, part.installed(), &writes, step > 0 && number == 0);
+        }
+        if let Some(recorder) = &mut self.recorder {
+            recorder.note(parts[0].installed(), &writes);
+        }
+        self.state.merge(writes, counted, moment.revision)?;
+        for part in parts {
+            if let Some(replaced) = &part.replaced {
+                self.restart_migration(moment, replaced)?;
+            }
+            if let Some(reason) = part.halted.take() {
+                self.fail_migration(moment, part.installed.id, reason)?;
+            }
+        }
+        Ok(Ok(()))
+    }
+
+    /// Adds the rows that follow from a plugin's writes: the shapes that they have, and their copies for a migration.
+    fn add_derived_rows(
+        &mut self,
+        moment: &Moment<'_>,
+        part: &mut Part<'_>,
+        writes: &mut Writes,
+    ) -> Result<(), Fault> {
+        let installed = part.installed;
+        let shapes = installed.plugin.shapes();
+        if !shapes.is_empty() && self.cluster_version() >= VERSION_SCHEMA {
+            let plugin = (installed.id, part.databases());
+            writers::note(&self.state.layers, plugin, shapes, writes)?;
+        }
+        // A command that replaces a database restarts the migration instead.
+        if part.databases.is_none() {
+            match self.mirrored(moment, installed, writes)? {
+                Ok(mirrored) => writes.extend(mirrored),
+                Err(reason) => part.halted = Some(reason),
+            }
+        }
+        Ok(())
+    }
+
+    /// Why the writes exceed the quota of one of the plugins, if they do.
+    fn over_any_quota(&self, parts: &[Part<'_>], counted: &Counted) -> Option<String> {
+        let over = |part: &Part<'_>, counted: &Counted| {
+            let databases = [&part.installed.databases, part.databases()];
+            self.state
+                .over_quota(counted, databases, &part.installed.limits)
+        };
+        if let [only] = parts {
+            return over(only, counted);
+        }
+        parts.iter().find_map(|part| {
+            let databases = part.installed.databases.iter().chain(part.databases());
+            let moving = self.state.migrations.get(&part.installed.id);
+            let counted = counted.usage_of(|number| {
+                (databases.clone()).any(|one| one.space == number || one.timers == number)
+                    || moving.is_some_and(|moving| moving.row.spaces().any(|one| one == number))
+            });
+            Some(format!(
+                "{}: {}",
+                part.installed.name,
+                over(part, &counted)?
+            ))
+        })
+    }
+
+    /// Notes a plugin's part of the writes for watchers, and for transactions that depend on its keys.
+    fn note_changes(
+        &mut self,
+        moment: &Moment<'_>,
+        installed: &Installed,
+        writes: &Writes,
+        expired: bool,
+    ) {
+        let dates = self.schema_dates(moment);
+        self.collector.note(installed, writes, (expired, dates));
+        let is_shown = |row_key: &[u8]| {
+            let own = installed.own_key(row_key);
+            own.is_some_and(|(_, key)| installed.plugin.watched().of(key).is_some())
+        };
+        let removals = &mut self.state.system.removals;
+        removals.note(writes, is_shown, moment.revision.index);
+    }
+
+    /// Gives a plugin the databases that its command has left, and returns the plugin as it is then.
+    fn replace_databases(
+        &mut self,
+        moment: &Moment<'_>,
+        installed: &Installed,
+        new: &Selection,
+    ) -> Arc<Installed> {
+        let mut databases = new.all.to_vec();
+        let running = &mut self.state.system.running;
+        running.next_plugin = running.next_plugin.max(new.next_number);
+        for (number, old) in installed.databases.iter().enumerate() {
+            if databases[number].space != old.space {
+                databases[number].since = moment.revision;
+                databases[number].before = (old.space, old.since);
+                self.collector.note_database(installed, number);
+            }
+            if !new.all.iter().any(|kept| kept.space == old.space) {
+                running.dropping.push(Dropping::new(old.space));
+            }
+        }
+        let mut record = installed.record.clone();
+        self.instances.remove(&record.space);
+        record.set_databases(databases);
+        self.put_record(moment, record, Arc::clone(&installed.plugin));
+        if planted::active(Bug::ForgetSwap) {
+            let (key, row) = installed.record.row(&installed.name);
+            self.state.layers.set(key, row, moment.revision);
+        }
+        let replaced = self.state.catalogue.get(&installed.name);
+        Arc::clone(replaced.expect("the record was just set"))
+    }
+}
+
+/// Drops the rows that one call wrote to a database that a later call replaced by an empty one.
+fn drop_cleared(parts: &[Part<'_>], writes: &mut Writes) {
+    if parts.iter().any(|part| part.databases.is_some()) {
+        let databases = parts.iter().flat_map(Part::databases);
+        let prefixes: Vec<_> = databases.map(|one| space_prefix(one.space)).collect();
+        writes.retain(|key, _| {
+            key[0] != Table::Data as u8 || prefixes.iter().any(|prefix| key.starts_with(prefix))
+        });
+    }
+}
+
+/// Subscribers get the payloads of typed topics as JSON. One that does not have its type is `null`, as a row is.
+fn decode_payloads(catalogue: &Catalogue, events: &mut [Event], dates: Dates) {
+    for event in events {
+        let schema = catalogue.get(&event.plugin).map(|one| one.plugin.schema());
+        if let Some(schema) = schema
+            && let Some(topic) = schema.topic_of(&event.topic)
+        {
+            let json = schema.value_json(&topic.payload, &event.payload, dates);
+            event.payload = json.unwrap_or_default().to_string().into_bytes().into();
+        }
+    }
+}
+
+pub(super) fn overlay_is_full() -> Rejection {
+    Rejection::new(
+        RejectionCode::NoSpace,
+        "too much was changed since the last checkpoint; try again after the next one",
+    )
+}

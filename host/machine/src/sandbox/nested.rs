@@ -1,0 +1,406 @@
+//! Runs a command of another plugin inside the running one, as a subtransaction.
+//!
+//! The callee begins with no writes, and reads through those of its callers, which wait in [`Layers::callers`]. If it
+//! succeeds, its writes and events become its caller's; otherwise they are dropped. So a call costs what it writes, however
+//! much was written before it.
+//!
+//! [`Layers::callers`]: crate::store::Layers::callers
+
+use std::sync::Arc;
+
+use hostd_planted::{self as planted, Bug};
+use hostd_protocol::{Access, Limits, Outcome, Rejection, RejectionCode, Reply, database};
+use hostd_schema::{CommandSpec, Dates};
+use serde_bytes::ByteBuf;
+
+use super::engine::WASM_STACK_BYTES;
+use super::errors::{out_of_fuel, trapped};
+use super::host::{Meter, Published, Scope, Task};
+use super::instance::Finished;
+use super::instances::{Blueprint, Instances};
+use super::{ReplyBudget, UsageMetrics};
+use crate::databases::{Database, Selection};
+use crate::prefetch::KeyPatterns;
+use crate::store::Writes;
+
+/// How many calls can be inside each other, below the command itself. Fixed by the cluster version.
+pub const CALL_DEPTH_MAX: usize = 4;
+
+/// Fuel for replacing the instance of a callee that has panicked, besides what its code uses to start. Without it, a loop
+/// of such calls would take far more time than fuel. Fixed by the cluster version.
+const RESTART_FUEL: u64 = 100_000;
+
+/// Stack that a callee has at least: all that a plugin may use, and as much again for host functions. wasmtime counts a
+/// plugin's stack from where it is entered, so it overflows at the same place on any thread and at any depth.
+const STACK_BYTES_MIN: usize = 2 * WASM_STACK_BYTES;
+
+/// Finds the commands that plugins call, and decides whether they may. The sandbox knows neither the cluster's plugins nor
+/// its access rules.
+pub(crate) trait Directory: Send + Sync {
+    /// The command that a call means, with its arguments.
+    fn admit(
+        &self,
+        caller: Caller<'_>,
+        target: Named<'_>,
+        arguments: &Reply,
+    ) -> Result<Callee<'_>, Rejection>;
+}
+
+/// The plugin that makes a call.
+#[derive(Clone, Copy)]
+pub(crate) struct Caller<'a> {
+    pub(crate) name: &'a str,
+    /// That of its running command.
+    pub(crate) access: Access,
+    pub(crate) dates: Dates,
+}
+
+/// A command as a plugin names it.
+#[derive(Clone, Copy)]
+pub(crate) struct Named<'a> {
+    /// Perhaps with a database.
+    pub(crate) plugin: &'a str,
+    pub(crate) command: &'a str,
+}
+
+/// A call that may run.
+pub(crate) struct Callee<'a> {
+    pub(crate) name: &'a Arc<str>,
+    pub(crate) blueprint: Blueprint<'a>,
+    pub(crate) limits: &'a Arc<Limits>,
+    pub(crate) usage_metrics: &'a UsageMetrics,
+    /// As they are in the state.
+    pub(crate) databases: &'a Arc<[Database]>,
+    pub(crate) database: u32,
+    pub(crate) spec: &'a CommandSpec,
+    pub(crate) key_patterns: &'a KeyPatterns,
+    /// For the callee's import `caller`.
+    pub(crate) identity: String,
+    /// As a client would send them.
+    pub(crate) arguments: Vec<ByteBuf>,
+    /// As the plugin takes them, if they differ.
+    pub(crate) encoded: Option<Vec<ByteBuf>>,
+}
+
+/// What the nested calls of one command share. The plugin that runs has it.
+pub(crate) struct Nesting {
+    directory: Arc<dyn Directory>,
+    pub(crate) instances: Instances,
+    /// The plugins that wait for a call to return, the outermost first.
+    waiting: Vec<Arc<str>>,
+    /// How many calls have run.
+    calls: u32,
+    /// A callee's fuel is at most so many times its own limit for a command.
+    fuel_times: u64,
+    /// The callees whose writes are part of the command so far.
+    pub(crate) writers: Vec<Writer>,
+    /// All calls, in the order in which they began; `None` unless they are recorded.
+    pub(crate) trace: Option<Vec<Traced>>,
+    /// Whether the command ends, so that no caller can handle the rejection.
+    is_aborted: bool,
+}
+
+/// What a plugin's earlier calls in this command leave for its next one, and for the commit.
+#[derive(Clone)]
+pub(crate) struct Writer {
+    pub(crate) name: Arc<str>,
+    pub(crate) databases: Selection,
+    published: Published,
+}
+
+/// A call, for the recorder.
+pub(crate) struct Traced {
+    /// 1 for a call that the command itself makes.
+    pub(crate) depth: usize,
+    /// As the caller named it, in lowercase.
+    pub(crate) plugin: String,
+    pub(crate) command: String,
+    /// Empty if it was refused before it ran.
+    pub(crate) arguments: Vec<ByteBuf>,
+    pub(crate) outcome: Outcome,
+    /// With that of its own callees.
+    pub(crate) fuel: u64,
+    /// With those of its own callees.
+    pub(crate) writes: Writes,
+}
+
+impl<'a> Named<'a> {
+    /// Bytes of the longest name: a plugin, a database and a command.
+    const BYTES_MAX: usize = 64 + 3 + 1 + 64;
+
+    fn parse(target: &'a str) -> Result<Self, Rejection> {
+        let parts = target.split_once('.');
+        let is_name =
+            target.len() <= Self::BYTES_MAX && target.bytes().all(|byte| byte.is_ascii_graphic());
+        match parts.filter(|_| is_name) {
+            Some((plugin, command)) => Ok(Self { plugin, command }),
+            None => Err(Rejection::new(
+                RejectionCode::UnknownCommand,
+                "a call must name a plugin and its command, such as 'ticket.ticket'",
+            )),
+        }
+    }
+
+    /// Whether it is the command that a schema lists as `plugin.command`.
+    pub(crate) fn is(&self, listed: &str) -> bool {
+        listed.split_once('.').is_some_and(|(plugin, command)| {
+            command.eq_ignore_ascii_case(self.command)
+                && plugin.eq_ignore_ascii_case(database::split(self.plugin).0)
+        })
+    }
+
+    /// The rejection of a call that the caller's schema does not list.
+    pub(crate) fn undeclared(&self, caller: &str) -> Rejection {
+        let name = format!("{}.{}", database::split(self.plugin).0, self.command);
+        let name = name.to_ascii_lowercase();
+        Rejection::new(
+            RejectionCode::PermissionDenied,
+            format!(
+                "'{caller}' does not declare that it calls {name}; add \"{name}\" to the plugin's `calls`"
+            ),
+        )
+    }
+}
+
+/// Makes a call for the running plugin. The outer error ends the whole command.
+pub(super) fn call(
+    scope: &mut Scope,
+    meter: &mut Meter,
+    target: &str,
+    arguments: &Reply,
+) -> wasmtime::Result<Outcome> {
+    let task = scope.task()?;
+    if task.migrating {
+        return Err(
+            trapped("the plugin tried to call another one while its state is migrated").into(),
+        );
+    }
+    let target = match Named::parse(target) {
+        Ok(target) => target,
+        Err(rejection) => return Ok(Err(rejection)),
+    };
+    let Some(nesting) = &mut task.nesting else {
+        return Ok(Err(target.undeclared(&task.plugin_name)));
+    };
+    let traced = nesting.begin(&task.plugin_name, target);
+    let directory = Arc::clone(&nesting.directory);
+    let caller = Caller {
+        name: &task.plugin_name,
+        access: task.access,
+        dates: task.time.schema_dates(),
+    };
+    let admitted = nesting
+        .check_nesting(target)
+        .and_then(|()| directory.admit(caller, target, arguments));
+    let fuel_before = meter.left();
+    let result = match admitted {
+        Ok(callee) => run(scope, meter, callee, traced),
+        Err(rejection) if rejection.code == RejectionCode::Migrating => Err(rejection.into()),
+        Err(rejection) => Ok(Err(rejection)),
+    };
+    let nesting = nesting_of(scope.task()?);
+    nesting.waiting.pop();
+    nesting.is_aborted |= result.is_err();
+    if let Some(traced) = nesting.traced(traced) {
+        traced.fuel = fuel_before - meter.left();
+        match &result {
+            Ok(outcome) => traced.outcome = outcome.clone(),
+            Err(error) if error.is::<Rejection>() => {
+                traced.outcome = Err(error.downcast_ref().cloned().expect("it is one"));
+            }
+            Err(_) => {}
+        }
+    }
+    result
+}
+
+fn nesting_of(task: &mut Task) -> &mut Nesting {
+    task.nesting.as_mut().expect("callees give it back")
+}
+
+/// Runs a call that was admitted.
+fn run(
+    scope: &mut Scope,
+    meter: &mut Meter,
+    callee: Callee<'_>,
+    traced: usize,
+) -> wasmtime::Result<Outcome> {
+    let caller = scope.task.as_mut().expect("a command runs");
+    let nesting = nesting_of(caller);
+    let fuel_max = callee
+        .limits
+        .fuel_per_command
+        .saturating_mul(nesting.fuel_times);
+    let fuel_max = fuel_max.min(meter.left());
+    let depth = nesting.waiting.len();
+    // Only a callee that calls others can change them before it fails.
+    let calls_others = !callee.blueprint.plugin.schema().calls.is_empty();
+    let writers_before = calls_others.then(|| nesting.writers.clone());
+    let command = &callee.spec.description().name;
+    let arguments = callee.encoded.as_ref().unwrap_or(&callee.arguments);
+
+    // Making an instance runs the plugin's code too.
+    let ran = stacker::maybe_grow(STACK_BYTES_MIN, CALL_DEPTH_MAX * STACK_BYTES_MIN, || {
+        let instances = &mut nesting_of(caller).instances;
+        let mut instance = instances.take(callee.blueprint, depth)??;
+        let mut task = task_for(caller, &callee, fuel_max);
+        task.messages = scope.output.for_callee();
+        task.layers.callers.push(std::mem::take(&mut scope.writes));
+        let finished = instance.call(task, command, arguments, callee.key_patterns);
+        wasmtime::Result::<_>::Ok((instance, finished))
+    });
+    let (instance, mut finished) = ran?;
+    callee.usage_metrics.add(&finished);
+    let Finished {
+        outcome,
+        mut layers,
+        ..
+    } = finished;
+    scope.writes = layers.callers.pop().expect("they were put there");
+    caller.layers = layers;
+    caller.nesting = finished.nesting;
+    caller.time.note_asked(finished.asked_time);
+    scope.output.adopt(finished.messages);
+    scope.callees_fuel += finished.fuel;
+
+    let nesting = caller.nesting.as_mut().expect("callees give it back");
+    let restart_fuel = if instance.poisoned {
+        RESTART_FUEL + instance.start_fuel
+    } else {
+        0
+    };
+    nesting.instances.put(callee.blueprint, instance);
+    if let Some(traced) = nesting.traced(traced) {
+        traced.arguments = callee.arguments;
+        traced.writes.clone_from(&finished.writes);
+    }
+    meter.take(finished.fuel)?;
+    let outcome = outcome?;
+    if let Err(rejection) = &outcome {
+        if finished.is_fatal || nesting.is_aborted {
+            return Err(rejection.clone().into());
+        }
+        meter.take(restart_fuel)?;
+    }
+    let is_kept = outcome.is_ok() || planted::active(Bug::KeepRejectedCall);
+    if !is_kept {
+        if let Some(writers) = writers_before {
+            nesting.writers = writers;
+        }
+    } else if callee.spec.description().access == Access::Write {
+        caller.databases.next_number = finished.databases.next_number;
+        nesting.note(Writer {
+            name: Arc::clone(callee.name),
+            databases: finished.databases,
+            published: finished.published,
+        });
+        // Not `append`, which takes time for the rows of both.
+        scope.writes.extend(finished.writes);
+        scope.events.append(&mut finished.events);
+    }
+    Ok(outcome)
+}
+
+/// The task of a callee. It takes the rows and the [`Nesting`] from the caller's.
+fn task_for(caller: &mut Task, callee: &Callee<'_>, fuel_max: u64) -> Task {
+    let mut nesting = caller.nesting.take().expect("callees give it back");
+    nesting.calls += 1;
+    let earlier = nesting.writers.iter().find(|one| one.name == *callee.name);
+    let databases = earlier.map_or(callee.databases, |earlier| &earlier.databases.all);
+    let next_number = caller.databases.next_number;
+    Task {
+        databases: Selection {
+            is_changed: earlier.is_some_and(|earlier| earlier.databases.is_changed),
+            ..Selection::new(Arc::clone(databases), callee.database, next_number)
+        },
+        published: earlier.map_or_else(Published::default, |earlier| earlier.published),
+        caller: callee.identity.clone(),
+        plugin_name: Arc::clone(callee.name),
+        access: callee.spec.description().access,
+        migrating: false,
+        revision: caller.revision,
+        time: caller.time.clone(),
+        generator: caller.generator.for_call(nesting.calls),
+        layers: caller.layers.take(),
+        limits: Arc::clone(callee.limits),
+        fuel_max,
+        cluster_version: caller.cluster_version,
+        reply_budget: ReplyBudget {
+            bytes_max: callee.limits.reply_bytes_max as usize,
+            grows: false,
+        },
+        messages: super::Messages::Dropped,
+        nesting: Some(nesting),
+    }
+}
+
+impl Nesting {
+    /// For a command that has made no call yet.
+    pub(crate) fn new(
+        directory: Arc<dyn Directory>,
+        instances: Instances,
+        fuel_times: u64,
+    ) -> Self {
+        Self {
+            directory,
+            instances,
+            waiting: Vec::new(),
+            calls: 0,
+            fuel_times,
+            writers: Vec::new(),
+            trace: None,
+            is_aborted: false,
+        }
+    }
+
+    /// Notes that a call begins, and returns its place in the trace.
+    fn begin(&mut self, caller: &Arc<str>, target: Named<'_>) -> usize {
+        self.waiting.push(Arc::clone(caller));
+        let Some(trace) = &mut self.trace else {
+            return 0;
+        };
+        trace.push(Traced {
+            depth: self.waiting.len(),
+            plugin: target.plugin.to_ascii_lowercase(),
+            command: target.command.to_ascii_lowercase(),
+            arguments: Vec::new(),
+            outcome: Err(out_of_fuel()),
+            fuel: 0,
+            writes: Writes::new(),
+        });
+        trace.len() - 1
+    }
+
+    fn traced(&mut self, place: usize) -> Option<&mut Traced> {
+        self.trace.as_mut()?.get_mut(place)
+    }
+
+    /// Refuses a call that is too deep, or of a plugin that waits: that one is in the middle of its changes.
+    fn check_nesting(&self, target: Named<'_>) -> Result<(), Rejection> {
+        let plugin = database::split(target.plugin).0;
+        let (code, problem) = if self
+            .waiting
+            .iter()
+            .any(|one| one.eq_ignore_ascii_case(plugin))
+        {
+            let problem = "a plugin cannot be called while it waits for a call of its own";
+            ("call_cycle", problem.to_owned())
+        } else if self.waiting.len() > CALL_DEPTH_MAX {
+            let problem = format!("calls can be nested at most {CALL_DEPTH_MAX} deep");
+            ("call_depth", problem)
+        } else {
+            return Ok(());
+        };
+        Err(Rejection::new(
+            RejectionCode::Rejected(code.into()),
+            format!("{problem}: {} -> {plugin}", self.waiting.join(" -> ")),
+        ))
+    }
+
+    fn note(&mut self, writer: Writer) {
+        match self.writers.iter_mut().find(|one| one.name == writer.name) {
+            Some(earlier) => *earlier = writer,
+            None => self.writers.push(writer),
+        }
+    }
+}
