@@ -60,6 +60,11 @@ func TestMistakesAreExplained(t *testing.T) {
 		"another command has this name":                 func() { declareCommand[None](); declareCommand[None]() },
 		"not in a command":                              func() { declared.isComplete = true; NewTopic[int]("t") },
 		"float64 cannot be its key":                     func() { NewJob[float64, int]("j", nil) },
+		"name a plugin and its command":                 func() { NewReadCall[None, any]("ticket") },
+		"call a.b: its arguments are the fields":        func() { NewReadCall[string, any]("a.b") },
+		"so it needs MarshalText":                       func() { NewReadCall[struct{ Path path }, any]("a.b") },
+		"handler h: it has no function":                 func() { NewHandler[int]("h"); checkHandlers() },
+		"another handler has this name":                 func() { NewHandler[int]("h"); NewHandler[None]("h") },
 		"Plugin.Migrates: list the schema versions":     func() { MigrateCounter("c", nil); checkMigrations() },
 	} {
 		t.Run(want, func(t *testing.T) {

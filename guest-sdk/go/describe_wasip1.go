@@ -18,6 +18,7 @@ func exportDescribe() unsafe.Pointer {
 		codec.Mistake("the plugin has no name", "call hostd.Register in a function init; the function main never runs")
 	}
 	checkMigrations()
+	checkHandlers()
 	version := func(version uint32) record { return record{version} }
 	return record{}.text(p.Name).text(p.Version).text(p.Summary).with(record{p.StateVersion}).
 		with(list(p.Reads, version)).with(list(p.Migrates, version)).bool(migratesByKey()).

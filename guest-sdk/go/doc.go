@@ -19,6 +19,8 @@
 //
 // Keep data in a [Table], a [Counter] or plain keys. Variables lose their values at each checkpoint.
 //
+// [NewWriteCall] and [NewReadCall] declare calls of other plugins, and an [Endpoint] makes HTTP requests.
+//
 // A mistake in a declaration is a panic during initialization. `hostctl plugin check` and `go run .` show it with its
 // file and line.
 //

@@ -21,11 +21,15 @@ const (
 	codeWrongArity      = "wrong_arity"
 )
 
+const codeBadReply = "bad_reply"
+
 var (
 	// ErrNotFound matches the errors of [NotFound], and that of [Table.Update] for a missing row.
 	ErrNotFound = NewError(codeNotFound, "it does not exist")
 	// ErrDuplicate matches the error of a write whose primary key, or whose values in a unique index, are taken.
 	ErrDuplicate = NewError("duplicate", "it exists already")
+	// ErrBadReply matches the error of a call whose reply does not fit the type that the caller expects.
+	ErrBadReply = NewError(codeBadReply, "the reply has another type")
 )
 
 // NewError declares a rejection, usually as a package-level variable.

@@ -2,6 +2,7 @@ package hostd
 
 import (
 	"encoding/binary"
+	"runtime"
 	"unsafe"
 
 	"hostd.local/sdk/internal/codec"
@@ -77,9 +78,41 @@ func exportWake(address, size uint32) unsafe.Pointer {
 }
 
 //go:wasmexport respond
-func exportRespond(_, _, _, _, _, _, _, _, _, _, _ uint32) unsafe.Pointer {
+func exportRespond(name, nameSize, context, contextSize uint32, isUndelivered bool, a, b, c, d, e, f uint32) unsafe.Pointer {
+	handler := findHandler(codec.String(host.Import(name, nameSize)))
+	if handler == nil {
+		err := Reject("unknown_handler", "a response is for the handler '%s', and no hostd.NewHandler has this name",
+			host.Import(name, nameSize))
+		begin()
+		return rejected(err)
+	}
+	var response Response
+	var err error
+	// The cases of a `result` share the parameters.
+	if isUndelivered {
+		err = &Undelivered{Code: string(host.Import(a, b)), Message: string(host.Import(c, d))}
+	} else {
+		response = Response{Status: int(a), Headers: importHeaders(b, c), Body: host.Import(d, e), Truncated: f != 0}
+	}
+	stored := host.Import(context, contextSize)
 	begin()
-	return rejected(Reject("unknown_handler", "the plugin has no response handlers"))
+	err = handler.run(stored, response, err)
+	if !isUndelivered && e > host.LargeSize {
+		runtime.GC()
+	}
+	host.Settle()
+	if err != nil {
+		return rejected(err)
+	}
+	return accepted(nil)
+}
+
+func importHeaders(address, count uint32) []Header {
+	headers := make([]Header, count)
+	for i, h := range unsafe.Slice((*[4]uint32)(host.Pointer(address)), count) {
+		headers[i] = Header{codec.String(host.Import(h[0], h[1])), codec.String(host.Import(h[2], h[3]))}
+	}
+	return headers
 }
 
 //go:wasmexport migrate
@@ -118,19 +151,17 @@ func accepted(value record) unsafe.Pointer {
 }
 
 func rejected(err error) unsafe.Pointer {
-	// The cases of `rejection`.
-	const notFound, invalidArgument, wrongArity, refusal = 0, 1, 2, 3
 	code, message := codeOf(err), validText(err.Error())
 	rejection := make(record, 1, len(outcome))
 	switch code {
 	case codeNotFound:
-		rejection[0] = notFound
+		rejection[0] = host.NotFound
 	case codeInvalidArgument:
-		rejection[0] = invalidArgument
+		rejection[0] = host.InvalidArgument
 	case codeWrongArity:
-		rejection[0] = wrongArity
+		rejection[0] = host.WrongArity
 	default:
-		rejection[0] = refusal
+		rejection[0] = host.Refusal
 		rejection = rejection.text(validText(code))
 	}
 	outcome[0] = 1

@@ -20,6 +20,8 @@ type Plugin struct {
 	Databases uint32
 	// WatchedPrefixes lets clients watch the plain keys that begin with one of these. They see keys without the prefix.
 	WatchedPrefixes []string
+	// Calls has the commands of other plugins that it runs with [Call], such as "kv.get".
+	Calls []string
 }
 
 // declarations has all that a plugin declares.
@@ -32,6 +34,8 @@ type declarations struct {
 	topics      []*topic
 	jobs        []*job
 	timer       *timerHandler
+	calls       []string
+	handlers    []*handler
 	conversions []*conversion
 	migrateKeys func(from uint32, pair Pair) ([]Pair, error)
 	migrate     func(ctx *Context, from uint32, cursor []byte) ([]byte, error)
@@ -53,6 +57,9 @@ func Register(plugin Plugin) {
 	}
 	plugin.StateVersion = max(plugin.StateVersion, 1)
 	declared.plugin = plugin
+	for _, target := range plugin.Calls {
+		declareCall(target)
+	}
 }
 
 // declare refuses a declaration that the schema would lack.

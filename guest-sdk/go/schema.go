@@ -24,9 +24,12 @@ func schema() string {
 	if declared.timer != nil {
 		timer = declared.timer.id.schema(types, `"any"`)
 	}
+	handlers := codec.Array(declared.handlers, func(h *handler) string {
+		return codec.Object("name", codec.Quote(h.name), "context", types.Describe(h.context))
+	})
 	conversions := conversionsSchema(types)
 	return codec.Object("commands", commands, "tables", tables, "topics", topics, "jobs", jobs, "timer", timer,
-		"conversions", conversions, "types", types.Named())
+		"calls", codec.Array(declared.calls, codec.Quote), "handlers", handlers, "conversions", conversions, "types", types.Named())
 }
 
 func (c *command) schema(types *codec.Types) string {

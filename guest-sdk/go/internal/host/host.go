@@ -87,3 +87,29 @@ const (
 func Blob(kind TokenKind, content string) Token {
 	return Token{kind, uint64(Export(content)) | uint64(len(content))<<32}
 }
+
+// Content returns the bytes of a Text or Bytes token, without a copy.
+func (t Token) Content() []byte { return Import(uint32(t.Payload), uint32(t.Payload>>32)) }
+
+// The cases of `rejection`, in their order.
+const (
+	NotFound = iota
+	InvalidArgument
+	WrongArity
+	Refusal
+)
+
+// Rejection is why a nested call has failed. Only a Refusal has a code.
+type Rejection struct {
+	Case          byte
+	Code, Message string
+}
+
+// Request is `request` in wit/outbox.wit.
+type Request struct {
+	Endpoint, Method, Path string
+	Headers                [][2]string
+	Body                   []byte
+	OrderingKey, Handler   string
+	Context                []byte
+}

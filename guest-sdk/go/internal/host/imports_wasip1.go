@@ -9,7 +9,7 @@ import (
 // allocates. Another goroutine can run at any function call, so it is read before the next one.
 var result struct {
 	_     [0]uint64
-	words [4]uint32
+	words [6]uint32
 }
 
 // Get returns the value at a key.

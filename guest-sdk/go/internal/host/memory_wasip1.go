@@ -10,6 +10,10 @@ const (
 	sharedSizeMax = chunkSize / 4
 	// The collector gets a turn after so many bytes.
 	unseenSizeMax = 256 << 10
+	// LargeSize is the size of a reply or a response above which a whole collection must run before the next one comes.
+	// None can run while hostd allocates, and Go lets the heap grow to twice what is in use before it starts one: a few
+	// values of 16 MiB would fill the memory.
+	LargeSize = 2 << 20
 )
 
 var (
@@ -20,6 +24,8 @@ var (
 	held [][]byte
 	// unseen counts the bytes that were allocated while no collection could start.
 	unseen uint32
+	// holds counts the goroutines that still need addresses, and so put off [Release].
+	holds int
 )
 
 // allocate is how hostd gets memory for arguments and results. It never resizes.
@@ -67,6 +73,9 @@ func Release() {
 //
 //go:noinline
 func release() {
+	if holds > 0 {
+		return
+	}
 	held = nil
 	if unseen >= unseenSizeMax {
 		unseen = 0
@@ -76,6 +85,15 @@ func release() {
 		end = next + chunkSize
 	}
 }
+
+// Hold keeps all addresses valid until [Unhold], also if another goroutine calls hostd meanwhile.
+func Hold() {
+	Release()
+	holds++
+}
+
+// Unhold ends a [Hold].
+func Unhold() { holds-- }
 
 // Pointer converts an address.
 func Pointer(address uint32) unsafe.Pointer {

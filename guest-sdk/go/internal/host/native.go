@@ -25,6 +25,20 @@ func Database() uint32             { panic(absent) }
 func SelectDatabase(uint32)        { panic(absent) }
 func ClearDatabase()               { panic(absent) }
 func SwapDatabases(_, _ uint32)    { panic(absent) }
-func Export(string) uint32         { panic(absent) }
+func Send(*Request)                { panic(absent) }
+func Hold()                        {}
+func Unhold()                      {}
 func Log(_ uint32, message string) { println(message) }
 func Settle()                      {}
+
+func Call(string, []Token) ([]Token, *Rejection) { panic(absent) }
+
+// memory stands in for that of WebAssembly, so that tests can make and read tokens.
+var memory = []byte{0}
+
+func Export(content string) uint32 {
+	memory = append(memory, content...)
+	return uint32(len(memory) - len(content))
+}
+
+func Import(address, size uint32) []byte { return memory[address : address+size : address+size] }
