@@ -1,5 +1,5 @@
 //! Makes a new cluster's state from a snapshot. Only the rows that name the cluster, its members and their target are
-//! replaced.
+//! replaced, and the outbox is paused.
 //!
 //! It must not know: where the snapshot comes from.
 
@@ -9,6 +9,7 @@ use std::sync::Arc;
 use redb::StorageBackend;
 
 use crate::machine::Machine;
+use crate::outbox::endpoints::PAUSES;
 use crate::sandbox::Engine;
 use crate::store::{InstallError, Row, StateDigest, Table, read_rows};
 use crate::system::{BOOTSTRAP, ENGINE, MEMBERSHIP};
@@ -21,8 +22,8 @@ pub struct SnapshotSum {
     pub rows: u64,
     /// Digest of the state.
     pub digest: [u8; 32],
-    /// Digest of all rows except those that name the cluster, its members and their engine. It is equal for a state and
-    /// a state restored from it.
+    /// Digest of all rows except those that name the cluster, its members and their engine, and that pause its
+    /// outbox. It is equal for a state and a state restored from it.
     pub contents: [u8; 32],
 }
 
@@ -54,6 +55,8 @@ pub fn check_snapshot(
 /// The snapshot can be of any target. Results depend on the target only while entries are applied, and none is applied
 /// here, so the new cluster has the target of `engine`.
 ///
+/// Returns whether the state has endpoints. Its outbox is paused then.
+///
 /// # Errors
 /// [`InstallError::Damaged`] when the chunks are not exactly the whole snapshot of the checkpoint at
 /// `expected`. The database is of no use then.
@@ -64,22 +67,21 @@ pub fn restore(
     begin: Position,
     chunks: impl Iterator<Item = io::Result<Vec<u8>>>,
     (cluster, membership): (&str, &[u8]),
-) -> Result<(), InstallError> {
+) -> Result<bool, InstallError> {
     let engine = Arc::new(Arc::unwrap_or_clone(engine).for_restore());
     let mut machine = Machine::open(engine, backend).map_err(|error| match error {
         OpenError::Fault(fault) => fault,
         other => Fault::Storage(other.to_string()),
     })?;
     machine.install(expected, chunks)?;
-    machine.begin_anew(begin, cluster, membership)?;
-    Ok(())
+    Ok(machine.begin_anew(begin, cluster, membership)?)
 }
 
-/// Whether a row names the cluster, its members or their engine. Only these rows can differ between a state and a
+/// Whether a row names the cluster, its members or their engine, or pauses its outbox. Only these rows can differ between a state and a
 /// state restored from it.
 fn is_of_the_cluster(key: &[u8]) -> bool {
     let system = |name: &[u8]| Table::System.key(&[name]);
-    [ENGINE, BOOTSTRAP, MEMBERSHIP]
+    [ENGINE, BOOTSTRAP, MEMBERSHIP, PAUSES]
         .iter()
         .any(|name| *system(name) == *key)
 }

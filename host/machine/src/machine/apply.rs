@@ -226,7 +226,7 @@ impl Machine {
                 self.change_timers(moment, &principal, &change)
             }
             Command::Outbox { principal, change } => {
-                self.change_outbox(moment, &principal, *change)
+                self.change_outbox(moment, &principal, &change, events)
             }
             Command::Respond(delivery) => self.respond(moment, *delivery, events),
             Command::Dates { correction } => {
@@ -319,6 +319,9 @@ impl Machine {
         }
         let before = &self.state.policy;
         policy::judge(before, principal, Action::Administer)?;
+        if let PolicyChange::PutUser { name, .. } = &change {
+            policy::check_not_reserved(name, self.cluster_version())?;
+        }
         let mut policy = Policy::clone(before);
         let correction = self.state.system.dates.correction_at(moment.now);
         let date = moment.now.saturating_add_signed(correction);

@@ -6,6 +6,7 @@ use hostd_planted::{self as planted, Bug};
 use hostd_protocol::Revision;
 
 use super::{Durable, Machine};
+use crate::outbox::endpoints::Pauses;
 use crate::state::State;
 use crate::store::{Checkpoint, FlushJob, Flushed, Frozen, InstallError, SnapshotReader};
 use crate::system::Bootstrap;
@@ -113,12 +114,14 @@ impl Machine {
     /// Changes the cluster to which this state belongs, its position in the log, and its target to that of the engine.
     /// Call it right after a durable checkpoint, and apply nothing afterwards: the new state is on disk, and has to be
     /// opened again.
+    ///
+    /// Returns whether the state has endpoints. Its outbox is paused then.
     pub fn begin_anew(
         &mut self,
         position: Position,
         cluster: &str,
         membership: &[u8],
-    ) -> Result<(), Fault> {
+    ) -> Result<bool, Fault> {
         let State { system, layers, .. } = &mut self.state;
         let bootstrap = system.bootstrap.as_deref().cloned();
         let bootstrap = bootstrap.ok_or_else(|| {
@@ -141,9 +144,11 @@ impl Machine {
             }
         }
         system.set_membership(membership, layers, revision);
+        // The old cluster may have sent these requests, and later ones that the new one will make again.
+        let is_paused = Pauses::after_restore(layers, revision)?;
         // The new cluster has had no watchers.
         FlushJob::new(&self.store, layers, position, &self.durable.digest, None).run()?;
-        Ok(())
+        Ok(is_paused)
     }
 }
 

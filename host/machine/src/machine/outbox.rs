@@ -1,32 +1,181 @@
-//! Applies responses and operators' changes to the outbox.
+//! Applies operators' changes to the outbox: endpoints, pauses, and requests that are retried or dropped.
 
-use hostd_protocol::Outcome;
-use hostd_protocol::outbox::{Delivery, OutboxChange};
+use std::collections::BTreeSet;
+
+use hostd_protocol::outbox::{OutboxChange, REQUESTS_MAX, RequestId, Selection};
+use hostd_protocol::{Outcome, Rejection, RejectionCode, Reply};
 
 use super::Machine;
+use super::commit::overlay_is_full;
+use super::respond::Handled;
 use crate::Fault;
 use crate::moment::Moment;
+use crate::outbox::endpoints::{self, Pauses};
+use crate::outbox::{OutboxVersion, Queue};
+use crate::policy::{self, Action};
 use crate::sandbox::Event;
+use crate::store::Writes;
+
+/// Size of the requests after which an operator's command ends. It also ends once its handlers have used the fuel of one
+/// command. Fixed by the cluster version.
+const STEP_BYTES: u64 = 16 << 20;
 
 impl Machine {
-    /// Ends a request. The reply is 1 if this did, and 0 if it had ended before. `migrating` and `no_space` (the overlay
-    /// is full) leave it as it is, and the leader proposes the same again later.
-    pub(super) fn respond(
-        &mut self,
-        _moment: &Moment<'_>,
-        _delivery: Delivery,
-        _events: &mut Vec<Event>,
-    ) -> Result<Outcome, Fault> {
-        todo!()
-    }
-
-    /// Runs an operator's command.
+    /// Runs an operator's command. The reply is the number of endpoints or requests that it has dealt with.
     pub(super) fn change_outbox(
         &mut self,
-        _moment: &Moment<'_>,
-        _principal: &str,
-        _change: OutboxChange,
+        moment: &Moment<'_>,
+        principal: &str,
+        change: &OutboxChange,
+        events: &mut Vec<Event>,
     ) -> Result<Outcome, Fault> {
-        todo!()
+        let judged = policy::judge(&self.state.policy, principal, Action::Administer);
+        if let Err(rejection) = judged.and_then(|()| self.has_outbox()) {
+            return Ok(Err(rejection));
+        }
+        let (layers, mut writes) = (&self.state.layers, Writes::new());
+        let count = match change {
+            OutboxChange::SetEndpoint(new) => endpoints::set(layers, &mut writes, new)?.map(|()| 1),
+            OutboxChange::RemoveEndpoint(name) => {
+                endpoints::remove(layers, &mut writes, name)?.map(|()| 1)
+            }
+            OutboxChange::Pause(name) => {
+                self.change_pauses(&mut writes, name.as_deref(), Pauses::pause)?
+            }
+            OutboxChange::Resume(name) => {
+                self.change_pauses(&mut writes, name.as_deref(), Pauses::resume)?
+            }
+            OutboxChange::Retry(selection) => self.change_requests(selection, |machine, id| {
+                machine.retry_request(moment, (&selection.endpoint, id), events)
+            })?,
+            OutboxChange::Drop(selection) => self.change_requests(selection, |machine, id| {
+                machine
+                    .drop_request(moment, (&selection.endpoint, id))
+                    .map(Ok)
+            })?,
+        };
+        if count.is_ok() {
+            OutboxVersion::count_change(&self.state.layers, &mut writes)?;
+            self.state.write(writes, moment.revision)?;
+        }
+        Ok(count.map(|count| Reply::Integer(count as i64)))
+    }
+
+    /// Changes the pause of one endpoint, or of all. Returns their number.
+    fn change_pauses(
+        &self,
+        writes: &mut Writes,
+        endpoint: Option<&str>,
+        change: fn(&mut Pauses, Option<&str>),
+    ) -> Result<Result<usize, Rejection>, Fault> {
+        let layers = &self.state.layers;
+        let count = match endpoint {
+            Some(name) => endpoints::backlog(layers, name)?.map(|_| 1),
+            None => Ok(endpoints::backlogs(layers)?.len()),
+        };
+        let mut pauses = Pauses::load(layers)?;
+        change(&mut pauses, endpoint);
+        pauses.save(writes);
+        Ok(count)
+    }
+
+    /// Changes requests until the work of one command is done, and counts them. `change` returns the size of a request,
+    /// `None` if there is no such request, or why it has to wait.
+    fn change_requests(
+        &mut self,
+        selection: &Selection,
+        mut change: impl FnMut(&mut Self, RequestId) -> Result<Result<Option<u64>, Rejection>, Fault>,
+    ) -> Result<Result<usize, Rejection>, Fault> {
+        if let Err(unknown) = endpoints::backlog(&self.state.layers, &selection.endpoint)? {
+            return Ok(Err(unknown));
+        }
+        if selection.ids.len() > REQUESTS_MAX {
+            let message = format!("at most {REQUESTS_MAX} requests can be named at once");
+            return Ok(Err(Rejection::new(RejectionCode::InvalidArgument, message)));
+        }
+        let fuel_end = self.state.system.running.fuel + self.state.limits.fuel_per_command;
+        let (mut count, mut bytes) = (0, 0);
+        let mut seen = BTreeSet::new();
+        for &id in selection.ids.iter().filter(|id| seen.insert(**id)) {
+            let changed = if self.is_overlay_full() {
+                Err(overlay_is_full())
+            } else {
+                change(self, id)?
+            };
+            match changed {
+                Ok(None) => {}
+                Ok(Some(size)) => (count, bytes) = (count + 1, bytes + size),
+                Err(later) if count == 0 => return Ok(Err(later)),
+                Err(_) => break,
+            }
+            if bytes >= STEP_BYTES || self.state.system.running.fuel >= fuel_end {
+                break;
+            }
+        }
+        Ok(Ok(count))
+    }
+
+    /// Runs the handler of a failed request again, or queues it again. A pending one is the leader's to hurry.
+    fn retry_request(
+        &mut self,
+        moment: &Moment<'_>,
+        (endpoint, id): (&str, RequestId),
+        events: &mut Vec<Event>,
+    ) -> Result<Result<Option<u64>, Rejection>, Fault> {
+        let mut no_writes = Writes::new();
+        let queue = Queue::new(&self.state.layers, &mut no_writes, endpoint);
+        let Some(mut failed) = queue.failed(id)? else {
+            return Ok(Ok(queue.pending(id)?.map(|request| request.bytes())));
+        };
+        let done = Ok(Some(failed.bytes()));
+        self.change_queue(moment, endpoint, |queue| queue.count_failed(&failed, -1))?;
+        let Some(response) = failed.response.clone() else {
+            return self.change_queue(moment, endpoint, |queue| {
+                queue.remove_failed(id);
+                queue.requeue(id, failed.request).map(|()| done)
+            });
+        };
+        // Each handler has a time and random numbers of its own.
+        let seed = blake3::derive_key(
+            "hostd retried handler",
+            &[&moment.seed[..], &id.to_le_bytes()].concat(),
+        );
+        let own = Moment {
+            now: self.state.advance(moment.now),
+            seed: seed.first_chunk().expect("a hash has 32 bytes"),
+            ..*moment
+        };
+        let handled = self.handle(&own, (endpoint, id), &failed.request, &Ok(response), events)?;
+        self.change_queue(moment, endpoint, |queue| match handled {
+            Handled::Done => {
+                queue.remove_failed(id);
+                Ok(done)
+            }
+            Handled::Failed(error) => {
+                failed.error = error;
+                queue.keep_failed(id, &failed).map(|()| done)
+            }
+            Handled::Later(rejection) => queue.count_failed(&failed, 1).map(|()| Err(rejection)),
+        })
+    }
+
+    fn drop_request(
+        &mut self,
+        moment: &Moment<'_>,
+        (endpoint, id): (&str, RequestId),
+    ) -> Result<Option<u64>, Fault> {
+        self.change_queue(moment, endpoint, |queue| {
+            if let Some(request) = queue.pending(id)? {
+                queue.count_pending(&request, -1)?;
+                queue.dequeue(id, &request)?;
+                return Ok(Some(request.bytes()));
+            }
+            let Some(failed) = queue.failed(id)? else {
+                return Ok(None);
+            };
+            queue.count_failed(&failed, -1)?;
+            queue.remove_failed(id);
+            Ok(Some(failed.bytes()))
+        })
     }
 }

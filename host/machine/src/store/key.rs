@@ -120,6 +120,24 @@ pub(crate) enum Table {
     Sweep = 13,
     /// The complete indexes of a removed plugin, by plugin.
     KeptIndexes = 14,
+    /// The settings of endpoints, by name. The module `outbox` describes this table and the next ones.
+    Endpoint = 15,
+    /// The counts and limits of each endpoint's requests.
+    Backlog = 16,
+    /// The plugins of each endpoint.
+    Sender = 17,
+    /// Pending requests, by endpoint and id.
+    Request = 18,
+    /// Failed requests, by endpoint and id.
+    FailedRequest = 19,
+    /// Requests that can be sent, by endpoint and position.
+    ReadyRequest = 20,
+    /// Ordering keys that have pending requests.
+    Lane = 21,
+    /// Requests that wait for an earlier one with their ordering key.
+    WaitingRequest = 22,
+    /// The outbox's counters, in one row.
+    OutboxVersion = 23,
 }
 
 impl Table {

@@ -137,7 +137,7 @@ impl Names {
             }
             table if table == Table::Upload as u8 => place("upload", None, &hex(own)),
             table if table == Table::UploadPiece as u8 => place("upload piece", None, &hex(own)),
-            _ => place("unknown", None, key),
+            _ => outbox(table, own).unwrap_or_else(|| place("unknown", None, key)),
         }
     }
 
@@ -146,6 +146,34 @@ impl Names {
         self.plugins.insert(number, name.into());
         self.spaces.insert(number, name.into());
     }
+}
+
+/// A row of the outbox: its endpoint, and its plugin or number. Ordering keys may be private, and are left out.
+fn outbox(table: u8, key: &[u8]) -> Option<RowLocation> {
+    let tables = [
+        (Table::Endpoint, "endpoint"),
+        (Table::Backlog, "backlog"),
+        (Table::Sender, "backlog"),
+        (Table::Request, "request"),
+        (Table::FailedRequest, "failed request"),
+        (Table::ReadyRequest, "ready request at position"),
+        (Table::Lane, "ordering key"),
+        (Table::WaitingRequest, "waiting request"),
+        (Table::OutboxVersion, "outbox counters"),
+    ];
+    let (table, name) = tables.into_iter().find(|(one, _)| *one as u8 == table)?;
+    let mut parts = key.splitn(2, |byte| *byte == 0);
+    let (endpoint, rest) = (parts.next()?, parts.next().unwrap_or_default());
+    Some(match table {
+        Table::Request | Table::FailedRequest | Table::ReadyRequest => {
+            place(name, None, &[endpoint, b" ", &long(rest)].concat())
+        }
+        Table::Sender | Table::Lane | Table::WaitingRequest => {
+            let plugin = String::from_utf8_lossy(rest.split(|byte| *byte == 0).next()?);
+            place(name, Some(plugin.into_owned()), endpoint)
+        }
+        _ => place(name, None, endpoint),
+    })
 }
 
 /// The plugin whose number a key begins with, and the rest of the key.

@@ -1,19 +1,24 @@
 //! The outbox, for the leader that sends its requests and for operators.
 
 use hostd_protocol::Rejection;
-use hostd_protocol::outbox::{EndpointStatus, HttpRequest, OutboxPage, OutboxQuery, RequestId};
+use hostd_protocol::outbox::{
+    EndpointStatus, HttpRequest, OutboxPage, OutboxQuery, REQUESTS_MAX, RequestId, RequestInfo,
+    RequestState,
+};
+use hostd_protocol::text::shortened;
 
 use super::View;
 use crate::Fault;
+use crate::outbox::endpoints::{self, Pauses};
+use crate::outbox::rows::{self, Failed, Request, Sender};
+use crate::outbox::{OutboxVersion, Queue};
+use crate::store::{Table, Writes, decode};
 
-/// Tells cheaply whether the outbox needs another look.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct OutboxVersion {
-    /// Changes with each command of an operator.
-    pub settings: u64,
-    /// Changes whenever a request becomes ready.
-    pub ready: u64,
-}
+/// Size of the rows after which a page ends.
+const PAGE_BYTES: usize = 16 << 20;
+
+/// Characters of a path that operators see.
+const PATH_CHARS_MAX: usize = 200;
 
 /// A request that can be sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,34 +30,161 @@ pub struct ReadyRequest {
     pub id: RequestId,
 }
 
+/// The requests that a plugin has at one endpoint.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PluginBacklog {
+    /// The endpoint's name.
+    pub endpoint: String,
+    /// Requests that are still to be answered.
+    pub pending: u64,
+    /// Requests that wait for an operator.
+    pub failed: u64,
+}
+
 impl View {
     /// Reads no row.
     pub fn outbox_version(&self) -> OutboxVersion {
-        OutboxVersion::default()
+        self.outbox
     }
 
     /// The endpoints, sorted by name, without what only the leader knows.
     pub fn endpoints(&self) -> Result<Vec<EndpointStatus>, Fault> {
-        Ok(Vec::new())
+        let pauses = Pauses::load(&self.layers)?;
+        let backlogs = endpoints::backlogs(&self.layers)?.into_iter();
+        let statuses = backlogs.map(|(name, backlog)| {
+            let endpoint = endpoints::settings(&self.layers, &name)?;
+            let oldest = match backlog.pending {
+                0 => None,
+                _ => rows::numbered(&self.layers, Table::Request, &name, 0)?.next(),
+            };
+            let oldest = oldest.map(|item| decode::<Request>(&item?.1.value));
+            Ok(EndpointStatus {
+                endpoint: endpoint
+                    .ok_or_else(|| Fault::Corrupt("an endpoint has no settings".into()))?,
+                paused: pauses.of(&name),
+                pending: backlog.pending,
+                failed: backlog.failed,
+                bytes: backlog.bytes,
+                oldest: oldest
+                    .transpose()?
+                    .map(|request| self.date(request.created)),
+                last_error: None,
+            })
+        });
+        statuses.collect()
+    }
+
+    /// The endpoints at which a plugin has requests, sorted by name. It reads no request.
+    pub fn plugin_backlogs(&self, plugin: &str) -> Result<Vec<PluginBacklog>, Fault> {
+        let mut backlogs = Vec::new();
+        for (endpoint, _) in endpoints::backlogs(&self.layers)? {
+            let sender = self.layers.value(&rows::sender_key(&endpoint, plugin))?;
+            let Sender {
+                pending, failed, ..
+            } = sender.unwrap_or_default();
+            if pending + failed > 0 {
+                backlogs.push(PluginBacklog {
+                    endpoint,
+                    pending,
+                    failed,
+                });
+            }
+        }
+        Ok(backlogs)
     }
 
     /// Up to `count` ready requests of an endpoint, from the position `from` on.
     pub fn ready_requests(
         &self,
-        _endpoint: &str,
-        _from: u64,
-        _count: usize,
+        endpoint: &str,
+        from: u64,
+        count: usize,
     ) -> Result<Vec<ReadyRequest>, Fault> {
-        todo!()
+        let rows = rows::numbered(&self.layers, Table::ReadyRequest, endpoint, from)?;
+        let ready = rows.take(count).map(|item| {
+            let (position, row) = item?;
+            let id = decode(&row.value)?;
+            Ok(ReadyRequest { position, id })
+        });
+        ready.collect()
     }
 
     /// What to send; `None` unless the request is ready.
-    pub fn request(&self, _endpoint: &str, _id: RequestId) -> Result<Option<HttpRequest>, Fault> {
-        todo!()
+    pub fn request(&self, endpoint: &str, id: RequestId) -> Result<Option<HttpRequest>, Fault> {
+        let request = Queue::new(&self.layers, &mut Writes::new(), endpoint).ready(id)?;
+        Ok(request.map(|request| request.http))
     }
 
-    /// A page of requests, without what only the leader knows.
-    pub fn outbox(&self, _query: &OutboxQuery) -> Result<Result<OutboxPage, Rejection>, Fault> {
-        todo!()
+    /// A page of requests, without what only the leader knows. Large requests make it shorter than asked for.
+    pub fn outbox(&self, query: &OutboxQuery) -> Result<Result<OutboxPage, Rejection>, Fault> {
+        let endpoint = &query.endpoint;
+        if let Err(unknown) = endpoints::backlog(&self.layers, endpoint)? {
+            return Ok(Err(unknown));
+        }
+        let table = if query.failed {
+            Table::FailedRequest
+        } else {
+            Table::Request
+        };
+        let count = (query.count as usize).clamp(1, REQUESTS_MAX);
+        let (mut page, mut bytes) = (OutboxPage::default(), 0);
+        for item in rows::numbered(&self.layers, table, endpoint, query.from)? {
+            let (id, row) = item?;
+            if page.requests.len() == count || bytes >= PAGE_BYTES {
+                page.next = Some(id);
+                break;
+            }
+            bytes += row.value.len();
+            page.requests.push(if query.failed {
+                self.failed_info(id, decode(&row.value)?)
+            } else {
+                self.pending_info(endpoint, id, decode(&row.value)?)?
+            });
+        }
+        Ok(Ok(page))
+    }
+
+    fn pending_info(
+        &self,
+        endpoint: &str,
+        id: RequestId,
+        request: Request,
+    ) -> Result<RequestInfo, Fault> {
+        let is_ready =
+            Queue::new(&self.layers, &mut Writes::new(), endpoint).is_ready(id, &request)?;
+        let state = if is_ready {
+            RequestState::Ready
+        } else {
+            RequestState::Waiting
+        };
+        Ok(self.request_info(id, request, state))
+    }
+
+    fn failed_info(&self, id: RequestId, failed: Failed) -> RequestInfo {
+        let state = match failed.response {
+            Some(_) => RequestState::HandlerFailed,
+            None => RequestState::DeliveryFailed,
+        };
+        RequestInfo {
+            attempts: failed.attempts,
+            error: Some(failed.error),
+            ..self.request_info(id, failed.request, state)
+        }
+    }
+
+    fn request_info(&self, id: RequestId, request: Request, state: RequestState) -> RequestInfo {
+        let path = request.http.path.split('?').next().unwrap_or_default();
+        RequestInfo {
+            id,
+            plugin: request.plugin,
+            handler: request.handler,
+            method: request.http.method,
+            path: shortened(path, PATH_CHARS_MAX).into_owned(),
+            idempotency_key: request.http.idempotency_key,
+            created: self.date(request.created),
+            state,
+            attempts: 0,
+            error: None,
+        }
     }
 }

@@ -1,11 +1,43 @@
 //! The import `wit/outbox.wit`. Requests are rows of the state, so a rejected command sends none.
 
-use hostd_protocol::outbox::{self, Header, HttpResponse};
-use wasmtime::component::{ComponentType, Linker, Lower};
+use hostd_protocol::Revision;
+use hostd_protocol::outbox::{self, Header, HttpRequest, HttpResponse, check_handler};
+use wasmtime::StoreContextMut;
+use wasmtime::component::{ComponentType, Lift, Linker, Lower};
 
-use crate::sandbox::host::HostState;
+use crate::outbox::{Queue, rows};
+use crate::sandbox::errors::trapped;
+use crate::sandbox::host::{HostState, charge};
 
 pub(in crate::sandbox) const INTERFACE: &str = "hostd:plugin/outbox@0.1.0";
+
+/// Fuel for the rows of a request, and for each of its headers, beside that for its bytes. Fixed by the cluster version.
+const REQUEST_FUEL: usize = 5_000;
+const HEADER_FUEL: usize = 100;
+
+#[derive(ComponentType, Lift)]
+#[component(record)]
+struct Request {
+    endpoint: String,
+    method: String,
+    path: String,
+    headers: Vec<Header>,
+    body: Vec<u8>,
+    #[component(name = "ordering-key")]
+    ordering_key: Vec<u8>,
+    handler: String,
+    context: Vec<u8>,
+}
+
+impl Request {
+    fn fuel(&self) -> usize {
+        let texts = [&self.endpoint, &self.method, &self.path, &self.handler].map(String::len);
+        let bytes = [&self.body, &self.ordering_key, &self.context].map(Vec::len);
+        let headers = self.headers.iter();
+        let headers = headers.map(|(name, value)| HEADER_FUEL + name.len() + value.len());
+        REQUEST_FUEL + texts.into_iter().chain(bytes).chain(headers).sum::<usize>()
+    }
+}
 
 #[derive(ComponentType, Lower)]
 #[component(record)]
@@ -54,6 +86,46 @@ impl From<outbox::Undelivered> for Undelivered {
     }
 }
 
-pub(super) fn add(_linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
-    Ok(())
+pub(super) fn add(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
+    linker.instance(INTERFACE)?.func_wrap("send", send)
+}
+
+fn send(
+    mut store: StoreContextMut<'_, HostState>,
+    (mut asked,): (Request,),
+) -> wasmtime::Result<()> {
+    charge(&mut store, asked.fuel())?;
+    let (task, writes) = store.data_mut().scope.writable()?;
+    if task.migrating {
+        return Err(
+            trapped("the plugin tried to send a request while its state is migrated").into(),
+        );
+    }
+    for (name, _) in &mut asked.headers {
+        name.make_ascii_lowercase();
+    }
+    let http = HttpRequest {
+        method: asked.method,
+        path: asked.path,
+        headers: asked.headers,
+        body: asked.body.into(),
+        idempotency_key: String::new(),
+    };
+    http.check()?;
+    check_handler(&asked.handler, &asked.context, &asked.ordering_key)?;
+    let request = rows::Request {
+        queued: 0,
+        created: task.time.now(),
+        plugin: task.plugin_name.to_string(),
+        plugins_below: task.databases.next_number,
+        database: task.databases.selected,
+        handler: asked.handler,
+        context: asked.context.into(),
+        ordering_key: asked.ordering_key.into(),
+        http,
+    };
+    let Revision { index, position } = task.revision;
+    let entry = task.generator.entry_fingerprint();
+    let key = |id| format!("{index}-{position}-{id}-{entry:016x}");
+    Ok(Queue::new(&task.layers, writes, &asked.endpoint).add(request, key)??)
 }

@@ -1,0 +1,215 @@
+//! Ends requests of the outbox with their responses.
+//!
+//! A request ends in three steps of one log command: its share of the backlog is released, its handler runs, and its rows
+//! are removed or become those of a failed request. Nobody sees the state in between.
+
+use std::sync::Arc;
+
+use hostd_planted::{self as planted, Bug};
+use hostd_protocol::outbox::{Delivery, HttpResponse, RequestId, Undelivered};
+use hostd_protocol::text::shortened;
+use hostd_protocol::{Access, Outcome, Rejection, RejectionCode, Reply};
+
+use super::call::Origin;
+use super::commit::overlay_is_full;
+use super::{Called, Machine};
+use crate::Fault;
+use crate::cluster_version::VERSION_OUTBOX;
+use crate::moment::Moment;
+use crate::outbox::Queue;
+use crate::outbox::rows::{Failed, Request};
+use crate::sandbox::Event;
+use crate::store::Writes;
+
+/// Characters that are kept of why a request has failed. Fixed by the cluster version.
+const ERROR_CHARS_MAX: usize = 300;
+
+/// What has become of a request's handler.
+pub(super) enum Handled {
+    Done,
+    /// The request is kept as a failed one, for this reason.
+    Failed(String),
+    /// It cannot run now, and has had no effect.
+    Later(Rejection),
+}
+
+impl Machine {
+    /// Ends a request. The reply is 1 if this did, and 0 if it had ended before. A rejection leaves it as it is, and the
+    /// leader proposes the same again later: `migrating`, `overloaded`, or `no_space` if the overlay is full.
+    pub(super) fn respond(
+        &mut self,
+        moment: &Moment<'_>,
+        mut delivery: Delivery,
+        events: &mut Vec<Event>,
+    ) -> Result<Outcome, Fault> {
+        if let Err(rejection) = self.has_outbox() {
+            return Ok(Err(rejection));
+        }
+        delivery.truncate();
+        let Delivery {
+            endpoint,
+            id,
+            attempts,
+            outcome,
+        } = delivery;
+        let request = Queue::new(&self.state.layers, &mut Writes::new(), &endpoint).ready(id)?;
+        let Some(request) = request else {
+            return Ok(Ok(Reply::Integer(0)));
+        };
+        if self.is_overlay_full() {
+            return Ok(Err(overlay_is_full()));
+        }
+        self.change_queue(moment, &endpoint, |queue| queue.count_pending(&request, -1))?;
+        let handled = self.handle(moment, (&endpoint, id), &request, &outcome, events)?;
+        self.change_queue(moment, &endpoint, |queue| match handled {
+            Handled::Done if planted::active(Bug::RespondTwice) && request.queued == id => {
+                queue.dequeue(id, &request)?;
+                queue.requeue(id, request)?;
+                Ok(Ok(Reply::Integer(1)))
+            }
+            Handled::Done => {
+                queue.dequeue(id, &request)?;
+                Ok(Ok(Reply::Integer(1)))
+            }
+            Handled::Failed(error) => {
+                queue.dequeue(id, &request)?;
+                let failed = Failed {
+                    response: outcome.ok().filter(|_| !request.handler.is_empty()),
+                    request,
+                    attempts,
+                    error,
+                };
+                queue.keep_failed(id, &failed)?;
+                Ok(Ok(Reply::Integer(1)))
+            }
+            Handled::Later(rejection) => {
+                queue.count_pending(&request, 1)?;
+                Ok(Err(rejection))
+            }
+        })
+    }
+
+    /// Decides what the end of a request means, with its handler if it has one.
+    pub(super) fn handle(
+        &mut self,
+        moment: &Moment<'_>,
+        (endpoint, id): (&str, RequestId),
+        request: &Request,
+        outcome: &Result<HttpResponse, Undelivered>,
+        events: &mut Vec<Event>,
+    ) -> Result<Handled, Fault> {
+        let mut error = match outcome {
+            _ if !request.handler.is_empty() => {
+                match self.run_handler(moment, (endpoint, id), request, outcome, events)? {
+                    Ok(_) => return Ok(Handled::Done),
+                    Err(later) if self.passes(&later) => return Ok(Handled::Later(later)),
+                    Err(rejection) => format!("the handler failed: {rejection}"),
+                }
+            }
+            Ok(response) if (200..300).contains(&response.status) => return Ok(Handled::Done),
+            Ok(response) => format!("the endpoint answered {}", response.status),
+            Err(_) => "it has no handler".to_owned(),
+        };
+        if let Err(Undelivered { code, message }) = outcome {
+            let message = shortened(message, ERROR_CHARS_MAX / 2);
+            error = format!("not delivered ({}: {message}), and {error}", code.as_str());
+        }
+        let error = shortened(&error, ERROR_CHARS_MAX).into_owned();
+        if !self.is_replay {
+            // As a string, whose line breaks are escaped: the plugin chose the message.
+            let plugin = &request.plugin;
+            tracing::warn!(
+                plugin,
+                endpoint,
+                id,
+                error,
+                "a request of the outbox has failed"
+            );
+        }
+        Ok(Handled::Failed(error))
+    }
+
+    /// Whether a handler's rejection goes away by itself. Writes that do not fit into a half-empty overlay may never fit.
+    fn passes(&self, rejection: &Rejection) -> bool {
+        let is_crowded = self.overlay_bytes() > self.state.limits.overlay_bytes_max / 2;
+        rejection.code.is_for_now() || (is_crowded && *rejection == overlay_is_full())
+    }
+
+    /// Runs a handler in the database of its request, with the version of the plugin that runs now.
+    fn run_handler(
+        &mut self,
+        moment: &Moment<'_>,
+        (endpoint, id): (&str, RequestId),
+        request: &Request,
+        outcome: &Result<HttpResponse, Undelivered>,
+        events: &mut Vec<Event>,
+    ) -> Result<Outcome, Fault> {
+        let plugin = &request.plugin;
+        let installed = self.state.catalogue.get(plugin);
+        let Some(installed) = installed.filter(|one| one.id < request.plugins_below) else {
+            let what = installed.map_or("removed", |_| "purged");
+            let message = format!("the plugin '{plugin}' was {what} after it made the request");
+            return Ok(Err(Rejection::new(RejectionCode::NotFound, message)));
+        };
+        let installed = Arc::clone(installed);
+        if self.state.writes_wait(installed.id) {
+            let message = format!(
+                "the state of '{plugin}' is being migrated; its handlers run when that is done"
+            );
+            return Ok(Err(Rejection::new(RejectionCode::Migrating, message)));
+        }
+        let origin = Origin {
+            step: 0,
+            database: request.database,
+            principal: "",
+        };
+        let fuel_before = self.state.system.running.fuel;
+        let handler = (request.handler.clone(), request.context.to_vec());
+        let result = self.run(
+            moment,
+            origin,
+            &installed,
+            Access::Write,
+            events,
+            |instance, task| instance.respond(task, handler, outcome.clone()),
+        )?;
+        if self.recorder.is_some() {
+            let called = Called::Handler {
+                name: request.handler.clone(),
+                endpoint: endpoint.to_owned(),
+                id,
+                status: outcome.as_ref().ok().map(|response| response.status),
+            };
+            let fuel = self.state.system.running.fuel - fuel_before;
+            self.record_call(moment, "", Some(&installed), called, (&result, fuel));
+        }
+        Ok(result)
+    }
+
+    /// Changes the requests of an endpoint, and makes that part of the state.
+    pub(super) fn change_queue<T>(
+        &mut self,
+        moment: &Moment<'_>,
+        endpoint: &str,
+        change: impl FnOnce(&mut Queue<'_>) -> Result<T, Fault>,
+    ) -> Result<T, Fault> {
+        let mut writes = Writes::new();
+        let result = change(&mut Queue::new(&self.state.layers, &mut writes, endpoint))?;
+        self.state.write(writes, moment.revision)?;
+        Ok(result)
+    }
+
+    pub(super) fn is_overlay_full(&self) -> bool {
+        self.overlay_bytes() > self.state.limits.overlay_bytes_max
+    }
+
+    pub(super) fn has_outbox(&self) -> Result<(), Rejection> {
+        if self.cluster_version() >= VERSION_OUTBOX {
+            return Ok(());
+        }
+        Err(Rejection::new(
+            RejectionCode::InvalidArgument,
+            "a node of this cluster runs a hostd that has no outbox; upgrade it first",
+        ))
+    }
+}
