@@ -9,6 +9,7 @@
 //! | `rows` | join tokens, uploads, versions of keys |
 //! | `table` | `hostctl data`: the rows of a declared table |
 //! | `timers` | failed timers |
+//! | `outbox` | endpoints and their requests |
 //!
 //! It must not know: the machine, and where entries come from.
 
@@ -34,7 +35,7 @@ use hostd_schema::{CommandSpec, Report};
 use serde_bytes::ByteBuf;
 
 pub use initial_snapshot::{InitialSnapshotCursor, InitialSnapshotPage};
-pub use outbox::{OutboxVersion, ReadyRequest};
+pub use outbox::{PluginBacklog, ReadyRequest};
 pub use query::{Budget, Query, QueryTime};
 
 use crate::catalogue::Catalogue;
@@ -42,6 +43,7 @@ use crate::dates::Dates;
 use crate::failed_timers::Groups;
 use crate::indexes::Indexes;
 use crate::migrations::Migrations;
+use crate::outbox::OutboxVersion;
 use crate::policy;
 use crate::sandbox::{Engine, Plugin};
 use crate::state::State;
@@ -60,6 +62,7 @@ pub struct View {
     dates: Dates,
     next_timer: Option<TimeNs>,
     failed: Groups,
+    outbox: OutboxVersion,
     layers: Layers,
     catalogue: Arc<Catalogue>,
     limits: Arc<Limits>,
@@ -128,6 +131,7 @@ impl View {
             dates: *dates,
             next_timer: state.next_timer,
             failed: state.failed.clone(),
+            outbox: state.outbox,
             layers: state.layers.snapshot(),
             catalogue: Arc::clone(&state.catalogue),
             limits: Arc::clone(&state.limits),
@@ -226,7 +230,9 @@ impl View {
             !record.is_read_by(next, &self.usage)
                 && next.migrates_state_versions.contains(&record.state_version)
         });
-        writers::check(&self.layers, &self.catalogue, plugin, migrates)
+        let mut report = writers::check(&self.layers, &self.catalogue, plugin, migrates)?;
+        self.with_plugins(|plugins| plugins.check(plugin.schema(), &mut report));
+        Ok(report)
     }
 
     /// Limits in force.
