@@ -92,9 +92,17 @@ pub(crate) async fn load_with_progress(
 /// Installs the plugins that the cluster does not have. Waits until the cluster accepts writes.
 pub(crate) async fn install(replica: &Replica, files: Vec<PluginFile>) {
     let version_by = Instant::now() + VERSION_WITHIN;
-    for file in files {
-        while !try_install(replica, &file, version_by).await {
+    for file in &files {
+        while !try_install(replica, file, version_by).await {
             tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+    }
+    // Only now, because the files may be in any order.
+    let view = replica.views().latest();
+    for file in &files {
+        let plugin = &file.plugin.description().name;
+        for finding in view.call_warnings(plugin).findings {
+            tracing::warn!(plugin, "{finding}");
         }
     }
 }

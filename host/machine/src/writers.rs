@@ -11,6 +11,8 @@ use hostd_schema::{
 use crate::Fault;
 use crate::catalogue::{Catalogue, Record};
 use crate::databases::Database;
+use crate::outbox::endpoints;
+use crate::outbox::rows::{Sender, sender_key};
 use crate::sandbox::{Plugin, Shape};
 use crate::store::{Key, Layers, Span, Table, Writes, prefix_end, space_prefix};
 
@@ -126,10 +128,21 @@ pub(crate) fn check(
         state_version: record.state_version,
         migrates,
         has_timers,
-        has_requests: false,
+        has_requests: has_requests(layers, name)?,
         has_other_rows: has_other_rows && !migrates,
     };
     Ok(upgrade.check())
+}
+
+/// Whether a plugin has requests in the outbox. Failed ones count, because a retry runs their handlers.
+fn has_requests(layers: &Layers, plugin: &str) -> Result<bool, Fault> {
+    for (endpoint, _) in endpoints::backlogs(layers)? {
+        let sender: Option<Sender> = layers.value(&sender_key(&endpoint, plugin))?;
+        if sender.is_some_and(|sender| sender.pending + sender.failed > 0) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Whether a key under a prefix goes on with another byte than these, which rise.

@@ -32,7 +32,7 @@ Examples:
   hostctl plugin upgrade votes.wasm
 
 First the cluster compares the schemas of the versions. A version that would misread stored data is refused. One that \
-would break callers is refused unless you add --allow-breaking. Then hostctl lists the changes and ends with 4.
+would break callers, or that adds a call of another plugin that would fail, is refused unless you add --allow-breaking. Then hostctl lists the changes and ends with 4.
 
 The plugin goes on answering during an upgrade. If the new version stores its state differently or has new indexes, \
 the cluster migrates the state in steps while the old version still answers; if that fails, the old version stays. After a migration there \
@@ -218,15 +218,13 @@ pub(super) async fn activate(
     print(&activation, checked.as_ref(), global.output, digest)
 }
 
-/// Checks a version that is installed over the state of a removed plugin. Other installations have nothing to compare with.
+/// Checks a version against the other plugins, and against the state of a removed one. If the plugin runs, the result does
+/// not count: an installation never replaces it.
 async fn check_install(client: &Client, digest: [u8; 32]) -> Result<Option<Compatibility>, Exit> {
-    let (mut removed, _) = client.plugins().await?;
-    removed.retain(|plugin| plugin.digest.is_none());
-    if removed.is_empty() {
-        return Ok(None);
-    }
+    let (mut running, _) = client.plugins().await?;
+    running.retain(|plugin| plugin.digest.is_some());
     let checked = Compatibility::of(client, Candidate::Stored(digest)).await?;
-    Ok(checked.filter(|checked| removed.iter().any(|plugin| plugin.name == checked.0.plugin)))
+    Ok(checked.filter(|checked| running.iter().all(|plugin| plugin.name != checked.0.plugin)))
 }
 
 /// Waits for the end of a migration.

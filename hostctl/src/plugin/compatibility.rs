@@ -12,12 +12,13 @@ use crate::output::{self, Page};
 use crate::schemas;
 
 /// The groups of findings with their headings, worst first.
-const GROUPS: [(Severity, &str); 4] = [
+const GROUPS: [(Severity, &str); 5] = [
     (
         Severity::Misreads,
         "changes that would misread stored data:",
     ),
     (Severity::Breaks, "breaking changes:"),
+    (Severity::Warning, "warnings:"),
     (Severity::Safe, "compatible changes:"),
     (Severity::Unchecked, "not checked:"),
 ];
@@ -77,22 +78,7 @@ impl Compatibility {
 
     /// The findings in groups, each followed by an empty line.
     pub(super) fn page(&self, with_unchecked: bool) -> Page {
-        let mut page = Page::default();
-        for (severity, heading) in GROUPS {
-            if !self.0.report.has(severity) || (severity == Severity::Unchecked && !with_unchecked)
-            {
-                continue;
-            }
-            page.line(heading);
-            for finding in self.findings(severity) {
-                page.line(&format!("  {}: {}", finding.place, finding.change));
-                if !finding.advice.is_empty() {
-                    page.wrapped("    to do: ", &finding.advice);
-                }
-            }
-            page.line("");
-        }
-        page
+        page(&self.0.report, with_unchecked)
     }
 
     /// All findings, worst first.
@@ -135,6 +121,28 @@ impl Compatibility {
     }
 }
 
+/// The findings of a report in groups, each followed by an empty line.
+pub(super) fn page(report: &Report, with_unchecked: bool) -> Page {
+    let mut page = Page::default();
+    for (severity, heading) in GROUPS {
+        if !report.has(severity) || (severity == Severity::Unchecked && !with_unchecked) {
+            continue;
+        }
+        page.line(heading);
+        for finding in report.of(severity) {
+            page.line(&format!("  {}: {}", finding.place, finding.change));
+            if !finding.callers.is_empty() {
+                page.wrapped("    called by: ", &finding.callers.join(", "));
+            }
+            if !finding.advice.is_empty() {
+                page.wrapped("    to do: ", &finding.advice);
+            }
+        }
+        page.line("");
+    }
+    page
+}
+
 /// Says that there was no check.
 pub(super) fn note_unsupported() {
     output::note("note: not checked for compatibility, because a node runs an older hostd");
@@ -158,6 +166,7 @@ mod tests {
                     "undo it"
                 }
                 .into(),
+                callers: Vec::new(),
             });
         Compatibility(UpgradeCheck {
             plugin: "orders".into(),

@@ -2,6 +2,7 @@
 
 mod activate;
 mod build;
+mod calls;
 mod check;
 mod client;
 mod compatibility;
@@ -139,7 +140,11 @@ fn write_file(path: &Path, content: &[u8]) -> io::Result<()> {
 
 /// One of the cluster's plugins.
 async fn find(client: &Client, name: &str) -> Result<PluginInfo, Exit> {
-    let (plugins, _) = client.plugins().await?;
+    among(client.plugins().await?.0, name)
+}
+
+/// The plugin with this name.
+fn among(plugins: Vec<PluginInfo>, name: &str) -> Result<PluginInfo, Exit> {
     let names: Vec<String> = plugins.iter().map(|plugin| plugin.name.clone()).collect();
     plugins
         .into_iter()

@@ -2,10 +2,11 @@
 
 use std::time::{Duration, SystemTime};
 
-use hostd_protocol::PluginInfo;
 use hostd_protocol::json::of_plugin;
+use hostd_protocol::{Consistency, PluginInfo};
 
-use super::{find, list, short};
+use super::calls::{Relations, schemas_of};
+use super::{among, list, short};
 use crate::args::{Format, Global};
 use crate::connect;
 use crate::exit::Exit;
@@ -19,7 +20,11 @@ pub(crate) struct Show {
 
 pub(super) async fn run(global: &Global, show: Show) -> Result<(), Exit> {
     let client = connect::one_shot(global).await?;
-    let plugin = find(&client, &show.name).await;
+    let (plugins, _) = client.plugins().await?;
+    // The rest is worth showing without them.
+    let schemas = schemas_of(&client, &plugins, Consistency::Stale).await;
+    let relations = Relations::of(&show.name, &schemas.unwrap_or_default());
+    let plugin = among(plugins, &show.name);
     // An older cluster keeps none.
     let counts = match &plugin {
         Ok(plugin) if plugin.timers > 0 => client.failed_timer_counts().await.ok(),
@@ -36,14 +41,15 @@ pub(super) async fn run(global: &Global, show: Show) -> Result<(), Exit> {
             if failed_timers > 0 {
                 json["failed_timers"] = failed_timers.into();
             }
+            relations.add_to(&mut json);
             output::json(&json)?;
         }
-        Format::Text => page(&plugin, failed_timers).print()?,
+        Format::Text => page(&plugin, &relations, failed_timers).print()?,
     }
     Ok(())
 }
 
-fn page(plugin: &PluginInfo, failed_timers: u64) -> Page {
+fn page(plugin: &PluginInfo, relations: &Relations, failed_timers: u64) -> Page {
     let mut page = Page::default();
     let mut line = |name: &str, value: &str| page.wrapped(&format!("{name:<12}"), value);
     if let Some(description) = &plugin.description {
@@ -60,6 +66,9 @@ fn page(plugin: &PluginInfo, failed_timers: u64) -> Page {
         line("commands", &names.join(" "));
     } else {
         line("plugin", &plugin.name);
+    }
+    for (label, text) in relations.lines() {
+        line(label, &text);
     }
     line("condition", &list::condition(plugin));
     if let Some(migration) = &plugin.migration {
@@ -124,7 +133,7 @@ fn when(time: u64) -> String {
 }
 
 /// `1 key`, `2 keys`.
-fn counted(number: u64, what: &str) -> String {
+pub(super) fn counted(number: u64, what: &str) -> String {
     let plural = if number == 1 { "" } else { "s" };
     format!("{number} {what}{plural}")
 }

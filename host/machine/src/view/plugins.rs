@@ -1,9 +1,74 @@
-//! Describes the plugins for `hostctl plugin list` and `show`.
+//! Describes the plugins for `hostctl plugin list` and `show`, and says which of their calls of each other would fail.
 
-use hostd_protocol::{FailedMigration, MigrationInfo, PluginInfo, VersionInfo, hex};
+use hostd_protocol::{
+    Access, CommandDescription, EVERYBODY, FailedMigration, Grant, MigrationInfo, PluginInfo,
+    Policy, ROOT, VersionInfo, hex,
+};
+use hostd_schema::{Command, Plugins, Report, Schema};
 
 use super::View;
 use crate::migrations::Phase;
+use crate::policy::{self, Action};
+
+impl View {
+    /// The calls that a plugin declares and that fail or may fail.
+    pub fn call_warnings(&self, plugin: &str) -> Report {
+        self.with_plugins(|plugins| plugins.warnings(plugin))
+    }
+
+    /// Runs a check on the installed plugins and the access rules.
+    pub(super) fn with_plugins<T>(&self, check: impl FnOnce(Plugins<'_>) -> T) -> T {
+        let installed = self.catalogue.installed();
+        let mut schemas: Vec<&Schema> = installed.map(|one| &**one.plugin.schema()).collect();
+        schemas.sort_unstable_by_key(|schema| &schema.name);
+        check(Plugins {
+            schemas: &schemas,
+            allows: &|caller, plugin, command| allows(&self.policy, caller, plugin, command),
+        })
+    }
+}
+
+/// Whether a plugin may call a command on some key. Which keys it will name is not known, so any path is enough.
+fn allows(policy: &Policy, caller: &str, plugin: &str, command: &Command) -> bool {
+    let identity = [policy::PLUGIN_PREFIX, caller].concat();
+    let has_keys = !command.keys.is_empty() || command.arguments.iter().any(|one| one.key);
+    let grants = [&identity, EVERYBODY].map(|name| policy.rules.get(name).filter(|_| has_keys));
+    let paths = grants
+        .into_iter()
+        .flatten()
+        .flatten()
+        .filter_map(|grant| match grant {
+            Grant::Read(path) | Grant::Write(path) | Grant::Call { path, .. } => {
+                Some(path.as_str())
+            }
+            Grant::Admin | Grant::Observe | Grant::Peer => None,
+        });
+    let command = &CommandDescription {
+        name: command.name.clone(),
+        access: if command.writes {
+            Access::Write
+        } else {
+            Access::Read
+        },
+        arguments: Vec::new(),
+        summary: String::new(),
+        details: String::new(),
+        examples: Vec::new(),
+    };
+    [ROOT].into_iter().chain(paths).any(|path| {
+        let keys = &[path.as_bytes()];
+        policy::decide(
+            policy,
+            &identity,
+            Action::Call {
+                plugin,
+                command,
+                keys,
+            },
+        )
+        .is_ok()
+    })
+}
 
 /// All plugins, sorted by name. This includes removed plugins whose state is kept.
 pub(super) fn describe(view: &View) -> Vec<PluginInfo> {

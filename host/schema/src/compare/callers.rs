@@ -4,7 +4,8 @@ use super::difference::{Difference, Encoding, differences, without_option};
 use super::{Report, Severity};
 use crate::{Argument, Command, Kind, Schema, Type};
 
-const CHANGE_CALLERS: &str = "change the callers first";
+pub(super) const CHANGE_CALLERS: &str = "change the callers first";
+pub(super) const WRITES_NOW: &str = "writes now, so it needs other access rules";
 
 /// The running version and the next one.
 pub(super) struct Callers<'a> {
@@ -53,7 +54,7 @@ impl Callers<'_> {
     fn command(&mut self, old: &Command, new: &Command) {
         let place = format!("command {}", old.name);
         if new.writes && !old.writes {
-            self.breaks(place.clone(), "writes now, so it needs other access rules");
+            self.breaks(place.clone(), WRITES_NOW);
         }
         for (position, argument) in old.arguments.iter().enumerate() {
             let place = format!("{place}, argument {}", argument.name);

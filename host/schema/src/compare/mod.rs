@@ -1,7 +1,9 @@
 //! Schema compatibility: what an upgrade or a rollback would misread, and which callers it would break.
 
 mod callers;
+mod calls;
 mod difference;
+mod handlers;
 mod stored;
 #[cfg(test)]
 mod tests;
@@ -12,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Schema;
 use callers::Callers;
+pub use calls::Plugins;
 use difference::Difference;
 
 /// A report has at most so many findings of each severity.
@@ -32,6 +35,8 @@ pub struct Upgrade<'a> {
     pub migrates: bool,
     /// Whether timers are pending that belong to no job.
     pub has_timers: bool,
+    /// Whether the outbox has requests of the plugin.
+    pub has_requests: bool,
     /// Whether there are rows whose type no schema declares.
     pub has_other_rows: bool,
 }
@@ -54,6 +59,9 @@ pub struct Finding {
     pub change: String,
     /// What to do; may be empty.
     pub advice: String,
+    /// The installed plugins that the change breaks, sorted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub callers: Vec<String>,
 }
 
 /// What a change means for an upgrade.
@@ -64,6 +72,8 @@ pub enum Severity {
     Misreads,
     /// Callers would fail, or data would be out of reach. The operator has to allow it.
     Breaks,
+    /// Calls between plugins fail or may fail, but none that works today.
+    Warning,
     /// It needs nothing.
     Safe,
     /// hostd cannot tell.
@@ -83,6 +93,7 @@ impl Upgrade<'_> {
         }
         if self.next.declared {
             self.compare_stored(&mut report);
+            self.compare_handlers(&mut report);
             if let Some(old) = self.running.filter(|running| running.declared) {
                 let (new, report) = (self.next, &mut report);
                 Callers { old, new, report }.compare();
@@ -121,6 +132,7 @@ impl Report {
             place,
             change: change.to_owned(),
             advice: advice.to_owned(),
+            callers: Vec::new(),
         };
         let mut findings = self.findings.iter_mut();
         match findings.find(|one| one.place == finding.place && one.change == change) {
@@ -149,6 +161,9 @@ impl Report {
 impl fmt::Display for Finding {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{} {}", self.place, self.change)?;
+        if !self.callers.is_empty() {
+            write!(formatter, " (called by {})", self.callers.join(", "))?;
+        }
         if !self.advice.is_empty() {
             write!(formatter, "; {}", self.advice)?;
         }

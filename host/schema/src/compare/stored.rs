@@ -273,7 +273,7 @@ struct Types<'a> {
 }
 
 /// If stored values cannot be read after this change: how to do without a migration.
-fn misread(difference: &Difference) -> Option<String> {
+pub(super) fn misread(difference: &Difference) -> Option<String> {
     Some(match difference {
         Difference::RequiredFieldAdded | Difference::NowRequired => "make it an Option".into(),
         Difference::VariantRemoved(name) => format!("keep the variant {name}"),

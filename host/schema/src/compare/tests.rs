@@ -44,6 +44,7 @@ fn upgrade<'a>(running: &'a Schema, next: &'a Schema, writers: &'a [Schema]) -> 
         state_version: 1,
         migrates: false,
         has_timers: false,
+        has_requests: false,
         has_other_rows: false,
     }
 }
@@ -344,5 +345,26 @@ fn recursive_types_are_compared() {
     assert_eq!(
         found(&tree("text"), &tree("bool")),
         ["Misreads: table t, field leaf changes from text to bool"]
+    );
+}
+
+#[test]
+fn handlers_matter_while_the_plugin_has_requests() {
+    let handler = |name, context| json!({"name": name, "context": context});
+    let old = json!([handler("charged", "u32"), handler("sent", "text")]);
+    let old = schema("1", json!({"handlers": old}));
+    let new = schema("2", json!({"handlers": [handler("charged", "u64")]}));
+    assert_eq!(found(&old, &new), [""; 0]);
+    let with_requests = |next| Upgrade {
+        has_requests: true,
+        ..upgrade(&old, next, &[])
+    };
+    assert_eq!(lines(&with_requests(&old)), [""; 0]);
+    assert_eq!(
+        lines(&with_requests(&new)),
+        [
+            "Misreads: handler charged, context changes from u32 to u64",
+            "Breaks: handler sent is removed",
+        ]
     );
 }

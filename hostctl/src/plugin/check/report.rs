@@ -15,6 +15,7 @@ use crate::args::Format;
 use crate::commands;
 use crate::exit::Exit;
 use crate::output::{self, Page};
+use crate::plugin::calls::Relations;
 
 /// What a check found in a file.
 pub(crate) struct Report {
@@ -126,7 +127,7 @@ impl Report {
             Some(plugin) if self.problems.is_empty() => {
                 page.line(&format!("{} is a plugin", file.display()));
                 page.line("");
-                plugin.add_to(&mut page);
+                plugin.add_to(&self.relations(), &mut page);
             }
             _ => {
                 page.line(&format!("{} is not a plugin", file.display()));
@@ -161,19 +162,27 @@ impl Report {
         }
     }
 
+    fn relations(&self) -> Relations {
+        Relations::of(self.name().unwrap_or_default(), self.schema.as_slice())
+    }
+
     fn to_json(&self, file: &Path) -> Value {
+        let mut plugin = self.plugin.as_ref().map(Facts::to_json);
+        if let Some(plugin) = &mut plugin {
+            self.relations().add_to(plugin);
+        }
         json!({
             "ok": self.problems.is_empty(),
             "file": file.to_string_lossy(),
             "problems": self.problems,
             "warnings": self.warnings,
-            "plugin": self.plugin.as_ref().map(Facts::to_json),
+            "plugin": plugin,
         })
     }
 }
 
 impl Facts {
-    fn add_to(&self, page: &mut Page) {
+    fn add_to(&self, relations: &Relations, page: &mut Page) {
         let about = &self.description;
         page.line(&format!("name           {}", about.name));
         page.line(&format!("version        {}", about.version));
@@ -187,6 +196,9 @@ impl Facts {
             others => format!(", also reads {}", others.join(", ")),
         };
         page.line(&format!("state version  {}{others}", about.state_version));
+        for (label, text) in relations.lines() {
+            page.wrapped(&format!("{label:<15}"), &text);
+        }
         page.line(&format!("commands       {}", about.commands.len()));
         commands::list_commands(&about.commands, page);
     }

@@ -1,0 +1,86 @@
+//! What a plugin has to do with others and with the outbox: what it calls, who calls it, and its handlers of responses.
+
+use hostd_client::Client;
+use hostd_protocol::{CallError, Consistency, PluginInfo};
+use hostd_schema::Schema;
+use serde_json::{Value, json};
+
+use crate::schemas;
+
+/// The schemas of the plugins that run; none if the nodes are too old to have schemas.
+pub(super) async fn schemas_of(
+    client: &Client,
+    plugins: &[PluginInfo],
+    consistency: Consistency,
+) -> Result<Vec<Schema>, CallError> {
+    let mut all = Vec::new();
+    if schemas::are_supported(client).await? != Some(true) {
+        return Ok(all);
+    }
+    for plugin in plugins.iter().filter(|plugin| plugin.digest.is_some()) {
+        match client.schema(&plugin.name, consistency).await {
+            Ok(schema) => all.push(schema),
+            // It was removed meanwhile.
+            Err(CallError::Rejected(_)) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(all)
+}
+
+/// The relations of one plugin.
+#[derive(Default)]
+pub(super) struct Relations {
+    calls: Vec<String>,
+    /// Each plugin with the commands that it calls.
+    called_by: Vec<(String, Vec<String>)>,
+    handlers: Vec<String>,
+}
+
+impl Relations {
+    /// Those of a plugin among these. It can have callers without being installed.
+    pub(super) fn of(plugin: &str, schemas: &[Schema]) -> Self {
+        let mut relations = Self::default();
+        for schema in schemas {
+            if schema.name == plugin {
+                relations.calls.clone_from(&schema.calls);
+                let handlers = schema.handlers.iter();
+                relations.handlers = handlers.map(|handler| handler.name.clone()).collect();
+                continue;
+            }
+            let commands: Vec<_> = schema.calls_to(plugin).map(str::to_owned).collect();
+            if !commands.is_empty() {
+                relations.called_by.push((schema.name.clone(), commands));
+            }
+        }
+        relations
+    }
+
+    /// Labels and their texts, without the empty ones.
+    pub(super) fn lines(&self) -> impl Iterator<Item = (&'static str, String)> {
+        let callers = self.called_by.iter();
+        let callers = callers.map(|(name, commands)| format!("{name} ({})", commands.join(" ")));
+        let lines = [
+            ("calls", self.calls.join(" ")),
+            ("called by", callers.collect::<Vec<_>>().join(", ")),
+            ("handlers", self.handlers.join(" ")),
+        ];
+        lines.into_iter().filter(|(_, text)| !text.is_empty())
+    }
+
+    /// Adds the lists that are not empty to a plugin's object.
+    pub(super) fn add_to(&self, plugin: &mut Value) {
+        let callers = self.called_by.iter();
+        let callers = callers.map(|(name, commands)| json!({"plugin": name, "commands": commands}));
+        let lists = [
+            ("calls", json!(self.calls)),
+            ("called_by", callers.collect()),
+            ("handlers", json!(self.handlers)),
+        ];
+        for (name, list) in lists {
+            if list != json!([]) {
+                plugin[name] = list;
+            }
+        }
+    }
+}
