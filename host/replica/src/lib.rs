@@ -63,10 +63,10 @@ pub use files::{
 };
 pub use inspect::{
     backup::{
-        Checked, Restoration, SnapshotError, SnapshotFile, SnapshotHeader, Survivor,
-        begin_from_survivor, finish_restore, restore, write_snapshot,
+        Checked, OUTBOX_PAUSED, Restoration, Restored, SnapshotError, SnapshotFile, SnapshotHeader,
+        Survivor, begin_from_survivor, finish_restore, restore, write_snapshot,
     },
-    history::{History, HistoryError},
+    history::{Compared, History, HistoryError},
 };
 pub use measure::{Distribution, Measures};
 pub use membership::{FormError, Formation};

@@ -2,6 +2,7 @@
 
 mod replay;
 mod show;
+mod tree;
 
 use crate::args::Global;
 use crate::exit::Exit;

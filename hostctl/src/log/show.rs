@@ -10,6 +10,7 @@ use hostd_protocol::text::shortened;
 use hostd_protocol::{LogLine, Logged, Outcome, Reply, TimeNs, show_bytes};
 use serde_json::{Value, json};
 
+use super::tree::{Tree, trees};
 use crate::args::{Format, Global};
 use crate::connect;
 use crate::exit::Exit;
@@ -37,7 +38,10 @@ Examples:
 
 The log is that of the node that answers. It keeps at least the last 16 MiB. OUTCOME and FUEL are computed \
 again from one of the last checkpoints on; for older calls they are `-`. Arguments that a plugin marks as \
-secret are not shown. A terminal with less than 120 columns shows no FUEL and a shorter TIME.")]
+secret are not shown. A terminal with less than 120 columns shows no FUEL and a shorter TIME.
+
+Calls between plugins and handlers of responses are indented below their command, as far as outcomes are known. They \
+do not count for --count. In JSON they are in `inner`.")]
 pub(crate) struct Show {
     /// Begin with the entry that has this index
     #[arg(long, value_name = "INDEX")]
@@ -76,12 +80,13 @@ async fn onwards(
     let mut objects = Vec::new();
     while left > 0 {
         let count = u64::from(PAGE_LINES).min(left) as u32;
-        let mut page = client.log(from, plugin.clone(), count).await?;
-        page.lines.truncate(left as usize);
-        left -= page.lines.len() as u64;
+        let page = client.log(from, plugin.clone(), count).await?;
+        let mut commands = trees(page.lines);
+        commands.truncate(left as usize);
+        left -= commands.len() as u64;
         match global.output {
-            Format::Json => objects.extend(page.lines.iter().map(object)),
-            Format::Text => text(&page.lines, first)?,
+            Format::Json => objects.extend(commands.iter().map(tree_object)),
+            Format::Text => text(&commands, first)?,
         }
         first = false;
         match page.next {
@@ -123,7 +128,7 @@ async fn newest(
     }
     let found = Vec::from(found);
     match global.output {
-        Format::Json => output::json(&found.iter().map(object).collect::<Vec<_>>())?,
+        Format::Json => output::json(&found.iter().map(tree_object).collect::<Vec<_>>())?,
         Format::Text if count == 0 => {}
         Format::Text => text(&found, true)?,
     }
@@ -137,14 +142,14 @@ async fn last_lines(
     start: u64,
     end: u64,
     count: u64,
-) -> Result<VecDeque<LogLine>, Exit> {
+) -> Result<VecDeque<Tree>, Exit> {
     let mut last = VecDeque::new();
     let mut next = Some(start);
     while let Some(from) = next.filter(|from| *from < end) {
         let page = client.log(from, plugin.clone(), PAGE_LINES).await?;
         next = page.next;
-        for line in page.lines {
-            if line.index >= end {
+        for line in trees(page.lines) {
+            if line.command.index >= end {
                 return Ok(last);
             }
             if last.len() as u64 == count {
@@ -156,7 +161,7 @@ async fn last_lines(
     Ok(last)
 }
 
-fn text(lines: &[LogLine], with_header: bool) -> io::Result<()> {
+fn text(commands: &[Tree], with_header: bool) -> io::Result<()> {
     let is_wide = output::width().is_none_or(|width| width >= WIDE_COLUMNS);
     let mut page = Page::default();
     let mut row = |index: &str, time: &str, who: &str, fuel: &str, what: &str| {
@@ -169,29 +174,53 @@ fn text(lines: &[LogLine], with_header: bool) -> io::Result<()> {
     if with_header {
         row("INDEX", "TIME", "WHO", "FUEL", "CALL  =>  OUTCOME");
     }
-    for line in lines {
+    for Tree {
+        command: line,
+        inner,
+    } in commands
+    {
         let (who, what) = words(&line.logged);
         let index = match line.offset {
             0 => line.index.to_string(),
             offset => format!("{}.{offset}", line.index),
         };
-        let outcome = match (&line.logged, &line.outcome) {
-            (_, Some(outcome)) => format!("  =>  {}", outcome_words(outcome)),
-            (Logged::Call { .. }, None) => "  =>  -".to_owned(),
-            (Logged::Own { .. }, None) => String::new(),
-        };
-        let fuel = line
-            .fuel
-            .map_or_else(|| "-".to_owned(), |fuel| fuel.to_string());
         let time = line.time.map_or_else(|| "-".to_owned(), when);
         // 2026-12-21T09:41:17.123456Z, or 12-21 09:41:17.
         let time = match time.get(5..19) {
             Some(short) if !is_wide => short.replace('T', " "),
             _ => time,
         };
-        row(&index, &time, who, &fuel, &format!("{what}{outcome}"));
+        row(&index, &time, who, &fuel(line), &(what + &ending(line)));
+        for inner in inner {
+            let (indent, line) = ("  ".repeat(inner.depth), &inner.line);
+            let dropped = if inner.is_rolled_back {
+                "  (rolled back)"
+            } else {
+                ""
+            };
+            let what = format!(
+                "{indent}{}{}{dropped}",
+                call_words(&line.logged),
+                ending(line)
+            );
+            row("", "", "", &fuel(line), &what);
+        }
     }
     page.print()
+}
+
+/// What follows a call: its outcome.
+fn ending(line: &LogLine) -> String {
+    match (&line.logged, &line.outcome) {
+        (_, Some(outcome)) => format!("  =>  {}", outcome_words(outcome)),
+        (Logged::Call { .. }, None) => "  =>  -".to_owned(),
+        (Logged::Own { .. }, None) => String::new(),
+    }
+}
+
+fn fuel(line: &LogLine) -> String {
+    line.fuel
+        .map_or_else(|| "-".to_owned(), |fuel| fuel.to_string())
 }
 
 fn words(logged: &Logged) -> (&str, String) {
@@ -252,6 +281,20 @@ fn bytes_words(bytes: &[u8]) -> String {
 fn when(time: TimeNs) -> String {
     let time = SystemTime::UNIX_EPOCH + Duration::from_nanos(time);
     humantime::format_rfc3339_micros(time).to_string()
+}
+
+fn tree_object(tree: &Tree) -> Value {
+    let mut command = object(&tree.command);
+    if !tree.inner.is_empty() {
+        let inner = tree.inner.iter().map(|inner| {
+            let mut object = object(&inner.line);
+            object["depth"] = inner.depth.into();
+            object["rolled_back"] = inner.is_rolled_back.into();
+            object
+        });
+        command["inner"] = inner.collect();
+    }
+    command
 }
 
 fn object(line: &LogLine) -> Value {

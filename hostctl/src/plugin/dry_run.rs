@@ -8,6 +8,7 @@ use hostd_protocol::text::excerpts;
 use hostd_protocol::{
     Candidate, Difference, DryRun, Outcome, WriteDifference, Written, show_bytes,
 };
+use hostd_replica::Compared;
 use serde_json::{Value, json};
 
 use super::compatibility::{Compatibility, Consent, note_unsupported};
@@ -173,15 +174,22 @@ fn add_difference(page: &mut Page, difference: &Difference, tables: &[String]) {
             _ => "key",
         };
         // Keys are shown whole, because the versions may have written keys that differ only at the end.
-        let subject = format!("{what} {}", show_bytes(&write.key));
-        let [present, candidate] = value_words(write, is_row);
-        add(
-            [
-                written(&write.present, present),
-                written(&write.candidate, candidate),
-            ],
-            Some(subject),
-        );
+        let (subject, absent) = match Compared::from_key(&write.key) {
+            Compared::Own(key) => (format!("{what} {}", show_bytes(key)), None),
+            Compared::OfCallee(plugin, key) => {
+                (format!("{what} {} of {plugin}", show_bytes(key)), None)
+            }
+            Compared::Call(number) => (format!("nested call {number}"), Some("not called")),
+            Compared::Request(number) => (format!("request {number}"), Some("not made")),
+        };
+        let sides = [&write.present, &write.candidate];
+        let values = if let Some(absent) = absent {
+            sides.map(|side| described(side).unwrap_or_else(|| absent.to_owned()))
+        } else {
+            let [present, candidate] = value_words(write, is_row);
+            [written(sides[0], present), written(sides[1], candidate)]
+        };
+        add(values, Some(subject));
     }
     let differs_visibly = line.outcome != difference.outcome
         || difference
@@ -193,8 +201,23 @@ fn add_difference(page: &mut Page, difference: &Difference, tables: &[String]) {
     }
 }
 
+/// A nested call or a request; `None` if the version has made none.
+fn described(side: &Written) -> Option<String> {
+    match side {
+        Written::Value { start, .. } => Some(as_text(start)),
+        Written::Nothing | Written::Removed => None,
+    }
+}
+
 /// Whether the key is `TABLE/KEY`, perhaps after a database.
 fn is_row(write: &WriteDifference, tables: &[String]) -> bool {
+    if let Compared::OfCallee(_, key) = Compared::from_key(&write.key) {
+        // The tables of other plugins are not known here.
+        let mut values = [&write.present, &write.candidate]
+            .into_iter()
+            .filter_map(described);
+        return !write.timer && key.contains(&b'/') && values.any(|value| value.starts_with("{\""));
+    }
     let key = String::from_utf8_lossy(&write.key);
     let in_database = key.strip_prefix('@').and_then(|key| key.split_once(' '));
     let name = in_database.map_or(&*key, |(_, key)| key).split_once('/');
@@ -270,7 +293,20 @@ fn object(run: &DryRun, checked: Option<&Compatibility>, tables: &[String]) -> V
 
 fn difference_json(difference: &Difference, tables: &[String]) -> Value {
     let line = &difference.line;
-    json!({
+    let (mut writes, mut calls, mut requests) = (Vec::new(), Vec::new(), Vec::new());
+    for write in &difference.writes {
+        let (list, number) = match Compared::from_key(&write.key) {
+            Compared::Call(number) => (&mut calls, number),
+            Compared::Request(number) => (&mut requests, number),
+            Compared::Own(_) | Compared::OfCallee(..) => {
+                writes.push(write_json(write, tables));
+                continue;
+            }
+        };
+        let [present, candidate] = [&write.present, &write.candidate].map(described);
+        list.push(json!({ "number": number, "present": present, "candidate": candidate }));
+    }
+    let mut object = json!({
         "index": line.index,
         "offset": line.offset,
         "call": call_words(&line.logged),
@@ -279,8 +315,14 @@ fn difference_json(difference: &Difference, tables: &[String]) -> Value {
             "candidate": difference.outcome.as_ref().map(outcome_json),
         },
         "fuel": { "present": line.fuel, "candidate": difference.fuel },
-        "writes": difference.writes.iter().map(|write| write_json(write, tables)).collect::<Vec<_>>(),
-    })
+        "writes": writes,
+    });
+    for (name, list) in [("nested_calls", calls), ("requests", requests)] {
+        if !list.is_empty() {
+            object[name] = list.into();
+        }
+    }
+    object
 }
 
 fn write_json(write: &WriteDifference, tables: &[String]) -> Value {
@@ -294,12 +336,17 @@ fn write_json(write: &WriteDifference, tables: &[String]) -> Value {
         },
     };
     let [present, candidate] = value_words(write, is_row);
-    json!({
+    let mut object = json!({
         "key": show_bytes(&write.key),
         "timer": write.timer,
         "present": side(&write.present, &present),
         "candidate": side(&write.candidate, &candidate),
-    })
+    });
+    if let Compared::OfCallee(plugin, key) = Compared::from_key(&write.key) {
+        object["plugin"] = plugin.into();
+        object["key"] = json!(show_bytes(key));
+    }
+    object
 }
 
 #[cfg(test)]

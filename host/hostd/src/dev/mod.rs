@@ -12,7 +12,7 @@ use std::time::Instant;
 use clap::Args;
 use futures_util::future::BoxFuture;
 use hostd_gateway::Listeners;
-use hostd_machine::{Engine, Plugin};
+use hostd_machine::{Engine, Plugin, View};
 use hostd_protocol::{Activated, CallError};
 
 use crate::config::Config;
@@ -32,13 +32,14 @@ const DATA: &str = "target/hostd-dev";
 Examples:
   hostd dev --plugin ~/votes             the directory of a plugin, built when it changes
   hostd dev --plugin votes.wasm          a component, activated again when the file changes
+  hostd dev --plugin . --plugin ticket   with a plugin that it calls
   hostctl call vote cats                 in another terminal, with the HOSTCTL_PKI that is printed
 
-Prints each call with its outcome, its changes and the fuel that it used. The plugin's memory is dropped after \
+Prints each call with its outcome, its changes, its calls of other plugins, its requests and the fuel that it used. The plugin's memory is dropped after \
 each call, as a real node may do at any time: keep data in the state. The state stays when hostd dev is \
 started again, in target/hostd-dev of the plugin; --fresh deletes it.")]
 pub struct DevOptions {
-    /// The directory of a plugin in Rust, Go or TypeScript, or a component; repeatable
+    /// The directory of a plugin in Rust, Go or TypeScript, a component, or the name of one that comes with hostd; repeatable
     #[arg(long, value_name = "PATH", required = true)]
     plugin: Vec<PathBuf>,
 
@@ -80,7 +81,8 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
         .collect::<Result<_, _>>()?;
     let data = match options.data {
         Some(data) => data,
-        None => beside(&options.plugin[0])?,
+        // Not beside a plugin that comes with hostd.
+        None => beside(options.plugin.iter().find(|path| path.exists()))?,
     };
     if options.fresh {
         // Certificates stay.
@@ -95,6 +97,7 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
     let doors = Listeners::bind(config.listen, &credentials, config.require).await?;
     let mut environment =
         Environment::of_system(&config, engine, credentials.into(), doors, &directory).await?;
+    let views = environment.machine.views();
     environment.machine.develop(Box::new(print::call));
     let node = Node::start_with(
         &config,
@@ -107,13 +110,17 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
     for source in &sources {
         take_up(&node, source).await;
     }
+    warn_of_calls(&views.latest());
     print::ready(node.address(), &data);
     loop {
         tokio::select! {
             () = &mut stop => break,
             reason = node.fault() => return Err(StartError::Fault(reason)),
             changed = changes.recv() => match changed.and_then(|at| sources.get(at)) {
-                Some(source) => take_up(&node, source).await,
+                Some(source) => {
+                    take_up(&node, source).await;
+                    warn_of_calls(&views.latest());
+                }
                 None => break,
             },
         }
@@ -149,9 +156,19 @@ async fn take_up(node: &Node, source: &Source) {
     }
 }
 
+/// Names the declared calls that would fail, such as those of a plugin that is not among the options.
+fn warn_of_calls(view: &View) {
+    for plugin in view.plugins() {
+        let warnings = view.call_warnings(&plugin.name);
+        warnings.findings.iter().for_each(print::unmet_call);
+    }
+}
+
 /// The directory for a node's data that goes with a plugin's directory, or with a component.
-fn beside(plugin: &Path) -> Result<PathBuf, StartError> {
-    let plugin = plugin.canonicalize()?;
+fn beside(plugin: Option<&PathBuf>) -> Result<PathBuf, StartError> {
+    let plugin = plugin
+        .map_or(Path::new("."), PathBuf::as_path)
+        .canonicalize()?;
     let directory = if plugin.is_dir() {
         plugin
     } else {

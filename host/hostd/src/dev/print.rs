@@ -1,4 +1,4 @@
-//! Prints each call on a line, with its changes below.
+//! Prints each call on a line, with its changes, its nested calls and its requests below.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
@@ -7,21 +7,30 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use hostd_machine::{CallRecord, Called, Change, Subject};
+use hostd_machine::{CallRecord, Called, Change, NestedCall, RequestRecord, Subject};
 use hostd_protocol::text::{one_line, shortened, terminal};
 use hostd_protocol::{Activated, Call, CallError, Outcome, show, show_bytes};
+use hostd_schema::Finding;
 
 use super::advice;
 
 /// Characters of a value that are shown.
 const SHOWN_CHARS: usize = 100;
 
-/// A command, or a timer's handler.
+/// A command, or the handler of a timer or of a response.
 #[expect(clippy::needless_pass_by_value, reason = "a sink takes what it gets")]
 pub(super) fn call(record: CallRecord) {
     let mut text = match &record.called {
         Called::Command { name, arguments } => words(name, arguments),
-        Called::Handler { name, .. } => format!("[response] {name}"),
+        Called::Handler {
+            name,
+            endpoint,
+            id,
+            status,
+        } => {
+            let ending = status.map_or("undelivered".to_owned(), |code| format!("status {code}"));
+            format!("[handler] {name}, for request {id} to {endpoint}: {ending}")
+        }
         Called::Timer(id) => format!("[timer] {}", bytes(id)),
     };
     let _ = write!(
@@ -33,7 +42,50 @@ pub(super) fn call(record: CallRecord) {
     for change in &record.writes {
         let _ = write!(text, "\n      {}", written(change));
     }
+    for call in &record.nested {
+        add_nested(&mut text, call);
+    }
+    for request in &record.requests {
+        let _ = write!(text, "\n      {}", requested(request));
+    }
     say(&text);
+}
+
+/// Adds a nested call and its changes, indented by its depth.
+fn add_nested(text: &mut String, call: &NestedCall) {
+    let new_line = format!("\n{}", "      ".repeat(call.depth));
+    let called = words(
+        &format!("{}.{}", call.plugin, call.command),
+        &call.arguments,
+    );
+    let ended = outcome(&call.outcome).replace('\n', &new_line);
+    let is_dropped = call.outcome.is_ok() && !call.took_effect;
+    let dropped = if is_dropped { ", rolled back" } else { "" };
+    let _ = write!(
+        text,
+        "{new_line}{called}  =>  {ended}  ({} fuel{dropped})",
+        call.fuel
+    );
+    for change in call.writes.iter().filter(|_| call.took_effect) {
+        let _ = write!(text, "{new_line}      {}", written(change));
+    }
+}
+
+fn requested(request: &RequestRecord) -> String {
+    let RequestRecord {
+        id,
+        endpoint,
+        method,
+        ..
+    } = request;
+    let mut text = format!("request {id}: {method} {endpoint}{}", cut(&request.path));
+    if !request.body.is_empty() {
+        let _ = write!(text, " {}", bytes(&request.body));
+    }
+    if !request.handler.is_empty() {
+        let _ = write!(text, ", then {}.{}", request.plugin, request.handler);
+    }
+    text
 }
 
 /// A read.
@@ -74,6 +126,11 @@ pub(super) fn not_built(path: &Path, error: &str) {
 /// Something that the author should know about a plugin that works.
 pub(super) fn warning(path: &Path, text: &str) {
     say(&format!("warning: {}: {text}", path.display()));
+}
+
+/// A declared call that fails, or may fail.
+pub(super) fn unmet_call(finding: &Finding) {
+    say(&format!("warning: {finding}"));
 }
 
 pub(super) fn taken_up(activated: &Activated) {

@@ -29,9 +29,15 @@ pub(super) struct Source {
 
 impl Source {
     pub(super) fn new(path: &Path) -> Result<Self, ConfigError> {
+        // A directory comes before a shipped plugin of the same name.
+        let path = if path.exists() {
+            path.to_owned()
+        } else {
+            hostd_install::plugin_file(path).map_err(|error| ConfigError::plugin(path, error))?
+        };
         let path = path
             .canonicalize()
-            .map_err(|error| ConfigError::plugin(path, error))?;
+            .map_err(|error| ConfigError::plugin(&path, error))?;
         let language = path.is_dir().then(|| Language::of(&path)).transpose();
         let language = language
             .map_err(|error| ConfigError::plugin(&path, format!("the directory {error}")))?;

@@ -4,8 +4,13 @@
 //! `show` and `dry_run` add what they do to [`History`].
 
 mod dry_run;
+mod effects;
+mod inner;
+mod request_ids;
+mod run;
 mod secrets;
 mod show;
+mod words;
 mod writes;
 
 use std::{io, sync::Arc};
@@ -17,6 +22,8 @@ use hostd_protocol::{Entry, Failure, FailureCode, NodeId, codec};
 use openraft::EntryPayload;
 use redb::StorageBackend;
 use thiserror::Error;
+
+pub use effects::Compared;
 
 use crate::{
     files::LogDisk,

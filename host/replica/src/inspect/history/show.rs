@@ -1,20 +1,17 @@
 //! Log entries as lines for people.
 
-use hostd_machine::{Applied, Catalogue};
-use hostd_protocol::{
-    Command, Entry, LogLine, LogPage, Logged, Outcome, PluginChange, PolicyChange, Reply, Rule,
-    TimeNs, TokenChange, database,
-};
-use serde_bytes::ByteBuf;
+use hostd_machine::{Applied, CallRecord, Catalogue};
+use hostd_protocol::{Command, Entry, LogLine, LogPage, Logged, TimeNs, database};
 
 use super::secrets::without_secret_fields;
-use super::{Content, History, HistoryError, apply, content};
+use super::words::{holds_secret, line_bytes, logged, members, own, shown_outcome};
+use super::{Content, History, HistoryError, apply, content, inner};
 use crate::types::LogEntry;
 
 /// Bytes of lines from which a page ends.
 const PAGE_BYTES: usize = 8 << 20;
-/// Bytes of an argument, or of a reply, that are shown.
-pub(super) const SHOWN_BYTES: usize = 1 << 10;
+/// Bytes of the lines below the commands of one entry.
+const INNER_BYTES: usize = 4 << 20;
 
 impl History {
     /// A page of the log: at most `count` lines, from the entry at `from` on, of `plugin` only if one
@@ -36,10 +33,7 @@ impl History {
         };
         let mut bytes = 0;
         let mut take = |entry: &LogEntry, lines: Vec<LogLine>| {
-            let wanted = lines
-                .into_iter()
-                .filter(|line| plugin.is_none_or(|plugin| concerns(line, plugin)));
-            for line in wanted {
+            for line in lines {
                 bytes += line_bytes(&line);
                 page.lines.push(line);
             }
@@ -54,7 +48,7 @@ impl History {
         let before = replay.catalogue();
         if let Some(checkpoint) = position.filter(|checkpoint| start <= *checkpoint) {
             self.walk(start, checkpoint.min(self.last), |entry| {
-                goes_on = take(entry, lines(entry, &before, None)?);
+                goes_on = take(entry, lines(entry, &before, plugin, None)?);
                 Ok(goes_on)
             })?;
         }
@@ -62,9 +56,11 @@ impl History {
             self.play(&mut replay, self.last, |entry, replay| {
                 // The plugin that a command's name means depends on the plugins at that time.
                 let seen = (entry.log_id.index() >= start).then(|| replay.catalogue());
-                let (applied, _) = apply(replay, entry)?;
+                let applied = apply(replay, entry)?;
                 match seen {
-                    Some(plugins) => Ok(take(entry, lines(entry, &plugins, Some(applied))?)),
+                    Some(plugins) => {
+                        Ok(take(entry, lines(entry, &plugins, plugin, Some(applied))?))
+                    }
                     None => Ok(true),
                 }
             })?;
@@ -73,11 +69,43 @@ impl History {
     }
 }
 
-/// The lines of one entry.
+/// The lines of one entry, each followed by those of what ran inside its command. With a plugin, only those of commands
+/// that concern it.
 fn lines(
     entry: &LogEntry,
     plugins: &Catalogue,
+    plugin: Option<&str>,
+    replayed: Option<(Applied, Vec<CallRecord>)>,
+) -> Result<Vec<LogLine>, HistoryError> {
+    let (applied, records) = replayed.unzip();
+    let records = records.unwrap_or_default();
+    let (mut lines, mut bytes_left) = (Vec::new(), INNER_BYTES);
+    for line in command_lines(entry, plugins, applied, &records)? {
+        let records = of_command(&records, line.offset);
+        let is_wanted = |plugin| {
+            concerns(&line, plugin) || records.iter().any(|one| inner::involves(one, plugin))
+        };
+        if plugin.is_none_or(is_wanted) {
+            let inside = inner::lines(plugins, &line, records, &mut bytes_left);
+            lines.push(line);
+            lines.extend(inside);
+        }
+    }
+    Ok(lines)
+}
+
+/// What one command of an entry has run.
+fn of_command(records: &[CallRecord], offset: u32) -> &[CallRecord] {
+    let start = records.partition_point(|record| record.offset < offset);
+    &records[start..records.partition_point(|record| record.offset <= offset)]
+}
+
+/// A line for each command of an entry.
+fn command_lines(
+    entry: &LogEntry,
+    plugins: &Catalogue,
     applied: Option<Applied>,
+    records: &[CallRecord],
 ) -> Result<Vec<LogLine>, HistoryError> {
     let line = |offset: u32, time: Option<TimeNs>, logged: Logged| LogLine {
         index: entry.log_id.index(),
@@ -116,7 +144,9 @@ fn lines(
                 .into_iter()
                 .enumerate()
                 .map(|(offset, command)| {
-                    let secret = holds_secret(plugins, &command);
+                    let mut ran = of_command(records, offset as u32).iter();
+                    let secret = holds_secret(plugins, &command)
+                        || ran.any(|record| inner::has_secret(plugins, record));
                     let time = batch.time + offset as u64;
                     let outcome = outcomes.next().map(|outcome| match &command {
                         Command::Call {
@@ -135,234 +165,6 @@ fn lines(
     })
 }
 
-fn own(principal: &str, what: &str, detail: impl Into<String>) -> Logged {
-    Logged::Own {
-        principal: principal.into(),
-        what: what.into(),
-        detail: detail.into(),
-    }
-}
-
-/// A command as a line, without secrets.
-pub(super) fn logged(plugins: &Catalogue, command: Command) -> Logged {
-    match command {
-        Command::Call {
-            principal,
-            plugin,
-            command,
-            arguments,
-            ..
-        } => call(plugins, principal, plugin.as_deref(), command, arguments),
-        Command::Bootstrap { cluster, .. } => own("", "found", format!("cluster {cluster}")),
-        Command::Install {
-            principal,
-            component,
-        } => own(
-            &principal,
-            "install",
-            format!("a component of {} bytes", component.len()),
-        ),
-        Command::OpenSession { principal } => own(&principal, "open-session", String::new()),
-        Command::CloseSession { principal, session } => {
-            own(&principal, "close-session", session.to_string())
-        }
-        Command::Wake => own("", "wake", "timers that are due"),
-        Command::Dates { correction } => {
-            let seconds = correction as f64 / 1e9;
-            own(
-                "",
-                "dates",
-                format!("{seconds:+.3} s to the cluster's clock"),
-            )
-        }
-        Command::Work => own("", "work", "a step of a migration, or of removing old data"),
-        Command::Engine { engine } => own("", "engine", format!("rules {}", engine.rules)),
-        Command::Policy { principal, change } => {
-            let (what, detail) = policy_words(&change);
-            own(&principal, what, detail)
-        }
-        Command::Transaction {
-            principal,
-            calls,
-            seen,
-        } => transaction(&principal, calls, seen.len()),
-        Command::TransactionOfDatabases {
-            principal,
-            calls,
-            seen,
-        } => transaction(&principal, calls, seen.len()),
-        Command::Timers { principal, change } => {
-            let detail = format!("{} {}", change.verb(), change.subject());
-            own(&principal, "timer", detail)
-        }
-        Command::Outbox { principal, .. } => own(&principal, "outbox", String::new()),
-        Command::Respond(_) => own("", "response", String::new()),
-        Command::Token { principal, change } => {
-            let (what, detail) = token_words(&change);
-            own(&principal, what, detail)
-        }
-        Command::Plugin { principal, change } => {
-            let (what, detail) = change_words(&change);
-            own(&principal, what, detail)
-        }
-    }
-}
-
-fn transaction(principal: &str, calls: u32, seen: usize) -> Logged {
-    let detail = match seen {
-        0 => format!("of the next {calls} calls"),
-        keys => format!("of the next {calls} calls, if {keys} keys are as they were"),
-    };
-    own(principal, "transaction", detail)
-}
-
-/// The name and details of a change of tokens, without secrets.
-fn token_words(change: &TokenChange) -> (&'static str, String) {
-    match change {
-        TokenChange::Create { id, .. } => ("token-create", id.clone()),
-        TokenChange::Revoke { id } => ("token-revoke", id.clone()),
-        TokenChange::Use { id, node, .. } => ("token-use", format!("{id} for node {node}")),
-    }
-}
-
-fn policy_words(change: &PolicyChange) -> (&'static str, String) {
-    let list = |rules: &[Rule]| {
-        let lines: Vec<String> = rules.iter().map(Rule::to_string).collect();
-        lines.join("; ")
-    };
-    match change {
-        PolicyChange::Allow(rules) => ("allow", list(rules)),
-        PolicyChange::Revoke(rules) => ("revoke", list(rules)),
-        PolicyChange::PutUser { name, .. } => ("put-user", name.clone()),
-        PolicyChange::RemoveUser { name } => ("remove-user", name.clone()),
-        PolicyChange::RevokeCertificates { name } => ("revoke-certificates", name.clone()),
-        PolicyChange::AcceptCertificates { name } => ("accept-certificates", name.clone()),
-    }
-}
-
-/// A call as a line, without secrets.
-pub(super) fn call(
-    plugins: &Catalogue,
-    principal: String,
-    plugin: Option<&str>,
-    command: String,
-    arguments: Vec<ByteBuf>,
-) -> Logged {
-    let described = plugins.described(plugin, &command);
-    let secrets = match &described {
-        Some((_, description)) => description.secrets(&arguments),
-        // No plugin describes this command, so any argument may be secret.
-        None => vec![true; arguments.len()],
-    };
-    let arguments = arguments
-        .into_iter()
-        .zip(secrets)
-        .map(|(argument, secret)| (!secret).then(|| shortened(argument)))
-        .collect();
-    Logged::Call {
-        principal,
-        plugin: plugins
-            .database_name(plugin, &command)
-            .or(plugin)
-            .map(str::to_owned),
-        command,
-        arguments,
-    }
-}
-
-/// Whether a command has a secret argument. Its outcome may then contain the secret.
-fn holds_secret(plugins: &Catalogue, command: &Command) -> bool {
-    match command {
-        Command::Call {
-            plugin, command, ..
-        } => takes_secret(plugins, plugin.as_deref(), command),
-        _ => false,
-    }
-}
-
-pub(super) fn takes_secret(plugins: &Catalogue, plugin: Option<&str>, command: &str) -> bool {
-    plugins
-        .described(plugin, command)
-        .is_some_and(|(_, description)| {
-            description.arguments.iter().any(|argument| argument.secret)
-        })
-}
-
-/// An outcome. If a secret argument was given, everything that may contain it is left out.
-pub(super) fn shown_outcome(outcome: Outcome, secret: bool) -> Outcome {
-    match outcome {
-        Ok(Reply::Text(_) | Reply::Bytes(_) | Reply::Array(_) | Reply::Map(_)) if secret => Ok(
-            Reply::Text("(not shown: the call had a secret argument)".into()),
-        ),
-        Ok(reply) if reply.size_bytes() > SHOWN_BYTES => {
-            Ok(Reply::Text(format!("({} bytes)", reply.size_bytes())))
-        }
-        Err(mut rejection) if secret => {
-            rejection.message = "(not shown: the call had a secret argument)".into();
-            Err(rejection)
-        }
-        outcome => outcome,
-    }
-}
-
-pub(super) fn shortened(mut bytes: ByteBuf) -> ByteBuf {
-    bytes.truncate(SHOWN_BYTES);
-    bytes
-}
-
-fn change_words(change: &PluginChange) -> (&'static str, String) {
-    let hex = |digest: &[u8; 32]| hostd_protocol::hex(digest)[..12].to_owned();
-    match change {
-        PluginChange::Upload {
-            digest,
-            total,
-            offset,
-            bytes,
-        } => (
-            "upload",
-            format!(
-                "{} bytes at {offset} of {total} of component {}",
-                bytes.len(),
-                hex(digest)
-            ),
-        ),
-        PluginChange::Discard { digest, .. } => ("discard", format!("component {}", hex(digest))),
-        PluginChange::Activate { digest, .. } => ("activate", format!("component {}", hex(digest))),
-        PluginChange::Remove { plugin, purge } => (
-            "remove",
-            format!("{plugin}{}", if *purge { " with its state" } else { "" }),
-        ),
-        PluginChange::Forget { plugin, digest } => {
-            ("forget", format!("{plugin} version {}", hex(digest)))
-        }
-        PluginChange::Limit { plugin, values } => {
-            let values: Vec<String> = values
-                .iter()
-                .map(|(name, value)| match value {
-                    Some(value) => format!("{name}={value}"),
-                    None => format!("{name}=default"),
-                })
-                .collect();
-            let whose = plugin.as_deref().unwrap_or("the cluster");
-            ("limit", format!("{whose}: {}", values.join(" ")))
-        }
-    }
-}
-
-fn members(membership: &crate::types::Membership) -> String {
-    let voters: Vec<String> = membership.voter_ids().map(|id| id.to_string()).collect();
-    let learners: Vec<String> = membership.learner_ids().map(|id| id.to_string()).collect();
-    if learners.is_empty() {
-        format!("voters {}", voters.join(" "))
-    } else {
-        format!(
-            "voters {}; learners {}",
-            voters.join(" "),
-            learners.join(" ")
-        )
-    }
-}
-
 /// Whether a line is about a plugin.
 fn concerns(line: &LogLine, name: &str) -> bool {
     match &line.logged {
@@ -371,21 +173,4 @@ fn concerns(line: &LogLine, name: &str) -> bool {
             .is_some_and(|plugin| plugin == name || database::split(plugin).0 == name),
         Logged::Own { detail, .. } => detail.split([' ', ':']).next() == Some(name),
     }
-}
-
-fn line_bytes(line: &LogLine) -> usize {
-    const LINE_BYTES: usize = 128;
-    let outcome = match &line.outcome {
-        Some(Ok(reply)) => reply.size_bytes(),
-        Some(Err(rejection)) => rejection.message.len(),
-        None => 0,
-    };
-    let logged = match &line.logged {
-        Logged::Call { arguments, .. } => arguments
-            .iter()
-            .map(|argument| 16 + argument.as_ref().map_or(0, |bytes| bytes.len()))
-            .sum(),
-        Logged::Own { detail, .. } => detail.len(),
-    };
-    LINE_BYTES + outcome + logged
 }

@@ -13,7 +13,7 @@ use serde_json::Value;
 use super::secrets::revealing;
 
 /// The most changes that are reported for one call.
-const WRITES_MAX: usize = 20;
+pub(super) const WRITES_MAX: usize = 20;
 /// Bytes that are reported of a value that is too long.
 const EXCERPT_BYTES: usize = 256;
 /// The JSON of a row is reported whole up to this size.

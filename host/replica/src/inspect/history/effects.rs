@@ -1,0 +1,230 @@
+//! Compares what two runs of a command did beyond their own plugin: their nested calls and their requests.
+
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+
+use hostd_machine::{CallRecord, Catalogue, NestedCall, RequestRecord};
+use hostd_protocol::json::of_reply;
+use hostd_protocol::{Logged, WriteDifference, Written, show_bytes};
+
+use super::inner;
+use super::writes::around_difference;
+
+/// The most nested calls, and the most requests, that are reported for one command.
+const REPORTED_MAX: usize = 10;
+
+/// What a [`WriteDifference`] is about. It is part of the key, so that clients that know only writes can show it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Compared<'a> {
+    /// A key or a timer of the plugin whose command was called.
+    Own(&'a [u8]),
+    /// One of a plugin that was reached by a nested call.
+    OfCallee(&'a str, &'a [u8]),
+    /// The nested call with this number, from 1. The values describe it.
+    Call(usize),
+    /// The request with this number in its command, from 1. The values describe it.
+    Request(usize),
+}
+
+impl<'a> Compared<'a> {
+    /// Reads [`WriteDifference::key`].
+    pub fn from_key(key: &'a [u8]) -> Self {
+        let parse = || {
+            let end = key.iter().position(|byte| *byte == b']')?;
+            let label = str::from_utf8(key[..end].strip_prefix(b"[")?).ok()?;
+            match (label.split_once(' ')?, &key[end + 1..]) {
+                (("call", number), []) => number.parse().ok().map(Self::Call),
+                (("request", number), []) => number.parse().ok().map(Self::Request),
+                (("plugin", name), [b' ', key @ ..]) => Some(Self::OfCallee(name, key)),
+                _ => None,
+            }
+        };
+        parse().unwrap_or(Self::Own(key))
+    }
+
+    pub(super) fn to_key(self) -> Vec<u8> {
+        match self {
+            Self::Own(key) => key.to_vec(),
+            Self::OfCallee(name, key) => [format!("[plugin {name}] ").as_bytes(), key].concat(),
+            Self::Call(number) => format!("[call {number}]").into_bytes(),
+            Self::Request(number) => format!("[request {number}]").into_bytes(),
+        }
+    }
+}
+
+/// A run of a command with the plugins at that time; `None` if the version did not run it.
+pub(super) type Side<'a> = Option<(&'a CallRecord, &'a Catalogue)>;
+
+/// The first nested calls with other arguments or another outcome.
+pub(super) fn calls(sides: [Side<'_>; 2]) -> Vec<WriteDifference> {
+    let lists = sides.map(|side| side.map_or(&[][..], |(record, _)| &record.nested));
+    let differing = differing(lists, |one: &NestedCall, other| {
+        (one.depth, &one.plugin, &one.command) == (other.depth, &other.plugin, &other.command)
+            && (&one.arguments, &one.outcome) == (&other.arguments, &other.outcome)
+    });
+    let differences = differing.into_iter().map(|(position, present)| {
+        let texts = [0, 1].map(|side| {
+            let (record, plugins) = sides[side].filter(|_| present[side])?;
+            let (logged, outcome, _) = inner::nested(plugins, record).nth(position)?;
+            let outcome = match outcome {
+                Ok(reply) => of_reply(&reply).to_string(),
+                Err(rejection) => rejection.to_string(),
+            };
+            Some(format!("{}  =>  {outcome}", call_text(&logged)))
+        });
+        difference(Compared::Call(position + 1), &texts)
+    });
+    differences.collect()
+}
+
+fn call_text(logged: &Logged) -> String {
+    let Logged::Call {
+        plugin,
+        command,
+        arguments,
+        ..
+    } = logged
+    else {
+        return String::new();
+    };
+    let mut text = format!("{}.{command}", plugin.as_deref().unwrap_or_default());
+    for argument in arguments {
+        let shown = argument.as_ref().map(|bytes| show_bytes(bytes));
+        let _ = write!(text, " {}", shown.as_deref().unwrap_or("(secret)"));
+    }
+    text
+}
+
+/// The first requests with another content. Their numbers and idempotency keys do not count.
+pub(super) fn requests(lists: [&[RequestRecord]; 2]) -> Vec<WriteDifference> {
+    let differing = differing(lists, |one, other| {
+        request_text(one) == request_text(other) && private_differences(one, other).is_empty()
+    });
+    let differences = differing.into_iter().map(|(position, present)| {
+        let requests = [0, 1].map(|side| lists[side].get(position).filter(|_| present[side]));
+        let mut texts = requests.map(|request| request.map(request_text));
+        if let ([Some(one), Some(other)], Some(text)) = (requests, &mut texts[1]) {
+            for part in private_differences(one, other) {
+                let _ = write!(text, "; {part}");
+            }
+        }
+        difference(Compared::Request(position + 1), &texts)
+    });
+    differences.collect()
+}
+
+/// A request without its query, the values of its headers and its body: they may be private.
+fn request_text(request: &RequestRecord) -> String {
+    let path = request.path.split('?').next().unwrap_or_default();
+    let names: BTreeSet<&str> = request.headers.iter().map(|(name, _)| &**name).collect();
+    let mut text = format!("{} {}{path}", request.method, request.endpoint);
+    let _ = write!(text, " by {}, {} bytes", request.plugin, request.body.len());
+    if !names.is_empty() {
+        let _ = write!(text, ", headers {}", Vec::from_iter(names).join(" "));
+    }
+    if !request.handler.is_empty() {
+        let _ = write!(text, ", then {}", request.handler);
+    }
+    text
+}
+
+/// Names the parts that differ and are not shown.
+fn private_differences(one: &RequestRecord, other: &RequestRecord) -> Vec<&'static str> {
+    let [query, other_query] = [one, other].map(|it| it.path.split_once('?').map(|parts| parts.1));
+    let [headers, other_headers] = [one, other].map(|it| BTreeSet::from_iter(&it.headers));
+    let parts = [
+        (query != other_query, "another query"),
+        (headers != other_headers, "other headers"),
+        (one.body != other.body, "another body"),
+        (one.context != other.context, "another context"),
+        (
+            one.ordering_key != other.ordering_key,
+            "another ordering key",
+        ),
+    ];
+    let differing = parts.into_iter().filter(|(differs, _)| *differs);
+    differing.map(|(_, part)| part).collect()
+}
+
+/// The first positions at which two lists differ, each with whether the lists have an item of their own there. Their
+/// common end is left out, so that one item more is one difference.
+fn differing<T>(lists: [&[T]; 2], is_like: impl Fn(&T, &T) -> bool) -> Vec<(usize, [bool; 2])> {
+    let ends = lists[0].iter().rev().zip(lists[1].iter().rev());
+    let common = ends.take_while(|(one, other)| is_like(one, other)).count();
+    let [one, other] = lists.map(|list| &list[..list.len() - common]);
+    let positions = (0..one.len().max(other.len())).filter_map(|position| {
+        match [one.get(position), other.get(position)] {
+            [Some(one), Some(other)] if is_like(one, other) => None,
+            items => Some((position, items.map(|item| item.is_some()))),
+        }
+    });
+    positions.take(REPORTED_MAX).collect()
+}
+
+fn difference(subject: Compared<'_>, texts: &[Option<String>; 2]) -> WriteDifference {
+    let whole = [0, 1].map(|side| texts[side].as_deref().unwrap_or_default().as_bytes());
+    let parts = around_difference(whole);
+    let [present, candidate] = [0, 1].map(|side| match &texts[side] {
+        Some(text) => Written::Value {
+            start: parts[side].clone().into(),
+            bytes: text.len() as u64,
+        },
+        None => Written::Nothing,
+    });
+    WriteDifference {
+        key: subject.to_key().into(),
+        timer: false,
+        present,
+        candidate,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_says_what_was_compared() {
+        let all = [
+            Compared::Own(b"[call] me"),
+            Compared::OfCallee("kv", b"a] b"),
+            Compared::Call(2),
+            Compared::Request(3),
+        ];
+        for compared in all {
+            assert_eq!(Compared::from_key(&compared.to_key()), compared);
+        }
+    }
+
+    #[test]
+    fn one_item_more_is_one_difference() {
+        let found = |one: &[u8], other: &[u8]| differing([one, other], u8::eq);
+        assert_eq!(found(b"abc", b"abc"), []);
+        assert_eq!(found(b"abc", b"axbc"), [(1, [false, true])]);
+        assert_eq!(found(b"abc", b"bc"), [(0, [true, false])]);
+        assert_eq!(found(b"abc", b"xby"), [(0, [true; 2]), (2, [true; 2])]);
+    }
+
+    #[test]
+    fn requests_are_compared_by_content_that_is_not_shown() {
+        let request = |id, private: &str| RequestRecord {
+            id,
+            plugin: "shop".into(),
+            endpoint: "pay".into(),
+            method: "POST".into(),
+            path: format!("/charges?card={private}"),
+            headers: vec![("x-card".into(), private.into())],
+            body: private.into(),
+            ..RequestRecord::default()
+        };
+        assert_eq!(requests([&[request(1, "4242")], &[request(2, "4242")]]), []);
+        let found = requests([&[request(1, "4242")], &[request(1, "1111")]]);
+        let Written::Value { start, .. } = &found[0].candidate else {
+            panic!("{found:?}");
+        };
+        assert_eq!(
+            str::from_utf8(start).unwrap(),
+            "POST pay/charges by shop, 4 bytes, headers x-card; another query; other headers; another body"
+        );
+    }
+}
