@@ -79,7 +79,7 @@ impl Machine {
         Ok(count)
     }
 
-    /// Changes requests until the work of one command is done, and counts them. `change` returns the size of a request,
+    /// Changes requests until the work of one command is done, and counts them. `change` returns the bytes that it has read,
     /// `None` if there is no such request, or why it has to wait.
     fn change_requests(
         &mut self,
@@ -125,7 +125,7 @@ impl Machine {
         let mut no_writes = Writes::new();
         let queue = Queue::new(&self.state.layers, &mut no_writes, endpoint);
         let Some(mut failed) = queue.failed(id)? else {
-            return Ok(Ok(queue.pending(id)?.map(|request| request.bytes())));
+            return Ok(Ok(queue.was_pending(id)?.then_some(0)));
         };
         let done = Ok(Some(failed.bytes()));
         self.change_queue(moment, endpoint, |queue| queue.count_failed(&failed, -1))?;

@@ -81,6 +81,12 @@ impl<'a> Queue<'a> {
         self.get(&self.key(Table::Request, id))
     }
 
+    /// Whether a request was pending before these writes. It does not read the request, which may be large.
+    pub(crate) fn was_pending(&self, id: RequestId) -> Result<bool, Fault> {
+        let revision = self.layers.revision(&self.key(Table::Request, id))?;
+        Ok(revision.is_some())
+    }
+
     /// A request that can be sent.
     pub(crate) fn ready(&self, id: RequestId) -> Result<Option<Request>, Fault> {
         match self.pending(id)? {

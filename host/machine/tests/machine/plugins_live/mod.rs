@@ -2,9 +2,11 @@
 
 mod cluster;
 
+mod calls;
 mod databases;
 mod failed_timers;
 mod migrations;
+mod outbox;
 mod quotas;
 mod schemas;
 mod time;

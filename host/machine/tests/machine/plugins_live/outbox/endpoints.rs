@@ -1,0 +1,232 @@
+//! Where plugins may send, how much, and when nothing is sent.
+
+use hostd_machine::{Engine, Position, check_snapshot, restore};
+use hostd_protocol::outbox::{BODY_BYTES_MAX, Pause};
+use hostd_protocol::{Grant, PolicyChange, Rule};
+
+use super::*;
+use crate::common::{Disk, Log, call, engine, integer};
+
+#[test]
+fn a_request_is_committed_with_its_command_and_has_a_key_of_its_own() {
+    let mut cluster = cluster();
+    let before = view(&cluster.rig).outbox_version();
+    cluster.call("post api - rejected").unwrap_err();
+    assert_eq!(view(&cluster.rig).outbox_version(), before);
+    assert_eq!(
+        (ready(&cluster.rig), status(&cluster.rig).bytes),
+        (vec![], 0)
+    );
+
+    cluster.batch(vec![call("post api - a"), call("request PUT /x X-Mine 1")]);
+    let view = view(&cluster.rig);
+    assert_ne!(view.outbox_version().ready, before.ready);
+    let [first, second] = [1, 2].map(|id| view.request("api", id).unwrap().unwrap());
+    assert_eq!(
+        (&*first.method, &*first.path, &first.body[..]),
+        ("POST", "/things?private", &b"a"[..])
+    );
+    assert_eq!(second.headers, [("x-mine".to_owned(), "1".to_owned())]);
+    let index = view.position().unwrap().index;
+    assert!(first.idempotency_key.starts_with(&format!("{index}-0-1-")));
+    assert!(second.idempotency_key.starts_with(&format!("{index}-1-2-")));
+    let info = listed(&cluster.rig, false).remove(0);
+    assert_eq!(
+        (&*info.path, Some(info.created)),
+        ("/things", status(&cluster.rig).oldest)
+    );
+}
+
+#[test]
+fn a_request_that_is_not_allowed_ends_its_command() {
+    let mut cluster = cluster();
+    let other = Endpoint::new("other", vec!["http://localhost".into()]);
+    cluster.one(set(other)).unwrap();
+    let too_large = format!("upload {}", BODY_BYTES_MAX + 1);
+    for (line, code, words) in [
+        (
+            "post none - a",
+            "not_found",
+            "hostctl endpoint add none URL --plugin mails",
+        ),
+        (
+            "post other - a",
+            "permission_denied",
+            "--plugin mails --replace",
+        ),
+        ("request CONNECT / a b", "invalid_argument", "method"),
+        ("request GET /a/%2e%2E/b a b", "invalid_argument", "path"),
+        ("request GET / Host b", "invalid_argument", "'host'"),
+        (&too_large, "too_large", "body"),
+        ("sneak", "read_only", ""),
+    ] {
+        assert_refused(cluster.call(line), code, words);
+    }
+    assert_refused(cluster.rig.query("sneak"), "read_only", "");
+    assert_eq!(view(&cluster.rig).outbox_version().ready, 0);
+}
+
+#[test]
+fn a_request_takes_fuel_for_its_bytes() {
+    let mut cluster = cluster();
+    cluster
+        .log
+        .calls(9_000_000, &["upload 0", "upload 0", "upload 100000"]);
+    let fuel = cluster.rig.follow(&cluster.log).remove(0).1;
+    assert!(fuel[2] >= fuel[1] + 100_000, "{fuel:?}");
+}
+
+#[test]
+fn a_backlog_is_limited_by_number_and_size_with_its_failed_requests() {
+    let mut cluster = cluster();
+    let small = Endpoint {
+        backlog_max: 2,
+        backlog_bytes_max: 2_000,
+        ..endpoint("api")
+    };
+    cluster.one(set(small)).unwrap();
+    cluster.call("upload 1000").unwrap();
+    assert_refused(
+        cluster.call("upload 1000"),
+        "no_space",
+        "--max-backlog-size",
+    );
+    cluster.call("upload 0").unwrap();
+    cluster.one(respond(1, 404)).unwrap();
+    assert_refused(cluster.call("upload 0"), "no_space", "2 requests");
+    cluster.one(drop_requests(&[1])).unwrap();
+    cluster.call("upload 1000").unwrap();
+}
+
+#[test]
+fn requests_outlive_new_settings_and_keep_their_endpoint_from_being_removed() {
+    let mut cluster = cluster();
+    cluster.call("post api - a").unwrap();
+    let remove = || operator(OutboxChange::RemoveEndpoint("api".into()));
+    assert_refused(
+        cluster.one(remove()),
+        "rejected",
+        "hostctl outbox drop api --all",
+    );
+    let mut closed = endpoint("api");
+    closed.plugins.clear();
+    cluster.one(set(closed)).unwrap();
+    assert_refused(cluster.call("post api - b"), "permission_denied", "");
+    let backlogs = view(&cluster.rig).plugin_backlogs("mails").unwrap();
+    assert_eq!((&*backlogs[0].endpoint, backlogs[0].pending), ("api", 1));
+    cluster.one(respond(1, 200)).unwrap();
+    assert_eq!(answers(&cluster.rig, "mails"), "a=200");
+    cluster.one(remove()).unwrap();
+    assert_refused(cluster.one(remove()), "not_found", "");
+
+    // A late response for the old endpoint finds no request of the new one.
+    cluster.one(set(endpoint("api"))).unwrap();
+    cluster.call("post api - c").unwrap();
+    assert_eq!(integer(&cluster.one(respond(1, 200))), 0);
+    assert_eq!(ready(&cluster.rig), [2]);
+}
+
+#[test]
+fn only_admins_of_a_new_cluster_set_valid_endpoints() {
+    let mut old = Rig::new();
+    old.follow(&Log::bootstrapped(vec![]).with_cluster_version(11));
+    for command in [set(endpoint("api")), respond(1, 200)] {
+        assert_refused(
+            old.command(2_000_000, command),
+            "invalid_argument",
+            "upgrade",
+        );
+    }
+    let mut cluster = cluster();
+    assert_refused(
+        cluster.one(set(endpoint("No Name"))),
+        "invalid_argument",
+        "name",
+    );
+    let rule = Rule {
+        identity: "ada".into(),
+        grant: Grant::Observe,
+    };
+    let (principal, change) = ("root".into(), PolicyChange::Allow(vec![rule]));
+    cluster.one(Command::Policy { principal, change }).unwrap();
+    assert_refused(
+        cluster.one(operator(OutboxChange::Pause(None))),
+        "permission_denied",
+        "",
+    );
+    assert_eq!(status(&cluster.rig).paused, None);
+}
+
+fn pauses(rig: &Rig) -> Vec<Option<Pause>> {
+    let endpoints = view(rig).endpoints().unwrap();
+    endpoints.iter().map(|status| status.paused).collect()
+}
+
+#[test]
+fn a_pause_of_all_covers_later_endpoints_and_can_end_for_one() {
+    let (mut cluster, paused) = (cluster(), Some(Pause::Operator));
+    let api = || Some("api".to_owned());
+    for (change, expected) in [
+        (OutboxChange::Pause(api()), &[paused][..]),
+        (OutboxChange::SetEndpoint(endpoint("api")), &[paused]),
+        (OutboxChange::Pause(None), &[paused]),
+        (
+            OutboxChange::SetEndpoint(endpoint("later")),
+            &[paused, paused],
+        ),
+        (OutboxChange::Resume(api()), &[None, paused]),
+        (OutboxChange::Pause(None), &[paused, paused]),
+        (OutboxChange::Resume(None), &[None, None]),
+    ] {
+        let before = view(&cluster.rig).outbox_version().settings;
+        cluster.one(operator(change.clone())).unwrap();
+        assert_eq!(pauses(&cluster.rig), expected, "{change:?}");
+        assert_ne!(view(&cluster.rig).outbox_version().settings, before);
+    }
+}
+
+/// A new cluster with the state of this one, and whether it says that it is paused.
+fn restored(cluster: &mut Cluster) -> (Rig, bool) {
+    let snapshot = |rig: &Rig| {
+        let reader = rig.machine.snapshot().unwrap().unwrap();
+        (reader.position(), reader.map(|chunk| Ok(chunk.unwrap())))
+    };
+    cluster.checkpoint();
+    let (position, chunks) = snapshot(&cluster.rig);
+    let begin = Position {
+        index: position.index + Position::SKIPPED_BY_RESTORE,
+        ..position
+    };
+    let (disk, own) = (Disk::default(), Arc::new(Engine::clone(&engine())));
+    let is_paused = restore(own, disk.clone(), position, begin, chunks, ("new", b"")).unwrap();
+    let rig = Rig::on(disk);
+    let [old, new] = [&cluster.rig, &rig].map(|rig| {
+        let (position, chunks) = snapshot(rig);
+        check_snapshot(position, chunks).unwrap().contents
+    });
+    assert_eq!(old, new);
+    (rig, is_paused)
+}
+
+#[test]
+fn a_restored_cluster_is_paused_and_keeps_the_keys_of_its_requests() {
+    let mut cluster = cluster();
+    cluster.call("post api - a").unwrap();
+    cluster
+        .one(operator(OutboxChange::Resume(Some("api".into()))))
+        .unwrap();
+    let (mut rig, is_paused) = restored(&mut cluster);
+    assert!(is_paused);
+    assert_eq!(pauses(&rig), [Some(Pause::Restored)]);
+    assert_eq!(listed(&rig, false), listed(&cluster.rig, false));
+    rig.command(cluster.time, operator(OutboxChange::Resume(None)))
+        .unwrap();
+    assert_eq!(pauses(&rig), [None]);
+}
+
+#[test]
+fn a_restored_cluster_without_endpoints_is_not_paused() {
+    let (mut rig, is_paused) = restored(&mut Cluster::new(vec![]));
+    rig.command(9_000_000, set(endpoint("api"))).unwrap();
+    assert_eq!((is_paused, pauses(&rig)), (false, vec![None]));
+}
