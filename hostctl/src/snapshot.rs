@@ -14,7 +14,7 @@ use hostd_machine::Engine;
 use hostd_protocol::{
     NOTHING_NEW_TO_SNAPSHOT, NodeId, SNAPSHOT_PIECE_BYTES_MAX, SnapshotInfo, hex,
 };
-use hostd_replica::{Checked, Restoration, SnapshotError, SnapshotFile, restore};
+use hostd_replica::{Checked, OUTBOX_PAUSED, Restoration, SnapshotError, SnapshotFile, restore};
 use indicatif::{ProgressBar, ProgressStyle};
 use rustix::fs::OFlags;
 use serde_json::{Value, json};
@@ -309,8 +309,8 @@ fn restore_file(
     spinner.enable_steady_tick(Duration::from_millis(100));
     let restored = restore(snapshot, &directory, Arc::new(engine), &restoration);
     spinner.finish_and_clear();
-    let header = match restored {
-        Ok(header) => header,
+    let (header, is_outbox_paused) = match restored {
+        Ok(restored) => (restored.header, restored.is_outbox_paused),
         Err(error) => {
             if made {
                 // Only what this command has made.
@@ -329,6 +329,7 @@ fn restore_file(
             "node": node,
             "cluster": restoration.cluster,
             "index": header.index,
+            "outbox_paused": is_outbox_paused,
         }))?);
     }
     output::line(&format!(
@@ -337,6 +338,9 @@ fn restore_file(
         header.index,
         data.display()
     ))?;
+    if is_outbox_paused {
+        output::line(OUTBOX_PAUSED)?;
+    }
     Ok(())
 }
 

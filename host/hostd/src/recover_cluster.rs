@@ -13,7 +13,7 @@ use hostd_machine::Engine;
 use hostd_protocol::text::terminal;
 use hostd_protocol::{ALPN_PEER, DEFAULT_ADDRESS, NodeId};
 use hostd_quic::{Ended, Profile};
-use hostd_replica::{HistoryError, LOG_FILE, Survivor, begin_from_survivor};
+use hostd_replica::{HistoryError, LOG_FILE, OUTBOX_PAUSED, Survivor, begin_from_survivor};
 use quinn::rustls;
 use thiserror::Error;
 use tokio::net::{TcpStream, lookup_host};
@@ -127,7 +127,11 @@ pub async fn run(options: RecoverClusterOptions) -> Result<(), RecoverClusterErr
     let own = survivor.members.iter().find(|(id, ..)| *id == node);
     let address = own.map_or(DEFAULT_ADDRESS, |(_, address, _)| address);
     let restoration = restoration(node, address.to_owned());
-    let make = |into: &Path| begin_from_survivor(&path, into, Arc::clone(&engine), &restoration);
+    let mut is_outbox_paused = false;
+    let make = |into: &Path| {
+        is_outbox_paused = begin_from_survivor(&path, into, Arc::clone(&engine), &restoration)?;
+        Ok(())
+    };
     let (aside, _) = data.replace(make).map_err(unusable)?;
     say(&format!(
         "\n{} has the first node of the new cluster {}.\nThe old directory is {}. You can delete it once everything \
@@ -137,6 +141,9 @@ pub async fn run(options: RecoverClusterOptions) -> Result<(), RecoverClusterErr
         aside.display(),
         restoration.address,
     ))?;
+    if is_outbox_paused {
+        say(&format!("\n{OUTBOX_PAUSED}\n"))?;
+    }
     Ok(())
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use hostd_machine::Engine;
 use hostd_protocol::NodeId;
-use hostd_replica::{Restoration, SnapshotError, SnapshotFile};
+use hostd_replica::{OUTBOX_PAUSED, Restoration, SnapshotError, SnapshotFile};
 
 use crate::config::{Config, ConfigError};
 use crate::data_dir::DataDir;
@@ -33,17 +33,20 @@ pub(crate) fn restore(
         return Ok(());
     };
     let restoration = restoration(config.node_id, config.address(listening));
-    let header = SnapshotFile::open(file)
+    let restored = SnapshotFile::open(file)
         .and_then(|snapshot| {
             hostd_replica::restore(snapshot, data.path(), Arc::clone(engine), &restoration)
         })
         .map_err(refusal)?;
     tracing::info!(
-        from = header.cluster,
-        index = header.index,
+        from = restored.header.cluster,
+        index = restored.header.index,
         cluster = restoration.cluster,
         "restored a snapshot: this node starts a new cluster"
     );
+    if restored.is_outbox_paused {
+        tracing::warn!("{OUTBOX_PAUSED}");
+    }
     Ok(())
 }
 

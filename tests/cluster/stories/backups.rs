@@ -358,14 +358,14 @@ fn move_to_other_target(file: &Path, directory: &Path) -> Result<()> {
     };
     fs::create_dir(directory)?;
     let snapshot = SnapshotFile::open(file)?;
-    let header = hostd_replica::restore(snapshot, directory, Arc::clone(&engine), &restoration)?;
+    let restored = hostd_replica::restore(snapshot, directory, Arc::clone(&engine), &restoration)?;
     let state = open_database(&directory.join("state.redb"), true, 1 << 20)?;
     let machine = Machine::open(engine, state)?;
     let reader = machine.snapshot()?.context("there is no checkpoint")?;
     let header = SnapshotHeader {
         index: reader.position().index,
         digest: reader.digest(),
-        ..header
+        ..restored.header
     };
     write_snapshot(fs::File::create(file)?, &header, reader)?;
     Ok(())

@@ -16,6 +16,6 @@ mod take;
 pub use self::{
     error::SnapshotError,
     format::{Checked, SnapshotFile, SnapshotHeader, write as write_snapshot},
-    restore::{Restoration, finish_restore, restore},
+    restore::{OUTBOX_PAUSED, Restoration, Restored, finish_restore, restore},
     survivor::{Survivor, begin_from_survivor},
 };

@@ -45,6 +45,19 @@ pub struct Restoration {
     pub incarnation: u64,
 }
 
+/// A snapshot that was restored.
+#[derive(Clone, Debug)]
+pub struct Restored {
+    /// Its header.
+    pub header: SnapshotHeader,
+    /// Whether the cluster has endpoints, so that the operator needs to read [`OUTBOX_PAUSED`].
+    pub is_outbox_paused: bool,
+}
+
+/// What to tell the operator of a restored or recovered cluster that has endpoints.
+pub const OUTBOX_PAUSED: &str = "The outbox is paused, because the old cluster may have sent its requests already. Look \
+    at them with `hostctl outbox list`, then send them with `hostctl outbox resume`.";
+
 /// Where the log of a new cluster begins that has the state at `position`.
 pub(super) fn begin_behind(position: Position) -> Position {
     Position {
@@ -113,7 +126,7 @@ pub fn restore(
     directory: &Path,
     engine: Arc<Engine>,
     restoration: &Restoration,
-) -> Result<SnapshotHeader, SnapshotError> {
+) -> Result<Restored, SnapshotError> {
     let io = |error: io::Error| SnapshotError::io("write", directory)(error);
     finish_restore(directory).map_err(io)?;
     if [STATE_FILE, LOG_FILE, JOURNAL_FILE, MARK_FILE]
@@ -125,7 +138,7 @@ pub fn restore(
     let staging = directory.join(STAGING);
     remove(&staging).map_err(io)?;
     hostd_files::create_private(&staging).map_err(io)?;
-    let made = || -> Result<SnapshotHeader, SnapshotError> {
+    let made = || -> Result<Restored, SnapshotError> {
         let state =
             open_database(&staging.join(STATE_FILE), true, STATE_GROWTH_BYTES).map_err(io)?;
         let log = LogDisk::open(&staging, true).map_err(io)?;
@@ -140,9 +153,9 @@ pub fn restore(
             .and_then(|()| finish_restore(directory)),
         Err(_) => remove(&staging),
     };
-    let header = made?;
+    let restored = made?;
     moved.map_err(io)?;
-    Ok(header)
+    Ok(restored)
 }
 
 /// Moves the files of a restoration that was complete when it was interrupted.
@@ -177,14 +190,14 @@ fn restore_into(
     log: LogDisk,
     engine: Arc<Engine>,
     restoration: &Restoration,
-) -> Result<SnapshotHeader, SnapshotError> {
+) -> Result<Restored, SnapshotError> {
     let (path, header) = (snapshot.path().to_owned(), snapshot.header().clone());
     let position = header.position();
     let begin = begin_behind(position);
     let membership = restoration
         .membership(begin)
         .map_err(SnapshotError::io("restore", &path))?;
-    hostd_machine::restore(
+    let is_outbox_paused = hostd_machine::restore(
         engine,
         state,
         position,
@@ -206,7 +219,10 @@ fn restore_into(
     restoration
         .begin_log(log, begin)
         .map_err(SnapshotError::io("restore", &path))?;
-    Ok(header)
+    Ok(Restored {
+        header,
+        is_outbox_paused,
+    })
 }
 
 #[cfg(test)]

@@ -114,7 +114,7 @@ fn time_of(entry: &LogEntry) -> Result<TimeNs, HistoryError> {
 }
 
 /// Makes the files of a new cluster's only node in `into`, with everything that the node in
-/// `directory` has. Changes nothing there.
+/// `directory` has. Changes nothing there. Returns whether the cluster has endpoints. Its outbox is paused then.
 ///
 /// # Errors
 /// As [`Survivor::examine`]; or there is no space for a copy of the state. What is in `into` is of no
@@ -124,7 +124,7 @@ pub fn begin_from_survivor(
     into: &Path,
     engine: Arc<Engine>,
     restoration: &Restoration,
-) -> Result<(), HistoryError> {
+) -> Result<bool, HistoryError> {
     let state = into.join(STATE_FILE);
     fs::copy(directory.join(STATE_FILE), &state)?;
     let state = open_database(&state, true, STATE_GROWTH_BYTES)?;
@@ -133,9 +133,9 @@ pub fn begin_from_survivor(
     let last = apply_rest(&history, &mut machine)?;
     let begin = begin_behind(last);
     let membership = restoration.membership(begin)?;
-    machine.begin_anew(begin, &restoration.cluster, &membership)?;
+    let is_outbox_paused = machine.begin_anew(begin, &restoration.cluster, &membership)?;
     restoration.begin_log(LogDisk::open(into, true)?, begin)?;
-    Ok(())
+    Ok(is_outbox_paused)
 }
 
 /// Applies everything that a log has behind a machine's state, and a checkpoint behind that: sessions
