@@ -53,7 +53,7 @@ func (d *replyDecoder) decode(t *codec.Type, p unsafe.Pointer) bool {
 		fits = d.decodeCompound(d.next(), t, p)
 	}
 	if !fits && d.problem == "" {
-		d.problem = "has " + tokenNames[token.Kind] + " that does not fit the type " + t.Go.String()
+		d.problem = "has " + tokenNames[token.Kind] + ", which the type " + t.Go.String() + " cannot hold"
 	}
 	return fits
 }

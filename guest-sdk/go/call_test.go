@@ -69,9 +69,9 @@ func TestAReplyThatDoesNotFitIsExplained(t *testing.T) {
 		reply, like any
 		want        string
 	}{
-		{nil, "", "has nil that does not fit the type string"},
-		{[]byte{0xff}, "", "bytes that does not fit"},
-		{256, uint8(0), "an integer that does not fit the type uint8"},
+		{nil, "", "has nil, which the type string"},
+		{[]byte{0xff}, "", "has bytes"},
+		{256, uint8(0), "an integer, which the type uint8"},
 		{-1, uint64(0), "uint64"},
 		{uint64(math.MaxUint64), 0, "the type int"},
 		{2, false, "bool"},
@@ -82,7 +82,7 @@ func TestAReplyThatDoesNotFitIsExplained(t *testing.T) {
 		{"lost", status(""), "hostd.status"},
 		{"voucher", payment{}, "hostd.payment"},
 		{map[string]int{"cash": 1}, payment{}, "hostd.payment"},
-		{[]any{1, "a"}, []int{}, "has text that does not fit the type int"},
+		{[]any{1, "a"}, []int{}, "has text, which the type int"},
 		{[]any{"a", 1}, triple{}, "hostd.triple"},
 		{[]string{"a"}, map[string]string{}, "an array"},
 		{[]string{"row", "a", "row", "b"}, seat{}, "lacks the field `number`"},
