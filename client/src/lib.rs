@@ -52,6 +52,7 @@ mod follow;
 mod leader_discovery;
 mod link;
 mod node;
+mod outbox;
 mod request;
 mod schema;
 mod session;
@@ -59,6 +60,7 @@ mod snapshots;
 mod timers;
 mod tree;
 pub mod typed;
+mod version;
 mod watch;
 mod watch_connections;
 
@@ -66,6 +68,9 @@ pub use builder::Builder;
 pub use client::{ARGUMENTS_BYTES_MAX, CallOptions, Client};
 pub use follow::{Follower, Origin, Records};
 pub use hostd_pki::Credentials;
+pub use hostd_protocol::outbox::{
+    Endpoint, EndpointStatus, OutboxPage, OutboxQuery, Pause, RequestId, RequestInfo, RequestState,
+};
 pub use hostd_protocol::{
     Access, Activated, CallError, Consistency, Failure, FailureCode, Limits, Member, MemberChange,
     NodeStatus, PluginChange, PluginDescription, PluginInfo, PolicyChange, Rejection,
@@ -77,6 +82,7 @@ pub use hostd_protocol::{
 };
 pub use hostd_protocol::{FailedTimer, FailedTimerPage, TimerAction, TimerChange};
 pub use hostd_schema::{Finding, Report, Schema, Severity};
+pub use outbox::Requests;
 pub use snapshots::Snapshots;
 pub use tree::{Object, ObjectChange, Tree, TreeItem};
 pub use watch::Watcher;

@@ -1,12 +1,10 @@
 //! Timers and jobs whose handlers have failed. A cluster before version 12 does not keep them: every method here then
-//! fails with [`FailureCode::Unsupported`].
+//! fails with [`FailureCode::Unsupported`](hostd_protocol::FailureCode::Unsupported).
 
 use std::collections::BTreeMap;
 
 use hostd_protocol::timers::CLUSTER_VERSION;
-use hostd_protocol::{
-    CallError, FailedTimerPage, Failure, FailureCode, Reply, Request, Response, TimerChange,
-};
+use hostd_protocol::{CallError, FailedTimerPage, Reply, Request, Response, TimerChange};
 use serde_bytes::ByteBuf;
 
 use crate::client::Client;
@@ -51,18 +49,9 @@ impl Client {
         }
     }
 
-    /// Checks the cluster version first, because an older node would close the connection without an answer.
     async fn ask_about_timers(&self, request: Request, plan: Plan) -> Result<Response, CallError> {
-        let status = self.ask(Request::Status { all: false }, Plan::READ).await?;
-        let Response::Status(nodes) = status else {
-            return Err(failure::unexpected());
-        };
-        let mut engines = nodes.iter().filter_map(|node| node.engine.as_ref());
-        if !engines.any(|engine| engine.rules >= CLUSTER_VERSION) {
-            let message = "a node of this cluster runs an older hostd that does not keep failed timers: upgrade it first; \
-                           `hostctl status` shows the versions";
-            return Err(Failure::new(FailureCode::Unsupported, message).into());
-        }
+        self.require_version(CLUSTER_VERSION, "does not keep failed timers")
+            .await?;
         self.ask(request, plan).await
     }
 }

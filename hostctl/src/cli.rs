@@ -6,8 +6,8 @@ use hostd_install::InstallFiles;
 
 use crate::args::Global;
 use crate::{
-    bench, call, commands, data, follow, import, log, member, pki, plugin, policy, pull, snapshot,
-    status, store, timer, token, user, watch,
+    bench, call, commands, data, endpoint, follow, import, log, member, outbox, pki, plugin,
+    policy, pull, snapshot, status, store, timer, token, user, watch,
 };
 
 /// The command line of hostd: calls commands of plugins and manages the cluster.
@@ -98,6 +98,12 @@ Examples:
     /// List, retry and drop timers and jobs that have failed
     #[command(subcommand)]
     Timer(timer::Command),
+    /// Manage the endpoints to which plugins may send HTTP requests
+    #[command(subcommand)]
+    Endpoint(endpoint::Command),
+    /// List, retry, drop and pause the HTTP requests of plugins
+    #[command(subcommand)]
+    Outbox(outbox::Command),
     /// Manage join tokens, with which new nodes get their certificates
     #[command(subcommand)]
     Token(token::Command),

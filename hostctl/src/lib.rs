@@ -17,6 +17,7 @@ mod commands;
 mod completion;
 mod connect;
 mod data;
+mod endpoint;
 mod exit;
 mod follow;
 mod import;
@@ -24,10 +25,12 @@ mod input;
 mod log;
 mod member;
 mod names;
+mod outbox;
 mod output;
 mod pki;
 mod plugin;
 mod policy;
+mod progress;
 mod pull;
 mod reply;
 mod revocation;
@@ -75,6 +78,8 @@ pub fn run(version: &'static str) -> ExitCode {
             hostd_install::install_files(Arguments::command(), &to).map_err(Exit::Io)
         }
         Command::Timer(command) => run_here(timer::run(&global, command)),
+        Command::Endpoint(command) => run_here(endpoint::run(&global, command)),
+        Command::Outbox(command) => run_here(outbox::run(&global, command)),
         Command::Token(command) => run_here(token::run(&global, command)),
         Command::Snapshot(command) => run_here(snapshot::run(&global, command)),
         Command::Store(store) => run_here(store::run(&global, store)),

@@ -1,8 +1,10 @@
 //! `hostctl status`: one row for each member of the cluster, and what is wrong with it.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use hostd_machine::{VERSION_CERTIFICATES, VERSION_DATES, VERSION_FAILED_TIMERS};
+use hostd_protocol::outbox::CLUSTER_VERSION as VERSION_OUTBOX;
 use hostd_protocol::{
     CertificateWarning, ClockComparison, EngineIdentity, Failure, FailureCode, Health, NodeId,
     NodeStatus, Role, show_apart,
@@ -11,10 +13,13 @@ use hostd_protocol::{
 use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::output::{self, Page, Table};
-use crate::{connect, timer};
+use crate::{connect, outbox, timer};
 
 /// Digits of a digest that people compare.
 const DIGEST_DIGITS: usize = 8;
+
+/// How long to wait for the outbox. Only a leader answers, and the status must be quick when that has lost its majority.
+const OUTBOX_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// All columns. Scripts rely on their order.
 const COLUMNS: [&str; 13] = [
@@ -99,13 +104,21 @@ pub(crate) async fn run(global: &Global, status: Status) -> Result<(), Exit> {
     } else {
         BTreeMap::new()
     };
+    let mut warnings: Vec<_> = timer::warnings(&failed_timers).collect();
+    if cluster_version >= VERSION_OUTBOX
+        && global.output == Format::Text
+        && rows.iter().flatten().any(|row| row.leader)
+        && let Ok(Ok(endpoints)) = tokio::time::timeout(OUTBOX_TIMEOUT, client.endpoints()).await
+    {
+        warnings.extend(outbox::warnings(&endpoints));
+    }
     client.close().await;
     // The status is useful without them.
     let (rows, clocks) = (rows?, clocks.unwrap_or_default());
     let certificates = certificates.unwrap_or_default();
     match global.output {
         Format::Json => output::json(&clocks.rows(&rows, &certificates))?,
-        Format::Text => text(&rows, &clocks, &certificates, &failed_timers, status.wide)?,
+        Format::Text => text(&rows, &clocks, &certificates, warnings, status.wide)?,
     }
     conclude(&rows)
 }
@@ -114,7 +127,7 @@ fn text(
     rows: &[NodeStatus],
     clocks: &ClockComparison,
     certificates: &BTreeMap<NodeId, Vec<CertificateWarning>>,
-    failed_timers: &BTreeMap<String, u64>,
+    warnings: Vec<String>,
     wide: bool,
 ) -> std::io::Result<()> {
     let mut page = Page::default();
@@ -127,7 +140,7 @@ fn text(
     let notes = wrong_clocks(clocks)
         .into_iter()
         .chain(problems(certificates))
-        .chain(timer::warnings(failed_timers))
+        .chain(warnings)
         .chain(removed(rows))
         .chain(mixed_versions(rows))
         .chain(pending_upgrade(rows));

@@ -1,18 +1,15 @@
 //! `hostctl timer`: shows, retries and drops timers and jobs whose handlers have failed.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, SystemTime};
 
 use hostd_client::Client;
 use hostd_protocol::timers::{JOB_PREFIX, TIMERS_MAX, parse_id, show_id};
-use hostd_protocol::{
-    FailedTimer, Rejection, RejectionCode, TimeNs, TimerAction, TimerChange, database,
-};
+use hostd_protocol::{FailedTimer, Rejection, RejectionCode, TimerAction, TimerChange, database};
 use serde_json::{Value, json};
 
 use crate::args::{Format, Global};
 use crate::exit::Exit;
-use crate::output::{Page, Table};
+use crate::output::{Page, Table, date};
 use crate::{connect, output};
 
 const COLUMNS: [&str; 7] = [
@@ -149,11 +146,6 @@ fn object(timer: &FailedTimer) -> Value {
         "code": timer.code,
         "message": timer.message,
     })
-}
-
-fn date(time: TimeNs) -> String {
-    let time = SystemTime::UNIX_EPOCH + Duration::from_nanos(time);
-    humantime::format_rfc3339_seconds(time).to_string()
 }
 
 async fn change(

@@ -15,8 +15,9 @@ mod wrap;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::process::Stdio;
 use std::sync::OnceLock;
+use std::time::{Duration, SystemTime};
 
-use hostd_protocol::text;
+use hostd_protocol::{TimeNs, text};
 use serde::Serialize;
 use terminal_size::{Width, terminal_size_of};
 
@@ -197,6 +198,12 @@ pub(crate) fn notes_are_seen() -> bool {
 pub(crate) fn width() -> Option<usize> {
     let (Width(columns), _) = terminal_size_of(io::stdout())?;
     Some(columns.into())
+}
+
+/// A date in UTC, to the second.
+pub(crate) fn date(time: TimeNs) -> String {
+    let time = SystemTime::UNIX_EPOCH + Duration::from_nanos(time);
+    humantime::format_rfc3339_seconds(time).to_string()
 }
 
 /// A size in the largest fitting unit, such as `1.5 MiB`.

@@ -10,11 +10,11 @@ use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::{Map, Value, json};
 
 use super::compatibility::{Compatibility, Consent, note_unsupported};
-use super::progress::Progress;
 use super::{connect_with_long_timeout, dry_run, find, refusal};
 use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::output;
+use crate::progress::Progress;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Install {

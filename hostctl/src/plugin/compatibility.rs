@@ -5,10 +5,10 @@ use hostd_protocol::{Candidate, RejectionCode, UpgradeCheck};
 use hostd_schema::{Finding, Report, Severity};
 use serde_json::{Value, json};
 
-use super::progress::Progress;
 use super::refusal;
 use crate::exit::Exit;
 use crate::output::{self, Page};
+use crate::progress::Progress;
 use crate::schemas;
 
 /// The groups of findings with their headings, worst first.

@@ -12,12 +12,12 @@ use hostd_replica::Compared;
 use serde_json::{Value, json};
 
 use super::compatibility::{Compatibility, Consent, note_unsupported};
-use super::progress::Progress;
 use super::{connect_with_long_timeout, refusal};
 use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::log::{call_words, outcome_json};
 use crate::output::{self, Page};
+use crate::progress::Progress;
 
 /// Bytes that are shown of a reply or a value.
 const SHOWN_BYTES: usize = 60;

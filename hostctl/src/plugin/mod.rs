@@ -12,7 +12,6 @@ mod limits;
 mod list;
 mod new;
 mod package;
-mod progress;
 mod remove;
 mod rollback;
 mod schema;

@@ -12,7 +12,7 @@ use crate::output;
 const LINE_EVERY: Duration = Duration::from_secs(5);
 
 /// Shows progress until it is dropped.
-pub(super) struct Progress {
+pub(crate) struct Progress {
     /// Keeps the message and the time, also where it is hidden.
     spinner: ProgressBar,
     /// The thread that prints lines. It ends when the sender is dropped.
@@ -20,7 +20,7 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    pub(super) fn start(message: &str) -> Self {
+    pub(crate) fn start(message: &str) -> Self {
         let spinner = ProgressBar::new_spinner().with_message(message.to_owned());
         if !spinner.is_hidden() {
             if let Ok(style) = ProgressStyle::with_template("{spinner} {msg} ({elapsed})") {
@@ -49,7 +49,7 @@ impl Progress {
     }
 
     /// Replaces the message, which may come from a node.
-    pub(super) fn set(&self, message: &str) {
+    pub(crate) fn set(&self, message: &str) {
         let message = hostd_protocol::text::one_line(message).to_string();
         self.spinner.set_message(message);
     }

@@ -1,0 +1,124 @@
+//! Shows an endpoint's settings under the names of the options that set them.
+
+use std::time::Duration;
+
+use hostd_protocol::outbox::{Endpoint, Header};
+use serde_json::{Value, json};
+
+use crate::output;
+
+/// Each option with its value, for people. An option that is repeated has several lines, and one that is not set has none.
+pub(super) fn lines(endpoint: &Endpoint) -> Vec<(&'static str, String)> {
+    let mut lines = vec![("name", endpoint.name.clone())];
+    let mut add = |name, values: Vec<String>| lines.extend(values.into_iter().map(|v| (name, v)));
+    let joined = |headers: &[Header], by: &str| {
+        let join = |(name, value): &Header| format!("{name}{by}{value}");
+        headers.iter().map(join).collect()
+    };
+    add("url", endpoint.urls.clone());
+    add("plugin", Vec::from_iter(endpoint.plugins.clone()));
+    add("header", joined(&endpoint.headers, ": "));
+    add("secret-header", joined(&endpoint.secret_headers, "="));
+    add("sign-with", Vec::from_iter(endpoint.signing_secret.clone()));
+    add(
+        "ca",
+        Vec::from_iter(endpoint.ca.as_deref().map(certificates)),
+    );
+    let client_certificate = endpoint.client_certificate.clone();
+    add("client-certificate", Vec::from_iter(client_certificate));
+    let attempts = endpoint.attempts_max.map(|count| count.to_string());
+    lines.extend([
+        ("concurrency", endpoint.concurrency.to_string()),
+        ("attempt-timeout", time(endpoint.timeout_ms)),
+        ("attempts", attempts.unwrap_or_else(|| "no limit".into())),
+        ("retry-for", time(endpoint.retry_for_ms)),
+        ("max-backoff", time(endpoint.backoff_ms_max)),
+        ("max-response", output::size(endpoint.response_bytes_max)),
+        ("max-backlog", endpoint.backlog_max.to_string()),
+        ("max-backlog-size", output::size(endpoint.backlog_bytes_max)),
+    ]);
+    lines
+}
+
+/// The settings, for programs.
+pub(super) fn object(endpoint: &Endpoint) -> Value {
+    let pairs = |headers: &[Header], second: &str| -> Vec<Value> {
+        let pair = |(name, value): &Header| json!({"name": name, second: value});
+        headers.iter().map(pair).collect()
+    };
+    json!({
+        "name": endpoint.name,
+        "urls": endpoint.urls,
+        "plugins": endpoint.plugins,
+        "headers": pairs(&endpoint.headers, "value"),
+        "secret_headers": pairs(&endpoint.secret_headers, "file"),
+        "sign_with": endpoint.signing_secret,
+        "ca": endpoint.ca,
+        "client_certificate": endpoint.client_certificate,
+        "concurrency": endpoint.concurrency,
+        "attempt_timeout_ms": endpoint.timeout_ms,
+        "attempts": endpoint.attempts_max,
+        "retry_for_ms": endpoint.retry_for_ms,
+        "max_backoff_ms": endpoint.backoff_ms_max,
+        "max_response_bytes": endpoint.response_bytes_max,
+        "max_backlog": endpoint.backlog_max,
+        "max_backlog_bytes": endpoint.backlog_bytes_max,
+    })
+}
+
+/// The settings that differ, each as `name: old -> new`.
+pub(super) fn differences(old: &Endpoint, new: &Endpoint) -> Vec<String> {
+    let (old, new) = (lines(old), lines(new));
+    let values = |lines: &[(&str, String)], name: &str| {
+        let named = lines.iter().filter(|(other, _)| *other == name);
+        let values: Vec<_> = named.map(|(_, value)| value.as_str()).collect();
+        match values.as_slice() {
+            [] => "none".to_owned(),
+            values => values.join(", "),
+        }
+    };
+    let mut differences = Vec::new();
+    for (name, _) in old.iter().chain(&new) {
+        let (before, after) = (values(&old, name), values(&new, name));
+        let difference = format!("{name}: {before} -> {after}");
+        if before != after && !differences.contains(&difference) {
+            differences.push(difference);
+        }
+    }
+    differences
+}
+
+/// How many certificates there are, with a hash by which people can tell two sets apart.
+fn certificates(pem: &str) -> String {
+    let count = pem.matches("-----BEGIN ").count();
+    let plural = if count == 1 { "" } else { "s" };
+    let hash = blake3::hash(pem.as_bytes()).to_hex();
+    format!("{count} certificate{plural} ({})", &hash[..8])
+}
+
+fn time(ms: u64) -> String {
+    humantime::format_duration(Duration::from_millis(ms)).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn differences_name_settings_that_are_changed_added_and_left_out() {
+        let mut old = Endpoint::new("hooks", vec!["https://a".into(), "https://b".into()]);
+        let mut new = old.clone();
+        assert!(differences(&old, &new).is_empty());
+        old.signing_secret = Some("key".into());
+        new.urls.pop();
+        new.timeout_ms = 1_500;
+        new.headers.push(("x-shop".into(), "7".into()));
+        let expected = [
+            "url: https://a, https://b -> https://a",
+            "sign-with: key -> none",
+            "attempt-timeout: 30s -> 1s 500ms",
+            "header: none -> x-shop: 7",
+        ];
+        assert_eq!(differences(&old, &new), expected);
+    }
+}
