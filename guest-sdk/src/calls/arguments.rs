@@ -20,7 +20,7 @@ use crate::{IntoReply, Key, Result, Time, Value};
 /// Each argument is of a type that [can be a reply](IntoReply), or a reference to one. `None` leaves out an optional
 /// argument. hostd converts each to the type that the callee declares.
 ///
-/// A `Vec` alone could mean one argument or many, so it does not compile:
+/// A `Vec` in a tuple is one argument, a list. Alone it could mean one argument or many, so it does not compile:
 ///
 /// ```compile_fail,E0277
 /// # use hostd_sdk::prelude::*;

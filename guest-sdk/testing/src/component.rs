@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use hostd_plugin_build::{Language, Options};
 use parking_lot::Mutex;
 
 /// The component that the crate at `manifest_dir` makes.
@@ -15,17 +16,22 @@ use parking_lot::Mutex;
 /// When the crate does not build, with the compiler's output, or when no toolchain is found,
 /// with the command that installs one.
 pub fn component(manifest_dir: impl AsRef<Path>) -> Arc<[u8]> {
+    built(manifest_dir.as_ref()).unwrap_or_else(|error| panic!("{error}"))
+}
+
+/// The component of the plugin in a directory, in any language.
+pub(crate) fn built(directory: &Path) -> Result<Arc<[u8]>, String> {
     static BUILT: Mutex<Option<HashMap<PathBuf, Arc<[u8]>>>> = Mutex::new(None);
-    let manifest_dir = manifest_dir.as_ref();
     // A build that failed left nothing half done: the next test may report it again.
     let mut built = BUILT.lock();
     let built = built.get_or_insert_default();
-    if let Some(component) = built.get(manifest_dir) {
-        return Arc::clone(component);
+    if let Some(component) = built.get(directory) {
+        return Ok(Arc::clone(component));
     }
-    let plugin = hostd_plugin_build::build(manifest_dir, &hostd_plugin_build::Options::default())
-        .unwrap_or_else(|error| panic!("{error:#}"));
-    let component: Arc<[u8]> = plugin.component.into();
-    built.insert(manifest_dir.to_owned(), Arc::clone(&component));
-    component
+    let language =
+        Language::of(directory).map_err(|error| format!("{} {error}", directory.display()))?;
+    let component = language.build(directory, &Options::default());
+    let component: Arc<[u8]> = component.map_err(|error| format!("{error:#}"))?.into();
+    built.insert(directory.to_owned(), Arc::clone(&component));
+    Ok(component)
 }

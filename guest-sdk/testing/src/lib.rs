@@ -21,6 +21,9 @@
 //! The plugin's memory is dropped after every command, as a node may do at any time. So a value that a plugin keeps
 //! in a `static` is gone at the next command.
 //!
+//! [`Host::install`] adds the plugins that it calls. Its HTTP requests are never sent: the test finds them in
+//! [`Host::requests`], and [answers](Host::respond) them.
+//!
 //! [`scripts!`] runs golden scripts: calls and their replies, written down in files.
 
 #![forbid(unsafe_code)]
@@ -28,12 +31,14 @@
 mod component;
 mod disk;
 mod host;
+mod lookup;
 mod script;
-mod words;
 
 pub use component::component;
-pub use host::{Event, Host, engine};
+pub use host::{Call, Event, Host, Request, engine};
+pub use hostd_protocol::outbox::{HttpResponse, RequestInfo, RequestState};
 pub use hostd_protocol::{FailedTimer, Limits, Outcome, Rejection, RejectionCode, Reply, show};
+pub use lookup::plugin;
 pub use script::{Transcript, run_script, run_scripts, scripts_in};
 
 /// A [`Host`] with this crate's plugin, as `cargo test` sees the crate: built once in a process.

@@ -31,7 +31,9 @@ Examples:
   hostctl plugin test . --component votes.wasm   a file that is built already
 
 A script is a file tests/scripts/NAME.script. It has calls after `>`, `advance 1h`, `restart` and `events`, \
-and after `---` the expected replies.
+and after `---` the expected replies. `install ticket` adds another plugin, and `calls` shows the calls of it. \
+`endpoint NAME` adds an endpoint, `requests` shows what is sent to it, and `respond NAME 200`, `fail NAME` and \
+`timeout NAME` end a request.
 
 Exit codes: 0 all replies are as expected; 1 some are not.
 

@@ -3,6 +3,7 @@
 
 mod jobs;
 mod migration;
+mod others;
 
 use std::sync::Arc;
 use std::time::Duration;

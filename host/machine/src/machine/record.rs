@@ -147,7 +147,7 @@ impl Machine {
     }
 
     /// Records each call from now on.
-    pub(crate) fn record(&mut self, sink: Sink) {
+    pub fn record(&mut self, sink: Sink) {
         self.recorder = Some(Recorder::new(sink, false));
     }
 

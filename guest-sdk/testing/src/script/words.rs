@@ -2,7 +2,7 @@
 
 /// Splits a line at spaces. A word in double quotes may hold spaces and the escapes `\n`, `\r`,
 /// `\t`, `\"`, `\\` and `\xHH`; one in single quotes is used unchanged.
-pub(crate) fn split(line: &str) -> Result<Vec<Vec<u8>>, String> {
+pub(super) fn split(line: &str) -> Result<Vec<Vec<u8>>, String> {
     let mut words = Vec::new();
     let mut rest = line.trim_start();
     while let Some(first) = rest.bytes().next() {

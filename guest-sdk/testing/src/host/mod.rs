@@ -1,21 +1,28 @@
 //! A cluster of one node in the test's process. The test controls its clock.
 
+mod calls;
+mod outbox;
+mod upgrade;
+
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use hostd_machine::{
-    Applied, Budget, CORRECTION_NS, Engine, Input, Machine, Plugin, Position, Query, QueryTime,
+    Applied, Budget, CORRECTION_NS, CallRecord, Called, Engine, Input, Machine, Plugin, Position,
+    Query, QueryTime, View,
 };
 use hostd_protocol::{
-    Access, Batch, Command, Entry, FailedTimer, Limits, Outcome, PluginChange, PluginInfo,
-    Rejection, RejectionCode, TimeNs, TimerAction, TimerChange, UPLOAD_CHUNK_BYTES,
+    Access, Batch, Command, Entry, FailedTimer, Limits, Outcome, Rejection, RejectionCode, TimeNs,
+    TimerAction, TimerChange,
 };
 use parking_lot::Mutex;
 use serde_bytes::ByteBuf;
 
 use crate::disk::Disk;
 
+pub use calls::Call;
 pub use hostd_machine::Event;
+pub use outbox::Request;
 
 /// The time at which a test begins: 2025-01-01T00:00:00Z.
 const START: TimeNs = 1_735_689_600_000_000_000;
@@ -38,7 +45,18 @@ pub struct Host {
     fuel: u64,
     has_checkpoints: bool,
     caller: String,
+    /// The name of the plugin under test.
+    plugin: String,
+    /// What the machine has recorded of the running entry.
+    records: Records,
+    calls: Vec<Call>,
+    /// How many of the calls [`Host::missing_callee`] has looked at.
+    calls_seen: usize,
+    /// The outcome of the handler of a response, if the last command ran one.
+    handled: Option<Outcome>,
 }
+
+type Records = Arc<Mutex<Vec<CallRecord>>>;
 
 impl std::fmt::Debug for Host {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -65,14 +83,10 @@ impl Host {
     /// If the bytes are not a plugin. The message says why.
     pub fn with_limits(component: &[u8], limits: Limits) -> Self {
         show_logs();
-        // The message has the full reason, which a replicated outcome does not have.
-        match engine().compile(component) {
-            Ok(plugin) => keep(plugin),
-            Err(error) => panic!("this is no plugin: {error}"),
-        }
-        let disk = Disk::default();
+        let plugin = compile(component).unwrap_or_else(|error| panic!("{error}"));
+        let (disk, records) = (Disk::default(), Records::default());
         let mut host = Self {
-            machine: Some(open(&disk)),
+            machine: Some(open(&disk, &records)),
             disk,
             index: 0,
             clock: START,
@@ -81,6 +95,11 @@ impl Host {
             events: Vec::new(),
             fuel: 0,
             has_checkpoints: true,
+            plugin: plugin.description().name.clone(),
+            records,
+            calls: Vec::new(),
+            calls_seen: 0,
+            handled: None,
         };
         let founding = Command::Bootstrap {
             cluster: "test".into(),
@@ -101,6 +120,8 @@ impl Host {
 
     /// Calls a command, as a client would: a write goes through the log, a read does not. The
     /// instance is dropped after a write.
+    ///
+    /// If several plugins have the command, it is that of the plugin under test. `plugin.command` names another.
     pub fn call(&mut self, command: &str, arguments: &[&str]) -> Outcome {
         let arguments: Vec<&[u8]> = arguments.iter().map(|text| text.as_bytes()).collect();
         self.call_bytes(command, &arguments)
@@ -111,14 +132,12 @@ impl Host {
         identity.clone_into(&mut self.caller);
     }
 
-    pub(crate) fn has_command(&mut self, command: &str) -> bool {
-        let resolved = self
-            .machine()
-            .views()
-            .latest()
-            .resolve(None, command, &[])
-            .err();
-        resolved.is_none_or(|error| error.code != hostd_protocol::RejectionCode::UnknownCommand)
+    /// Whether the plugin under test has this command.
+    pub(crate) fn has_command(&self, command: &str) -> bool {
+        let view = self.view();
+        view.catalogue()
+            .described(Some(&self.plugin), command)
+            .is_some()
     }
 
     /// As [`Host::call`], with arguments that need not be text.
@@ -127,31 +146,38 @@ impl Host {
             .iter()
             .map(|bytes| ByteBuf::from(bytes.to_vec()))
             .collect();
-        let view = self.machine().views().latest();
-        let access = view.resolve(None, command, &arguments)?.access;
-        match access {
-            Access::Read => {
-                let now = QueryTime::At(self.now());
-                let query = Query {
-                    principal: &self.caller,
-                    plugin: None,
-                    command,
-                    arguments: &arguments,
-                };
-                let answered = view
-                    .query_at(now, query, Budget::Full)
-                    .expect("a query on memory has no faults");
-                let (outcome, _) = answered.expect("the time is given");
-                outcome
+        let plugin = self.has_command(command).then(|| self.plugin.clone());
+        let view = self.view();
+        let access = view.resolve(plugin.as_deref(), command, &arguments)?.access;
+        let mut answer = None;
+        if access == Access::Read {
+            let query = Query {
+                principal: &self.caller,
+                plugin: plugin.as_deref(),
+                command,
+                arguments: &arguments,
+            };
+            let answered = view
+                .query_at(QueryTime::At(self.now()), query, Budget::Full)
+                .expect("a query on memory has no faults");
+            let (outcome, _) = answered.expect("the time is given");
+            if !makes_calls(&view, query) {
+                return outcome;
             }
-            Access::Write => self.apply(Command::Call {
-                principal: self.caller.clone(),
-                plugin: None,
-                command: command.into(),
-                arguments,
-                once: None,
-            }),
+            answer = Some((outcome, self.fuel));
         }
+        drop(view);
+        let logged = self.apply(Command::Call {
+            principal: self.caller.clone(),
+            plugin,
+            command: command.into(),
+            arguments,
+            once: None,
+        });
+        // The machine records only what is in the log. So a read goes through the log as well, for `Host::calls`.
+        let outcome;
+        (outcome, self.fuel) = answer.unwrap_or((logged, self.fuel));
+        outcome
     }
 
     /// Lets time pass. Timers that become due fire in order. Returns their number.
@@ -185,7 +211,7 @@ impl Host {
     /// The time of the last command, or what [`Host::advance`] moved it to: nanoseconds since the
     /// Unix epoch.
     pub fn now(&self) -> TimeNs {
-        self.clock.max(self.machine().views().latest().time())
+        self.clock.max(self.view().time())
     }
 
     /// Makes dates differ from the time by this many seconds, as in a cluster that was founded with a wrong clock. This
@@ -200,12 +226,12 @@ impl Host {
 
     /// When the next timer is due.
     pub fn next_timer(&self) -> Option<TimeNs> {
-        self.machine().views().latest().next_timer()
+        self.view().next_timer()
     }
 
     /// The timers and jobs whose handlers have failed, as `hostctl timer list` shows them.
     pub fn failed_timers(&self) -> Vec<FailedTimer> {
-        let view = self.machine().views().latest();
+        let view = self.view();
         let (mut timers, mut next) = (Vec::new(), Some(ByteBuf::new()));
         while let Some(from) = next {
             let page = view.failed_timers(None, &from, usize::MAX);
@@ -220,7 +246,7 @@ impl Host {
     /// Makes all failed timers due again, as `hostctl timer retry --all` does, and returns their number. They fire with the
     /// next [`Host::advance`].
     pub fn retry_timers(&mut self) -> u64 {
-        let counts = self.machine().views().latest().failed_timer_counts();
+        let counts = self.view().failed_timer_counts();
         for plugin in counts.keys() {
             let change = TimerChange {
                 action: TimerAction::Retry,
@@ -238,7 +264,7 @@ impl Host {
 
     /// Many failed timers are retried in several steps.
     fn finish_retries(&mut self) {
-        while self.machine().views().latest().sweeps_timers() {
+        while self.view().sweeps_timers() {
             drop(self.apply(Command::Work));
         }
     }
@@ -273,62 +299,7 @@ impl Host {
     pub fn restart(&mut self) {
         // The database is closed before it is opened again.
         self.machine = None;
-        self.machine = Some(open(&self.disk));
-    }
-
-    /// Upgrades the plugin to another version, with its whole migration if it needs one.
-    ///
-    /// # Errors
-    /// The reason why the version was refused or its migration failed. The old version continues then.
-    pub fn upgrade(&mut self, component: &[u8]) -> Result<(), String> {
-        self.begin_upgrade(component)?;
-        while self.migrate_some()? {}
-        self.finish_retries();
-        Ok(())
-    }
-
-    /// Begins an upgrade. If it needs a migration, the old version answers calls until [`Host::migrate_some`] has
-    /// finished it.
-    ///
-    /// # Errors
-    /// The reason why the version was refused.
-    pub fn begin_upgrade(&mut self, component: &[u8]) -> Result<(), String> {
-        let plugin = engine().compile(component);
-        let plugin = plugin.map_err(|error| format!("this is no plugin: {error}"))?;
-        let digest = plugin.digest();
-        keep(plugin);
-        let pieces = component.chunks(UPLOAD_CHUNK_BYTES).enumerate();
-        let uploads = pieces.map(|(number, piece)| PluginChange::Upload {
-            digest,
-            total: component.len() as u64,
-            offset: (number * UPLOAD_CHUNK_BYTES) as u64,
-            bytes: piece.to_vec(),
-        });
-        let replace = true;
-        for change in uploads.chain([PluginChange::Activate { digest, replace }]) {
-            let principal = "test".into();
-            let outcome = self.apply(Command::Plugin { principal, change });
-            outcome.map_err(|rejection| rejection.to_string())?;
-        }
-        Ok(())
-    }
-
-    /// Runs one step of a migration, which passes at most 1 000 keys. Returns whether more steps are needed.
-    ///
-    /// # Errors
-    /// The reason why the migration failed.
-    pub fn migrate_some(&mut self) -> Result<bool, String> {
-        let migrates = |plugin: &PluginInfo| plugin.migration.is_some();
-        let outcome = self.apply(Command::Work);
-        outcome.map_err(|rejection| rejection.to_string())?;
-        let plugins = self.machine().views().latest().plugins();
-        if plugins.iter().any(migrates) {
-            return Ok(true);
-        }
-        match plugins.into_iter().find_map(|plugin| plugin.failed) {
-            Some(failed) => Err(failed.reason),
-            None => Ok(false),
-        }
+        self.machine = Some(open(&self.disk, &self.records));
     }
 
     /// Runs a command through the log, then a checkpoint, which drops all instances.
@@ -355,11 +326,25 @@ impl Host {
             machine.flushed(flushed);
         }
         machine.publish();
+        self.read_records();
         let mut outcomes = applied.outcomes;
         outcomes.pop().unwrap_or_else(|| {
             let message = "the command has no outcome";
             Err(Rejection::new(RejectionCode::Trapped, message))
         })
+    }
+
+    fn read_records(&mut self) {
+        let view = self.view();
+        self.handled = None;
+        for record in self.records.lock().drain(..) {
+            let calls = record.nested.into_iter();
+            self.calls
+                .extend(calls.map(|call| Call::new(call, view.catalogue())));
+            if matches!(record.called, Called::Handler { .. }) {
+                self.handled = Some(record.outcome);
+            }
+        }
     }
 
     fn entry(&mut self, entry: Entry) -> Applied {
@@ -382,13 +367,29 @@ impl Host {
         seed
     }
 
+    fn view(&self) -> Arc<View> {
+        self.machine().views().latest()
+    }
+
     fn machine(&self) -> &Machine {
         self.machine.as_ref().expect("the node is running")
     }
 }
 
-fn open(disk: &Disk) -> Machine {
-    Machine::open(engine(), disk.clone()).expect("the disk holds what was written to it")
+/// Whether the plugin of a query declares calls of others.
+fn makes_calls(view: &View, query: Query<'_>) -> bool {
+    let plugins = view.catalogue();
+    let described = plugins.described(query.plugin, query.command);
+    let schema = described.and_then(|(plugin, _)| plugins.schema(plugin));
+    schema.is_some_and(|schema| !schema.calls.is_empty())
+}
+
+fn open(disk: &Disk, records: &Records) -> Machine {
+    let mut machine =
+        Machine::open(engine(), disk.clone()).expect("the disk holds what was written to it");
+    let records = Arc::clone(records);
+    machine.record(Box::new(move |record| records.lock().push(record)));
+    machine
 }
 
 /// One engine for all tests of a process, so that a component is compiled once.
@@ -401,13 +402,17 @@ pub fn engine() -> Arc<Engine> {
     Arc::clone(engine)
 }
 
-/// Keeps a plugin for the next test, because the engine drops compiled code without references.
-fn keep(plugin: Arc<Plugin>) {
+/// Compiles a component. The error has the full reason, which a replicated outcome does not have.
+fn compile(component: &[u8]) -> Result<Arc<Plugin>, String> {
+    // For the next test, because the engine drops compiled code without references.
     static KEPT: Mutex<Vec<Arc<Plugin>>> = Mutex::new(Vec::new());
+    let plugin = engine().compile(component);
+    let plugin = plugin.map_err(|error| format!("this is no plugin: {error}"))?;
     let mut kept = KEPT.lock();
     if !kept.iter().any(|other| Arc::ptr_eq(other, &plugin)) {
-        kept.push(plugin);
+        kept.push(Arc::clone(&plugin));
     }
+    Ok(plugin)
 }
 
 /// Prints the log of plugins, and with it the reasons of panics, in the output of the test. `RUST_LOG` sets the level.

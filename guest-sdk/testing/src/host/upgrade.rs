@@ -1,0 +1,59 @@
+//! Upgrades of the plugin, and their migrations.
+
+use hostd_protocol::{Command, PluginChange, PluginInfo, UPLOAD_CHUNK_BYTES};
+
+use super::{Host, compile};
+
+impl Host {
+    /// Upgrades the plugin to another version, with its whole migration if it needs one.
+    ///
+    /// # Errors
+    /// The reason why the version was refused or its migration failed. The old version continues then.
+    pub fn upgrade(&mut self, component: &[u8]) -> Result<(), String> {
+        self.begin_upgrade(component)?;
+        while self.migrate_some()? {}
+        self.finish_retries();
+        Ok(())
+    }
+
+    /// Begins an upgrade. If it needs a migration, the old version answers calls until [`Host::migrate_some`] has
+    /// finished it.
+    ///
+    /// # Errors
+    /// The reason why the version was refused.
+    pub fn begin_upgrade(&mut self, component: &[u8]) -> Result<(), String> {
+        let digest = compile(component)?.digest();
+        let pieces = component.chunks(UPLOAD_CHUNK_BYTES).enumerate();
+        let uploads = pieces.map(|(number, piece)| PluginChange::Upload {
+            digest,
+            total: component.len() as u64,
+            offset: (number * UPLOAD_CHUNK_BYTES) as u64,
+            bytes: piece.to_vec(),
+        });
+        let replace = true;
+        for change in uploads.chain([PluginChange::Activate { digest, replace }]) {
+            let principal = "test".into();
+            let outcome = self.apply(Command::Plugin { principal, change });
+            outcome.map_err(|rejection| rejection.to_string())?;
+        }
+        Ok(())
+    }
+
+    /// Runs one step of a migration, which passes at most 1 000 keys. Returns whether more steps are needed.
+    ///
+    /// # Errors
+    /// The reason why the migration failed.
+    pub fn migrate_some(&mut self) -> Result<bool, String> {
+        let migrates = |plugin: &PluginInfo| plugin.migration.is_some();
+        let outcome = self.apply(Command::Work);
+        outcome.map_err(|rejection| rejection.to_string())?;
+        let plugins = self.view().plugins();
+        if plugins.iter().any(migrates) {
+            return Ok(true);
+        }
+        match plugins.into_iter().find_map(|plugin| plugin.failed) {
+            Some(failed) => Err(failed.reason),
+            None => Ok(false),
+        }
+    }
+}

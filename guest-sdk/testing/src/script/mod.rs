@@ -1,0 +1,124 @@
+//! Golden scripts: files with calls and the replies that they must have.
+
+mod outbox;
+mod paths;
+mod story;
+mod words;
+
+use std::error::Error;
+use std::io::{self, Write as _};
+use std::panic::AssertUnwindSafe;
+use std::path::{Path, PathBuf};
+
+use story::Story;
+
+/// The output of a line, or why it cannot be run.
+type Line<T = String> = Result<T, Box<dyn Error>>;
+
+/// Runs every golden script (`*.script`) in a directory, each on a host of its own.
+///
+/// A script is a story, named after what happens in it. A line that begins with `>` is a call, as a
+/// user would type it. Other lines are for the host:
+///
+/// - `advance 1h30m`: time passes, timers fire;
+/// - `failed`: shows the timers, jobs and requests that have failed;
+/// - `retry`: makes these timers and jobs due again, for the next `advance`, and retries the requests;
+/// - `install ticket`, `install ../other`: adds another [plugin](crate::plugin). A path is relative to the directory that
+///   has `tests/scripts`, or else to that of the script;
+/// - `calls`: shows the calls between plugins since the last time;
+/// - `endpoint payments`: adds an endpoint;
+/// - `requests`: shows the requests that would be sent now;
+/// - `respond payments 200 "body"`, `fail payments`, `timeout payments`: end the oldest of them, or that with `id=N`;
+/// - `restart`: the node stops and starts again;
+/// - `events`: shows what was published since the last time.
+///
+/// The outcomes are after `---`. The format is that of the crate `goldenscript`. Refused calls are
+/// shown as `(error)`. If `UPDATE_GOLDENFILES=1` is in the environment, the outcomes in the files
+/// are replaced by those of this run, for review.
+///
+/// ```text
+/// # A key is gone once its time has come.
+/// > set session data EX 60
+/// advance 1m
+/// > get session
+/// ---
+/// OK
+/// 1 timer
+/// (nil)
+/// ```
+///
+/// # Panics
+/// When a script comes out otherwise than written, cannot be read, or there is none.
+pub fn run_scripts(component: &[u8], directory: impl AsRef<Path>) {
+    let directory = directory.as_ref();
+    let scripts = scripts_in(directory)
+        .unwrap_or_else(|error| panic!("cannot read {}: {error}", directory.display()));
+    assert!(
+        !scripts.is_empty(),
+        "there are no scripts in {}",
+        directory.display()
+    );
+    let mut failed = Vec::new();
+    for script in scripts {
+        // A difference is a panic. It is caught, so that the other scripts run too.
+        let run = || compare(component, &script);
+        match std::panic::catch_unwind(AssertUnwindSafe(run)) {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => failed.push(format!("{}: {error}", script.display())),
+            Err(_) => failed.push(format!(
+                "{}: other outcomes than written (see above)",
+                script.display()
+            )),
+        }
+    }
+    assert!(failed.is_empty(), "scripts failed:\n{}", failed.join("\n"));
+}
+
+/// Panics with the difference if a script has other outcomes than written, unless `UPDATE_GOLDENFILES` is set.
+fn compare(component: &[u8], script: &Path) -> io::Result<()> {
+    let transcript = run_script(component, script)?;
+    let mut golden = goldenfile::Mint::new(script.parent().unwrap_or(script));
+    let mut file = golden.new_goldenfile(script.file_name().unwrap_or_default())?;
+    file.write_all(transcript.now.as_bytes())
+}
+
+/// A golden script that was run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Transcript {
+    /// The file's text.
+    pub written: String,
+    /// The text as it would be with the outcomes of this run.
+    pub now: String,
+}
+
+/// Runs one golden script on its own host, and does not change the file. [`run_scripts`] describes
+/// the format.
+///
+/// # Errors
+/// When it cannot be read, or a line of it cannot be run.
+///
+/// # Panics
+/// When the bytes are no plugin, or the plugin's timers never stop.
+pub fn run_script(component: &[u8], script: impl AsRef<Path>) -> io::Result<Transcript> {
+    let written = std::fs::read_to_string(&script)?;
+    let mut story = Story::new(component, script.as_ref());
+    let now = paths::restore(&goldenscript::generate(
+        &mut story,
+        &paths::quote(&written),
+    )?);
+    Ok(Transcript { written, now })
+}
+
+/// The golden scripts (`*.script`) in a directory, in order.
+pub fn scripts_in(directory: impl AsRef<Path>) -> io::Result<Vec<PathBuf>> {
+    let entries = std::fs::read_dir(directory)?;
+    let mut scripts: Vec<PathBuf> = entries
+        .filter_map(|entry| Some(entry.ok()?.path()))
+        .filter(|path| {
+            path.extension()
+                .is_some_and(|extension| extension == "script")
+        })
+        .collect();
+    scripts.sort();
+    Ok(scripts)
+}

@@ -1,0 +1,219 @@
+//! Runs the lines of a script.
+
+use std::path::{Path, PathBuf};
+
+use goldenscript::{ArgumentConsumer, Command, Context, Runner};
+use hostd_protocol::{Outcome, Reply, show, show_bytes};
+
+use super::{Line, outbox, words};
+use crate::{Call, Host, lookup};
+
+const LINES: &str = "advance, caller, restart, events, failed, retry, install, calls, endpoint, requests, respond, fail, timeout, or `> call`";
+
+pub(super) struct Story {
+    host: Host,
+    /// The directory of the plugin under test.
+    base: PathBuf,
+}
+
+impl Runner for Story {
+    type Command = Command;
+
+    fn run(&mut self, command: &Command, _: &Context) -> Line {
+        // goldenscript returns the whole line after `>` as a name without arguments.
+        let is_for_host = match &*command.name {
+            _ if !command.args.is_empty() => true,
+            "restart" | "events" => true,
+            // So it does not tell `retry` from `> retry`, and plugins may have commands of these names.
+            name @ ("failed" | "retry" | "requests" | "calls") => !self.host.has_command(name),
+            _ => false,
+        };
+        let mut output = if is_for_host {
+            let mut arguments = command.consume_args();
+            let output = self.for_host(&command.name, &mut arguments)?;
+            arguments.reject_next()?;
+            output
+        } else {
+            self.call(&words::split(&command.name)?)?
+        };
+        if let Some(line) = self.missing_line(&output) {
+            output = format!("{output}\n(hint) add the line `{line}` to the script");
+        }
+        Ok(output)
+    }
+}
+
+impl Story {
+    pub(super) fn new(component: &[u8], script: &Path) -> Self {
+        let directory = script.parent().unwrap_or(script);
+        let above = if directory.ends_with("tests/scripts") {
+            2
+        } else {
+            0
+        };
+        Self {
+            host: Host::new(component),
+            base: Path::new(".").join(directory.ancestors().nth(above).unwrap_or(directory)),
+        }
+    }
+
+    fn call(&mut self, words: &[Vec<u8>]) -> Line {
+        let (name, arguments) = words.split_first().ok_or("no command behind `>`")?;
+        let arguments: Vec<&[u8]> = arguments.iter().map(Vec::as_slice).collect();
+        let outcome = self.host.call_bytes(str::from_utf8(name)?, &arguments);
+        Ok(show(&outcome))
+    }
+
+    fn for_host(&mut self, name: &str, arguments: &mut ArgumentConsumer<'_>) -> Line {
+        let host = &mut self.host;
+        Ok(match name {
+            "advance" => {
+                let duration = arguments.next_pos().ok_or("how far? `advance 10s`")?;
+                match host.advance(humantime::parse_duration(duration)?) {
+                    0 => "no timers".into(),
+                    1 => "1 timer".into(),
+                    fired => format!("{fired} timers"),
+                }
+            }
+            "caller" => {
+                host.call_as(arguments.next_pos().ok_or("who? `caller ada`")?);
+                String::new()
+            }
+            "restart" => {
+                host.restart();
+                String::new()
+            }
+            "events" => {
+                let events = host.events().into_iter();
+                let lines = events
+                    .map(|event| format!("{} \"{}\"", event.topic, event.payload.escape_ascii()));
+                joined(&lines.collect::<Vec<_>>(), "")
+            }
+            "failed" => failed(host, arguments.next_pos())?,
+            "retry" => retry(host, arguments.next_pos())?,
+            "install" => {
+                let named = arguments.next_pos().ok_or("what? `install ticket`")?;
+                host.install(&lookup::find(named, &self.base)?)?;
+                String::new()
+            }
+            "calls" => {
+                let callee = arguments.next_pos();
+                let mut calls = host.calls();
+                calls.retain(|call| callee.is_none_or(|callee| call.callee() == callee));
+                joined(&calls.iter().map(show_call).collect::<Vec<_>>(), "no calls")
+            }
+            "endpoint" => {
+                host.add_endpoint(
+                    arguments
+                        .next_pos()
+                        .ok_or("its name? `endpoint payments`")?,
+                )?;
+                String::new()
+            }
+            "requests" => {
+                let endpoints = outbox::chosen(host, arguments.next_pos())?;
+                joined(&outbox::requests(host, &endpoints), "no requests")
+            }
+            "respond" => outbox::respond(host, arguments)?,
+            "fail" => outbox::undelivered(host, arguments, Host::fail)?,
+            "timeout" => outbox::undelivered(host, arguments, Host::timeout)?,
+            other => return Err(format!("no `{other}`: {LINES}").into()),
+        })
+    }
+
+    /// The line that adds the plugin or the endpoint whose absence has caused this output. hostd's own messages advise
+    /// `hostctl`, which does not help in a script.
+    fn missing_line(&mut self, output: &str) -> Option<String> {
+        let callee = self.host.missing_callee();
+        if !output.contains("(error) ") {
+            return None;
+        }
+        if let Some(callee) = callee {
+            return Some(format!("install {callee}"));
+        }
+        let (_, advice) = output.split_once("to add it: hostctl endpoint add ")?;
+        Some(format!("endpoint {}", advice.split_whitespace().next()?))
+    }
+}
+
+fn joined(lines: &[String], if_none: &str) -> String {
+    if lines.is_empty() {
+        if_none.to_owned()
+    } else {
+        lines.join("\n")
+    }
+}
+
+/// `failed [ENDPOINT]`
+fn failed(host: &Host, endpoint: Option<&str>) -> Line {
+    let endpoints = outbox::chosen(host, endpoint)?;
+    let timers = host
+        .failed_timers()
+        .into_iter()
+        .filter(|_| endpoint.is_none());
+    let timers = timers.map(|timer| format!("{} {}: {}", timer.name(), timer.code, timer.message));
+    let lines: Vec<_> = timers.chain(outbox::failed(host, &endpoints)).collect();
+    Ok(joined(
+        &lines,
+        if endpoints.is_empty() {
+            "no failed timers"
+        } else {
+            "nothing has failed"
+        },
+    ))
+}
+
+/// `retry [ENDPOINT]`
+fn retry(host: &mut Host, endpoint: Option<&str>) -> Line {
+    let endpoints = outbox::chosen(host, endpoint)?;
+    let timers = if endpoint.is_none() {
+        host.retry_timers()
+    } else {
+        0
+    };
+    let mut lines = outbox::retry(host, &endpoints);
+    if timers > 0 || lines.is_empty() {
+        lines.insert(0, format!("{timers} due again"));
+    }
+    Ok(lines.join("\n"))
+}
+
+/// `log.append audit hello -> (integer) 0`, indented by its depth.
+fn show_call(call: &Call) -> String {
+    let mut words = vec![format!("{}.{}", call.plugin, call.command)];
+    let shown = |argument: &Option<Vec<u8>>| {
+        argument
+            .as_deref()
+            .map_or_else(|| "(secret)".to_owned(), show_bytes)
+    };
+    words.extend(call.arguments.iter().map(shown));
+    let has_secret = call.arguments.contains(&None);
+    words.extend([
+        "->".to_owned(),
+        if has_secret {
+            without_text(&call.outcome)
+        } else {
+            show(&call.outcome)
+        },
+    ]);
+    if call.outcome.is_ok() && !call.took_effect {
+        words.push("(rolled back)".to_owned());
+    }
+    let margin = "  ".repeat(call.depth - 1);
+    let text = words.join(" ").replace('\n', &format!("\n{margin}    "));
+    format!("{margin}{text}")
+}
+
+/// An outcome without the parts that may repeat a secret argument.
+fn without_text(outcome: &Outcome) -> String {
+    const HIDDEN: &str = "(not shown)";
+    match outcome {
+        Ok(Reply::Text(_) | Reply::Bytes(_) | Reply::Array(_) | Reply::Map(_)) => HIDDEN.to_owned(),
+        Ok(_) => show(outcome),
+        Err(rejection) => {
+            let mut rejection = rejection.clone();
+            HIDDEN.clone_into(&mut rejection.message);
+            show(&Err(rejection))
+        }
+    }
+}

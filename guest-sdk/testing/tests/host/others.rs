@@ -1,0 +1,101 @@
+//! Calls of other plugins and requests to endpoints, in scripts and in Rust.
+
+use std::path::{Path, PathBuf};
+
+use hostd_testing::{Host, RejectionCode, Reply, RequestState, run_script, run_scripts};
+
+use crate::fixture;
+
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+}
+
+/// Runs the scripts of a fixture, and checks that a page shows its code and one of its scripts as they are.
+fn assert_example(page: &str, name: &str, script: &str) {
+    let directory = root().join("tests/fixtures").join(name);
+    run_scripts(&fixture(name), directory.join("tests/scripts"));
+    let read = |file: PathBuf| std::fs::read_to_string(file).unwrap();
+    let page = read(root().join(page));
+    let code = read(directory.join("src/lib.rs"));
+    let code = &code[code.find("use hostd_sdk").unwrap()..];
+    assert!(page.contains(code), "the page has other code than {name}");
+    let script = read(directory.join("tests/scripts").join(script));
+    assert!(
+        page.contains(&script),
+        "the page has another script than {name}"
+    );
+}
+
+#[test]
+fn the_example_of_calls_works() {
+    assert_example(
+        "docs/plugins/calls.md",
+        "desk",
+        "a_visitor_gets_a_number.script",
+    );
+}
+
+#[test]
+fn the_example_of_the_outbox_works() {
+    assert_example(
+        "docs/plugins/outbox.md",
+        "checkout",
+        "an_order_is_charged.script",
+    );
+}
+
+#[test]
+fn a_plugin_that_is_not_found_says_what_to_do() {
+    let script = Path::new(env!("CARGO_TARGET_TMPDIR")).join("missing_plugins.script");
+    std::fs::write(
+        &script,
+        "! install nothing\n! install ./nothing.wasm\n---\n",
+    )
+    .unwrap();
+    let now = run_script(&fixture("desk"), &script).unwrap().now;
+    assert!(
+        now.starts_with("! install nothing\n! install ./nothing.wasm\n---\n"),
+        "{now}"
+    );
+    assert!(
+        now.contains("such as ../nothing\n") && now.contains("is relative to"),
+        "{now}"
+    );
+}
+
+#[test]
+fn a_request_ends_once_and_keeps_its_key_when_it_is_retried() {
+    let mut host = Host::new(&fixture("checkout"));
+    host.add_endpoint("payments").unwrap();
+    host.call("pay", &["7", "900"]).unwrap();
+    let request = host.requests().remove(0);
+    assert!(host.fail(&request).is_err());
+    assert_eq!(
+        host.failed_requests("payments")[0].state,
+        RequestState::DeliveryFailed
+    );
+    assert_eq!(host.retry_request("payments", request.id), Ok(Reply::Nil));
+    assert_eq!(host.requests(), std::slice::from_ref(&request));
+    assert_eq!(host.respond(&request, 402, ""), Ok(Reply::Ok));
+    let again = host.respond(&request, 200, r#"{"id": "ch_1"}"#);
+    assert_eq!(again.unwrap_err().code, RejectionCode::NotFound);
+    assert_eq!(
+        host.call("status", &["7"]),
+        Ok(Reply::Text("declined".into()))
+    );
+}
+
+#[test]
+fn a_plugin_imports_only_what_it_uses() {
+    let imports = |component: &[u8]| {
+        ["calls", "outbox", "typed"].map(|interface| {
+            let name = format!("hostd:plugin/{interface}@");
+            component
+                .windows(name.len())
+                .any(|bytes| bytes == name.as_bytes())
+        })
+    };
+    assert_eq!(imports(&fixture("desk")), [true, false, true]);
+    assert_eq!(imports(&fixture("checkout")), [false, true, true]);
+    assert_eq!(imports(&hostd_testing::plugin("ticket")), [false; 3]);
+}
