@@ -131,7 +131,7 @@ impl Methods {
                 .push(Step::parse(method, &attribute, &self.steps)?),
             Role::Response => {
                 self.responses
-                    .push(Response::parse(method, &attribute, &self.responses)?)
+                    .push(Response::parse(method, &attribute, &self.responses)?);
             }
             Role::MigrateKey if !matches!(attribute.meta, syn::Meta::Path(_)) => {
                 self.conversions

@@ -243,7 +243,9 @@ impl Shape {
             let name = field.name();
             match self.kind {
                 Kind::Record => quote!(fields.take(#name)?),
-                _ => quote!(::hostd_sdk::FromReply::from_reply(#binding)?),
+                Kind::Transparent | Kind::Tuple => {
+                    quote!(::hostd_sdk::FromReply::from_reply(#binding)?)
+                }
             }
         });
         quote!({
