@@ -63,11 +63,10 @@ fn is_handler(record: &CallRecord) -> bool {
 
 /// What ran, without secrets. A handler's details begin with its plugin.
 pub(super) fn logged(plugins: &Catalogue, record: &CallRecord) -> Logged {
-    let plugin = record.plugin.as_deref();
-    let owner = plugin.unwrap_or("-");
+    let owner = record.plugin.as_deref().unwrap_or("-");
     match &record.called {
         Called::Command { name, arguments } => {
-            let principal = record.principal.clone();
+            let (principal, plugin) = (record.principal.clone(), scope(plugins, record, name));
             call(plugins, principal, plugin, name.clone(), arguments.clone())
         }
         Called::Timer(id) => {
@@ -87,22 +86,38 @@ pub(super) fn nested<'a>(
     record: &'a CallRecord,
 ) -> impl Iterator<Item = (Logged, Outcome, u64)> {
     let hides_outcomes = has_secret(plugins, record);
-    // The plugins that wait for a call, each with whether it may know a secret.
     let outermost = record.plugin.as_deref().unwrap_or_default();
-    let mut callers = vec![(outermost, is_given_secret(plugins, record))];
-    record.nested.iter().map(move |inner| {
-        callers.truncate(inner.depth);
-        let (caller, knows_secret) = callers.last().copied().unwrap_or(("", true));
-        let (plugin, command) = (Some(inner.plugin.as_str()), &inner.command);
-        let passes_secret = knows_secret || takes_secret(plugins, plugin, command);
-        callers.push((callee(inner), passes_secret));
-        let (principal, arguments) = (format!("plugin:{caller}"), inner.arguments.clone());
-        let mut logged = call(plugins, principal, plugin, command.clone(), arguments);
-        if knows_secret && let Logged::Call { arguments, .. } = &mut logged {
-            arguments.fill(None);
-        }
-        let outcome = without_secret_fields(plugins, plugin, command, inner.outcome.clone());
-        (logged, shown_outcome(outcome, hides_outcomes), inner.fuel)
+    let outermost = (outermost, is_given_secret(plugins, record));
+    let is_secret = |call: &NestedCall| takes_secret(plugins, Some(&call.plugin), &call.command);
+    with_callers(outermost, &record.nested, is_secret).map(
+        move |(inner, (caller, knows_secret))| {
+            let (plugin, command) = (Some(inner.plugin.as_str()), &inner.command);
+            let (principal, arguments) = (format!("plugin:{caller}"), inner.arguments.clone());
+            let mut logged = call(plugins, principal, plugin, command.clone(), arguments);
+            if knows_secret && let Logged::Call { arguments, .. } = &mut logged {
+                arguments.fill(None);
+            }
+            let outcome = without_secret_fields(plugins, plugin, command, inner.outcome.clone());
+            (logged, shown_outcome(outcome, hides_outcomes), inner.fuel)
+        },
+    )
+}
+
+/// A plugin that makes a call, and whether it or one of its callers was given a secret argument.
+type Caller<'a> = (&'a str, bool);
+
+/// Each call with the plugin that has made it.
+fn with_callers<'a>(
+    outermost: Caller<'a>,
+    calls: &'a [NestedCall],
+    takes_secret: impl Fn(&NestedCall) -> bool,
+) -> impl Iterator<Item = (&'a NestedCall, Caller<'a>)> {
+    let mut waiting = vec![outermost];
+    calls.iter().map(move |call| {
+        waiting.truncate(call.depth);
+        let caller = waiting.last().copied().unwrap_or(outermost);
+        waiting.push((callee(call), caller.1 || takes_secret(call)));
+        (call, caller)
     })
 }
 
@@ -125,9 +140,55 @@ pub(super) fn has_secret(plugins: &Catalogue, record: &CallRecord) -> bool {
         || nested.any(|call| takes_secret(plugins, Some(&call.plugin), &call.command))
 }
 
+/// The plugin in which a command is looked up; `None` if the client has put it into the name, as in `kv.get`.
+pub(super) fn scope<'a>(
+    plugins: &Catalogue,
+    record: &'a CallRecord,
+    name: &str,
+) -> Option<&'a str> {
+    let plugin = record.plugin.as_deref();
+    plugin.filter(|_| plugins.described(plugin, name).is_some())
+}
+
 fn is_given_secret(plugins: &Catalogue, record: &CallRecord) -> bool {
     match &record.called {
-        Called::Command { name, .. } => takes_secret(plugins, record.plugin.as_deref(), name),
+        Called::Command { name, .. } => takes_secret(plugins, scope(plugins, record, name), name),
         Called::Timer(_) | Called::Handler { .. } => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hostd_protocol::Reply;
+
+    use super::*;
+
+    #[test]
+    fn a_secret_is_known_to_all_calls_below_the_one_that_takes_it() {
+        let calls = [(1, "vault@2"), (2, "log"), (3, "kv"), (1, "ticket")];
+        let calls = calls.map(|(depth, plugin)| NestedCall {
+            depth,
+            plugin: plugin.into(),
+            command: "run".into(),
+            arguments: Vec::new(),
+            outcome: Ok(Reply::Ok),
+            fuel: 0,
+            writes: Vec::new(),
+            took_effect: true,
+        });
+        let callers = |is_secret| -> Vec<_> {
+            let all = with_callers(("shop", is_secret), &calls, |call| callee(call) == "vault");
+            all.map(|(_, caller)| caller).collect()
+        };
+        assert_eq!(
+            callers(false),
+            [
+                ("shop", false),
+                ("vault", true),
+                ("log", true),
+                ("shop", false)
+            ]
+        );
+        assert!(callers(true).iter().all(|(_, knows_secret)| *knows_secret));
     }
 }

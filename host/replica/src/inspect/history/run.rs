@@ -59,7 +59,8 @@ impl Run {
         let outcome = self.record.outcome.clone();
         match &self.record.called {
             Called::Command { name, .. } => {
-                without_secret_fields(&self.plugins, self.record.plugin.as_deref(), name, outcome)
+                let plugin = inner::scope(&self.plugins, &self.record, name);
+                without_secret_fields(&self.plugins, plugin, name, outcome)
             }
             Called::Timer(_) | Called::Handler { .. } => outcome,
         }
