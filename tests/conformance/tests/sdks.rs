@@ -4,12 +4,14 @@ mod support;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context as _, Result, ensure};
 use cluster_tests::{
     Artifacts, CHECKPOINT_PATIENCE, Cluster, Hostctl, PATIENCE, Signal, Tool, free_address, has,
     target_directory, wait_for, workspace_root,
 };
+use serde_json::json;
 use support::{copy_sources, run};
 use tempfile::TempDir;
 
@@ -65,6 +67,13 @@ fn build(directory: &Path, place: &Path) -> Result<String> {
     Ok(file)
 }
 
+fn build_fixture(sdk: Sdk, name: &str, place: &Path) -> Result<String> {
+    // Two tests build the same fixture, and npm cannot install into one directory twice at a time.
+    static BUILDING: Mutex<()> = Mutex::new(());
+    let _turn = BUILDING.lock().unwrap_or_else(PoisonError::into_inner);
+    build(&sdk.directory().join("test/fixtures").join(name), place)
+}
+
 #[test]
 fn a_running_plugin_in_rust_is_upgraded_to_its_twins_without_a_migration() -> Result<()> {
     if !has(&[GO.tool, TYPESCRIPT.tool]) {
@@ -109,6 +118,53 @@ fn a_running_plugin_in_rust_is_upgraded_to_its_twins_without_a_migration() -> Re
             "{top}"
         );
     }
+    Ok(())
+}
+
+/// The chain is `caller` in Rust, `features` in Go, `stress` in TypeScript, and `orders` in Rust.
+#[test]
+fn nested_calls_pass_records_and_failures_through_all_languages() -> Result<()> {
+    if !has(&[GO.tool, TYPESCRIPT.tool]) {
+        return Ok(());
+    }
+    let cluster = Cluster::of(1, &["orders"])?;
+    let hostctl = cluster.hostctl().timeout("2m");
+    for (sdk, name) in [(TYPESCRIPT, "stress"), (GO, "features")] {
+        let file = build_fixture(sdk, name, cluster.directory())?;
+        hostctl.ok(["plugin", "install", &file])?;
+    }
+    // Tests choose the callees of this fixture by exchanging names in its bytes.
+    let mut caller = std::fs::read(Artifacts::locate()?.plugin("caller")?)?;
+    for start in 0..caller.len() {
+        if caller[start..].starts_with(b"relay-a.look") {
+            caller[start..][..12].copy_from_slice(b"features.run");
+        }
+    }
+    let file = cluster.directory().join("caller.wasm");
+    std::fs::write(&file, caller)?;
+    hostctl.ok(["plugin", "install", &file.to_string_lossy()])?;
+
+    let draft = |total: u32| json!({"customer": "ada", "total": total, "email": "a@example.com"});
+    let place = |step: &str, total: u32| {
+        let draft = draft(total).to_string();
+        let call = ["-o", "json", "call", "relay-x.run"];
+        hostctl.run(call.iter().chain(&[step, "features.run", "[", &draft, "]"]))
+    };
+    let reply = |step, total| -> Result<serde_json::Value> {
+        Ok(serde_json::from_str(&place(step, total)?.ok()?)?)
+    };
+    let callers = ["plugin:features", "plugin:relay-x"];
+    let placed = |id: u64| json!([{"id": id, "draft": draft(5), "callers": callers}]);
+
+    assert_eq!(reply("call", 5)?, placed(1));
+    assert_eq!(reply("try", 0)?, json!(["!free"]));
+    assert_eq!(reply("try", 13)?, json!(["!trapped"]));
+    for (total, message) in [(0, "nothing is free"), (13, "RangeError: unlucky")] {
+        let output = place("call", total)?;
+        ensure!(output.stderr.contains(message), "{}", output.stderr);
+    }
+    // The orders of the calls that failed are gone, and the plugin that trapped runs again.
+    assert_eq!(reply("call", 5)?, placed(2));
     Ok(())
 }
 
@@ -174,8 +230,7 @@ fn all_nodes_compute_the_same(sdk: Sdk) -> Result<()> {
     let calls =
         std::env::var("HOSTD_TEST_CALLS").map_or(Ok(24_000), |calls| calls.parse::<u64>())?;
     let mut cluster = Cluster::of(1, &["kv"])?;
-    let fixture = sdk.directory().join("test/fixtures/stress");
-    let file = build(&fixture, cluster.directory())?;
+    let file = build_fixture(sdk, "stress", cluster.directory())?;
     cluster
         .hostctl()
         .timeout("2m")
