@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use hostd_gateway::{Caller, Credential, KEY_EVENTS, Require};
-use hostd_machine::policy::{Action, decide, user_of};
+use hostd_machine::policy::{Action, decide, is_reserved, user_of};
 use hostd_protocol::text::one_line;
 use hostd_protocol::{Failure, FailureCode, Policy, Request, Subject, Watch};
 use humantime::format_rfc3339_seconds;
@@ -83,10 +83,18 @@ impl Logins {
 }
 
 /// Checks that the certificate or secret with which a client has authenticated is still valid. Certificates can be revoked.
-/// Users can be removed, and can get new secrets.
-pub(crate) fn check_credential(policy: &Policy, caller: &Caller) -> Result<(), Failure> {
+/// Users can be removed, and can get new secrets. Names of plugins were once free for users, and another CA can issue any name.
+pub(crate) fn check_credential(
+    policy: &Policy,
+    cluster_version: u32,
+    caller: &Caller,
+) -> Result<(), Failure> {
     let name = &*caller.identity;
     let message = match caller.credential {
+        _ if is_reserved(name, cluster_version) => format!(
+            "'{}' is the identity of a plugin, and no client can have it; use a user or a certificate with another name",
+            one_line(name)
+        ),
         Some(Credential::Secret(digest)) if policy.users.get(name) != Some(&digest) => {
             "the password or token that this client logged in with is no longer valid".to_owned()
         }
@@ -188,6 +196,7 @@ pub(crate) fn permit_watch(policy: &Policy, identity: &str, watch: &Watch) -> Re
 
 #[cfg(test)]
 mod tests {
+    use hostd_machine::VERSION_CALLS;
     use hostd_protocol::Grant;
 
     use super::*;
@@ -248,10 +257,13 @@ mod tests {
         let access = access(HERE, Some("password"), Require::Nothing);
         let authenticate = |name, secret| {
             let caller = access.authenticate(&policy, HERE.parse().unwrap(), name, secret)?;
-            assert_eq!(check_credential(&policy, &caller), Ok(()));
+            assert_eq!(check_credential(&policy, VERSION_CALLS, &caller), Ok(()));
             let nobody = Policy::default();
             let stays = &*caller.identity == DEFAULT_IDENTITY;
-            assert_eq!(check_credential(&nobody, &caller).is_ok(), stays);
+            assert_eq!(
+                check_credential(&nobody, VERSION_CALLS, &caller).is_ok(),
+                stays
+            );
             Some(caller.identity)
         };
         assert_eq!(authenticate(None, "password").as_deref(), Some("default"));
@@ -278,6 +290,25 @@ mod tests {
     }
 
     #[test]
+    fn no_client_has_the_identity_of_a_plugin_once_plugins_can_call() {
+        let mut policy = Policy::default();
+        policy.users.insert("plugin:shop".into(), [7; 32]);
+        for credential in [Credential::Secret([7; 32]), Credential::Certificate(1)] {
+            let caller = Caller {
+                identity: "plugin:shop".into(),
+                from: HERE.parse().unwrap(),
+                credential: Some(credential),
+            };
+            assert_eq!(
+                check_credential(&policy, VERSION_CALLS - 1, &caller),
+                Ok(())
+            );
+            let refused = check_credential(&policy, VERSION_CALLS, &caller).unwrap_err();
+            assert_eq!(refused.code, FailureCode::Unauthenticated);
+        }
+    }
+
+    #[test]
     fn a_revoked_certificate_is_refused_with_the_next_step() {
         let mut policy = Policy::default();
         policy.revoked.insert("alice".into(), 1_795_323_597);
@@ -287,7 +318,7 @@ mod tests {
                 from: HERE.parse().unwrap(),
                 credential: Some(Credential::Certificate(issued)),
             };
-            check_credential(&policy, &caller).map_err(|failure| failure.message)
+            check_credential(&policy, VERSION_CALLS, &caller).map_err(|failure| failure.message)
         };
         assert_eq!(
             check("alice", 1_795_323_597).unwrap_err(),

@@ -50,8 +50,9 @@ impl Watching {
             replica.read_barrier(Instant::now() + CATCH_UP).await?;
         }
         let permitted = || {
-            let policy = Arc::clone(views.latest().policy());
-            check_credential(&policy, caller)?;
+            let view = views.latest();
+            let policy = Arc::clone(view.policy());
+            check_credential(&policy, view.cluster_version(), caller)?;
             permit_watch(&policy, &caller.identity, &watch).map(|()| policy)
         };
         let policy = match permitted() {
@@ -78,7 +79,7 @@ impl Watching {
         let view = self.views.latest();
         if !Arc::ptr_eq(view.policy(), &self.policy) {
             self.policy = Arc::clone(view.policy());
-            check_credential(&self.policy, &self.caller)?;
+            check_credential(&self.policy, view.cluster_version(), &self.caller)?;
             permit_watch(&self.policy, &self.caller.identity, &self.watch)?;
         }
         Ok(())

@@ -15,7 +15,7 @@ use hostd_protocol::{
 use hostd_schema::CommandSpec;
 use serde_bytes::ByteBuf;
 
-use crate::cluster_version::VERSION_SCHEMA;
+use crate::cluster_version::{VERSION_CALLS, VERSION_SCHEMA};
 use crate::revoked;
 
 /// In place of a plugin's name, for all of them.
@@ -23,6 +23,22 @@ pub const EVERY_PLUGIN: &str = "*";
 
 /// What the identity of a plugin that calls another one begins with. Its name follows.
 pub const PLUGIN_PREFIX: &str = "plugin:";
+
+/// Whether only a plugin can have this identity, in a cluster of this version.
+pub fn is_reserved(identity: &str, cluster_version: u32) -> bool {
+    cluster_version >= VERSION_CALLS && identity.starts_with(PLUGIN_PREFIX)
+}
+
+/// Refuses a name that [is reserved](is_reserved), for a client or for a new user.
+pub(crate) fn check_not_reserved(identity: &str, cluster_version: u32) -> Result<(), Rejection> {
+    if !is_reserved(identity, cluster_version) {
+        return Ok(());
+    }
+    Err(Rejection::new(
+        RejectionCode::PermissionDenied,
+        format!("names that begin with '{PLUGIN_PREFIX}' are those of plugins; choose another one"),
+    ))
+}
 
 /// An action that needs permission.
 #[derive(Clone, Copy, Debug)]

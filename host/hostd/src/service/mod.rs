@@ -6,6 +6,7 @@ mod changes;
 mod deduplicate;
 mod frontend;
 mod key_versions;
+mod outbox;
 mod query;
 mod requests;
 mod scan;
@@ -20,6 +21,7 @@ use std::time::Duration;
 
 use hostd_gateway::Caller;
 use hostd_machine::{Fault, View, Views};
+use hostd_outbox::Outbox;
 use hostd_pki::CurrentCredentials;
 use hostd_protocol::{Call, CallError, Failure, FailureCode, Outcome, Request};
 use hostd_replica::{MeasureDiskSpace, Replica};
@@ -63,6 +65,7 @@ pub(crate) struct Service {
     serving: Arc<AtomicU8>,
     long_queries: FairQueue,
     calls: Calls,
+    outbox: Outbox,
     sessions: Arc<sessions::Sessions>,
     /// Is told of each read, for `hostd dev`.
     read_sink: Option<ReadSink>,
@@ -89,6 +92,7 @@ impl Service {
         audit: AuditLog,
         credentials: CurrentCredentials,
         room: MeasureDiskSpace,
+        outbox: Outbox,
     ) -> Self {
         let views = replica.views();
         let issuer = Issuer::open(&replica, config);
@@ -113,6 +117,7 @@ impl Service {
             redirect: config.redirect,
             long_queries,
             calls: Calls::default(),
+            outbox,
             sessions: Arc::default(),
             read_sink: None,
         }
@@ -191,7 +196,8 @@ impl Service {
         if caller.credential.is_none() {
             return Ok(());
         }
-        check_credential(self.views.latest().policy(), caller)
+        let view = self.views.latest();
+        check_credential(view.policy(), view.cluster_version(), caller)
     }
 
     /// Waits a moment until a request can be answered. Questions about this node are answered before it is a member, and

@@ -386,7 +386,7 @@ impl Service {
 /// result counts.
 fn check(view: &View, call: &ResolvedCall, submission: &Submission<'_>) -> Result<(), CallError> {
     let (caller, arguments) = (submission.caller, &call.call.arguments);
-    check_credential(view.policy(), caller)?;
+    check_credential(view.policy(), view.cluster_version(), caller)?;
     permit_entry(view.policy(), &caller.identity)?;
     let command = call.command.as_ref().map_err(Rejection::clone)?;
     view.authorize(&caller.identity, &command.spec, arguments)?;

@@ -11,7 +11,6 @@ use serde_bytes::ByteBuf;
 
 use super::commit::Ran;
 use super::{Called, Machine};
-use crate::Fault;
 use crate::callees::Callees;
 use crate::catalogue::{Catalogue, Installed, Target};
 use crate::cluster_version::VERSION_SCHEMA;
@@ -23,6 +22,7 @@ use crate::sandbox::{
 };
 use crate::sessions::{Admission, fingerprint};
 use crate::state::State;
+use crate::{Fault, policy};
 
 /// A call, as it is in the log.
 pub(super) struct Call<'a> {
@@ -147,7 +147,12 @@ impl Machine {
             Err(rejection) => return Ok(Err(rejection)),
         };
         let mut arguments = call.arguments;
-        if self.cluster_version() >= VERSION_SCHEMA {
+        let cluster_version = self.cluster_version();
+        // A node that is behind may have let the client in under the cluster version before.
+        if let Err(rejection) = policy::check_not_reserved(call.principal, cluster_version) {
+            return Ok(Err(rejection));
+        }
+        if cluster_version >= VERSION_SCHEMA {
             match target.typed_arguments(&arguments, self.schema_dates(moment)) {
                 Ok(Some(encoded)) => arguments = encoded,
                 Ok(None) => {}
