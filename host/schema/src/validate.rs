@@ -246,7 +246,7 @@ impl<'a> Validator<'a> {
             _ => return Ok(()),
         };
         Err(format!(
-            "rows, payloads and checked arguments cannot contain {what}"
+            "rows, payloads, contexts and checked arguments cannot contain {what}"
         ))
     }
 

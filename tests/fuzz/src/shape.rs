@@ -48,4 +48,6 @@ pub const EXPORTS: &[(&str, &str, &str)] = &[
     ("cabi_post_waiting-commands", "i", ""),
     ("schema", "", "i"),
     ("cabi_post_schema", "i", ""),
+    ("respond", "iiiiiiiiiii", "i"),
+    ("cabi_post_respond", "i", ""),
 ];

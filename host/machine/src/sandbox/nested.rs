@@ -203,12 +203,13 @@ pub(super) fn call(
     nesting.is_aborted |= result.is_err();
     if let Some(traced) = nesting.traced(traced) {
         traced.fuel = fuel_before - meter.left();
-        match &result {
-            Ok(outcome) => traced.outcome = outcome.clone(),
-            Err(error) if error.is::<Rejection>() => {
-                traced.outcome = Err(error.downcast_ref().cloned().expect("it is one"));
-            }
-            Err(_) => {}
+        let outcome = match &result {
+            Ok(outcome) => Some(outcome.clone()),
+            Err(error) => error.downcast_ref().cloned().map(Err),
+        };
+        // After a fault nobody reads the trace.
+        if let Some(outcome) = outcome {
+            traced.outcome = outcome;
         }
     }
     result

@@ -258,6 +258,48 @@ mod tests {
         slots.take(Purpose::Describe).unwrap();
     }
 
+    /// Returns when a thread waits for a slot.
+    fn until_wanted(slots: &Slots) {
+        while !slots.is_wanted.load(Ordering::SeqCst) {
+            std::thread::yield_now();
+        }
+    }
+
+    #[test]
+    fn queries_that_need_several_slots_take_turns() {
+        let slots = Arc::new(Slots::new(4));
+        let _log = slots.take(Purpose::Log).unwrap();
+        assert!(slots.take_for_query(4).is_none());
+        let running = slots.take_for_query(3).unwrap();
+        std::thread::scope(|scope| {
+            for _ in 0..4 {
+                scope.spawn(|| (0..100).for_each(|_| drop(slots.take_for_query(3).unwrap())));
+            }
+            until_wanted(&slots);
+            drop(running);
+        });
+    }
+
+    #[test]
+    fn a_query_gives_up_the_slots_that_it_has_collected_when_the_log_needs_them() {
+        let slots = Arc::new(Slots::new(3));
+        let running = slots.take(Purpose::Query).unwrap();
+        let describing = slots.take(Purpose::Describe).unwrap();
+        std::thread::scope(|scope| {
+            let query = scope.spawn(|| slots.take_for_query(3).is_some());
+            until_wanted(&slots);
+            drop(running);
+            let log = scope.spawn(|| [Purpose::Log; 2].map(|purpose| slots.take(purpose).unwrap()));
+            while slots.usage.lock().waiting[Purpose::Log as usize] == 0 && !log.is_finished() {
+                std::thread::yield_now();
+            }
+            // Until here the query cannot have all three, and from here on the log comes first.
+            drop(describing);
+            let _taken = log.join().unwrap();
+            assert!(!query.join().unwrap());
+        });
+    }
+
     #[test]
     fn the_log_waits_for_a_replay_or_a_query_and_comes_before_other_queries() {
         for purposes in [&[Purpose::Replay][..], &[Purpose::Query; 2]] {

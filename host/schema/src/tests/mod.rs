@@ -2,6 +2,7 @@
 
 mod arguments;
 mod encodings;
+mod nested;
 mod validation;
 
 use hostd_protocol::{Access, ArgumentKind, ArgumentType, CommandDescription, PluginDescription};

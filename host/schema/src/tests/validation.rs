@@ -26,6 +26,31 @@ fn errors_name_the_place() {
             "the schema is larger than 1 MiB",
         ),
         (json!({"tables": 1}), "the schema is malformed"),
+        (json!({"calls": ["get"]}), "call `get`: it must be"),
+        (
+            json!({"calls": ["kv@3.get"]}),
+            "call `kv@3.get`: it must be",
+        ),
+        (
+            json!({"calls": ["shop.run"]}),
+            "call `shop.run`: a plugin cannot",
+        ),
+        (
+            json!({"calls": ["a.b", "a.b"]}),
+            "there are two calls `a.b`",
+        ),
+        (
+            json!({"calls": vec!["a.b"; 257]}),
+            "there are more than 256 calls",
+        ),
+        (
+            json!({"handlers": [{"context": "u8"}]}),
+            "handler ``: a name must",
+        ),
+        (
+            json!({"handlers": [{"name": "paid"}]}),
+            "handler `paid`: rows, payloads, contexts",
+        ),
         (
             json!({"name": "other"}),
             "`name` differs from the description",
