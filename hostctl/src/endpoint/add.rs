@@ -20,7 +20,7 @@ Examples:
   hostctl endpoint add payments https://pay.example.org/v1 --plugin shop \\
       --secret-header Authorization=payments-token --concurrency 8
 
-SECRET is the name of a file in the directory that `hostd --endpoint-secrets` names, on every node. The cluster stores \
+FILE is the name of a file in the directory that `hostd --endpoint-secrets` names, on every node. The cluster stores \
 only that name.
 
 A request is tried again after no connection, a timeout, and the statuses 408, 425, 429 and 5xx. Redirects are not \
@@ -45,16 +45,16 @@ pub(crate) struct Add {
     #[arg(long = "header", value_name = "NAME: VALUE")]
     headers: Vec<String>,
     /// A header whose value each node reads from a file
-    #[arg(long = "secret-header", value_name = "NAME=SECRET")]
+    #[arg(long = "secret-header", value_name = "NAME=FILE")]
     secret_headers: Vec<String>,
     /// Sign requests by the Standard Webhooks convention, with each whsec_ line of this file
-    #[arg(long, value_name = "SECRET")]
+    #[arg(long, value_name = "FILE")]
     sign_with: Option<String>,
     /// Trust the certificates in this local file instead of the system's
-    #[arg(long = "ca", value_name = "FILE")]
+    #[arg(long = "ca", value_name = "PATH")]
     authority: Option<PathBuf>,
     /// Show the server the certificate and key in this file, in PEM
-    #[arg(long, value_name = "SECRET")]
+    #[arg(long, value_name = "FILE")]
     client_certificate: Option<String>,
     /// Requests that are sent at the same time [default: 64]
     #[arg(long, value_name = "N")]
