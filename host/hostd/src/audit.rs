@@ -187,6 +187,7 @@ pub(crate) fn other(request: &Request) -> &'static str {
         Request::Schema { .. } => "plugin schema",
         Request::Rows(_) => "data",
         Request::Metrics => "metrics",
+        Request::Endpoints => "endpoint list",
         Request::Raft | Request::Clock | Request::Cluster => "cluster",
         Request::OpenSession | Request::CloseSession { .. } => "session",
         Request::Barrier { .. } => "barrier",
@@ -211,6 +212,8 @@ pub(crate) fn subject(request: &Request) -> Option<String> {
         Request::Revoked => "pki revoked".into(),
         Request::FailedTimers { .. } => "timer list".into(),
         Request::ChangeTimers(change) => format!("timer {} {}", change.verb(), change.subject()),
+        Request::Outbox(_) => "outbox list".into(),
+        Request::ChangeOutbox(change) => format!("{} {}", change.verb(), change.subject()),
         Request::Token(TokenRequest::List) => "token list".into(),
         Request::Token(TokenRequest::Change(change)) => match change {
             TokenChange::Create { id, .. } => format!("token create {id}"),
@@ -242,8 +245,6 @@ pub(crate) fn subject(request: &Request) -> Option<String> {
         | Request::Rows(_)
         | Request::FailedTimerCounts
         | Request::Endpoints
-        | Request::Outbox(_)
-        | Request::ChangeOutbox(_)
         | Request::Watch(_) => return None,
     })
 }

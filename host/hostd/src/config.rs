@@ -57,6 +57,8 @@ pub struct Config {
     pub cors: Vec<Origin>,
     /// The plugin that RESP clients mean by a command's name alone, if it has that command and others have it too.
     pub redis_plugin: Option<String>,
+    /// The directory of the files that endpoints name: secret headers, signing secrets and client certificates.
+    pub endpoint_secrets: Option<PathBuf>,
     /// Size of the newest changes that are kept for watchers, in memory and on disk.
     pub watch_bytes: usize,
     /// Behave like an older hostd that supports no newer cluster version than this.
@@ -90,6 +92,7 @@ impl Config {
             redirect: None,
             cors: Vec::new(),
             redis_plugin: None,
+            endpoint_secrets: None,
             watch_bytes: WATCH_BYTES,
             rules_max: None,
             client_memory_bytes: Limits::default().memory_bytes_max,

@@ -7,11 +7,13 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use hostd_gateway::{Caller, Catalogue as _, Gateway, Limits, Listeners, Settings, Submission};
 use hostd_machine::Engine;
+use hostd_outbox::{Dispatcher, HttpTransport, Offline, Transport};
 use hostd_pki::CurrentCredentials;
 use hostd_protocol::{
     Call, CallError, Consistency, Failure, FailureCode, NodeId, PluginChange, Rejection,
     RejectionCode, Reply, UPLOAD_CHUNK_BYTES,
 };
+use hostd_replica::WriterMode;
 use hostd_schema::ResolvedCall;
 use tokio::time::Instant;
 
@@ -23,7 +25,7 @@ use crate::plugins::PluginFile;
 use crate::reload::{Hangup, Reload};
 use crate::service::{ReadSink, Service};
 use crate::start_error::StartError;
-use crate::{enroll, plugins, policy, recover, replication, restore};
+use crate::{endpoint_secrets, enroll, plugins, policy, recover, replication, restore};
 
 /// How long a node that stops waits for another one to take over leadership, and again for requests under way.
 const STOP_GRACE: Duration = Duration::from_secs(5);
@@ -42,6 +44,7 @@ pub struct Node {
     cluster: String,
     service: Service,
     gateway: Gateway,
+    outbox: Dispatcher,
     replica: hostd_replica::Replica,
     endpoint: quinn::Endpoint,
     /// Reads certificates again when they change on disk.
@@ -65,6 +68,7 @@ impl Node {
     async fn open(config: Config) -> Result<Self, StartError> {
         let hangup = Hangup::listen();
         config.check_addresses(crate::data_dir::has_state(&config.data, config.node_id))?;
+        endpoint_secrets::check(&config)?;
         let engine = Engine::new()?.keep_compiled(data_dir::compiled(&config.data));
         let engine = Arc::new(match config.rules_max {
             Some(newest) => engine.up_to_cluster_version(newest),
@@ -114,22 +118,46 @@ impl Node {
     }
 
     /// As [`Node::start`], with the given disk, network and clocks. It uses only the settings that concern the cluster.
-    /// The environment's directory must have a directory `incoming`.
+    /// The environment's directory must have a directory `incoming`. A node without threads of its own ([`WriterMode::Task`])
+    /// is a simulated one, and sends no requests of the outbox: see [`Node::start_with_transport`].
     #[inline(never)]
     pub fn start_on(
         config: &Config,
         files: Vec<PluginFile>,
         environment: Environment,
     ) -> BoxFuture<'_, Result<Self, StartError>> {
-        Box::pin(Self::start_with(config, files, environment, None))
+        Box::pin(Self::start_with(config, files, environment, None, None))
+    }
+
+    /// As [`Node::start_on`], with the given transport for the requests of the outbox.
+    #[inline(never)]
+    pub fn start_with_transport(
+        config: &Config,
+        files: Vec<PluginFile>,
+        environment: Environment,
+        transport: Arc<dyn Transport>,
+    ) -> BoxFuture<'_, Result<Self, StartError>> {
+        Box::pin(Self::start_with(
+            config,
+            files,
+            environment,
+            Some(transport),
+            None,
+        ))
     }
 
     pub(crate) async fn start_with(
         config: &Config,
         files: Vec<PluginFile>,
         environment: Environment,
+        transport: Option<Arc<dyn Transport>>,
         reads: Option<ReadSink>,
     ) -> Result<Self, StartError> {
+        let transport = transport.unwrap_or_else(|| match environment.mode {
+            WriterMode::Thread => Arc::new(HttpTransport::default()),
+            WriterMode::Task(_) => Arc::new(Offline),
+        });
+        let entropy = Arc::clone(&environment.entropy);
         let (doors, audit) = (environment.doors.clone(), environment.audit.clone());
         let (current, room) = (
             environment.credentials.clone(),
@@ -147,7 +175,16 @@ impl Node {
             }
             tracing::info!("--recover: this node's data is good, so nothing is set aside");
         }
-        let mut service = Service::new(replica.clone(), config, audit, current, room);
+        let secrets = config.endpoint_secrets.clone();
+        let outbox = Dispatcher::start(replica.clone(), transport, secrets, entropy);
+        let mut service = Service::new(
+            replica.clone(),
+            config,
+            audit,
+            current,
+            room,
+            outbox.outbox(),
+        );
         if let Some(sink) = reads {
             service = service.with_read_sink(sink);
         }
@@ -185,6 +222,7 @@ impl Node {
             cluster,
             service,
             gateway,
+            outbox,
             replica,
             endpoint,
             _reload: None,
@@ -332,6 +370,7 @@ impl Node {
     }
 
     async fn stop(self) {
+        self.outbox.shutdown().await;
         self.replica.hand_over(STOP_GRACE).await;
         self.gateway.shutdown(STOP_GRACE).await;
         self.replica.shutdown().await;

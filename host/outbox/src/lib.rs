@@ -1,1 +1,29 @@
 //! Sends the HTTP requests of the outbox while this node leads, and logs their responses.
+//!
+//! `dispatcher` runs one `sender` for each endpoint. A sender asks its `schedule` which request is next, gives it the
+//! endpoint's headers and signature (`prepared`), and passes it to the [`Transport`]. `policy` decides whether the result
+//! ends the request; if it does, `responses` logs it. Attempts that are repeated leave nothing in the log.
+//!
+//! Only `http` and `secrets` use sockets, files and threads. The rest needs nothing but tokio's clock and the node's
+//! entropy, so it runs in the simulator. This crate must not know plugins, or who asks about the outbox.
+
+#![forbid(unsafe_code)]
+#![cfg_attr(not(test), warn(clippy::unwrap_used))]
+
+mod dispatcher;
+mod http;
+mod measures;
+mod policy;
+mod prepared;
+mod queue;
+mod responses;
+mod schedule;
+mod secrets;
+mod sender;
+mod signature;
+mod transport;
+
+pub use dispatcher::{Dispatcher, Outbox};
+pub use http::HttpTransport;
+pub use measures::Attempts;
+pub use transport::{Attempt, Client, ClientSettings, Offline, Transport};

@@ -14,6 +14,7 @@
 //! inspect                                       backups, history, dry runs, verification
 //! tasks                                         what runs beside the requests
 //! membership   prepare   enroll   certificates  what the members do together
+//! outbox                                        questions for the leader's sender of the outbox
 //! replica                                       the parts, and the requests of this node's clients
 //! proposer                                      calls become entries
 //! raft                                          what openraft needs: log, state machine, lease
@@ -42,6 +43,7 @@ mod messages;
 pub mod network;
 mod observe;
 mod open;
+mod outbox;
 mod pace;
 mod peers;
 mod prepare;
@@ -70,6 +72,7 @@ pub use inspect::{
 };
 pub use measure::{Distribution, Measures};
 pub use membership::{FormError, Formation};
+pub use messages::{OutboxAnswer, OutboxQuestion, Tried};
 pub use network::quic::QuicTransport;
 pub use open::OpenError;
 pub use pace::{Pace, Work, WriterMode};
@@ -78,7 +81,7 @@ pub use raft::{
     log_store::OpenLogError,
     state_machine::{ReceivedSnapshot, SnapshotData},
 };
-pub use replica::{CertificateWarner, Enroller, Leadership, Reader, Replica};
+pub use replica::{CertificateWarner, Enroller, Leadership, OutboxHooks, Reader, Replica};
 pub use watch::Watching;
 
 // Names that the crate `hostd` has released.

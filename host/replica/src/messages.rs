@@ -16,12 +16,13 @@
 //!
 //! This module must not know who sends the messages, or how.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use hostd_machine::{RowsAnswer, RowsQuestion};
 use hostd_protocol::{
     CertificateWarning, ClockComparison, Command, EngineIdentity, EnrollRequest, Enrolled, Failure,
     FailureCode, MemberChange, NodeId, NodeStatus, Outcome, TimeNs,
+    outbox::{RequestId, Selection},
 };
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
@@ -210,6 +211,37 @@ pub enum PeerRequest {
     },
     /// Any node: which of your certificates need an operator? Sent from cluster version 10 on.
     Certificates,
+    /// The leader: a question for the sender of the outbox. Sent from cluster version 12 on.
+    Outbox(OutboxQuestion),
+}
+
+/// A question about attempts, which are not in the log.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum OutboxQuestion {
+    /// Why do endpoints fail?
+    Errors,
+    /// How often were these requests sent?
+    Tried(Selection),
+    /// Send these requests now.
+    Hurry(Selection),
+}
+
+/// The answer to an [`OutboxQuestion`]. What was not asked for is empty.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct OutboxAnswer {
+    /// The last error of each endpoint that has one.
+    pub errors: BTreeMap<String, String>,
+    /// The requests that the leader has begun to send.
+    pub tried: BTreeMap<RequestId, Tried>,
+}
+
+/// The leader's attempts at a request.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Tried {
+    /// Their number.
+    pub attempts: u32,
+    /// Why the last one has failed.
+    pub error: Option<String>,
 }
 
 /// A node that wants to become a member.
@@ -272,6 +304,8 @@ pub enum PeerResponse {
     },
     /// To `Certificates`.
     Certificates(Vec<CertificateWarning>),
+    /// To `Outbox`.
+    Outbox(OutboxAnswer),
 }
 
 /// The results of commands, in their order.

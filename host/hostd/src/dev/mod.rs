@@ -56,6 +56,10 @@ pub struct DevOptions {
     #[arg(short, long, value_name = "DIR")]
     data: Option<PathBuf>,
 
+    /// Directory of the files that endpoints name: secret headers, signing secrets, client certificates
+    #[arg(long, value_name = "DIR")]
+    endpoint_secrets: Option<PathBuf>,
+
     /// Delete the state of earlier runs
     #[arg(long)]
     fresh: bool,
@@ -90,6 +94,8 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
     }
     let mut config = Config::new(&data);
     config.listen = options.listen;
+    config.endpoint_secrets = options.endpoint_secrets;
+    crate::endpoint_secrets::check(&config)?;
 
     let engine = Arc::new(Engine::new()?.keep_compiled(data_dir::compiled(&data)));
     let credentials = environment::credentials(&config)?;
@@ -103,6 +109,7 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
         &config,
         Vec::new(),
         environment,
+        None,
         Some(Arc::new(print::read)),
     )
     .await?;

@@ -2,28 +2,31 @@
 //! `hostd`. It must not know HTTP.
 
 mod calls;
+mod outbox;
+mod page;
 
 use std::fmt;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use hostd_machine::View;
+use hostd_outbox::Outbox;
 use hostd_pki::{CertificateKind, CurrentCredentials};
 use hostd_protocol::{Health, NodeStatus};
-use hostd_replica::{DiskSpace, Distribution, Replica};
+use hostd_replica::{DiskSpace, Replica};
 use prometheus_client::collector::Collector;
-use prometheus_client::encoding::{
-    DescriptorEncoder, EncodeLabelSet, MetricEncoder, NoLabelSet, text,
-};
+use prometheus_client::encoding::{DescriptorEncoder, text};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Registry;
 
 pub(crate) use calls::Calls;
+use page::{Page, distribution, seconds};
 
 /// Where the figures come from.
 pub(crate) struct Sources<'a> {
     pub(crate) replica: &'a Replica,
     pub(crate) view: &'a View,
     pub(crate) calls: &'a Calls,
+    pub(crate) outbox: &'a Outbox,
     pub(crate) credentials: &'a CurrentCredentials,
     /// Free space of the disk, if it is known.
     pub(crate) room: Option<DiskSpace>,
@@ -35,6 +38,7 @@ pub(crate) fn render(status: NodeStatus, sources: &Sources<'_>) -> String {
         replica,
         view,
         calls,
+        outbox,
         credentials,
         room,
     } = sources;
@@ -52,6 +56,7 @@ pub(crate) fn render(status: NodeStatus, sources: &Sources<'_>) -> String {
             .collect(),
         failed_timers: view.failed_timer_counts().into_iter().collect(),
         calls: calls.clone(),
+        endpoints: outbox::Endpoints::read(view, outbox, replica.date()),
         expiries: credentials.get().expiries().collect(),
         room,
     }));
@@ -78,6 +83,7 @@ struct Snapshot {
     /// By plugin.
     failed_timers: Vec<(String, u64)>,
     calls: Calls,
+    endpoints: outbox::Endpoints,
     expiries: Vec<(CertificateKind, SystemTime)>,
     room: Option<DiskSpace>,
 }
@@ -95,6 +101,7 @@ impl Collector for Snapshot {
         self.health(&mut page)?;
         self.disk_and_network(&mut page)?;
         self.plugins(&mut page)?;
+        self.endpoints.encode(&mut page)?;
         self.commands(&mut page)
     }
 }
@@ -313,89 +320,4 @@ impl Snapshot {
             |encoder, calls| distribution(encoder, &calls.took),
         )
     }
-}
-
-/// A page of metrics that is being written.
-struct Page<'a>(DescriptorEncoder<'a>);
-
-impl Page<'_> {
-    fn seconds(&mut self, name: &str, help: &str, ns: i64) -> fmt::Result {
-        self.0
-            .encode_descriptor(name, help, None, MetricType::Gauge)?
-            .encode_gauge(&seconds(ns))
-    }
-
-    fn gauge(&mut self, name: &str, help: &str, value: u64) -> fmt::Result {
-        self.0
-            .encode_descriptor(name, help, None, MetricType::Gauge)?
-            .encode_gauge(&value)
-    }
-
-    fn counter(&mut self, name: &str, help: &str, value: u64) -> fmt::Result {
-        self.0
-            .encode_descriptor(name, help, None, MetricType::Counter)?
-            .encode_counter::<NoLabelSet, _, u64>(&value, None)
-    }
-
-    fn histogram(&mut self, name: &str, help: &str, values: &Distribution) -> fmt::Result {
-        let encoder = self
-            .0
-            .encode_descriptor(name, help, None, MetricType::Histogram)?;
-        distribution(encoder, values)
-    }
-
-    fn counters<L: EncodeLabelSet>(
-        &mut self,
-        name: &str,
-        help: &str,
-        values: impl IntoIterator<Item = (L, u64)>,
-    ) -> fmt::Result {
-        self.family(
-            name,
-            help,
-            MetricType::Counter,
-            values,
-            |mut encoder, value| encoder.encode_counter::<NoLabelSet, _, u64>(&value, None),
-        )
-    }
-
-    fn gauges<L: EncodeLabelSet>(
-        &mut self,
-        name: &str,
-        help: &str,
-        values: impl IntoIterator<Item = (L, u64)>,
-    ) -> fmt::Result {
-        self.family(
-            name,
-            help,
-            MetricType::Gauge,
-            values,
-            |mut encoder, value| encoder.encode_gauge(&value),
-        )
-    }
-
-    fn family<L: EncodeLabelSet, T>(
-        &mut self,
-        name: &str,
-        help: &str,
-        kind: MetricType,
-        values: impl IntoIterator<Item = (L, T)>,
-        encode: impl Fn(MetricEncoder<'_>, T) -> fmt::Result,
-    ) -> fmt::Result {
-        let mut family = self.0.encode_descriptor(name, help, None, kind)?;
-        for (labels, value) in values {
-            encode(family.encode_family(&labels)?, value)?;
-        }
-        Ok(())
-    }
-}
-
-fn seconds(ns: i64) -> f64 {
-    ns as f64 / 1e9
-}
-
-fn distribution(mut encoder: MetricEncoder<'_>, values: &Distribution) -> fmt::Result {
-    let buckets = values.buckets();
-    let count = buckets.iter().map(|(_, count)| count).sum();
-    encoder.encode_histogram::<NoLabelSet>(values.sum_seconds(), count, &buckets, None)
 }

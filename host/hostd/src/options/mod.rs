@@ -193,6 +193,11 @@ pub struct Options {
     #[arg(long, value_name = "NAME", env = "HOSTD_REDIS_PLUGIN")]
     pub redis_plugin: Option<String>,
 
+    /// Directory of the files that endpoints name: secret headers, signing secrets, client certificates. Administrators can
+    /// have any file in it sent
+    #[arg(long, value_name = "DIR", env = "HOSTD_ENDPOINT_SECRETS")]
+    pub endpoint_secrets: Option<PathBuf>,
+
     /// How much of the newest changes is kept for watchers that reconnect, in memory and on disk [default: 32MiB]
     #[arg(long, value_name = "SIZE", env = "HOSTD_WATCH_HISTORY")]
     #[serde(default, deserialize_with = "values::de::text")]

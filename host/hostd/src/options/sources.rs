@@ -86,6 +86,7 @@ impl Options {
             redirect: self.redirect || file.redirect,
             try_errors: self.try_errors || file.try_errors,
             redis_plugin: self.redis_plugin.or(file.redis_plugin),
+            endpoint_secrets: self.endpoint_secrets.or(file.endpoint_secrets),
             watch_history: self.watch_history.or(file.watch_history),
             election_timeout: self.election_timeout.or(file.election_timeout),
             recover: self.recover || file.recover,

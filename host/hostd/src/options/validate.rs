@@ -10,7 +10,7 @@ use super::{Options, RequireOption, address};
 use crate::config::{
     CertificateFiles, Config, ConfigError, Formation, Pki, Redirect, Secret, WATCH_BYTES,
 };
-use crate::values;
+use crate::{endpoint_secrets, values};
 
 impl Options {
     /// Refuses empty paths, which templates with a missing value leave. Joined with a name, they would mean the current
@@ -26,6 +26,7 @@ impl Options {
             ("--tls-key", &self.tls_key),
             ("--restore", &self.restore),
             ("--policy", &self.policy),
+            ("--endpoint-secrets", &self.endpoint_secrets),
         ];
         for (flag, path) in paths {
             let text = path.as_deref().and_then(Path::to_str);
@@ -44,6 +45,14 @@ impl Options {
     pub fn into_config(self) -> Result<Config, ConfigError> {
         let bad = |flag: &'static str, detail: String| ConfigError::Flag { flag, detail };
         self.check_paths()?;
+        if let Some(secrets) = &self.endpoint_secrets {
+            let password = self.auth.as_deref().and_then(|it| it.strip_prefix('@'));
+            let files = [
+                ("--config", self.config.as_deref()),
+                ("--auth", password.map(Path::new)),
+            ];
+            endpoint_secrets::check_apart(secrets, files)?;
+        }
         let node_id = self.node_id.unwrap_or(1);
         if node_id == 0 {
             return Err(bad("--node-id", "node numbers start at 1".into()));
@@ -163,6 +172,7 @@ impl Options {
                 }
                 name => name,
             },
+            endpoint_secrets: self.endpoint_secrets,
             watch_bytes: match &self.watch_history {
                 Some(size) => {
                     values::size(size).map_err(|detail| bad("--watch-history", detail))?

@@ -61,6 +61,7 @@ impl Service {
                     replica: &self.replica,
                     view: &self.views.latest(),
                     calls: &self.calls,
+                    outbox: &self.outbox,
                     credentials: &self.credentials,
                     room: (self.room)(),
                 };
@@ -145,7 +146,9 @@ impl Service {
                 count,
             } => self.failed_timers(plugin.as_deref(), &from, count).await,
             Request::ChangeTimers(change) => self.change_timers(principal, change).await,
-            Request::Endpoints | Request::Outbox(_) | Request::ChangeOutbox(_) => todo!(),
+            Request::Endpoints => self.endpoints().await,
+            Request::Outbox(query) => self.outbox_page(query).await,
+            Request::ChangeOutbox(change) => self.change_outbox(principal, change).await,
             Request::Token(request) => self.tokens(principal, request).await,
             Request::Snapshot(request) => crate::snapshots::answer(&self.replica, request).await,
             Request::Watch(_) => Err(failure(

@@ -39,11 +39,17 @@ pub(crate) async fn transfer(
     if to == Some(replica.id()) {
         return Ok(());
     }
+    let (mut outbox, mut _drained) = (replica.inner().hooks.outbox.get(), None);
     loop {
         let target = ready_voter(replica, to, deadline).await?;
         let Some(target) = target else {
             return Ok(());
         };
+        // The next leader would send the requests again whose responses are not logged. The target needs these entries too.
+        if let Some(outbox) = outbox.take() {
+            _drained = Some((outbox.drain)().await);
+            continue;
+        }
         // A node that is about to stop does not take over. Then another one may.
         let time_limit = replica.inner().config.timing.election_max * 3;
         let attempt = match to {

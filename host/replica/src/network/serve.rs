@@ -102,6 +102,9 @@ impl Replica {
                     .clock
                     .answer(from, wall.saturating_add(way), time))
             }
+            PeerRequest::Outbox(question) => {
+                Ok(PeerResponse::Outbox(self.own_outbox_answer(question).await))
+            }
             PeerRequest::Checkpoint => self.checkpoint_here().await.map(PeerResponse::Checkpoint),
         }
     }

@@ -26,6 +26,7 @@ use crate::{
     clock::ClusterClock,
     config::ReplicaConfig,
     measure::Measures,
+    messages::{OutboxAnswer, OutboxQuestion},
     peers::Peers,
     proposer::Proposer,
     raft::{
@@ -136,12 +137,22 @@ pub type Enroller = Arc<
 /// Tells which of this node's certificates need an operator.
 pub type CertificateWarner = Arc<dyn Fn() -> Vec<CertificateWarning> + Send + Sync>;
 
-/// Functions of the node, for what this crate must not know: queries of plugins, the CA, and certificates.
+/// Functions of the outbox's sender. They must not keep the replica.
+pub struct OutboxHooks {
+    /// Answers with what this node knows as the leader.
+    pub answer: Box<dyn Fn(OutboxQuestion) -> BoxFuture<'static, OutboxAnswer> + Send + Sync>,
+    /// Waits a moment for the attempts under way, before leadership is handed over. No other begins until the result is
+    /// dropped.
+    pub drain: Box<dyn Fn() -> BoxFuture<'static, Box<dyn Send>> + Send + Sync>,
+}
+
+/// Functions of the node, for what this crate must not know: queries of plugins, the CA, certificates, and HTTP.
 #[derive(Default)]
 pub(crate) struct Hooks {
     pub(crate) reader: OnceLock<Reader>,
     pub(crate) enroller: OnceLock<Enroller>,
     pub(crate) certificate_warner: OnceLock<CertificateWarner>,
+    pub(crate) outbox: OnceLock<OutboxHooks>,
 }
 
 impl Replica {

@@ -131,6 +131,12 @@ fn brings_no_data(view: &View, command: &Command) -> bool {
                 | PolicyChange::RevokeCertificates { .. }
         ),
         Command::Timers { change, .. } => change.action == hostd_protocol::TimerAction::Drop,
+        // A response removes its request. To refuse it would make the next leader send that again.
+        Command::Respond(_) => true,
+        Command::Outbox { change, .. } => !matches!(
+            **change,
+            OutboxChange::SetEndpoint(_) | OutboxChange::Retry(_)
+        ),
         Command::Token { change, .. } => matches!(change, TokenChange::Revoke { .. }),
         Command::Call {
             plugin,

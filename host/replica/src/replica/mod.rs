@@ -30,6 +30,6 @@ pub(crate) use self::{
     verification::Verification,
 };
 pub use self::{
-    handle::{CertificateWarner, Enroller, Leadership, Replica},
+    handle::{CertificateWarner, Enroller, Leadership, OutboxHooks, Replica},
     pipeline::Reader,
 };

@@ -10,8 +10,8 @@ use std::{
 };
 
 use hostd_machine::{
-    Durable, Flushed, Frozen, Input, InstallError, LazyChanged, Machine, Position, SnapshotReader,
-    View,
+    Durable, Flushed, Frozen, Input, InstallError, LazyChanged, Machine, OutboxVersion, Position,
+    SnapshotReader, View, Views,
 };
 use hostd_planted::{self as planted, Bug};
 use hostd_protocol::{Batch, Failure, FailureCode, Policy, Revision, codec};
@@ -42,6 +42,8 @@ pub(crate) struct Applier {
     pub(super) stopped: bool,
     pub(super) applied_next: watch::Sender<u64>,
     pub(super) time: Arc<AtomicU64>,
+    pub(super) views: Views,
+    pub(super) outbox: watch::Sender<OutboxVersion>,
     pub(super) durable: watch::Sender<Durable>,
     pub(super) dirty: Arc<AtomicBool>,
     pub(super) checkpoint: watch::Sender<u64>,
@@ -125,9 +127,16 @@ impl Applier {
             self.hub.wake_all();
         }
         self.applied_next.send_replace(next);
+        self.publish_outbox();
         for (responder, applied) in answers.drain(..) {
             responder.send(applied);
         }
+    }
+
+    fn publish_outbox(&self) {
+        let version = self.views.latest().outbox_version();
+        self.outbox
+            .send_if_modified(|known| std::mem::replace(known, version) != version);
     }
 
     fn publish_state(&mut self) {
@@ -282,6 +291,7 @@ impl Applier {
         self.hub.begin_anew(Revision::start_of(next));
         self.applied_next
             .send_replace(next_index(self.machine.position()));
+        self.publish_outbox();
         Ok(())
     }
 

@@ -22,7 +22,7 @@ use std::{
     thread::JoinHandle,
 };
 
-use hostd_machine::{Durable, Machine};
+use hostd_machine::{Durable, Machine, OutboxVersion};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot, watch};
 
@@ -51,6 +51,8 @@ pub(crate) struct Progress {
     pub(crate) applied_next: watch::Receiver<u64>,
     /// Time of the last command that was applied and published.
     pub(crate) time: Arc<AtomicU64>,
+    /// The version of the outbox that was published last.
+    pub(crate) outbox: watch::Receiver<OutboxVersion>,
     /// The last durable checkpoint.
     pub(crate) durable: watch::Receiver<Durable>,
     /// Entries that changed the state were applied since the last checkpoint.
@@ -109,6 +111,8 @@ impl ApplyHandle {
     ) -> io::Result<(Arc<Self>, Progress)> {
         let membership = watch::Sender::new(Arc::new(durable_membership(machine.durable())?));
         let applied_next = watch::Sender::new(next_index(machine.position()));
+        let views = machine.views();
+        let outbox = watch::Sender::new(views.latest().outbox_version());
         let durable = watch::Sender::new(machine.durable().clone());
         let checkpoint = watch::Sender::new(
             machine
@@ -123,6 +127,7 @@ impl ApplyHandle {
         let progress = Progress {
             applied_next: applied_next.subscribe(),
             time: Arc::clone(&time),
+            outbox: outbox.subscribe(),
             durable: durable.subscribe(),
             dirty: Arc::clone(&dirty),
             checkpoint: checkpoint.subscribe(),
@@ -143,6 +148,8 @@ impl ApplyHandle {
             stopped: false,
             applied_next,
             time,
+            views,
+            outbox,
             durable,
             dirty,
             checkpoint,

@@ -1,0 +1,91 @@
+//! Requests about endpoints and the outbox. Any node answers from its state, and adds what only the leader knows.
+
+use hostd_machine::VERSION_OUTBOX;
+use hostd_protocol::outbox::{OutboxChange, OutboxQuery, REQUESTS_MAX, Selection};
+use hostd_protocol::{CallError, Command, FailureCode, Rejection, RejectionCode, Response};
+use hostd_replica::OutboxQuestion;
+use tokio::time::Instant;
+
+use super::{Service, TIMEOUT, failure, unreadable};
+
+impl Service {
+    pub(super) async fn endpoints(&self) -> Result<Response, CallError> {
+        let endpoints = self.current_view().await?.endpoints();
+        self.require_outbox().await?;
+        let mut endpoints =
+            endpoints.map_err(|fault| unreadable(fault, "the endpoints cannot be read"))?;
+        let mut errors = self.replica.ask_outbox(OutboxQuestion::Errors).await.errors;
+        for status in &mut endpoints {
+            status.last_error = errors.remove(&status.endpoint.name);
+        }
+        Ok(Response::Endpoints(endpoints))
+    }
+
+    pub(super) async fn outbox_page(&self, query: OutboxQuery) -> Result<Response, CallError> {
+        let page = self.current_view().await?.outbox(&query);
+        self.require_outbox().await?;
+        let mut page = page.map_err(|fault| unreadable(fault, "the outbox cannot be read"))??;
+        if !query.failed && !page.requests.is_empty() {
+            let question = OutboxQuestion::Tried(Selection {
+                endpoint: query.endpoint,
+                ids: page.requests.iter().map(|request| request.id).collect(),
+            });
+            let mut tried = self.replica.ask_outbox(question).await.tried;
+            for request in &mut page.requests {
+                if let Some(tried) = tried.remove(&request.id) {
+                    (request.attempts, request.error) = (tried.attempts, tried.error);
+                }
+            }
+        }
+        Ok(Response::Outbox(page))
+    }
+
+    pub(super) async fn change_outbox(
+        &self,
+        principal: &str,
+        change: Box<OutboxChange>,
+    ) -> Result<Response, CallError> {
+        self.require_outbox().await?;
+        check(&change).map_err(|why| Rejection::new(RejectionCode::InvalidArgument, why))?;
+        let retried = match &*change {
+            OutboxChange::Retry(selection) => Some(selection.clone()),
+            _ => None,
+        };
+        let principal = principal.to_owned();
+        let command = Command::Outbox { principal, change };
+        let deadline = Instant::now() + TIMEOUT;
+        let reply = self.replica.write(command, deadline).await??;
+        if let Some(selection) = retried {
+            let question = OutboxQuestion::Hurry(selection);
+            self.replica.ask_outbox(question).await;
+        }
+        Ok(Response::Reply(reply))
+    }
+
+    /// An older node could not read the outbox's log entries.
+    async fn require_outbox(&self) -> Result<(), CallError> {
+        if self.cluster_version(Instant::now() + TIMEOUT).await? >= VERSION_OUTBOX {
+            return Ok(());
+        }
+        Err(failure(
+            FailureCode::Unsupported,
+            "a node of this cluster runs an older hostd that has no outbox: upgrade it first; `hostctl status` shows \
+             the versions",
+        ))
+    }
+}
+
+/// The machine checks the same, but then a password in a URL or a header would be in the log already.
+fn check(change: &OutboxChange) -> Result<(), String> {
+    match change {
+        OutboxChange::SetEndpoint(endpoint) => endpoint.check(),
+        OutboxChange::Retry(selection) | OutboxChange::Drop(selection)
+            if selection.ids.len() > REQUESTS_MAX =>
+        {
+            Err(format!(
+                "at most {REQUESTS_MAX} requests can be named at once"
+            ))
+        }
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,181 @@
+//! The transport of real nodes: HTTP/1.1, and HTTP/2 where TLS offers it, with a pool of connections for each endpoint.
+//!
+//! It follows no redirect, uses no proxy and decompresses nothing, so a request reaches only the operator's URL, and a
+//! response takes no more memory than it has bytes.
+
+mod connector;
+mod resolver;
+mod tls;
+
+use std::error::Error;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use hostd_protocol::outbox::{Header, HttpResponse, RESPONSE_HEADER_BYTES_MAX};
+use hostd_protocol::text::{one_line, shortened};
+use http_body_util::{BodyExt as _, Full};
+use hyper::body::Incoming;
+use hyper::header::{CONNECTION, CONTENT_LENGTH, HeaderMap, HeaderValue};
+use hyper::{Request, Response};
+use hyper_util::client::legacy;
+use hyper_util::rt::{TokioExecutor, TokioTimer};
+
+use self::connector::Connector;
+use self::resolver::Resolver;
+use crate::transport::{Attempt, Client, ClientSettings, Transport};
+
+/// How long an unused connection stays open. Most servers and load balancers wait longer.
+const IDLE_MAX: Duration = Duration::from_secs(50);
+
+/// The silence after which an HTTP/2 connection in use gets a ping, and the time for the answer. Without pings, all
+/// attempts would go on using a dead connection.
+const PING_AFTER: Duration = Duration::from_secs(20);
+
+/// Characters of an error.
+const ERROR_CHARS_MAX: usize = 200;
+
+/// Headers of a response that are about its connection (RFC 9110, section 7.6.1), and cookies, which must not get into
+/// the log.
+const DROPPED_HEADERS: [&str; 9] = [
+    "connection",
+    "keep-alive",
+    "proxy-authenticate",
+    "proxy-connection",
+    "set-cookie",
+    "te",
+    "trailer",
+    "transfer-encoding",
+    "upgrade",
+];
+
+/// Sends over the operating system's network.
+#[derive(Clone, Default)]
+pub struct HttpTransport {
+    resolver: Resolver,
+    system_roots: Arc<tls::SystemRoots>,
+}
+
+impl Transport for HttpTransport {
+    fn client(&self, settings: ClientSettings) -> BoxFuture<'static, Result<Client, String>> {
+        let transport = self.clone();
+        Box::pin(async move {
+            let tls = tls::config(&settings, &transport.system_roots).await?;
+            let endpoint = &settings.endpoint;
+            let connector = Connector::new(endpoint, tls, transport.resolver);
+            let pool = legacy::Client::builder(TokioExecutor::new())
+                .timer(TokioTimer::new())
+                .pool_timer(TokioTimer::new())
+                .pool_idle_timeout(IDLE_MAX)
+                .pool_max_idle_per_host(endpoint.concurrency as usize)
+                .http1_max_buf_size(2 * RESPONSE_HEADER_BYTES_MAX)
+                .http2_max_header_list_size(2 * RESPONSE_HEADER_BYTES_MAX as u32)
+                .http2_keep_alive_interval(PING_AFTER)
+                .http2_keep_alive_timeout(PING_AFTER)
+                .build(connector.clone());
+            let client = Arc::new(HttpClient {
+                pool,
+                connector,
+                body_bytes_max: endpoint.response_bytes_max as usize,
+            });
+            let client: Client = Arc::new(move |attempt| Box::pin(client.clone().send(attempt)));
+            Ok(client)
+        })
+    }
+}
+
+struct HttpClient {
+    pool: legacy::Client<Connector, Full<Bytes>>,
+    connector: Connector,
+    body_bytes_max: usize,
+}
+
+impl HttpClient {
+    async fn send(self: Arc<Self>, attempt: Attempt) -> Result<HttpResponse, String> {
+        let connections = self.connector.opened();
+        let mut response = self.pool.request(request(&attempt)?).await;
+        // A server may close an idle connection just when it is used again. That says nothing about the server, and the
+        // idempotency key makes it safe to send again.
+        if let Err(error) = &response
+            && is_closed(error)
+            && self.connector.opened() == connections
+        {
+            response = self.pool.request(request(&attempt)?).await;
+        }
+        let response = response.map_err(|error| {
+            if error.is_connect() {
+                describe("cannot connect", &error)
+            } else {
+                describe("no response", &error)
+            }
+        })?;
+        self.read(response).await
+    }
+
+    /// The rest of a body that is too long is never read: its connection, or its stream, is closed.
+    async fn read(&self, response: Response<Incoming>) -> Result<HttpResponse, String> {
+        let (head, mut incoming) = response.into_parts();
+        let (mut body, mut truncated) = (Vec::new(), false);
+        while !truncated && let Some(frame) = incoming.frame().await {
+            let frame = frame.map_err(|error| describe("the response broke off", &error))?;
+            if let Some(data) = frame.data_ref() {
+                let taken = data.len().min(self.body_bytes_max - body.len());
+                body.extend_from_slice(&data[..taken]);
+                truncated = taken < data.len();
+            }
+        }
+        Ok(HttpResponse {
+            status: head.status.as_u16(),
+            headers: kept_headers(&head.headers),
+            body: body.into(),
+            truncated,
+        })
+    }
+}
+
+fn request(attempt: &Attempt) -> Result<Request<Full<Bytes>>, String> {
+    let invalid = |error: &dyn Error| describe("the request is not valid HTTP", error);
+    let method = attempt.method.as_str();
+    let mut request = Request::builder().method(method).uri(&attempt.url);
+    for (name, value) in &attempt.headers {
+        let mut value = HeaderValue::from_str(value).map_err(|error| invalid(&error))?;
+        // Any of them may be a secret. This keeps it out of traces, and of HTTP/2's compression.
+        value.set_sensitive(true);
+        request = request.header(name, value);
+    }
+    // Some servers answer 411 without it, and hyper leaves it out.
+    if attempt.body.is_empty() && matches!(method, "POST" | "PUT" | "PATCH") {
+        request = request.header(CONTENT_LENGTH, 0);
+    }
+    let request = request.body(Full::new(attempt.body.clone()));
+    request.map_err(|error| invalid(&error))
+}
+
+fn kept_headers(headers: &HeaderMap) -> Vec<Header> {
+    let named = headers.get_all(CONNECTION).iter();
+    let named = named.flat_map(|value| value.to_str().unwrap_or_default().split(','));
+    let dropped: Vec<&str> = named.map(str::trim).chain(DROPPED_HEADERS).collect();
+    let is_dropped = |name: &str| dropped.iter().any(|it| it.eq_ignore_ascii_case(name));
+    let kept = headers.iter().filter(|(it, _)| !is_dropped(it.as_str()));
+    kept.map(|(name, value)| {
+        let value = String::from_utf8_lossy(value.as_bytes());
+        (name.as_str().to_owned(), value.into_owned())
+    })
+    .collect()
+}
+
+/// Whether an open connection has ended without an answer.
+fn is_closed(error: &legacy::Error) -> bool {
+    let cause = error.source().and_then(|it| it.downcast_ref());
+    !error.is_connect() && !cause.is_some_and(hyper::Error::is_parse)
+}
+
+/// Names the deepest cause: the others only say which layer has passed it on.
+fn describe(what: &str, mut error: &dyn Error) -> String {
+    while let Some(cause) = error.source() {
+        error = cause;
+    }
+    let line = format!("{what}: {}", one_line(&error.to_string()));
+    shortened(&line, ERROR_CHARS_MAX).into_owned()
+}

@@ -1,0 +1,162 @@
+//! Decides whether an attempt is repeated, and when. It must not know clocks, entropy or other requests.
+
+use std::time::{Duration, SystemTime};
+
+use hostd_protocol::outbox::{Endpoint, HttpResponse, Undelivered, UndeliveredCode};
+
+/// The longest pause after a request's first attempt. It doubles with each further one.
+pub(crate) const BACKOFF_FIRST: Duration = Duration::from_millis(100);
+
+/// The longest pause that an endpoint can ask for.
+const RETRY_AFTER_MAX: Duration = Duration::from_hours(1);
+
+/// An attempt that is worth repeating.
+#[derive(Debug)]
+pub(crate) struct Setback {
+    pub(crate) why: Undelivered,
+    /// The pause that the endpoint has asked for, or zero.
+    pub(crate) retry_after: Duration,
+    /// The pause is meant for all requests.
+    pub(crate) is_overload: bool,
+}
+
+impl Setback {
+    pub(crate) fn new(code: UndeliveredCode, message: String) -> Self {
+        Self {
+            why: Undelivered { code, message },
+            retry_after: Duration::ZERO,
+            is_overload: false,
+        }
+    }
+}
+
+/// Returns the response if it ends its request. `date` is asked only for a `Retry-After` that needs it.
+pub(crate) fn judge(
+    response: HttpResponse,
+    date: impl FnOnce() -> SystemTime,
+) -> Result<HttpResponse, Setback> {
+    let status = response.status;
+    if !matches!(status, 408 | 425 | 429 | 500..=599) {
+        return Ok(response);
+    }
+    let message = format!("the endpoint answered {status}");
+    let retry_after = retry_after(&response, date).unwrap_or_default();
+    Err(Setback {
+        retry_after: retry_after.min(RETRY_AFTER_MAX),
+        is_overload: matches!(status, 429 | 503),
+        ..Setback::new(UndeliveredCode::Status, message)
+    })
+}
+
+/// Reads `Retry-After`: seconds, or a date (RFC 9110, section 10.2.3).
+fn retry_after(response: &HttpResponse, date: impl FnOnce() -> SystemTime) -> Option<Duration> {
+    let header = |wanted: &str| {
+        let found = response.headers.iter().find(|(name, _)| name == wanted);
+        found.map(|(_, value)| value.trim())
+    };
+    let value = header("retry-after")?;
+    if let Ok(seconds) = value.parse::<f64>() {
+        return Duration::try_from_secs_f64(seconds.clamp(0.0, RETRY_AFTER_MAX.as_secs_f64())).ok();
+    }
+    let until = httpdate::parse_http_date(value).ok()?;
+    // The endpoint's clock may differ from the cluster's.
+    let sent = header("date").and_then(|sent| httpdate::parse_http_date(sent).ok());
+    until.duration_since(sent.unwrap_or_else(date)).ok()
+}
+
+/// The pause after so many attempts, the first of which began `since_first` ago; `None` if the request is undelivered.
+/// `random` spreads it over its upper half, so that requests that failed together do not come back together.
+pub(crate) fn backoff(
+    endpoint: &Endpoint,
+    attempts: u32,
+    since_first: Duration,
+    random: u32,
+) -> Option<Duration> {
+    let left = Duration::from_millis(endpoint.retry_for_ms).saturating_sub(since_first);
+    if left.is_zero() || endpoint.attempts_max.is_some_and(|max| attempts >= max) {
+        return None;
+    }
+    let longest = doubled(BACKOFF_FIRST, attempts.saturating_sub(1))
+        .min(Duration::from_millis(endpoint.backoff_ms_max));
+    let share = f64::midpoint(1.0, f64::from(random) / f64::from(u32::MAX));
+    Some(longest.mul_f64(share).min(left))
+}
+
+pub(crate) fn doubled(first: Duration, times: u32) -> Duration {
+    first.saturating_mul(2_u32.saturating_pow(times))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn judged(status: u16, headers: &[(&str, &str)]) -> Result<HttpResponse, Setback> {
+        let own = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
+        let response = HttpResponse {
+            status,
+            headers: headers.iter().map(own).collect(),
+            body: Vec::new().into(),
+            truncated: false,
+        };
+        let date = || httpdate::parse_http_date("Sun, 06 Nov 1994 08:49:00 GMT").unwrap();
+        judge(response, date)
+    }
+
+    #[test]
+    fn only_passing_failures_are_retried() {
+        for status in [200, 204, 301, 307, 400, 401, 404, 409, 422] {
+            assert!(judged(status, &[]).is_ok(), "{status}");
+        }
+        for status in [408, 425, 429, 500, 502, 503, 599] {
+            assert!(judged(status, &[]).is_err(), "{status}");
+        }
+    }
+
+    #[test]
+    fn retry_after_is_seconds_or_a_date() {
+        let pause = |headers: &[(&str, &str)]| judged(429, headers).unwrap_err().retry_after;
+        for (value, ms) in [
+            ("7", 7_000),
+            (" 0.5 ", 500),
+            ("99999999999999999999999", 3_600_000),
+            ("Sun, 06 Nov 1994 08:49:37 GMT", 37_000),
+            ("Sun, 06 Nov 1994 08:48:00 GMT", 0),
+            ("Mon, 06 Nov 1995 08:49:00 GMT", 3_600_000),
+            ("-1", 0),
+            ("NaN", 0),
+            ("soon", 0),
+        ] {
+            assert_eq!(pause(&[("retry-after", value)]).as_millis(), ms, "{value}");
+        }
+        let skewed = [
+            ("retry-after", "Sun, 06 Nov 1994 09:00:05 GMT"),
+            ("date", "Sun, 06 Nov 1994 09:00:00 GMT"),
+        ];
+        assert_eq!(pause(&skewed), Duration::from_secs(5));
+    }
+
+    #[test]
+    fn the_backoff_doubles_up_to_its_limit() {
+        let endpoint = Endpoint::new("hook", Vec::new());
+        let ms = |attempts, random| {
+            let pause = backoff(&endpoint, attempts, Duration::ZERO, random);
+            pause.unwrap().as_millis()
+        };
+        let longest = [1, 2, 3, 10, u32::MAX].map(|attempts| ms(attempts, u32::MAX));
+        assert_eq!(longest, [100, 200, 400, 30_000, 30_000]);
+        assert_eq!([ms(1, 0), ms(20, 0)], [50, 15_000]);
+    }
+
+    #[test]
+    fn retries_end_by_count_or_by_time() {
+        let endpoint = Endpoint {
+            attempts_max: Some(12),
+            retry_for_ms: 5_000,
+            ..Endpoint::new("hook", Vec::new())
+        };
+        let after = |attempts, s| backoff(&endpoint, attempts, Duration::from_secs(s), 0);
+        assert_eq!(after(11, 4), Some(Duration::from_secs(1)));
+        assert_eq!(after(12, 0), None);
+        assert_eq!(after(1, 5), None);
+    }
+}

@@ -1,0 +1,73 @@
+//! What a sender needs of the cluster: the ready requests, and the log for their responses. Tests replace it.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use futures_util::future::BoxFuture;
+use hostd_machine::{Fault, ReadyRequest};
+use hostd_protocol::outbox::{HttpRequest, RequestId};
+use hostd_protocol::{Command, Failure, Outcome};
+use hostd_replica::Replica;
+use tokio::time::Instant;
+
+/// How long a proposal of responses may take.
+const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The requests of one endpoint. Each function reads the newest state.
+pub(crate) trait Queue: Send + Sync {
+    /// Up to `count` ready requests, from the position `from` on.
+    fn ready(&self, from: u64, count: usize) -> Result<Vec<ReadyRequest>, Fault>;
+
+    /// What to send; `None` unless the request is ready.
+    fn request(&self, id: RequestId) -> Result<Option<HttpRequest>, Fault>;
+
+    /// The version of the operators' settings; `None` if this node's state cannot be trusted.
+    fn settings_version(&self) -> Option<u64>;
+
+    /// Whether responses are likely to be refused for now, because of a migration or a full overlay.
+    fn is_busy(&self) -> bool;
+
+    /// Logs responses, and returns the result of each.
+    fn respond<'a>(&'a self, commands: &'a [Command]) -> BoxFuture<'a, Results>;
+
+    /// The cluster's date.
+    fn date(&self) -> SystemTime;
+}
+
+pub(crate) type Results = Vec<Result<Outcome, Failure>>;
+
+/// An endpoint's requests in the replicated state.
+pub(crate) struct Replicated {
+    pub(crate) replica: Replica,
+    pub(crate) endpoint: String,
+}
+
+impl Queue for Replicated {
+    fn ready(&self, from: u64, count: usize) -> Result<Vec<ReadyRequest>, Fault> {
+        let view = self.replica.views().latest();
+        view.ready_requests(&self.endpoint, from, count)
+    }
+
+    fn request(&self, id: RequestId) -> Result<Option<HttpRequest>, Fault> {
+        self.replica.views().latest().request(&self.endpoint, id)
+    }
+
+    fn settings_version(&self) -> Option<u64> {
+        let version = self.replica.views().latest().outbox_version();
+        (!self.replica.quarantined()).then_some(version.settings)
+    }
+
+    fn is_busy(&self) -> bool {
+        let view = self.replica.views().latest();
+        view.has_work() || view.overlay_bytes() > view.limits().overlay_bytes_max
+    }
+
+    fn respond<'a>(&'a self, commands: &'a [Command]) -> BoxFuture<'a, Results> {
+        // Only the first response to a request counts, so they are repeatable.
+        let deadline = Instant::now() + PROPOSAL_TIMEOUT;
+        self.replica.propose(commands, true, deadline)
+    }
+
+    fn date(&self) -> SystemTime {
+        UNIX_EPOCH + Duration::from_nanos(self.replica.date())
+    }
+}

@@ -1,0 +1,371 @@
+//! The task that sends one endpoint's requests. It shares no limit and no connection with other endpoints. It must not
+//! know who leads: it is dropped, with its attempts, when this node does not.
+
+mod health;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+use futures_util::future::{BoxFuture, OptionFuture};
+use futures_util::stream::FuturesUnordered;
+use hostd_machine::{Fault, OutboxVersion, ReadyRequest};
+use hostd_planted::{self as planted, Bug};
+use hostd_protocol::outbox::{Delivery, Endpoint, HttpResponse, RequestId, UndeliveredCode};
+use hostd_replica::{Entropy, Tried};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::{Instant, sleep_until, timeout};
+
+use self::health::Health;
+use crate::measures::Attempts;
+use crate::policy::{self, Setback};
+use crate::prepared::{Prepared, SECRETS_TTL};
+use crate::queue::Queue;
+use crate::responses::Responses;
+use crate::schedule::Schedule;
+use crate::transport::Transport;
+
+/// Size of the bodies under way from which on no attempt begins.
+const BODIES_BYTES_MAX: usize = 64 << 20;
+
+/// What the senders of a node have in common.
+#[derive(Clone)]
+pub(crate) struct Context {
+    pub(crate) transport: Arc<dyn Transport>,
+    /// The directory of secrets.
+    pub(crate) secrets: Option<PathBuf>,
+    pub(crate) entropy: Entropy,
+    pub(crate) version: watch::Receiver<OutboxVersion>,
+    /// No attempt begins while this is above 0: the node stops, or hands leadership over.
+    pub(crate) holds: watch::Receiver<usize>,
+}
+
+/// What operators want of an endpoint.
+#[derive(Clone)]
+pub(crate) struct Orders {
+    pub(crate) endpoint: Arc<Endpoint>,
+    pub(crate) is_paused: bool,
+    /// [`OutboxVersion::settings`] of the state that they were read from.
+    pub(crate) version: u64,
+}
+
+/// A message to a sender.
+pub(crate) enum Message {
+    /// Asks why the last attempt failed, or why none is made.
+    LastError(oneshot::Sender<Option<String>>),
+    /// Asks about the attempts at these requests.
+    Tried(
+        BTreeSet<RequestId>,
+        oneshot::Sender<BTreeMap<RequestId, Tried>>,
+    ),
+    /// These requests are to be sent at once.
+    Hurry(BTreeSet<RequestId>, oneshot::Sender<()>),
+    /// Answered when no attempt is under way and all responses are logged.
+    Drain(oneshot::Sender<()>),
+}
+
+/// Whether the secrets and the client are there.
+enum Readiness {
+    Ready(Prepared),
+    /// With the future in [`Sender::preparing`].
+    Preparing,
+    /// They are tried again at this time.
+    Blocked(Instant),
+}
+
+/// An attempt that has ended.
+struct Ended {
+    request: ReadyRequest,
+    number: u32,
+    url: usize,
+    began: Instant,
+    result: Result<HttpResponse, Setback>,
+}
+
+pub(crate) struct Sender {
+    context: Context,
+    queue: Arc<dyn Queue>,
+    term: u64,
+    orders: Orders,
+    measures: Arc<Attempts>,
+    schedule: Schedule,
+    readiness: Readiness,
+    preparing: Option<BoxFuture<'static, Result<Prepared, String>>>,
+    /// Why nothing can be sent.
+    obstacle: Option<String>,
+    attempts: FuturesUnordered<BoxFuture<'static, Ended>>,
+    /// The size of each body under way, by its request's position, and their sum.
+    bodies: BTreeMap<u64, usize>,
+    bodies_bytes: usize,
+    responses: Responses,
+    health: Health,
+    draining: Vec<oneshot::Sender<()>>,
+}
+
+impl Sender {
+    pub(crate) fn new(
+        context: Context,
+        queue: Arc<dyn Queue>,
+        term: u64,
+        orders: Orders,
+        measures: Arc<Attempts>,
+    ) -> Self {
+        Self {
+            context,
+            responses: Responses::new(Arc::clone(&queue)),
+            queue,
+            term,
+            orders,
+            measures,
+            schedule: Schedule::new(Instant::now()),
+            readiness: Readiness::Preparing,
+            preparing: None,
+            obstacle: None,
+            attempts: FuturesUnordered::new(),
+            bodies: BTreeMap::new(),
+            bodies_bytes: 0,
+            health: Health::default(),
+            draining: Vec::new(),
+        }
+    }
+
+    /// Runs until the other end of `orders` is dropped. All waiting is done in one place, so nothing delays a pause.
+    pub(crate) async fn run(
+        mut self,
+        mut orders: watch::Receiver<Orders>,
+        mut messages: mpsc::Receiver<Message>,
+    ) {
+        self.prepare();
+        loop {
+            let now = Instant::now();
+            let wake = [self.send_due(now), self.responses.propose(now)];
+            let wake = wake.into_iter().flatten().min();
+            if self.attempts.is_empty() && self.responses.is_empty() {
+                self.draining.clear();
+            }
+            tokio::select! {
+                biased;
+                changed = orders.changed() => match changed {
+                    Ok(()) => self.obey(orders.borrow_and_update().clone()),
+                    Err(_) => return,
+                },
+                Some(message) = messages.recv() => self.answer(message),
+                Ok(()) = self.context.holds.changed() => {}
+                Some(prepared) = OptionFuture::from(self.preparing.as_mut()) => self.take_prepared(prepared),
+                ended = self.responses.logged() => {
+                    for position in ended {
+                        self.schedule.ended(position);
+                    }
+                }
+                Ok(()) = self.context.version.changed(), if self.schedule.is_at_end() => self.schedule.queue_grew(),
+                Some(ended) = self.attempts.next() => self.finish(ended),
+                Some(()) = OptionFuture::from(wake.map(sleep_until)) => {}
+            }
+        }
+    }
+
+    /// Begins the attempts that are due. Returns when the next one is, if only time is missing for it.
+    fn send_due(&mut self, now: Instant) -> Option<Instant> {
+        match self.readiness {
+            Readiness::Blocked(until) if now < until => return Some(until),
+            Readiness::Blocked(_) => self.prepare(),
+            Readiness::Ready(_) | Readiness::Preparing => {}
+        }
+        while self.may_send() {
+            let sent = match self.schedule.next(&*self.queue, now) {
+                Ok(None) => return self.schedule.next_due(now),
+                Ok(Some(request)) => self.send(request, now).inspect_err(|_| {
+                    self.schedule.put_back(request.position);
+                }),
+                Err(fault) => Err(fault),
+            };
+            if let Err(fault) = sent {
+                return Some(self.block(format!("the leader cannot read its data: {fault}")));
+            }
+        }
+        None
+    }
+
+    fn may_send(&self) -> bool {
+        matches!(self.readiness, Readiness::Ready(_))
+            && !self.orders.is_paused
+            && self.attempts.len() < self.orders.endpoint.concurrency as usize
+            && self.bodies_bytes < BODIES_BYTES_MAX
+            && !self.responses.is_full()
+            && *self.context.holds.borrow() == 0
+            && self.has_newest_orders()
+    }
+
+    fn has_newest_orders(&self) -> bool {
+        self.queue.settings_version() == Some(self.orders.version)
+    }
+
+    fn send(&mut self, request: ReadyRequest, now: Instant) -> Result<(), Fault> {
+        let position = request.position;
+        let Some(mut http) = self.queue.request(request.id)? else {
+            self.schedule.ended(position);
+            return Ok(());
+        };
+        // Checked after the request was read, so that one which was made after a pause is never sent.
+        if !self.has_newest_orders() {
+            self.schedule.put_back(position);
+            return Ok(());
+        }
+        let prepared = match &self.readiness {
+            Readiness::Ready(prepared) if !prepared.is_stale(now) => prepared,
+            _ => {
+                self.schedule.put_back(position);
+                self.prepare();
+                return Ok(());
+            }
+        };
+        if planted::active(Bug::KeyOfTheTerm) {
+            http.idempotency_key = format!("{}-{}", http.idempotency_key, self.term);
+        }
+        let endpoint = &self.orders.endpoint;
+        let (number, url) = self.schedule.begin(position, endpoint.urls.len(), now);
+        self.bodies.insert(position, http.body.len());
+        self.bodies_bytes += http.body.len();
+        let attempt = prepared.attempt(http, url, || self.queue.date());
+        let limit = Duration::from_millis(endpoint.timeout_ms);
+        let response = timeout(limit, (prepared.client)(attempt));
+        self.attempts.push(Box::pin(async move {
+            let result = match response.await {
+                Ok(result) => result.map_err(|why| Setback::new(UndeliveredCode::Unreachable, why)),
+                Err(_) => {
+                    let why = format!("no complete response within {limit:?}");
+                    Err(Setback::new(UndeliveredCode::Timeout, why))
+                }
+            };
+            Ended {
+                request,
+                number,
+                url,
+                began: now,
+                result,
+            }
+        }));
+        Ok(())
+    }
+
+    /// Frees an attempt's slot, and passes its request on: to the log, or back to the schedule.
+    fn finish(&mut self, ended: Ended) {
+        let ReadyRequest { position, id } = ended.request;
+        let (endpoint, now) = (&self.orders.endpoint, Instant::now());
+        self.bodies_bytes -= self.bodies.remove(&position).unwrap_or_default();
+        let judge = |response| policy::judge(response, || self.queue.date());
+        let result = ended.result.and_then(judge);
+        let counted = result.as_ref().map_err(|setback| &setback.why);
+        self.measures.count(counted, now - ended.began);
+        match &result {
+            Ok(_) => {
+                self.health.recovered(&endpoint.name);
+                self.schedule.answered(ended.url, now);
+            }
+            Err(setback) => {
+                self.health
+                    .failed(&endpoint.name, &setback.why.message, now);
+                let mut random = [0; 4];
+                (self.context.entropy)(&mut random);
+                let (attempt, chance) = ((position, ended.url), (now, u32::from_le_bytes(random)));
+                if self.schedule.failed(attempt, setback, endpoint, chance) {
+                    return;
+                }
+            }
+        }
+        let delivery = Delivery {
+            endpoint: endpoint.name.clone(),
+            id,
+            attempts: ended.number,
+            outcome: result.map_err(|setback| setback.why),
+        };
+        self.responses.push(position, delivery);
+    }
+
+    fn prepare(&mut self) {
+        let before = match std::mem::replace(&mut self.readiness, Readiness::Preparing) {
+            Readiness::Ready(before) => Some(before),
+            _ => None,
+        };
+        self.preparing = Some(Box::pin(Prepared::new(
+            Arc::clone(&self.context.transport),
+            self.context.secrets.clone(),
+            Arc::clone(&self.orders.endpoint),
+            before,
+        )));
+    }
+
+    fn take_prepared(&mut self, prepared: Result<Prepared, String>) {
+        self.preparing = None;
+        match prepared {
+            Ok(prepared) => {
+                self.readiness = Readiness::Ready(prepared);
+                if self.obstacle.take().is_some() {
+                    let endpoint = &self.orders.endpoint.name;
+                    tracing::info!(endpoint, "requests to an endpoint can be sent again");
+                    self.schedule.restart(Instant::now());
+                }
+            }
+            Err(why) => _ = self.block(why),
+        }
+    }
+
+    /// Lets the requests wait, which is not an attempt. Returns when the obstacle is checked again.
+    fn block(&mut self, why: String) -> Instant {
+        if self.obstacle.as_ref() != Some(&why) {
+            let (endpoint, error) = (&self.orders.endpoint.name, &why);
+            tracing::warn!(endpoint, error, "nothing can be sent to an endpoint");
+        }
+        self.obstacle = Some(why);
+        let until = Instant::now() + SECRETS_TTL;
+        self.readiness = Readiness::Blocked(until);
+        until
+    }
+
+    /// Attempts that are under way go on with the old settings, unless the endpoint is paused.
+    fn obey(&mut self, orders: Orders) {
+        let before = std::mem::replace(&mut self.orders, orders);
+        if self.orders.is_paused {
+            self.attempts.clear();
+            self.bodies_bytes = 0;
+            for position in std::mem::take(&mut self.bodies).into_keys() {
+                self.schedule.put_back(position);
+            }
+        }
+        self.schedule.forget_dropped(&*self.queue);
+        let is_changed = self.orders.endpoint != before.endpoint;
+        if is_changed {
+            self.prepare();
+        }
+        if is_changed || (before.is_paused && !self.orders.is_paused) {
+            self.schedule.restart(Instant::now());
+        }
+    }
+
+    /// Whoever asked may have gone away.
+    fn answer(&mut self, message: Message) {
+        match message {
+            Message::LastError(answer) => {
+                let error = self.obstacle.as_ref().or(self.health.last_error.as_ref());
+                drop(answer.send(error.cloned()));
+            }
+            Message::Tried(ids, answer) => {
+                let wanted = self.schedule.tracked().filter(|it| ids.contains(&it.id));
+                let tried = wanted.map(|it| {
+                    let (attempts, error) = (it.attempts, it.error.clone());
+                    (it.id, Tried { attempts, error })
+                });
+                drop(answer.send(tried.collect()));
+            }
+            Message::Hurry(ids, _done) => {
+                self.schedule.hurry(|id| ids.contains(&id), Instant::now());
+            }
+            Message::Drain(done) => {
+                self.draining.retain(|earlier| !earlier.is_closed());
+                self.draining.push(done);
+            }
+        }
+    }
+}
