@@ -9,6 +9,10 @@ tests:
     input_series:
       - { series: 'up{job="hostd", instance="a"}', values: "1x600" }
       - { series: 'up{job="hostd", instance="b"}', values: "1x600" }
+      - { series: 'hostd_outbox_backlog_ratio{job="hostd", instance="a", endpoint="mail"}', values: "0.1x600" }
+      - { series: 'hostd_outbox_failed{job="hostd", instance="a", endpoint="mail"}', values: "0x600" }
+      - { series: 'hostd_outbox_oldest_age_seconds{job="hostd", instance="a", endpoint="mail"}', values: "40x600" }
+      - { series: 'hostd_outbox_paused{job="hostd", instance="a", endpoint="mail"}', values: "0x600" }
       - { series: 'hostd_has_quorum{job="hostd", instance="a"}', values: "1x600" }
       - { series: 'hostd_has_quorum{job="hostd", instance="b"}', values: "1x600" }
       - { series: 'hostd_health{job="hostd", instance="a", state="ok"}', values: "1x600" }
@@ -83,6 +87,12 @@ tests:
       - { series: 'hostd_command_rejections_total{job="hostd", instance="a", plugin="kv", command="set", code="timeout"}', values: "0+12x1500" }
       - { series: 'hostd_plugin_traps_total{job="hostd", instance="a", plugin="kv"}', values: "0+1x1500" }
       - { series: 'hostd_plugin_failed_timers{job="hostd", instance="a", plugin="kv"}', values: "2x1500" }
+      - { series: 'hostd_outbox_backlog_ratio{job="hostd", instance="a", endpoint="mail"}', values: "0.6x1500" }
+      - { series: 'hostd_outbox_failed{job="hostd", instance="a", endpoint="mail"}', values: "3x1500" }
+      - { series: 'hostd_outbox_oldest_age_seconds{job="hostd", instance="a", endpoint="mail"}', values: "0+60x1500" }
+      - { series: 'hostd_outbox_paused{job="hostd", instance="a", endpoint="mail"}', values: "0x1500" }
+      - { series: 'hostd_outbox_oldest_age_seconds{job="hostd", instance="a", endpoint="sms"}', values: "0+60x1500" }
+      - { series: 'hostd_outbox_paused{job="hostd", instance="a", endpoint="sms"}', values: "1x1500" }
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 25h
@@ -98,4 +108,8 @@ tests:
           - { labels: '{alertname="HostdCallsFail"}', value: 1 }
           - { labels: '{alertname="HostdPluginTraps"}', value: 1 }
           - { labels: '{alertname="HostdTimersFailed"}', value: 1 }
+          - { labels: '{alertname="HostdOutboxBacklog"}', value: 1 }
+          - { labels: '{alertname="HostdOutboxStalled"}', value: 1 }
+          - { labels: '{alertname="HostdOutboxFailed"}', value: 1 }
+          - { labels: '{alertname="HostdOutboxPaused"}', value: 1 }
           - { labels: '{alertname="HostdMixedVersions"}', value: 1 }

@@ -139,6 +139,44 @@ groups:
           summary: Timers or jobs of the plugin {{ $labels.plugin }} have failed
           description: Their work waits until they are retried. See hostctl timer list {{ $labels.plugin }}.
 
+      - alert: HostdOutboxBacklog
+        expr: max by (job, endpoint) (hostd_outbox_backlog_ratio{job="hostd"}) > 0.5
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The backlog of the endpoint {{ $labels.endpoint }} is {{ $value | humanizePercentage }} full
+          description: When it is full, commands that add a request are refused. See hostctl endpoint list {{ $labels.endpoint }}.
+
+      - alert: HostdOutboxStalled
+        expr: >-
+          max by (job, endpoint) (hostd_outbox_oldest_age_seconds{job="hostd"}) > 600
+          unless max by (job, endpoint) (hostd_outbox_paused{job="hostd"}) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A request to the endpoint {{ $labels.endpoint }} has waited for {{ $value | humanizeDuration }}
+          description: hostctl endpoint list {{ $labels.endpoint }} says why attempts fail.
+
+      - alert: HostdOutboxFailed
+        expr: max by (job, endpoint) (hostd_outbox_failed{job="hostd"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Requests to the endpoint {{ $labels.endpoint }} have failed
+          description: They wait until they are retried or dropped. See hostctl outbox list {{ $labels.endpoint }} --failed.
+
+      - alert: HostdOutboxPaused
+        expr: max by (job, endpoint) (hostd_outbox_paused{job="hostd"}) == 1
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: Nothing is sent to the endpoint {{ $labels.endpoint }}, because it is paused
+          description: An operator has paused it, or the cluster was restored. hostctl outbox resume ends that.
+
       - alert: HostdMixedVersions
         expr: count by (job) (count by (job, server_version) (hostd_server_version{job="hostd"})) > 1
         for: 1d
