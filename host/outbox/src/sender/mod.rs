@@ -2,6 +2,8 @@
 //! know who leads: it is dropped, with its attempts, when this node does not.
 
 mod health;
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;

@@ -1,0 +1,222 @@
+//! A sender between a fake cluster and a fake endpoint.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use hostd_protocol::outbox::HttpRequest;
+use hostd_protocol::{Command, Rejection, RejectionCode, Reply};
+use parking_lot::{Mutex, MutexGuard};
+
+use super::super::*;
+use crate::queue::Results;
+use crate::transport::{Attempt, Client, ClientSettings};
+
+/// How long an answer takes, and a commit.
+const TRIP: Duration = Duration::from_millis(2);
+
+/// What the endpoint does with an attempt.
+#[derive(Clone, Copy)]
+pub(super) enum Answer {
+    Status(u16),
+    RetryAfter(u16, &'static str),
+    Refuse,
+    Hang,
+}
+
+/// The cluster's state, and what has happened so far.
+pub(super) struct World {
+    /// The paths of the ready requests, by their ids, which are also their positions.
+    pub(super) ready: BTreeMap<u64, String>,
+    pub(super) version: OutboxVersion,
+    pub(super) answer: fn(&str) -> Answer,
+    pub(super) sent: Vec<(Instant, Attempt)>,
+    /// The machine refuses the responses to these paths for now.
+    pub(super) is_migrating: fn(&str) -> bool,
+    pub(super) proposals: usize,
+    pub(super) logged: Vec<Delivery>,
+    pub(super) reads: usize,
+}
+
+#[derive(Clone)]
+struct Fake(Arc<Mutex<World>>);
+
+impl Queue for Fake {
+    fn ready(&self, from: u64, count: usize) -> Result<Vec<ReadyRequest>, Fault> {
+        let mut world = self.0.lock();
+        world.reads += 1;
+        let ids = world.ready.range(from..).take(count).map(|(id, _)| *id);
+        Ok(ids.map(|id| ReadyRequest { position: id, id }).collect())
+    }
+
+    fn request(&self, id: RequestId) -> Result<Option<HttpRequest>, Fault> {
+        Ok(self.0.lock().ready.get(&id).map(|path| HttpRequest {
+            method: "POST".into(),
+            path: path.clone(),
+            headers: vec![("x_team".into(), "plugin".into())],
+            body: b"{}".to_vec().into(),
+            idempotency_key: format!("key-{id}"),
+        }))
+    }
+
+    fn settings_version(&self) -> Option<u64> {
+        Some(self.0.lock().version.settings)
+    }
+
+    fn is_busy(&self) -> bool {
+        false
+    }
+
+    fn respond<'a>(&'a self, commands: &'a [Command]) -> BoxFuture<'a, Results> {
+        Box::pin(async move {
+            tokio::time::sleep(TRIP).await;
+            let mut world = self.0.lock();
+            world.proposals += 1;
+            let apply = |command: &Command| {
+                let Command::Respond(delivery) = command else {
+                    panic!("only responses are logged");
+                };
+                if (world.is_migrating)(&world.ready[&delivery.id]) {
+                    return Ok(Err(Rejection::new(RejectionCode::Migrating, "wait")));
+                }
+                world.ready.remove(&delivery.id);
+                world.logged.push((**delivery).clone());
+                Ok(Ok(Reply::Integer(1)))
+            };
+            commands.iter().map(apply).collect()
+        })
+    }
+
+    fn date(&self) -> SystemTime {
+        UNIX_EPOCH + Duration::from_secs(1_700_000_001)
+    }
+}
+
+impl Transport for Fake {
+    fn client(&self, _: ClientSettings) -> BoxFuture<'static, Result<Client, String>> {
+        let fake = self.clone();
+        let client: Client = Arc::new(move |attempt| Box::pin(fake.clone().serve(attempt)));
+        Box::pin(async { Ok(client) })
+    }
+}
+
+impl Fake {
+    async fn serve(self, attempt: Attempt) -> Result<HttpResponse, String> {
+        let answer = (self.0.lock().answer)(&attempt.url);
+        self.0.lock().sent.push((Instant::now(), attempt));
+        tokio::time::sleep(TRIP).await;
+        let (status, headers) = match answer {
+            Answer::Status(status) => (status, Vec::new()),
+            Answer::RetryAfter(status, pause) => {
+                (status, vec![("retry-after".into(), pause.into())])
+            }
+            Answer::Refuse => return Err("cannot connect".into()),
+            Answer::Hang => std::future::pending().await,
+        };
+        Ok(HttpResponse {
+            status,
+            headers,
+            body: Vec::new().into(),
+            truncated: false,
+        })
+    }
+}
+
+pub(super) struct Rig {
+    fake: Fake,
+    version: watch::Sender<OutboxVersion>,
+    orders: watch::Sender<Orders>,
+    messages: mpsc::Sender<Message>,
+    pub(super) holds: watch::Sender<usize>,
+    pub(super) secrets: tempfile::TempDir,
+}
+
+impl Rig {
+    pub(super) fn start(endpoint: Endpoint, answer: fn(&str) -> Answer) -> Self {
+        let fake = Fake(Arc::new(Mutex::new(World {
+            ready: BTreeMap::new(),
+            version: OutboxVersion::default(),
+            answer,
+            sent: Vec::new(),
+            is_migrating: |_| false,
+            proposals: 0,
+            logged: Vec::new(),
+            reads: 0,
+        })));
+        let orders = Orders {
+            endpoint: Arc::new(endpoint),
+            is_paused: false,
+            version: 0,
+        };
+        let (messages, inbox) = mpsc::channel(1);
+        let rig = Self {
+            fake: fake.clone(),
+            version: watch::Sender::default(),
+            orders: watch::Sender::new(orders.clone()),
+            messages,
+            holds: watch::Sender::default(),
+            secrets: tempfile::tempdir().unwrap(),
+        };
+        let context = Context {
+            transport: Arc::new(fake.clone()),
+            secrets: Some(rig.secrets.path().to_owned()),
+            entropy: Arc::new(|bytes| bytes.fill(0xff)),
+            version: rig.version.subscribe(),
+            holds: rig.holds.subscribe(),
+        };
+        let sender = Sender::new(context, Arc::new(fake), 1, orders, Arc::default());
+        tokio::spawn(sender.run(rig.orders.subscribe(), inbox));
+        rig
+    }
+
+    pub(super) fn world(&self) -> MutexGuard<'_, World> {
+        self.fake.0.lock()
+    }
+
+    /// The numbers of attempts and of logged responses.
+    pub(super) fn counts(&self) -> (usize, usize) {
+        let world = self.world();
+        (world.sent.len(), world.logged.len())
+    }
+
+    /// Commits so many requests. Ids begin at 1.
+    pub(super) fn add(&self, count: usize, path: &str) {
+        let mut world = self.world();
+        for _ in 0..count {
+            world.version.ready += 1;
+            let id = world.version.ready;
+            world.ready.insert(id, path.into());
+        }
+        self.version.send_replace(world.version);
+    }
+
+    pub(super) fn order(&self, change: impl FnOnce(&mut Orders)) {
+        let mut world = self.world();
+        world.version.settings += 1;
+        self.orders.send_modify(|orders| {
+            orders.version = world.version.settings;
+            change(orders);
+        });
+    }
+
+    pub(super) async fn ask<T>(
+        &self,
+        message: impl FnOnce(oneshot::Sender<T>) -> Message,
+    ) -> Option<T> {
+        let (answer, answered) = oneshot::channel();
+        self.messages.send(message(answer)).await.ok().unwrap();
+        answered.await.ok()
+    }
+
+    /// The milliseconds from the first attempt to each.
+    pub(super) fn times(&self) -> Vec<u128> {
+        let sent = &self.world().sent;
+        let times = sent.iter().map(|(at, _)| *at - sent[0].0);
+        times.map(|time| time.as_millis()).collect()
+    }
+
+    /// A header of the last attempt.
+    pub(super) fn header(&self, wanted: &str) -> Option<String> {
+        let headers = self.world().sent.last()?.1.headers.clone();
+        let found = headers.into_iter().find(|(name, _)| name == wanted);
+        found.map(|(_, value)| value)
+    }
+}

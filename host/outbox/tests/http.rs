@@ -1,0 +1,279 @@
+//! The real transport against servers on loopback.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use bytes::Bytes;
+use hostd_outbox::{Attempt, Client, ClientSettings, HttpTransport, Transport as _};
+use hostd_protocol::outbox::{Endpoint, HttpResponse};
+use http_body_util::Full;
+use hyper::body::Incoming;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::server::conn::auto;
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
+use rustls::pki_types::PrivateKeyDer;
+use rustls::server::WebPkiClientVerifier;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::mpsc;
+
+const OK: &[u8] = b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok";
+
+/// Serves each connection with a function. Returns the port, and the number of connections so far.
+async fn serve<F>(connection: impl Fn(TcpStream) -> F + Send + 'static) -> (u16, Arc<AtomicUsize>)
+where
+    F: Future<Output = ()> + Send + 'static,
+{
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let accepted = Arc::new(AtomicUsize::new(0));
+    let count = Arc::clone(&accepted);
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            count.fetch_add(1, Ordering::SeqCst);
+            tokio::spawn(connection(stream));
+        }
+    });
+    (port, accepted)
+}
+
+/// Reads a request without a body; `None` if the client has closed the connection.
+async fn head(stream: &mut TcpStream) -> Option<String> {
+    let mut head = Vec::new();
+    while !head.ends_with(b"\r\n\r\n") {
+        head.push(stream.read_u8().await.ok()?);
+    }
+    String::from_utf8(head).ok()
+}
+
+fn endpoint() -> Endpoint {
+    Endpoint {
+        response_bytes_max: 1_000,
+        ..Endpoint::new("hook", Vec::new())
+    }
+}
+
+async fn client(endpoint: Endpoint, client_certificate: Option<String>) -> Result<Client, String> {
+    let settings = ClientSettings {
+        endpoint: Arc::new(endpoint),
+        client_certificate,
+    };
+    HttpTransport::default().client(settings).await
+}
+
+fn post(scheme: &str, port: u16) -> Attempt {
+    Attempt {
+        method: "POST".into(),
+        url: format!("{scheme}://127.0.0.1:{port}/private?query"),
+        headers: vec![("authorization".into(), "hunter2".into())],
+        body: Bytes::new(),
+    }
+}
+
+/// The result of an attempt at a server that sends these bytes and closes the connection.
+async fn answered(bytes: impl Into<Bytes>) -> Result<HttpResponse, String> {
+    let bytes = bytes.into();
+    let (port, connections) = serve(move |mut stream| {
+        let bytes = bytes.clone();
+        async move {
+            head(&mut stream).await;
+            drop(stream.write_all(&bytes).await);
+        }
+    })
+    .await;
+    let result = client(endpoint(), None).await.unwrap()(post("http", port)).await;
+    assert_eq!(connections.load(Ordering::SeqCst), 1);
+    result
+}
+
+#[tokio::test]
+async fn a_request_has_only_its_own_headers() {
+    let (port, _) = serve(async |mut stream| {
+        let head = head(&mut stream).await.unwrap();
+        let echo = format!("HTTP/1.0 200 OK\r\n\r\n{head}");
+        stream.write_all(echo.as_bytes()).await.unwrap();
+    })
+    .await;
+    let client = client(endpoint(), None).await.unwrap();
+    let mut attempt = post("http", port);
+    attempt.url = format!("http://127.0.0.1:{port}?a[]=1");
+    let body = client(attempt).await.unwrap().body;
+    let mut lines: Vec<_> = str::from_utf8(&body).unwrap().trim().lines().collect();
+    lines.sort_unstable();
+    let host = format!("host: 127.0.0.1:{port}");
+    let expected = [
+        "POST /?a[]=1 HTTP/1.1",
+        "authorization: hunter2",
+        "content-length: 0",
+        &host,
+    ];
+    assert_eq!(lines, expected);
+}
+
+#[tokio::test]
+async fn a_redirect_is_the_response_without_cookies_and_connection_headers() {
+    let redirect: &[u8] = b"HTTP/1.1 307 Moved\r\nLocation: /other\r\nSet-Cookie: a=b\r\n\
+        Connection: close, X-Hop\r\nX-Hop: 1\r\nX-Name: caf\xe9\r\n\r\n";
+    let response = answered(redirect).await.unwrap();
+    let headers = response.headers.iter();
+    let headers: Vec<_> = headers.map(|(name, value)| (&**name, &**value)).collect();
+    assert_eq!(response.status, 307);
+    assert_eq!(headers, [("location", "/other"), ("x-name", "caf\u{fffd}")]);
+}
+
+#[tokio::test]
+async fn broken_responses_are_errors_without_the_url() {
+    let huge = format!("HTTP/1.1 200 OK\r\nx: {}\r\n\r\n", "y".repeat(1 << 20));
+    let many = format!("HTTP/1.1 200 OK\r\n{}\r\n", "x: y\r\n".repeat(1_000));
+    let short = "HTTP/1.1 200 OK\r\ncontent-length: 10\r\n\r\nshort";
+    for bytes in ["", "220 mail ready\r\n", short, &huge, &many] {
+        let error = answered(bytes.to_owned()).await.unwrap_err();
+        assert!(error.contains("response"), "{error}");
+        assert!(!error.contains("private") && !error.contains("hunter2"));
+    }
+}
+
+#[tokio::test]
+async fn a_body_at_the_limit_is_complete() {
+    let exact = format!("HTTP/1.0 200 OK\r\n\r\n{}", "x".repeat(1_000));
+    let response = answered(exact).await.unwrap();
+    assert_eq!((response.body.len(), response.truncated), (1_000, false));
+}
+
+#[tokio::test]
+async fn an_endless_body_is_cut_and_its_connection_closed() {
+    let (closed, mut is_closed) = mpsc::unbounded_channel();
+    let (port, _) = serve(move |mut stream| {
+        let closed = closed.clone();
+        async move {
+            head(&mut stream).await;
+            stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.unwrap();
+            while stream.write_all(&[b'x'; 512]).await.is_ok() {}
+            closed.send(()).unwrap();
+        }
+    })
+    .await;
+    let client = client(endpoint(), None).await.unwrap();
+    let response = client(post("http", port)).await.unwrap();
+    assert_eq!((response.body.len(), response.truncated), (1_000, true));
+    is_closed.recv().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_body_that_trickles_is_waited_for_until_the_attempt_is_aborted() {
+    let (events, mut event) = mpsc::unbounded_channel();
+    let (port, _) = serve(move |mut stream| {
+        let events = events.clone();
+        async move {
+            head(&mut stream).await;
+            stream.write_all(&OK[..OK.len() - 1]).await.unwrap();
+            events.send("begun").unwrap();
+            head(&mut stream).await;
+            events.send("closed").unwrap();
+        }
+    })
+    .await;
+    let client = client(endpoint(), None).await.unwrap();
+    tokio::select! {
+        ended = client(post("http", port)) => panic!("{ended:?}"),
+        begun = event.recv() => assert_eq!(begun, Some("begun")),
+    }
+    assert_eq!(event.recv().await, Some("closed"));
+}
+
+#[tokio::test]
+async fn a_connection_that_is_closed_at_its_next_use_costs_no_attempt() {
+    let (port, _) = serve(async |mut stream| {
+        if head(&mut stream).await.is_some() {
+            stream.write_all(OK).await.unwrap();
+            head(&mut stream).await;
+        }
+    })
+    .await;
+    let client = client(endpoint(), None).await.unwrap();
+    assert_eq!(*client(post("http", port)).await.unwrap().body, b"ok");
+    // The connection goes back to the pool in a task of its own.
+    for _ in 0..10 {
+        tokio::task::yield_now().await;
+    }
+    assert_eq!(*client(post("http", port)).await.unwrap().body, b"ok");
+}
+
+type Ca = CertifiedIssuer<'static, KeyPair>;
+
+fn new_ca() -> Ca {
+    let mut params = CertificateParams::default();
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
+}
+
+fn issue(ca: &Ca) -> (rcgen::Certificate, KeyPair) {
+    let key = KeyPair::generate().unwrap();
+    let params = CertificateParams::new(["localhost".to_owned()]).unwrap();
+    (params.signed_by(&key, ca).unwrap(), key)
+}
+
+/// A server that wants a client certificate, and answers with the version of HTTP.
+async fn serve_tls(ca: &Ca, protocol: &str) -> u16 {
+    #[expect(deprecated, reason = "the transport uses ring")]
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let mut roots = rustls::RootCertStore::empty();
+    roots.add(ca.der().clone()).unwrap();
+    let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider.clone());
+    let (certificate, key) = issue(ca);
+    let key = PrivateKeyDer::try_from(key.serialize_der()).unwrap();
+    let mut config = rustls::ServerConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_client_cert_verifier(verifier.build().unwrap())
+        .with_single_cert(vec![certificate.der().clone()], key)
+        .unwrap();
+    config.alpn_protocols = vec![protocol.into()];
+    let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(config));
+    let answer = |request: hyper::Request<Incoming>| async move {
+        let version = Bytes::from(format!("{:?}", request.version()));
+        Ok::<_, Infallible>(hyper::Response::new(Full::new(version)))
+    };
+    let connection = move |stream| {
+        let accepted = acceptor.accept(stream);
+        async move {
+            let Ok(stream) = accepted.await else { return };
+            let server = auto::Builder::new(TokioExecutor::new());
+            let service = hyper::service::service_fn(answer);
+            drop(server.serve_connection(TokioIo::new(stream), service).await);
+        }
+    };
+    serve(connection).await.0
+}
+
+#[tokio::test]
+async fn tls_checks_the_ca_and_the_name_and_shows_a_certificate() {
+    let ca = new_ca();
+    let (certificate, key) = issue(&ca);
+    let own = certificate.pem() + &key.serialize_pem();
+    let send = async |trusted: &Ca, shown: Option<&str>, host: &str, port: u16| {
+        let endpoint = Endpoint {
+            ca: Some(trusted.pem()),
+            ..endpoint()
+        };
+        let mut attempt = post("https", port);
+        attempt.url = attempt.url.replace("127.0.0.1", host);
+        client(endpoint, shown.map(str::to_owned)).await?(attempt).await
+    };
+    for (protocol, version) in [("h2", "HTTP/2.0"), ("http/1.1", "HTTP/1.1")] {
+        let port = serve_tls(&ca, protocol).await;
+        let response = send(&ca, Some(&own), "localhost", port).await.unwrap();
+        assert_eq!(*response.body, version.as_bytes());
+        for (trusted, host) in [(&new_ca(), "localhost"), (&ca, "127.0.0.1")] {
+            let error = send(trusted, Some(&own), host, port).await.unwrap_err();
+            assert!(
+                error.starts_with("cannot connect: invalid peer certificate"),
+                "{error}"
+            );
+        }
+        assert!(send(&ca, None, "localhost", port).await.is_err());
+        let error = send(&ca, Some("hunter2"), "localhost", port).await;
+        assert!(error.unwrap_err().ends_with("in PEM"));
+    }
+}
