@@ -16,6 +16,7 @@ use std::{
 
 use hostd_machine::View;
 use hostd_planted::{self as planted, Bug};
+use hostd_protocol::outbox::OutboxChange;
 use hostd_protocol::{
     ArgumentKind, ArgumentType, Command, CommandDescription, PluginChange, PolicyChange,
     TokenChange,
