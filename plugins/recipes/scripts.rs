@@ -16,6 +16,11 @@ fn bank() {
 }
 
 #[test]
+fn branch() {
+    tell("branch");
+}
+
+#[test]
 fn election() {
     tell("election");
 }
