@@ -42,6 +42,7 @@ use hostd_planted::Bug;
 use crate::campaign::Campaign;
 use crate::fixtures::Fixtures;
 use crate::run::Options;
+use crate::workloads::Chosen;
 
 /// Simulates a whole cluster in one thread, on simulated time, network and disk
 ///
@@ -124,6 +125,9 @@ struct Common {
     /// Only these faults and operations; see `hostd-sim list`
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
+    /// These workloads instead of the usual ones
+    #[arg(long, value_delimiter = ',')]
+    load: Vec<Chosen>,
     /// Switch a bug on
     #[arg(long)]
     plant: Option<String>,
@@ -151,17 +155,23 @@ impl Common {
 
     /// The flags with which a user can repeat the run.
     fn typed(&self) -> String {
-        let only = match self.only.as_slice() {
-            [] => String::new(),
-            only => format!(" --only {}", only.join(",")),
-        };
-        let plant = self.plant.as_ref();
-        only + &plant.map_or_else(String::new, |bug| format!(" --plant {bug}"))
+        let flags = self.choices().into_iter();
+        flags.fold(String::new(), |typed, flag| typed + " " + &flag)
     }
 
     /// The flags for another process.
     fn flags(&self) -> Vec<String> {
         let mut flags = vec!["--plugins".to_owned(), self.plugins.display().to_string()];
+        flags.extend(self.choices());
+        flags
+    }
+
+    /// The flags that decide what happens in a run.
+    fn choices(&self) -> Vec<String> {
+        let mut flags = Vec::new();
+        for chosen in &self.load {
+            flags.extend(["--load".to_owned(), chosen.name().to_owned()]);
+        }
         if !self.only.is_empty() {
             flags.extend(["--only".to_owned(), self.only.join(",")]);
         }
@@ -230,10 +240,19 @@ fn run_one(arguments: OneArguments) -> Result<bool> {
     }
     let directory = tempfile::tempdir()?;
     let names = workloads::plugins(arguments.seed);
-    let fixtures = Fixtures::prepare(&arguments.common.plugins, &names, directory.path())?;
+    let mut fixtures = Fixtures::prepare(&arguments.common.plugins, &names, directory.path())?;
+    let mut load = arguments.common.load;
+    load.sort_unstable();
+    load.dedup();
+    for chosen in &load {
+        let files = chosen.plugins(&arguments.common.plugins, directory.path())?;
+        let plugins = hostd::load_plugins(&fixtures.engine, &files)?;
+        fixtures.plugins.extend(plugins);
+    }
     let options = Options {
         seed: arguments.seed,
         only: arguments.common.only,
+        load,
         events: arguments.events.map(|numbers| numbers.0),
         loud: arguments.loud,
     };

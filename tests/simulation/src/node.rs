@@ -455,7 +455,8 @@ impl Begin {
             auth: Some(PASSWORD.to_owned().into()),
             ..Config::new(PathBuf::new())
         };
-        Node::start_on(&config, self.fixtures.plugins.clone(), ground)
+        let service = Arc::new(self.net.service.clone());
+        Node::start_with_transport(&config, self.fixtures.plugins.clone(), ground, service)
             .await
             .map_err(|error| text(&error))
     }

@@ -8,7 +8,7 @@ use crate::entropy;
 use crate::fixtures::Fixtures;
 use crate::plan::{self, Plan};
 use crate::trace::{Counters, Listener, Trace};
-use crate::workloads::Load;
+use crate::workloads::{Chosen, Load};
 use crate::world::{Violation, World};
 
 /// Time limit for the cluster to form.
@@ -38,6 +38,8 @@ pub(crate) struct Options {
     pub(crate) seed: u64,
     /// Only these kinds of faults and operations. If this is empty, all kinds.
     pub(crate) only: Vec<String>,
+    /// These workloads instead of the usual ones, unless this is empty.
+    pub(crate) load: Vec<Chosen>,
     /// Only these events of the plan, or `None` for all.
     pub(crate) events: Option<Vec<usize>>,
     /// Whether to print the trace during the run.
@@ -104,6 +106,7 @@ fn simulate(options: &Options, fixtures: Fixtures, trace: &Trace) -> Outcome {
     let judged = World::new(&plan, fixtures, trace.clone(), counters.clone())
         .map_err(|error| Violation::new("simulator", error))
         .and_then(|mut world| {
+            world.load.clone_from(&options.load);
             let judged = story(&plan, &mut world);
             simulated_ms = world.now_ms();
             judged
@@ -162,7 +165,11 @@ fn story(plan: &Plan, world: &mut World) -> Result<(), Violation> {
     // Answers to entries also keep a leader. So a healthy cluster is idle at first, and has only its heartbeats.
     let idle_ms = if must_stay { plan.length_ms / 2 } else { 0 };
     pass(world, idle_ms)?;
-    let load = Load::start(plan, world);
+    let load = if world.load.is_empty() {
+        Load::start(plan, world)
+    } else {
+        Load::start_chosen(&world.load, world)
+    };
     pass(world, plan.length_ms - idle_ms)?;
     world.heal();
     if !world.run_until(MEND_MS, World::all_well)? {

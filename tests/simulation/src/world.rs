@@ -22,6 +22,7 @@ use crate::operator::{Dialing, Mailbox, Operator};
 use crate::past;
 use crate::plan::Plan;
 use crate::trace::{Counters, Trace};
+use crate::workloads::Chosen;
 use crate::workloads::access::Record;
 
 /// A failed check.
@@ -98,6 +99,8 @@ pub(crate) struct World {
     guarded: bool,
     /// The record of access rules and of the guest's calls.
     pub(crate) access: Arc<Record>,
+    /// The workloads that replace the usual ones, if any do.
+    pub(crate) load: Vec<Chosen>,
     /// Whether an operation is changing the membership.
     pub(crate) changing: bool,
     /// The number of members at the beginning, which is also the smallest allowed.
@@ -177,6 +180,7 @@ impl World {
             mailbox,
             guarded: operations::begins_guarded(plan),
             access: Arc::default(),
+            load: Vec::new(),
             changing: false,
             members_min: plan.nodes as usize,
             next_id: plan.nodes + 1,

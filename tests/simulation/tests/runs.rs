@@ -139,6 +139,47 @@ fn planted_bugs_of_the_websocket_are_found() {
     }
 }
 
+/// Clients that call between plugins and use the outbox, while leaders change and snapshots are restored.
+const CALLS_AND_OUTBOX: [&str; 6] = [
+    "--seed",
+    "2",
+    "--load",
+    "calls,outbox",
+    "--only",
+    "power-loss-of-leader,isolate-leader,snapshot-restore",
+];
+
+#[test]
+fn nested_calls_and_the_outbox_withstand_faults() {
+    let outcome = one(&CALLS_AND_OUTBOX);
+    assert_eq!(outcome["violation"], Value::Null);
+    for what in [
+        "commands with nested calls",
+        "HTTP requests acknowledged",
+        "outbox paused",
+        "outbox paused in a new cluster",
+    ] {
+        assert!(outcome["counts"][what].as_u64() > Some(0), "no {what}");
+    }
+}
+
+#[test]
+fn planted_bugs_of_nested_calls_and_the_outbox_are_found() {
+    for (bug, finding) in [
+        (
+            "keep-rejected-call",
+            "whether caller and callee have the key",
+        ),
+        ("respond-twice", "the handler of the request"),
+        ("key-of-the-term", "has two keys"),
+        ("ignore-ordering-key", "has overtaken"),
+    ] {
+        let outcome = one(&[&CALLS_AND_OUTBOX[..], &["--plant", bug]].concat());
+        let violation = outcome["violation"].as_str().unwrap_or_default();
+        assert!(violation.contains(finding), "{bug}: {violation:?}");
+    }
+}
+
 #[test]
 fn an_unknown_fault_is_named_in_the_error() {
     let output = Command::new(env!("CARGO_BIN_EXE_hostd-sim"))

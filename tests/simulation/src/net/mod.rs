@@ -3,6 +3,7 @@
 //! The real QUIC uses it, so connections break and are made again as between real computers.
 
 mod local;
+pub(crate) mod service;
 mod socket;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -11,6 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::Waker;
 
 pub(crate) use local::Local;
+pub(crate) use service::Service;
 pub(crate) use socket::Socket;
 
 use crate::chance::Chance;
@@ -82,6 +84,8 @@ pub(crate) struct Net {
     inner: Arc<Mutex<Inner>>,
     /// Connections of clients on the nodes' own computers.
     pub(crate) local: Local,
+    /// The HTTP service that the outbox sends to.
+    pub(crate) service: Service,
 }
 
 #[derive(Debug)]
@@ -118,6 +122,7 @@ struct Inbox {
 impl Net {
     /// A network on which everything arrives after a millisecond.
     pub(crate) fn new(seed: u64, counters: Counters) -> Self {
+        let service = Service::new(seed, counters.clone());
         let inner = Arc::new(Mutex::new(Inner {
             now_ms: 0,
             sequence: 0,
@@ -133,6 +138,7 @@ impl Net {
         Self {
             inner,
             local: Local::default(),
+            service,
         }
     }
 

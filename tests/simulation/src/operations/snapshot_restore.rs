@@ -8,6 +8,7 @@ use hostd_replica::{Restoration, STATE_FILE, SnapshotFile, open_database, restor
 use super::snapshot_save::Saved;
 use crate::chance::Chance;
 use crate::faults::Fault;
+use crate::workloads::check_is_paused;
 use crate::world::{Violation, World};
 
 /// The restored state must equal the saved one, except for the identity and members of the cluster.
@@ -63,6 +64,7 @@ fn compare(world: &World, saved: &Saved, chance: &mut Chance) -> Result<(), Stri
             &"the restored state still has the identity of the old cluster",
         ));
     }
+    check_is_paused(world, &machine)?;
     world.counters.add("snapshots restored", 1);
     Ok(())
 }

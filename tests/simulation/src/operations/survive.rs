@@ -9,6 +9,7 @@ use hostd_replica::{Restoration, STATE_FILE, Survivor, begin_from_survivor, open
 
 use crate::chance::Chance;
 use crate::faults::Fault;
+use crate::workloads::check_is_paused;
 use crate::world::{Violation, World};
 
 /// The number of log indexes that a new cluster skips.
@@ -117,5 +118,6 @@ fn read(
     let chunks = reader.map(|chunk| chunk.map_err(std::io::Error::other));
     let sum = check_snapshot(position, chunks).map_err(|error| text(&error))?;
     let cluster = machine.views().latest().cluster().map(str::to_owned);
+    check_is_paused(world, &machine)?;
     Ok((position, sum.contents, cluster))
 }

@@ -1,6 +1,8 @@
 //! The workloads of clients, each in its own file together with the check of its results.
 
 pub(crate) mod access;
+mod calls;
+mod chosen;
 mod counters;
 mod databases;
 mod expiry;
@@ -8,6 +10,7 @@ mod hostile;
 mod jobs;
 mod locks;
 mod mirrors;
+mod outbox;
 mod pipelines;
 mod registers;
 pub(crate) mod resp;
@@ -30,6 +33,9 @@ use std::time::Duration;
 
 use hostd_client::{CallError, CallOptions, Client, FailureCode, Reply};
 use hostd_history::{Operation, OperationId, Recorder};
+
+pub(crate) use chosen::Chosen;
+pub(crate) use outbox::check_is_paused;
 
 use crate::chance::Chance;
 use crate::clock::WorldTime;
@@ -215,6 +221,7 @@ impl User {
 }
 
 /// All clients of a run.
+#[derive(Default)]
 pub(crate) struct Load {
     workloads: Vec<Arc<dyn Workload>>,
     stop: Arc<AtomicBool>,
@@ -237,9 +244,7 @@ impl Load {
         ];
         let mut load = Self {
             workloads: all,
-            stop: Arc::default(),
-            completed: Arc::default(),
-            running: Arc::default(),
+            ..Self::default()
         };
         let pause_ms = chance.within(15..=150);
         for number in 1..=CLIENTS {
@@ -330,6 +335,20 @@ impl Load {
             for number in extra.clients.clone() {
                 load.client(number, Arc::clone(&workload), pause_ms, world);
             }
+        }
+        load
+    }
+
+    /// Starts only the clients of these workloads.
+    pub(crate) fn start_chosen(chosen: &[Chosen], world: &World) -> Self {
+        let mut load = Self::default();
+        let pause_ms = Chance::new(world.seed, "load").within(50..=150);
+        for chosen in chosen {
+            let (workload, clients) = chosen.workload();
+            for number in clients {
+                load.client(number, Arc::clone(&workload), pause_ms, world);
+            }
+            load.workloads.push(workload);
         }
         load
     }
