@@ -416,7 +416,7 @@ fn quote(text: &str) -> String {
     text::quote(text, Escape::EightDigits)
 }
 
-fn comment(out: &mut String, indent: &str, text: &str) {
+pub(super) fn comment(out: &mut String, indent: &str, text: &str) {
     // gofmt would make curly quotes of doubled ones, move the definition of a link, and obey a build constraint.
     let text = text
         .replace('`', "")

@@ -2,9 +2,10 @@
 //!
 //! `model` turns the schema into what all languages need. Each language has one file that turns the model into source,
 //! with the identifiers of `names` and the literals and comments of `text`. Conversions of values are not generated:
-//! they are in the part `typed` of each client library.
+//! they are in the part `typed` of each client library. `in_plugin` has the same for calls from another plugin.
 
 mod go;
+mod in_plugin;
 mod model;
 mod names;
 mod python;
@@ -30,6 +31,7 @@ use names::Case;
 Examples:
   hostctl plugin client votes --lang go --out votes         the running version
   hostctl plugin client votes.wasm --lang python --out src  needs no server
+  hostctl plugin client kv --lang rust --in-plugin --out src
 
 Writes one file, such as votes_client.go, with a function for each command and the plugin's types and rejections. It \
 replaces that file only if it was generated. docs/generated-clients.md shows how to use it.")]
@@ -45,6 +47,14 @@ pub(crate) struct Client {
     /// Directory to write to; it is made if it is missing
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
+
+    /// Write calls for use inside another plugin, in Rust, Go or TypeScript
+    #[arg(long)]
+    in_plugin: bool,
+
+    /// With --in-plugin: write only this command; may be repeated
+    #[arg(long = "command", value_name = "NAME", requires = "in_plugin")]
+    commands: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, clap::ValueEnum, serde::Serialize)]
@@ -58,6 +68,10 @@ enum Language {
 
 pub(super) fn run(global: &Global, client: Client) -> Result<(), Exit> {
     with_schema(global, &client.plugin, |schema| {
+        if client.in_plugin {
+            let schema = in_plugin::callable(schema, &client.commands)?;
+            return generate(&schema, &client, global.output);
+        }
         generate(schema, &client, global.output)
     })
 }
@@ -69,6 +83,14 @@ fn generate(schema: &Schema, client: &Client, format: Format) -> Result<(), Exit
     // The suffix keeps a plugin such as `queue` or `main` from hiding a module or a file of the language.
     let module = Case::Snake.apply(&format!("{} client", model.name));
     let (extension, source) = match client.lang {
+        Language::Rust if client.in_plugin => ("rs", in_plugin::rust::source(&model)),
+        Language::Go if client.in_plugin => ("go", in_plugin::go::source(&model)),
+        Language::Typescript if client.in_plugin => ("ts", in_plugin::typescript::source(&model)),
+        Language::Python if client.in_plugin => {
+            return Err(Exit::Usage(
+                "plugins cannot be written in Python; with --in-plugin, choose rust, go or typescript".into(),
+            ));
+        }
         Language::Rust => ("rs", rust::source(&model)),
         Language::Go => ("go", go::source(&model)),
         Language::Python => ("py", python::source(&model)),
@@ -79,6 +101,7 @@ fn generate(schema: &Schema, client: &Client, format: Format) -> Result<(), Exit
     super::write_file(&file, source.as_bytes())?;
 
     let (install, usage) = next_steps(client.lang, &model, &module);
+    let install = if client.in_plugin { &[] } else { install };
     Ok(match format {
         Format::Json => output::json(&json!({
             "plugin": model.name,
@@ -88,6 +111,15 @@ fn generate(schema: &Schema, client: &Client, format: Format) -> Result<(), Exit
             "watches": model.tables.len() + model.topics.len(),
             "install": install,
         })),
+        Format::Text if client.in_plugin => output::lines(&format!(
+            "wrote {}\n\n{}",
+            file.display(),
+            match client.lang {
+                Language::Go =>
+                    "A plugin that imports it declares all of its calls; choose them with --command.",
+                _ => "List the commands that you use in the plugin's `calls`.",
+            },
+        )),
         Format::Text => output::lines(&format!(
             "wrote {}\n\nIt needs the client library. With HOSTD as the path of hostd's source:\n  {}\n\nThen use it:\n  {usage}",
             file.display(),

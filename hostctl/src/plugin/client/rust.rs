@@ -6,7 +6,7 @@ use super::model::{Argument, Command, Definition, Field, Model, Shape, Type, Var
 use super::names::{Case, Scope};
 use super::text::{self, Escape, MARKER, comment_lines, emit, list};
 
-const KEYWORDS: &str = "abstract as async await become box break const continue crate do dyn else enum extern false final fn \
+pub(super) const KEYWORDS: &str = "abstract as async await become box break const continue crate do dyn else enum extern false final fn \
     for gen if impl in let loop macro match mod move mut override priv pub ref return self Self static struct super trait \
     true try type typeof unsafe unsized use virtual where while yield";
 const TYPES: &str = "AsRef Box BTreeMap Clone Copy Debug Default Duration Err Error From None Ok Option Result Some String \
@@ -445,12 +445,12 @@ fn conversion(out: &mut String, macro_name: &str, ty: &str, members: &[String]) 
     emit!(out, "\n{}", list("", STEP, &open, members, " });"));
 }
 
-fn quote(text: &str) -> String {
+pub(super) fn quote(text: &str) -> String {
     text::quote(text, Escape::Braces)
 }
 
 /// rustdoc would run a fenced block as a test, and pass HTML on to the browser.
-fn comment(out: &mut String, prefix: &str, text: &str) {
+pub(super) fn comment(out: &mut String, prefix: &str, text: &str) {
     for line in comment_lines(text) {
         let is_plain = |span: &str| !span.is_empty() && !span.contains(['<', '\\']);
         let spans: Vec<_> = line.split('`').collect();

@@ -5,7 +5,7 @@ use super::names::{Case, Scope};
 use super::text::{self, Escape, MARKER, comment_lines, emit, list};
 
 /// What cannot name a parameter.
-const KEYWORDS: &str = "arguments await break case catch class const continue debugger default delete do else enum eval \
+pub(super) const KEYWORDS: &str = "arguments await break case catch class const continue debugger default delete do else enum eval \
     export extends false finally for function if implements import in instanceof interface let new null package private \
     protected public return static super switch this throw true try typeof undefined var void while with yield";
 /// What every object has, and what would make the client a promise.
@@ -398,7 +398,7 @@ fn quote(text: &str) -> String {
     text::quote(text, Escape::Braces)
 }
 
-fn comment(out: &mut String, indent: &str, text: &str) {
+pub(super) fn comment(out: &mut String, indent: &str, text: &str) {
     // `@` begins a tag or a directive of the compiler.
     match comment_lines(&text.replace("*/", "*\\/").replace('@', "\\@")).as_slice() {
         [] => {}
