@@ -56,6 +56,8 @@ pub(crate) struct Schedule {
     /// Suspects and other requests that wait for a retry, by when it is due.
     suspects_due: BTreeSet<(Instant, u64)>,
     others_due: BTreeSet<(Instant, u64)>,
+    /// The last request that was taken was a suspect.
+    was_suspect: bool,
     /// Whose turn it is: see [`Schedule::next_in_turn`].
     turn: usize,
     probes: u32,
@@ -77,6 +79,7 @@ impl Schedule {
             suspects: BTreeSet::new(),
             suspects_due: BTreeSet::new(),
             others_due: BTreeSet::new(),
+            was_suspect: false,
             turn: 0,
             probes: 0,
             next_probe: now,
@@ -129,16 +132,31 @@ impl Schedule {
     ) -> Result<Option<ReadyRequest>, Fault> {
         let position = match self.urgent.pop_front() {
             None if now < self.held_until => None,
-            None => match pop_due(&mut self.suspects_due, now) {
-                None => self.next_in_turn(queue, now)?,
-                suspect => suspect,
-            },
+            None => self.suspect_or_other(queue, now)?,
             urgent => urgent,
         };
         Ok(position.map(|position| ReadyRequest {
             position,
             id: self.tracked[&position].id,
         }))
+    }
+
+    /// They alternate. Otherwise a few suspects that run into the timeout could keep all slots.
+    fn suspect_or_other(&mut self, queue: &dyn Queue, now: Instant) -> Result<Option<u64>, Fault> {
+        if !self.was_suspect
+            && let Some(suspect) = pop_due(&mut self.suspects_due, now)
+        {
+            self.was_suspect = true;
+            return Ok(Some(suspect));
+        }
+        self.was_suspect = false;
+        let other = self.next_in_turn(queue, now)?;
+        if other.is_some() {
+            return Ok(other);
+        }
+        let suspect = pop_due(&mut self.suspects_due, now);
+        self.was_suspect = suspect.is_some();
+        Ok(suspect)
     }
 
     /// New requests and retries take turns, so that neither starve.

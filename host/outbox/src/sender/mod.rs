@@ -234,12 +234,11 @@ impl Sender {
         let limit = Duration::from_millis(endpoint.timeout_ms);
         let response = timeout(limit, (prepared.client)(attempt));
         self.attempts.push(Box::pin(async move {
-            let result = match response.await {
-                Ok(result) => result.map_err(|why| Setback::new(UndeliveredCode::Unreachable, why)),
-                Err(_) => {
-                    let why = format!("no complete response within {limit:?}");
-                    Err(Setback::new(UndeliveredCode::Timeout, why))
-                }
+            let result = if let Ok(result) = response.await {
+                result.map_err(|why| Setback::new(UndeliveredCode::Unreachable, why))
+            } else {
+                let why = format!("no complete response within {limit:?}");
+                Err(Setback::new(UndeliveredCode::Timeout, why))
             };
             Ended {
                 request,

@@ -112,8 +112,10 @@ fn size(view: &View) -> u64 {
 
 fn brings_no_data(view: &View, command: &Command) -> bool {
     match command {
-        // Clients need a session to call anything. How many there are is limited.
+        // Clients need a session to call anything. How many there are is limited. A response removes its request, which the
+        // next leader would send again.
         Command::Wake
+        | Command::Respond(_)
         | Command::OpenSession { .. }
         | Command::CloseSession { .. }
         | Command::Transaction { .. }
@@ -132,8 +134,6 @@ fn brings_no_data(view: &View, command: &Command) -> bool {
                 | PolicyChange::RevokeCertificates { .. }
         ),
         Command::Timers { change, .. } => change.action == hostd_protocol::TimerAction::Drop,
-        // A response removes its request. To refuse it would make the next leader send that again.
-        Command::Respond(_) => true,
         Command::Outbox { change, .. } => !matches!(
             **change,
             OutboxChange::SetEndpoint(_) | OutboxChange::Retry(_)

@@ -113,6 +113,23 @@ async fn a_run_of_bad_requests_does_not_hold_up_a_new_one() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn requests_that_time_out_share_the_slots_with_new_ones() {
+    let settings = Endpoint {
+        concurrency: 1,
+        ..endpoint()
+    };
+    let rig = Rig::start(settings, |url| match by_path(url) {
+        Status(500) => Hang,
+        good => good,
+    });
+    rig.add(3, "/bad");
+    pass(100_000).await;
+    rig.add(1, "/good");
+    pass(61_000).await;
+    assert_eq!(rig.counts().1, 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn more_bad_requests_than_the_window_block_nothing_and_are_not_lost() {
     let rig = Rig::start(endpoint(), by_path);
     for _ in 0..4 * WINDOW {
