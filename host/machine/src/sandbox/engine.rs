@@ -141,6 +141,15 @@ impl Engine {
         }
     }
 
+    /// The same engine with only so many instances, like that of a node with little address space. Tests use it.
+    #[must_use]
+    pub fn with_instances_max(&self, instances: u32) -> Self {
+        Self {
+            slots: Arc::new(Slots::new(instances)),
+            ..self.clone()
+        }
+    }
+
     /// The same engine, but it loads the state of any target. It must apply no entries to that state.
     pub(crate) fn for_restore(self) -> Self {
         Self {

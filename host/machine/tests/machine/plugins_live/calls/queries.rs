@@ -2,11 +2,11 @@
 
 use std::sync::{Arc, Barrier};
 
-use hostd_machine::{Budget, Engine, Query, QueryTime};
+use hostd_machine::{Budget, Query, QueryTime};
 use serde_bytes::ByteBuf;
 
 use super::{caller, cluster, look, shown};
-use crate::common::{Disk, Log, Rig};
+use crate::common::{Disk, Log, Rig, engine};
 
 #[test]
 fn a_query_calls_only_reads_and_goes_on_after_a_panic() {
@@ -37,23 +37,29 @@ fn a_query_depends_on_the_time_if_a_callee_does() {
 }
 
 #[test]
-fn more_queries_than_instances_all_get_their_callees() {
-    /// More than there are instances for queries.
-    const THREADS: usize = 80;
-    // An engine of its own, so that the queries of other tests need not wait.
-    let mut rig = Rig::with_engine(Arc::new(Engine::new().unwrap()), Disk::default());
+fn queries_wait_for_the_instances_of_their_callees_unless_the_log_has_them() {
+    const THREADS: usize = 8;
+    let engine = Arc::new(engine().with_instances_max(3));
+    let mut rig = Rig::with_engine(engine, Disk::default());
     rig.follow(&Log::bootstrapped(vec![caller('x'), caller('a')]));
+    rig.call(2_000_000, "relay-x.run call relay-a.run [ who ]")
+        .unwrap();
+    // The loop keeps a query's own instance busy while the others take theirs.
+    let line = "relay-x.look repeat 200 [ descend 5000 [ ] ] call relay-a.look [ who ]";
+    assert_eq!(shown(&rig.query(line)), "!no_space");
+
+    rig.checkpoint(3_000_000);
     let view = rig.machine.views().latest();
-    // The loop keeps a query's own instance busy until the others have taken theirs.
-    let script = "repeat 400 [ descend 5000 [ ] ] call relay-a.look [ who ]";
-    let arguments: Vec<_> = script.split(' ').map(ByteBuf::from).collect();
+    let arguments: Vec<_> = line.split(' ').skip(1).map(ByteBuf::from).collect();
     let start = Barrier::new(THREADS);
     std::thread::scope(|scope| {
         for _ in 0..THREADS {
             scope.spawn(|| {
                 start.wait();
-                let outcome = view.query(Some("relay-x"), "look", &arguments, Budget::Full);
-                assert_eq!(shown(&outcome.unwrap()), "[[plugin:relay-x]]");
+                for _ in 0..5 {
+                    let outcome = view.query(Some("relay-x"), "look", &arguments, Budget::Full);
+                    assert_eq!(shown(&outcome.unwrap()), "[[plugin:relay-x]]");
+                }
             });
         }
     });
