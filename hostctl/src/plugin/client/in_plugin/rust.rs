@@ -171,9 +171,10 @@ impl Rust<'_> {
                 );
                 for variant in variants {
                     let name = member(out, Case::Pascal, &variant.name);
-                    match &variant.ty {
-                        Some(ty) => emit!(out, "    {name}({}),", self.ty(ty, Some(index))),
-                        None => emit!(out, "    {name},"),
+                    if let Some(ty) = &variant.ty {
+                        emit!(out, "    {name}({}),", self.ty(ty, Some(index)));
+                    } else {
+                        emit!(out, "    {name},");
                     }
                 }
             }
