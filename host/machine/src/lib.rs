@@ -70,7 +70,8 @@ pub use position::Position;
 pub use replay::{Replay, ReplaySource};
 pub use restore::{SnapshotSum, check_snapshot, restore};
 pub use sandbox::{
-    CALL_DEPTH_MAX, CompileError, Engine, Event, Inspection, Plugin, PluginError, UsageMetrics, is_name,
+    CALL_DEPTH_MAX, CompileError, Engine, Event, Inspection, Plugin, PluginError, UsageMetrics,
+    is_name,
 };
 pub use store::{FlushJob, Flushed, Frozen, InstallError, SnapshotReader, set_row_cache_bytes};
 pub use verification::{

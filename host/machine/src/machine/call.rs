@@ -256,13 +256,13 @@ impl Machine {
                 Messages::Logged
             },
             published: Published::default(),
-            nesting: makes_calls.then(|| self.begin_nesting()),
+            nesting: makes_calls.then(|| self.begin_nesting() as _),
         };
         let mut finished = call(&mut instance, task);
         let callees = finished
             .nesting
             .take()
-            .map(|nesting| self.end_nesting(*nesting));
+            .map(|nest| self.end_nesting(*Nesting::of(nest)));
         blueprint.keep(instance, &mut self.instances);
         self.state.system.running.fuel += finished.fuel;
         if let Some(fuel) = &mut self.transaction_fuel {

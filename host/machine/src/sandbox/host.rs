@@ -1,15 +1,16 @@
 //! The data that host functions work on while a command runs.
 
+use std::any::Any;
 use std::sync::Arc;
 
-use hostd_protocol::{Access, Limits, Rejection, RejectionCode, Revision, TimeNs};
+use hostd_protocol::{Access, Limits, Outcome, Rejection, RejectionCode, Reply, Revision, TimeNs};
 use wasmtime::{ResourceLimiter, StoreContextMut};
 
 use super::errors::{out_of_fuel, out_of_memory, trapped};
-use super::nested::Nesting;
 use super::output::{Level, Messages, Output};
 use super::random::Generator;
 use super::reply::ReplyBudget;
+use super::target::Named;
 use crate::Fault;
 use crate::cluster_version::VERSION_FREE_TOMBSTONES;
 use crate::databases::Selection;
@@ -47,7 +48,7 @@ pub struct Event {
 }
 
 /// What one command works on, and what it has done so far.
-pub(super) struct Scope {
+pub(crate) struct Scope {
     /// `None` between commands.
     pub(super) task: Option<Task>,
     pub(super) writes: Writes,
@@ -87,7 +88,7 @@ pub(crate) struct Task {
     /// What its plugin has published in this command, also in earlier nested calls.
     pub(crate) published: Published,
     /// `None` if the command's plugin declares no calls, and while a callee has it.
-    pub(crate) nesting: Option<Box<Nesting>>,
+    pub(crate) nesting: Option<Box<dyn Nest>>,
 }
 
 /// Events that count towards a plugin's limits.
@@ -97,6 +98,17 @@ pub(crate) struct Published {
     /// Total size of their topics and payloads.
     pub(super) bytes: u64,
 }
+
+/// Lets a command call other plugins. It is a trait because its implementation, in `nested`, makes instances, which are
+/// made of the host's functions.
+pub(crate) trait Nest: Any + Send {
+    /// Not a method, because the scope that the function gets contains `self`.
+    fn function(&self) -> CallFunction;
+}
+
+/// Makes a call with these arguments. The outer error ends the whole command.
+pub(crate) type CallFunction =
+    fn(&mut Scope, &mut Meter, Named<'_>, &Reply) -> wasmtime::Result<Outcome>;
 
 impl Task {
     /// A range of rows whose scan has the steps for which the cluster version takes fuel.
@@ -241,7 +253,7 @@ pub(super) fn charge_bytes(
 }
 
 /// The fuel that a command has left, while a host call takes from it piece by piece.
-pub(super) struct Meter {
+pub(crate) struct Meter {
     left: u64,
 }
 

@@ -11,12 +11,11 @@ use wasmtime::component::{self, ComponentNamedList, InstancePre, Lift, Lower, Ty
 
 use super::errors::{is_recoverable, loses_fuel, sort, sorted};
 use super::host::{
-    Event, HostState, MemoryLimiter, Published, Scope, TABLE_ELEMENTS_MAX,
+    Event, HostState, MemoryLimiter, Nest, Published, Scope, TABLE_ELEMENTS_MAX,
     TYPED_TABLE_ELEMENTS_MAX, Task,
 };
 use super::imports::outbox::{Response, Undelivered};
 use super::imports::typed;
-use super::nested::Nesting;
 use super::output::Message;
 use super::slots::{Purpose, Slot};
 use super::types::{Description, Refused, Token, pack};
@@ -57,7 +56,7 @@ pub(crate) struct Finished {
     /// Whether it has failed in a way that ends the whole command, if it is a nested call.
     pub(super) is_fatal: bool,
     /// The task's, after its nested calls.
-    pub(crate) nesting: Option<Box<Nesting>>,
+    pub(crate) nesting: Option<Box<dyn Nest>>,
     /// Whether it asked what time it is.
     pub(crate) asked_time: bool,
     /// Messages that were kept.

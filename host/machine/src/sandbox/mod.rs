@@ -9,7 +9,7 @@
 //! | `parts`, `shapes` | what follows from its declarations: what watchers see, and how it stores rows |
 //! | `engine`, `compiled`, `code_cache` | wasmtime with the settings that all nodes share, and compiled code |
 //! | `instance` | calls a plugin |
-//! | `nested` | runs a command of another plugin inside the running one |
+//! | `nested`, `target` | runs a command of another plugin inside the running one |
 //! | `instances`, `instance_pool` | where commands and queries get instances; idle ones for the next query |
 //! | `slots`, `address_space` | how many instances there can be, and which of them get a slot first |
 //! | `host` | what one command works on, and its fuel |
@@ -39,6 +39,7 @@ mod random;
 mod reply;
 mod shapes;
 mod slots;
+mod target;
 mod types;
 mod unsupported;
 mod usage_metrics;
@@ -54,7 +55,7 @@ pub(crate) use instance::{Finished, GuestPair, Instance};
 pub(crate) use instance_pool::InstancePool;
 pub(crate) use instances::{Blueprint, Instances, LogInstances, QueryInstances};
 pub use nested::CALL_DEPTH_MAX;
-pub(crate) use nested::{Callee, Caller, Directory, Named, Nesting, Traced, Writer};
+pub(crate) use nested::{Callee, Caller, Directory, Nesting, Traced, Writer};
 pub(crate) use output::{Message, Messages};
 pub(crate) use parts::Parts;
 pub use plugin::{CompileError, Plugin, PluginError};
@@ -62,4 +63,5 @@ pub(crate) use random::Generator;
 pub(crate) use reply::{ReplyBudget, busy};
 pub(crate) use shapes::Shape;
 pub(crate) use slots::Purpose;
+pub(crate) use target::Named;
 pub use usage_metrics::UsageMetrics;

@@ -6,6 +6,7 @@
 //!
 //! [`Layers::callers`]: crate::store::Layers::callers
 
+use std::any::Any;
 use std::sync::Arc;
 
 use hostd_planted::{self as planted, Bug};
@@ -14,10 +15,11 @@ use hostd_schema::{CommandSpec, Dates};
 use serde_bytes::ByteBuf;
 
 use super::engine::WASM_STACK_BYTES;
-use super::errors::{out_of_fuel, trapped};
-use super::host::{Meter, Published, Scope, Task};
+use super::errors::out_of_fuel;
+use super::host::{CallFunction, Meter, Nest, Published, Scope, Task};
 use super::instance::Finished;
 use super::instances::{Blueprint, Instances};
+use super::target::Named;
 use super::{ReplyBudget, UsageMetrics};
 use crate::databases::{Database, Selection};
 use crate::prefetch::KeyPatterns;
@@ -53,14 +55,6 @@ pub(crate) struct Caller<'a> {
     /// That of its running command.
     pub(crate) access: Access,
     pub(crate) dates: Dates,
-}
-
-/// A command as a plugin names it.
-#[derive(Clone, Copy)]
-pub(crate) struct Named<'a> {
-    /// Perhaps with a database.
-    pub(crate) plugin: &'a str,
-    pub(crate) command: &'a str,
 }
 
 /// A call that may run.
@@ -124,64 +118,15 @@ pub(crate) struct Traced {
     pub(crate) writes: Writes,
 }
 
-impl<'a> Named<'a> {
-    /// Bytes of the longest name: a plugin, a database and a command.
-    const BYTES_MAX: usize = 64 + 3 + 1 + 64;
-
-    fn parse(target: &'a str) -> Result<Self, Rejection> {
-        let parts = target.split_once('.');
-        let is_name =
-            target.len() <= Self::BYTES_MAX && target.bytes().all(|byte| byte.is_ascii_graphic());
-        match parts.filter(|_| is_name) {
-            Some((plugin, command)) => Ok(Self { plugin, command }),
-            None => Err(Rejection::new(
-                RejectionCode::UnknownCommand,
-                "a call must name a plugin and its command, such as 'ticket.ticket'",
-            )),
-        }
-    }
-
-    /// Whether it is the command that a schema lists as `plugin.command`.
-    pub(crate) fn is(&self, listed: &str) -> bool {
-        listed.split_once('.').is_some_and(|(plugin, command)| {
-            command.eq_ignore_ascii_case(self.command)
-                && plugin.eq_ignore_ascii_case(database::split(self.plugin).0)
-        })
-    }
-
-    /// The rejection of a call that the caller's schema does not list.
-    pub(crate) fn undeclared(&self, caller: &str) -> Rejection {
-        let name = format!("{}.{}", database::split(self.plugin).0, self.command);
-        let name = name.to_ascii_lowercase();
-        Rejection::new(
-            RejectionCode::PermissionDenied,
-            format!(
-                "'{caller}' does not declare that it calls {name}; add \"{name}\" to the plugin's `calls`"
-            ),
-        )
-    }
-}
-
 /// Makes a call for the running plugin. The outer error ends the whole command.
-pub(super) fn call(
+fn call(
     scope: &mut Scope,
     meter: &mut Meter,
-    target: &str,
+    target: Named<'_>,
     arguments: &Reply,
 ) -> wasmtime::Result<Outcome> {
     let task = scope.task()?;
-    if task.migrating {
-        return Err(
-            trapped("the plugin tried to call another one while its state is migrated").into(),
-        );
-    }
-    let target = match Named::parse(target) {
-        Ok(target) => target,
-        Err(rejection) => return Ok(Err(rejection)),
-    };
-    let Some(nesting) = &mut task.nesting else {
-        return Ok(Err(target.undeclared(&task.plugin_name)));
-    };
+    let nesting = nesting_in(&mut task.nesting);
     let traced = nesting.begin(&task.plugin_name, target);
     let directory = Arc::clone(&nesting.directory);
     let caller = Caller {
@@ -216,7 +161,18 @@ pub(super) fn call(
 }
 
 fn nesting_of(task: &mut Task) -> &mut Nesting {
-    task.nesting.as_mut().expect("callees give it back")
+    nesting_in(&mut task.nesting)
+}
+
+fn nesting_in(place: &mut Option<Box<dyn Nest>>) -> &mut Nesting {
+    let nest: &mut dyn Any = place.as_deref_mut().expect("callees give it back");
+    nest.downcast_mut().expect("there is no other `Nest`")
+}
+
+impl Nest for Nesting {
+    fn function(&self) -> CallFunction {
+        call
+    }
 }
 
 /// Runs a call that was admitted.
@@ -264,7 +220,7 @@ fn run(
     scope.output.adopt(finished.messages);
     scope.callees_fuel += finished.fuel;
 
-    let nesting = caller.nesting.as_mut().expect("callees give it back");
+    let nesting = nesting_in(&mut caller.nesting);
     let restart_fuel = if instance.poisoned {
         RESTART_FUEL + instance.start_fuel
     } else {
@@ -304,7 +260,7 @@ fn run(
 
 /// The task of a callee. It takes the rows and the [`Nesting`] from the caller's.
 fn task_for(caller: &mut Task, callee: &Callee<'_>, fuel_max: u64) -> Task {
-    let mut nesting = caller.nesting.take().expect("callees give it back");
+    let mut nesting = Nesting::of(caller.nesting.take().expect("callees give it back"));
     nesting.calls += 1;
     let earlier = nesting.writers.iter().find(|one| one.name == *callee.name);
     let databases = earlier.map_or(callee.databases, |earlier| &earlier.databases.all);
@@ -352,6 +308,12 @@ impl Nesting {
             trace: None,
             is_aborted: false,
         }
+    }
+
+    /// Takes it back from a command that has finished.
+    pub(crate) fn of(nest: Box<dyn Nest>) -> Box<Self> {
+        let nest: Box<dyn Any> = nest;
+        nest.downcast().expect("there is no other `Nest`")
     }
 
     /// Notes that a call begins, and returns its place in the trace.

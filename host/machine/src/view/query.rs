@@ -264,7 +264,7 @@ impl View {
             },
             messages: Messages::Collected(Vec::new()),
             published: Published::default(),
-            nesting: instances.map(|instances| self.nesting(instances)),
+            nesting: instances.map(|instances| self.nesting(instances) as _),
         };
         let command = &target.description().name;
         let finished = instance.call(task, command, query.arguments, &target.key_patterns);
@@ -279,7 +279,7 @@ impl View {
             messages: finished.messages,
             slots_needed: finished
                 .nesting
-                .and_then(|nesting| nesting.instances.slots_needed()),
+                .and_then(|nest| Nesting::of(nest).instances.slots_needed()),
         })
     }
 

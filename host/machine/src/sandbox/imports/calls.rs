@@ -1,12 +1,14 @@
 //! The import `wit/calls.wit`: a plugin calls another one.
 
+use hostd_protocol::{Outcome, Reply};
 use wasmtime::StoreContextMut;
 use wasmtime::component::Linker;
 
 use crate::sandbox::errors::trapped;
-use crate::sandbox::host::{HostState, metered};
+use crate::sandbox::host::{HostState, Meter, Scope, metered};
+use crate::sandbox::reply;
+use crate::sandbox::target::Named;
 use crate::sandbox::types::{Refused, Token};
-use crate::sandbox::{nested, reply};
 
 pub(in crate::sandbox) const INTERFACE: &str = "hostd:plugin/calls@0.1.0";
 
@@ -22,7 +24,7 @@ pub(super) fn add(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
                 let arguments = reply::tree(arguments)
                     .map_err(|_| trapped("the arguments of the plugin's call are malformed"))?;
                 meter.take(CALL_FUEL + (target.len() + arguments.size_bytes()) as u64)?;
-                let outcome = nested::call(scope, meter, &target, &arguments)?;
+                let outcome = call(scope, meter, &target, &arguments)?;
                 let bytes = match &outcome {
                     Ok(reply) => reply.size_bytes(),
                     Err(rejection) => rejection.message.len(),
@@ -32,4 +34,26 @@ pub(super) fn add(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
             })
         },
     )
+}
+
+/// The outer error ends the whole command.
+fn call(
+    scope: &mut Scope,
+    meter: &mut Meter,
+    target: &str,
+    arguments: &Reply,
+) -> wasmtime::Result<Outcome> {
+    let task = scope.task()?;
+    if task.migrating {
+        let message = "the plugin tried to call another one while its state is migrated";
+        return Err(trapped(message).into());
+    }
+    let target = match Named::parse(target) {
+        Ok(target) => target,
+        Err(rejection) => return Ok(Err(rejection)),
+    };
+    match task.nesting.as_ref().map(|nest| nest.function()) {
+        Some(call) => call(scope, meter, target, arguments),
+        None => Ok(Err(target.undeclared(&task.plugin_name))),
+    }
 }
