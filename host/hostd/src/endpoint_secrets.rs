@@ -1,5 +1,5 @@
 //! Checks `--endpoint-secrets`. A remote administrator can have any file in that directory sent to any URL, so none of the
-//! node's own files may be there.
+//! node's own files may be there. It must not know endpoints.
 
 use std::path::{Path, PathBuf};
 

@@ -32,9 +32,9 @@ struct Call<'a> {
 /// Why a call is rejected.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Obstacle {
-    NoPlugin,
-    NoCommand,
-    NoRule,
+    MissingPlugin,
+    MissingCommand,
+    Denied,
 }
 
 impl Schema {
@@ -88,7 +88,7 @@ impl Plugins<'_> {
             };
             match (is_new, obstacle) {
                 // It is listed as a command that is removed.
-                (true, Obstacle::NoCommand) if !is_own => {}
+                (true, Obstacle::MissingCommand) if !is_own => {}
                 (true, _) => obstacle.add_to(report, Severity::Breaks, call),
                 (false, _) => obstacle.add_to(report, Severity::Warning, call),
             }
@@ -122,12 +122,12 @@ impl Plugins<'_> {
 
     fn obstacle(&self, call: Call<'_>) -> Option<Obstacle> {
         let Some(callee) = self.get(call.plugin) else {
-            return Some(Obstacle::NoPlugin);
+            return Some(Obstacle::MissingPlugin);
         };
         let Some(command) = callee.command(call.command) else {
-            return Some(Obstacle::NoCommand);
+            return Some(Obstacle::MissingCommand);
         };
-        (!(self.allows)(call.caller, call.plugin, command)).then_some(Obstacle::NoRule)
+        (!(self.allows)(call.caller, call.plugin, command)).then_some(Obstacle::Denied)
     }
 
     /// A cycle is only a warning: a schema does not say which command makes which call, so it may never be followed.
@@ -212,15 +212,15 @@ impl Obstacle {
             command,
         } = call;
         let (change, advice) = match self {
-            Self::NoPlugin => (
+            Self::MissingPlugin => (
                 format!("fails, because {plugin} is not installed"),
                 format!("install {plugin}"),
             ),
-            Self::NoCommand => (
+            Self::MissingCommand => (
                 format!("fails, because {plugin} has no such command"),
                 format!("upgrade {plugin} to a version that has it, or change {caller}"),
             ),
-            Self::NoRule => (
+            Self::Denied => (
                 "fails, because no access rule allows it".to_owned(),
                 format!("hostctl policy allow plugin:{caller} call {plugin}.{command} /"),
             ),
