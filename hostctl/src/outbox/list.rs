@@ -88,7 +88,9 @@ pub(super) async fn run(global: &Global, client: &Client, list: List) -> Result<
             notes.extend(pauses(&endpoints));
         }
     }
-    notes.iter().for_each(|note| output::note(note));
+    for note in notes {
+        output::note(&note);
+    }
     Ok(())
 }
 
