@@ -13,7 +13,7 @@ const OUTGOING: &str = "outgoing";
 const DECIDED: &str = "decided";
 
 /// The pause before a transfer is sent again that has got no decision, as when the other cluster lacks an access rule.
-const RESEND_AFTER: Duration = Duration::from_secs(60);
+const RESEND_AFTER: Duration = Duration::from_mins(1);
 
 #[derive(StateValue)]
 struct Transfer {
@@ -131,6 +131,6 @@ fn send(ctx: &Context, id: &str, transfer: &Transfer) {
         .post("/v1/call/branch/credit")
         .query("arg", id)
         .query("arg", &transfer.to)
-        .query("arg", &transfer.amount.to_string())
+        .query("arg", transfer.amount.to_string())
         .then(Branch::ANSWERED, id);
 }
