@@ -1,6 +1,6 @@
 //! The arguments of a nested call: from the one value that the calling plugin gives to those that a client would send.
 
-use hostd_protocol::{CommandDescription, Reply};
+use hostd_protocol::{ARGUMENTS_MAX, CommandDescription, Reply};
 use serde_bytes::ByteBuf;
 
 use crate::named::Named;
@@ -24,6 +24,7 @@ impl Schema {
             Reply::Array(items) => items,
             one => std::slice::from_ref(one),
         };
+        check_count(items.len())?;
         let declared = &command.arguments;
         if declared.iter().all(|one| one.kind == Kind::Required) {
             let places = (0..items.len()).map(|index| declared.get(index));
@@ -41,6 +42,14 @@ impl Schema {
         pairs: &[(Reply, Reply)],
         dates: Dates,
     ) -> Result<Vec<ByteBuf>, Invalid> {
+        if command
+            .arguments
+            .iter()
+            .any(|one| one.kind == Kind::Repeated)
+        {
+            let lists = pairs.iter().filter_map(|(_, value)| value.items());
+            check_count(lists.map(<[Reply]>::len).sum())?;
+        }
         let named = pairs
             .iter()
             .map(|(name, value)| (str::from_utf8(text_of(name)).unwrap_or_default(), value));
@@ -118,6 +127,14 @@ impl Schema {
             }
         })
     }
+}
+
+/// Checked before any item is converted: the digits of a double can take ten times the bytes that its fuel has paid for.
+fn check_count(items: usize) -> Result<(), Invalid> {
+    if items > ARGUMENTS_MAX {
+        return Err(Invalid::new("a call has too many arguments"));
+    }
+    Ok(())
 }
 
 impl Named for Reply {

@@ -83,7 +83,7 @@ impl Shared {
 }
 
 impl Mock {
-    /// Listens on a free port. `answer` runs on the thread of a request's connection, so it may block.
+    /// Listens on a free port. `answer` runs on the thread of a request's connection, before the request is recorded.
     pub fn start(
         answer: impl Fn(&MockRequest) -> MockReply + Send + Sync + 'static,
     ) -> Result<Self> {
@@ -153,15 +153,17 @@ fn serve(
     let (mut reader, mut writer) = (BufReader::new(stream), stream);
     loop {
         let request = read_request(&mut reader)?;
+        // Decided first, so that a test which sees the request cannot change its answer.
+        let reply = answer(&request);
         {
             let mut state = shared.lock();
             if state.stopped {
                 return Ok(());
             }
-            state.requests.push(request.clone());
+            state.requests.push(request);
         }
         shared.changed.notify_all();
-        let (status, header) = match answer(&request) {
+        let (status, header) = match reply {
             MockReply::Status(status) => (status, String::new()),
             MockReply::Header(status, name, value) => (status, format!("{name}: {value}\r\n")),
             MockReply::Close => return Ok(()),

@@ -10,7 +10,7 @@ use super::Machine;
 use super::commit::overlay_is_full;
 use crate::Fault;
 use crate::callees::can_reach_migration;
-use crate::cluster_version::VERSION_WHOLE_TRANSACTIONS;
+use crate::cluster_version::{VERSION_CALLS, VERSION_WHOLE_TRANSACTIONS};
 use crate::databases::Database;
 use crate::moment::Moment;
 use crate::policy::{self, Action};
@@ -152,9 +152,15 @@ fn may_run(state: &State, command: &Command) -> Result<(), Rejection> {
     target.check_arguments(arguments)?;
     state.authorize(principal, &target.spec, arguments)?;
     // Whether it calls a plugin that is migrated would show only when the calls before it have taken effect.
-    if description.access == Access::Write
-        && can_reach_migration(&state.catalogue, &state.migrations, &target.installed)
-    {
+    let version = state.system.engine().map_or(0, |engine| engine.rules);
+    let waits = || match version {
+        VERSION_CALLS.. => {
+            can_reach_migration(&state.catalogue, &state.migrations, &target.installed)
+        }
+        // An older node does not read which calls a plugin declares.
+        _ => state.writes_wait(target.installed.id),
+    };
+    if description.access == Access::Write && waits() {
         return Err(migrating());
     }
     Ok(())

@@ -131,3 +131,12 @@ fn repeated_arguments_alternate() {
         assert_eq!(words(&pairs, value), "a 1ns b 2ns");
     }
 }
+
+#[test]
+fn too_many_arguments_are_refused_before_they_are_converted() {
+    let arguments = [("numbers", Repeated, Value::Null)];
+    let many = || Array(vec![Double(1e308); hostd_protocol::ARGUMENTS_MAX + 1]);
+    for value in [many(), map([("numbers", many())])] {
+        assert!(words(&arguments, value).contains("too many arguments"));
+    }
+}

@@ -87,6 +87,7 @@ impl Branch {
         let Some(transfer) = outgoing.get(&id) else {
             return;
         };
+        let status = response.as_ref().ok().map(Response::status);
         let response = response.ok().filter(Response::is_success);
         match response.as_ref().map(|it| it.body().trim_ascii()) {
             Some(b"1") => {}
@@ -94,7 +95,13 @@ impl Branch {
                 add(ctx, &transfer.from, transfer.amount.into());
             }
             // An earlier attempt may have been credited, so a refund could make money.
-            _ => return ctx.timer(&id).set_after(RESEND_AFTER),
+            _ => {
+                warn!(
+                    "{} has not decided the transfer {id}; its status was {status:?}",
+                    transfer.cluster
+                );
+                return ctx.timer(&id).set_after(RESEND_AFTER);
+            }
         }
         outgoing.remove(&id);
     }
