@@ -34,6 +34,10 @@ const ATTEMPT_TIMEOUT_COMPILING: Duration = Duration::from_secs(5);
 const PAUSE_FIRST: Duration = Duration::from_millis(10);
 const PAUSE_LAST: Duration = Duration::from_millis(100);
 
+/// A write that was only refused so far is not sent again in this time before its deadline, or in the last tenth of a
+/// short timeout.
+const LAST_ATTEMPT_MARGIN: Duration = Duration::from_millis(500);
+
 /// If all known nodes are being asked, how often to check whether there is a new one.
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
 
@@ -318,6 +322,11 @@ impl Attempts<'_> {
             self.last_error = Some(error);
         }
         self.pause();
+        // An attempt that the deadline cuts off would make the outcome unknown, although nothing has begun so far.
+        let margin = ((self.deadline - self.begun) / 10).min(LAST_ATTEMPT_MARGIN);
+        if self.plan.writes && !self.is_open() && self.next + margin > self.deadline {
+            self.next = self.deadline;
+        }
         None
     }
 
