@@ -345,7 +345,7 @@ impl Sender {
         }
     }
 
-    /// Whoever asked may have gone away.
+    /// Errors of sending are ignored: the request that wanted the answer may have been cancelled.
     fn answer(&mut self, message: Message) {
         match message {
             Message::LastError(answer) => {
