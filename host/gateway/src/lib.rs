@@ -16,9 +16,11 @@ mod answer;
 mod auth;
 mod call;
 mod context;
+mod expiry;
 mod gateway;
 mod http;
 mod limits;
+mod live;
 mod login;
 mod origin;
 mod output;
@@ -36,10 +38,11 @@ mod wait_queues;
 mod watch;
 
 pub use admission::{ConnectionPermit, Load, MemoryPermit};
-pub use auth::{AnonymousAccess, Authenticator, Caller, Credential};
+pub use auth::{AnonymousAccess, Authenticator, Caller, ClientKey, Credential};
 pub use context::Settings;
 pub use gateway::{BindError, Gateway, Listeners};
 pub use limits::Limits;
+pub use live::{Live, LiveReply, LiveUpdate, Subscriptions};
 pub use origin::{InvalidOrigin, Origin};
 pub use resp::KEY_EVENTS;
 pub use service::{

@@ -43,12 +43,31 @@ pub(crate) struct CallQuery {
 
 impl CallQuery {
     pub(crate) fn parse(query: Option<&str>) -> Result<Self, Malformed> {
+        Self::of(pairs(query), "a call takes arg, read and timeout_ms")
+    }
+
+    /// Parses the query of a live query, which may also have `args`: named arguments as JSON.
+    pub(crate) fn parse_live(query: Option<&str>) -> Result<(Self, Option<Vec<u8>>), Malformed> {
+        let (mut named, others): (Vec<_>, Vec<_>) =
+            pairs(query).partition(|(name, _)| name == b"args");
+        if named.len() > 1 {
+            return Err(malformed("the parameter args must be given once"));
+        }
+        let parsed = Self::of(others, "a live query takes arg, args, read and timeout_ms")?;
+        Ok((parsed, named.pop().map(|(_, json)| json)))
+    }
+
+    /// `known` tells which parameters there are.
+    fn of(
+        pairs: impl IntoIterator<Item = (Vec<u8>, Vec<u8>)>,
+        known: &str,
+    ) -> Result<Self, Malformed> {
         let mut parsed = Self {
             arguments: Vec::new(),
             consistency: Consistency::Linearizable,
             timeout_ms: TIMEOUT_MS,
         };
-        for (name, value) in pairs(query) {
+        for (name, value) in pairs {
             match (name.as_slice(), value.as_slice()) {
                 (b"arg", _) if parsed.arguments.len() == ARGUMENTS_MAX => {
                     return Err(malformed(format!(
@@ -69,7 +88,7 @@ impl CallQuery {
                 }
                 (other, _) => {
                     return Err(malformed(format!(
-                        "unknown parameter {}; a call takes arg, read and timeout_ms",
+                        "unknown parameter {}; {known}",
                         show_bytes(&other[..other.len().min(SHOWN_BYTES_MAX)])
                     )));
                 }

@@ -38,6 +38,8 @@ const SHUTDOWN: &str = "this node is shutting down; ask another node";
 pub(crate) struct Block {
     /// It blocks at most for this time, whatever its arguments say.
     pub(crate) limit: Option<Duration>,
+    /// It fails at this time, because the token of its client expires.
+    pub(crate) expiry: Option<Instant>,
     /// The id of its RESP connection, for CLIENT UNBLOCK.
     pub(crate) connection: Option<u64>,
     /// See [`Submission::has_written`](crate::Submission::has_written).
@@ -117,6 +119,7 @@ impl<S: Service> Client<'_, S> {
                 biased;
                 () = reached(until) => break,
                 _ = stop.wait_for(|stop| *stop) => return Err(Failure::new(FailureCode::NoLeader, SHUTDOWN).into()),
+                () = reached(block.expiry) => return Err(crate::expiry::expired()),
                 () = reached(recheck) => recheck = Some(Instant::now() + RECHECK_INTERVAL),
                 unblocked = waiter.woken() => {
                     if let Some(unblocked) = unblocked {

@@ -2,6 +2,7 @@
 //! woken. It must not know the protocols, nor any plugin's commands.
 
 mod blocking;
+pub(crate) mod live;
 pub(crate) mod named;
 mod wake;
 
@@ -15,6 +16,7 @@ use hostd_schema::ResolvedCall;
 pub(crate) use self::blocking::{Block, is_shutdown};
 use crate::admission::ConnectionPermit;
 use crate::context::Shared;
+use crate::expiry;
 use crate::refused::Refused;
 use crate::similar::meant_command;
 use crate::{Caller, Mode, Service, Submission};
@@ -37,7 +39,7 @@ pub(crate) enum IfBlocking {
     RunOnce,
     /// It is answered with [`Response::Blocks`].
     Announce,
-    /// It blocks.
+    /// It blocks, at most until the token of its client expires.
     Block,
     /// It blocks at most for this time. It was announced, perhaps by a node with a newer state than this one's.
     Announced(Duration),
@@ -82,7 +84,13 @@ impl<S: Service> Client<'_, S> {
                 return Ok(Response::Blocks { wait_ms });
             }
             // Boxed because it is large, and few calls block.
-            (Some(_), IfBlocking::Block) => Box::pin(self.block(&mut call, Block::default())).await,
+            (Some(_), IfBlocking::Block) => {
+                let block = Block {
+                    expiry: expiry::deadline(self.caller),
+                    ..Block::default()
+                };
+                Box::pin(self.block(&mut call, block)).await
+            }
             (Some(_), IfBlocking::Announced(limit)) => {
                 let block = Block {
                     limit: Some(limit),

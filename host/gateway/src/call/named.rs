@@ -43,21 +43,12 @@ impl<S: Service> Client<'_, S> {
     /// As [`Client::call`], with the arguments in `named`.
     pub(crate) async fn call_named(
         &self,
-        mut call: Call,
+        call: Call,
         named: Map<String, Value>,
         mode: Mode,
         if_blocking: IfBlocking,
     ) -> Result<Typed, Refused> {
-        if call.plugin.is_none() {
-            let resolved = self.resolve(call).await?;
-            call = resolved.call;
-            if let Ok(command) = resolved.command {
-                call.plugin = Some(command.database_name());
-                call.command.clone_from(&command.spec.description().name);
-            }
-        }
-        let (schema, arguments) = self.positional(&call, named).await?;
-        call.arguments = arguments;
+        let (schema, call) = self.with_arguments(call, named).await?;
         let name = call.command.clone();
         let reply = match self.call_with_advice(call, mode, if_blocking).await {
             Ok(Response::Reply(reply) | Response::Read { reply, .. }) => reply,
@@ -75,6 +66,25 @@ impl<S: Service> Client<'_, S> {
             &reply,
             dates,
         )))
+    }
+
+    /// The call with the arguments in `named`, and the schema of its plugin.
+    pub(super) async fn with_arguments(
+        &self,
+        mut call: Call,
+        named: Map<String, Value>,
+    ) -> Result<(Arc<Schema>, Call), Refused> {
+        if call.plugin.is_none() {
+            let resolved = self.resolve(call).await?;
+            call = resolved.call;
+            if let Ok(command) = resolved.command {
+                call.plugin = Some(command.database_name());
+                call.command.clone_from(&command.spec.description().name);
+            }
+        }
+        let (schema, arguments) = self.positional(&call, named).await?;
+        call.arguments = arguments;
+        Ok((schema, call))
     }
 
     /// The arguments in the command's order, and the schema that gave it.
@@ -125,7 +135,7 @@ impl<S: Service> Client<'_, S> {
 }
 
 /// Adds the field to an error that begins with an argument's path in backticks, as those of the node's own checks do.
-fn with_field(mut refused: Refused, command: Option<&Command>) -> Refused {
+pub(super) fn with_field(mut refused: Refused, command: Option<&Command>) -> Refused {
     let quoted = refused.message.strip_prefix('`');
     if refused.code == "invalid_argument"
         && let Some((path, _)) = quoted.and_then(|rest| rest.split_once('`'))

@@ -14,8 +14,8 @@ use hyper::{StatusCode, Version};
 use parking_lot::Mutex;
 
 use super::body::CountedBody;
+use super::events::EventSource;
 use super::request::{Connection, Endless, HEADER_LIST_BYTES_MAX, RequestMemory};
-use super::watch::EventSource;
 use crate::Service;
 use crate::admission::FREE_BYTES;
 use crate::context::Shared;

@@ -16,6 +16,9 @@ use crate::parse::{self, CallQuery};
 use crate::refused::Refused;
 use crate::{Mode, Service};
 
+/// Path of a call; the names of the plugin and the command follow.
+const CALL: &str = "/v1/call/";
+
 /// Identifies a retry (draft-ietf-httpapi-idempotency-key-header).
 const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 
@@ -24,7 +27,7 @@ pub(super) async fn read<S: Service>(
     client: HttpClient<S>,
     request: Request,
 ) -> Result<Response, Refused> {
-    let call = call_of(&request)?;
+    let call = call_of(&request, CALL, CallQuery::parse(request.uri().query())?)?;
     match client.submit(call, Mode::ReadOnly).await? {
         NodeResponse::Read { reply, revision } => Ok(answer::read(&of_reply(&reply), revision)),
         NodeResponse::Writes => Ok(writes()),
@@ -37,7 +40,7 @@ pub(super) async fn call<S: Service>(
     client: HttpClient<S>,
     request: Request,
 ) -> Result<Response, Refused> {
-    let mut call = call_of(&request)?;
+    let mut call = call_of(&request, CALL, CallQuery::parse(request.uri().query())?)?;
     call.once = once(request.headers())?;
     let kind = BodyKind::of(request.headers());
     let body = client.body(request).await?;
@@ -69,7 +72,7 @@ pub(super) async fn other<S: Service>(
     client: HttpClient<S>,
     request: Request,
 ) -> Result<Response, Refused> {
-    let (plugin, command) = target(&request)?;
+    let (plugin, command) = target(&request, CALL)?;
     let plugins = client.commands().await?;
     let reads = plugins
         .iter()
@@ -83,14 +86,14 @@ pub(super) async fn other<S: Service>(
     Ok(response)
 }
 
-/// Reads the path and the query.
-fn call_of(request: &Request) -> Result<Call, Refused> {
-    let (plugin, command) = target(request)?;
+/// The call that the path names after `route`.
+pub(super) fn call_of(request: &Request, route: &str, query: CallQuery) -> Result<Call, Refused> {
+    let (plugin, command) = target(request, route)?;
     let CallQuery {
         arguments,
         consistency,
         timeout_ms,
-    } = CallQuery::parse(request.uri().query())?;
+    } = query;
     Ok(Call {
         plugin: Some(plugin),
         command,
@@ -102,9 +105,9 @@ fn call_of(request: &Request) -> Result<Call, Refused> {
 }
 
 /// The plugin and the command that the path names.
-fn target(request: &Request) -> Result<(String, String), Refused> {
+fn target(request: &Request, route: &str) -> Result<(String, String), Refused> {
     let path = request.uri().path();
-    let target = path.strip_prefix("/v1/call/").unwrap_or_default();
+    let target = path.strip_prefix(route).unwrap_or_default();
     let (plugin, command) = target.split_once('/').unwrap_or_default();
     Ok((parse::name(plugin)?, parse::name(command)?))
 }

@@ -95,7 +95,7 @@ impl<S: Service> HttpClient<S> {
         }
     }
 
-    fn with<'a>(&'a self, permit: &'a Arc<ConnectionPermit>) -> Client<'a, S> {
+    pub(super) fn with<'a>(&'a self, permit: &'a Arc<ConnectionPermit>) -> Client<'a, S> {
         Client {
             shared: &self.shared,
             caller: &self.caller,

@@ -11,10 +11,11 @@ use hyper::{Method, StatusCode};
 
 use super::admit::admit;
 use super::identity::{SOCKET, identify};
+use super::operations::{data, log, outbox, timers};
 use super::refused::other_method;
 use super::{
-    calls, cluster, cors, dashboard, health, keys, members, metrics, openapi, policy, schemas,
-    socket, watch,
+    calls, cluster, cors, dashboard, health, keys, live, members, metrics, openapi, policy,
+    schemas, socket, watch,
 };
 use crate::Service;
 use crate::context::Shared;
@@ -38,6 +39,15 @@ pub(super) fn router<S: Service>(shared: Arc<Shared<S>>) -> Router {
         )
         .route("/v1/schema/{plugin}", get(schemas::show::<S>))
         .route("/v1/status", get(cluster::status::<S>))
+        .route("/v1/data/{plugin}/{table}", get(data::rows::<S>))
+        .route("/v1/log", get(log::newest::<S>))
+        .route("/v1/timers", get(timers::list::<S>))
+        .route("/v1/timers/{plugin}/retry", post(timers::retry::<S>))
+        .route("/v1/timers/{plugin}/drop", post(timers::drop::<S>))
+        .route("/v1/endpoints", get(outbox::endpoints::<S>))
+        .route("/v1/outbox/{endpoint}", get(outbox::list::<S>))
+        .route("/v1/outbox/{endpoint}/retry", post(outbox::retry::<S>))
+        .route("/v1/outbox/{endpoint}/drop", post(outbox::drop::<S>))
         .route(
             "/keys/{*key}",
             get(keys::get::<S>)
@@ -53,6 +63,7 @@ pub(super) fn router<S: Service>(shared: Arc<Shared<S>>) -> Router {
         .route("/dashboard.css", get(dashboard::style))
         .route("/dashboard.js", get(dashboard::script))
         .route("/v1/watch/{plugin}", get(watch::watch::<S>))
+        .route("/v1/live/{plugin}/{command}", get(live::subscribe::<S>))
         .route(SOCKET, get(socket::open::<S>))
         .route("/livez", get(health::live))
         .route("/readyz", get(health::ready::<S>))

@@ -1,82 +1,30 @@
-//! `/v1/watch/{plugin}`: sends changes as server-sent events (HTML Standard, section 9.2).
+//! `/v1/watch/{plugin}`: sends changes as [server-sent events](super::events).
 //!
 //! One event holds all changes of one command, and its id is their revision. A client that reconnects with
 //! `Last-Event-ID` gets the changes after it. Progress events carry ids too, so that an idle client does not start far
 //! back.
 //!
-//! An `EventSource` gives up for good after any status but 200, and reconnects with its last id whenever a stream ends. So
-//! it gets temporary errors as events, and after `compacted` its stream goes on with a new watch.
+//! An `EventSource` would give up for good after the status of `compacted`, so its stream goes on with a new watch.
 
-use std::convert::Infallible;
 use std::sync::Arc;
-use std::time::Duration;
 
-use axum::body::Body;
 use axum::extract::{Extension, Request, State};
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use futures_util::StreamExt;
 use futures_util::stream::{iter, unfold};
-use hostd_protocol::{CallError, Revision, Start, Watch, WatchItem};
+use hostd_protocol::{CallError, Start, Watch, WatchItem};
 use hostd_schema::Schema;
-use hyper::header::{ACCEPT, CACHE_CONTROL, CONNECTION, CONTENT_TYPE, HeaderName, HeaderValue};
-use serde_json::json;
-use tokio::sync::watch;
-use tokio::time::sleep;
 
-use super::refused::Temporary;
-use super::request::{Connection, Endless};
+use super::events::{
+    ALIVE, EventSource, Interruptions, LAST_EVENT_ID, endless, error_event, id_line,
+};
+use super::request::Connection;
 use crate::admission::{ConnectionPermit, MemoryPermit, WatchPermit};
 use crate::call::named::schema_of;
 use crate::context::Shared;
 use crate::refused::Refused;
 use crate::watch::{ADDRESS, Event, asked, revision, size_bytes, stopping};
 use crate::{Caller, Service};
-
-/// The last event that a reconnecting client has received.
-const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
-
-/// Tells proxies not to buffer the events.
-const ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
-
-/// Interval of comments on an idle connection, so that proxies and clients do not take it for dead.
-const HEARTBEAT: Duration = Duration::from_secs(15);
-
-/// Milliseconds after which an `EventSource` asks again, as `Retry-After` tells other clients.
-const RETRY_MS: u32 = 1_000;
-
-/// The request of an `EventSource` for a watch.
-pub(super) struct EventSource {
-    last_id: Option<Revision>,
-}
-
-impl EventSource {
-    /// Recognises it by two headers that the standard makes it send. `Accept` alone is common in programs that act on
-    /// statuses, and browsers send `Sec-Fetch-Mode` only over TLS or to their own machine.
-    pub(super) fn of(request: &Request) -> Option<Self> {
-        let header = |name| request.headers().get(name).map(HeaderValue::as_bytes);
-        let is_one = request.uri().path().starts_with(ADDRESS)
-            && header(ACCEPT).is_some_and(|kind| kind == b"text/event-stream")
-            && header(CACHE_CONTROL).is_some_and(|how| how == b"no-cache");
-        is_one.then(|| Self {
-            last_id: header(LAST_EVENT_ID).and_then(|id| revision(id).ok()),
-        })
-    }
-
-    /// Turns a temporary error into a stream that tells the reason and ends, so that the client asks again.
-    pub(super) fn keep_trying(self, response: Response) -> Response {
-        let Some(Temporary(error)) = response.extensions().get() else {
-            return response;
-        };
-        // By the standard, an event without an id in a new stream makes the client forget its last one.
-        let id = id_line(self.last_id);
-        let text = format!("retry: {RETRY_MS}\nevent: error\n{id}data: {error}\n\n");
-        let mut response = event_stream(text.into());
-        // With a new connection, a load balancer can choose another node.
-        let close = HeaderValue::from_static("close");
-        response.headers_mut().insert(CONNECTION, close);
-        response
-    }
-}
 
 /// GET: sends the changes of a plugin's keys, or the messages that it publishes.
 pub(super) async fn watch<S: Service>(
@@ -105,7 +53,7 @@ pub(super) async fn watch<S: Service>(
     };
     let events = Events {
         watching,
-        stop: shared.stop.clone(),
+        interruptions: Interruptions::new(&shared, &caller, stopping),
         shared,
         caller,
         anew,
@@ -118,25 +66,13 @@ pub(super) async fn watch<S: Service>(
     let events = unfold(events, async |mut events| {
         Some((events.next().await?, events))
     });
-    let events = iter(first).chain(events).map(Ok::<_, Infallible>);
-    let mut response = event_stream(Body::from_stream(events));
-    response.extensions_mut().insert(Endless);
-    Ok(response)
-}
-
-fn event_stream(body: Body) -> Response {
-    let headers = [
-        (CONTENT_TYPE, "text/event-stream; charset=utf-8"),
-        (CACHE_CONTROL, "no-cache"),
-        (ACCEL_BUFFERING, "no"),
-    ];
-    (headers, body).into_response()
+    Ok(endless(iter(first).chain(events)))
 }
 
 /// The events of a watch, as text.
 struct Events<S: Service> {
     watching: S::Watching,
-    stop: watch::Receiver<bool>,
+    interruptions: Interruptions,
     shared: Arc<Shared<S>>,
     caller: Caller,
     /// The watch with which an `EventSource` continues after `compacted`.
@@ -157,12 +93,10 @@ impl<S: Service> Events<S> {
         if self.over {
             return None;
         }
-        let mut item = tokio::select! {
-            item = self.watching.next() => item?,
-            // The sender lives as long as the gateway.
-            _ = self.stop.wait_for(|stop| *stop) => Err(stopping()),
-            // Writing also shows whether the client is gone.
-            () = sleep(HEARTBEAT) => return Some(": alive\n\n".to_owned()),
+        let mut item = match self.interruptions.wait(self.watching.next()).await {
+            Ok(Some(item)) => item?,
+            Ok(None) => return Some(ALIVE.to_owned()),
+            Err(error) => Err(error),
         };
         if let (Err(error), Some(anew)) = (&item, &self.anew)
             && is_compacted(error)
@@ -193,16 +127,7 @@ fn is_compacted(error: &CallError) -> bool {
 /// Tells an `EventSource` that it has missed changes. The new watch has begun already, so a page that reads the state
 /// now misses nothing more. If `present` keys follow, the empty id makes a client that loses some of them begin again.
 fn gap(error: &CallError, present: bool) -> String {
-    error_event(error, if present { "id:\n" } else { "" })
-}
-
-fn error_event(error: &CallError, id: &str) -> String {
-    let data = json!({ "code": error.code(), "message": error.message() });
-    format!("event: error\n{id}data: {data}\n\n")
-}
-
-fn id_line(id: Option<Revision>) -> String {
-    id.map_or_else(String::new, |id| format!("id: {id}\n"))
+    error_event(error.clone(), if present { "id:\n" } else { "" })
 }
 
 /// Reads the path and the query.
@@ -228,7 +153,7 @@ fn event(
 ) -> String {
     let item = match item {
         Ok(item) => item,
-        Err(error) => return error_event(&error, ""),
+        Err(error) => return error_event(error, ""),
     };
     let Event { name, id, data } = Event::typed(&item, present, schema);
     let id = id_line(id);
@@ -244,7 +169,8 @@ fn event(
 
 #[cfg(test)]
 mod tests {
-    use hostd_protocol::{Change, ChangeEvent, Changed, Failure, FailureCode};
+    use axum::body::Body;
+    use hostd_protocol::{Change, ChangeEvent, Changed, Failure, FailureCode, Revision};
 
     use super::*;
 

@@ -7,7 +7,7 @@ use quinn::Connection;
 use tokio::task::JoinSet;
 use tracing::debug;
 
-use super::requests::Finished;
+use super::frames::Finished;
 use super::stream::{Streams, serve_stream};
 use crate::admission::ConnectionPermit;
 use crate::context::Shared;

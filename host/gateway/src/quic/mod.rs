@@ -3,6 +3,8 @@
 //! each other.
 
 mod client;
+mod frames;
+mod live;
 mod requests;
 mod stream;
 mod watch;

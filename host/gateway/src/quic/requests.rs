@@ -7,25 +7,20 @@
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::Poll;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use hostd_protocol::codec::{FRAME_BYTES_MAX, decode, decode_prefix};
-use hostd_protocol::{CallError, Failure, FailureCode, Request, Response};
-use hostd_quic::{Close, FrameReader, FrameWriter, Next};
+use hostd_protocol::{CallError, Failure, FailureCode, Request};
+use hostd_quic::Close;
 use quinn::{RecvStream, SendStream};
 use tokio::time::Instant;
 
 use super::finish;
-use crate::admission::{
-    BUFFER_BYTES, Backlog, ConnectionPermit, FREE_BYTES, MemoryPermit, RequestPermit, counted,
-};
-use crate::answer::no_room;
-use crate::call::{Client, IfBlocking, SLICE};
+use super::frames::{Finished, ResponseFrame, Stream, overloaded};
+use crate::admission::{BUFFER_BYTES, ConnectionPermit, RequestPermit};
+use crate::call::{Client, IfBlocking, SLICE, live};
 use crate::context::Shared;
-use crate::{Caller, Limits, Mode, Service};
-
-type ResponseFrame = (u64, Result<Response, CallError>);
+use crate::{Caller, Mode, Service};
 
 /// A stream of a client.
 pub(crate) struct RequestStream<S> {
@@ -33,17 +28,6 @@ pub(crate) struct RequestStream<S> {
     pub(crate) caller: Arc<Caller>,
     pub(crate) permit: Arc<ConnectionPermit>,
     pub(crate) if_blocking: IfBlocking,
-}
-
-/// How a stream ended.
-#[derive(Debug)]
-pub(crate) enum Finished {
-    /// The client ended it, or the node is stopping. Every request was answered.
-    Answered,
-    /// The client reset it, or is gone.
-    Gone,
-    /// The connection must be closed for this reason.
-    Broken(Close, String),
 }
 
 /// A request that has arrived in full.
@@ -79,7 +63,7 @@ impl<S: Service> RequestStream<S> {
         // Why the client's certificate is not accepted any more.
         let mut revoked = None;
         let mut stream = Stream::new(send, recv, &shared.limits, permit);
-        stream.reader.feed(prefix);
+        stream.feed(prefix);
         let mut busy = None;
         let mut answers = FuturesUnordered::new();
         // Calls that start when others of the connection are answered.
@@ -89,6 +73,7 @@ impl<S: Service> RequestStream<S> {
                 Request::Call(call) => client.call(call, Mode::Pipeline, *if_blocking).await,
                 Request::Read(call) => client.call(call, Mode::ReadOnly, IfBlocking::RunOnce).await,
                 Request::Block { .. } => Err(misplaced_block(admitted.bytes)),
+                Request::Live(_) => Err(misplaced_live(admitted.bytes)),
                 request => shared.service.handle(caller, request).await,
             };
             drop(admitted.request_permit);
@@ -105,7 +90,7 @@ impl<S: Service> RequestStream<S> {
                         match frame.and_then(|frame| admit(permit, frame)) {
                             Ok(admitted) if admitted.is_call() => waiting.push_back(admitted),
                             Ok(admitted) => answers.push(answer(admitted)),
-                            Err(refusal) => stream.writer.push(&refusal),
+                            Err((id, refusal)) => stream.push(&(id, Err(refusal))),
                         }
                     }
                     while let Some(next) = waiting.front_mut() {
@@ -187,7 +172,7 @@ fn refusal((_, answer): &ResponseFrame) -> Option<&str> {
 fn admit(
     permit: &Arc<ConnectionPermit>,
     (id, request, bytes): (u64, Request, usize),
-) -> Result<Admitted, ResponseFrame> {
+) -> Result<Admitted, (u64, CallError)> {
     let is_vital = matches!(
         request,
         Request::Status { .. } | Request::Members | Request::Raft | Request::Metrics
@@ -204,188 +189,8 @@ fn admit(
             bytes,
             request_permit,
         })
-        .ok_or_else(|| (id, Err(overloaded())))
+        .ok_or_else(|| (id, overloaded()))
 }
-
-/// Reads from and writes to a stream, with a buffer for each direction.
-struct Stream<'a> {
-    limits: &'a Limits,
-    permit: &'a ConnectionPermit,
-    send: SendStream,
-    recv: RecvStream,
-    reader: FrameReader,
-    writer: FrameWriter,
-    /// The client may send more requests.
-    reading: bool,
-    /// Memory for a large request that is arriving, and for unread answers.
-    held: MemoryPermit,
-    /// Answers that the client has not read.
-    unread: Backlog,
-    /// The rest of a large request.
-    rest: Backlog,
-    /// Bytes that have arrived since `rest` was updated.
-    come: usize,
-}
-
-type Incoming = Result<(u64, Request, usize), ResponseFrame>;
-
-impl<'a> Stream<'a> {
-    fn new(
-        send: SendStream,
-        recv: RecvStream,
-        limits: &'a Limits,
-        permit: &'a Arc<ConnectionPermit>,
-    ) -> Self {
-        Self {
-            limits,
-            permit,
-            send,
-            recv,
-            reader: FrameReader::new(limits.request_bytes_max),
-            writer: FrameWriter::new(),
-            reading: true,
-            held: MemoryPermit::new(permit),
-            unread: Backlog::new(permit),
-            rest: Backlog::new(permit),
-            come: 0,
-        }
-    }
-
-    /// Bytes of a large request that has not arrived in full.
-    fn unfinished_bytes(&self) -> usize {
-        counted(self.reader.buffered_bytes())
-    }
-
-    /// A request may be as large as there is memory for. A larger one is refused and skipped.
-    fn limit_requests(&mut self) {
-        let room = (self.permit.budget() + self.unfinished_bytes()).max(SMALL_BYTES);
-        self.reader
-            .set_limit(self.limits.request_bytes_max.min(room));
-    }
-
-    /// Queues an answer, or an error in its place if it is large and there is no memory for it.
-    fn push(&mut self, answer: &ResponseFrame) {
-        let before = self.writer.pending_bytes();
-        self.writer.push(answer);
-        let pending = self.writer.pending_bytes();
-        let bytes = pending - before;
-        let refusal = if bytes > FRAME_BYTES_MAX {
-            // The client would close the connection.
-            let message = format!(
-                "the reply has {bytes} bytes; the limit is {FRAME_BYTES_MAX}. Ask for less at a time"
-            );
-            Failure::new(FailureCode::TooLarge, message).into()
-        } else if bytes > FREE_BYTES && !self.hold() {
-            no_room()
-        } else {
-            return;
-        };
-        self.writer.retract(bytes);
-        self.writer
-            .push(&(answer.0, Err::<Response, CallError>(refusal)));
-    }
-
-    /// Counts the memory of the stream. Returns `false` if it may not have that much.
-    fn hold(&mut self) -> bool {
-        let bytes = self.unfinished_bytes() + counted(self.writer.pending_bytes());
-        self.held.set(bytes)
-    }
-
-    /// Fails if the rest of a large request arrives too slowly.
-    fn poll_rest(&mut self, context: &mut Context<'_>) -> Result<(), Finished> {
-        // The client is not to blame while the node does not read.
-        let unfinished = if self.reading && self.has_room() {
-            self.unfinished_bytes()
-        } else {
-            0
-        };
-        self.rest.set(unfinished, std::mem::take(&mut self.come));
-        if unfinished > 0 && self.rest.poll_given_up(context).is_ready() {
-            let reason = "the rest of a large request arrived too slowly".to_owned();
-            return Err(Finished::Broken(Close::Stalled, reason));
-        }
-        Ok(())
-    }
-
-    /// Whether more answers may be queued.
-    fn has_room(&self) -> bool {
-        self.writer.pending_bytes() < self.limits.backlog_bytes_max
-    }
-
-    /// Whether the stream can end without losing an answer or part of a request.
-    fn is_quiet(&self) -> bool {
-        self.writer.pending_bytes() == 0 && self.unfinished_bytes() == 0
-    }
-
-    fn is_done(&self) -> bool {
-        !self.reading && self.writer.pending_bytes() == 0
-    }
-
-    /// Returns the next request, or the error that answers it; `None` if none has arrived or none may be accepted now.
-    /// Reads from the stream only while `moved` is false, and then sets it.
-    fn poll_request(
-        &mut self,
-        context: &mut Context<'_>,
-        moved: &mut bool,
-    ) -> Result<Option<Incoming>, Finished> {
-        if !self.reading || !self.has_room() {
-            return Ok(None);
-        }
-        loop {
-            match self.reader.next() {
-                Next::Frame(payload) => {
-                    let (id, request) = decode::<(u64, Request)>(payload)
-                        .map_err(|error| Finished::Broken(Close::Malformed, error.to_string()))?;
-                    return Ok(Some(Ok((id, request, payload.len()))));
-                }
-                Next::Oversized { length, prefix } => {
-                    return oversized(length, prefix, self.limits).map(|answer| Some(Err(answer)));
-                }
-                Next::Partial if *moved => return Ok(None),
-                Next::Partial => match self.reader.poll_fill(context, &mut self.recv) {
-                    Poll::Pending => return Ok(None),
-                    Poll::Ready(Ok(0)) if self.reader.at_boundary() => {
-                        self.reading = false;
-                        return Ok(None);
-                    }
-                    Poll::Ready(Ok(0)) => {
-                        return Err(Finished::Broken(
-                            Close::Malformed,
-                            "the stream ends inside a frame".to_owned(),
-                        ));
-                    }
-                    Poll::Ready(Ok(count)) => {
-                        self.come += count;
-                        *moved = true;
-                    }
-                    Poll::Ready(Err(_)) => return Err(Finished::Gone),
-                },
-            }
-        }
-    }
-
-    fn poll_flush(&mut self, context: &mut Context<'_>) -> Result<(), Finished> {
-        let before = self.writer.pending_bytes();
-        if let Poll::Ready(Err(_)) = self.writer.poll_write(context, &mut self.send) {
-            return Err(Finished::Gone);
-        }
-        let pending = self.writer.pending_bytes();
-        self.unread.set(pending, before - pending);
-        if !self.hold() {
-            // The memory is in use already, and each stream's buffers are limited.
-            let bytes = self.unfinished_bytes() + counted(pending);
-            self.held.force(bytes);
-        }
-        if pending > 0 && self.unread.poll_given_up(context).is_ready() {
-            let reason = "the client read its answers too slowly".to_owned();
-            return Err(Finished::Broken(Close::Stalled, reason));
-        }
-        Ok(())
-    }
-}
-
-/// A request up to this size is always read, because it may be a health check.
-const SMALL_BYTES: usize = 1 << 10;
 
 /// The error for a blocking call of so many bytes that was not served as the first request of its stream.
 fn misplaced_block(bytes: usize) -> CallError {
@@ -399,22 +204,10 @@ fn misplaced_block(bytes: usize) -> CallError {
     Failure::new(FailureCode::TooLarge, message).into()
 }
 
-pub(super) fn overloaded() -> CallError {
-    Failure::new(FailureCode::Overloaded, crate::admission::BUSY).into()
-}
-
-fn oversized(length: usize, prefix: &[u8], limits: &Limits) -> Result<ResponseFrame, Finished> {
-    let limit = limits.request_bytes_max;
-    let reason = format!("the request has {length} bytes; the limit is {limit}");
-    if length > limits.skip_bytes_max {
-        return Err(Finished::Broken(Close::TooLarge, reason));
+/// The same for a request about live queries.
+fn misplaced_live(bytes: usize) -> CallError {
+    if bytes <= live::CALL_BYTES_MAX {
+        return overloaded();
     }
-    let id = decode_prefix(prefix)
-        .map_err(|error| Finished::Broken(Close::Malformed, error.to_string()))?;
-    let refusal = if length > limit {
-        Failure::new(FailureCode::TooLarge, reason).into()
-    } else {
-        overloaded()
-    };
-    Ok((id, Err(refusal)))
+    live::too_large(bytes)
 }

@@ -1,4 +1,4 @@
-//! Serves a stream of a client. Its first frame shows whether it carries requests, one watch, or one blocking call.
+//! Serves a stream of a client. Its first frame shows whether it carries requests, live queries, one watch, or one blocking call.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,7 +12,9 @@ use quinn::{RecvStream, SendStream};
 use tokio::time::timeout;
 
 use super::finish;
-use super::requests::{Finished, RequestStream, overloaded};
+use super::frames::{Finished, overloaded};
+use super::live::serve_live;
+use super::requests::RequestStream;
 use super::watch::{serve_watch, write};
 use crate::admission::{ConnectionPermit, MemoryPermit};
 use crate::call::{Client, IfBlocking};
@@ -22,7 +24,7 @@ use crate::{Caller, Mode, Service};
 /// Streams for requests that one connection may have.
 const REQUEST_STREAMS_MAX: usize = 4;
 
-/// A first frame up to this size may ask for a watch, whose prefix is no longer than a key, or be a blocking call.
+/// A first frame up to this size may ask for a watch, whose prefix is no longer than a key, or be a blocking call or a live query.
 const OPENING_BYTES_MAX: usize = 72 << 10;
 
 /// State that the streams of one connection share.
@@ -85,6 +87,14 @@ pub(crate) async fn serve_stream<S: Service>(
                 permit: &streams.permit,
             };
             Box::pin(serve_blocking(client, send, (id, call, wait_ms), bytes)).await
+        }
+        Ok(Opening::Live(begun)) => {
+            let client = Client {
+                shared: &shared,
+                caller: &caller,
+                permit: &streams.permit,
+            };
+            Box::pin(serve_live(client, send, recv, begun)).await
         }
         Ok(Opening::Requests(begun)) => {
             let counted = Counted::new(&streams.for_requests);
@@ -155,6 +165,8 @@ enum Opening {
     },
     /// With the bytes that have been read.
     Requests(Vec<u8>),
+    /// The same for live queries.
+    Live(Vec<u8>),
     /// The first frame did not arrive in time.
     Slow,
 }
@@ -184,7 +196,7 @@ async fn open(
         Err(NoFrame::TooLarge { .. }) => return Ok(Opening::Requests(frames.into_rest())),
         Err(error) => return Err(error),
     };
-    match decode::<(u64, Request)>(&frame) {
+    let opening = match decode::<(u64, Request)>(&frame) {
         Ok((id, Request::Watch(watch))) => return Ok(Opening::Watch(id, watch)),
         Ok((id, Request::Block { call, wait_ms })) => {
             let bytes = frame.len();
@@ -195,13 +207,14 @@ async fn open(
                 bytes,
             });
         }
-        _ => {}
-    }
+        Ok((_, Request::Live(_))) => Opening::Live,
+        _ => Opening::Requests,
+    };
     let length = u32::try_from(frame.len()).expect("it was found to be small");
     let mut begun = length.to_le_bytes().to_vec();
     begun.extend_from_slice(&frame);
     begun.extend_from_slice(&frames.into_rest());
-    Ok(Opening::Requests(begun))
+    Ok(opening(begun))
 }
 
 /// Is counted until it is dropped.

@@ -13,7 +13,7 @@ use quinn::SendStream;
 use tracing::debug;
 
 use super::finish;
-use super::requests::Finished;
+use super::frames::Finished;
 use crate::admission::{Backlog, ConnectionPermit};
 use crate::context::Shared;
 use crate::watch::size_bytes;

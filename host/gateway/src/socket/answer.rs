@@ -1,15 +1,22 @@
 //! Runs the requests that get one answer, and encodes all that the node sends.
 
+use std::time::Duration;
+
 use hostd_protocol::json::of_reply;
 use hostd_protocol::{CallError, Failure, FailureCode, Request as NodeRequest, Response};
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use super::live::Barrier;
 use super::request::{CallRequest, Request};
 use crate::Service;
 use crate::call::named::Typed;
 use crate::call::{Client, IfBlocking};
+use crate::expiry;
 use crate::refused::Refused;
+
+/// The property that says for how long the token of a connection is valid.
+const EXPIRES: &str = "expires_in_ms";
 
 /// An object that the node sends.
 #[derive(Serialize)]
@@ -49,6 +56,13 @@ impl Answer {
         Self { id, body }
     }
 
+    /// The answer to `renew`.
+    pub(super) fn renewed(id: u64, left: Duration) -> Self {
+        let result = json!({ EXPIRES: milliseconds(left) });
+        let body = Body::Result { result };
+        Self { id, body }
+    }
+
     /// Whether nothing more follows with its `id`.
     pub(super) fn is_last(&self) -> bool {
         !matches!(self.body, Body::Event { .. })
@@ -57,15 +71,27 @@ impl Answer {
 
 pub(super) async fn answer<S: Service>(
     client: &Client<'_, S>,
+    barrier: &Barrier,
     id: u64,
     request: Request,
 ) -> Answer {
+    let may_write = request.may_write();
     let answered = match request {
         Request::Call(request) => call(client, request).await,
-        Request::Members => members(client).await,
+        Request::Hello => members(client).await.map(|mut result| {
+            if let Some(left) = expiry::time_left(client.caller) {
+                result[EXPIRES] = milliseconds(left);
+            }
+            Body::Result { result }
+        }),
+        Request::Members => members(client).await.map(|result| Body::Result { result }),
         Request::OpenSession => ask(client, NodeRequest::OpenSession).await,
         Request::CloseSession(session) => ask(client, NodeRequest::CloseSession { session }).await,
     };
+    // Also after an error: the write may have run, or its rejection may rest on a newer state.
+    if may_write {
+        barrier.pass().await;
+    }
     match answered {
         Ok(body) => Answer { id, body },
         Err(refused) => Answer::error(id, refused),
@@ -93,7 +119,7 @@ async fn ask<S: Service>(client: &Client<'_, S>, request: NodeRequest) -> Result
     body(client.shared.service.handle(client.caller, request).await?)
 }
 
-async fn members<S: Service>(client: &Client<'_, S>) -> Result<Body, Refused> {
+async fn members<S: Service>(client: &Client<'_, S>) -> Result<Value, Refused> {
     let service = &client.shared.service;
     let Some(cluster) = service.cluster_id() else {
         let message = "this node has not joined its cluster yet; ask another one";
@@ -107,13 +133,16 @@ async fn members<S: Service>(client: &Client<'_, S>) -> Result<Body, Refused> {
     let listed = members
         .iter()
         .map(|member| json!({ "id": member.id, "address": member.address, "voter": member.voter }));
-    let result = json!({
+    Ok(json!({
         "node": service.node(),
         "cluster": cluster,
         "leader": leader.map(|leader| leader.id),
         "members": listed.collect::<Value>(),
-    });
-    Ok(Body::Result { result })
+    }))
+}
+
+fn milliseconds(time: Duration) -> Value {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX).into()
 }
 
 fn body(response: Response) -> Result<Body, Refused> {

@@ -4,19 +4,24 @@
 //! continue, and writes all answers that are ready as one message.
 
 use std::future::poll_fn;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
 
-use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
+use tokio::time::{Instant, Interval, MissedTickBehavior, Sleep, interval_at, sleep};
 
+use super::answer::Answer;
 use super::frames::{Close, CloseCode};
 use super::hello::Identity;
-use super::message::Message;
+use super::live::Barrier;
+use super::message::{Incoming, Message};
+use super::request::Op;
 use super::requests::Requests;
 use super::wire::{Ended, Wire};
 use crate::Service;
 use crate::admission::BusyGuard;
+use crate::call::live::stopping;
 use crate::call::{Client, SLICE};
+use crate::expiry;
 use crate::refused::Refused;
 
 /// A silent client gets a ping after this many ticks, which are the `stall_timeout`, and has as many again to answer.
@@ -33,6 +38,8 @@ pub(super) struct Connection<'a, 'w, S> {
     closing: Option<Close>,
     /// Why the client is not accepted any more. It answers the requests that have arrived.
     revoked: Option<Refused>,
+    /// Of the client's newest token.
+    expiry: Option<Pin<Box<Sleep>>>,
     busy: Option<BusyGuard>,
     ticks: Interval,
     silent_ticks: u32,
@@ -45,6 +52,7 @@ impl<'a, 'w, S: Service> Connection<'a, 'w, S> {
     pub(super) fn new(
         client: &'a Client<'a, S>,
         identity: &'a Identity,
+        barrier: &'a Barrier,
         wire: &'a mut Wire<'w>,
         (id, message): (u64, Message),
     ) -> Self {
@@ -54,7 +62,7 @@ impl<'a, 'w, S: Service> Connection<'a, 'w, S> {
         );
         let mut ticks = interval_at(now + tick, tick);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut requests = Requests::new(client);
+        let mut requests = Requests::new(client, barrier);
         requests.greet(id);
         Self {
             client,
@@ -64,6 +72,7 @@ impl<'a, 'w, S: Service> Connection<'a, 'w, S> {
             requests,
             closing: None,
             revoked: None,
+            expiry: expiry::time_left(client.caller).map(|left| Box::pin(sleep(left))),
             busy: None,
             ticks,
             silent_ticks: 0,
@@ -72,7 +81,7 @@ impl<'a, 'w, S: Service> Connection<'a, 'w, S> {
     }
 
     /// Answers requests until the connection ends. Those that are left then are cancelled.
-    pub(super) async fn run(mut self) -> Ended {
+    pub(super) async fn run(&mut self) -> Ended {
         let mut stop = self.client.shared.stop.clone();
         let mut stopped = pin!(async move { drop(stop.wait_for(|stop| *stop).await) });
         poll_fn(|context| {
@@ -80,6 +89,7 @@ impl<'a, 'w, S: Service> Connection<'a, 'w, S> {
                 // Watches and blocked calls end by themselves, with an error that sends the client to another node.
                 self.closing = Some(super::shutting_down());
                 self.wire.discard_input();
+                self.requests.end_live(&stopping(), self.wire);
             }
             match self.poll(context) {
                 Ok(()) => Poll::Pending,
@@ -96,6 +106,7 @@ impl<'a, 'w, S: Service> Connection<'a, 'w, S> {
         while self.ticks.poll_tick(context).is_ready() {
             self.tick()?;
         }
+        self.poll_expiry(context);
         loop {
             let mut moved = match self.receive(context, has_time) {
                 Ok(moved) => moved,
@@ -106,10 +117,13 @@ impl<'a, 'w, S: Service> Connection<'a, 'w, S> {
                 }
                 Err(ended) => return Err(ended),
             };
+            // `renew` may have replaced the timer.
+            self.poll_expiry(context);
             self.requests.start_waiting();
-            // Calls and watches take turns, so that neither can keep the other waiting.
+            // Live queries, calls and watches take turns, so that none can keep the others waiting.
             while self.wire.has_room() {
-                let answered = self.requests.poll_running(context, self.wire);
+                let updated = self.requests.poll_live(context, self.wire);
+                let answered = self.requests.poll_running(context, self.wire) || updated;
                 let is_any = self.requests.poll_lasting(context, self.wire) || answered;
                 moved |= is_any;
                 if !is_any || !has_time() {
@@ -151,7 +165,17 @@ impl<'a, 'w, S: Service> Connection<'a, 'w, S> {
                 if let Some(revoked) = &self.revoked {
                     incoming.fields = Err(revoked.clone());
                 }
-                self.requests.begin(incoming, self.wire)?;
+                match incoming {
+                    Incoming {
+                        id,
+                        fields: Ok(fields),
+                        ..
+                    } if fields.op == Op::Renew => {
+                        let secret = fields.secret;
+                        self.renew(id, secret.as_deref())?;
+                    }
+                    incoming => self.requests.begin(incoming, self.wire)?,
+                }
                 if !has_time() {
                     return Ok(true);
                 }
@@ -199,9 +223,37 @@ impl<'a, 'w, S: Service> Connection<'a, 'w, S> {
 
     fn verify(&mut self) {
         if let Err(revoked) = self.identity.verify(&self.client.shared.service) {
-            self.close(Close::new(CloseCode::Policy, &revoked.message));
-            self.revoked = Some(revoked);
+            self.revoke(revoked);
         }
+    }
+
+    /// Lets the connection last as long as the token `secret`.
+    fn renew(&mut self, id: u64, secret: Option<&str>) -> Result<(), Close> {
+        self.requests.check_unused(id)?;
+        let answer = match self.identity.renewed(&self.client.shared.service, secret) {
+            Ok(caller) => {
+                let left = expiry::time_left(&caller).unwrap_or_default();
+                self.expiry = Some(Box::pin(sleep(left)));
+                Answer::renewed(id, left)
+            }
+            Err(refused) => Answer::error(id, refused),
+        };
+        self.wire.push(&answer);
+        Ok(())
+    }
+
+    fn poll_expiry(&mut self, context: &mut Context<'_>) {
+        let expired = self
+            .expiry
+            .take_if(|timer| timer.as_mut().poll(context).is_ready());
+        if expired.is_some() {
+            self.revoke(expiry::expired().into());
+        }
+    }
+
+    fn revoke(&mut self, revoked: Refused) {
+        self.close(Close::new(CloseCode::Policy, &revoked.message));
+        self.revoked = Some(revoked);
     }
 
     /// Closes the connection once the running calls are answered, so that the client knows their outcomes.

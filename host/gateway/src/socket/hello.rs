@@ -118,6 +118,33 @@ fn identify(
 }
 
 impl Identity {
+    /// The same end user with the newer token `secret`.
+    pub(super) fn renewed(
+        &self,
+        node: &impl Authenticator,
+        secret: Option<&str>,
+    ) -> Result<Caller, Refused> {
+        let secret = secret.filter(|secret| secret.len() <= HELLO_BYTES_MAX);
+        let secret = secret.ok_or_else(|| {
+            Refused::invalid(format!(
+                "renew must have the property secret, with at most {HELLO_BYTES_MAX} bytes"
+            ))
+        })?;
+        let has_token = |caller: &Caller| matches!(caller.credential, Some(Credential::Token(_)));
+        let own = &self.caller;
+        let is_same = |caller: &Caller| {
+            has_token(caller) && caller.identity == own.identity && caller.claims == own.claims
+        };
+        let renewed =
+            has_token(own).then(|| login::by_secret(node, own.from, None, secret.as_bytes()));
+        // One error for all cases, so that it tells nobody that a guessed password is right.
+        renewed.and_then(Result::ok).filter(is_same).ok_or_else(|| {
+            Refused::unauthenticated(
+                "renew needs a valid token with the subject and the claims of this connection's token; open a new connection",
+            )
+        })
+    }
+
     /// Checks that the node would still accept this client, as HTTP does for each request.
     pub(super) fn verify(&self, node: &impl Authenticator) -> Result<(), Refused> {
         let Caller { identity, from, .. } = &self.caller;

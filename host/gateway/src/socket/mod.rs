@@ -1,7 +1,8 @@
-//! The WebSocket protocol of `docs/socket.md`: many calls and watches on one connection, in JSON.
+//! The WebSocket protocol of `docs/socket.md`: many calls, watches and live queries on one connection, in JSON.
 //!
 //! The HTTP frontend does the handshake. Then [`hello`] settles who the client is, and [`connection`] serves it: [`wire`] has
-//! its [`frames`], a [`message`] is cut into [`request`]s, and [`requests`] runs them as an [`answer`] or a [`watch`].
+//! its [`frames`], a [`message`] is cut into [`request`]s, and [`requests`] runs them as an [`answer`], a [`watch`] or a
+//! [`live`] query.
 //!
 //! This module must not know what a command does, nor who may call it.
 
@@ -9,6 +10,7 @@ mod answer;
 mod connection;
 mod frames;
 mod hello;
+mod live;
 mod message;
 mod request;
 mod requests;
@@ -22,6 +24,7 @@ use tracing::debug;
 use self::connection::Connection;
 use self::frames::{Close, CloseCode};
 use self::hello::{Hello, hello};
+use self::live::Barrier;
 use self::wire::{Ended, Wire};
 use crate::Service;
 use crate::admission::ConnectionPermit;
@@ -60,7 +63,9 @@ pub(crate) async fn serve<S: Service>(
                 caller,
                 permit,
             };
-            let connection = Connection::new(&client, &identity, &mut wire, (id, message));
+            let barrier = Barrier::default();
+            let mut connection =
+                Connection::new(&client, &identity, &barrier, &mut wire, (id, message));
             connection.run().await
         }
         Err(ended) => ended,

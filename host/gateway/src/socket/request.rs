@@ -25,12 +25,14 @@ const ARGUMENT_BYTES: usize = 32;
 #[serde(rename_all = "snake_case")]
 pub(super) enum Op {
     Hello,
+    Renew,
     Members,
     Call,
     Read,
     OpenSession,
     CloseSession,
     Watch,
+    Subscribe,
     Credit,
     Cancel,
 }
@@ -64,13 +66,21 @@ pub(super) struct Fields<'a> {
 
 /// A request that gets one answer.
 pub(super) enum Request {
+    Hello,
     Members,
     OpenSession,
     CloseSession(u64),
     Call(CallRequest),
 }
 
-/// `call` or `read`.
+impl Request {
+    /// Whether it is a `call`.
+    pub(super) fn may_write(&self) -> bool {
+        matches!(self, Self::Call(call) if matches!(call.mode, Mode::Pipeline))
+    }
+}
+
+/// `call`, `read` or `subscribe`.
 pub(super) struct CallRequest {
     pub(super) call: Call,
     /// Takes the place of the call's own arguments.
@@ -81,10 +91,10 @@ pub(super) struct CallRequest {
 }
 
 impl Fields<'_> {
-    /// Reads `call` or `read`. `permit` counts the memory of its parsed arguments.
+    /// Reads `call`, `read` or `subscribe`. `permit` counts the memory of its parsed arguments.
     pub(super) fn into_call(self, permit: &mut RequestPermit) -> Result<CallRequest, Refused> {
         let (mode, once) = match self.op {
-            Op::Read => (Mode::ReadOnly, None),
+            Op::Read | Op::Subscribe => (Mode::ReadOnly, None),
             _ => (Mode::Pipeline, once(self.key, self.session)?),
         };
         let missing = || Refused::invalid("a call must have the property command");

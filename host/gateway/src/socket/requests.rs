@@ -8,9 +8,11 @@ use futures_util::future::{AbortHandle, BoxFuture, FutureExt as _};
 use futures_util::stream::{
     Abortable, BoxStream, FuturesUnordered, SelectAll, Stream, StreamExt as _, abortable,
 };
+use hostd_protocol::CallError;
 
 use super::answer::{Answer, answer};
 use super::frames::{Close, CloseCode};
+use super::live::{Barrier, LiveQueries};
 use super::message::Incoming;
 use super::request::{Fields, Op, Request};
 use super::watch::{Counted, Credit, events};
@@ -19,6 +21,7 @@ use crate::Service;
 use crate::admission::{ConnectionPermit, RequestPermit};
 use crate::answer::no_room;
 use crate::call::Client;
+use crate::call::live::stopping;
 use crate::refused::Refused;
 
 /// Watches and blocked calls of one connection, as over QUIC.
@@ -32,6 +35,9 @@ pub(super) struct Requests<'a, S> {
     /// Watches and blocked calls, and how the client reaches them.
     lasting: SelectAll<Abortable<BoxStream<'a, Counted>>>,
     handles: BTreeMap<u64, Handle>,
+    /// From the first `subscribe` on.
+    live: Option<Box<LiveQueries<'a>>>,
+    barrier: &'a Barrier,
 }
 
 struct Handle {
@@ -41,23 +47,28 @@ struct Handle {
 }
 
 impl<'a, S: Service> Requests<'a, S> {
-    pub(super) fn new(client: &'a Client<'a, S>) -> Self {
+    pub(super) fn new(client: &'a Client<'a, S>, barrier: &'a Barrier) -> Self {
         Self {
             client,
             waiting: VecDeque::new(),
             running: FuturesUnordered::new(),
             lasting: SelectAll::new(),
             handles: BTreeMap::new(),
+            live: None,
+            barrier,
         }
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.waiting.is_empty() && self.running.is_empty() && self.lasting.is_empty()
+        self.waiting.is_empty()
+            && self.running.is_empty()
+            && self.lasting.is_empty()
+            && self.live.as_ref().is_none_or(|live| live.is_empty())
     }
 
     /// Answers the `hello` that was accepted.
     pub(super) fn greet(&mut self, id: u64) {
-        self.run(id, Request::Members, self.permit().begin_vital(0));
+        self.run(id, Request::Hello, self.permit().begin_vital(0));
     }
 
     /// Begins a request, or queues its error.
@@ -69,10 +80,8 @@ impl<'a, S: Service> Requests<'a, S> {
         let Incoming { id, bytes, fields } = incoming;
         let is_about_open =
             matches!(&fields, Ok(fields) if matches!(fields.op, Op::Credit | Op::Cancel));
-        if !is_about_open && self.handles.contains_key(&id) {
-            // An error with this id would seem to end the other request.
-            let reason = format!("the id {id} belongs to a watch or a blocked call");
-            return Err(Close::new(CloseCode::Policy, reason));
+        if !is_about_open {
+            self.check_unused(id)?;
         }
         if let Err(refused) = fields.and_then(|fields| self.admit(fields, bytes)) {
             wire.push(&Answer::error(id, refused));
@@ -80,8 +89,17 @@ impl<'a, S: Service> Requests<'a, S> {
         Ok(())
     }
 
+    /// Checks the id of a new request. An error with that of another would seem to end the other.
+    pub(super) fn check_unused(&self, id: u64) -> Result<(), Close> {
+        if self.handles.contains_key(&id) || self.live.as_ref().is_some_and(|live| live.has(id)) {
+            let reason = format!("the id {id} belongs to a watch, a live query or a blocked call");
+            return Err(Close::new(CloseCode::Policy, reason));
+        }
+        Ok(())
+    }
+
     fn admit(&mut self, fields: Fields<'_>, bytes: usize) -> Result<(), Refused> {
-        let (id, client) = (fields.id, self.client);
+        let (id, client, barrier) = (fields.id, self.client, self.barrier);
         let begin = || client.permit.begin(bytes).ok_or_else(Refused::overloaded);
         match fields.op {
             Op::Call | Op::Read => {
@@ -92,7 +110,7 @@ impl<'a, S: Service> Requests<'a, S> {
                     return Ok(());
                 }
                 let blocked = async move {
-                    let answer = answer(client, id, Request::Call(call)).await;
+                    let answer = answer(client, barrier, id, Request::Call(call)).await;
                     drop(permit);
                     (answer, None)
                 };
@@ -105,6 +123,18 @@ impl<'a, S: Service> Requests<'a, S> {
                 let events = events(client, id, watch, credit.clone(), permit);
                 self.keep(id, events, Some(credit))?;
             }
+            Op::Subscribe => {
+                if *client.shared.stop.borrow() {
+                    return Err(stopping().into());
+                }
+                let mut permit = begin()?;
+                let request = fields.into_call(&mut permit)?;
+                let live = match &mut self.live {
+                    Some(live) => live,
+                    none => none.insert(Box::new(LiveQueries::new(client, barrier)?)),
+                };
+                live.subscribe(client, id, request, permit)?;
+            }
             Op::Credit => {
                 let handle = self.handles.get(&id);
                 if let Some(credit) = handle.and_then(|handle| handle.credit.as_ref()) {
@@ -114,6 +144,8 @@ impl<'a, S: Service> Requests<'a, S> {
             Op::Cancel => {
                 if let Some(handle) = self.handles.remove(&id) {
                     handle.abort.abort();
+                } else if let Some(live) = &mut self.live {
+                    live.cancel(id);
                 }
             }
             Op::Members => self.run(id, Request::Members, begin()?),
@@ -122,6 +154,8 @@ impl<'a, S: Service> Requests<'a, S> {
                 let request = Request::CloseSession(fields.session()?);
                 self.waiting.push_back((id, request, begin()?));
             }
+            // The connection itself answers `renew`.
+            Op::Renew => return Err(Refused::misunderstood()),
             Op::Hello => {
                 return Err(Refused::invalid(
                     "hello is only the first request; open another connection to log in again",
@@ -136,9 +170,9 @@ impl<'a, S: Service> Requests<'a, S> {
     }
 
     fn run(&mut self, id: u64, request: Request, permit: RequestPermit) {
-        let client = self.client;
+        let (client, barrier) = (self.client, self.barrier);
         self.running.push(Box::pin(async move {
-            let answer = answer(client, id, request).await;
+            let answer = answer(client, barrier, id, request).await;
             drop(permit);
             answer
         }));
@@ -163,10 +197,34 @@ impl<'a, S: Service> Requests<'a, S> {
         Ok(())
     }
 
-    /// Ends all watches and blocked calls without an answer.
+    /// Ends all watches, live queries and blocked calls without an answer.
     pub(super) fn cancel_lasting(&mut self) {
         self.lasting.clear();
         self.handles.clear();
+        drop(self.live.take().map(|live| live.into_ids()));
+    }
+
+    /// Ends all live queries with an error.
+    pub(super) fn end_live(&mut self, error: &CallError, wire: &mut Wire<'_>) {
+        for id in self
+            .live
+            .take()
+            .into_iter()
+            .flat_map(|live| live.into_ids())
+        {
+            wire.push(&Answer::error(id, error.clone()));
+        }
+    }
+
+    /// Queues an update of the live queries, if one is ready.
+    pub(super) fn poll_live(&mut self, context: &mut Context<'_>, wire: &mut Wire<'_>) -> bool {
+        let Some(live) = &mut self.live else {
+            return false;
+        };
+        live.poll(context, wire).unwrap_or_else(|error| {
+            self.end_live(&error, wire);
+            true
+        })
     }
 
     /// Starts as many of the waiting calls as the connection may have under way.

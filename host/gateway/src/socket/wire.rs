@@ -146,15 +146,27 @@ impl<'a> Wire<'a> {
 
     /// Queues an answer.
     pub(super) fn push(&mut self, answer: &impl Serialize) {
+        self.push_together([answer]);
+    }
+
+    /// Queues answers in one message.
+    pub(super) fn push_together(&mut self, answers: impl IntoIterator<Item = impl Serialize>) {
         if self.batch.len() >= BATCH_BYTES {
             self.end_message();
         }
-        if self.batch_count > 0 {
-            self.batch.push(b',');
+        for answer in answers {
+            if self.batch_count > 0 {
+                self.batch.push(b',');
+            }
+            // This cannot fail, because only maps whose keys are not text would.
+            let _ = serde_json::to_writer(&mut self.batch, &answer);
+            self.batch_count += 1;
         }
-        // This cannot fail, because only maps whose keys are not text would.
-        let _ = serde_json::to_writer(&mut self.batch, answer);
-        self.batch_count += 1;
+    }
+
+    /// Takes the memory for answers of this size. Returns `false` if they are large and there is none.
+    pub(super) fn reserve(&mut self, bytes: usize) -> bool {
+        bytes <= FREE_BYTES || self.unread.set(counted(self.pending_bytes() + bytes))
     }
 
     /// Queues an answer, unless it is large and there is no memory for it.

@@ -99,6 +99,7 @@ impl<'a, S: Service, T: Io> Connection<'a, S, T> {
                 .is_some_and(|blocked| blocked.declared.timeout != Timeout::Wait);
             let block = Block {
                 limit: None,
+                expiry: None,
                 connection,
                 has_written: written.fetch_or(writes, Ordering::Relaxed),
             };
