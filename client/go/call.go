@@ -6,30 +6,15 @@ import (
 	"context"
 	"encoding/json"
 	"time"
-	"unicode/utf8"
 )
 
-const (
-	// requestBytesMax is the largest request that a node accepts. A larger one would close the shared connection.
-	requestBytesMax = 32 << 20
-	// forever stands for a wait without a limit, and is far from overflowing a time.
-	forever = 10 * 365 * 24 * time.Hour
-)
+// forever stands for a wait without a limit, and is far from overflowing a time.
+const forever = 10 * 365 * 24 * time.Hour
 
 func (c *Client) call(ctx context.Context, command Command, args []byte, options callOptions) (json.RawMessage, error) {
-	req := request{op: "read", plugin: command.Plugin, command: command.Name, args: args, key: options.key, stale: options.stale}
-	if options.plugin != "" {
-		req.plugin = options.plugin
-	}
-	switch {
-	case c.closed.Load():
-		return nil, closedError()
-	case req.command == "":
-		return nil, errorf("invalid_argument", "the name of the command is empty")
-	case options.hasKey && req.key == "" || !utf8.ValidString(req.key):
-		return nil, errorf("invalid_argument", "an idempotency key must be UTF-8, and not empty")
-	case req.size() > requestBytesMax:
-		return nil, errorf("too_large", "the request has %d bytes as JSON, and the limit is %d", req.size(), requestBytesMax)
+	req, invalid := c.request("read", command, args, options)
+	if invalid != nil {
+		return nil, invalid
 	}
 	if command.Writes {
 		req.op = "call"

@@ -115,6 +115,18 @@ func TestCallEndsAtItsTimeout(t *testing.T) {
 	equal(t, errors.Is(receive(t, done).err, context.DeadlineExceeded), true)
 }
 
+func TestRefusedWriteIsNotSentAgainJustBeforeItsDeadline(t *testing.T) {
+	client := clientOf(t, newFakeNode(t))
+	soon, cancel := context.WithTimeout(t.Context(), lastAttemptMargin-time.Millisecond)
+	defer cancel()
+	for _, op := range []operation{client.begin(soon, time.Hour, 0), client.begin(t.Context(), lastAttemptMargin-time.Millisecond, 0)} {
+		op.begun, op.last = op.begun.Add(-time.Minute), errorf("no_leader", "fake")
+		_, err := op.run(&request{op: "call", command: "incr", args: []byte("[]"), key: "k"})
+		equal(t, err.Code, "no_leader")
+		equal(t, err.OutcomeUnknown, false)
+	}
+}
+
 func TestBlockedWriteKeepsItsNumberInASessionOfItsOwn(t *testing.T) {
 	node := newFakeNode(t)
 	client := clientOf(t, node)

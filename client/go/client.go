@@ -10,14 +10,13 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-	"unicode/utf8"
 )
 
 // goodbyeTimeout is how long Close tries to close the sessions. One that is left expires by itself.
 var goodbyeTimeout = time.Second
 
-// Client is a client of one cluster. It is safe for concurrent use: the calls and watches of all goroutines share a
-// connection, so a program needs only one.
+// Client is a client of one cluster. It is safe for concurrent use: the calls, watches and live queries of all goroutines
+// share a connection, so a program needs only one.
 type Client struct {
 	cluster *cluster
 	timeout time.Duration
@@ -27,6 +26,8 @@ type Client struct {
 	writes sync.Map
 	shared *sessionSlot
 	spare  sessionPool
+
+	liveRoute liveRoute
 }
 
 type commandName struct{ plugin, name string }
@@ -79,50 +80,27 @@ func (c *Client) connect(ctx context.Context) *Error {
 // The client keeps trying until the deadline of ctx, or for [Config.Timeout] if ctx has none. A blocking command gets
 // the time for which it blocks in addition to that timeout, but never outlives ctx.
 func (c *Client) Call(ctx context.Context, command string, args ...any) (Reply, error) {
-	var options callOptions
-	encoded := append(make([]byte, 0, 128), '[')
-	for position, arg := range args {
-		if option, ok := arg.(CallOption); ok {
-			options = option.apply(options)
-			continue
-		}
-		if len(encoded) > 1 {
-			encoded = append(encoded, ',')
-		}
-		var err error
-		if encoded, err = appendArgument(encoded, arg); err != nil {
-			return Reply{}, errorf("invalid_argument", "argument %d of %s: %w", position+1, command, err)
-		}
+	encoded, options, err := positional(command, args)
+	if err != nil {
+		return Reply{}, err
 	}
-	result, err := c.call(ctx, Command{Name: command}, append(encoded, ']'), options)
-	return Reply{result}, err
+	result, failure := c.call(ctx, Command{Name: command}, encoded, options)
+	return Reply{result}, failure
 }
 
 // CallTyped calls a command with named arguments, and returns its reply as typed JSON. Generated clients use it.
 //
 // [json.Marshal] must turn args into an object of typed JSON. nil means no arguments. Deadlines are those of [Client.Call].
 func (c *Client) CallTyped(ctx context.Context, command Command, args any, options ...CallOption) (json.RawMessage, error) {
-	encoded, err := json.Marshal(args)
-	switch {
-	case err != nil:
-		return nil, errorf("invalid_argument", "the arguments of %s: %w", command.Name, err)
-	case string(encoded) == "null":
-		encoded = []byte("{}")
-	case !utf8.Valid(encoded):
-		// The node would close the connection, which other calls share.
-		return nil, errorf("invalid_argument", "the arguments of %s have JSON that is not UTF-8", command.Name)
-	case encoded[0] != '{':
-		return nil, errorf("invalid_argument", "the arguments of %s must be a struct or a map, not %T", command.Name, args)
-	}
-	var all callOptions
-	for _, option := range options {
-		all = option.apply(all)
+	encoded, all, err := named(command.Name, args, options)
+	if err != nil {
+		return nil, err
 	}
 	return c.call(ctx, command, encoded, all)
 }
 
-// Close closes the sessions and the connections. Calls and watches that are under way end with [ErrClosed].
-// It always returns nil.
+// Close closes the sessions and the connections. Calls, watches and live queries that are under way end with
+// [ErrClosed]. It always returns nil.
 func (c *Client) Close() error {
 	if c.closed.Swap(true) {
 		return nil

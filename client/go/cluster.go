@@ -153,6 +153,7 @@ func (c *cluster) dialAndServe(n *node, d *dialing) {
 		d.finish(nil, err)
 	} else {
 		d.finish(link, nil)
+		c.spawn(func() { c.settings.renew(link) })
 	}
 	c.mu.Unlock()
 	if link != nil {

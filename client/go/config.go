@@ -2,6 +2,7 @@ package hostd
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -28,7 +29,7 @@ type Config struct {
 	Servers []string
 
 	// PKI is a directory with ca.pem, and NAME.pem and NAME-key.pem of Identity. The default is $HOSTCTL_PKI, or else
-	// ./data/pki if that exists and there is no Secret or Password.
+	// ./data/pki if that exists and there is no secret, password or token.
 	PKI string
 	// Identity is the name of the certificate in PKI. The default is $HOSTCTL_IDENTITY, or else "admin".
 	Identity string
@@ -38,11 +39,16 @@ type Config struct {
 	SystemRoots bool
 
 	// Secret is a user's secret. The client then uses only ca.pem of PKI. The default is $HOSTCTL_SECRET, unless
-	// Identity, Cert or Password is set.
+	// Identity, Cert, Password or a token is set.
 	Secret string `json:"-"`
 	// Password is that of hostd --auth. It is used as Secret is.
 	Password string `json:"-"`
-	// AllowCleartext allows sending Secret or Password without TLS to other addresses than loopback.
+	// Token is an end user's JWT. It is used as Secret is, and the client stops working when it expires.
+	Token string `json:"-"`
+	// TokenFunc returns an end user's JWT. It is asked for each new connection, and again before the token expires, also
+	// from several goroutines at once. It must return when ctx ends, which is after 5 s.
+	TokenFunc func(ctx context.Context) (string, error) `json:"-"`
+	// AllowCleartext allows sending a secret, password or token without TLS to other addresses than loopback.
 	AllowCleartext bool
 
 	// Timeout is how long the client tries a call whose context has no deadline. The default is 10 s.
@@ -52,7 +58,7 @@ type Config struct {
 // Format prints the configuration without its secrets.
 func (c Config) Format(state fmt.State, verb rune) {
 	type plain Config
-	for _, secret := range []*string{&c.Secret, &c.Password} {
+	for _, secret := range []*string{&c.Secret, &c.Password, &c.Token} {
 		if *secret != "" {
 			*secret = "(hidden)"
 		}
@@ -69,10 +75,13 @@ func isPEM(text string) bool { return strings.Contains(text, "-----BEGIN") }
 type settings struct {
 	servers          []string
 	secret, password string
+	tokenFunc        func(context.Context) (string, error)
 	allowCleartext   bool
 	timeout          time.Duration
 	// tick is the interval of each connection's monitor.
 	tick time.Duration
+	// slowWrite is the time from which the answer to a write may be ahead of live queries.
+	slowWrite time.Duration
 	// tls is nil for plain connections.
 	tls *tls.Config
 }
@@ -81,21 +90,31 @@ func configError(format string, args ...any) error {
 	return errorf("invalid_config", format, args...)
 }
 
+// logins counts the ways to log in that are set, other than a certificate.
+func (c Config) logins() (count int) {
+	for _, isSet := range []bool{c.Secret != "", c.Password != "", c.Token != "", c.TokenFunc != nil} {
+		if isSet {
+			count++
+		}
+	}
+	return count
+}
+
 func (c Config) resolve() (*settings, error) {
 	switch {
 	case c.Timeout < 0:
 		return nil, configError("Timeout must not be negative")
-	case c.Secret != "" && c.Password != "":
-		return nil, configError("set Secret or Password, not both")
+	case c.logins() > 1:
+		return nil, configError("set only one of Secret, Password, Token and TokenFunc")
 	case isPEM(c.CA + c.Cert + c.Key):
 		// Other errors name the paths.
 		return nil, configError("CA, Cert and Key are paths of files, not their contents")
-	case c.Cert == "" && c.Identity == "" && c.Password == "":
-		c.Secret = cmp.Or(c.Secret, os.Getenv("HOSTCTL_SECRET"))
+	case c.Cert == "" && c.Identity == "" && c.logins() == 0:
+		c.Secret = os.Getenv("HOSTCTL_SECRET")
 	}
 	s := &settings{
-		secret: c.Secret, password: c.Password, allowCleartext: c.AllowCleartext,
-		timeout: min(cmp.Or(c.Timeout, 10*time.Second), forever), tick: tick,
+		secret: cmp.Or(c.Secret, c.Token), password: c.Password, tokenFunc: c.TokenFunc, allowCleartext: c.AllowCleartext,
+		timeout: min(cmp.Or(c.Timeout, 10*time.Second), forever), tick: tick, slowWrite: slowWrite,
 	}
 	var err error
 	if s.tls, err = c.loadTLS(); err != nil {
@@ -111,7 +130,7 @@ func (c Config) resolve() (*settings, error) {
 			return nil, err
 		}
 		if !s.mayDial(address) {
-			return nil, configError("the secret or password would go to %s in clear; set PKI, CA or SystemRoots for TLS, or AllowCleartext", address)
+			return nil, configError("the secret, password or token would go to %s in clear; set PKI, CA or SystemRoots for TLS, or AllowCleartext", address)
 		}
 		if !slices.Contains(s.servers, address) {
 			s.servers = append(s.servers, address)
@@ -153,7 +172,7 @@ func isIPv6(host string) bool {
 
 // mayDial reports whether the login is safe to send to this address.
 func (s *settings) mayDial(address string) bool {
-	if s.tls != nil || s.allowCleartext || s.secret == "" && s.password == "" {
+	if s.tls != nil || s.allowCleartext || s.secret == "" && s.password == "" && s.tokenFunc == nil {
 		return true
 	}
 	host, _, _ := net.SplitHostPort(address)
@@ -162,7 +181,7 @@ func (s *settings) mayDial(address string) bool {
 
 // loadTLS returns nil if the configuration has no CA.
 func (c Config) loadTLS() (*tls.Config, error) {
-	hasLogin := c.Secret != "" || c.Password != ""
+	hasLogin := c.logins() > 0
 	switch {
 	case (c.Cert == "") != (c.Key == ""):
 		return nil, configError("set both Cert and Key, or neither")

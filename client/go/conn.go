@@ -42,6 +42,8 @@ type conn struct {
 	heard atomic.Bool
 	// view is what the node has last said about the cluster.
 	view atomic.Pointer[membership]
+	// expiry is when the token expires. It is nil unless the token comes from a function.
+	expiry atomic.Pointer[time.Time]
 	// ready wakes the writer.
 	ready chan struct{}
 
@@ -56,8 +58,21 @@ type conn struct {
 
 // recipient gets the answers to a request. Its channel always has room for the one that ends the request.
 type recipient struct {
-	answers chan<- answer
+	answers chan answer
 	size    int
+	// live is true for a live query, of which only the newest answer counts.
+	live bool
+}
+
+// put never blocks. The caller holds the connection's mu.
+func (to recipient) put(got answer) {
+	if to.live {
+		select {
+		case <-to.answers:
+		default:
+		}
+	}
+	to.answers <- got
 }
 
 // serve runs the connection until it ends. It passes each new view of the cluster to learn.
@@ -75,7 +90,7 @@ func (c *conn) serve(tick time.Duration, learn func(*conn)) {
 	lost := answer{Error: c.failure(), lost: true}
 	c.mu.Lock()
 	for _, to := range c.pending {
-		to.answers <- lost
+		to.put(lost)
 	}
 	c.pending, c.batches = nil, nil
 	c.mu.Unlock()
@@ -90,14 +105,14 @@ func (c *conn) failure() *Error {
 }
 
 // send queues a request. After an error, the request was not sent.
-func (c *conn) send(req *request, answers chan<- answer) (uint64, *Error) {
+func (c *conn) send(req *request, answers chan answer) (uint64, *Error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.pending == nil {
 		return 0, c.failure()
 	}
 	c.lastID++
-	c.pending[c.lastID] = recipient{answers, req.size()}
+	c.pending[c.lastID] = recipient{answers, req.size(), req.op == "subscribe"}
 	c.queue(req, c.lastID)
 	return c.lastID, nil
 }
@@ -210,8 +225,16 @@ func (c *conn) deliver(answers []answer) {
 		switch {
 		case !open:
 		case got.Event == "":
+			if got.Error != nil && got.Error.Code == "unauthenticated" && c.hasExpired() {
+				got.Error = errorf("unreachable", "the token of the connection to %s has expired", c.address)
+				c.stop(got.Error)
+			}
 			delete(c.pending, got.ID)
-			to.answers <- got
+			to.put(got)
+		case to.live:
+			if got.Event == "reply" || got.Event == "rejected" {
+				to.put(got)
+			}
 		case len(to.answers) < cap(to.answers)-1:
 			to.answers <- got
 		case cap(to.answers) > 1:
@@ -220,6 +243,18 @@ func (c *conn) deliver(answers []answer) {
 			to.answers <- answer{Error: errorf("overloaded", "%s sent more events than it had credit for", c.address)}
 		}
 	}
+}
+
+// newest returns the answer of a live query that has replaced got, or else got. It waits until the message that is being
+// delivered is stored completely, so that no other live query is behind this one.
+func (c *conn) newest(got answer, answers <-chan answer) answer {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	select {
+	case got = <-answers:
+	default:
+	}
+	return got
 }
 
 // monitor asks for the members every second while the connection is in use. That finds a new leader, and a node that

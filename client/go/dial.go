@@ -37,6 +37,7 @@ func (s *settings) dial(ctx context.Context, address string) (*conn, *Error) {
 	if err != nil {
 		return nil, handshakeError(address, response, err)
 	}
+	sent := time.Now()
 	view, failure := s.hello(dialCtx, ws, address)
 	if failure != nil {
 		_ = ws.CloseNow()
@@ -49,11 +50,18 @@ func (s *settings) dial(ctx context.Context, address string) (*conn, *Error) {
 	}
 	link.ctx, link.stop = context.WithCancelCause(ctx)
 	link.view.Store(view)
+	if s.tokenFunc != nil && view.ExpiresInMs != nil {
+		link.expiresAfter(sent, *view.ExpiresInMs)
+	}
 	return link, nil
 }
 
 func (s *settings) hello(ctx context.Context, ws *websocket.Conn, address string) (*membership, *Error) {
-	hello := request{op: "hello", extra: appendText(appendText(nil, `,"secret":`, s.secret), `,"password":`, s.password)}
+	secret, failure := s.login(ctx)
+	if failure != nil {
+		return nil, failure
+	}
+	hello := request{op: "hello", extra: appendText(appendText(nil, `,"secret":`, secret), `,"password":`, s.password)}
 	if err := ws.Write(ctx, websocket.MessageText, hello.appendTo(nil, 0)); err != nil {
 		return nil, handshakeError(address, nil, err)
 	}

@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// Error is the error of every call and watch. Test for a kind with [errors.Is], and get the details with [errors.As].
+// Error is the error of every call, watch and live query. Test for a kind with [errors.Is], and get the details with [errors.As].
 type Error struct {
 	// Code is one of hostd's error codes, such as "rejected" or "no_leader". The client adds "cancelled", "closed" and
 	// "invalid_config".

@@ -34,6 +34,8 @@ type fakeNode struct {
 	requests chan *fakeRequest
 	// These requests have no answer. Timing decides whether a client sends them, and before or after which other one.
 	credits, cancels chan *fakeRequest
+	// A timer sends these.
+	renewals chan *fakeRequest
 	// view is the result of hello and members.
 	view     atomic.Value
 	silent   atomic.Bool
@@ -45,18 +47,20 @@ type fakeRequest struct {
 	ID                             uint64
 	Op, Command, Key, From, Secret string
 	Args, Session                  json.RawMessage
-	Present                        bool
+	Present, Stale                 bool
 	Credit, Count                  int
 	WaitMs                         *uint64 `json:"wait_ms"`
 
 	ws *websocket.Conn
+	// login is the secret of the connection's hello.
+	login string
 }
 
 func newFakeNode(t *testing.T) *fakeNode { return newFakeTLSNode(t, nil) }
 
 func newFakeTLSNode(t *testing.T, config *tls.Config) *fakeNode {
 	queue := func() chan *fakeRequest { return make(chan *fakeRequest, 2*window) }
-	node := &fakeNode{t: t, requests: queue(), credits: queue(), cancels: queue()}
+	node := &fakeNode{t: t, requests: queue(), credits: queue(), cancels: queue(), renewals: queue()}
 	node.setView("c1", 1, 1)
 	server := httptest.NewUnstartedServer(node)
 	server.Config.ErrorLog = log.New(io.Discard, "", 0)
@@ -86,6 +90,7 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	defer ws.CloseNow()
 	ws.SetReadLimit(batchBytesMax + 1)
+	var login string
 	for {
 		_, message, err := ws.Read(context.Background())
 		if err != nil {
@@ -99,7 +104,10 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			n.t.Errorf("%s: %v", message, err)
 		}
 		for _, req := range requests {
-			req.ws = ws
+			if req.Op == "hello" {
+				login = req.Secret
+			}
+			req.ws, req.login = ws, login
 			switch {
 			case n.silent.Load():
 			case req.Secret == "wrong":
@@ -124,11 +132,13 @@ func (n *fakeNode) queueOf(op string) chan *fakeRequest {
 		return n.credits
 	case "cancel":
 		return n.cancels
+	case "renew":
+		return n.renewals
 	}
 	return n.requests
 }
 
-// next returns the next request, which must have this op. credit and cancel each have their own order.
+// next returns the next request, which must have this op. credit, cancel and renew each have their own order.
 func (n *fakeNode) next(op string) *fakeRequest {
 	n.t.Helper()
 	req := receive(n.t, n.queueOf(op))
@@ -162,7 +172,7 @@ func connected(t *testing.T, config Config, tick time.Duration) *Client {
 	client, err := New(config)
 	equal(t, err, nil)
 	t.Cleanup(func() { client.Close() })
-	client.cluster.settings.tick = tick
+	client.cluster.settings.tick, client.cluster.settings.slowWrite = tick, time.Hour
 	equal(t, client.connect(t.Context()), nil)
 	return client
 }

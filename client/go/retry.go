@@ -16,12 +16,16 @@ const (
 	// A node gets less time than the call has, so that another node can be asked if this one is cut off from the rest.
 	attemptTimeoutFirst = 2 * time.Second
 	attemptTimeoutMax   = time.Minute
+	// A write that was only refused so far is not sent again in this time before its deadline, or in the last tenth of a
+	// short timeout.
+	lastAttemptMargin = 500 * time.Millisecond
 )
 
 // operation is the state of one call over all its attempts.
 type operation struct {
 	client         *Client
 	ctx            context.Context
+	begun          time.Time
 	deadline       time.Time
 	attemptTimeout time.Duration
 	backoff        time.Duration
@@ -43,13 +47,14 @@ var waiters = sync.Pool{New: func() any { return &waiter{make(chan answer, 1), t
 
 // begin starts an operation that sends size bytes. A timeout of zero means the deadline of ctx, or else the client's timeout.
 func (c *Client) begin(ctx context.Context, timeout time.Duration, size int) operation {
+	now := time.Now()
 	deadline, ok := ctx.Deadline()
 	if timeout != 0 {
-		deadline = time.Now().Add(min(timeout, forever))
+		deadline = now.Add(min(timeout, forever))
 	} else if !ok {
-		deadline = time.Now().Add(c.timeout + transferTime(size))
+		deadline = now.Add(c.timeout + transferTime(size))
 	}
-	return operation{client: c, ctx: ctx, deadline: deadline, attemptTimeout: attemptTimeoutFirst, backoff: pauseFirst}
+	return operation{client: c, ctx: ctx, begun: now, deadline: deadline, attemptTimeout: attemptTimeoutFirst, backoff: pauseFirst}
 }
 
 // transferTime is the time that a slow link gets for size bytes, as in hostctl.
@@ -80,8 +85,9 @@ func (o *operation) attempt(req *request) (answer, *Error) {
 	if err != nil {
 		return answer{Error: err}, nil
 	}
-	left := time.Until(o.deadline)
-	if left <= 0 || o.ctx.Err() != nil {
+	sent := time.Now()
+	left := o.deadline.Sub(sent)
+	if left <= 0 || o.ctx.Err() != nil || req.op == "call" && o.tooLateToRetry(sent) {
 		return answer{}, o.interrupted()
 	}
 	if session := req.ticket.session; session != nil && session.cluster != link.cluster {
@@ -127,8 +133,24 @@ func (o *operation) attempt(req *request) (answer, *Error) {
 	if got.Error != nil && got.Error.Code == "timeout" {
 		o.attemptTimeout = min(2*o.attemptTimeout, attemptTimeoutMax)
 	}
+	if req.op == "call" && (got.Result != nil || got.Error != nil && !got.Error.transient()) {
+		o.client.liveRoute.wrote(link, time.Since(sent) >= o.client.cluster.settings.slowWrite)
+	}
 	o.answeredBy = link.cluster
 	return got, nil
+}
+
+// tooLateToRetry reports whether the deadline would probably cut off another attempt at a write that was only refused so
+// far. That would make its outcome unknown.
+func (o *operation) tooLateToRetry(now time.Time) bool {
+	if o.last == nil || o.uncertain {
+		return false
+	}
+	end := o.deadline
+	if deadline, ok := o.ctx.Deadline(); ok && deadline.Before(end) {
+		end = deadline
+	}
+	return end.Sub(now) < min(end.Sub(o.begun)/10, lastAttemptMargin)
 }
 
 // route returns the connection to use, and waits for one if necessary.

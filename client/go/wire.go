@@ -61,6 +61,8 @@ type membership struct {
 		ID      uint64 `json:"id"`
 		Address string `json:"address"`
 	} `json:"members"`
+	// ExpiresInMs is in the results of hello and renew, if the login is a token.
+	ExpiresInMs *uint64 `json:"expires_in_ms"`
 }
 
 // size estimates the encoded size in bytes.
@@ -75,6 +77,8 @@ func (r *request) appendTo(b []byte, id uint64) []byte {
 	b = appendText(b, `,"command":`, r.command)
 	if r.args != nil {
 		b = append(append(b, `,"args":`...), r.args...)
+	}
+	if r.op == "call" || r.op == "read" {
 		b = strconv.AppendInt(append(b, `,"timeout_ms":`...), max(r.timeout.Milliseconds(), 1), 10)
 	}
 	if r.stale {

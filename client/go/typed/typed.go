@@ -49,6 +49,16 @@ func (a Args) With(options any) Args {
 	return a
 }
 
+func (a Args) encode() (named map[string]any, err error) {
+	named = make(map[string]any, len(a))
+	for name, value := range a {
+		if named[name], err = encode(reflect.ValueOf(value), 0); err != nil {
+			return nil, &hostd.Error{Code: "invalid_argument", Field: name, Message: fmt.Sprintf("`%s` %v", name, err)}
+		}
+	}
+	return named, nil
+}
+
 // Read calls a command that only reads.
 func Read[T any](ctx context.Context, p Plugin, command string, args Args, options []hostd.CallOption) (T, error) {
 	return call[T](ctx, p.Client, hostd.Command{Plugin: p.Name, Name: command}, args, options)
@@ -62,11 +72,9 @@ func Write[T any](ctx context.Context, p Plugin, command string, args Args, opti
 func call[T any](
 	ctx context.Context, client *hostd.Client, command hostd.Command, args Args, options []hostd.CallOption,
 ) (none T, err error) {
-	named := make(map[string]any, len(args))
-	for name, value := range args {
-		if named[name], err = encode(reflect.ValueOf(value), 0); err != nil {
-			return none, &hostd.Error{Code: "invalid_argument", Field: name, Message: fmt.Sprintf("`%s` %v", name, err)}
-		}
+	named, err := args.encode()
+	if err != nil {
+		return none, err
 	}
 	reply, err := client.CallTyped(ctx, command, named, options...)
 	if err != nil {

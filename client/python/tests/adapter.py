@@ -15,7 +15,7 @@ import hostd
 
 Order = dict[str, Any]
 
-# For the beginning of a watch. The scenario gives each call as much.
+# For the beginning of a watch or live query. The scenario gives each call as much.
 TIMEOUT = 60
 
 _output = threading.Lock()
@@ -31,6 +31,13 @@ def emit_error(order: Order, error: BaseException) -> None:
     known = error if isinstance(error, hostd.Error) else hostd.Error("cancelled", "the task was cancelled")
     fields = {"code": known.code, "plugin_code": known.plugin_code, "message": known.message}
     emit(order, error={**fields, "unknown": hostd.outcome_unknown(error)})
+
+
+def emit_update(order: Order, update: hostd.Update[Any]) -> None:
+    if update.error:
+        emit(order, rejected={"code": update.error.code, "plugin_code": update.error.plugin_code})
+    else:
+        emit(order, result=update.value)
 
 
 def argument(value: Any) -> Any:
@@ -70,9 +77,13 @@ class EventPrinter:
 
 
 async def run_async(client: hostd.AsyncClient, order: Order) -> None:
+    args = map(argument, order.get("args", []))
     try:
-        if order["do"] == "call":
-            args = map(argument, order.get("args", []))
+        if order["do"] == "live":
+            async with client.live(order["command"], *args, stale=bool(order.get("stale"))) as live:
+                async for update in live:
+                    emit_update(order, update)
+        elif order["do"] == "call":
             emit(order, result=await client.call(order["command"], *args, **call_options(order)))
         else:
             printer = EventPrinter(order)
@@ -104,16 +115,18 @@ class Job(threading.Thread):
         self._client = client
         self._order = order
         self._token = hostd.CancelToken()
-        self._close_watch: Callable[[], None] = lambda: None
+        self._close: Callable[[], None] = lambda: None
 
     def cancel(self) -> None:
         self._token.cancel()
-        self._close_watch()
+        self._close()
 
     def run(self) -> None:
         try:
             if self._order["do"] == "call":
                 self._call()
+            elif self._order["do"] == "live":
+                self._live()
             else:
                 self._watch()
         except hostd.Error as error:
@@ -125,10 +138,18 @@ class Job(threading.Thread):
         args = map(argument, self._order.get("args", []))
         emit(self._order, result=self._client.call(self._order["command"], *args, **options))
 
+    def _live(self) -> None:
+        args = map(argument, self._order.get("args", []))
+        with self._client.live(self._order["command"], *args, stale=bool(self._order.get("stale"))) as live:
+            self._close = live.close
+            if not self._token.cancelled:
+                for update in live:
+                    emit_update(self._order, update)
+
     def _watch(self) -> None:
         printer = EventPrinter(self._order)
         with self._client.watch(self._order["plugin"], **watch_options(self._order)) as watch:
-            self._close_watch = watch.close
+            self._close = watch.close
             if not self._token.cancelled:
                 for event in watch:
                     printer.add(event)

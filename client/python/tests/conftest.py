@@ -21,7 +21,14 @@ def isolated(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr("hostd._retry.HEDGE_SECONDS", 3600)
     monkeypatch.setattr("hostd._cluster._REFUSAL_SECONDS", 3600)
     monkeypatch.setattr("hostd._connection.TICK_SECONDS", 3600)
-    for name in "_core._CLOSE_SESSION_SECONDS", "_dial._DIAL_SECONDS", "_stream._BEGIN_SECONDS":
+    monkeypatch.setattr("hostd._live_route._SLOW_WRITE_SECONDS", 3600)
+    monkeypatch.setattr("hostd._token._RENEW_PAUSE_SECONDS", 3600)
+    for name in (
+        "_core._CLOSE_SESSION_SECONDS",
+        "_dial._DIAL_SECONDS",
+        "_stream._BEGIN_SECONDS",
+        "_token._FETCH_SECONDS",
+    ):
         monkeypatch.setattr(f"hostd.{name}", TIMEOUT)
 
 

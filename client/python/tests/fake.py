@@ -43,23 +43,28 @@ class FakeCluster:
         # These have no answer. Timing decides whether a client sends them, and before or after which other request.
         self.credits: queue.Queue[Asked] = queue.Queue()
         self.cancels: queue.Queue[Asked] = queue.Queue()
+        # A timer sends these.
+        self.renewals: queue.Queue[Asked] = queue.Queue()
         self.session_numbers = itertools.count(1)
         self.closed_sessions: list[str] = []
         self.messages: list[str | bytes] = []
         self.secret: str | None = None
+        # If it is set, every secret is a token with this lifetime.
+        self.expires_in_ms: int | None = None
+        self.logins: dict[ServerConnection, str | None] = {}
         self.identity = "c0ffee"
         self.lists_members = True
         self.leader: int | None = 1
         self.nodes = [Node(self, number) for number in range(1, size + 1)]
 
     def expect(self, op: str) -> Asked:
-        """The next request, at any node. `credit` and `cancel` are in nobody's way: each has its own order."""
+        """The next request, at any node. `credit`, `cancel` and `renew` each have their own order."""
         asked = self.queue_of(op).get(timeout=TIMEOUT)
         assert asked["op"] == op, asked.request
         return asked
 
     def queue_of(self, op: str) -> queue.Queue[Asked]:
-        return {"credit": self.credits, "cancel": self.cancels}.get(op, self.requests)
+        return {"credit": self.credits, "cancel": self.cancels, "renew": self.renewals}.get(op, self.requests)
 
 
 class Node:
@@ -87,12 +92,14 @@ class Node:
 
     def _handle(self, asked: Asked) -> None:
         cluster = self._cluster
+        cluster.logins.setdefault(asked.connection, asked["secret"])
         match asked["op"]:
-            case "hello" if asked["secret"] != cluster.secret:
+            case "hello" if asked["secret"] != cluster.secret and cluster.expires_in_ms is None:
                 asked.fail("unauthenticated")
             case "hello" | "members":
                 members = [{"id": node.number, "address": node.address} for node in cluster.nodes]
                 status = {"node": self.number, "cluster": cluster.identity, "leader": cluster.leader}
+                status["expires_in_ms"] = cluster.expires_in_ms
                 asked.answer(result={**status, "members": members if cluster.lists_members else []})
             case "open_session":
                 asked.answer(result=str(next(cluster.session_numbers)))

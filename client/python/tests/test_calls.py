@@ -123,6 +123,16 @@ def test_a_timeout_leaves_only_a_write_unknown(
     assert (type(written), written.code) == (hostd.OutcomeUnknownError, "timeout")
 
 
+def test_a_refused_write_is_not_sent_again_just_before_its_deadline(
+    cluster: FakeCluster, client: hostd.Client, pool: ThreadPoolExecutor, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    call = write(client, pool)
+    asked = cluster.expect("call")
+    monkeypatch.setattr("hostd._retry.Retrier._seconds_left", lambda _: 0.2)
+    asked.fail("no_leader")
+    assert (type(failure(call)), failure(call).code) == (hostd.Error, "no_leader")
+
+
 def test_a_blocked_write_has_its_own_session_and_survives_a_lost_node(
     cluster: FakeCluster, client: hostd.Client, pool: ThreadPoolExecutor
 ) -> None:

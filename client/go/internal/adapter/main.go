@@ -36,7 +36,7 @@ type request struct {
 type object = map[string]any
 
 func main() {
-	// The timeout is for the beginning of a watch. The scenario gives each call as much.
+	// The timeout is for the beginning of a watch or live query. The scenario gives each call as much.
 	client, err := hostd.New(hostd.Config{Timeout: time.Minute})
 	if err != nil {
 		log.Fatal(err)
@@ -62,9 +62,12 @@ func main() {
 		go func() {
 			defer running.Done()
 			defer cancels.Delete(req.ID)
-			if req.Do == "watch" {
+			switch req.Do {
+			case "watch":
 				watch(ctx, client, req)
-			} else {
+			case "live":
+				live(ctx, client, req)
+			default:
 				call(ctx, client, req)
 			}
 		}()
@@ -73,7 +76,7 @@ func main() {
 	running.Wait()
 }
 
-func call(ctx context.Context, client *hostd.Client, req request) {
+func arguments(req request) []any {
 	args := []any{hostd.WithTimeout(time.Duration(req.TimeoutMs) * time.Millisecond)}
 	if req.Key != "" {
 		args = append(args, hostd.WithKey(req.Key))
@@ -84,10 +87,27 @@ func call(ctx context.Context, client *hostd.Client, req request) {
 	for _, arg := range req.Args {
 		args = append(args, arg.Value())
 	}
-	if reply, err := client.Call(ctx, req.Command, args...); err != nil {
+	return args
+}
+
+func call(ctx context.Context, client *hostd.Client, req request) {
+	if reply, err := client.Call(ctx, req.Command, arguments(req)...); err != nil {
 		fail(req, err)
 	} else {
 		emit(object{"id": req.ID, "result": shown(reply.Value())})
+	}
+}
+
+func live(ctx context.Context, client *hostd.Client, req request) {
+	for reply, err := range client.Live(ctx, req.Command, arguments(req)...) {
+		switch {
+		case err == nil:
+			emit(object{"id": req.ID, "result": shown(reply.Value())})
+		case errors.Is(err, hostd.ErrRejected) || errors.Is(err, hostd.ErrNotFound):
+			emit(object{"id": req.ID, "rejected": err})
+		default:
+			fail(req, err)
+		}
 	}
 }
 

@@ -3,15 +3,18 @@
 import asyncio
 import weakref
 from collections.abc import Iterable, Mapping
-from typing import Any, Self, Unpack
+from typing import Any, Generic, Self, TypeVar, Unpack
 
 from ._call import Call
 from ._config import ClientOptions, configure
 from ._core import Core
 from ._events import Event, WatchOptions
+from ._live import Convert, LiveOptions, LiveQuery, Update, call_options
 from ._request import Argument, CallOptions, named, positional
 from ._scope import call_soon
 from ._stream import Stream
+
+T = TypeVar("T")
 
 
 class AsyncClient:
@@ -47,8 +50,28 @@ class AsyncClient:
         """Watches keys or topics. The watch begins in `async with`, or else with the first iteration."""
         return AsyncWatch(self._bind(), Stream(self._core, plugin, options))
 
+    def live(
+        self, command: str, /, *args: Argument, plugin: str | None = None, **options: Unpack[LiveOptions]
+    ) -> "AsyncLive[Any]":
+        """As `Client.live`. The query begins in `async with`, or else with the first iteration."""
+        request = positional(plugin, command, args, call_options(options))
+        return AsyncLive(self._bind(), LiveQuery(self._core, request, options))
+
+    def live_typed(
+        self,
+        plugin: str,
+        command: str,
+        arguments: Mapping[str, Any],
+        *,
+        convert: Convert | None = None,
+        **options: Unpack[LiveOptions],
+    ) -> "AsyncLive[Any]":
+        """As `Client.live_typed`."""
+        request = named(plugin, command, arguments, False, call_options(options))
+        return AsyncLive(self._bind(), LiveQuery(self._core, request, options, convert))
+
     async def close(self) -> None:
-        """Ends calls and watches with the code `closed`, and closes sessions and connections."""
+        """Ends calls, watches and live queries with the code `closed`, and closes sessions and connections."""
         self._bind()
         await self._core.close()
 
@@ -102,6 +125,37 @@ class AsyncWatch:
     async def __aenter__(self) -> Self:
         await self._stream.begin()
         self._is_entered = True
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        self.close()
+
+
+class AsyncLive(Generic[T]):
+    """An async iterator of the updates of a live query. `AsyncClient.live` makes it."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop, query: LiveQuery) -> None:
+        self._query = query
+        weakref.finalize(self, call_soon, loop, query.close)
+
+    def close(self) -> None:
+        """Ends the query. An iteration that waits ends without an error."""
+        self._query.close()
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> Update[T]:
+        if update := await self._query.next():
+            return update
+        raise StopAsyncIteration
+
+    async def __aenter__(self) -> Self:
+        try:
+            await self._query.begin()
+        except BaseException:
+            self.close()
+            raise
         return self
 
     async def __aexit__(self, *_: object) -> None:

@@ -12,6 +12,8 @@ from ._config import Config
 from ._connection import Connection
 from ._dial import Status, dial
 from ._errors import ConfigError, Error
+from ._live_route import LiveRoute
+from ._token import Token
 from ._waiting import Backoff
 
 # How long a dial may take before the next address is dialled too.
@@ -42,6 +44,7 @@ class _Node:
 
 class Cluster:
     def __init__(self, config: Config) -> None:
+        self.live_route = LiveRoute()
         self._config = config
         self._nodes = {address: _Node() for address in config.servers}
         self._members: dict[int, Address] = {}
@@ -134,8 +137,9 @@ class Cluster:
         return node.dialling
 
     async def _connect(self, address: Address, node: _Node) -> None:
+        token = Token(self._config.token_function) if self._config.token_function else None
         try:
-            socket, status = await dial(address, self._config)
+            socket, status = await dial(address, self._config, token)
             if status.cluster != self._identity and not self._adopt(address, status):
                 socket.transport.abort()
                 raise Error("unreachable", f"{address}: it belongs to another cluster")
@@ -144,7 +148,7 @@ class Cluster:
             node.redial_at = time.monotonic() + (_REFUSAL_SECONDS if error.code in REFUSALS else node.backoff.next())
         else:
             node.error, node.backoff = None, Backoff(0.05, 1)
-            node.connection = Connection(address, socket, status, self._update)
+            node.connection = Connection(address, socket, status, token, self._update)
             self._update(node.connection)
         finally:
             node.dialling = None

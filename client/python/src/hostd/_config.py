@@ -10,6 +10,7 @@ from typing import TypeAlias, TypedDict
 
 from ._address import Address, parse_address
 from ._errors import invalid_config
+from ._token import TokenFunction
 
 StrPath: TypeAlias = str | os.PathLike[str]
 
@@ -33,10 +34,12 @@ class ClientOptions(TypedDict, total=False):
     """A user's secret. By default `HOSTCTL_SECRET`."""
     password: str | None
     """The password of `hostd --auth`."""
+    token: str | TokenFunction | None
+    """An end user's JWT, or a function that is asked for one at each connect, and again before it expires."""
     tls: bool | ssl.SSLContext | None
     """Instead of `pki` and `ca`: `True` for TLS with the system's CAs, a context of your own, or `False` for no TLS."""
     allow_cleartext: bool | None
-    """Send a secret or password without TLS to other machines too."""
+    """Send a secret, password or token without TLS to other machines too."""
     timeout: float | None
     """Seconds that a call may take. By default 10."""
 
@@ -48,30 +51,34 @@ class Config:
     # Does not check the host name: as in hostctl, a node's certificate from the cluster's CA is enough.
     tls_for_nodes: ssl.SSLContext | None
     login: Mapping[str, str] = field(repr=False)
+    token_function: TokenFunction | None = field(repr=False)
     allow_cleartext: bool
     timeout: float
 
     def may_dial(self, address: Address) -> bool:
-        return not self.login or self.tls is not None or self.allow_cleartext or address.is_loopback
+        has_login = self.login or self.token_function
+        return not has_login or self.tls is not None or self.allow_cleartext or address.is_loopback
 
 
 def configure(servers: str | Iterable[str] | None, options: ClientOptions) -> Config:
     check_names(options, ClientOptions.__optional_keys__)
     login = _login(options)
-    tls, tls_for_nodes = _tls(options, has_login=bool(login))
+    token = options.get("token")
+    tls, tls_for_nodes = _tls(options, has_login=bool(login or token))
     timeout = options.get("timeout")
     config = Config(
         servers=_servers(servers),
         tls=tls,
         tls_for_nodes=tls_for_nodes,
         login=login,
+        token_function=token if callable(token) else None,
         allow_cleartext=bool(options.get("allow_cleartext")),
         timeout=10.0 if timeout is None else check_timeout(timeout),
     )
     for address in config.servers:
         if not config.may_dial(address):
             raise invalid_config(
-                f"the secret or password would go to {address} unencrypted; "
+                f"the secret, password or token would go to {address} unencrypted; "
                 "set pki, ca or tls=True, or allow_cleartext=True if you trust the network"
             )
     return config
@@ -100,6 +107,12 @@ def _servers(servers: str | Iterable[str] | None) -> tuple[Address, ...]:
 
 def _login(options: ClientOptions) -> dict[str, str]:
     secret, password = options.get("secret"), options.get("password")
+    if (token := options.get("token")) is not None:
+        if secret is not None or password is not None:
+            raise invalid_config("token replaces secret and password; give one of them")
+        if not (callable(token) or (token and isinstance(token, str))):
+            raise invalid_config("the token must be a function, or a str that is not empty")
+        return {"secret": token} if isinstance(token, str) else {}
     if secret is not None and password is not None:
         raise invalid_config("both secret and password are set; give one of them")
     if not isinstance(secret or password or "", str):

@@ -5,6 +5,7 @@ It must not know retries or sessions.
 
 import asyncio
 import contextlib
+import functools
 import itertools
 import json
 import logging
@@ -14,6 +15,8 @@ from typing import Any, TypeAlias
 
 from ._address import Address
 from ._dial import Socket, Status
+from ._errors import Error, from_wire
+from ._token import Token
 
 Message: TypeAlias = dict[str, Any]
 # Gets each message of a request, or `None` if the connection is lost.
@@ -37,13 +40,19 @@ log = logging.getLogger("hostd")
 
 class Connection:
     def __init__(
-        self, address: Address, socket: Socket, status: Status, on_change: Callable[["Connection"], None]
+        self,
+        address: Address,
+        socket: Socket,
+        status: Status,
+        token: Token | None,
+        on_change: Callable[["Connection"], None],
     ) -> None:
         """`on_change` is called after a change of `status` or `is_open`."""
         self.address = address
         self.status = status
         self.is_open = True
         self._socket = socket
+        self._token = token
         self._on_change = on_change
         self._ids = itertools.count(1)
         self._handlers: dict[int, Handler] = {}
@@ -52,6 +61,8 @@ class Connection:
         self._is_probing = False
         self._upload_ticks = 0
         self._tasks = [asyncio.create_task(self._guard(job)) for job in (self._read, self._write, self._monitor)]
+        if token:
+            self._tasks.append(asyncio.create_task(self._guard(functools.partial(self._renew, token))))
 
     def request(self, properties: bytes, handler: Handler) -> int:
         """Queues a request, and returns its id."""
@@ -65,7 +76,7 @@ class Connection:
         self._queue(request_id, b'{"id":%d,"op":"credit","count":%d}' % (request_id, count))
 
     def abandon(self, request_id: int, *, cancel: bool) -> None:
-        """Ignores further answers. `cancel` is for watches and blocked calls, which would go on at the node."""
+        """Ignores further answers. `cancel` is for watches, live queries and blocked calls, which would go on."""
         if self._handlers.pop(request_id, None) and cancel:
             self._queue(None, b'{"id":%d,"op":"cancel"}' % request_id)
 
@@ -109,7 +120,23 @@ class Connection:
                 if handler := self._handlers.get(message.get("id")):
                     if "event" not in message:
                         del self._handlers[message["id"]]
+                    if self._token and self._token.has_expired and _is_unauthenticated(message):
+                        # A new connection has a new token, and the request has not run.
+                        handler({"error": {"code": "unreachable", "message": "the connection's token has expired"}})
+                        raise PermissionError("its token has expired")
                     handler(message)
+
+    async def _renew(self, token: Token) -> None:
+        while True:
+            await token.wait_until_due()
+            with contextlib.suppress(Error):
+                answers: asyncio.Queue[Message | None] = asyncio.Queue()
+                self.request(b'"op":"renew","secret":%b' % json.dumps(await token.fetch()).encode(), answers.put_nowait)
+                answer = await answers.get() or {}
+                if _is_unauthenticated(answer):
+                    raise PermissionError("the new token needs a new connection")
+                if "result" in answer:
+                    token.accepted(answer["result"])
 
     async def _write(self) -> None:
         while True:
@@ -161,3 +188,7 @@ class Connection:
 
         self._is_probing = True
         self.request(b'"op":"members"', answered)
+
+
+def _is_unauthenticated(answer: Message) -> bool:
+    return "error" in answer and from_wire(answer["error"]).code == "unauthenticated"

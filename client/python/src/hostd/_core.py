@@ -1,4 +1,4 @@
-"""What the calls and watches of one client share. Both clients run it on an event loop."""
+"""What the calls, watches and live queries of one client share. Both clients run it on an event loop."""
 
 import asyncio
 import contextlib

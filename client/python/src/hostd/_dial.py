@@ -14,6 +14,7 @@ from websockets.exceptions import InvalidStatus, WebSocketException
 from ._address import Address
 from ._config import Config
 from ._errors import Error, from_wire
+from ._token import Token
 
 _DIAL_SECONDS = 5
 
@@ -74,13 +75,13 @@ class Status:
         return cls(result["node"], result["cluster"], result["leader"], members)
 
 
-async def dial(address: Address, config: Config) -> tuple[Socket, Status]:
+async def dial(address: Address, config: Config, token: Token | None) -> tuple[Socket, Status]:
     """Raises `unauthenticated` or `permission_denied` if trying again cannot help."""
     try:
         async with asyncio.timeout(_DIAL_SECONDS):
             socket = await _open(address, config)
             try:
-                return socket, await _hello(socket, config)
+                return socket, await _hello(socket, config, token)
             except BaseException:
                 socket.transport.abort()
                 raise
@@ -120,14 +121,18 @@ def _is_node(socket: Socket) -> bool:
     return any(kind == "URI" and re.fullmatch(r"hostd://[^/]+/node/[0-9]+", name) for kind, name in names)
 
 
-async def _hello(socket: Socket, config: Config) -> Status:
-    await socket.send(json.dumps({"id": 0, "op": "hello", **config.login}))
+async def _hello(socket: Socket, config: Config, token: Token | None) -> Status:
+    login = {"secret": await token.fetch()} if token else config.login
+    await socket.send(json.dumps({"id": 0, "op": "hello", **login}))
     answer = json.loads(await socket.recv())
     if isinstance(answer, list):
         answer = answer[0]
     if "error" in answer:
         raise from_wire(answer["error"])
-    return Status.parse(answer["result"])
+    status = Status.parse(answer["result"])
+    if token:
+        token.accepted(answer["result"])
+    return status
 
 
 def _explain(error: Exception) -> Error:

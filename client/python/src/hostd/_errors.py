@@ -6,10 +6,14 @@ _UNKNOWN_NOTE = "hostd: the outcome of the write is unknown. It may have taken e
 
 # These codes promise that nothing has happened, and that a later attempt may succeed.
 HAS_NOT_RUN = frozenset({"no_leader", "unreachable", "overloaded", "migrating", "session_full"})
+# Another node would only forward the request to the same leader.
+SAME_ELSEWHERE = frozenset({"overloaded", "migrating", "session_full"})
+# After these errors, another node or a later attempt may serve a watch or a live query.
+TRANSIENT = frozenset({"no_leader", "no_quorum", "timeout", "overloaded", "fault", "unreachable", "migrating"})
 
 
 class Error(Exception):
-    """A call or a watch failed.
+    """A call, a watch or a live query failed.
 
     `code` is one of hostd's error codes, or `cancelled`, `closed` or `invalid_config`. `plugin_code` is the plugin's
     own code for a rejection, and `field` the named argument that is wrong.

@@ -5,18 +5,17 @@ It must not know sessions: a request itself says by what the cluster recognises 
 
 import asyncio
 import math
+import time
 from collections.abc import Callable
 
 from ._cluster import Cluster
 from ._connection import Connection, Message
-from ._errors import HAS_NOT_RUN, Error, from_wire
+from ._errors import HAS_NOT_RUN, SAME_ELSEWHERE, TRANSIENT, Error, from_wire
 from ._scope import Scope
 from ._waiting import Backoff, Inbox
 
 # After these errors the request is sent again, as after those of `HAS_NOT_RUN`.
 _MAY_HAVE_RUN = frozenset({"timeout", "fault", "no_quorum"})
-# Another node would only forward the request to the same leader.
-_SAME_ELSEWHERE = frozenset({"overloaded", "migrating", "session_full"})
 # The cluster gives these to every attempt at a write, so they end the doubt about earlier attempts.
 _OUTCOMES = frozenset({"rejected", "not_found", "trapped", "fuel_exhausted", "memory_exceeded", "reply_forgotten"})
 
@@ -24,6 +23,9 @@ _OUTCOMES = frozenset({"rejected", "not_found", "trapped", "fuel_exhausted", "me
 # is hedged: it also goes to another node.
 HEDGE_SECONDS = 1.5
 _HEDGE_POLL_SECONDS = 0.25
+
+# A write that was only refused so far is sent again only if the node has this long for it, or a tenth of the timeout.
+_LAST_ATTEMPT_SECONDS = 0.5
 
 
 class Retrier:
@@ -61,16 +63,21 @@ class Retrier:
         asked: dict[Connection, int] = {}
         backoff = Backoff(0.02, 0.5)
         hedge_after = HEDGE_SECONDS
+        asked_at: dict[Connection, float] = {}
 
         def ask(connection: Connection) -> None:
             if only_in not in (None, connection.status.cluster):
                 raise Error("session_expired", "the cluster was replaced by another one")
+            asked_at[connection] = time.monotonic()
             asked[connection] = connection.request(encode(), lambda answer: answers.put((connection, answer)))
 
         try:
             while True:
                 if not asked:
-                    ask(await self._cluster.connection())
+                    connection = await self._cluster.connection()
+                    if writes:
+                        self._check_time_for_retry()
+                    ask(connection)
                     wait = hedge_after
                 received = await answers.get(wait)
                 if received is None:
@@ -83,19 +90,27 @@ class Retrier:
                     continue
                 connection, answer = received
                 del asked[connection]
+                if writes and answer is not None and _is_final(answer):
+                    self._cluster.live_route.wrote(connection, time.monotonic() - asked_at[connection])
                 if answer is not None and "error" not in answer:
                     self.answered_by = connection.status.cluster
                     return answer
                 error = self._judge(connection, answer, writes, asked)
                 wait = backoff.next()
                 if not asked:
-                    # An attempt that cannot be answered in time would only make the outcome unknown.
+                    # The node's error says more than the timeout of an attempt that cannot be answered in time.
                     if error and self._seconds_left() <= wait + self._margin:
                         raise error
                     await asyncio.sleep(wait)
         finally:
             self.may_have_run |= writes and bool(asked)
             _abandon(asked, cancel=blocks)
+
+    def _check_time_for_retry(self) -> None:
+        """Raises the last refusal of a write if the deadline could cut off another attempt, and so leave it unknown."""
+        needed = self._margin + min(self._timeout / 10, _LAST_ATTEMPT_SECONDS)
+        if self._last_error and not self.may_have_run and self._seconds_left() < needed:
+            raise self._last_error
 
     def _hedge(self, asked: dict[Connection, int]) -> Connection | None:
         other = self._cluster.pick(exclude=asked)
@@ -120,7 +135,7 @@ class Retrier:
         if error.code not in _MAY_HAVE_RUN and error.code not in HAS_NOT_RUN:
             raise error
         self.may_have_run |= writes and error.code in _MAY_HAVE_RUN
-        if error.code not in _SAME_ELSEWHERE:
+        if error.code not in SAME_ELSEWHERE:
             self._cluster.avoid(connection)
         self._last_error = error
         return error
@@ -128,6 +143,10 @@ class Retrier:
     def _seconds_left(self) -> float:
         deadline = self._scope.deadline
         return math.inf if deadline is None else deadline - asyncio.get_running_loop().time()
+
+
+def _is_final(answer: Message) -> bool:
+    return "result" in answer or ("error" in answer and from_wire(answer["error"]).code not in TRANSIENT)
 
 
 def _abandon(asked: dict[Connection, int], *, cancel: bool) -> None:

@@ -13,7 +13,7 @@ from ._address import Address
 from ._config import check_names
 from ._connection import Connection, Message, log
 from ._core import Core
-from ._errors import Error, cancelled, from_wire, misunderstood
+from ._errors import TRANSIENT, Error, cancelled, from_wire, misunderstood
 from ._events import Event, WatchOptions, decode_events
 from ._request import check_text, encode, encode_argument, with_database
 from ._scope import Scope
@@ -21,8 +21,6 @@ from ._waiting import Backoff, Inbox
 
 CREDIT = 64
 
-# After these errors, another node or a later attempt may serve the watch.
-_TRANSIENT = frozenset({"no_leader", "no_quorum", "timeout", "overloaded", "fault", "unreachable", "migrating"})
 _BEGIN_SECONDS = 5
 _WARN_SECONDS = 10
 
@@ -165,7 +163,7 @@ class Stream:
                         self._accept(await subscription.next())
                 except Error as error:
                     self.suspend()
-                    if error.code in _TRANSIENT:
+                    if error.code in TRANSIENT:
                         self._core.cluster.avoid(subscription.connection)
                     elif error.code == "compacted":
                         self._compacted[subscription.connection.address] = (self._resume, error)
@@ -182,7 +180,7 @@ class Stream:
             try:
                 return await self._subscribe_anywhere()
             except Error as error:
-                if error.code not in _TRANSIENT:
+                if error.code not in TRANSIENT:
                     raise
                 self._last_error = error
             if time.monotonic() >= warn_at:
@@ -228,7 +226,7 @@ class Stream:
             self._accept(await subscription.next(_BEGIN_SECONDS))
         except BaseException as error:
             subscription.cancel()
-            if isinstance(error, Error) and error.code in _TRANSIENT:
+            if isinstance(error, Error) and error.code in TRANSIENT:
                 self._core.cluster.avoid(connection)
             raise
         self._identity = connection.status.cluster

@@ -5,15 +5,18 @@ import contextlib
 import os
 import weakref
 from collections.abc import Iterable, Mapping
-from typing import Any, Self, Unpack
+from typing import Any, Generic, Self, TypeVar, Unpack
 
 from ._call import Call
 from ._config import ClientOptions, configure
 from ._errors import Error, closed, mark_unknown
 from ._events import Event, WatchOptions
+from ._live import Convert, LiveOptions, LiveQuery, Update, call_options
 from ._request import Argument, CallOptions, Request, named, positional
 from ._stream import Stream
 from ._worker import Worker
+
+T = TypeVar("T")
 
 
 class Client:
@@ -57,8 +60,33 @@ class Client:
         worker = self._worker()
         return Watch(self, worker, Stream(worker.core, plugin, options))
 
+    def live(
+        self, command: str, /, *args: Argument, plugin: str | None = None, **options: Unpack[LiveOptions]
+    ) -> "Live[Any]":
+        """Subscribes to a command that only reads: its reply now, and again whenever it changes.
+
+        The first reply has come when this returns. Once a write of this client has returned, no older state follows.
+        """
+        worker = self._worker()
+        request = positional(plugin, command, args, call_options(options))
+        return Live(self, worker, LiveQuery(worker.core, request, options))
+
+    def live_typed(
+        self,
+        plugin: str,
+        command: str,
+        arguments: Mapping[str, Any],
+        *,
+        convert: Convert | None = None,
+        **options: Unpack[LiveOptions],
+    ) -> "Live[Any]":
+        """As `live`, with the arguments and replies of `call_typed`. Generated clients decode them in `convert`."""
+        worker = self._worker()
+        request = named(plugin, command, arguments, False, call_options(options))
+        return Live(self, worker, LiveQuery(worker.core, request, options, convert))
+
     def close(self) -> None:
-        """Ends calls and watches with the code `closed`, and closes sessions and connections."""
+        """Ends calls, watches and live queries with the code `closed`, and closes sessions and connections."""
         self._is_closed = True
         if worker := self._workers.get(os.getpid()):
             worker.close()
@@ -82,11 +110,7 @@ class Client:
         future = None
         try:
             future = worker.submit(call.run())
-            while not future.done():
-                # A signal that comes just before a wait does not interrupt it, and on Windows none does.
-                with contextlib.suppress(TimeoutError):
-                    future.exception(timeout=1)
-            return future.result()
+            return _result(future)
         except Error:
             raise
         except BaseException as interruption:
@@ -96,6 +120,14 @@ class Client:
             if call.may_have_run or not has_ended:
                 mark_unknown(interruption)
             raise
+
+
+def _result(future: concurrent.futures.Future[T]) -> T:
+    while not future.done():
+        # A signal that comes just before a wait does not interrupt it, and on Windows none does.
+        with contextlib.suppress(TimeoutError):
+            future.exception(timeout=1)
+    return future.result()
 
 
 def _release(workers: dict[int, Worker]) -> None:
@@ -152,6 +184,53 @@ class Watch:
     def __next__(self) -> Event:
         if event := self.next():
             return event
+        raise StopIteration
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+class Live(Generic[T]):
+    """An iterator of the updates of a live query. A slow reader gets only the newest. `Client.live` makes it."""
+
+    def __init__(self, client: Client, worker: Worker, query: LiveQuery) -> None:
+        # A client that is garbage collected closes itself.
+        self._client = client
+        self._worker = worker
+        self._query = query
+        self._release = weakref.finalize(self, worker.call_soon, query.close)
+        try:
+            worker.submit(query.begin()).result()
+        except BaseException:
+            self.close()
+            raise
+
+    def next(self, timeout: float | None = None) -> Update[T] | None:
+        """The next update. `None` after `timeout` seconds without one, or if the query is closed."""
+        if self._worker.is_inherited:
+            raise RuntimeError("this live query belongs to the parent process; make a new one after a fork")
+        if not self._release.alive:
+            return None
+        future = self._worker.submit(self._query.next(timeout))
+        try:
+            return _result(future)
+        finally:
+            # After Ctrl-C, nobody would get the update that it takes.
+            future.cancel()
+
+    def close(self) -> None:
+        """Ends the query. Any thread may call this: an iteration that waits ends without an error."""
+        self._release()
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Update[T]:
+        if update := self.next():
+            return update
         raise StopIteration
 
     def __enter__(self) -> Self:

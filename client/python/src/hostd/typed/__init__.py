@@ -1,4 +1,4 @@
-"""What the code of `hostctl plugin client --lang python` rests on: calls and watches with a plugin's own types.
+"""What the code of `hostctl plugin client --lang python` rests on: a client with a plugin's own types.
 
 Programs meet `MismatchError` and the types of watches. The rest is for generated code.
 """

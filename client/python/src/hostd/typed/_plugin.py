@@ -1,14 +1,15 @@
-"""Calls and watches of one plugin. Replies, rows and payloads are decoded by the annotations that callers pass."""
+"""Calls, watches and live queries of one plugin. Values are decoded by the annotations that callers pass."""
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
 from typing import Any, TypeVar, cast
 
-from .._async import AsyncClient
-from .._errors import RejectedError
+from .._async import AsyncClient, AsyncLive
+from .._errors import Error, RejectedError
+from .._live import LiveOptions, Update
 from .._request import CallOptions
-from .._sync import Client
+from .._sync import Client, Live
 from ._values import decode
 from ._watch import AsyncWatch, Message, RowEvent, Watch, message, row_event
 
@@ -18,15 +19,24 @@ Encoded = Mapping[str, Any]
 Rejections = Mapping[str, type[RejectedError]]
 
 
+def _classified(rejections: Rejections, error: Error) -> Error:
+    """Gives a rejection the class of its code."""
+    kind = rejections.get(error.plugin_code or "") if isinstance(error, RejectedError) else None
+    return kind(error.code, error.message, error.plugin_code, error.field) if kind else error
+
+
+def _decoded(rejections: Rejections, reply: object, update: Update[Any]) -> Update[Any]:
+    if update.error:
+        return Update(update.revision, None, _classified(rejections, update.error))
+    return Update(update.revision, decode(reply, update.value))
+
+
 @contextmanager
 def _raising(rejections: Rejections) -> Iterator[None]:
-    """Gives a rejection the class of its code."""
     try:
         yield
     except RejectedError as error:
-        if kind := rejections.get(error.plugin_code or ""):
-            raise kind(error.code, error.message, error.plugin_code, error.field) from None
-        raise
+        raise _classified(rejections, error) from None
 
 
 class Plugin:
@@ -44,6 +54,10 @@ class Plugin:
         with _raising(self._rejections):
             json = self._client.call_typed(self._name, command, arguments, writes=writes, **options or {})
         return cast(T, decode(reply, json))
+
+    def live(self, command: str, arguments: Encoded, reply: object, options: LiveOptions | None) -> Live[Any]:
+        convert = partial(_decoded, self._rejections, reply)
+        return self._client.live_typed(self._name, command, arguments, convert=convert, **options or {})
 
     def watch_table(
         self, table: str, key: object, row: object, prefix: str, present: bool, from_revision: str | None
@@ -70,6 +84,10 @@ class AsyncPlugin:
         with _raising(self._rejections):
             json = await self._client.call_typed(self._name, command, arguments, writes=writes, **options or {})
         return cast(T, decode(reply, json))
+
+    def live(self, command: str, arguments: Encoded, reply: object, options: LiveOptions | None) -> AsyncLive[Any]:
+        convert = partial(_decoded, self._rejections, reply)
+        return self._client.live_typed(self._name, command, arguments, convert=convert, **options or {})
 
     def watch_table(
         self, table: str, key: object, row: object, prefix: str, present: bool, from_revision: str | None

@@ -1,0 +1,31 @@
+package typed
+
+import (
+	"context"
+	"iter"
+
+	hostd "hostd.local/client"
+)
+
+// Live subscribes to a command that only reads, as [hostd.Client.Live] does. [ErrMismatch] ends the query.
+func Live[T any](ctx context.Context, p Plugin, command string, args Args, options []hostd.CallOption) iter.Seq2[T, error] {
+	named, invalid := args.encode()
+	if invalid != nil {
+		return func(yield func(T, error) bool) { yield(*new(T), invalid) }
+	}
+	replies := p.Client.LiveTyped(ctx, hostd.Command{Plugin: p.Name, Name: command}, named, options...)
+	return func(yield func(T, error) bool) {
+		for reply, err := range replies {
+			var value T
+			if err == nil {
+				if value, err = unmarshal[T](reply); err != nil {
+					yield(*new(T), err)
+					return
+				}
+			}
+			if !yield(value, err) {
+				return
+			}
+		}
+	}
+}
