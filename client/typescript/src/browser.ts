@@ -15,7 +15,7 @@ export async function connect(options: ClientOptions = {}): Promise<Client> {
 /** Makes a client that connects at its first request. */
 export function createClient(options: ClientOptions = {}): Client {
   const file = (["pki", "identity", "ca", "cert", "key"] as const).find((name) => options[name] !== undefined);
-  if (file) throw invalidConfig(`the option ${file} needs Node.js; in a browser, log in with a secret`);
+  if (file) throw invalidConfig(`the option ${file} needs Node.js; in a browser, log in with a token or a secret`);
   const origin = globalThis.location?.origin ?? "";
   const servers = options.servers ?? (origin.startsWith("http") ? origin : DEFAULT_SERVER);
   // A URL has its own scheme.

@@ -33,13 +33,15 @@ export class Caller {
   readonly #cluster: Cluster;
   readonly #tasks: Tasks;
   readonly #timeoutMs: number;
+  readonly #written: (connection: Connection) => void;
   readonly #knownWrites = new Set<string>();
   readonly #slots: SessionSlot[] = [];
   readonly #shared: SessionSlot;
   /** A blocked write has a session to itself, because it would hold up the window of the shared one. */
   readonly #spare: SessionSlot[] = [];
 
-  constructor(cluster: Cluster, tasks: Tasks, timeoutMs: number) {
+  constructor(cluster: Cluster, tasks: Tasks, timeoutMs: number, written: (connection: Connection) => void) {
+    this.#written = written;
     this.#cluster = cluster;
     this.#tasks = tasks;
     this.#timeoutMs = timeoutMs;
@@ -48,7 +50,7 @@ export class Caller {
 
   /** `args` is JSON. */
   async call(plugin: string | undefined, command: string, args: string, options: TypedCallOptions): Promise<Json> {
-    const name = `${plugin === undefined ? "" : `"plugin":${encode(plugin)},`}"command":${encode(command)}`;
+    const name = nameProperties(plugin, command);
     const key = keyProperty(options.key);
     const properties = `${name},"args":${args}${options.stale ? ',"stale":true' : ""}${key}`;
     checkSize(properties);
@@ -56,7 +58,8 @@ export class Caller {
     const task = this.#tasks.start(timeoutMs, options.signal);
     const hasKey = key !== "";
     const writes = hasKey || options.writes === true || this.#knownWrites.has(name);
-    const call: Call = { task, properties, timeoutMs, writes, hasKey, mayHaveRun: false, blocks: false };
+    const written = this.#written;
+    const call: Call = { task, properties, timeoutMs, writes, written, hasKey, mayHaveRun: false, blocks: false };
     try {
       for (;;) {
         const answer = await this.#send(call);
@@ -145,6 +148,10 @@ export class Caller {
   }
 }
 
+export function nameProperties(plugin: string | undefined, command: string): string {
+  return `${plugin === undefined ? "" : `"plugin":${encode(plugin)},`}"command":${encode(command)}`;
+}
+
 /** The session's id as JSON. It goes only to the cluster that has opened the session. */
 function idAt(connection: Connection, session: Session): string {
   if (connection.view.cluster !== session.cluster) throw failure("session_expired", "the cluster was replaced");
@@ -174,7 +181,7 @@ function nodeTimeoutMs(leftMs: number): number {
   return Math.min(Math.max(Math.floor(ms), 1), NODE_TIMEOUT_MS_MAX);
 }
 
-function checkSize(properties: string): void {
+export function checkSize(properties: string): void {
   // A UTF-16 unit takes three bytes at most.
   if (properties.length * 3 <= REQUEST_BYTES_MAX) return;
   const bytes = new TextEncoder().encode(properties).length;

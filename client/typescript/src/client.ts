@@ -1,21 +1,36 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 /** The client. It must not know whether it runs in Node.js or in a browser. */
 
-import { Caller } from "./call.js";
+import { Caller, checkSize, nameProperties } from "./call.js";
 import { Cluster } from "./cluster.js";
 import { failure } from "./errors.js";
 import { decodeReply, encode, encodeArguments } from "./json.js";
+import { Live, type Query } from "./live.js";
 import { isView } from "./protocol.js";
 import { ask } from "./retry.js";
 import { checkTimeout, type Settings } from "./settings.js";
+import { Subscriptions } from "./subscriptions.js";
 import { Tasks } from "./task.js";
-import type { Argument, CallOptions, Json, Member, Reply, TypedCallOptions, WatchOptions } from "./types.js";
+import type {
+  Argument,
+  CallOptions,
+  ClientStatus,
+  Json,
+  LiveOptions,
+  Member,
+  Reply,
+  TypedCallOptions,
+  WatchOptions,
+} from "./types.js";
 import { Watch } from "./watch.js";
 
-/** A client of one cluster, made by `connect` or `createClient`. Share it: its calls and watches run concurrently. */
+type NamedArguments = { readonly [name: string]: Json | undefined };
+
+/** A client of one cluster, made by `connect` or `createClient`. Share it: all its requests run concurrently. */
 export class Client {
   readonly #cluster: Cluster;
   readonly #caller: Caller;
+  readonly #subscriptions: Subscriptions;
   readonly #tasks = new Tasks();
   readonly #timeoutMs: number;
   #closing: Promise<void> | undefined;
@@ -24,8 +39,16 @@ export class Client {
   constructor(settings: Settings) {
     this.#timeoutMs = settings.timeoutMs;
     this.#cluster = new Cluster(settings);
-    this.#caller = new Caller(this.#cluster, this.#tasks, settings.timeoutMs);
+    this.#subscriptions = new Subscriptions(this.#cluster);
+    this.#caller = new Caller(this.#cluster, this.#tasks, settings.timeoutMs, (at) => this.#subscriptions.written(at));
   }
+
+  /** How the live queries fare, for a page to show. With {@link onStatus}, it fits React's `useSyncExternalStore`. */
+  readonly status = (): ClientStatus => this.#subscriptions.status;
+
+  /** Calls `listener` whenever {@link status} changes. Returns the function that stops that. */
+  readonly onStatus = (listener: (status: ClientStatus) => void): (() => void) =>
+    this.#subscriptions.statusListeners.add(() => listener(this.status()));
 
   /** Calls a command, such as `"incr"` or `"kv.incr"`, with positional arguments. */
   async call(command: string, args: readonly Argument[] = [], options: CallOptions = {}): Promise<Reply> {
@@ -36,12 +59,27 @@ export class Client {
   async callTyped(
     plugin: string,
     command: string,
-    args: { readonly [name: string]: Json | undefined } = {},
+    args: NamedArguments = {},
     options: TypedCallOptions = {},
   ): Promise<Json> {
-    const encoded = encode(args);
-    if (!encoded.startsWith("{")) throw failure("invalid_argument", "give named arguments as an object");
-    return this.#caller.call(plugin, command, encoded, options);
+    return this.#caller.call(plugin, command, encodeNamed(args), options);
+  }
+
+  /** The reply of a read command with positional arguments, now and whenever it changes. */
+  live(command: string, args: readonly Argument[] = [], options: LiveOptions & { plugin?: string } = {}): Live<Reply> {
+    return this.liveAs(options.plugin, command, encodeArguments(args), { ...options, decode: decodeReply });
+  }
+
+  /** The same with named arguments. They and the replies are typed JSON. */
+  liveTyped(plugin: string, command: string, args: NamedArguments = {}, options: LiveOptions = {}): Live<Json> {
+    return this.liveAs(plugin, command, encodeNamed(args), { ...options, decode: (reply) => reply });
+  }
+
+  /** @internal `args` is JSON. */
+  liveAs<T>(plugin: string | undefined, command: string, args: string, query: Omit<Query<T>, "properties">): Live<T> {
+    const properties = `${nameProperties(plugin, command)},"args":${args}`;
+    checkSize(properties);
+    return new Live(this.#subscriptions, this.#tasks, { ...query, properties });
   }
 
   /** Watches keys or topics. Resolves when the watch has begun, so it reports every later change. */
@@ -63,7 +101,7 @@ export class Client {
     }
   }
 
-  /** Ends the watches, fails running calls with the code `closed`, and closes sessions and connections. */
+  /** Ends watches and live queries, fails running calls with `closed`, and closes sessions and connections. */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
@@ -75,9 +113,16 @@ export class Client {
 
   async #close(): Promise<void> {
     this.#tasks.close();
+    this.#subscriptions.close();
     await this.#caller.closeSessions();
     this.#cluster.close();
   }
+}
+
+function encodeNamed(args: NamedArguments): string {
+  const encoded = encode(args);
+  if (!encoded.startsWith("{")) throw failure("invalid_argument", "give named arguments as an object");
+  return encoded;
 }
 
 /** @internal Returns the client once a node has accepted it. */

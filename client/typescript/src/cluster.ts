@@ -26,6 +26,8 @@ const MEMBERS_MAX = 256;
 const REFUSALS = new Set(["unauthenticated", "permission_denied", "unsupported", "invalid_argument"]);
 
 export class Cluster {
+  /** Runs when a connection has become {@link primary}, before any request is sent on it. */
+  onPrimary: (() => void) | undefined;
   readonly #settings: Settings;
   readonly #endpoints = new Map<string, Endpoint>();
   #primary: Connection | undefined;
@@ -53,6 +55,10 @@ export class Cluster {
   /** The connection for the next request, if there is one. */
   get primary(): Connection | undefined {
     return this.#primary?.isOpen ? this.#primary : undefined;
+  }
+
+  get hasOneAddress(): boolean {
+    return this.#endpoints.size === 1;
   }
 
   /** Tries each address once, until one accepts the client. All callers share the attempt. */
@@ -87,17 +93,26 @@ export class Cluster {
   async #connect(): Promise<Connection> {
     if (this.#failedRounds > 0) await sleep(backoffMs(this.#failedRounds, ROUND_PAUSE_MS_MAX));
     const endpoints = this.#inOrder();
-    const connection = await this.#firstToAnswer(endpoints);
+    let connection = await this.#firstToAnswer(endpoints);
+    // The token may have expired on its way.
+    if (!connection && this.#settings.login.isRenewable && whyUnreachable(endpoints).code === "unauthenticated") {
+      connection = await this.#firstToAnswer(endpoints);
+    }
     if (this.#isClosed) throw closed();
     if (!connection) {
       this.#failedRounds++;
       throw whyUnreachable(endpoints);
     }
     this.#failedRounds = 0;
-    this.#primary = connection;
+    this.#choose(connection);
     this.#refresh ??= background(setInterval(() => void this.primary?.probe(), REFRESH_MS));
     void connection.probe();
     return connection;
+  }
+
+  #choose(connection: Connection): void {
+    this.#primary = connection;
+    this.onPrimary?.();
   }
 
   /** Members that never answered come last: a proxy or a firewall may hide them for good. */
@@ -166,7 +181,7 @@ export class Cluster {
     const connection = await endpoint.reach();
     await connection?.probe();
     if (connection?.isOpen && connection.view.leader === connection.view.node && this.#primary === from) {
-      this.#primary = connection;
+      this.#choose(connection);
     }
   }
 
@@ -183,7 +198,7 @@ export class Cluster {
     const better = await Promise.race([anyOf(withLeader), sleep(ROUND_END_MS)]);
     if (better) await from.probe();
     if (better && from.view.leader === null && this.#primary === from) {
-      this.#primary = better;
+      this.#choose(better);
       from.close(unreachable(from.url, "it has no leader"));
     }
     this.#isSeekingLeader = false;

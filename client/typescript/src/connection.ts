@@ -2,6 +2,7 @@
 
 import { failure, HostdError } from "./errors.js";
 import { decode } from "./json.js";
+import { type Login, Renewal } from "./login.js";
 import { type Answer, isView, type View, type WireError } from "./protocol.js";
 import type { Settings, Socket } from "./settings.js";
 import { background, type Timer } from "./task.js";
@@ -16,6 +17,9 @@ const PROBE_AFTER_TICKS = 2;
 
 /** A connection that is in use is probed this often, to learn of a new leader. */
 const PROBE_EVERY_MS = 2_000;
+
+/** One that only waits for updates of live queries is probed less often: a node may have thousands of them. */
+const QUIET_PROBE_EVERY_MS = 5_000;
 
 const HANDSHAKE_MS = 5_000;
 
@@ -46,7 +50,11 @@ export class Connection {
   readonly #socket: Socket;
   readonly #observer: Observer;
   readonly #requests = new Map<number, { receive: Receiver; chars: number }>();
+  /** The live queries that have had a reply. The node owes them nothing. */
+  readonly #quiet = new Set<number>();
   readonly #handshake: Timer;
+  readonly #login: Login;
+  readonly #renewal = new Renewal(() => void this.#renew());
   #lastId = 0;
   #outbox: string[] = [];
   #outboxChars = 0;
@@ -64,8 +72,9 @@ export class Connection {
     observer: Observer,
   ) {
     this.#observer = observer;
+    this.#login = settings.login;
     this.#socket = settings.dial(url, {
-      opened: () => void this.#askForView(settings.hello),
+      opened: () => void this.#logIn(),
       progressed: () => (this.#silentTicks = 0),
       received: (text) => this.#receive(text),
       closed: (error) => this.close(error),
@@ -97,13 +106,14 @@ export class Connection {
   }
 
   /** Ignores further answers to a request. */
-  forget(id: number): void {
-    this.#requests.delete(id);
+  forget(id: number): boolean {
+    this.#quiet.delete(id);
+    return this.#requests.delete(id);
   }
 
-  /** Ends a watch or a blocked call. */
+  /** Ends a watch, a live query or a blocked call. */
   cancel(id: number): void {
-    if (this.#requests.delete(id)) this.#queue(`{"id":${id},"op":"cancel"}`);
+    if (this.forget(id)) this.#queue(`{"id":${id},"op":"cancel"}`);
   }
 
   /** Updates {@link view}. It also resolves if the connection ends. */
@@ -126,11 +136,32 @@ export class Connection {
     this.#error = error;
     clearTimeout(this.#handshake);
     clearInterval(this.#ticker);
+    this.#renewal.stop();
     this.#socket.close();
     this.#observer.closed(error, wasSilent);
     const requests = [...this.#requests.values()];
     this.#requests.clear();
     for (const { receive } of requests) receive(error);
+  }
+
+  async #logIn(): Promise<void> {
+    try {
+      await this.#askForView(`"op":"hello"${await this.#login.properties()}`);
+    } catch (error) {
+      this.close(error as HostdError);
+    }
+  }
+
+  /** The node refuses a token with another subject or other claims. A new connection can have that. */
+  async #renew(): Promise<void> {
+    const properties = await this.#login.properties().catch(() => undefined);
+    if (this.#error) return;
+    if (properties === undefined) return this.#renewal.schedule();
+    this.send(`"op":"renew"${properties}`, (answer) => {
+      if (answer instanceof HostdError) return;
+      if (answer.error) this.#renewal.schedule();
+      else this.#renewal.accept(answer.result);
+    });
   }
 
   #askForView(properties: string): Promise<void> {
@@ -139,6 +170,7 @@ export class Connection {
         resolve();
         if (answer instanceof HostdError) return;
         if (isView(answer.result)) {
+          if (!this.isOpen && this.#login.isRenewable) this.#renewal.accept(answer.result);
           this.see(answer.result);
         } else if (!this.isOpen) {
           this.close(answer.error ? errorOf(answer.error) : this.#lost("it does not answer as hostd does"));
@@ -173,17 +205,27 @@ export class Connection {
     } catch {
       return this.close(this.#lost("it has sent something that is not JSON"));
     }
+    let needsToken = false;
     for (const answer of (Array.isArray(message) ? message : [message]) as (Answer | null)[]) {
       if (answer?.id === undefined) continue;
       const request = this.#requests.get(answer.id);
-      if (answer.event === undefined) this.#requests.delete(answer.id);
+      if (answer.event === undefined) this.forget(answer.id);
+      else if (request && (answer.event === "reply" || answer.event === "rejected")) this.#quiet.add(answer.id);
+      if (answer.error?.code === "unauthenticated" && this.isOpen && this.#login.isRenewable) {
+        // The request has not run. It is sent again on a connection with a new token.
+        answer.error.code = "unreachable";
+        needsToken = true;
+      }
       request?.receive(answer);
     }
+    if (needsToken) this.close(this.#lost("it has refused the token"));
   }
 
   #tick(): void {
     if (!this.isOpen) return;
-    if (performance.now() - this.#probedAt >= PROBE_EVERY_MS) void this.probe();
+    const isQuiet = this.#quiet.size > 0 && this.#quiet.size === this.#requests.size && !this.#expectsAnswer;
+    if (performance.now() - this.#probedAt >= (isQuiet ? QUIET_PROBE_EVERY_MS : PROBE_EVERY_MS)) void this.probe();
+    if (isQuiet) return;
     if (this.#requests.size === 0 && !this.#expectsAnswer) {
       clearInterval(this.#ticker);
       this.#ticker = undefined;

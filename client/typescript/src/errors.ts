@@ -8,7 +8,7 @@ export interface ErrorDetails {
   readonly field?: string | undefined;
 }
 
-/** Any failure of a call, a watch or the settings. */
+/** Any failure of a call, a watch, a live query or the settings. */
 export class HostdError extends Error implements ErrorDetails {
   override name = "HostdError";
   /** One of hostd's error codes, or `cancelled`, `closed` or `invalid_config`. */

@@ -9,7 +9,7 @@ export interface WireError {
   field?: string | null;
 }
 
-/** An answer to a request, or an event of a watch. */
+/** An answer to a request, or an event of a watch or live query. */
 export interface Answer {
   id?: number;
   result?: Json;
@@ -18,6 +18,7 @@ export interface Answer {
   blocks?: { wait_ms: number | bigint | null };
   event?: string;
   resume?: string | null;
+  /** Of a watch. A live query has its reply or its rejection here. */
   data?: { revision: string; keys?: Change[]; changes?: Change[] };
 }
 

@@ -38,6 +38,9 @@ export interface Attempts {
   mayHaveRun: boolean;
   /** The call blocks at its node, so the node must be told if the caller gives up. */
   blocks: boolean;
+  writes?: boolean;
+  /** Is told which node has given the final answer to a write. */
+  written?(connection: Connection): void;
 }
 
 export function isRetryable(error: unknown): error is HostdError {
@@ -65,6 +68,8 @@ export async function ask(
 ): Promise<Answer & { connection: Connection }> {
   for (let failures = 0; ; failures++) {
     const connection = cluster.primary ?? (await route(cluster, task));
+    // An attempt that the deadline cuts off would make the outcome of a write unknown that was only refused so far.
+    if (attempts.writes && !attempts.mayHaveRun && task.trouble && task.isNearDeadline) await task.wait(() => {});
     const properties = typeof request === "string" ? request : request(connection);
     const before = attempts.mayHaveRun;
     const answer = await task.wait<Answer | HostdError>((resolve) => {
@@ -77,6 +82,7 @@ export async function ask(
     } else {
       const retry = RETRIES.get(answer.error?.code ?? "");
       attempts.mayHaveRun = before || retry?.mayHaveRun === true;
+      if (attempts.writes && !retry) attempts.written?.(connection);
       if (!answer.error) {
         task.trouble = undefined;
         return Object.assign(answer, { connection });

@@ -1,7 +1,7 @@
 /** Checks the options that Node.js and browsers share. */
 
 import { failure, type HostdError } from "./errors.js";
-import { encode } from "./json.js";
+import { Login } from "./login.js";
 import type { ClientOptions } from "./types.js";
 
 export const DEFAULT_SERVER = "127.0.0.1:11001";
@@ -28,19 +28,19 @@ export type Dial = (url: URL, events: SocketEvents) => Socket;
 export interface Settings {
   servers: URL[];
   dial: Dial;
-  /** The properties of the request `hello`. They contain the secret. */
-  hello: string;
+  login: Login;
   /** Whether the client may connect to a member that it has learnt. */
   mayDial(url: URL): boolean;
   timeoutMs: number;
 }
 
 export function settingsOf(options: ClientOptions & { servers: string | readonly string[] }, dial: Dial): Settings {
-  const { secret, password } = options;
-  if (secret !== undefined && password !== undefined) throw invalidConfig("give a secret or a password, not both");
-  const credential = secret ?? password;
-  if (credential !== undefined && (typeof credential !== "string" || credential === "")) {
-    throw invalidConfig("the secret or password must be a string that is not empty");
+  const { secret, password, token } = options;
+  const [credential, second] = [secret, password, token].filter((given) => given !== undefined);
+  if (second !== undefined) throw invalidConfig("give only one of secret, password and token");
+  const isText = typeof credential === "string" && credential !== "";
+  if (credential !== undefined && !isText && typeof token !== "function") {
+    throw invalidConfig("the secret, password or token must be a string that is not empty");
   }
   const isSafe = (url: URL) =>
     credential === undefined || url.protocol === "wss:" || isLoopback(url) || options.allowCleartext === true;
@@ -51,15 +51,13 @@ export function settingsOf(options: ClientOptions & { servers: string | readonly
   const unsafe = servers.find((url) => !isSafe(url));
   if (unsafe) {
     throw invalidConfig(
-      `the secret or password would go to ${unsafe.host} unencrypted; use TLS (pki, ca or tls), or set allowCleartext`,
+      `the secret, password or token would go to ${unsafe.host} unencrypted; use TLS (pki, ca or tls), or set allowCleartext`,
     );
   }
-  const login =
-    credential === undefined ? "" : `,"${secret === undefined ? "password" : "secret"}":${encode(credential)}`;
   return {
     servers,
     dial,
-    hello: `"op":"hello"${login}`,
+    login: new Login(options),
     mayDial: (url) => options.discover !== false && isSafe(url),
     timeoutMs: checkTimeout(options.timeoutMs ?? DEFAULT_TIMEOUT_MS, "invalid_config"),
   };

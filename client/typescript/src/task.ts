@@ -1,11 +1,13 @@
-/** The lifetime of one call or watch: its deadline and its cancellation. It must not know the protocol. */
+/** The lifetime of one call, watch or live query: its deadline and its cancellation. It must not know the protocol. */
 
 import { failure, type HostdError } from "./errors.js";
 
 export type Timer = ReturnType<typeof setTimeout>;
 
 /** A longer timer fires at once. */
-const TIMER_MS_MAX = 2 ** 31 - 1;
+export const TIMER_MS_MAX = 2 ** 31 - 1;
+
+const LAST_ATTEMPT_MS_MAX = 500;
 
 /** Lets Node.js exit although this timer runs. Only {@link Tasks} keeps the process alive. */
 export function background(timer: Timer): Timer {
@@ -29,6 +31,7 @@ export class Task {
   #stopped: HostdError | undefined;
   #interrupt: ((error: HostdError) => void) | undefined;
   #deadline = Infinity;
+  #timeoutMs = Infinity;
   #timer: Timer | undefined;
   readonly #cleanups: (() => void)[] = [];
 
@@ -44,10 +47,16 @@ export class Task {
     return this.#deadline - performance.now();
   }
 
+  /** An attempt that begins now may not be answered before the deadline. */
+  get isNearDeadline(): boolean {
+    return this.leftMs < Math.min(LAST_ATTEMPT_MS_MAX, this.#timeoutMs / 10);
+  }
+
   /** Replaces the deadline. One that is more than 24 days away counts as none. */
   setTimeout(ms: number): void {
     clearTimeout(this.#timer);
     this.#deadline = performance.now() + ms;
+    this.#timeoutMs = ms;
     if (ms > TIMER_MS_MAX) return;
     const expire = () => {
       const reason = this.trouble ? `: ${this.trouble.message}` : "; try again, or allow more time with timeoutMs";

@@ -7,8 +7,9 @@
 
 import type { Client } from "./client.js";
 import { type ErrorDetails, failure, HostdError, RejectedError } from "./errors.js";
-import { decodeReply } from "./json.js";
-import type { Json, Reply, RequestOptions, WatchEvent, WatchOptions as UntypedOptions } from "./types.js";
+import { decodeReply, encode } from "./json.js";
+import type { Live } from "./live.js";
+import type { Json, LiveOptions, Reply, RequestOptions, WatchEvent, WatchOptions as UntypedOptions } from "./types.js";
 import type { Watch as UntypedWatch } from "./watch.js";
 
 /** A value from the plugin does not have the type for which the client was generated. A write has taken effect. */
@@ -317,6 +318,14 @@ export class Plugin {
     return this.#call(command, args, reply, { ...options, writes: true });
   }
 
+  live<T>(command: string, args: JsonObject, reply: Codec<T>, options: LiveOptions): Live<T> {
+    return this.#client.liveAs(this.#name, command, encode(args), {
+      ...options,
+      decode: (json) => reply.decode(json),
+      classify: (error) => this.#classify(error),
+    });
+  }
+
   async watchTable<K, R>(table: string, key: Codec<K>, row: Codec<R>, options: WatchOptions): Promise<Watch<RowEvent<K, R>>> {
     const watch = await this.#client.watch({ ...options, plugin: this.#name, prefix: `${table}/${options.prefix ?? ""}` });
     return new Watch(watch, (event): RowEvent<K, R> | undefined => {
@@ -343,9 +352,12 @@ export class Plugin {
     try {
       return reply.decode(await this.#client.callTyped(this.#name, command, args, options));
     } catch (error) {
-      if (!(error instanceof RejectedError)) throw error;
-      const Rejection = this.#rejections.get(error.pluginCode);
-      throw Rejection ? new Rejection(error) : error;
+      throw error instanceof HostdError ? this.#classify(error) : error;
     }
+  }
+
+  #classify(error: HostdError): HostdError {
+    const Rejection = error instanceof RejectedError ? this.#rejections.get(error.pluginCode) : undefined;
+    return Rejection ? new Rejection(error) : error;
   }
 }

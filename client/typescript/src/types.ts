@@ -17,6 +17,8 @@ export interface ClientOptions {
   secret?: string;
   /** The password of `hostd --auth`. */
   password?: string;
+  /** An end user's JWT, or a function that gives one. That is asked for each connection, and before the token expires. */
+  token?: string | (() => string | Promise<string>);
   /** Node.js only: the directory with the certificates. Default: `HOSTCTL_PKI`, or `./data/pki` if it exists. */
   pki?: string;
   /** Node.js only: the name of the certificate in `pki`. Default: `HOSTCTL_IDENTITY`, or `admin`. */
@@ -29,7 +31,7 @@ export interface ClientOptions {
   key?: string;
   /** Use TLS. Without `pki` or `ca`, the default roots verify the server. Default: if there is a CA, or the page uses TLS. */
   tls?: boolean;
-  /** Send the secret or password without TLS to other machines too. */
+  /** Send the secret, password or token without TLS to other machines too. */
   allowCleartext?: boolean;
   /** `false` keeps the client to `servers`: it does not connect to members that it learns. */
   discover?: boolean;
@@ -60,6 +62,17 @@ export interface TypedCallOptions extends RequestOptions {
   /** The command writes. This saves a round trip in its first call; a wrong hint does no harm. */
   writes?: boolean;
 }
+
+/** Options of a live query. */
+export interface LiveOptions {
+  /** Allow the first reply to have old data. It then needs no leader. */
+  stale?: boolean;
+  /** Ends the query with the code `cancelled`. */
+  signal?: AbortSignal;
+}
+
+/** How the live queries of a client fare. It is `idle` while none runs, and `connecting` until the first reply. */
+export type ClientStatus = "idle" | "connecting" | "connected" | "reconnecting" | "closed";
 
 /** A member of the cluster. */
 export interface Member {

@@ -14,7 +14,7 @@ export function serve(client, writeLine) {
     const controller = new globalThis.AbortController();
     running.set(id, controller);
     try {
-      await (request.do === "watch" ? watch : call)(client, request, controller.signal, write);
+      await { call, watch, live }[request.do](client, request, controller.signal, write);
     } catch ({ code, pluginCode, message, outcomeUnknown }) {
       write({ error: { code, plugin_code: pluginCode ?? null, message, unknown: outcomeUnknown } });
     } finally {
@@ -38,6 +38,19 @@ async function watch(client, { plugin, prefix, topics, present, from }, signal, 
     else if (type === "reset") snapshot.length = 0;
     else if (type === "synced") [...snapshot.splice(0), { type }].forEach(write);
     else write(line);
+  }
+}
+
+async function live(client, { command, args, stale }, signal, write) {
+  const query = client.live(command, args, { stale, signal });
+  for (;;) {
+    try {
+      for await (const result of query) write({ result });
+      return;
+    } catch (error) {
+      if (query.snapshot().status === "ended") throw error;
+      write({ rejected: { code: error.code, plugin_code: error.pluginCode ?? null } });
+    }
   }
 }
 

@@ -3,7 +3,7 @@ import { test } from "node:test";
 
 import { HostdError, NotFoundError, OutcomeUnknownError, RejectedError } from "@hostd/client";
 
-import { DROP, error, start } from "./fake.mjs";
+import { DROP, error, mockClock, start } from "./fake.mjs";
 
 const sessions = (node) => node.got("call").map(({ session }) => session);
 
@@ -143,4 +143,22 @@ test("a write with a key may have run, whatever the hint says", async (t) => {
   const { client, node } = await start(t);
   node.script("call", DROP, error("no_space"));
   await assert.rejects(client.callTyped("kv", "incr", {}, { key: "k", writes: false }), OutcomeUnknownError);
+});
+
+test("a write that was only refused is not sent again just before its deadline", async (t) => {
+  const { client, node } = await start(t);
+  await client.call("incr");
+  const clock = mockClock(t);
+  let expire;
+  const setTimeout = globalThis.setTimeout;
+  // The pause before the retry ends at once, and the deadline comes when the test says so.
+  const { mock } = t.mock.method(globalThis, "setTimeout", (callback, ms) => {
+    if (ms === 5_000) expire = callback;
+    if (ms >= 1_000) return setTimeout(callback, ms);
+    mock.restore();
+    callback();
+    return setImmediate(expire);
+  });
+  node.answers.call = () => ((clock.nowMs += 4_900), node.script("call", undefined), error("overloaded"));
+  await assert.rejects(client.call("incr", [], { timeoutMs: 5_000 }), { code: "overloaded", outcomeUnknown: false });
 });

@@ -15,6 +15,8 @@ export const TEST_TIMEOUT_MS = 120_000;
 
 export const error = (code, more) => ({ error: { code, message: `fake ${code}`, ...more } });
 
+export const reply = (data) => ({ event: "reply", revision: "1", data });
+
 /** The client's pauses are shorter than this, and its time limits, as for a handshake or for closing, are not. */
 const LIMIT_MS_MIN = 1_000;
 
@@ -25,6 +27,13 @@ globalThis.setTimeout = (callback, ms, ...args) =>
 /** Postpones the pauses too, such as the head start of one address over the next. Not for concurrent tests. */
 export function stopTimeouts(test) {
   test.mock.method(globalThis, "setTimeout", (callback) => setTimeout(callback, TEST_TIMEOUT_MS));
+}
+
+/** Stops `performance.now` at `nowMs`, which the test may advance. Not for concurrent tests. */
+export function mockClock(test) {
+  const clock = { nowMs: performance.now() };
+  test.mock.method(performance, "now", () => clock.nowMs);
+  return clock;
 }
 
 export class FakeNode extends EventEmitter {
@@ -74,9 +83,15 @@ export class FakeNode extends EventEmitter {
     return this.got(op)[position];
   }
 
+  /** Gives each request its answer, all in one message. */
+  answerTogether(requests, answers) {
+    requests[0].socket.send(JSON.stringify(requests.map(({ id }, index) => ({ id, ...answers[index] }))));
+  }
+
   #receive(socket, text) {
     this.messages.push(text);
     for (const request of [JSON.parse(text)].flat()) {
+      request.socket = socket;
       request.answer = (answers) => {
         for (const answer of [answers ?? []].flat()) {
           if (answer === DROP) socket.close();

@@ -20,14 +20,15 @@ export function withEnvironment(
   }
   if (ca !== undefined && options.pki !== undefined) throw invalidConfig("give pki or ca, not both");
   // A client that names an identity must not act as another one.
-  if (options.identity !== undefined && (ca ?? cert ?? options.secret ?? options.password) !== undefined) {
-    throw invalidConfig("identity names a certificate in pki; it does not go with ca, cert, a secret or a password");
+  const login = options.token ?? options.password;
+  if (options.identity !== undefined && (ca ?? cert ?? options.secret ?? login) !== undefined) {
+    throw invalidConfig("identity names a certificate in pki; it does not go with ca, cert, secret, password or token");
   }
   const servers = options.servers ?? (env.HOSTCTL_SERVER || DEFAULT_SERVER);
   // A login in the options is meant instead of one in the environment.
-  const hasOtherLogin = (options.password ?? options.identity ?? cert) !== undefined;
+  const hasOtherLogin = (login ?? options.identity ?? cert) !== undefined;
   const secret = options.secret ?? (hasOtherLogin ? undefined : env.HOSTCTL_SECRET || undefined);
-  const logsIn = (secret ?? options.password) !== undefined;
+  const logsIn = (secret ?? login) !== undefined;
 
   const usesDefault =
     !logsIn && options.tls === undefined && !String(servers).includes("://") && existsSync(DEFAULT_PKI);
