@@ -1,4 +1,4 @@
-//! The client as programs use it. It must not know what is built on it: `watch`, `follow`, `tree`, `snapshots`, `schema`.
+//! The client as programs use it. It must not know what is built on it: `watch`, `live`, `follow`, `tree`, `snapshots`, `schema`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,6 +23,7 @@ use crate::failure;
 use crate::leader_discovery::LeaderDiscovery;
 use crate::request::{Outcome, Plan, send};
 use crate::session::{Sessions, SpareSessions, Ticket};
+use crate::subscriptions::Subscriptions;
 use crate::watch_connections::WatchConnections;
 
 /// The most bytes that the arguments of a call may have together. A cluster's own limit, `arguments_bytes_max`, is 16 MiB
@@ -60,6 +61,8 @@ pub(crate) struct Inner {
     one_shot: bool,
     /// For watches.
     pub(crate) watch_connections: WatchConnections,
+    /// Of live queries.
+    pub(crate) subscriptions: Subscriptions,
     _leader_discovery: LeaderDiscovery,
 }
 
@@ -93,6 +96,7 @@ impl Client {
                 timeout,
                 one_shot,
                 watch_connections: WatchConnections::default(),
+                subscriptions: Subscriptions::new(),
                 _leader_discovery: LeaderDiscovery::start(cluster.clone()),
                 cluster: cluster.clone(),
             }),
@@ -139,26 +143,7 @@ impl Client {
         arguments: impl IntoIterator<Item = A>,
         options: &CallOptions,
     ) -> Result<Reply, CallError> {
-        let arguments: Vec<ByteBuf> = arguments
-            .into_iter()
-            .map(|argument| ByteBuf::from(argument.as_ref()))
-            .collect();
-        // A node cannot decode more, and would end the connection.
-        if arguments.len() > ARGUMENTS_MAX {
-            return Err(failure::too_many(arguments.len()));
-        }
-        let bytes: usize = arguments.iter().map(|argument| argument.len()).sum();
-        if bytes > ARGUMENTS_BYTES_MAX {
-            return Err(failure::too_large(bytes, ARGUMENTS_BYTES_MAX));
-        }
-        let call = Call {
-            plugin: options.plugin.clone(),
-            command: command.to_owned(),
-            arguments,
-            consistency: options.consistency,
-            once: options.key.clone().map(Once::Key),
-            timeout_ms: 0,
-        };
+        let (call, bytes) = new_call(command, arguments, options)?;
         let usual = self.inner.timeout + hostd_quic::transfer_time(bytes);
         self.send_call(call, options.timeout.unwrap_or(usual)).await
     }
@@ -503,11 +488,18 @@ impl Client {
                 Plan::WRITE
             };
             let send = async |request: &mut Request, sessions: &Sessions, deadline| {
-                if plan.writes && !has_key {
+                let answer = if plan.writes && !has_key {
                     self.send_in_session(request, sessions, deadline).await
                 } else {
                     self.send(request, plan, deadline).await.answer
+                };
+                // A rejection tells the program about the state too.
+                if plan.writes
+                    && matches!(answer, Ok(Response::Reply(_)) | Err(CallError::Rejected(_)))
+                {
+                    self.inner.subscriptions.sync().await;
                 }
+                answer
             };
             let mut request = Request::Call(call);
             let answer = send(&mut request, &self.inner.sessions, deadline).await?;
@@ -620,6 +612,35 @@ impl Client {
             _ => Err(failure::unexpected()),
         }
     }
+}
+
+/// A call, and the bytes of its arguments. Fails if no node would accept them.
+pub(crate) fn new_call<A: AsRef<[u8]>>(
+    command: &str,
+    arguments: impl IntoIterator<Item = A>,
+    options: &CallOptions,
+) -> Result<(Call, usize), CallError> {
+    let arguments: Vec<ByteBuf> = arguments
+        .into_iter()
+        .map(|argument| ByteBuf::from(argument.as_ref()))
+        .collect();
+    // A node cannot decode more, and would end the connection.
+    if arguments.len() > ARGUMENTS_MAX {
+        return Err(failure::too_many(arguments.len()));
+    }
+    let bytes: usize = arguments.iter().map(|argument| argument.len()).sum();
+    if bytes > ARGUMENTS_BYTES_MAX {
+        return Err(failure::too_large(bytes, ARGUMENTS_BYTES_MAX));
+    }
+    let call = Call {
+        plugin: options.plugin.clone(),
+        command: command.to_owned(),
+        arguments,
+        consistency: options.consistency,
+        once: options.key.clone().map(Once::Key),
+        timeout_ms: 0,
+    };
+    Ok((call, bytes))
 }
 
 /// Refuses a component that does not fit into one request.

@@ -31,6 +31,10 @@
 //! comes once and in order, also when connections break and nodes stop. [`Client::follow`] does the same for the records of a
 //! stream of the plugin `log`, and [`Client::tree`] for the objects of the plugin `secrets`.
 //!
+//! # Live queries
+//!
+//! [`Client::live`] returns the reply of a read now, and again whenever it changes, also when nodes stop.
+//!
 //! # Typed clients
 //!
 //! `hostctl plugin client NAME --lang rust` writes a method for each command of a plugin. They rest on [`typed`].
@@ -38,7 +42,7 @@
 //! The layers, of which each uses only the ones after it: `client` (the interface) → `session`, `catalogue` → `request` (one
 //! request until its deadline, with retries) → `cluster` (chooses a node) → `node` (connects to one address) → `link` (the
 //! requests of all callers on one connection). On top of `client` are `watch`, which has its own connections (`watch_connections`), and
-//! with it `follow`, `tree` and `typed`.
+//! with it `follow`, `tree` and `typed`; and `live`, whose stream is that of `subscriptions`.
 
 #![forbid(unsafe_code)]
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
@@ -51,12 +55,14 @@ mod failure;
 mod follow;
 mod leader_discovery;
 mod link;
+mod live;
 mod node;
 mod outbox;
 mod request;
 mod schema;
 mod session;
 mod snapshots;
+mod subscriptions;
 mod timers;
 mod tree;
 pub mod typed;
@@ -73,7 +79,7 @@ pub use hostd_protocol::outbox::{
 };
 pub use hostd_protocol::{
     Access, Activated, CallError, Consistency, Failure, FailureCode, Limits, Member, MemberChange,
-    NodeStatus, PluginChange, PluginDescription, PluginInfo, PolicyChange, Rejection,
+    NodeStatus, Outcome, PluginChange, PluginDescription, PluginInfo, PolicyChange, Rejection,
     RejectionCode, Reply, Revision, Rule,
 };
 pub use hostd_protocol::{Candidate, TablePage, TableQuery, UpgradeCheck};
@@ -82,6 +88,7 @@ pub use hostd_protocol::{
 };
 pub use hostd_protocol::{FailedTimer, FailedTimerPage, TimerAction, TimerChange};
 pub use hostd_schema::{Finding, Report, Schema, Severity};
+pub use live::Live;
 pub use outbox::Requests;
 pub use snapshots::Snapshots;
 pub use tree::{Object, ObjectChange, Tree, TreeItem};

@@ -13,7 +13,7 @@ use hostd_quic::{Close, Ended, FrameStream, Mux, MuxConfig};
 use quinn::Connection;
 
 /// How long to wait for the reason after a connection's stream has ended.
-const LAST_WORDS: Duration = Duration::from_millis(100);
+pub(crate) const LAST_WORDS: Duration = Duration::from_millis(100);
 
 /// A request without an answer so far.
 pub(crate) enum Pending {

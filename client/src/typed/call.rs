@@ -2,9 +2,10 @@
 
 use hostd_protocol::{CallError, Rejection, RejectionCode};
 use hostd_schema::{Argument, Command, Kind, Schema};
+use serde_bytes::ByteBuf;
 use serde_json::Map;
 
-use super::{Decode, Encode, Error, Json};
+use super::{Decode, Encode, Error, Json, Live};
 use crate::{CallOptions, Client};
 
 /// One plugin of a cluster, with the options of its calls.
@@ -105,28 +106,41 @@ impl Call<'_> {
 
     /// Sends the call, and decodes its reply.
     pub async fn send<T: Decode, E: From<Error>>(self) -> Result<T, E> {
-        let plugin = self.plugin;
-        // The arguments get their order from the same code as those of a call by name at a node.
+        let (client, command, options) = (&self.plugin.client, self.command, self.options());
+        let arguments = self.arguments().map_err(Error::Call)?;
+        let reply = client.call_with(command, arguments, &options);
+        let reply = reply.await.map_err(Error::Call)?;
+        Ok(T::decode(reply.into()).map_err(Error::Mismatch)?)
+    }
+
+    /// Subscribes to the call, which must only read.
+    pub fn live<T: Decode, E: From<Error>>(self) -> Live<T, E> {
+        let (client, command, options) = (&self.plugin.client, self.command, self.options());
+        Live::new(match self.arguments() {
+            Ok(arguments) => client.live_with(command, arguments, &options),
+            Err(error) => crate::Live::new(client, Err(error), &options),
+        })
+    }
+
+    fn options(&self) -> CallOptions {
+        CallOptions {
+            plugin: Some(self.plugin.target().into()),
+            ..self.plugin.options.clone()
+        }
+    }
+
+    /// The arguments get their order from the same code as those of a call by name at a node.
+    fn arguments(self) -> Result<Vec<ByteBuf>, CallError> {
         let schema = Schema {
-            declared: plugin.has_schema,
+            declared: self.plugin.has_schema,
             ..Schema::default()
         };
         let command = Command {
             arguments: self.declared,
             ..Command::default()
         };
-        let arguments = schema
-            .positional(&command, &self.given)
-            .map_err(|invalid| {
-                let rejection = Rejection::new(RejectionCode::InvalidArgument, invalid.to_string());
-                Error::Call(CallError::Rejected(rejection))
-            })?;
-        let options = CallOptions {
-            plugin: Some(plugin.target().into()),
-            ..plugin.options.clone()
-        };
-        let reply = plugin.client.call_with(self.command, arguments, &options);
-        let reply = reply.await.map_err(Error::Call)?;
-        Ok(T::decode(reply.into()).map_err(Error::Mismatch)?)
+        schema.positional(&command, &self.given).map_err(|invalid| {
+            Rejection::new(RejectionCode::InvalidArgument, invalid.to_string()).into()
+        })
     }
 }

@@ -1,11 +1,12 @@
-//! What the code of `hostctl plugin client --lang rust` rests on: calls and watches with a plugin's own types.
+//! What the code of `hostctl plugin client --lang rust` rests on: calls, live queries and watches with a plugin's own types.
 //!
-//! Programs meet [`Error`], [`RowEvent`] and [`Message`]. The rest is for generated code. `docs/schema.md` specifies the
+//! Programs meet [`Error`], [`Live`], [`RowEvent`] and [`Message`]. The rest is for generated code. `docs/schema.md` specifies the
 //! conversions.
 
 mod call;
 mod decode;
 mod encode;
+mod live;
 mod macros;
 mod watch;
 
@@ -17,6 +18,7 @@ pub use crate::{__record as record, __variants as variants};
 pub use call::{Call, Plugin};
 pub use decode::{Decode, Fields, Input, Mismatch};
 pub use encode::{Encode, Json};
+pub use live::Live;
 pub use watch::{Message, RowEvent, TableWatcher, TopicWatcher};
 
 /// Why a typed call or watch has no value.
