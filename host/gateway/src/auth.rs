@@ -16,6 +16,17 @@ pub struct Caller {
     pub from: SocketAddr,
     /// Its credential, if that can be revoked while the connection is open.
     pub credential: Option<Credential>,
+    /// Of an end user: the claims of its token that the operator lists, as a JSON object with sorted names.
+    pub claims: Option<Arc<str>>,
+}
+
+/// Who shares one fair part of the node's resources.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum ClientKey {
+    /// All clients at an address; see [`Caller::network`].
+    Network(IpAddr),
+    /// An end user, at any address. Many of them come through one proxy.
+    EndUser(Arc<str>),
 }
 
 /// What a client has authenticated with.
@@ -25,6 +36,9 @@ pub enum Credential {
     Secret([u8; 32]),
     /// A certificate that was issued in this second since the Unix epoch.
     Certificate(u64),
+    /// An end user's JSON Web Token that expires in this second since the Unix epoch. A WebSocket can outlast it with a
+    /// newer token, so frontends look after the expiry, and [`Authenticator::verify`] does not.
+    Token(u64),
 }
 
 impl Caller {
@@ -34,6 +48,7 @@ impl Caller {
             identity,
             from,
             credential: None,
+            claims: None,
         }
     }
 
@@ -43,6 +58,15 @@ impl Caller {
             identity: name.into(),
             from,
             credential: Some(Credential::Certificate(issued)),
+            claims: None,
+        }
+    }
+
+    /// Whose share of the node's resources it uses.
+    pub fn key(&self) -> ClientKey {
+        match self.credential {
+            Some(Credential::Token(_)) => ClientKey::EndUser(Arc::clone(&self.identity)),
+            _ => ClientKey::Network(self.network()),
         }
     }
 
@@ -81,6 +105,16 @@ pub trait Authenticator {
         None
     }
 
+    /// The end user that has this JSON Web Token, or why it is refused. `None` if the secret is not one. After a retryable
+    /// error the token may still be good: the node does not have its key yet.
+    fn authenticate_token(
+        &self,
+        _from: SocketAddr,
+        _secret: &str,
+    ) -> Option<Result<Caller, Failure>> {
+        None
+    }
+
     /// Checks that the certificate or the secret of a client is still valid.
     fn verify(&self, _caller: &Caller) -> Result<(), Failure> {
         Ok(())
@@ -116,16 +150,36 @@ pub(crate) fn log_in(
     name: Option<&[u8]>,
     secret: &[u8],
 ) -> Option<Caller> {
-    let reason = match (name.map(str::from_utf8).transpose(), str::from_utf8(secret)) {
-        (Ok(name), Ok(secret)) => match node.authenticate(from, name, secret) {
-            Some(caller) => return Some(caller),
-            None => "no user has this name and password or token",
-        },
-        _ => "the name, password or token is not UTF-8",
-    };
+    let caller = user(node, from, name, secret);
+    caller
+        .inspect_err(|reason| audit_wrong_secret(node, from, name, reason))
+        .ok()
+}
+
+/// The client that has this name and secret, or a reason for the audit log.
+pub(crate) fn user(
+    node: &impl Authenticator,
+    from: SocketAddr,
+    name: Option<&[u8]>,
+    secret: &[u8],
+) -> Result<Caller, &'static str> {
+    match (name.map(str::from_utf8).transpose(), str::from_utf8(secret)) {
+        (Ok(name), Ok(secret)) => node
+            .authenticate(from, name, secret)
+            .ok_or("no user has this name and password or token"),
+        _ => Err("the name, password or token is not UTF-8"),
+    }
+}
+
+/// Writes to the audit log that a login with a secret was refused.
+pub(crate) fn audit_wrong_secret(
+    node: &impl Authenticator,
+    from: SocketAddr,
+    name: Option<&[u8]>,
+    reason: &str,
+) {
     let name = String::from_utf8_lossy(name.unwrap_or_default());
     audit_refusal(node, from, &name, "authenticate", reason);
-    None
 }
 
 /// Writes to the audit log that a login or a connection was refused. `name` is who the client claims to be, and may be empty.

@@ -1,14 +1,22 @@
 //! Identifies the client of an HTTP request or a WebSocket. It must not know where a protocol has its secrets.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
-use crate::auth::{audit_anonymous, audit_refusal, log_in};
+use hostd_protocol::CallError;
+use tokio::time::sleep;
+
+use crate::admission::{ConnectionPermit, END_USER_CONNECTIONS_MAX};
+use crate::auth::{ClientKey, audit_anonymous, audit_refusal, audit_wrong_secret, user};
 use crate::refused::Refused;
 use crate::{Authenticator, Caller};
 
 /// Delay before a wrong password is answered, to slow down guessing.
 pub(crate) const WRONG_PAUSE: Duration = Duration::from_millis(100);
+
+/// The pauses of a login that waits for keys. Together they are longer than the time between two loads of keys.
+const KEYS_PAUSES_MS: [u64; 7] = [20, 80, 200, 400, 600, 800, 900];
 
 /// What the head of a request says about its client.
 #[derive(Clone, Debug)]
@@ -43,13 +51,59 @@ impl Login {
     }
 }
 
-/// The client that has this secret, and perhaps this name.
+/// The client that has this secret, and perhaps this name, or the end user that has this token.
 pub(crate) fn by_secret(
     node: &impl Authenticator,
     from: SocketAddr,
     name: Option<&[u8]>,
     secret: &[u8],
 ) -> Result<Caller, Refused> {
-    log_in(node, from, name, secret)
-        .ok_or_else(|| Refused::unauthenticated("wrong password, token or user name"))
+    // Users come first, because a password may look like a JWT.
+    let reason = match user(node, from, name, secret) {
+        Ok(caller) => return Ok(caller),
+        Err(reason) => reason,
+    };
+    let token = str::from_utf8(secret).ok().filter(|_| name.is_none());
+    let Some(end_user) = token.and_then(|token| node.authenticate_token(from, token)) else {
+        audit_wrong_secret(node, from, name, reason);
+        return Err(Refused::unauthenticated(
+            "wrong password, token or user name",
+        ));
+    };
+    let end_user = end_user.map_err(|failure| Refused::from(CallError::from(failure)));
+    end_user.inspect_err(|refused| {
+        if !refused.retry {
+            audit_wrong_secret(node, from, None, &refused.message);
+        }
+    })
+}
+
+/// Repeats a login for a moment while the node fetches its token's key, so that clients do not notice a new key.
+pub(crate) async fn waiting_for_keys<T>(
+    mut log_in: impl FnMut() -> Result<T, Refused>,
+) -> Result<T, Refused> {
+    for pause_ms in KEYS_PAUSES_MS {
+        match log_in() {
+            Err(refused) if refused.retry => sleep(Duration::from_millis(pause_ms)).await,
+            settled => return settled,
+        }
+    }
+    log_in()
+}
+
+/// The permit that counts what this client uses: that of its connection, or one within an end user's own share.
+pub(crate) fn permit_of(
+    caller: &Caller,
+    connection: &Arc<ConnectionPermit>,
+) -> Result<Arc<ConnectionPermit>, Refused> {
+    let ClientKey::EndUser(identity) = caller.key() else {
+        return Ok(Arc::clone(connection));
+    };
+    connection.for_end_user(identity).ok_or_else(|| Refused {
+        message: format!(
+            "this user has {END_USER_CONNECTIONS_MAX} connections and requests in progress at this node; close some, or try \
+             again shortly"
+        ),
+        ..Refused::overloaded()
+    })
 }

@@ -50,9 +50,21 @@ impl Output {
         }
     }
 
+    /// Counts under another permit from now on.
+    pub(crate) fn move_to(&mut self, permit: &Arc<ConnectionPermit>) {
+        self.unread = Backlog::new(permit);
+    }
+
     /// The buffer that answers are appended to.
     pub(crate) fn buffer(&mut self) -> &mut Vec<u8> {
         &mut self.buffer
+    }
+
+    /// Frees the buffer if it is empty.
+    pub(crate) fn free_buffer(&mut self) {
+        if self.buffer.is_empty() {
+            self.buffer = Vec::new();
+        }
     }
 
     /// Bytes that are not written yet.

@@ -20,6 +20,8 @@ pub(crate) struct Logins {
     require: Require,
     /// Only clients on this machine can connect.
     local: bool,
+    /// End users log in here. They come through a proxy, which may be on this machine.
+    has_issuer: bool,
 }
 
 impl Logins {
@@ -28,6 +30,7 @@ impl Logins {
             auth: config.auth.clone(),
             require: config.require,
             local: config.listen.ip().is_loopback(),
+            has_issuer: config.jwt.is_some(),
         }
     }
 
@@ -50,7 +53,7 @@ impl Logins {
     pub(crate) fn anonymous_identity(&self, policy: &Policy) -> Option<Arc<str>> {
         let served = self.auth.is_none()
             && if policy.rules.is_empty() {
-                self.local
+                self.local && !self.has_issuer
             } else {
                 decide(policy, DEFAULT_IDENTITY, Action::Enter).is_ok()
             };
@@ -78,12 +81,13 @@ impl Logins {
             identity: user.into(),
             from,
             credential: Some(Credential::Secret(digest)),
+            claims: None,
         })
     }
 }
 
 /// Checks that the certificate or secret with which a client has authenticated is still valid. Certificates can be revoked.
-/// Users can be removed, and can get new secrets. Names of plugins were once free for users, and another CA can issue any name.
+/// Users can be removed, and can get new secrets. Names of plugins and end users were once free for users, and another CA can issue any name.
 pub(crate) fn check_credential(
     policy: &Policy,
     cluster_version: u32,
@@ -91,8 +95,9 @@ pub(crate) fn check_credential(
 ) -> Result<(), Failure> {
     let name = &*caller.identity;
     let message = match caller.credential {
+        Some(Credential::Token(_)) => return Ok(()),
         _ if is_reserved(name, cluster_version) => format!(
-            "'{}' is the identity of a plugin, and no client can have it; use a user or a certificate with another name",
+            "'{}' is the identity of a plugin or an end user; use a user or a certificate with another name",
             one_line(name)
         ),
         Some(Credential::Secret(digest)) if policy.users.get(name) != Some(&digest) => {
@@ -136,6 +141,7 @@ fn action(request: &Request) -> Action<'static> {
         | Request::Cluster
         | Request::Schema { .. }
         | Request::Rows(_)
+        | Request::Live(_)
         | Request::Watch(_) => Action::Enter,
         Request::Status { .. }
         | Request::Plugins
@@ -250,6 +256,34 @@ mod tests {
     }
 
     #[test]
+    fn a_node_for_end_users_serves_anonymous_clients_only_by_a_rule() {
+        for listen in [HERE, OUTSIDE] {
+            let logins = Logins {
+                has_issuer: true,
+                ..access(listen, None, Require::Nothing)
+            };
+            assert_eq!(logins.anonymous_identity(&Policy::default()), None);
+            assert_eq!(logins.anonymous_identity(&ruled("jwt:*")), None);
+            assert!(logins.anonymous_identity(&ruled("default")).is_some());
+        }
+    }
+
+    #[test]
+    fn only_a_token_gives_the_identity_of_an_end_user() {
+        let mut policy = Policy::default();
+        policy.users.insert("jwt:ann".into(), [7; 32]);
+        let is_valid = |credential| {
+            let caller = Caller {
+                credential: Some(credential),
+                ..Caller::new("jwt:ann".into(), HERE.parse().unwrap())
+            };
+            check_credential(&policy, hostd_machine::VERSION_END_USERS, &caller).is_ok()
+        };
+        assert!(is_valid(Credential::Token(1)));
+        assert!(!is_valid(Credential::Secret([7; 32])) && !is_valid(Credential::Certificate(1)));
+    }
+
+    #[test]
     fn a_secret_identifies_one_user() {
         let mut policy = Policy::default();
         let digest = *blake3::hash(b"long and random").as_bytes();
@@ -298,6 +332,7 @@ mod tests {
                 identity: "plugin:shop".into(),
                 from: HERE.parse().unwrap(),
                 credential: Some(credential),
+                claims: None,
             };
             assert_eq!(
                 check_credential(&policy, VERSION_CALLS - 1, &caller),
@@ -317,6 +352,7 @@ mod tests {
                 identity: name.into(),
                 from: HERE.parse().unwrap(),
                 credential: Some(Credential::Certificate(issued)),
+                claims: None,
             };
             check_credential(&policy, VERSION_CALLS, &caller).map_err(|failure| failure.message)
         };

@@ -55,6 +55,8 @@ pub struct Config {
     pub redirect: Option<Redirect>,
     /// The origins of web pages that may use HTTP and the WebSocket, besides the node's own.
     pub cors: Vec<Origin>,
+    /// Whose JSON Web Tokens end users log in with. `None`: there are no end users.
+    pub jwt: Option<hostd_jwt::Settings>,
     /// The plugin that RESP clients mean by a command's name alone, if it has that command and others have it too.
     pub redis_plugin: Option<String>,
     /// The directory of the files that endpoints name: secret headers, signing secrets and client certificates.
@@ -91,6 +93,7 @@ impl Config {
             require: Require::Nothing,
             redirect: None,
             cors: Vec::new(),
+            jwt: None,
             redis_plugin: None,
             endpoint_secrets: None,
             watch_bytes: WATCH_BYTES,
@@ -307,6 +310,12 @@ impl ConfigError {
     pub(crate) fn plugin(path: &Path, detail: impl Display) -> Self {
         let (path, detail) = (path.to_owned(), detail.to_string());
         Self::Plugin { path, detail }
+    }
+}
+
+impl From<hostd_jwt::SettingsError> for ConfigError {
+    fn from(error: hostd_jwt::SettingsError) -> Self {
+        Self::flag(error.flag, error.detail)
     }
 }
 

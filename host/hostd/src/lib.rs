@@ -9,10 +9,12 @@
 
 mod access;
 mod audit;
+mod browsers;
 mod certificates;
 mod config;
 mod data_dir;
 pub mod dev;
+mod end_users;
 mod endpoint_secrets;
 mod enroll;
 mod environment;
@@ -43,6 +45,7 @@ pub use audit::AuditLog;
 pub use config::{CertificateFiles, Config, ConfigError, DEFAULT_IDENTITY, Formation, Pki, Secret};
 pub use environment::Environment;
 pub use hostd_gateway::{Connector, Listeners, Origin, Require, TcpFrontend};
+pub use hostd_jwt::{KeySource as JwtKeys, Settings as JwtSettings};
 pub use hostd_outbox as outbox;
 pub use node::Node;
 pub use plugins::{PluginFile, load as load_plugins};

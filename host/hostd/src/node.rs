@@ -18,7 +18,7 @@ use hostd_schema::ResolvedCall;
 use tokio::time::Instant;
 
 use crate::certificates::{self, Upkeep};
-use crate::config::Config;
+use crate::config::{Config, ConfigError};
 use crate::data_dir::{self, DataDir};
 use crate::environment::{self, Environment};
 use crate::plugins::PluginFile;
@@ -69,6 +69,9 @@ impl Node {
         let hangup = Hangup::listen();
         config.check_addresses(crate::data_dir::has_state(&config.data, config.node_id))?;
         endpoint_secrets::check(&config)?;
+        if let Some(jwt) = &config.jwt {
+            jwt.check().map_err(ConfigError::from)?;
+        }
         let engine = Engine::new()?.keep_compiled(data_dir::compiled(&config.data));
         let engine = Arc::new(match config.rules_max {
             Some(newest) => engine.up_to_cluster_version(newest),
@@ -194,6 +197,7 @@ impl Node {
             Settings {
                 cluster: cluster_name,
                 limits: Limits {
+                    connections_max: crate::open_files::connections_max(),
                     memory_bytes_max: config.client_memory_bytes,
                     ..Limits::default()
                 },

@@ -8,7 +8,7 @@
 //! A client that cannot replace anybody is a visitor: it may ask for the node's health, status and metrics, and for
 //! nothing else. So health checks work even when their own address has filled the node.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,7 +20,10 @@ use tokio::time::Instant;
 use super::{Load, Usage};
 
 /// Visitors of one transport. Another one replaces the first: what they may ask takes a moment only.
-const VISITORS_MAX: usize = 64;
+pub(crate) const VISITORS_MAX: usize = 64;
+
+/// Connections that one search for an idle one looks at, and one for a busy one. A full node searches for each new client.
+const LOOKS_MAX: usize = 4_096;
 
 /// A transport. Each has its own limit, so connections of one do not displace those of the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,6 +48,8 @@ struct MemoryPermit {
     visitors: [BTreeMap<u64, Arc<State>>; 2],
     /// An IPv6 network (/64) counts as one address, because one client has all of it.
     by_address: HashMap<IpAddr, Tenant>,
+    /// By transport: the addresses that have connections, each after their number.
+    by_count: [BTreeSet<(usize, IpAddr)>; 2],
 }
 
 /// An address with its connections.
@@ -53,6 +58,23 @@ struct Tenant {
     usage: Arc<Usage>,
     connections: [BTreeMap<u64, Arc<State>>; 2],
     visitors: usize,
+    /// By transport: the connection with which the next search begins.
+    cursors: [u64; 2],
+}
+
+impl Tenant {
+    /// Up to `count` connections. If there are more, the next search goes on after these.
+    fn search(&mut self, transport: Transport, count: usize) -> Vec<(u64, &State)> {
+        let connections = &self.connections[transport as usize];
+        let cursor = &mut self.cursors[transport as usize];
+        let all = connections
+            .range(*cursor..)
+            .chain(connections.range(..*cursor));
+        let found = all.take(count).map(|(number, state)| (*number, &**state));
+        let found: Vec<_> = found.collect();
+        *cursor = found.last().map_or(*cursor, |(last, _)| last + 1);
+        found
+    }
 }
 
 /// Whether a connection is idle or busy.
@@ -75,13 +97,15 @@ pub struct ConnectionPermit {
     pub(super) load: Arc<Load>,
     /// What the connection holds.
     pub(super) usage: Arc<Usage>,
-    /// What all connections of its address hold.
+    /// What all connections of its address hold, or those of its end user.
     pub(super) address: Arc<Usage>,
     transport: Transport,
     from: IpAddr,
     number: u64,
     visits: bool,
     state: Arc<State>,
+    /// Of an end user's permit: its identity, and the permit of the connection that it uses.
+    end_user: Option<(Arc<str>, Arc<Self>)>,
 }
 
 impl Default for Connections {
@@ -110,41 +134,44 @@ impl MemoryPermit {
     fn evict_for(&mut self, arriving: IpAddr, transport: Transport) -> bool {
         let count = |tenant: &Tenant| tenant.connections[transport as usize].len();
         let own = self.by_address.get(&arriving).map_or(0, count);
-        let addresses = self.by_address.iter();
-        let mut addresses: Vec<_> = addresses
-            .map(|(address, tenant)| (count(tenant), *address))
-            .filter(|(count, address)| *address == arriving || *count > own + 1)
-            .collect();
-        addresses.sort_unstable_by(|one, other| other.cmp(one));
-        let quiet = addresses
-            .iter()
-            .any(|(_, address)| self.take_quiet(*address, transport));
-        let mut others = addresses.iter().filter(|(_, other)| *other != arriving);
-        quiet
-            || others
-                .next()
-                .is_some_and(|(_, most)| self.take_busy(*most, transport))
+        let larger = self.by_count[transport as usize].iter().rev().copied();
+        let larger = larger.take_while(|(count, _)| *count > own + 1);
+        let most = larger.clone().next();
+        let mut looks = LOOKS_MAX;
+        let searches = larger
+            .chain([(own, arriving)])
+            .map_while(|(count, address)| {
+                let count = count.min(looks);
+                looks -= count;
+                (count > 0).then_some((address, count))
+            });
+        let searches: Vec<_> = searches.collect();
+        let mut searches = searches.into_iter();
+        searches.any(|(address, count)| self.take_quiet(address, transport, count))
+            || most.is_some_and(|(_, most)| self.take_busy(most, transport))
     }
 
-    /// Ends the connection of an address that has been idle for longest, if one is idle.
-    fn take_quiet(&mut self, address: IpAddr, transport: Transport) -> bool {
-        let Some(tenant) = self.by_address.get(&address) else {
+    /// Of `count` connections of an address, ends the one that has been idle for longest, if one is idle.
+    fn take_quiet(&mut self, address: IpAddr, transport: Transport, count: usize) -> bool {
+        let Some(tenant) = self.by_address.get_mut(&address) else {
             return false;
         };
-        let connections = &tenant.connections[transport as usize];
-        let resting = connections.iter().filter_map(|(number, state)| {
-            let since = state.now.load(Ordering::Relaxed);
-            (since < AWAKE).then_some((since, *number))
-        });
-        let mut resting: Vec<_> = resting.collect();
-        resting.sort_unstable();
+        let connections = tenant.search(transport, count);
         // Unless it has become busy in this moment.
-        let left = resting.into_iter().find(|(since, number)| {
-            connections
-                .get(number)
-                .is_some_and(|state| state.leaves_if(|now| now == *since))
-        });
-        left.is_some_and(|(_, number)| self.remove(address, transport, number))
+        let left = loop {
+            let resting = connections.iter().filter_map(|(number, state)| {
+                let since = state.now.load(Ordering::Relaxed);
+                (since < AWAKE).then_some((since, *number, state))
+            });
+            match resting.min_by_key(|(since, number, _)| (*since, *number)) {
+                Some((since, number, state)) if state.leaves_if(|now| now == since) => {
+                    break number;
+                }
+                Some(_) => {}
+                None => return false,
+            }
+        };
+        self.remove(address, transport, left)
     }
 
     /// Ends the connection of an address that holds most; of several, the newest.
@@ -152,9 +179,11 @@ impl MemoryPermit {
         let Some(tenant) = self.by_address.get(&address) else {
             return false;
         };
-        let connections = tenant.connections[transport as usize].iter();
-        let most = connections.max_by_key(|(_, state)| state.usage.bytes.load(Ordering::Relaxed));
-        let Some((number, state)) = most else {
+        let newest = tenant.connections[transport as usize].iter().rev();
+        let held = |(number, state): &(&u64, &Arc<State>)| {
+            (state.usage.bytes.load(Ordering::Relaxed), **number)
+        };
+        let Some((number, state)) = newest.take(LOOKS_MAX).max_by_key(held) else {
             return false;
         };
         let number = *number;
@@ -165,12 +194,23 @@ impl MemoryPermit {
         let Some(tenant) = self.by_address.get_mut(&address) else {
             return false;
         };
-        let removed = tenant.connections[transport as usize]
-            .remove(&number)
-            .is_some();
-        self.counts[transport as usize] -= usize::from(removed);
+        let connections = &mut tenant.connections[transport as usize];
+        let removed = connections.remove(&number).is_some();
+        if removed {
+            let count = connections.len();
+            self.recount(address, transport, count + 1, count);
+        }
         self.forget_if_empty(address);
         removed
+    }
+
+    /// Notes how many connections an address has.
+    fn recount(&mut self, address: IpAddr, transport: Transport, before: usize, now: usize) {
+        let all = &mut self.counts[transport as usize];
+        *all = *all + now - before;
+        let by_count = &mut self.by_count[transport as usize];
+        by_count.remove(&(before, address));
+        by_count.extend((now > 0).then_some((now, address)));
     }
 
     fn forget_if_empty(&mut self, address: IpAddr) {
@@ -210,7 +250,7 @@ impl ConnectionPermit {
     pub(super) fn new(load: &Arc<Load>, from: IpAddr, transport: Transport) -> Self {
         let from = network(from);
         let mut memory = load.connections.memory.lock();
-        let full = memory.counts[transport as usize] >= load.connections_max;
+        let full = memory.counts[transport as usize] >= load.connections_max[transport as usize];
         let visits = full && !memory.evict_for(from, transport);
         memory.next += 1;
         let number = memory.next;
@@ -233,7 +273,8 @@ impl ConnectionPermit {
             }
         } else {
             tenant.connections[transport as usize].insert(number, Arc::clone(&state));
-            memory.counts[transport as usize] += 1;
+            let count = tenant.connections[transport as usize].len();
+            memory.recount(from, transport, count - 1, count);
         }
         drop(memory);
         Self {
@@ -245,7 +286,25 @@ impl ConnectionPermit {
             number,
             visits,
             state,
+            end_user: None,
         }
+    }
+
+    /// A permit for the same connection, under which memory and calls count for an end user and not for the address. `None` if
+    /// the user has as many as it may.
+    pub(crate) fn for_end_user(self: &Arc<Self>, identity: Arc<str>) -> Option<Arc<Self>> {
+        Some(Arc::new(Self {
+            address: self.load.end_users.add(&identity)?,
+            load: Arc::clone(&self.load),
+            usage: Arc::clone(&self.usage),
+            state: Arc::clone(&self.state),
+            end_user: Some((identity, Arc::clone(self))),
+            ..**self
+        }))
+    }
+
+    pub(super) fn is_end_user(&self) -> bool {
+        self.end_user.is_some()
     }
 
     /// Whether there was no place for it, so that it may only ask for health, status and metrics.
@@ -313,6 +372,9 @@ impl Drop for BusyGuard {
 
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
+        if let Some((identity, _)) = &self.end_user {
+            return self.load.end_users.remove(identity);
+        }
         let mut memory = self.load.connections.memory.lock();
         if self.visits {
             memory.visitors[self.transport as usize].remove(&self.number);
@@ -458,6 +520,20 @@ mod tests {
         assert!(busy.is_idle() && !take(&load, 1).is_over_limit());
         assert!(evicted(&busy) && busy.keep().is_none());
         drop(kept);
+    }
+
+    #[test]
+    fn searches_among_very_many_connections_go_on_until_they_find_the_idle_one() {
+        let load = Arc::new(Load::new(&Limits {
+            connections_max: 3 * LOOKS_MAX,
+            ..Limits::default()
+        }));
+        let all: Vec<_> = (0..3 * LOOKS_MAX).map(|_| take(&load, 1)).collect();
+        let (idle, busy) = all.split_last().unwrap();
+        assert!(busy.iter().all(|permit| permit.mark_busy()));
+        let refused = [(); 3].map(|()| take(&load, 1).is_over_limit());
+        assert_eq!(refused, [true, true, false]);
+        assert!(evicted(idle));
     }
 
     #[test]

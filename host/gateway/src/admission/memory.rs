@@ -6,7 +6,10 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::{Backlog, ConnectionPermit, FREE_BYTES, FREE_CALLS, Load, Usage, budget, fits};
+use super::{
+    Backlog, ConnectionPermit, END_USER_CALLS_MAX, FREE_BYTES, FREE_CALLS, Load, Usage, budget,
+    fits,
+};
 
 /// Memory of a request under way, besides its own bytes.
 const REQUEST_BYTES: usize = 4 << 10;
@@ -88,6 +91,10 @@ impl ConnectionPermit {
     }
 
     fn may_call(&self) -> bool {
+        let calls = |usage: &Usage| usage.calls.load(Ordering::Relaxed);
+        if self.is_end_user() && calls(&self.address) >= END_USER_CALLS_MAX {
+            return calls(&self.usage) < FREE_CALLS;
+        }
         self.fits(|usage| &usage.calls, 1, self.load.calls_max, FREE_CALLS)
     }
 
@@ -161,6 +168,14 @@ impl RequestPermit {
     /// The permit of its connection.
     pub(crate) fn connection(&self) -> &Arc<ConnectionPermit> {
         &self.memory.permit
+    }
+
+    /// Counts a request without calls under another permit from now on. Returns whether there is room for it.
+    pub(crate) fn move_to(&mut self, permit: &Arc<ConnectionPermit>) -> bool {
+        debug_assert_eq!(self.calls, 0);
+        let bytes = self.memory.bytes;
+        self.memory = MemoryPermit::new(permit);
+        self.memory.set(bytes)
     }
 
     /// For the rest of the request, when the client has not sent all of it.

@@ -2,7 +2,7 @@
 //!
 //! One rule decides whether a connection gets more: what it has, plus what its address has, must stay below three times
 //! what is free. One address alone can take three quarters of everything, two addresses less each, and there is always
-//! room for another one. A small amount is free for every connection.
+//! room for another one. A small amount is free for every connection. An [end user](end_users) counts like an address.
 //!
 //! A request for which there is no room is refused at once (`overloaded`). Answers that a client does not read, and
 //! requests that it does not finish, are [`Backlog`]s. The [`reaper`] disconnects clients that make no progress with
@@ -12,6 +12,7 @@
 
 mod backlogs;
 mod connections;
+mod end_users;
 mod handshakes;
 mod memory;
 mod reaper;
@@ -27,7 +28,9 @@ pub(crate) use backlogs::Backlog;
 use backlogs::Backlogs;
 pub use connections::ConnectionPermit;
 use connections::Connections;
-pub(crate) use connections::{BusyGuard, Transport, network};
+pub(crate) use connections::{BusyGuard, Transport, VISITORS_MAX, network};
+pub(crate) use end_users::END_USER_CONNECTIONS_MAX;
+use end_users::{END_USER_CALLS_MAX, EndUsers};
 pub(crate) use handshakes::Handshakes;
 pub use memory::MemoryPermit;
 pub(crate) use memory::{RequestPermit, WatchPermit};
@@ -53,11 +56,13 @@ const SHARE: usize = 3;
 #[derive(Debug)]
 pub struct Load {
     connections: Connections,
+    end_users: EndUsers,
     backlogs: Arc<Backlogs>,
     usage: Usage,
     memory_bytes_max: usize,
     calls_max: usize,
-    connections_max: usize,
+    /// By transport.
+    connections_max: [usize; 2],
     requests: AtomicUsize,
     watches: AtomicUsize,
 }
@@ -73,11 +78,12 @@ impl Load {
     pub(crate) fn new(limits: &Limits) -> Self {
         Self {
             connections: Connections::default(),
+            end_users: EndUsers::default(),
             backlogs: Arc::default(),
             usage: Usage::default(),
             memory_bytes_max: limits.memory_bytes_max,
             calls_max: limits.calls_max,
-            connections_max: limits.connections_max,
+            connections_max: [limits.connections_max, limits.quic_connections_max],
             requests: AtomicUsize::new(0),
             watches: AtomicUsize::new(0),
         }
@@ -171,6 +177,44 @@ mod tests {
                 "{addresses} {connections}"
             );
         }
+    }
+
+    #[test]
+    fn an_end_user_leaves_room_for_the_others_on_the_connection_of_a_proxy() {
+        let load = Arc::new(Load::new(&Limits::default()));
+        let connect = || load.permit([192, 0, 2, 1].into(), Transport::Tcp);
+        let of = |name: &str| connect().for_end_user(name.into());
+        let mut greedy: Vec<_> = std::iter::from_fn(|| of("jwt:ann")).collect();
+        assert_eq!(greedy.len(), END_USER_CONNECTIONS_MAX);
+        let mut memory = Vec::new();
+        for permit in &greedy {
+            memory.extend(std::iter::from_fn(|| permit.take(64 << 10)));
+        }
+        let mut calls = greedy[0].begin_vital(0);
+        let count = std::iter::from_fn(|| calls.add_call().then_some(())).count();
+        assert_eq!(count, END_USER_CALLS_MAX);
+        assert!(greedy[255].take(1 << 20).is_none());
+
+        let other = greedy[255].for_end_user("jwt:bob".into()).unwrap();
+        assert!(other.take(32 << 20).is_some() && connect().take(32 << 20).is_some());
+        drop((memory, calls, other, greedy.pop()));
+        assert!(of("jwt:ann").is_some());
+        drop(greedy);
+        assert_eq!((load.connections(), load.memory_bytes()), (0, 0));
+        assert!(load.end_users.is_empty());
+    }
+
+    #[test]
+    fn ten_thousand_end_users_come_from_one_address() {
+        let load = Arc::new(Load::new(&Limits::default()));
+        let subscribe = |number| {
+            let connection = load.permit([192, 0, 2, 1].into(), Transport::Tcp);
+            assert!(!connection.is_over_limit());
+            let user = connection.for_end_user(format!("jwt:{number}").into());
+            user.unwrap().watch(100).unwrap()
+        };
+        let _watches: Vec<_> = (0..10_000).map(subscribe).collect();
+        assert_eq!((load.connections(), load.watches()), (10_000, 10_000));
     }
 
     #[test]

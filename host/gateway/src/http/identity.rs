@@ -27,13 +27,13 @@ use hyper::http::request::Parts;
 use tokio::time::sleep;
 
 use super::cors::listed;
-use super::request::Connection;
+use super::request::{Connection, RequestMemory};
 use crate::auth::audit_refusal;
 use crate::context::Shared;
-use crate::login::{Login, WRONG_PAUSE, by_secret};
+use crate::login::{Login, WRONG_PAUSE, by_secret, permit_of, waiting_for_keys};
 use crate::refused::Refused;
 use crate::shown::word;
-use crate::{Caller, Service};
+use crate::{Caller, Credential, Service};
 
 /// Routes that need no login: they tell whether the node works, and nothing else.
 const OPEN: [&str; 2] = ["/livez", "/readyz"];
@@ -53,7 +53,7 @@ pub(super) async fn identify<S: Service>(
         return next.run(request).await;
     }
     let (mut parts, body) = request.into_parts();
-    match add_identity(&shared, &mut parts) {
+    match add_identity(&shared, &mut parts).await {
         Ok(()) => next.run(Request::from_parts(parts, body)).await,
         Err(refused) => {
             if parts.headers.contains_key(AUTHORIZATION) {
@@ -65,16 +65,30 @@ pub(super) async fn identify<S: Service>(
 }
 
 /// Gives the request its [`Caller`], or the handshake of a WebSocket its [`Login`].
-fn add_identity<S: Service>(shared: &Shared<S>, parts: &mut Parts) -> Result<(), Refused> {
-    let login = login(shared, parts)?;
+async fn add_identity<S: Service>(shared: &Shared<S>, parts: &mut Parts) -> Result<(), Refused> {
+    let login = waiting_for_keys(|| login(shared, parts)).await?;
     if parts.uri.path() == SOCKET {
         parts.extensions.insert(login);
     } else {
         let advice = "log in with a client certificate, or with the header Authorization: Bearer TOKEN or Basic user:password";
         let caller = login.into_caller(&shared.service, || what(parts), advice)?;
+        if matches!(caller.credential, Some(Credential::Token(_))) {
+            count_for(&caller, parts)?;
+        }
         parts.extensions.insert(caller);
     }
     Ok(())
+}
+
+/// Counts the request, and all that it begins, for its end user and not for the address.
+fn count_for(caller: &Caller, parts: &mut Parts) -> Result<(), Refused> {
+    let memory = parts.extensions.get::<RequestMemory>().cloned();
+    let (Some(memory), Some(Connection { peer, .. })) = (memory, parts.extensions.get_mut()) else {
+        return Err(Refused::misunderstood());
+    };
+    peer.permit = permit_of(caller, &peer.permit)?;
+    let fits = memory.0.lock().move_to(&peer.permit);
+    fits.then_some(()).ok_or_else(Refused::overloaded)
 }
 
 /// A request in the audit log.

@@ -15,6 +15,7 @@ use hostd_gateway::Listeners;
 use hostd_machine::{Engine, Plugin, View};
 use hostd_protocol::{Activated, CallError};
 
+use crate::browsers;
 use crate::config::Config;
 use crate::data_dir::{self, DataDir};
 use crate::environment::{self, Environment};
@@ -60,6 +61,26 @@ pub struct DevOptions {
     #[arg(long, value_name = "DIR")]
     endpoint_secrets: Option<PathBuf>,
 
+    /// Let web pages of this origin, such as `http://localhost:5173`, use HTTP and the WebSocket; repeatable
+    #[arg(long, value_name = "ORIGIN", value_delimiter = ',')]
+    cors: Vec<String>,
+
+    /// Let end users log in with the JSON Web Tokens of this issuer
+    #[arg(long, value_name = "ISSUER")]
+    jwt_issuer: Option<String>,
+
+    /// The audience (aud) that these tokens must have
+    #[arg(long, value_name = "AUDIENCE")]
+    jwt_audience: Option<String>,
+
+    /// The issuer's public keys, as a JSON Web Key Set [default: found by OIDC discovery]
+    #[arg(long, value_name = "FILE|URL")]
+    jwt_keys: Option<String>,
+
+    /// A claim of these tokens that plugins see, such as email; repeatable
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    jwt_claim: Vec<String>,
+
     /// Delete the state of earlier runs
     #[arg(long)]
     fresh: bool,
@@ -88,12 +109,20 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
         // Not beside a plugin that comes with hostd.
         None => beside(options.plugin.iter().find(|path| path.exists()))?,
     };
+    let cors = browsers::origins(&options.cors)?;
+    let jwt = browsers::jwt(
+        options.jwt_issuer,
+        options.jwt_audience,
+        options.jwt_keys,
+        options.jwt_claim,
+    )?;
     if options.fresh {
         // Certificates stay.
         data_dir::remove(&data_dir::of_node(&data, 1))?;
     }
     let mut config = Config::new(&data);
     config.listen = options.listen;
+    (config.cors, config.jwt) = (cors, jwt);
     config.endpoint_secrets = options.endpoint_secrets;
     crate::endpoint_secrets::check(&config)?;
 

@@ -175,6 +175,29 @@ pub struct Options {
     #[serde(default, deserialize_with = "values::de::list")]
     pub cors: Vec<String>,
 
+    /// Let end users log in with the JSON Web Tokens of this issuer, such as `https://login.example.com`, as jwt:SUBJECT
+    #[arg(long, value_name = "ISSUER", env = "HOSTD_JWT_ISSUER")]
+    pub jwt_issuer: Option<String>,
+
+    /// The audience (aud) that these tokens must have
+    #[arg(long, value_name = "AUDIENCE", env = "HOSTD_JWT_AUDIENCE")]
+    #[serde(default, deserialize_with = "values::de::text")]
+    pub jwt_audience: Option<String>,
+
+    /// The issuer's public keys, as a JSON Web Key Set [default: found by OIDC discovery]
+    #[arg(long, value_name = "FILE|URL", env = "HOSTD_JWT_KEYS")]
+    pub jwt_keys: Option<String>,
+
+    /// A claim of these tokens that plugins see, such as email; repeatable
+    #[arg(
+        long,
+        value_name = "NAME",
+        env = "HOSTD_JWT_CLAIM",
+        value_delimiter = ','
+    )]
+    #[serde(default, deserialize_with = "values::de::list")]
+    pub jwt_claim: Vec<String>,
+
     /// Access rules for a new cluster, one on each line: IDENTITY admin | observe | read PATH | …
     #[arg(long, value_name = "FILE", env = "HOSTD_POLICY")]
     pub policy: Option<PathBuf>,

@@ -10,7 +10,7 @@ use super::{Options, RequireOption, address};
 use crate::config::{
     CertificateFiles, Config, ConfigError, Formation, Pki, Redirect, Secret, WATCH_BYTES,
 };
-use crate::{endpoint_secrets, values};
+use crate::{browsers, endpoint_secrets, values};
 
 impl Options {
     /// Refuses empty paths, which templates with a missing value leave. Joined with a name, they would mean the current
@@ -52,6 +52,10 @@ impl Options {
                 ("--auth", password.map(Path::new)),
             ];
             endpoint_secrets::check_apart(secrets, files)?;
+        }
+        if self.jwt_issuer.is_some() && self.require == Some(RequireOption::Certificate) {
+            let detail = "end users have no certificates, so --require certificate keeps them out; use --require tls";
+            return Err(bad("--jwt-issuer", detail.into()));
         }
         let node_id = self.node_id.unwrap_or(1);
         if node_id == 0 {
@@ -154,15 +158,13 @@ impl Options {
                 (false, true) => Some(Redirect::Moved),
                 (false, false) => None,
             },
-            cors: self
-                .cors
-                .iter()
-                .map(|text| {
-                    text.parse().map_err(|error| {
-                        bad("--cors", format!("'{}': {error}", text.escape_debug()))
-                    })
-                })
-                .collect::<Result<_, _>>()?,
+            cors: browsers::origins(&self.cors)?,
+            jwt: browsers::jwt(
+                self.jwt_issuer,
+                self.jwt_audience,
+                self.jwt_keys,
+                self.jwt_claim,
+            )?,
             redis_plugin: match self.redis_plugin {
                 Some(name) if !hostd_machine::is_name(&name) => {
                     let detail = format!(
@@ -244,6 +246,67 @@ mod tests {
     }
 
     #[test]
+    fn an_issuer_and_an_audience_are_enough() {
+        let flags = "--jwt-issuer https://a.example --jwt-audience shop --jwt-claim email,name";
+        let config = parse(&flags.split(' ').collect::<Vec<_>>()).unwrap();
+        let expected = hostd_jwt::Settings {
+            claims: vec!["email".into(), "name".into()],
+            ..hostd_jwt::Settings::new("https://a.example", "shop")
+        };
+        assert_eq!(config.jwt, Some(expected));
+    }
+
+    #[test]
+    fn a_wrong_setting_for_tokens_names_its_flag_and_the_next_step() {
+        let both = "--jwt-audience shop --jwt-issuer";
+        for (flags, error) in [
+            (
+                "--jwt-issuer https://a.example".into(),
+                "--jwt-issuer: needs --jwt-audience",
+            ),
+            (
+                "--jwt-audience shop".into(),
+                "--jwt-audience: needs --jwt-issuer",
+            ),
+            (
+                "--jwt-claim email".into(),
+                "--jwt-claim: needs --jwt-issuer",
+            ),
+            (
+                format!("{both} http://a.example"),
+                "--jwt-issuer: the issuer must begin with https://",
+            ),
+            (
+                format!("{both} me"),
+                "--jwt-issuer: the issuer is not a URL",
+            ),
+            (
+                format!("{both} https://a.example/.well-known/openid-configuration"),
+                "--jwt-issuer: write it without",
+            ),
+            (
+                format!("{both} me --jwt-keys http://a.example"),
+                "--jwt-keys: the URL must begin with https://",
+            ),
+            (
+                format!("{both} me --jwt-keys Cargo.toml"),
+                "--jwt-keys: Cargo.toml: it is not JSON",
+            ),
+            (
+                format!("{both} me --jwt-keys no-such.json"),
+                "--jwt-keys: no-such.json: No such file",
+            ),
+            (
+                format!("{both} https://a.example --require certificate"),
+                "--jwt-issuer: end users have no certificates",
+            ),
+        ] {
+            let refused = parse(&flags.split(' ').collect::<Vec<_>>()).unwrap_err();
+            assert!(refused.to_string().starts_with(error), "{refused}");
+        }
+    }
+
+    #[test]
     fn an_empty_value_in_the_file_is_refused_or_means_none() {
         for argument in Options::command().get_arguments() {
             let key = argument.get_long().unwrap();
@@ -256,7 +319,8 @@ mod tests {
                     "{key}: {error}"
                 ),
                 Ok(config) => {
-                    assert!(["cors", "join", "plugin", "token"].contains(&key), "{key}");
+                    let lists = ["cors", "join", "jwt-claim", "plugin", "token"];
+                    assert!(lists.contains(&key), "{key}");
                     assert_eq!(format!("{config:?}"), format!("{:?}", parse(&[]).unwrap()));
                 }
             }

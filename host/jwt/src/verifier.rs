@@ -1,0 +1,255 @@
+//! Verifies tokens without waiting, while a task keeps the keys up to date.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use jsonwebtoken::get_current_timestamp;
+use parking_lot::Mutex;
+use ring::digest::{SHA256, digest};
+use tokio::sync::Notify;
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::crypto;
+use crate::keys::KeySet;
+use crate::settings::{KeySource, Settings};
+use crate::source::{Document, Fetch, load};
+use crate::token::{EndUser, Token, TokenError};
+
+/// How often a provider is asked. A key that it has withdrawn is accepted this much longer.
+const REFRESH_EVERY: Duration = Duration::from_mins(5);
+
+/// The least time between two loads, whatever tokens arrive. A file is read this often.
+const REFRESH_PAUSE: Duration = Duration::from_secs(2);
+
+/// The longest pause after failures.
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(30);
+
+/// How long keys are used while they cannot be loaded again.
+const KEYS_AGE_MAX: Duration = Duration::from_hours(24);
+
+/// Verified tokens that are remembered, and bytes of their subjects and claims.
+const VERIFIED_MAX: usize = 32_768;
+const VERIFIED_BYTES_MAX: usize = 4 << 20;
+
+/// Unknown keys that are remembered.
+const UNKNOWN_MAX: usize = 1_024;
+
+type Digest = [u8; 32];
+
+/// Verifies the tokens of one issuer. Dropping it stops the loading of keys.
+#[derive(Debug)]
+pub struct Verifier {
+    shared: Arc<Shared>,
+    refresher: JoinHandle<()>,
+}
+
+/// Figures for monitoring.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct KeyStatus {
+    /// Keys in use. With none, all tokens are refused.
+    pub keys: usize,
+    /// Loads that have failed since the start.
+    pub failures: u64,
+}
+
+#[derive(Debug)]
+struct Shared {
+    settings: Settings,
+    state: Mutex<State>,
+    /// A token suggests that the issuer has new keys.
+    wanted: Notify,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    keys: Option<Arc<Keys>>,
+    /// When the last load began that succeeded.
+    loaded: Option<Instant>,
+    /// When each `kid` was first seen that no key has.
+    unknown: HashMap<Digest, Instant>,
+    failures: u64,
+}
+
+/// A set of keys with the tokens that it has verified, so that these are forgotten with it.
+#[derive(Debug)]
+struct Keys {
+    set: KeySet,
+    /// Of the set's text.
+    digest: Digest,
+    verified: Mutex<Verified>,
+}
+
+#[derive(Debug, Default)]
+struct Verified {
+    users: HashMap<Digest, EndUser>,
+    bytes: usize,
+}
+
+impl Verifier {
+    /// Begins to load keys. The settings must have passed [`Settings::check`].
+    pub fn start(settings: Settings, fetch: Fetch) -> Self {
+        crypto::install();
+        let shared = Arc::new(Shared {
+            settings,
+            state: Mutex::default(),
+            wanted: Notify::new(),
+        });
+        let refresher = tokio::spawn(refresh(Arc::clone(&shared), fetch));
+        Self { shared, refresher }
+    }
+
+    /// The end user that has this token.
+    ///
+    /// # Errors
+    /// Only [`TokenError::KeysUnavailable`] is worth another try with the same token.
+    pub fn verify(&self, token: &str) -> Result<EndUser, TokenError> {
+        let (keys, digest) = (self.shared.state.lock().usable(), digest_of(token));
+        let known = |keys: &Arc<Keys>| keys.verified.lock().users.get(&digest).cloned();
+        let user = if let Some(user) = keys.as_ref().and_then(known) {
+            user
+        } else {
+            let token = Token::parse(token, &self.shared.settings)?;
+            let keys = keys.ok_or(TokenError::KeysUnavailable)?;
+            let user = self.shared.verify(&token, &keys)?;
+            keys.verified.lock().insert(digest, user.clone());
+            user
+        };
+        if get_current_timestamp() >= user.expires {
+            return Err(TokenError::Expired);
+        }
+        Ok(user)
+    }
+
+    /// How the loading of keys goes.
+    pub fn status(&self) -> KeyStatus {
+        let state = self.shared.state.lock();
+        KeyStatus {
+            keys: state.usable().map_or(0, |keys| keys.set.keys.len()),
+            failures: state.failures,
+        }
+    }
+}
+
+impl Drop for Verifier {
+    fn drop(&mut self) {
+        self.refresher.abort();
+    }
+}
+
+impl Shared {
+    fn verify(&self, token: &Token<'_>, keys: &Arc<Keys>) -> Result<EndUser, TokenError> {
+        let error = match token.verify(&keys.set, &self.settings) {
+            Ok(user) => return Ok(user),
+            Err(error) => error,
+        };
+        // Some issuers give a new key the name of the old one, or none.
+        if matches!(error, TokenError::UnknownKey | TokenError::WrongSignature) {
+            self.wanted.notify_one();
+        }
+        let id = token.header.kid.as_deref().unwrap_or_default();
+        if error == TokenError::UnknownKey && !self.state.lock().is_missing(digest_of(id), keys) {
+            return Err(TokenError::KeysUnavailable);
+        }
+        Err(error)
+    }
+
+    /// Uses the keys of a document from now on, even if it lists none: so an issuer withdraws its last key.
+    fn replace(&self, Document { origin, text }: Document, begun: Instant) -> Result<(), String> {
+        let named = |reason| format!("{origin}: {reason}");
+        let (set, digest) = (KeySet::parse(&text).map_err(named)?, digest_of(&text));
+        let checked = set.check().map_err(named);
+        let mut state = self.state.lock();
+        state.loaded = Some(begun);
+        if state.keys.as_ref().is_none_or(|old| old.digest != digest) {
+            tracing::info!(
+                from = origin,
+                keys = set.keys.len(),
+                "loaded the keys for the tokens of end users"
+            );
+            state.keys = Some(Arc::new(Keys {
+                set,
+                digest,
+                verified: Mutex::default(),
+            }));
+        }
+        checked
+    }
+
+    /// Counts a failed load, and says what follows from it.
+    fn fail(&self, reason: &str) -> String {
+        let mut state = self.state.lock();
+        state.failures += 1;
+        let effect = match state.usable() {
+            Some(_) => "the last ones stay in use for up to 24 hours",
+            None => "all tokens are refused until that works",
+        };
+        format!("cannot load the keys for the tokens of end users, and {effect}: {reason}")
+    }
+}
+
+impl State {
+    fn usable(&self) -> Option<Arc<Keys>> {
+        let is_fresh = self.loaded?.elapsed() < KEYS_AGE_MAX;
+        let keys = self.keys.as_ref()?;
+        (is_fresh && !keys.set.keys.is_empty()).then(|| Arc::clone(keys))
+    }
+
+    /// Whether it is certain that the issuer lacks a key that is not in `tried`: it was asked after the key was first seen.
+    fn is_missing(&mut self, id: Digest, tried: &Arc<Keys>) -> bool {
+        if self.unknown.len() >= UNKNOWN_MAX {
+            self.unknown.clear();
+        }
+        let seen = *self.unknown.entry(id).or_insert_with(Instant::now);
+        self.loaded.is_some_and(|loaded| loaded > seen)
+            && self
+                .keys
+                .as_ref()
+                .is_some_and(|keys| Arc::ptr_eq(keys, tried))
+    }
+}
+
+impl Verified {
+    fn insert(&mut self, token: Digest, user: EndUser) {
+        if self.users.len() >= VERIFIED_MAX || self.bytes >= VERIFIED_BYTES_MAX {
+            *self = Self::default();
+        }
+        self.bytes += user.subject.len() + user.claims.as_deref().map_or(0, str::len);
+        self.users.insert(token, user);
+    }
+}
+
+fn digest_of(text: &str) -> Digest {
+    let mut bytes = Digest::default();
+    bytes.copy_from_slice(digest(&SHA256, text.as_bytes()).as_ref());
+    bytes
+}
+
+/// Loads the keys again and again. A problem is logged when it begins or changes.
+async fn refresh(shared: Arc<Shared>, fetch: Fetch) {
+    let is_file = matches!(shared.settings.keys, KeySource::File(_));
+    let (mut problem, mut retry_pause) = (None, REFRESH_PAUSE);
+    loop {
+        let begun = Instant::now();
+        let document = load(&shared.settings, &fetch).await;
+        let loaded = document.and_then(|document| shared.replace(document, begun));
+        let now = loaded.err().map(|reason| shared.fail(&reason));
+        match &now {
+            _ if now == problem => {}
+            Some(message) => tracing::warn!("{message}"),
+            None => tracing::info!("the keys for the tokens of end users can be loaded again"),
+        }
+        problem = now;
+        if is_file {
+            sleep(REFRESH_PAUSE).await;
+        } else if problem.is_some() {
+            sleep(retry_pause).await;
+            retry_pause = (retry_pause * 2).min(RETRY_PAUSE_MAX);
+        } else {
+            retry_pause = REFRESH_PAUSE;
+            sleep(REFRESH_PAUSE).await;
+            drop(timeout(REFRESH_EVERY, shared.wanted.notified()).await);
+        }
+    }
+}
