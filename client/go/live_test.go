@@ -7,8 +7,6 @@ import (
 	"iter"
 	"testing"
 	"time"
-
-	"github.com/coder/websocket"
 )
 
 // query is a live query whose loop takes one item each time that the test asks for one.
@@ -101,22 +99,20 @@ func TestSlowLoopGetsOnlyTheNewestReply(t *testing.T) {
 	q.ask().gets("199")
 }
 
-func TestNoLiveQueryIsBehindAnotherOne(t *testing.T) {
+func TestNoReplyIsDeliveredWhileItsMessageIsBeingStored(t *testing.T) {
 	node := newFakeNode(t)
 	client := clientOf(t, node)
-	one, first := begun(t, client, node)
-	two, second := begun(t, client, node)
-	second.reply("old")
-	one.ask()
-	// The reader needs some time between the two replies.
-	message := fmt.Appendf(nil, `[{"id":%d,"event":"reply","data":"new"}`, first.ID)
-	for range 20_000 {
-		message = append(message, `,{"id":0}`...)
-	}
-	message = fmt.Appendf(message, `,{"id":%d,"event":"reply","data":"new"}]`, second.ID)
-	equal(t, first.ws.Write(t.Context(), websocket.MessageText, message), nil)
-	one.gets("new")
-	two.ask().gets("new")
+	q, req := begun(t, client, node)
+	q.ask()
+	// This is deliver in the middle of a message, whose other replies are not stored yet.
+	link := client.cluster.current()
+	link.mu.Lock()
+	link.pending[req.ID].put(answer{Event: "reply", Data: []byte(`"new"`)})
+	time.Sleep(50 * time.Millisecond)
+	early := len(q.items)
+	link.mu.Unlock()
+	equal(t, early, 0)
+	q.gets("new")
 }
 
 func TestLiveQuerySubscribesAgainAndRepeatsNothing(t *testing.T) {

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use super::gofmt::{Member, comment, members};
 use super::model::{Argument, Command, Definition, Model, Shape, Type};
 use super::names::{Case, Scope};
-use super::text::{self, Escape, MARKER, comment_lines, emit};
+use super::text::{self, Escape, MARKER, emit};
 
 const KEYWORDS: &str = "break case chan const continue default defer else fallthrough for func go goto if import interface \
     map package range return select struct switch type var";
@@ -26,10 +27,13 @@ struct Go<'a> {
     tuples: BTreeSet<usize>,
 }
 
-/// A line of a struct or of a group of constants: its comment, and cells that gofmt aligns.
-struct Member {
-    help: String,
-    cells: Vec<String>,
+/// What the method of a command and its live query share.
+struct Signature {
+    method: String,
+    parameters: String,
+    /// An expression for the named arguments.
+    args: String,
+    reply: String,
 }
 
 pub(super) fn package(model: &Model) -> String {
@@ -117,8 +121,14 @@ func New(client *hostd.Client) *Client {{
             quote(&model.name)
         );
         let mut methods = Scope::new(&[METHODS]);
+        let mut reads = Vec::new();
         for command in &model.commands {
-            self.command(out, &methods.take(Case::GoPascal, &command.name), command);
+            let method = methods.take(Case::GoPascal, &command.name);
+            let signature = self.signature(out, method, command);
+            self.command(out, &signature, command);
+            if !command.writes {
+                reads.push((signature, &command.name));
+            }
         }
         for table in &model.tables {
             let types = format!("{}, {}", self.ty(&table.key), self.ty(&table.row));
@@ -140,9 +150,15 @@ func New(client *hostd.Client) *Client {{
                 &types,
             );
         }
+        // These come last, so that a command such as `live-find` keeps its name.
+        for (signature, name) in reads {
+            let method = methods.take(Case::GoPascal, &format!("live {name}"));
+            self.live_query(out, &method, &signature, name);
+        }
     }
 
-    fn command(&mut self, out: &mut String, method: &str, command: &Command) {
+    /// Writes the struct of the optional arguments, if there are any.
+    fn signature(&mut self, out: &mut String, method: String, command: &Command) -> Signature {
         self.imports.insert("context");
         let (options, required): (Vec<_>, Vec<_>) =
             command.arguments.iter().partition(|a| a.is_option());
@@ -155,11 +171,26 @@ func New(client *hostd.Client) *Client {{
         }
         let mut args = format!("typed.Args{{{}}}", entries.join(", "));
         if !options.is_empty() {
-            parameters.push(format!("options *{}", self.options(out, method, &options)));
+            let ty = self.options(out, &method, &options);
+            parameters.push(format!("options *{ty}"));
             args.push_str(".With(options)");
         }
         parameters.push("call ...hostd.CallOption".into());
+        Signature {
+            method,
+            parameters: parameters.join(", "),
+            args,
+            reply: self.reply(&command.reply),
+        }
+    }
 
+    fn command(&self, out: &mut String, signature: &Signature, command: &Command) {
+        let Signature {
+            method,
+            parameters,
+            args,
+            reply,
+        } = signature;
         let mut help = format!(
             "{method} calls the command {}. {}",
             command.name, command.help
@@ -176,7 +207,6 @@ func New(client *hostd.Client) *Client {{
         }
         emit!(out);
         comment(out, "", &help);
-        let reply = self.reply(&command.reply);
         let function = if command.writes { "Write" } else { "Read" };
         let call = format!(
             "typed.{function}[{reply}](ctx, c.plugin, {}, args, call)",
@@ -186,12 +216,27 @@ func New(client *hostd.Client) *Client {{
             Type::Unit => ("error".into(), format!("_, err := {call}\n\treturn err")),
             _ => (format!("({reply}, error)"), format!("return {call}")),
         };
+        emit!(out, "func (c *Client) {method}({parameters}) {results} {{");
+        emit!(out, "\targs := {args}\n\t{end}\n}}");
+    }
+
+    fn live_query(&mut self, out: &mut String, method: &str, read: &Signature, command: &str) {
+        self.imports.insert("iter");
+        let help = format!(
+            "{method} gives the reply of [Client.{}] now and whenever it changes, as [hostd.Client.Live] does.",
+            read.method
+        );
+        emit!(out);
+        comment(out, "", &help);
+        let (parameters, args, reply) = (&read.parameters, &read.args, &read.reply);
         emit!(
             out,
-            "func (c *Client) {method}({}) {results} {{",
-            parameters.join(", ")
+            "func (c *Client) {method}({parameters}) iter.Seq2[{reply}, error] {{
+\targs := {args}
+\treturn typed.Live[{reply}](ctx, c.plugin, {}, args, call)
+}}",
+            quote(command)
         );
-        emit!(out, "\targs := {args}\n\t{end}\n}}");
     }
 
     /// Writes the struct of a method's optional arguments, and returns its name.
@@ -391,22 +436,6 @@ fn structure(out: &mut String, ty: &str, fields: &[Member], has_secrets: bool) {
     }
 }
 
-/// gofmt aligns the lines between two comments.
-fn members(out: &mut String, members: &[Member]) {
-    for block in members.chunk_by(|_, next| comment_lines(&next.help).is_empty()) {
-        comment(out, "\t", &block[0].help);
-        let width = |column: usize| block.iter().map(|member| member.cells[column].len()).max();
-        let widths: Vec<_> = (0..block[0].cells.len()).filter_map(width).collect();
-        for member in block {
-            let cells = member.cells.iter().zip(&widths);
-            let cells: Vec<_> = cells
-                .map(|(cell, width)| format!("{cell:width$}"))
-                .collect();
-            emit!(out, "\t{}", cells.join(" ").trim_end());
-        }
-    }
-}
-
 fn tag(name: &str, is_secret: bool) -> String {
     let secret = if is_secret { " secret:\"\"" } else { "" };
     format!("`hostd:{}{secret}`", quote(name))
@@ -414,24 +443,4 @@ fn tag(name: &str, is_secret: bool) -> String {
 
 fn quote(text: &str) -> String {
     text::quote(text, Escape::EightDigits)
-}
-
-pub(super) fn comment(out: &mut String, indent: &str, text: &str) {
-    // gofmt would make curly quotes of doubled ones, move the definition of a link, and obey a build constraint.
-    let text = text
-        .replace('`', "")
-        .replace("''", "\"")
-        .replace("]:", "] :")
-        .replace("+build", "+ build");
-    let lines = comment_lines(&text);
-    for (index, line) in lines.iter().enumerate() {
-        // gofmt would make a heading of a paragraph of one line that ends with a word.
-        let is_last = lines.get(index + 1).is_none_or(String::is_empty);
-        let stop = if is_last && line.ends_with(char::is_alphanumeric) {
-            "."
-        } else {
-            ""
-        };
-        emit!(out, "{}", format!("{indent}// {line}{stop}").trim_end());
-    }
 }

@@ -5,6 +5,7 @@
 //! they are in the part `typed` of each client library. `in_plugin` has the same for calls from another plugin.
 
 mod go;
+mod gofmt;
 mod in_plugin;
 mod model;
 mod names;

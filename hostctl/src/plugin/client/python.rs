@@ -11,6 +11,8 @@ const KEYWORDS: &str = "False None True and as assert async await break class co
 /// The imported modules, and names that linters find ambiguous.
 const TAKEN: &str = "builtins collections dataclasses datetime enum hostd typed typing l I O";
 const STEP: &str = "    ";
+/// The indentation of a method's body.
+const BODY: &str = "        ";
 
 struct Python<'a> {
     model: &'a Model,
@@ -20,6 +22,19 @@ struct Python<'a> {
     /// The names of fields, methods and parameters. A method `list` hides that type in its class.
     members: BTreeSet<String>,
     imports: BTreeSet<&'static str>,
+}
+
+/// What the method of a command and its live query share.
+struct Signature {
+    /// Without `options`.
+    parameters: Vec<String>,
+    /// The statement that encodes the arguments, or nothing.
+    encoding: String,
+    /// The first arguments of `call` and `live` in `typed.Plugin`.
+    items: Vec<String>,
+    reply: String,
+    /// Sentences about the keywords and the rejections.
+    notes: String,
 }
 
 pub(super) fn source(model: &Model) -> String {
@@ -183,10 +198,25 @@ impl Python<'_> {
             quote(&model.name)
         );
         let mut methods = Scope::new(&[KEYWORDS, TAKEN]);
+        let mut reads = Vec::new();
         for command in &model.commands {
             let method = methods.take(Case::Snake, &command.name);
-            self.command(out, &method, command, !flavour.is_empty());
+            let signature = self.signature(command);
+            signature.command(out, &method, command, !flavour.is_empty());
+            if !command.writes {
+                reads.push((signature, method, &command.name));
+            }
         }
+        self.watches(out, &mut methods, flavour);
+        // These come last, so that a command such as `live-find` keeps its name.
+        for (signature, read, name) in reads {
+            let method = methods.take(Case::Snake, &format!("live {name}"));
+            signature.live_query(out, &method, &read, flavour);
+        }
+    }
+
+    fn watches(&mut self, out: &mut String, methods: &mut Scope, flavour: &str) {
+        let (model, text) = (self.model, self.builtin("str"));
         let from = format!("from_revision: {text} | None = None");
         let mut watch =
             |name: &str, subject: &str, parameters: &[String], item: String, arguments: String| {
@@ -197,7 +227,7 @@ impl Python<'_> {
                 let parameters = [&["self".into(), "*".into()], parameters].concat();
                 let close = format!(") -> typed.{flavour}Watch[typed.{item}]:");
                 emit!(out, "\n{}", list(STEP, STEP, &open, &parameters, &close));
-                docstring(out, "        ", &format!("Watches the {subject} `{name}`."));
+                docstring(out, BODY, &format!("Watches the {subject} `{name}`."));
                 emit!(
                     out,
                     "        return self._plugin.watch_{subject}({}, {arguments}, from_revision)",
@@ -231,7 +261,7 @@ impl Python<'_> {
         }
     }
 
-    fn command(&mut self, out: &mut String, method: &str, command: &Command, is_async: bool) {
+    fn signature(&mut self, command: &Command) -> Signature {
         let mut scope = Scope::new(&[KEYWORDS, TAKEN, "self options"]);
         let (mut parameters, mut options) = (vec!["self".to_owned()], vec!["*".to_owned()]);
         let (mut entries, mut notes) = (Vec::new(), Vec::new());
@@ -255,7 +285,6 @@ impl Python<'_> {
             ));
         }
         parameters.extend(options);
-        parameters.push("options: hostd.CallOptions | None = None".into());
         let errors = command.rejections.iter();
         let errors: Vec<_> = errors
             .map(|index| format!("`{}`", self.errors[*index]))
@@ -266,47 +295,25 @@ impl Python<'_> {
         );
 
         let reply = self.ty(&command.reply);
-        let (def, wait) = if is_async {
-            ("async def", "await ")
-        } else {
-            ("def", "")
-        };
-        let (open, close) = (format!("{def} {method}("), format!(") -> {reply}:"));
-        emit!(out, "\n{}", list(STEP, STEP, &open, &parameters, &close));
-        docstring(
-            out,
-            "        ",
-            &format!("{}\n\n{}", command.help, notes.join("\n")),
-        );
         let local = scope.take(Case::Snake, "arguments");
-        let arguments = if entries.is_empty() {
-            "{}"
+        let (encoding, arguments) = if entries.is_empty() {
+            (String::new(), "{}".into())
         } else {
-            emit!(
-                out,
-                "{}",
-                list("        ", STEP, &format!("{local} = {{"), &entries, "}")
-            );
-            &local
+            let open = format!("{local} = {{");
+            (list(BODY, STEP, &open, &entries, "}") + "\n", local)
         };
-        let result = if reply == "None" { "" } else { "return " };
-        let writes = if command.writes {
-            "writes=True"
-        } else {
-            "writes=False"
-        };
-        let items = [&quote(&command.name), arguments, &reply, "options", writes].map(String::from);
-        emit!(
-            out,
-            "{}",
-            list(
-                "        ",
-                STEP,
-                &format!("{result}{wait}self._plugin.call("),
-                &items,
-                ")"
-            )
-        );
+        Signature {
+            parameters,
+            encoding,
+            items: vec![
+                quote(&command.name),
+                arguments,
+                reply.clone(),
+                "options".into(),
+            ],
+            reply,
+            notes: notes.join("\n"),
+        }
     }
 
     /// The annotation of a parameter, and its default.
@@ -363,6 +370,46 @@ impl Python<'_> {
             ),
             Type::Named(index) => self.types[*index].clone(),
         }
+    }
+}
+
+impl Signature {
+    fn command(&self, out: &mut String, method: &str, command: &Command, is_async: bool) {
+        let (def, wait) = if is_async {
+            ("async def", "await ")
+        } else {
+            ("def", "")
+        };
+        self.head(
+            out,
+            &format!("{def} {method}("),
+            "Call",
+            &self.reply,
+            &command.help,
+        );
+        let result = if self.reply == "None" { "" } else { "return " };
+        let writes = if command.writes { "True" } else { "False" };
+        let items = [&self.items[..], &[format!("writes={writes}")]].concat();
+        let open = format!("{result}{wait}self._plugin.call(");
+        emit!(out, "{}", list(BODY, STEP, &open, &items, ")"));
+    }
+
+    fn live_query(&self, out: &mut String, method: &str, read: &str, flavour: &str) {
+        let result = format!("hostd.{flavour}Live[{}]", self.reply);
+        let help = format!("The reply of `{read}` now, and whenever it changes.");
+        self.head(out, &format!("def {method}("), "Live", &result, &help);
+        let open = "return self._plugin.live(";
+        emit!(out, "{}", list(BODY, STEP, open, &self.items, ")"));
+    }
+
+    /// Writes a method without its last statement.
+    fn head(&self, out: &mut String, open: &str, options: &str, result: &str, help: &str) {
+        let options = format!("options: hostd.{options}Options | None = None");
+        let parameters = [&self.parameters[..], &[options]].concat();
+        let close = format!(") -> {result}:");
+        emit!(out, "\n{}", list(STEP, STEP, open, &parameters, &close));
+        docstring(out, BODY, &format!("{help}\n\n{}", self.notes));
+        out.push_str(&self.encoding);
     }
 }
 

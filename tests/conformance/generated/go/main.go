@@ -42,6 +42,7 @@ func main() {
 	values(ctx, zoo.New(client))
 	arguments(ctx, zoo.New(client))
 	writes(ctx, zoo.New(client))
+	liveQueries(ctx, zoo.New(client))
 	olderClient(ctx, awkward.New(client))
 	withoutSchema(ctx, kv.New(client))
 }
@@ -131,11 +132,41 @@ func writes(ctx context.Context, z *zoo.Client) {
 	expect(hostd.EventPut, key, watched)
 }
 
+func liveQueries(ctx context.Context, z *zoo.Client) {
+	animal := zoo.Animal{House: "live", ID: math.MaxUint64, Diet: zoo.DietPlants, Keeper: zoo.Keeper{Name: "ada"}}
+	var seen []*zoo.Animal
+	for found, err := range z.LiveFind(ctx, animal.House, animal.ID) {
+		if seen = append(seen, must(found, err)); len(seen) == 3 {
+			break
+		} else if found == nil {
+			must(z.Admit(ctx, animal))
+		} else {
+			equal(z.Release(ctx, animal.House, animal.ID), nil)
+		}
+	}
+	equal(seen, []*zoo.Animal{nil, &animal, nil})
+
+	equal(must(first(z.LiveDescribe(ctx, "a", &zoo.DescribeOptions{Loud: true}))), "[97] None None None true")
+	_, err := first(z.LiveEchoOrigin(ctx, zoo.Origin{}))
+	equal(strings.Contains(err.Error(), "set exactly one"), true)
+}
+
+func first[T any](items iter.Seq2[T, error]) (T, error) {
+	for item, err := range items {
+		return item, err
+	}
+	panic("the live query has no item")
+}
+
 func olderClient(ctx context.Context, older *awkward.Client) {
 	equal(must(older.Find(ctx, "a/b", math.MaxUint64, hostd.WithPlugin("zoo"))), &awkward.FindReply{ID: math.MaxUint64})
+	// The command live-find has the name LiveFind.
+	equal(must(first(older.LiveFind2(ctx, "a/b", math.MaxUint64, hostd.WithPlugin("zoo")))), &awkward.FindReply{ID: math.MaxUint64})
 	equal(must(older.List(ctx, []string{"a"}, []uint16{7}, hostd.WithPlugin("zoo")))[0].V1, 7)
 	_, err := older.EchoOrigin(ctx, awkward.EchoOriginOrigin{Zoo: typed.Some("a")}, hostd.WithPlugin("zoo"))
 	equal(errors.Is(err, typed.ErrMismatch) && strings.Contains(err.Error(), `unknown variant "zoo"`), true)
+	_, err = first(older.LiveEchoOrigin(ctx, awkward.EchoOriginOrigin{Zoo: typed.Some("a")}, hostd.WithPlugin("zoo")))
+	equal(errors.Is(err, typed.ErrMismatch), true)
 }
 
 func withoutSchema(ctx context.Context, k *kv.Client) {

@@ -111,10 +111,28 @@ async def writes(z: zoo.ZooClient, concurrent: zoo.AsyncZooClient) -> None:
                 raise AssertionError(other)
 
 
+async def live_queries(z: zoo.ZooClient, concurrent: zoo.AsyncZooClient) -> None:
+    keeper = zoo.Keeper(name="ada", phone="555")
+    animal = zoo.Animal(house="live", id=MOST, diet=zoo.Diet.PLANTS, keeper=keeper, chip="7")
+    with z.live_find("live", MOST) as found:
+        assert next(found).value is None
+        z.admit(animal)
+        assert next(found).value == animal
+    async with concurrent.live_find("live", MOST, options={"timeout": 60}) as updates:
+        await concurrent.release("live", MOST)
+        assert (await anext(updates)).value is None
+    with z.live_describe("a", loud=True) as described:
+        assert next(described).value == "[97] None None None true"
+
+
 def older_client(older: awkward.AwkwardClient) -> None:
     assert older.find("a/b", MOST) == awkward.FindReply(id=MOST)
     with raises(typed.MismatchError, "unknown variant 'zoo'"):
         older.echo_origin(awkward.EchoOriginOriginZoo("a"))
+    with raises(typed.MismatchError, "unknown variant 'zoo'"):
+        next(older.live_echo_origin(awkward.EchoOriginOriginZoo("a")))
+    # The command live-find has the name live_find.
+    assert next(older.live_find2("a/b", MOST)).value == awkward.FindReply(id=MOST)
 
 
 def without_schema(k: kv.KvClient) -> None:
@@ -128,6 +146,7 @@ async def main() -> None:
         arguments(zoo.ZooClient(client))
         async with hostd.AsyncClient(timeout=60) as async_client:
             await writes(zoo.ZooClient(client), zoo.AsyncZooClient(async_client))
+            await live_queries(zoo.ZooClient(client), zoo.AsyncZooClient(async_client))
         older_client(awkward.AwkwardClient(client, "zoo"))
         without_schema(kv.KvClient(client))
 

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::super::go::{comment, package};
+use super::super::go::package;
+use super::super::gofmt::comment;
 use super::super::model::{Command, Definition, Model, Shape, Type};
 use super::super::names::{Case, Scope};
 use super::super::text::{self, Escape, MARKER, emit};
