@@ -21,6 +21,18 @@ struct TypeScript<'a> {
     errors: Vec<String>,
 }
 
+/// What the method of a command and its live query share.
+struct Signature {
+    name: String,
+    /// Without the options.
+    parameters: Vec<String>,
+    /// The interface with the optional arguments, if there are any.
+    options: Option<String>,
+    /// The properties of the named arguments.
+    entries: Vec<String>,
+    help: String,
+}
+
 pub(super) fn source(model: &Model) -> String {
     let mut scope = Scope::new(&[GLOBALS]);
     let client = scope.take(Case::Pascal, &model.client_name());
@@ -137,14 +149,21 @@ impl TypeScript<'_> {
 
     fn client(&mut self, out: &mut String, class: &str) {
         let model = self.model;
-        let (mut body, mut methods) = (String::new(), Scope::new(&[PROPERTIES]));
+        let (mut body, mut methods) = (String::new(), Scope::new(&[PROPERTIES, "live"]));
+        let mut queries = String::new();
         for command in &model.commands {
-            self.command(
-                &mut body,
-                out,
-                &methods.take(Case::Camel, &command.name),
-                command,
-            );
+            let name = methods.take(Case::Camel, &command.name);
+            let signature = self.signature(out, name, command);
+            self.method(&mut body, &signature, command);
+            if !command.writes {
+                self.live_query(&mut queries, &signature, command);
+            }
+        }
+        if !queries.is_empty() {
+            emit!(body);
+            let help = "The read commands as live queries: each gives its reply now, and whenever it changes.";
+            comment(&mut body, STEP, help);
+            emit!(body, "  readonly live = {{\n{queries}  }};");
         }
         let mut watch = |name: &str, subject: &str, options: &str, item: &str, types: &[&Type]| {
             let open = format!("{}(", methods.take(Case::Camel, &format!("watch {name}")));
@@ -226,14 +245,13 @@ impl TypeScript<'_> {
         emit!(out, "  }}\n{body}}}");
     }
 
-    /// Writes the method to `out`, and the interface of its optional arguments to `interfaces`.
-    fn command(
+    /// Writes the interface of the optional arguments to `interfaces`.
+    fn signature(
         &mut self,
-        out: &mut String,
         interfaces: &mut String,
-        method: &str,
+        method: String,
         command: &Command,
-    ) {
+    ) -> Signature {
         let mut locals = Scope::new(&[KEYWORDS, "args options typed"]);
         let mut properties = Scope::new(&[PROPERTIES, "key signal stale timeoutMs"]);
         let (mut parameters, mut entries, mut optional) = (Vec::new(), Vec::new(), String::new());
@@ -270,9 +288,8 @@ impl TypeScript<'_> {
                 ),
             });
         }
-        let mut options = "hostd.RequestOptions".to_owned();
-        if !optional.is_empty() {
-            options = self.scope.take(Case::Pascal, &format!("{method} options"));
+        let options = (!optional.is_empty()).then(|| {
+            let options = self.scope.take(Case::Pascal, &format!("{method} options"));
             emit!(
                 interfaces,
                 "\n/** The optional arguments of `{method}`, and the options of any call. */"
@@ -281,8 +298,8 @@ impl TypeScript<'_> {
                 interfaces,
                 "export interface {options} extends hostd.RequestOptions {{\n{optional}}}"
             );
-        }
-        parameters.push(format!("options: {options} = {{}}"));
+            options
+        });
 
         let mut help = command.help.clone();
         let errors = command.rejections.iter();
@@ -295,40 +312,69 @@ impl TypeScript<'_> {
                 errors.join(", ")
             );
         }
+        Signature {
+            name: method,
+            parameters,
+            options,
+            entries,
+            help,
+        }
+    }
+
+    fn method(&self, out: &mut String, signature: &Signature, command: &Command) {
         emit!(out);
-        comment(out, STEP, &help);
+        comment(out, STEP, &signature.help);
         let reply = if command.reply == Type::Unit {
             "void".into()
         } else {
             self.ty(&command.reply)
         };
-        let (open, close) = (
-            format!("async {method}("),
-            format!("): Promise<{reply}> {{"),
-        );
+        let options = signature.options.as_deref();
+        let parameters = signature.parameters_with(options.unwrap_or("hostd.RequestOptions"));
+        let open = format!("async {}(", signature.name);
+        let close = format!("): Promise<{reply}> {{");
         emit!(out, "{}", list(STEP, STEP, &open, &parameters, &close));
-        let args = if entries.is_empty() {
+        let helper = if command.writes { "write" } else { "read" };
+        self.body(out, "    ", helper, signature, command);
+        emit!(out, "  }}");
+    }
+
+    /// Writes a property of `live`.
+    fn live_query(&self, out: &mut String, signature: &Signature, command: &Command) {
+        comment(out, "    ", &signature.help);
+        let parameters = match &signature.options {
+            Some(all) => {
+                signature.parameters_with(&format!("Omit<{all}, \"key\" | \"timeoutMs\">"))
+            }
+            None => signature.parameters_with("hostd.LiveOptions"),
+        };
+        let open = format!("{}: (", signature.name);
+        let close = format!("): hostd.Live<{}> => {{", self.ty(&command.reply));
+        emit!(out, "{}", list("    ", STEP, &open, &parameters, &close));
+        self.body(out, "      ", "live", signature, command);
+        emit!(out, "    }},");
+    }
+
+    /// Writes the statements that pass a command to the method `helper` of `typed.Plugin`.
+    fn body(
+        &self,
+        out: &mut String,
+        indent: &str,
+        helper: &str,
+        signature: &Signature,
+        command: &Command,
+    ) {
+        let args = if signature.entries.is_empty() {
             "{}"
         } else {
-            emit!(
-                out,
-                "{}",
-                list("    ", STEP, "const args = { ", &entries, " };")
-            );
+            let args = list(indent, STEP, "const args = { ", &signature.entries, " };");
+            emit!(out, "{args}");
             "args"
         };
-        let open = format!(
-            "return this.#plugin.{}(",
-            if command.writes { "write" } else { "read" }
-        );
-        let items = [
-            &quote(&command.name),
-            args,
-            &self.codec(&command.reply),
-            "options",
-        ]
-        .map(String::from);
-        emit!(out, "{}\n  }}", list("    ", STEP, &open, &items, ");"));
+        let open = format!("return this.#plugin.{helper}(");
+        let (name, codec) = (quote(&command.name), self.codec(&command.reply));
+        let items = [name, args.into(), codec, "options".into()];
+        emit!(out, "{}", list(indent, STEP, &open, &items, ");"));
     }
 
     fn ty(&self, ty: &Type) -> String {
@@ -382,6 +428,14 @@ impl TypeScript<'_> {
         } else {
             format!("typed.{name}({})", parts.join(", "))
         }
+    }
+}
+
+impl Signature {
+    fn parameters_with(&self, options: &str) -> Vec<String> {
+        let mut parameters = self.parameters.clone();
+        parameters.push(format!("options: {options} = {{}}"));
+        parameters
     }
 }
 

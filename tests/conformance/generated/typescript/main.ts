@@ -86,10 +86,25 @@ async function writes(zoo: ZooClient): Promise<void> {
   assert.deepEqual(events, [["present", key, row], ["synced", false, false], ["delete", key, false], ["put", key, row]]);
 }
 
+async function liveQueries(zoo: ZooClient): Promise<void> {
+  const animal: Animal = { house: "live", id: MOST, diet: "plants", keeper: { name: "ada", phone: "555" }, chip: "7" };
+  const seen: (Animal | undefined)[] = [];
+  for await (const found of zoo.live.find("live", MOST)) {
+    if (seen.push(found) === 3) break;
+    await (found ? zoo.release("live", MOST) : zoo.admit(animal));
+  }
+  assert.deepEqual(seen, [undefined, animal, undefined]);
+
+  const described = zoo.live.describe("a", { loud: true });
+  assert.equal(await new Promise((resolve, reject) => described.subscribe(resolve, reject)), "[97] None None None true");
+  described.close();
+}
+
 async function olderClient(older: AwkwardClient): Promise<void> {
   assert.deepEqual(await older.find("a/b", MOST), { id: MOST });
   const isUnknown = (error: unknown) => error instanceof MismatchError && error.message.includes('unknown variant "zoo"');
   await assert.rejects(older.echoOrigin({ kind: "zoo", value: "a" }), isUnknown);
+  await assert.rejects(older.live.echoOrigin({ kind: "zoo", value: "a" })[Symbol.asyncIterator]().next(), isUnknown);
 }
 
 async function withoutSchema(kv: KvClient): Promise<void> {
@@ -101,6 +116,7 @@ const client = await connect({ timeoutMs: 60_000 });
 await values(new ZooClient(client));
 await arguments_(new ZooClient(client));
 await writes(new ZooClient(client));
+await liveQueries(new ZooClient(client));
 await olderClient(new AwkwardClient(client, "zoo"));
 await withoutSchema(new KvClient(client));
 await client.close();
