@@ -10,8 +10,10 @@ pub(crate) const ENVELOPE_BYTES: usize = 64 << 10;
 /// are closed with a reason.
 #[derive(Clone, Debug)]
 pub struct Limits {
-    /// Connections of clients over TCP, and as many over QUIC. Too many of one kind do not keep out the other.
+    /// Connections of clients over TCP. Each is an open file, and so are up to 96 more that are being refused or closed.
     pub connections_max: usize,
+    /// Connections of clients over QUIC, which need far more memory. Too many of one kind do not keep out the other.
+    pub quic_connections_max: usize,
     /// Bytes of memory for clients: requests from their first byte on, answers until they are read, transactions,
     /// watches and subscriptions.
     pub memory_bytes_max: usize,
@@ -43,7 +45,8 @@ impl Default for Limits {
         let arguments = hostd_protocol::Limits::info("arguments_bytes_max");
         let arguments = arguments.map_or(0, |info| info.max);
         Self {
-            connections_max: 4_096,
+            connections_max: 32_768,
+            quic_connections_max: 4_096,
             memory_bytes_max: 384 << 20,
             calls_max: 16_384,
             request_bytes_max: arguments as usize + ENVELOPE_BYTES,

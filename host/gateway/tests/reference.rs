@@ -301,7 +301,13 @@ fn what_clients_may_take_is_as_the_table_says() {
                 "KEPT_BYTES_MAX",
             )],
         ),
-        ("connections", vec![limits.connections_max as u64; 2]),
+        (
+            "connections",
+            vec![
+                limits.connections_max as u64,
+                limits.quic_connections_max as u64,
+            ],
+        ),
         (
             "a request",
             vec![
@@ -371,6 +377,13 @@ fn what_clients_may_take_is_as_the_table_says() {
         (
             "watches and blocked calls of a WebSocket",
             vec![gateway("socket/requests", "LASTING_MAX")],
+        ),
+        (
+            "live queries of a WebSocket or a QUIC stream",
+            vec![
+                gateway("call/live", "QUERIES_MAX"),
+                gateway("call/live", "CALL_BYTES_MAX"),
+            ],
         ),
         ("a silent WebSocket", vec![ms(limits.stall_timeout); 2]),
         (

@@ -3,11 +3,11 @@
 use hostd_gateway::Limits;
 use rustix::process::{Resource, getrlimit, setrlimit};
 
-/// Connections to other members, database files, logs.
-const OWN_FILES: u64 = 128;
+/// Files that the connections of clients always leave: for databases, logs, the outbox, and clients that are being refused.
+const RESERVED_MIN: usize = 256;
 
-/// Raises the limit to what the system allows: the usual one, 1024, is made for programs that use `select`. Warns if that
-/// is less than the connections need that clients may make.
+/// Raises the limit to what the system allows: the usual one, 1024, is made for programs that use `select`. Logs it if that
+/// is too few for all connections that clients may make.
 pub fn raise_limit() {
     let mut limit = getrlimit(Resource::Nofile);
     let hard = limit.maximum;
@@ -17,14 +17,42 @@ pub fn raise_limit() {
             tracing::debug!(%error, "the limit of open files cannot be raised");
         }
     }
-    let allowed = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-    let needed = Limits::default().connections_max as u64 + OWN_FILES;
-    if allowed < needed {
-        tracing::warn!(
-            allowed,
-            needed,
-            "this process may open fewer files than client connections can need, so connections can fail; raise the limit: \
+    let connections = connections_max();
+    if connections < Limits::default().connections_max {
+        tracing::info!(
+            open_files = allowed(),
+            connections,
+            "the limit of open files allows fewer TCP connections of clients than usual; for more, raise it to 65536: \
              LimitNOFILE= in a systemd unit, --ulimit nofile= for a container, or ulimit -n"
         );
+    }
+}
+
+/// How many TCP connections clients may have, so that the node can still open its own files.
+pub(crate) fn connections_max() -> usize {
+    connections_within(allowed())
+}
+
+fn allowed() -> usize {
+    let allowed = getrlimit(Resource::Nofile).current;
+    allowed.map_or(usize::MAX, |files| files.try_into().unwrap_or(usize::MAX))
+}
+
+fn connections_within(files: usize) -> usize {
+    let connections = files.saturating_sub(RESERVED_MIN.max(files / 8));
+    // Also with very few files, a node is of use to some clients.
+    let connections = connections.max(files / 8);
+    connections.min(Limits::default().connections_max)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clients_leave_files_for_the_node() {
+        let files = [256, 1_024, 16_384, 37_447, 37_448, usize::MAX];
+        let connections = [32, 768, 14_336, 32_767, 32_768, 32_768];
+        assert_eq!(files.map(connections_within), connections);
     }
 }

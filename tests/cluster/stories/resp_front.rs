@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use cluster_tests::{Cluster, PATIENCE, wait_for};
 
+use crate::shares::{PLACES, start_with_few_files};
 use crate::support::{Resp, command, http, story, story_with};
 
 /// Starts node 1 again with more flags.
@@ -467,9 +468,9 @@ fn hostile_clients_use_bounded_memory_and_delay_no_others() {
 /// More connections than a node accepts. All of them send requests.
 #[test]
 fn a_client_with_many_requests_does_not_block_others() {
-    const CONNECTIONS: usize = 6_000;
-    story(1, |cluster| {
-        let address = cluster.address(1)?;
+    const CONNECTIONS: usize = 2 * PLACES;
+    story(0, |cluster| {
+        let address = start_with_few_files(cluster)?;
         let ping = |stream: &mut TcpStream| {
             let mut answer = [0; 7];
             stream.write_all(b"PING\r\n")?;
@@ -491,8 +492,8 @@ fn a_client_with_many_requests_does_not_block_others() {
         events.write_all(b"GET /v1/watch/kv HTTP/1.1\r\nHost: localhost\r\n\r\n")?;
         for _ in 0..50 {
             // Some have lost their connections to other clients.
-            let left = talkers.iter_mut().rev().take(1_000);
-            ensure!(left.filter_map(|stream| ping(stream).ok()).count() > 900);
+            let left = talkers.iter_mut().rev().take(500);
+            ensure!(left.filter_map(|stream| ping(stream).ok()).count() > 450);
             ensure!(Resp::to(cluster, 1)?.ask(&["PING"])? == "+PONG");
             ensure!(http::get(&address, "/livez")?.status == 200);
         }

@@ -160,12 +160,24 @@ fn unfinished_uploads_do_not_block_other_clients() {
     });
 }
 
+/// The connections that [`start_with_few_files`] allows.
+pub(crate) const PLACES: usize = 768;
+
+/// Starts node 1 with the limit of open files that many systems have by default.
+pub(crate) fn start_with_few_files(cluster: &mut Cluster) -> Result<String> {
+    let mut launch = cluster.launch(1)?;
+    let words = ["sh", "-c", "ulimit -n 1024 && exec \"$@\"", "sh"];
+    launch.through = words.map(String::from).into();
+    cluster.start(launch)?;
+    cluster.wait_voters(1)?;
+    cluster.address(1)
+}
+
 /// Busy connections use all places.
 #[test]
 fn a_node_without_free_connections_still_answers_status() {
-    const PLACES: usize = 4_096;
-    story(1, |cluster| {
-        let address = cluster.address(1)?;
+    story(0, |cluster| {
+        let address = start_with_few_files(cluster)?;
         let mut busy = Vec::new();
         for _ in 0..PLACES {
             let mut client = Resp::connect(&address)?;

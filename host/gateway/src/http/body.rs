@@ -128,6 +128,10 @@ impl HttpBody for CountedBody {
                 ended => return Poll::Ready(ended),
             };
             match frame.into_data() {
+                // A small event never waits here. Counting it would make the reaper look at every subscriber.
+                Ok(data) if self.waits == 0 && data.len() <= PIECE_BYTES => {
+                    return Poll::Ready(Some(Ok(Frame::data(data))));
+                }
                 Ok(data) => {
                     // The size of an event stream is not known before: each event is counted when it is there.
                     let more = data.len().saturating_sub(self.waits);

@@ -7,6 +7,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use axum::Router;
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use hyper::Request;
 use hyper::body::Incoming;
@@ -67,7 +68,8 @@ impl Frontend {
                 upgrade: Arc::clone(&upgrade),
                 peer,
             };
-            self.converse(stream, connection, limits, stop).await;
+            // Boxed, so that a WebSocket does not keep its memory.
+            Box::pin(self.converse(stream, connection, limits, stop)).await;
             let upgrade = upgrade.lock().take();
             // On this task, which has the connection's permit, and which a stopping node waits for.
             if let Some(Upgrade { granted, serve }) = upgrade
@@ -76,7 +78,10 @@ impl Frontend {
             {
                 // Without the time limits of HTTP.
                 let stream = parts.io.into_inner().into_inner().stream;
-                serve(stream, parts.read_buf).await;
+                // A copy, because these few bytes would keep the whole buffer of HTTP.
+                let begun = Bytes::copy_from_slice(&parts.read_buf);
+                drop(parts.read_buf);
+                serve(stream, begun).await;
             }
         })
     }

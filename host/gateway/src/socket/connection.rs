@@ -140,6 +140,10 @@ impl<'a, 'w, S: Service> Connection<'a, 'w, S> {
             }
             self.client.permit.keep_while(&mut self.busy, !is_quiet);
             if !moved {
+                // Most subscribers are idle most of the time.
+                if !self.requests.is_running() {
+                    self.wire.free_buffers();
+                }
                 return Ok(());
             }
             if !has_time() {

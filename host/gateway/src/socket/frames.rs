@@ -94,6 +94,13 @@ impl Decoder {
         self.input.extend_from_slice(bytes);
     }
 
+    /// Frees the buffer if it is empty.
+    pub(super) fn free_buffer(&mut self) {
+        if self.input.is_empty() {
+            self.input = BytesMut::new();
+        }
+    }
+
     /// Bytes of a message that has not arrived in full.
     pub(super) fn unfinished_bytes(&self) -> usize {
         self.message.len()

@@ -1,6 +1,7 @@
 //! Settles who the client is, and checks that this stays true.
 
 use std::future::poll_fn;
+use std::sync::Arc;
 use std::task::Poll;
 
 use tokio::time::{sleep, timeout};
@@ -10,6 +11,7 @@ use super::frames::{Close, CloseCode};
 use super::message::{Incoming, Message};
 use super::request::Op;
 use super::wire::{Ended, Wire};
+use crate::admission::ConnectionPermit;
 use crate::auth::audit_refusal;
 use crate::context::Shared;
 use crate::login::{self, Login, WRONG_PAUSE};
@@ -29,6 +31,8 @@ pub(super) struct Identity {
 pub(super) struct Hello {
     pub(super) id: u64,
     pub(super) identity: Identity,
+    /// Counts what the client uses.
+    pub(super) permit: Arc<ConnectionPermit>,
     /// Its message, which may have further requests.
     pub(super) message: Message,
 }
@@ -58,10 +62,13 @@ pub(super) async fn hello<S: Service>(
         _ => Err(Refused::unauthenticated(HELLO_FIRST)),
     });
     let has_secret = matches!(secret, Ok(Some(_)));
-    match secret.and_then(|secret| identify(&shared.service, login, secret)) {
-        Ok(identity) => Ok(Hello {
+    let log_in = || identify(&shared.service, login.clone(), secret.clone()?);
+    let identity = login::waiting_for_keys(log_in).await;
+    match identity.and_then(|identity| Ok((wire.count_for(&identity.caller)?, identity))) {
+        Ok((permit, identity)) => Ok(Hello {
             id,
             identity,
+            permit,
             message,
         }),
         Err(refused) => {

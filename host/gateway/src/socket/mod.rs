@@ -54,6 +54,7 @@ pub(crate) async fn serve<S: Service>(
         Ok(Hello {
             id,
             identity,
+            permit,
             message,
         }) => {
             let caller = &identity.caller;
@@ -61,7 +62,7 @@ pub(crate) async fn serve<S: Service>(
             let client = Client {
                 shared,
                 caller,
-                permit,
+                permit: &permit,
             };
             let barrier = Barrier::default();
             let mut connection =

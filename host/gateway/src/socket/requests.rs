@@ -66,6 +66,11 @@ impl<'a, S: Service> Requests<'a, S> {
             && self.live.as_ref().is_none_or(|live| live.is_empty())
     }
 
+    /// Whether an answer is expected soon.
+    pub(super) fn is_running(&self) -> bool {
+        !self.running.is_empty()
+    }
+
     /// Answers the `hello` that was accepted.
     pub(super) fn greet(&mut self, id: u64) {
         self.run(id, Request::Hello, self.permit().begin_vital(0));

@@ -11,9 +11,12 @@ use tokio::io::ReadBuf;
 
 use super::frames::{Close, CloseCode, Decoder, Received, encode_ping, encode_pong, encode_text};
 use super::message::Message;
+use crate::Caller;
 use crate::Limits;
 use crate::admission::{BUSY, Backlog, ConnectionPermit, FREE_BYTES, MemoryPermit, counted};
+use crate::login::permit_of;
 use crate::output::{Output, linger};
+use crate::refused::Refused;
 use crate::tcp_client::Io;
 
 /// Bytes that are read at a time.
@@ -45,7 +48,7 @@ impl From<Close> for Ended {
 /// A connection's stream.
 pub(super) struct Wire<'a> {
     limits: &'a Limits,
-    permit: &'a Arc<ConnectionPermit>,
+    permit: Arc<ConnectionPermit>,
     stream: Box<dyn Io>,
     decoder: Decoder,
     /// Bytes have arrived since [`Self::take_heard`].
@@ -67,13 +70,13 @@ impl<'a> Wire<'a> {
         stream: Box<dyn Io>,
         begun: &[u8],
         limits: &'a Limits,
-        permit: &'a Arc<ConnectionPermit>,
+        permit: &Arc<ConnectionPermit>,
     ) -> Self {
         let mut decoder = Decoder::default();
         decoder.push(begun);
         Self {
             limits,
-            permit,
+            permit: Arc::clone(permit),
             stream,
             decoder,
             heard: false,
@@ -84,6 +87,17 @@ impl<'a> Wire<'a> {
             output: Output::new(permit),
             unread: MemoryPermit::new(permit),
         }
+    }
+
+    /// After `hello`: counts for its client from now on, and returns the client's permit.
+    pub(super) fn count_for(&mut self, caller: &Caller) -> Result<Arc<ConnectionPermit>, Refused> {
+        let permit = permit_of(caller, &self.permit)?;
+        self.arriving = MemoryPermit::new(&permit);
+        self.rest = Backlog::new(&permit);
+        self.output.move_to(&permit);
+        self.unread = MemoryPermit::new(&permit);
+        self.permit = Arc::clone(&permit);
+        Ok(permit)
     }
 
     /// The next message among the bytes that were read, which may have `bytes_max`. Pings are answered.
@@ -105,7 +119,7 @@ impl<'a> Wire<'a> {
             return Err(Close::new(CloseCode::Again, BUSY).into());
         }
         Ok(text.map(|text| {
-            let memory = replace(&mut self.arriving, MemoryPermit::new(self.permit));
+            let memory = replace(&mut self.arriving, MemoryPermit::new(&self.permit));
             Message::new(text, memory)
         }))
     }
@@ -133,6 +147,13 @@ impl<'a> Wire<'a> {
         self.decoder = Decoder::default();
         self.arriving.force(0);
         self.rest.set(0, 0);
+    }
+
+    /// Frees the buffers that are empty.
+    pub(super) fn free_buffers(&mut self) {
+        self.batch.shrink_to_fit();
+        self.output.free_buffer();
+        self.decoder.free_buffer();
     }
 
     /// Whether bytes have arrived since the last call.

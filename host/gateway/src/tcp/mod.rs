@@ -20,6 +20,7 @@ use hostd_protocol::enroll::ALPN_ENROLL;
 use parking_lot::RwLock;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::rustls::server::Acceptor;
@@ -27,7 +28,7 @@ use tokio_rustls::rustls::{self, ServerConfig};
 use tokio_rustls::server::TlsStream;
 use tracing::{debug, info, warn};
 
-use crate::admission::Transport;
+use crate::admission::{Transport, VISITORS_MAX};
 use crate::auth::audit_refusal;
 use crate::context::Shared;
 use crate::tcp_client::{Io, TcpClient};
@@ -42,6 +43,9 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// Time for which a connection beyond the limit may stay. That is enough for a health check.
 const VISIT_MAX: Duration = Duration::from_secs(5);
+
+/// Connections that are accepted beyond all limits, while those that they replace are being closed.
+const CLOSING_MAX: usize = 32;
 
 /// What RESP and HTTP clients must use at least.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -165,6 +169,12 @@ pub(crate) async fn accept<S: Service>(listener: TcpFrontend, shared: Arc<Shared
         require,
     } = listener;
     let mut stop = shared.stop.clone();
+    // A burst of clients must not take the files that the log needs. It waits in the listen queue.
+    let files_max = shared
+        .limits
+        .connections_max
+        .saturating_add(VISITORS_MAX + CLOSING_MAX);
+    let files = Arc::new(Semaphore::new(files_max.min(Semaphore::MAX_PERMITS)));
     let server = Arc::new(Server {
         http: http::Frontend::new(&shared),
         resp: resp::Frontend::default(),
@@ -172,14 +182,21 @@ pub(crate) async fn accept<S: Service>(listener: TcpFrontend, shared: Arc<Shared
         require,
     });
     loop {
-        let accepted = tokio::select! {
-            accepted = listener.accept() => accepted,
+        // The semaphore is never closed.
+        let next = async {
+            (
+                Arc::clone(&files).acquire_owned().await.ok(),
+                listener.accept().await,
+            )
+        };
+        let (file, accepted) = tokio::select! {
+            next = next => next,
             _ = stop.wait_for(|stop| *stop) => return,
         };
         match accepted {
             Ok((stream, from)) => {
                 let tls = tls.read().clone();
-                tokio::spawn(serve(stream, from, tls, Arc::clone(&server)));
+                tokio::spawn(serve(stream, from, tls, Arc::clone(&server), file));
             }
             Err(error) => {
                 warn!(%error, "a connection could not be accepted");
@@ -189,7 +206,13 @@ pub(crate) async fn accept<S: Service>(listener: TcpFrontend, shared: Arc<Shared
     }
 }
 
-async fn serve<S: Service>(stream: Stream, from: SocketAddr, tls: Tls, server: Arc<Server<S>>) {
+async fn serve<S: Service>(
+    stream: Stream,
+    from: SocketAddr,
+    tls: Tls,
+    server: Arc<Server<S>>,
+    _file: Option<OwnedSemaphorePermit>,
+) {
     let shared = &server.shared;
     let permit = shared.load.permit(from.ip(), Transport::Tcp);
     let _alive = shared.alive.clone();
@@ -228,45 +251,11 @@ async fn negotiate<S: Service>(mut stream: Stream, peer: TcpClient, tls: Tls, se
     };
     match protocol {
         Protocol::Tls => {
-            let stream = Prefixed::new(prefix, stream);
-            let handshake = timeout(shared.limits.handshake_timeout, tls.accept(stream));
-            let (mut stream, enrolls) = match handshake.await {
-                Ok(Ok(accepted)) => accepted,
-                Ok(Err(error)) if is_about_certificate(&error) => return note(&error.to_string()),
-                Ok(Err(error)) => return debug!(%from, %error, "TLS handshake failed"),
-                Err(_) => return debug!(%from, "TLS handshake took too long"),
-            };
-            if enrolls {
-                return enroll::serve(stream, &peer, shared).await;
+            // Boxed because it is large, and only needed until the first request.
+            let secured = Box::pin(secure(Prefixed::new(prefix, stream), peer, tls, shared)).await;
+            if let Some((protocol, prefix, stream, peer)) = secured {
+                dispatch(protocol, prefix, stream, peer, server).await;
             }
-            let leaf = stream
-                .get_ref()
-                .1
-                .peer_certificates()
-                .and_then(|chain| chain.first());
-            let certificate = match leaf.map(|leaf| Identity::from_certificate(leaf)) {
-                None => None,
-                Some(Ok(Identity::Client { name })) => {
-                    let issued = leaf.and_then(|leaf| issued_at(leaf).ok());
-                    Some(Caller::certified(&name, issued.unwrap_or(0), from))
-                }
-                Some(Ok(node @ Identity::Node { .. })) => {
-                    return note(&format!("the client uses a node's certificate: {node}"));
-                }
-                Some(Err(error)) => return note(&error.to_string()),
-            };
-            let detected = tokio::select! {
-                detected = timeout(time_limit, detect_protocol(&mut stream, &shared.limits)) => detected,
-                _ = stop.wait_for(|stop| *stop) => return,
-            };
-            let Ok(Ok((protocol, prefix))) = detected else {
-                return debug!(%from, "connection closed: the client sent nothing");
-            };
-            let peer = TcpClient {
-                certificate,
-                ..peer
-            };
-            dispatch(protocol, prefix, Box::new(stream), peer, server).await;
         }
         _ if server.require > Require::Nothing => {
             note("the client does not use TLS");
@@ -274,6 +263,60 @@ async fn negotiate<S: Service>(mut stream: Stream, peer: TcpClient, tls: Tls, se
             refuse(protocol, &mut stream, reason).await;
         }
         protocol => dispatch(protocol, prefix, Box::new(stream), peer, server).await,
+    }
+}
+
+/// Does the TLS handshake, and finds out the protocol within. `None` if nothing more is to be served.
+async fn secure<S: Service>(
+    stream: Prefixed<Stream>,
+    mut peer: TcpClient,
+    tls: Tls,
+    shared: &Arc<Shared<S>>,
+) -> Option<(Protocol, BytesMut, Box<dyn Io>, TcpClient)> {
+    let from = peer.from;
+    let note = |reason: &str| audit_refusal(&shared.service, from, "", "connect", reason);
+    let handshake = timeout(shared.limits.handshake_timeout, tls.accept(stream)).await;
+    let (mut stream, enrolls) = handshake
+        .inspect_err(|_| debug!(%from, "TLS handshake took too long"))
+        .ok()?
+        .inspect_err(|error| match is_about_certificate(error) {
+            true => note(&error.to_string()),
+            false => debug!(%from, %error, "TLS handshake failed"),
+        })
+        .ok()?;
+    if enrolls {
+        enroll::serve(stream, &peer, shared).await;
+        return None;
+    }
+    peer.certificate = certified(&stream, from)
+        .inspect_err(|reason| note(reason))
+        .ok()?;
+    let mut stop = shared.stop.clone();
+    let detected = detect_protocol(&mut stream, &shared.limits);
+    let detected = tokio::select! {
+        detected = timeout(shared.limits.idle_timeout, detected) => detected,
+        _ = stop.wait_for(|stop| *stop) => return None,
+    };
+    let Ok(Ok((protocol, prefix))) = detected else {
+        debug!(%from, "connection closed: the client sent nothing");
+        return None;
+    };
+    Some((protocol, prefix, Box::new(stream), peer))
+}
+
+/// The client that a connection's certificate names, if it has one; or why it is refused.
+fn certified<T>(stream: &TlsStream<T>, from: SocketAddr) -> Result<Option<Caller>, String> {
+    let Some([leaf, ..]) = stream.get_ref().1.peer_certificates() else {
+        return Ok(None);
+    };
+    match Identity::from_certificate(leaf).map_err(|error| error.to_string())? {
+        Identity::Client { name } => {
+            let issued = issued_at(leaf).unwrap_or(0);
+            Ok(Some(Caller::certified(&name, issued, from)))
+        }
+        node @ Identity::Node { .. } => {
+            Err(format!("the client uses a node's certificate: {node}"))
+        }
     }
 }
 
@@ -310,7 +353,8 @@ async fn dispatch<S: Service>(
                 audit_refusal(&shared.service, peer.from, name, "connect", &reason);
                 return refuse(protocol, &mut stream, &reason).await;
             }
-            resp::serve(prefix, stream, peer, shared, &server.resp).await;
+            // Boxed because it is large, and connections of HTTP would pay for it too.
+            Box::pin(resp::serve(prefix, stream, peer, shared, &server.resp)).await;
         }
         Protocol::Http => {
             let stream = Box::new(Prefixed::new(prefix, stream));

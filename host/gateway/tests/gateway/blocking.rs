@@ -21,6 +21,7 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 
+use crate::support::live::{end_user, token};
 use crate::support::socket::Socket;
 use crate::support::{eventually, open};
 
@@ -136,6 +137,10 @@ impl Catalogue for Lists {
 }
 
 impl Authenticator for Lists {
+    fn authenticate(&self, from: SocketAddr, _: Option<&str>, secret: &str) -> Option<Caller> {
+        end_user(from, secret)
+    }
+
     fn anonymous(&self) -> AnonymousAccess {
         AnonymousAccess {
             identity: Some("tester".into()),
@@ -379,6 +384,20 @@ async fn clients_of_http_and_resp_share_a_queue_and_one_that_is_gone_takes_nothi
     http.0.read_to_string(&mut answer).await.unwrap();
     assert!(answer.ends_with(r#"["jobs","a"]"#), "{answer}");
     assert_eq!(resp.popped().await, "b");
+}
+
+#[tokio::test]
+async fn a_blocked_call_over_http_ends_with_its_token() {
+    let world = World::new().await;
+    let post = format!(
+        "POST /v1/call/kv/blpop?arg=jobs&arg=0 HTTP/1.0\r\nAuthorization: Bearer {}\r\n",
+        token("ada", "", 2)
+    );
+    let mut answer = String::new();
+    let mut http = world.client(&post).await;
+    http.0.read_to_string(&mut answer).await.unwrap();
+    assert!(answer.starts_with("HTTP/1.0 401 "), "{answer}");
+    world.lists.attempts(1).await;
 }
 
 #[tokio::test]

@@ -175,7 +175,7 @@ async fn invalid_and_silent_connections_delay_no_client() {
 #[tokio::test]
 async fn a_quiet_connection_gives_way_and_busy_ones_do_not() {
     let world = World::new(Limits {
-        connections_max: 2,
+        quic_connections_max: 2,
         ..Limits::default()
     })
     .await;

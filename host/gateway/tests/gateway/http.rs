@@ -167,7 +167,7 @@ async fn a_burst_of_connections_waits_in_the_listen_queue() {
     let address = listeners.quic.local_addr().unwrap();
     let allowed = std::fs::read_to_string("/proc/sys/net/core/somaxconn");
     let allowed = allowed.map_or(128, |text| text.trim().parse().unwrap());
-    for count in 0..Limits::default().connections_max.min(allowed) {
+    for count in 0..Limits::default().connections_max.min(allowed).min(4_096) {
         let connected = timeout(Duration::from_mins(1), TcpStream::connect(address)).await;
         assert!(
             matches!(connected, Ok(Ok(_))),

@@ -7,6 +7,7 @@
 mod blocking;
 mod connections;
 mod http;
+mod live;
 mod requests;
 mod resp;
 mod sizes;

@@ -3,17 +3,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream, StreamExt as _};
 use hostd_gateway::{
-    AnonymousAccess, Authenticator, Caller, Catalogue, Connector, Gateway, Limits, Listeners,
-    Require, Service, Settings, TcpFrontend,
+    AnonymousAccess, Authenticator, Caller, Catalogue, Connector, Gateway, Limits, Listeners, Live,
+    LiveReply, LiveUpdate, Require, Service, Settings, Subscriptions, TcpFrontend,
 };
 use hostd_pki::{CertificateAuthority, Credentials};
-use hostd_protocol::{CallError, Reply, Request, Response, Revision, Watch, WatchItem};
-use hostd_schema::Schema;
+use hostd_protocol::{Call, CallError, Reply, Request, Response, Revision, Watch, WatchItem};
+use hostd_schema::{Dates, Schema};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::runtime::{Builder, Runtime};
+use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocket};
 
@@ -203,6 +205,37 @@ impl Service for Shop {
         let items = (1..100).map(|index| Ok(WatchItem::Progress(Revision::start_of(index))));
         Ok(stream::iter(items).boxed())
     }
+
+    fn live(&self, _: &Caller) -> Result<Live, CallError> {
+        let (sender, mut updates) = mpsc::unbounded_channel();
+        let updates = stream::poll_fn(move |context| updates.poll_recv(context));
+        Ok(Live {
+            subscriptions: Arc::new(Queries(self.clone(), sender)),
+            updates: updates.map(Ok).boxed(),
+        })
+    }
+}
+
+/// Replies to each live query once, with the number of its arguments.
+struct Queries(Shop, mpsc::UnboundedSender<LiveUpdate>);
+
+impl Subscriptions for Queries {
+    fn subscribe(&self, id: u64, call: Call) {
+        let Self(Shop(schema), updates) = self;
+        let count = Ok(Reply::Integer(call.arguments.len() as i64));
+        let reply = LiveReply::new(count, Arc::clone(schema), call.command, Dates::default());
+        // The connection may have ended.
+        let _ = updates.send(LiveUpdate {
+            revision: 1,
+            replies: vec![(id, Ok(Arc::new(reply)))],
+        });
+    }
+
+    fn cancel(&self, _: u64) {}
+
+    fn sync(&self) -> BoxFuture<'_, ()> {
+        Box::pin(tokio::task::yield_now())
+    }
 }
 
 fn seeds() -> Vec<Vec<u8>> {
@@ -214,6 +247,11 @@ fn seeds() -> Vec<Vec<u8>> {
     let sessions = r#"[{"id":4,"op":"open_session"},{"id":5,"op":"close_session","session":"17"}]"#;
     let watch = r#"{"id":6,"op":"watch","plugin":"shop","prefix":"a","from":"12-0","credit":1}"#;
     let credit = r#"[{"id":6,"op":"credit","count":9}, {"id":6,"op":"cancel"}]"#;
+    let subscribe = r#"[{"id":8,"op":"subscribe","command":"echo","args":["a"],"stale":true},
+        {"id":9,"op":"subscribe","plugin":"shop","command":"add","args":{"item":"tea","count":2}}]"#;
+    let subscribe = &subscribe.replace('\n', "");
+    let cancel =
+        r#"[{"id":8,"op":"cancel"},{"id":9,"op":"cancel"},{"id":9,"op":"renew","secret":"a.b.c"}]"#;
     let (first, second) = call.as_bytes().split_at(20);
     let fragments = [
         frame(0x01, first),
@@ -223,6 +261,8 @@ fn seeds() -> Vec<Vec<u8>> {
     vec![
         lines(0, &[call, named, blocked, sessions]),
         lines(REPEATED, &[watch, credit]),
+        lines(0, &[subscribe, call]),
+        lines(REPEATED, &[subscribe, call, cancel]),
         lines(0, &[r#"{"id":7,"op":"watch","topics":"t","present":true}"#]),
         lines(
             WITHOUT_HELLO,

@@ -2,6 +2,7 @@
 
 #![allow(dead_code, unreachable_pub, reason = "each test file uses a part")]
 
+pub mod live;
 pub mod socket;
 
 use std::net::SocketAddr;
@@ -11,8 +12,8 @@ use std::time::Duration;
 
 use futures_util::stream::{self, BoxStream, StreamExt};
 use hostd_gateway::{
-    AnonymousAccess, Authenticator, Caller, Catalogue, Gateway, Limits, Listeners, Origin, Require,
-    Service, Settings,
+    AnonymousAccess, Authenticator, Caller, Catalogue, Gateway, Limits, Listeners, Live, Origin,
+    Require, Service, Settings,
 };
 use hostd_pki::{CertificateAuthority, Credentials};
 use hostd_protocol::codec::{decode, encode_frame};
@@ -21,6 +22,7 @@ use hostd_protocol::{
     NodeId, Reply, Request, Response, Revision, Watch, WatchItem,
 };
 use hostd_quic::{FrameReader, Next, Profile, SERVER_NAME};
+use hostd_schema::Schema;
 use quinn::{Connection, ConnectionError, RecvStream, SendStream};
 use rustls::ClientConfig;
 use serde_bytes::ByteBuf;
@@ -205,6 +207,7 @@ pub struct TestService {
     pub principals: Arc<Mutex<Vec<String>>>,
     /// The reasons of refusals, as the audit log gets them.
     pub refusals: Arc<Mutex<Vec<String>>>,
+    pub engines: Arc<live::Engines>,
 }
 
 impl Default for TestService {
@@ -217,6 +220,7 @@ impl Default for TestService {
             handled: Arc::default(),
             principals: Arc::default(),
             refusals: Arc::default(),
+            engines: Arc::default(),
         }
     }
 }
@@ -230,7 +234,11 @@ impl TestService {
 /// The items of a watch of the test service.
 pub type Told = BoxStream<'static, Result<WatchItem, CallError>>;
 
-impl Catalogue for TestService {}
+impl Catalogue for TestService {
+    fn schema(&self, plugin: &str) -> Option<Arc<Schema>> {
+        (plugin == "hall").then(live::hall)
+    }
+}
 
 impl Authenticator for TestService {
     fn anonymous(&self) -> AnonymousAccess {
@@ -253,7 +261,8 @@ impl Authenticator for TestService {
     }
 
     fn authenticate(&self, from: SocketAddr, _: Option<&str>, secret: &str) -> Option<Caller> {
-        (secret == "right").then(|| Caller::new("tester".into(), from))
+        let user = (secret == "right").then(|| Caller::new("tester".into(), from));
+        user.or_else(|| live::end_user(from, secret))
     }
 
     fn audit(&self, _: &Caller, _: &str, result: Result<(), &CallError>) {
@@ -293,6 +302,7 @@ impl Service for TestService {
         self.handled.fetch_add(1, Ordering::Relaxed);
         let call = match request {
             Request::Call(call) => call,
+            Request::Commands => return Ok(Response::Commands(Vec::new())),
             Request::OpenSession => return Ok(Response::Session(u64::MAX)),
             Request::CloseSession { session: u64::MAX } => return Ok(Response::Done),
             Request::Members => {
@@ -329,6 +339,10 @@ impl Service for TestService {
             "panic" => panic!("asked to"),
             other => panic!("unexpected command {other}"),
         }
+    }
+
+    fn live(&self, _: &Caller) -> Result<Live, CallError> {
+        Ok(self.engines.open())
     }
 
     fn cluster_id(&self) -> Option<String> {
