@@ -77,6 +77,7 @@ impl Service for Echo {
             | Request::Outbox(_)
             | Request::ChangeOutbox(_)
             | Request::Token(_)
+            | Request::Live(_)
             | Request::Watch(_) => {
                 Err(Failure::new(FailureCode::Unsupported, "this is no cluster").into())
             }

@@ -13,6 +13,7 @@ use hostd_schema::{Dates, ResolvedCall, ResolvedCommand, Schema};
 use crate::admission::ConnectionPermit;
 use crate::answer;
 use crate::auth::{Authenticator, Caller};
+use crate::live::Live;
 
 /// Answers clients' requests, for all frontends.
 ///
@@ -88,6 +89,11 @@ pub trait Service: Catalogue + Authenticator + Clone + Send + Sync + 'static {
         caller: &Caller,
         watch: Watch,
     ) -> impl Future<Output = Result<Self::Watching, CallError>> + Send;
+
+    /// Begins the live queries of one connection, which has none yet.
+    fn live(&self, _caller: &Caller) -> Result<Live, CallError> {
+        Err(Failure::new(FailureCode::Unsupported, "this node has no live queries").into())
+    }
 
     /// The number of this node.
     fn node(&self) -> NodeId {

@@ -1,15 +1,15 @@
-//! A fair queue for long queries. A few run at a time, and addresses take turns: one that sends a thousand, over
+//! A fair queue for long queries. A few run at a time, and clients take turns: one that sends a thousand, over
 //! however many connections, does not delay another one by more than one query.
 //!
-//! Each waiting query belongs to a round; an address has one query in each round (start-time fair queueing, Goyal, Vin
+//! Each waiting query belongs to a round; a client has one query in each round (start-time fair queueing, Goyal, Vin
 //! and Cheng, 1996, with equal costs).
 //!
 //! It must not know what a query does.
 
 use std::collections::{BTreeMap, HashMap};
-use std::net::IpAddr;
 use std::sync::Arc;
 
+use hostd_gateway::ClientKey;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
@@ -26,8 +26,8 @@ struct State {
     /// Number of queries that had to wait, which orders them within a round.
     asked: u64,
     waiting: BTreeMap<(u64, u64), oneshot::Sender<Turn>>,
-    /// For each address that waits, the round of its last query.
-    last: HashMap<IpAddr, u64>,
+    /// For each client that waits, the round of its last query.
+    last: HashMap<ClientKey, u64>,
 }
 
 /// The right to run a query, until it is dropped.
@@ -45,17 +45,17 @@ impl FairQueue {
         })))
     }
 
-    /// Waits for the turn of an address. Dropping the future leaves the queue.
-    pub(crate) async fn take(&self, address: IpAddr) -> Turn {
+    /// Waits for the turn of a client. Dropping the future leaves the queue.
+    pub(crate) async fn take(&self, client: ClientKey) -> Turn {
         let turn = {
             let mut state = self.0.lock();
             if state.free > 0 {
                 state.free -= 1;
                 return Turn(self.clone());
             }
-            let last = state.last.get(&address).copied().unwrap_or(0);
+            let last = state.last.get(&client).copied().unwrap_or(0);
             let round = state.round.max(last) + 1;
-            state.last.insert(address, round);
+            state.last.insert(client, round);
             state.asked += 1;
             let place = (round, state.asked);
             let (sender, turn) = oneshot::channel();
@@ -92,12 +92,12 @@ mod tests {
 
     use super::*;
 
-    fn client(last: u8) -> IpAddr {
-        [192, 0, 2, last].into()
+    fn client(last: u8) -> ClientKey {
+        ClientKey::Network([192, 0, 2, last].into())
     }
 
     #[tokio::test]
-    async fn addresses_take_turns_however_much_one_asks_for() {
+    async fn clients_take_turns_however_much_one_asks_for() {
         let fair_queue = FairQueue::new(1);
         let mut running = fair_queue.take(client(1)).await;
         let mut waiting = Vec::new();

@@ -173,11 +173,17 @@ pub enum Bug {
     KeyOfTheTerm,
     /// The leader sends a request before the one with the same ordering key has ended.
     IgnoreOrderingKey,
+    /// Live queries do not run again when a row is removed.
+    LiveMissesRemovals,
+    /// Live queries do not run again when databases are swapped or flushed, or when a plugin is upgraded.
+    LiveMissesSwaps,
+    /// The first reply of a live query is from the node's own state, however old.
+    LiveWithoutBarrier,
 }
 
 impl Bug {
     /// Every bug with its name on the command line.
-    pub const ALL: [(Bug, &'static str); 81] = [
+    pub const ALL: [(Bug, &'static str); 84] = [
         (Bug::AckBeforeFsync, "ack-before-fsync"),
         (Bug::SkipSync, "skip-sync"),
         (Bug::ReuseJournal, "reuse-journal"),
@@ -259,6 +265,9 @@ impl Bug {
         (Bug::RespondTwice, "respond-twice"),
         (Bug::KeyOfTheTerm, "key-of-the-term"),
         (Bug::IgnoreOrderingKey, "ignore-ordering-key"),
+        (Bug::LiveMissesRemovals, "live-misses-removals"),
+        (Bug::LiveMissesSwaps, "live-misses-swaps"),
+        (Bug::LiveWithoutBarrier, "live-without-barrier"),
     ];
 
     /// The bug with this name.

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
 pub use crate::call::{ARGUMENTS_MAX, Call, Consistency};
+use crate::live::{LiveRequest, LiveUpdate};
 use crate::outbox::{EndpointStatus, OutboxChange, OutboxPage, OutboxQuery};
 use crate::timers::{FailedTimerPage, TimerChange};
 use crate::{
@@ -168,6 +169,9 @@ pub enum Request {
     Outbox(OutboxQuery),
     /// Changes endpoints or their requests. Answered by [`Response::Reply`]: how many it has changed.
     ChangeOutbox(Box<OutboxChange>),
+    /// A request about [live queries](crate::live), on a stream that has no others. Answered by [`Response::Live`] again
+    /// and again. Nodes with cluster version 12 or later know it.
+    Live(LiveRequest),
 }
 
 /// A change of the membership.
@@ -266,4 +270,6 @@ pub enum Response {
     Endpoints(Vec<EndpointStatus>),
     /// Some requests of the outbox.
     Outbox(OutboxPage),
+    /// New replies of live queries.
+    Live(LiveUpdate),
 }

@@ -8,6 +8,7 @@ mod page;
 use std::fmt;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use hostd_jwt::KeyStatus;
 use hostd_machine::View;
 use hostd_outbox::Outbox;
 use hostd_pki::{CertificateKind, CurrentCredentials};
@@ -21,12 +22,23 @@ use prometheus_client::registry::Registry;
 pub(crate) use calls::Calls;
 use page::{Page, distribution, seconds};
 
+/// The live queries of this node.
+#[derive(Clone, Copy)]
+pub(crate) struct LiveCounts {
+    pub(crate) subscriptions: usize,
+    pub(crate) queries: usize,
+    pub(crate) runs: u64,
+}
+
 /// Where the figures come from.
 pub(crate) struct Sources<'a> {
     pub(crate) replica: &'a Replica,
     pub(crate) view: &'a View,
     pub(crate) calls: &'a Calls,
     pub(crate) outbox: &'a Outbox,
+    pub(crate) live: LiveCounts,
+    /// The keys for the tokens of end users, if this node has an issuer.
+    pub(crate) jwt: Option<KeyStatus>,
     pub(crate) credentials: &'a CurrentCredentials,
     /// Free space of the disk, if it is known.
     pub(crate) room: Option<DiskSpace>,
@@ -39,6 +51,8 @@ pub(crate) fn render(status: NodeStatus, sources: &Sources<'_>) -> String {
         view,
         calls,
         outbox,
+        live,
+        jwt,
         credentials,
         room,
     } = sources;
@@ -56,6 +70,8 @@ pub(crate) fn render(status: NodeStatus, sources: &Sources<'_>) -> String {
             .collect(),
         failed_timers: view.failed_timer_counts().into_iter().collect(),
         calls: calls.clone(),
+        live,
+        jwt,
         endpoints: outbox::Endpoints::read(view, outbox, replica.date()),
         expiries: credentials.get().expiries().collect(),
         room,
@@ -83,6 +99,8 @@ struct Snapshot {
     /// By plugin.
     failed_timers: Vec<(String, u64)>,
     calls: Calls,
+    live: LiveCounts,
+    jwt: Option<KeyStatus>,
     endpoints: outbox::Endpoints,
     expiries: Vec<(CertificateKind, SystemTime)>,
     room: Option<DiskSpace>,
@@ -102,11 +120,43 @@ impl Collector for Snapshot {
         self.disk_and_network(&mut page)?;
         self.plugins(&mut page)?;
         self.endpoints.encode(&mut page)?;
+        self.live_queries(&mut page)?;
+        self.jwt_keys(&mut page)?;
         self.commands(&mut page)
     }
 }
 
 impl Snapshot {
+    fn jwt_keys(&self, page: &mut Page<'_>) -> fmt::Result {
+        let Some(status) = self.jwt else {
+            return Ok(());
+        };
+        page.gauge(
+            "jwt_keys",
+            "Keys that verify the tokens of end users; with none, all tokens are refused",
+            status.keys as u64,
+        )?;
+        page.counter(
+            "jwt_key_loads_failed",
+            "Failed attempts to load these keys",
+            status.failures,
+        )
+    }
+
+    fn live_queries(&self, page: &mut Page<'_>) -> fmt::Result {
+        page.gauge(
+            "live_subscriptions",
+            "Subscriptions to live queries",
+            self.live.subscriptions as u64,
+        )?;
+        page.gauge(
+            "live_queries",
+            "Different live queries; their subscribers share runs",
+            self.live.queries as u64,
+        )?;
+        page.counter("live_runs", "Runs of live queries", self.live.runs)
+    }
+
     fn server(&self, page: &mut Page<'_>) -> fmt::Result {
         let replica = &self.replica;
         let measures = replica.measures();

@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use hostd_gateway::Caller;
+use hostd_gateway::{Caller, ClientKey};
 use hostd_machine::{Budget, Fault, QueryTime, View};
 use hostd_protocol::{
     Call, CallError, Command, Consistency, Failure, FailureCode, Outcome, RejectionCode, Reply,
@@ -28,13 +28,14 @@ const REPLIES_BYTES_MIN: usize = 64 << 10;
 
 /// The leader does not know the clients' addresses, so all pipelined reads count as those of one client when long queries take
 /// turns.
-const FROM: IpAddr = IpAddr::V6(Ipv6Addr::UNSPECIFIED);
+const FROM: ClientKey = ClientKey::Network(IpAddr::V6(Ipv6Addr::UNSPECIFIED));
 
 /// A read to run.
 pub(super) struct Query<'a> {
     principal: &'a str,
-    /// Addresses take turns with long queries.
-    from: IpAddr,
+    claims: Option<&'a str>,
+    /// Clients take turns with long queries.
+    from: ClientKey,
     call: &'a Call,
     deadline: Instant,
 }
@@ -43,7 +44,8 @@ impl<'a> Query<'a> {
     pub(super) fn of(caller: &'a Caller, call: &'a Call, deadline: Instant) -> Self {
         Self {
             principal: &caller.identity,
-            from: caller.network(),
+            claims: caller.claims.as_deref(),
+            from: caller.key(),
             call,
             deadline,
         }
@@ -58,29 +60,41 @@ impl<'a> Query<'a> {
     ) -> Result<Option<Found>, CallError> {
         let Query {
             principal,
-            from,
+            claims,
+            ref from,
             call,
             deadline,
         } = *self;
-        let found = run_query(&view(), time, principal, call, Budget::Short)?;
+        let found = run_query(&view(), time, (principal, claims), call, Budget::Short)?;
         let is_long = found.as_ref().is_some_and(|found| {
             matches!(&found.outcome, Err(rejection) if rejection.code == RejectionCode::FuelExhausted)
         });
         if !is_long {
             return Ok(found);
         }
-        let turn = timeout_at(deadline, fair_queue.take(from));
+        let turn = timeout_at(deadline, fair_queue.take(from.clone()));
         let _turn = turn.await.map_err(|_| too_many_long_queries())?;
         let view = view();
-        if Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
-            // A simulator has one thread and must not get others.
-            return run_query(&view, time, principal, call, Budget::Full);
-        }
-        let (principal, call) = (principal.to_owned(), call.clone());
-        tokio::task::spawn_blocking(move || run_query(&view, time, &principal, &call, Budget::Full))
-            .await
-            .map_err(|_| crashed())?
+        let (principal, claims) = (principal.to_owned(), claims.map(str::to_owned));
+        let call = call.clone();
+        off_thread(move || {
+            let caller = (principal.as_str(), claims.as_deref());
+            run_query(&view, time, caller, &call, Budget::Full)
+        })
+        .await
     }
+}
+
+/// Runs a long query on a thread that serves no clients.
+pub(super) async fn off_thread<T: Send + 'static>(
+    run: impl FnOnce() -> Result<T, CallError> + Send + 'static,
+) -> Result<T, CallError> {
+    if Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
+        // A simulator has one thread and must not get others.
+        return run();
+    }
+    let ran = tokio::task::spawn_blocking(run).await;
+    ran.map_err(|_| crashed())?
 }
 
 /// The result of a query.
@@ -95,29 +109,33 @@ pub(super) struct Found {
 fn run_query(
     view: &View,
     time: QueryTime,
-    principal: &str,
+    (principal, claims): (&str, Option<&str>),
     call: &Call,
     budget: Budget,
 ) -> Result<Option<Found>, CallError> {
     let query = hostd_machine::Query {
         principal,
+        claims,
         plugin: call.plugin.as_deref(),
         command: &call.command,
         arguments: &call.arguments,
     };
-    let answered = view.query_at(time, query, budget);
-    let answered = answered.map_err(|fault| match fault {
-        Fault::Instances(_) => failure(
-            FailureCode::Overloaded,
-            "this node has no memory for the query; try again in a moment",
-        ),
-        fault => unreadable(fault, "a query failed"),
-    })?;
+    let answered = view.query_at(time, query, budget).map_err(query_fault)?;
     Ok(answered.map(|(outcome, fuel)| Found {
         outcome,
         fuel,
         revision: view.position().map_or(0, |position| position.index),
     }))
+}
+
+pub(super) fn query_fault(fault: Fault) -> CallError {
+    match fault {
+        Fault::Instances(_) => failure(
+            FailureCode::Overloaded,
+            "this node has no memory for the query; try again in a moment",
+        ),
+        fault => unreadable(fault, "a query failed"),
+    }
 }
 
 /// Answers the reads between the writes of pipelines. The leader does this for the clients of all nodes.
@@ -203,8 +221,10 @@ async fn answer(
             "this command is not a read",
         ));
     };
+    let (principal, claims) = hostd_protocol::principal::split(&principal);
     let query = Query {
-        principal: &principal,
+        principal,
+        claims,
         from: FROM,
         call: &call,
         deadline,

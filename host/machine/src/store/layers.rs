@@ -4,11 +4,14 @@ use std::collections::BTreeMap;
 use std::ops::RangeBounds;
 use std::sync::Arc;
 
+use hostd_planted::{self as planted, Bug};
+use parking_lot::Mutex;
 use redb::ReadOnlyTable;
 
 use super::changes::{Changes, change_bytes};
 use super::key::{KeyHashes, Sought};
 use super::row_cache::RowCache;
+use super::tracking::{ReadSet, WriteSet};
 use super::versions::Change;
 use super::{Key, Revision, Row, Value};
 use crate::Fault;
@@ -112,6 +115,10 @@ pub(crate) struct Layers {
     /// While a nested call runs: what the plugins that wait for it have written, the outermost first. It lies between
     /// `active` and the call's own writes, for [`Self::get_with`] and for scans.
     pub(crate) callers: Vec<Writes>,
+    /// What a live query has read so far, with its callees.
+    pub(crate) reads: Option<Box<Mutex<ReadSet>>>,
+    /// What was written since the last view was published. Keys are noted only while there are live queries.
+    pub(crate) written: Mutex<WriteSet>,
 }
 
 /// What a key had before a write.
@@ -138,6 +145,8 @@ impl Layers {
             frozen: None,
             base,
             callers: Vec::new(),
+            reads: None,
+            written: Mutex::default(),
         }
     }
 
@@ -153,6 +162,8 @@ impl Layers {
             frozen: self.frozen.as_ref().map(Changes::snapshot),
             base: Arc::clone(&self.base),
             callers: Vec::new(),
+            reads: None,
+            written: Mutex::default(),
         }
     }
 
@@ -207,6 +218,9 @@ impl Layers {
 
     /// The row at `key`.
     pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Row>, Fault> {
+        if let Some(reads) = &self.reads {
+            reads.lock().add_key(key);
+        }
         let key = Sought::new(key);
         match self.change(key, Clone::clone) {
             Some(row) => Ok(row),
@@ -270,6 +284,9 @@ impl Layers {
         revision: Revision,
     ) -> Result<(), Fault> {
         for ((key, write), old) in writes.into_iter().zip(before) {
+            if write.is_some() || !planted::active(Bug::LiveMissesRemovals) {
+                self.written.get_mut().add(&key);
+            }
             let was_there = if old.changed {
                 // This matters only if the row is removed.
                 write.is_none() && self.value_bytes_then(Sought::new(&key))?.is_some()
@@ -292,6 +309,7 @@ impl Layers {
 
     /// Sets or removes one row outside of any command's scope.
     pub(crate) fn set(&mut self, key: Key, value: Option<Value>, revision: Revision) {
+        self.written.get_mut().add(&key);
         let change = value.map(|value| Row { revision, value });
         self.active.insert(key, change, true);
     }

@@ -32,11 +32,12 @@ use hostd_protocol::{
     Policy, Rejection, TimeNs,
 };
 use hostd_schema::{CommandSpec, Report};
+use parking_lot::Mutex;
 use serde_bytes::ByteBuf;
 
 pub use initial_snapshot::{InitialSnapshotCursor, InitialSnapshotPage};
 pub use outbox::{PluginBacklog, ReadyRequest};
-pub use query::{Budget, Query, QueryTime};
+pub use query::{Budget, Dependencies, Query, QueryTime};
 
 use crate::catalogue::Catalogue;
 use crate::dates::Dates;
@@ -47,8 +48,8 @@ use crate::outbox::OutboxVersion;
 use crate::policy;
 use crate::sandbox::{Engine, Plugin};
 use crate::state::State;
-use crate::store::Layers;
 use crate::store::usage::Usages;
+use crate::store::{Layers, WriteSet};
 use crate::system::System;
 use crate::{Fault, Position, uploads, writers};
 
@@ -83,20 +84,56 @@ pub struct View {
 
 /// Access to the newest published view. Cloning is cheap, and all clones see the same view.
 #[derive(Clone)]
-pub struct Views(Arc<ArcSwap<View>>);
+pub struct Views(Arc<Published>);
+
+struct Published {
+    latest: ArcSwap<View>,
+    /// What was written since [`Views::follow`] was called last; `None` while nobody follows.
+    written: Mutex<Option<WriteSet>>,
+}
 
 impl Views {
     pub(crate) fn new(view: View) -> Self {
-        Self(Arc::new(ArcSwap::from_pointee(view)))
+        Self(Arc::new(Published {
+            latest: ArcSwap::from_pointee(view),
+            written: Mutex::default(),
+        }))
     }
 
-    pub(crate) fn publish(&self, view: View) {
-        self.0.store(Arc::new(view));
+    /// Publishes a view, and takes what was `written` since the one before.
+    pub(crate) fn publish(&self, view: View, written: &mut WriteSet) {
+        let view = Arc::new(view);
+        let mut unread = self.0.written.lock();
+        let before = self.0.latest.swap(Arc::clone(&view));
+        match &mut *unread {
+            Some(unread) => {
+                unread.append(std::mem::replace(written, WriteSet::empty()));
+                if !view.runs_queries_as(&before) {
+                    *unread = WriteSet::All;
+                }
+            }
+            None => *written = WriteSet::All,
+        }
+        // Freeing the old view can take a while.
+        drop(unread);
     }
 
     /// The newest view.
     pub fn latest(&self) -> Arc<View> {
-        self.0.load_full()
+        self.0.latest.load_full()
+    }
+
+    /// The newest view, and what was written since the view that the last call returned. There is one follower: the node's
+    /// live queries.
+    pub fn follow(&self) -> (Arc<View>, WriteSet) {
+        let mut unread = self.0.written.lock();
+        let written = unread.replace(WriteSet::empty()).unwrap_or(WriteSet::All);
+        (self.latest(), written)
+    }
+
+    /// Stops noting what is written, until [`Self::follow`] is called again.
+    pub fn unfollow(&self) {
+        *self.0.written.lock() = None;
     }
 }
 
@@ -147,6 +184,16 @@ impl View {
             recycle,
             queries: AtomicU64::new(0),
         }
+    }
+
+    /// Whether a query that finds the same rows has the same outcome in both, for the same clients. The catalogue changes
+    /// with every activation, flush and swap.
+    fn runs_queries_as(&self, other: &Self) -> bool {
+        (Arc::ptr_eq(&self.catalogue, &other.catalogue) || planted::active(Bug::LiveMissesSwaps))
+            && Arc::ptr_eq(&self.policy, &other.policy)
+            && Arc::ptr_eq(&self.limits, &other.limits)
+            && self.dates == other.dates
+            && self.cluster_version() == other.cluster_version()
     }
 
     /// The last entry that this view includes.
@@ -258,7 +305,8 @@ impl View {
         spec: &CommandSpec,
         arguments: &[ByteBuf],
     ) -> Result<(), Rejection> {
-        if self.policy.rules.is_empty() || spec.description().check_arity(arguments.len()).is_err()
+        if policy::is_unrestricted(&self.policy, identity)
+            || spec.description().check_arity(arguments.len()).is_err()
         {
             return Ok(());
         }

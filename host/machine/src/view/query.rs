@@ -15,8 +15,9 @@ use crate::databases::Selection;
 use crate::policy::{self, Action};
 use crate::sandbox::{
     CommandTime, Generator, Instances, Message, Messages, Nesting, Published, QueryInstances,
-    ReplyBudget, Task,
+    ReplyBudget, Task, TimeUse,
 };
+use crate::store::ReadSet;
 
 /// A query may use this many times the fuel of a command. The log waits for commands, but not for queries.
 const FULL_TIMES: u64 = 10;
@@ -52,6 +53,8 @@ pub enum QueryTime {
 pub struct Query<'a> {
     /// Who asks.
     pub principal: &'a str,
+    /// The claims of an end user, as a JSON object.
+    pub claims: Option<&'a str>,
     /// The plugin's name, perhaps with a database; `None` if the command's name is enough.
     pub plugin: Option<&'a str>,
     /// The command's name, in any case.
@@ -60,12 +63,38 @@ pub struct Query<'a> {
     pub arguments: &'a [ByteBuf],
 }
 
+/// What the outcome of a query depends on, besides its plugin and its arguments.
+#[derive(Debug, Default)]
+pub struct Dependencies {
+    /// The keys that it has read, with its callees.
+    pub reads: ReadSet,
+    /// It has asked who calls, so other clients may get another outcome.
+    pub asked_caller: bool,
+    /// It has read a clock, so the outcome may be another one at any later time.
+    pub has_read_clock: bool,
+    /// The outcome may be another one from this time on.
+    pub deadline: Option<TimeNs>,
+}
+
+/// How a query runs.
+#[derive(Clone)]
+struct Run {
+    budget: Budget,
+    time: CommandTime,
+    /// Seeds its random numbers.
+    number: u64,
+    /// Whether its read set is recorded.
+    is_tracked: bool,
+}
+
 /// The result of one run of a query.
 struct Ran {
     outcome: Outcome,
     fuel: u64,
-    /// The plugin asked for the time, so the outcome may be different later.
-    asked_time: bool,
+    time_use: TimeUse,
+    asked_caller: bool,
+    /// Empty unless it was recorded.
+    reads: ReadSet,
     /// What the plugin has logged. Queries may run several times for one answer, and only one run is to be in the log.
     messages: Vec<Message>,
     /// How many instances it needs at once, if it has ended because there was none for a callee.
@@ -78,7 +107,9 @@ impl Ran {
         Self {
             outcome: Err(rejection),
             fuel: 0,
-            asked_time: false,
+            time_use: TimeUse::default(),
+            asked_caller: false,
+            reads: ReadSet::default(),
             messages: Vec::new(),
             slots_needed: None,
         }
@@ -115,10 +146,9 @@ impl View {
         arguments: &[ByteBuf],
         budget: Budget,
     ) -> Result<Outcome, Fault> {
-        let time = CommandTime::new(self.time, self.time, self.dates);
-        let number = self.queries.fetch_add(1, Ordering::Relaxed);
         let query = Query {
             principal: "",
+            claims: None,
             plugin,
             command,
             arguments,
@@ -127,8 +157,43 @@ impl View {
             Ok(located) => located,
             Err(rejection) => return Ok(Err(rejection)),
         };
-        let ran = self.run_query(located, query, budget, time, number)?;
+        let ran = self.run_query(located, query, &self.next_run(budget))?;
         Ok(ran.ended(budget).0)
+    }
+
+    /// Runs a read command at the view's time if the access rules allow it, for a live query. Returns its outcome, its
+    /// fuel, and what would change the outcome.
+    pub fn query_tracked(
+        &self,
+        query: Query<'_>,
+        budget: Budget,
+    ) -> Result<(Outcome, u64, Dependencies), Fault> {
+        let run = Run {
+            is_tracked: true,
+            ..self.next_run(budget)
+        };
+        let mut ran = match self.locate_permitted(query) {
+            Ok(located) => self.run_query(located, query, &run)?,
+            Err(rejection) => Ran::refused(rejection),
+        };
+        let dependencies = Dependencies {
+            reads: std::mem::take(&mut ran.reads),
+            asked_caller: ran.asked_caller,
+            has_read_clock: ran.time_use.has_read_clock,
+            deadline: ran.time_use.deadline,
+        };
+        let (outcome, fuel) = ran.ended(budget);
+        Ok((outcome, fuel, dependencies))
+    }
+
+    /// A run at the view's time.
+    fn next_run(&self, budget: Budget) -> Run {
+        Run {
+            budget,
+            time: CommandTime::new(self.time, self.time, self.dates),
+            number: self.queries.fetch_add(1, Ordering::Relaxed),
+            is_tracked: false,
+        }
     }
 
     /// Runs a read command if the access rules allow it, at another time than the view's. Returns the fuel that it used too. `None` when the outcome
@@ -147,10 +212,10 @@ impl View {
             Err(rejection) => return Ok(Some((Err(rejection), 0))),
         };
         // Both runs draw the same random numbers: only the time may make a difference.
-        let number = self.queries.fetch_add(1, Ordering::Relaxed);
+        let both = self.next_run(budget);
         let run = |now, latest| {
             let time = CommandTime::new(now, latest, self.dates);
-            self.run_query(located, query, budget, time, number)
+            self.run_query(located, query, &Run { time, ..both })
         };
         let (now, latest) = match time {
             QueryTime::OfView => (self.time, self.time),
@@ -158,7 +223,7 @@ impl View {
             QueryTime::UpTo(latest) => (self.time, latest),
         };
         let first = run(now, latest)?;
-        if !first.asked_time || latest <= now || planted::active(Bug::ReadsStandStill) {
+        if !first.time_use.is_exact || latest <= now || planted::active(Bug::ReadsStandStill) {
             return Ok(Some(first.ended(budget)));
         }
         let last = run(latest, latest)?;
@@ -179,9 +244,7 @@ impl View {
         &self,
         (target, database): (&Target, u32),
         query: Query<'_>,
-        budget: Budget,
-        time: CommandTime,
-        number: u64,
+        run: &Run,
     ) -> Result<Ran, Fault> {
         let refused = |rejection| Ok(Ran::refused(rejection));
         if let Err(rejection) = target.check_arguments(query.arguments) {
@@ -203,15 +266,9 @@ impl View {
         // It needs more slots each time, and no more than one for each level of calls.
         let mut reserved = None;
         loop {
-            let ran = self.run_plugin(
-                (target, database),
-                query,
-                budget,
-                (time.clone(), number),
-                reserved,
-            )?;
+            let ran = self.run_plugin((target, database), query, run.clone(), reserved)?;
             reserved = ran.slots_needed;
-            if reserved.is_none() || budget == Budget::Short {
+            if reserved.is_none() || run.budget == Budget::Short {
                 return Ok(ran);
             }
         }
@@ -222,10 +279,15 @@ impl View {
         &self,
         (target, database): (&Target, u32),
         query: Query<'_>,
-        budget: Budget,
-        (time, number): (CommandTime, u64),
+        run: Run,
         reserved: Option<usize>,
     ) -> Result<Ran, Fault> {
+        let Run {
+            budget,
+            time,
+            number,
+            is_tracked,
+        } = run;
         let (blueprint, limits) = (target.installed.blueprint(), &target.installed.limits);
         let makes_calls = !blueprint.plugin.schema().calls.is_empty();
         let mut instances = makes_calls
@@ -241,16 +303,19 @@ impl View {
         let mut seed = [0; 16];
         seed[..8].copy_from_slice(&self.time.to_le_bytes());
         seed[8..].copy_from_slice(&number.to_le_bytes());
+        let mut layers = self.layers.snapshot();
+        layers.reads = is_tracked.then(Box::default);
         let task = Task {
             databases: Selection::new(Arc::clone(&target.installed.databases), database, 0),
             caller: target.installed.plugin.caller(query.principal),
+            claims: target.installed.plugin.claims(query.claims),
             migrating: false,
             plugin_name: Arc::clone(&target.installed.name),
             access: Access::Read,
             revision: Revision::start_of(0),
             time,
             generator: Generator::new(&seed, u32::MAX, 0),
-            layers: self.layers.snapshot(),
+            layers,
             limits: Arc::clone(limits),
             fuel_max: match budget {
                 Budget::Short => limits.fuel_per_command.min(SHORT_FUEL),
@@ -275,7 +340,12 @@ impl View {
         Ok(Ran {
             outcome: finished.outcome?,
             fuel: finished.fuel,
-            asked_time: finished.asked_time,
+            time_use: finished.time_use,
+            asked_caller: finished.asked_caller,
+            reads: finished
+                .layers
+                .reads
+                .map_or_else(ReadSet::default, |reads| reads.into_inner().finish()),
             messages: finished.messages,
             slots_needed: finished
                 .nesting

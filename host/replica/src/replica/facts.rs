@@ -58,6 +58,11 @@ impl Replica {
         self.inner.progress.applied_next.borrow().saturating_sub(1)
     }
 
+    /// Changes whenever a new view is published; its value is the index of the next entry to apply.
+    pub fn applied(&self) -> watch::Receiver<u64> {
+        self.inner.progress.applied_next.clone()
+    }
+
     /// The members as of the last entry that was applied here; changes can be awaited.
     pub fn membership(&self) -> watch::Receiver<Arc<StoredMembership>> {
         self.inner.progress.membership.clone()

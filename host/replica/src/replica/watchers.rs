@@ -22,6 +22,11 @@ impl Replica {
         Watching::begin(&self.inner.hub, &self.inner.views, watch)
     }
 
+    /// Checks that this node gets the cluster's changes, or has been without them only for the time of a few elections.
+    pub fn check_following(&self) -> Result<(), Failure> {
+        check_state(self)
+    }
+
     /// Whether this node knows a leader that has a majority, as far as it can tell.
     fn is_in_touch(&self) -> bool {
         if self.is_leader() {

@@ -66,6 +66,11 @@ impl CommandSpec {
         &self.schema.name
     }
 
+    /// The schema of its plugin.
+    pub fn schema(&self) -> &Arc<Schema> {
+        &self.schema
+    }
+
     /// Its name, access and arguments.
     pub fn description(&self) -> &CommandDescription {
         &self.description

@@ -5,11 +5,13 @@
 
 use std::iter::Peekable;
 
+use parking_lot::Mutex;
 use redb::AccessGuard;
 
 use super::changes::{Changes, Cover};
 use super::gaps::{Gap, Run};
 use super::key::Remaining;
+use super::tracking::ReadSet;
 use super::{Base, Key, Layers, Revision, Row, Table, Writes};
 use crate::Fault;
 
@@ -60,6 +62,28 @@ enum Steps {
 pub(crate) struct Scan<'a> {
     merge: Merge<'a>,
     keys_only: bool,
+    tracked: Option<Box<Tracked<'a>>>,
+}
+
+/// Adds the part of a span that was scanned to a read set. A query for the first ten rows does not depend on later ones.
+struct Tracked<'a> {
+    reads: &'a Mutex<ReadSet>,
+    start: Key,
+    end: Key,
+    reverse: bool,
+    /// The last row so far; `None` for the whole span.
+    reached: Option<Key>,
+}
+
+impl Drop for Tracked<'_> {
+    fn drop(&mut self) {
+        let mut reads = self.reads.lock();
+        match &self.reached {
+            None => reads.add_range(&self.start, &self.end),
+            Some(last) if self.reverse => reads.add_range(last, &self.end),
+            Some(last) => reads.add_through(&self.start, last),
+        }
+    }
 }
 
 impl Layers {
@@ -95,8 +119,20 @@ impl Layers {
             Steps::None
         };
         stack.add_to(&mut merge, keys, steps)?;
-        let keys_only = span.keys_only;
-        Ok(Scan { merge, keys_only })
+        let tracked = self.reads.as_deref().map(|reads| {
+            Box::new(Tracked {
+                reads,
+                start: span.start.into(),
+                end: span.end.into(),
+                reverse: span.reverse,
+                reached: None,
+            })
+        });
+        Ok(Scan {
+            merge,
+            keys_only: span.keys_only,
+            tracked,
+        })
     }
 
     /// Existing rows of a span, in order.
@@ -125,7 +161,12 @@ impl Scan<'_> {
     /// The next row, or one that was removed.
     pub(crate) fn step(&mut self) -> Option<Result<Step, Fault>> {
         loop {
-            let (key, found) = match self.merge.next()? {
+            let next = self.merge.next();
+            if let Some(tracked) = &mut self.tracked {
+                let next = next.as_ref().and_then(|next| next.as_ref().ok());
+                tracked.reached = next.map(|(key, _)| key.clone());
+            }
+            let (key, found) = match next? {
                 Ok(next) => next,
                 Err(fault) => return Some(Err(fault)),
             };

@@ -7,7 +7,7 @@ use redb::backends::InMemoryBackend;
 
 use super::*;
 use crate::Position;
-use crate::store::{FlushJob, StateDigest, Store};
+use crate::store::{FlushJob, StateDigest, Store, WriteSet};
 
 thread_local! {
     /// How many tombstones and gaps the scans of this thread have passed.
@@ -212,4 +212,30 @@ fn what_a_view_passes_are_steps_and_a_scan_that_ends_early_notes_its_gap() {
     assert!((0..600).all(|_| matches!(short.step(), Some(Ok(Step::Removed)))));
     drop(short);
     assert_eq!([0; 2].map(|_| tombstones(&view, &writes, false)), [401, 1]);
+}
+
+#[test]
+fn a_scan_depends_on_the_keys_that_it_has_passed_and_on_no_others() {
+    let mut state = State::with_rows(0);
+    state.write([10, 20, 30, 40], Some(0));
+    let mut touching = |reverse, rows| {
+        let mut view = state.layers.snapshot();
+        view.reads = Some(Box::default());
+        let span = Span {
+            reverse,
+            ..Span::new(&[0, 5], &[0, 45])
+        };
+        view.rows(span).unwrap().take(rows).for_each(drop);
+        let reads = view.reads.unwrap().into_inner().finish();
+        let keys = (0..50).filter(|key| {
+            *state.layers.written.get_mut() = WriteSet::empty();
+            state.write([*key], state.model.get(key).copied());
+            reads.is_touched_by(state.layers.written.get_mut())
+        });
+        keys.collect::<Vec<u16>>()
+    };
+    assert_eq!(touching(false, 2), Vec::from_iter(5..=20));
+    assert_eq!(touching(true, 2), Vec::from_iter(30..45));
+    assert_eq!(touching(false, 9), Vec::from_iter(5..45));
+    assert_eq!(touching(true, 9), Vec::from_iter(5..45));
 }

@@ -1,0 +1,297 @@
+//! Makes the updates of one connection, on that connection's own task. It must not know protocols.
+
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use hostd_gateway::{Caller, LiveUpdate, Mode, Submission, Subscriptions};
+use hostd_machine::{Budget, View};
+use hostd_planted::{self as planted, Bug};
+use hostd_protocol::{Call, CallError, FailureCode, Rejection, RejectionCode};
+use hostd_schema::ResolvedCall;
+use parking_lot::MutexGuard;
+use tokio::sync::Notify;
+use tokio::time::{Duration, Instant, sleep_until, timeout};
+
+use super::super::query::{SLICE, crashed, off_thread};
+use super::super::submit::check;
+use super::super::{Service, failure};
+use super::registry::{Id, Registry, Source, Task};
+use super::run::{Identity, QueryKey, Run, RunSender, revision_of};
+use super::throttle::{RUN_FUEL, Throttle};
+use super::{CATCH_UP, LiveQueries};
+use crate::audit;
+
+/// How long the answer to a write waits for the update that shows the write.
+const SYNC_WAIT: Duration = Duration::from_millis(250);
+
+/// The replies of one update.
+const UPDATE_BYTES_MAX: usize = 32 << 20;
+
+/// A run with less fuel would have been a short one.
+const LONG_FUEL_MIN: u64 = 500_000;
+
+/// A connection in the registry, until it is dropped.
+pub(super) struct Connection {
+    service: Arc<Service>,
+    id: Id,
+    caller: Caller,
+    identity: Identity,
+    wake: Arc<Notify>,
+}
+
+impl Subscriptions for Connection {
+    fn subscribe(&self, id: u64, call: Call) {
+        self.registry().subscribe(self.id, id, call);
+    }
+
+    fn cancel(&self, id: u64) {
+        self.registry().cancel(self.id, id);
+        // A write may be waiting for the update of this query.
+        self.wake.notify_one();
+    }
+
+    fn sync(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if timeout(SYNC_WAIT, self.catch_up()).await != Ok(Ok(())) {
+                self.registry().fence(self.id);
+            }
+        })
+    }
+
+    fn catch_up(&self) -> BoxFuture<'_, Result<(), CallError>> {
+        Box::pin(async move {
+            if !self.registry().has_subscriptions(self.id) {
+                return Ok(());
+            }
+            let replica = &self.service.replica;
+            replica.read_barrier(Instant::now() + CATCH_UP).await?;
+            let behind = self.registry().raise_floor(self.id);
+            if let Some((revision, mut sent)) = behind {
+                // The sender lives as long as this connection.
+                drop(sent.wait_for(|sent| *sent >= revision).await);
+            }
+            Ok(())
+        })
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.live().close(self.id);
+    }
+}
+
+impl Connection {
+    pub(super) fn open(service: &Service, caller: &Caller) -> Self {
+        let wake = Arc::<Notify>::default();
+        Self {
+            id: service.live.open(&service.replica, Arc::clone(&wake)),
+            service: Arc::new(service.clone()),
+            caller: caller.clone(),
+            identity: Identity::of(caller),
+            wake,
+        }
+    }
+
+    fn live(&self) -> &LiveQueries {
+        &self.service.live
+    }
+
+    fn registry(&self) -> MutexGuard<'_, Registry> {
+        self.live().registry()
+    }
+
+    /// Waits until some reply has changed.
+    pub(super) async fn next(&self, throttle: &mut Throttle) -> Result<LiveUpdate, CallError> {
+        loop {
+            while !self.registry().has_work(self.id)? {
+                self.wake.notified().await;
+            }
+            // Boxed because it is large, and most connections are idle.
+            let update = Box::pin(self.refresh(throttle)).await?;
+            if !update.replies.is_empty() {
+                return Ok(update);
+            }
+        }
+    }
+
+    /// Brings all subscriptions to one revision.
+    async fn refresh(&self, throttle: &mut Throttle) -> Result<LiveUpdate, CallError> {
+        if let Some(end) = throttle.pause() {
+            sleep_until(end).await;
+        }
+        let replica = &self.service.replica;
+        let prepared = self.registry().prepare(self.id);
+        self.service.until_open().await?;
+        if prepared.1 && !planted::active(Bug::LiveWithoutBarrier) {
+            replica.read_barrier(Instant::now() + CATCH_UP).await?;
+        }
+        if replica.quarantined() {
+            return Err(hostd_replica::quarantined().into());
+        }
+        let (view, tasks) = self.registry().begin(self.id, prepared);
+        let (mut results, mut fuel, mut bytes) = (Vec::new(), 0, 0);
+        let (mut needs_time, mut resumed) = (false, Instant::now());
+        for task in &tasks {
+            if resumed.elapsed() > SLICE {
+                tokio::task::yield_now().await;
+                resumed = Instant::now();
+            }
+            let Some(mut result) = self.evaluate(task, &view, &mut fuel).await.transpose() else {
+                continue;
+            };
+            if let Ok(Run { summary, .. }) = &result {
+                let is_due = summary.due.is_some_and(|due| due <= replica.now());
+                needs_time |= task.needs_time && (summary.has_read_clock || is_due);
+                if bytes + summary.bytes > UPDATE_BYTES_MAX && bytes > 0 {
+                    result = Err(update_too_large());
+                } else {
+                    bytes += summary.bytes;
+                }
+            }
+            results.push((task.subscription, result));
+        }
+        throttle.spend(fuel);
+        let news = if needs_time {
+            // Queries see only logged time, so that no node shows an earlier one later. If none can be logged, as on a
+            // full disk, the time of the last entry has to do.
+            drop(replica.log_time(Instant::now() + CATCH_UP).await);
+            let mut registry = self.registry();
+            let revision = revision_of(&registry.advance());
+            registry.give_up(self.id, &tasks, Some(revision));
+            Vec::new()
+        } else {
+            self.registry().finish(self.id, &tasks, results)
+        };
+        self.live().reschedule();
+        let replies = news.into_iter();
+        Ok(LiveUpdate {
+            revision: revision_of(&view),
+            replies: replies
+                .map(|(id, run)| (id, run.map(|run| run.reply)))
+                .collect(),
+        })
+    }
+
+    /// The result of a subscription in a view; `None` if it was cancelled. Adds the cost to `fuel`.
+    async fn evaluate(
+        &self,
+        task: &Task,
+        view: &Arc<View>,
+        fuel: &mut u64,
+    ) -> Result<Option<Run>, CallError> {
+        self.permit(&task.key)?;
+        let mut is_long = false;
+        loop {
+            let source = self.registry().source(task.subscription, view, is_long);
+            let run = match source {
+                Source::Cancelled => return Ok(None),
+                Source::Known(run) => return Ok(Some(run)),
+                Source::Short => {
+                    let is_coarse = self.live().begin_run();
+                    Run::new(view, &task.key, &self.identity, Budget::Short, is_coarse)?
+                }
+                Source::Long {
+                    query,
+                    ref sender,
+                    is_new,
+                } => {
+                    let mut receiver = sender.subscribe();
+                    if is_new {
+                        tokio::spawn(self.run_long(query, task, view, sender.clone()));
+                    }
+                    let ended = receiver.wait_for(Option::is_some).await;
+                    let run = ended.ok().and_then(|run| run.clone());
+                    match run.ok_or_else(crashed)? {
+                        // It ran for another client, which may have left or lost its rights.
+                        Err(_) if !is_new => continue,
+                        run => run?,
+                    }
+                }
+            };
+            *fuel += RUN_FUEL + run.summary.fuel;
+            is_long = matches!(source, Source::Short) && run.is_exhausted();
+            if !is_long
+                && self
+                    .registry()
+                    .record(task.subscription, &self.identity, &run)
+            {
+                return Ok(Some(run));
+            }
+        }
+    }
+
+    /// Checks this client's call as any other read, on the newest access rules. A shared run is not enough for that.
+    fn permit(&self, key: &QueryKey) -> Result<(), CallError> {
+        let (view, call) = (self.service.views.latest(), key.call());
+        let command = view
+            .catalogue()
+            .command(call.plugin.as_deref(), &call.command);
+        let call = ResolvedCall { call, command };
+        let submission = Submission {
+            mode: Mode::ReadOnly,
+            ..Submission::new(&self.caller)
+        };
+        check(&view, &call, &submission).map_err(|error| {
+            if audit::is_refusal(&error) {
+                let audit_log = &self.service.audit;
+                audit_log.note(&self.caller, &audit::name(&call), Err(&error));
+            }
+            match error {
+                CallError::Rejected(it) if it.code == RejectionCode::ReadOnly => writes(&call.call),
+                error => self.service.with_hint(&call, error),
+            }
+        })
+    }
+
+    /// A run on another thread, in its client's turn. It is a task of its own, so that a client that does not read keeps
+    /// neither the turn nor the other subscribers waiting.
+    fn run_long(
+        &self,
+        query: Id,
+        task: &Task,
+        view: &Arc<View>,
+        sender: RunSender,
+    ) -> impl Future<Output = ()> + use<> {
+        let (live, queue) = (self.live().clone(), self.service.long_queries.clone());
+        let (client, identity) = (self.caller.key(), self.identity.clone());
+        let (key, view) = (Arc::clone(&task.key), Arc::clone(view));
+        async move {
+            let revision = revision_of(&view);
+            let turn = tokio::select! {
+                biased;
+                () = sender.closed() => None,
+                turn = queue.take(client) => Some(turn),
+            };
+            // A run for an earlier revision may have ended meanwhile, and still hold.
+            let known = live.registry().results.get(query, 0..=revision);
+            let run = match (known.filter(|run| !run.summary.has_read_clock), &turn) {
+                (Some(run), _) => Ok(run),
+                (None, None) => Err(failure(FailureCode::Overloaded, "the query was cancelled")),
+                (None, Some(_)) => {
+                    let is_coarse = live.begin_run();
+                    let run = move || Run::new(&view, &key, &identity, Budget::Full, is_coarse);
+                    off_thread(run).await
+                }
+            };
+            let is_long = run
+                .as_ref()
+                .is_ok_and(|run| run.summary.fuel >= LONG_FUEL_MIN);
+            live.registry().end_long_run(query, revision, is_long);
+            sender.send_replace(Some(run));
+        }
+    }
+}
+
+fn writes(call: &Call) -> CallError {
+    let message = format!(
+        "'{}' writes; only a read command can be a live query",
+        call.command
+    );
+    Rejection::new(RejectionCode::ReadOnly, message).into()
+}
+
+fn update_too_large() -> CallError {
+    let message = "the replies of this connection's live queries have more than 32 MiB together; ask for less";
+    Rejection::new(RejectionCode::TooLarge, message).into()
+}
