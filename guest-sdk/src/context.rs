@@ -4,7 +4,7 @@ use core::marker::PhantomData;
 use core::ops::Deref;
 use core::time::Duration;
 
-use crate::bindings::hostd::plugin::caller;
+use crate::bindings::hostd::plugin::{caller, claims, deadlines};
 use crate::state::{Cell, Counter, List, Map, State, StateKey, StateValue};
 use crate::value::Value;
 use crate::{Databases, Random, ReadOnly, Time, Timer, Topic, TopicKind, events};
@@ -66,6 +66,14 @@ impl View {
         time <= Time::latest() && time <= self.now()
     }
 
+    /// Whether it is `time` or later. A live query that asks this runs again at `time`. After [`View::now`] or
+    /// [`View::is_past`] it runs again each second.
+    ///
+    /// A plugin that uses it needs cluster version 12.
+    pub fn has_passed(&self, time: Time) -> bool {
+        deadlines::has_passed(time.as_nanos())
+    }
+
     /// The date of a time, as the time since the Unix epoch in UTC.
     pub fn date(&self, time: Time) -> Duration {
         time.date(self.date_offset())
@@ -84,10 +92,24 @@ impl View {
         })
     }
 
-    /// Who calls, as access rules name it: the name in the client's certificate, or the user that it logged in as. It is
-    /// empty for a timer and in a migration.
+    /// Who calls, as access rules name it: the name in the client's certificate, the user that it logged in as, or
+    /// `jwt:SUBJECT` for an end user. It is empty for a timer and in a migration.
     pub fn caller(&self) -> String {
         caller::identity()
+    }
+
+    /// The subject of the end user who calls, as its token names it. `None` for any other caller, also for a plugin that an
+    /// end user has called.
+    pub fn subject(&self) -> Option<String> {
+        self.caller().strip_prefix("jwt:").map(str::to_owned)
+    }
+
+    /// A claim of the end user who calls, if its token has the claim and the operator lists it with `--jwt-claim`. A string
+    /// comes as it is, and any other value as JSON, such as `true` or `["staff"]`.
+    ///
+    /// A plugin that uses it needs cluster version 12.
+    pub fn claim(&self, name: &str) -> Option<String> {
+        claims::claim(name)
     }
 
     /// The plugin's databases, to read another one.

@@ -22,14 +22,18 @@ Examples:
   hostctl policy allow bob call kv.get /public   one command, on these keys only
   hostctl policy allow ops observe               status and metrics
   hostctl policy allow boss admin                everything
-  hostctl policy allow '*' read /public          every identity
+  hostctl policy allow '*' read /public          every identity but end users
+  hostctl policy allow 'jwt:*' call shop.seats   every end user
+  hostctl policy allow 'jwt:*' call shop.hold '{subject}'      on their own key
   hostctl policy allow node-4 peer               nodes need such a rule then
   hostctl policy revoke alice read /app
 
 An identity is the common name of a client's certificate, a user (`hostctl user`), or `default`: RESP and HTTP \
-clients that log in with the password of --auth, or on loopback without one.
+clients that log in with the password of --auth, or on loopback without one. An end user with a token of \
+--jwt-issuer is `jwt:SUBJECT`, and may do only what `jwt:` rules allow. In their scopes, {subject} stands for its \
+subject.
 
-Without any rule, every identity may do everything. As soon as there is one rule, an identity may do only what \
+Without any rule, every other identity may do everything. As soon as there is one rule, an identity may do only what \
 a rule allows. The identity that adds the first rule also gets the right `admin`.")]
 pub(crate) enum Command {
     /// List the rules
@@ -78,8 +82,8 @@ pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
     let client = connect::one_shot(global).await?;
     let called = called(&change);
     let changed = client.change_policy(change).await;
-    let unknown = if changed.is_ok() && !called.is_empty() {
-        unknown(called, &client.commands().await?)
+    let plugins = if changed.is_ok() && !called.is_empty() {
+        client.commands().await?
     } else {
         Vec::new()
     };
@@ -90,40 +94,48 @@ pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
         Format::Text if changed.is_empty() => output::line("no change was necessary")?,
         Format::Text => lines(changed.iter())?,
     }
-    for name in unknown {
-        output::warn(&format!(
-            "no plugin has the command {name} yet; `hostctl commands` lists all"
-        ));
+    for warning in called.iter().filter_map(|grant| warning(grant, &plugins)) {
+        output::warn(&warning);
     }
     Ok(())
 }
 
-/// The commands that new rules are about: plugin and name.
-fn called(change: &PolicyChange) -> Vec<(String, String)> {
+/// The new rules that are about commands.
+fn called(change: &PolicyChange) -> Vec<Grant> {
     let PolicyChange::Allow(rules) = change else {
         return Vec::new();
     };
-    let called = rules.iter().filter_map(|rule| match &rule.grant {
-        Grant::Call {
-            plugin, command, ..
-        } => Some((plugin.clone(), command.clone())),
-        _ => None,
-    });
-    called.collect()
+    let grants = rules.iter().map(|rule| &rule.grant);
+    let called = grants.filter(|grant| matches!(grant, Grant::Call { .. }));
+    called.cloned().collect()
 }
 
-/// The commands that no plugin has. A rule may be made before its plugin is installed.
-fn unknown(called: Vec<(String, String)>, plugins: &[PluginDescription]) -> Vec<String> {
-    let is_known = |(plugin, command): &(String, String)| {
-        let plugin = plugins.iter().find(|known| known.name == *plugin);
-        plugin.is_some_and(|known| {
-            command == "*" || known.commands.iter().any(|one| one.name == *command)
-        })
+/// Why a rule about a command allows nothing. It may be made before its plugin is installed.
+fn warning(grant: &Grant, plugins: &[PluginDescription]) -> Option<String> {
+    let Grant::Call {
+        plugin,
+        command,
+        path,
+    } = grant
+    else {
+        return None;
     };
-    let unknown = called.into_iter().filter(|one| !is_known(one));
-    unknown
-        .map(|(plugin, command)| format!("{plugin}.{command}"))
-        .collect()
+    let known = plugins.iter().find(|known| known.name == *plugin);
+    if known.is_some() && command == "*" {
+        return None;
+    }
+    let mut commands = known.into_iter().flat_map(|known| &known.commands);
+    let Some(found) = commands.find(|one| one.name == *command) else {
+        return Some(format!(
+            "no plugin has the command {plugin}.{command} yet; `hostctl commands` lists all"
+        ));
+    };
+    let has_key = found.arguments.iter().any(|argument| argument.is_key);
+    (path.contains("{subject}") && !has_key).then(|| {
+        format!(
+            "{plugin}.{command} has no key argument, so no call fits {path}; mark the argument as a key, or leave the scope out"
+        )
+    })
 }
 
 async fn show(global: &Global) -> Result<(), Exit> {
@@ -143,7 +155,7 @@ async fn show(global: &Global) -> Result<(), Exit> {
             output::json(&policy.lines().map(rule).collect::<Vec<_>>())?;
         }
         Format::Text if policy.rules.is_empty() => {
-            output::line("there are no rules: every identity may do everything")?;
+            output::line("there are no rules: every identity but end users may do everything")?;
         }
         Format::Text => {
             let rules: Vec<_> = policy.lines().map(|rule| rule.to_line()).collect();

@@ -3,11 +3,13 @@
 use wit_parser::{Resolve, SourceMap, WorldId};
 
 /// Each file's name and its text.
-pub const FILES: [(&str, &str); 13] = [
+pub const FILES: [(&str, &str); 15] = [
     ("caller.wit", include_str!("../../../wit/caller.wit")),
     ("calls.wit", include_str!("../../../wit/calls.wit")),
+    ("claims.wit", include_str!("../../../wit/claims.wit")),
     ("clock.wit", include_str!("../../../wit/clock.wit")),
     ("databases.wit", include_str!("../../../wit/databases.wit")),
+    ("deadlines.wit", include_str!("../../../wit/deadlines.wit")),
     ("events.wit", include_str!("../../../wit/events.wit")),
     ("log.wit", include_str!("../../../wit/log.wit")),
     ("outbox.wit", include_str!("../../../wit/outbox.wit")),

@@ -3385,6 +3385,101 @@ pub mod hostd {
                 }
             }
         }
+        /// What the token of an end user says about it. Its subject is the end of `caller.identity`, after `jwt:`.
+        #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
+        pub mod claims {
+            #[used]
+            #[doc(hidden)]
+            static __FORCE_SECTION_REF: fn() = super::super::super::__link_custom_section_describing_imports;
+            use super::super::super::_rt;
+            #[allow(unused_unsafe, clippy::all)]
+            /// A claim of the caller's token, if the operator lists it (`hostd --jwt-claim NAME`). A string comes as it is, and any
+            /// other value as JSON, such as `true` or `["staff"]`. It is none if the token lacks the claim or has null for it, and
+            /// if the caller is not an end user: another client, a plugin, a timer, a response or a migration.
+            #[allow(async_fn_in_trait)]
+            pub fn claim(name: &str) -> Option<_rt::String> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 3 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 3
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let vec0 = name;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "hostd:plugin/claims@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "claim"]
+                        fn wit_import2(_: *mut u8, _: usize, _: *mut u8);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import2(_: *mut u8, _: usize, _: *mut u8) {
+                        unreachable!()
+                    }
+                    wit_import2(ptr0.cast_mut(), len0, ptr1);
+                    let l3 = i32::from(*ptr1.add(0).cast::<u8>());
+                    let result7 = match l3 {
+                        0 => None,
+                        1 => {
+                            let e = {
+                                let l4 = *ptr1
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l5 = *ptr1
+                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let len6 = l5;
+                                let bytes6 = _rt::Vec::from_raw_parts(
+                                    l4.cast(),
+                                    len6,
+                                    len6,
+                                );
+                                _rt::string_lift(bytes6)
+                            };
+                            Some(e)
+                        }
+                        _ => _rt::invalid_enum_discriminant(),
+                    };
+                    result7
+                }
+            }
+        }
+        /// Compares a time with the cluster's clock, without reading the clock.
+        #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
+        pub mod deadlines {
+            #[used]
+            #[doc(hidden)]
+            static __FORCE_SECTION_REF: fn() = super::super::super::__link_custom_section_describing_imports;
+            use super::super::super::_rt;
+            #[allow(unused_unsafe, clippy::all)]
+            /// Whether `clock.now` is `time` or later. A live query that only asks this runs again at `time`. One that reads a
+            /// clock runs again each second.
+            #[allow(async_fn_in_trait)]
+            pub fn has_passed(time: u64) -> bool {
+                unsafe {
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "hostd:plugin/deadlines@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "has-passed"]
+                        fn wit_import0(_: i64) -> i32;
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import0(_: i64) -> i32 {
+                        unreachable!()
+                    }
+                    let ret = wit_import0(_rt::as_i64(&time));
+                    _rt::bool_lift(ret as u8)
+                }
+            }
+        }
         /// Who calls a command.
         #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
         pub mod caller {
@@ -3394,7 +3489,8 @@ pub mod hostd {
             use super::super::super::_rt;
             #[allow(unused_unsafe, clippy::all)]
             /// The client's identity, as access rules name it: the name in its certificate, or the user that it logged in as. It
-            /// is `plugin:NAME` if another plugin calls, and empty in `wake`, `respond`, `migrate` and `migrate-key`.
+            /// is `jwt:SUBJECT` for an end user, `plugin:NAME` if another plugin calls, and empty in `wake`, `respond`, `migrate`
+            /// and `migrate-key`.
             #[allow(async_fn_in_trait)]
             pub fn identity() -> _rt::String {
                 unsafe {
@@ -4419,10 +4515,6 @@ mod _rt {
             unsafe { core::hint::unreachable_unchecked() }
         }
     }
-    #[cfg(target_arch = "wasm32")]
-    pub fn run_ctors_once() {
-        wit_bindgen::rt::run_ctors_once();
-    }
     pub unsafe fn bool_lift(val: u8) -> bool {
         if cfg!(debug_assertions) {
             match val {
@@ -4433,6 +4525,10 @@ mod _rt {
         } else {
             val != 0
         }
+    }
+    #[cfg(target_arch = "wasm32")]
+    pub fn run_ctors_once() {
+        wit_bindgen::rt::run_ctors_once();
     }
     extern crate alloc as alloc_crate;
 }
@@ -4465,10 +4561,10 @@ macro_rules! __export_typed_plugin_impl {
         "wasm32")] #[unsafe (link_section =
         "component-type:wit-bindgen:0.60.0:hostd:plugin@0.1.0:typed-plugin:imports and exports")]
         #[doc(hidden)] #[allow(clippy::octal_escapes)] pub static
-        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 2786] = *
+        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 2905] = *
         b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xdf\x14\x01A\x02\x01\
-AN\x01B\x02\x01@\0\x01\0\x04\0\x07require\x01\0\x03\0\x18hostd:plugin/typed@0.1.\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xd6\x15\x01A\x02\x01\
+AR\x01B\x02\x01@\0\x01\0\x04\0\x07require\x01\0\x03\0\x18hostd:plugin/typed@0.1.\
 0\x05\0\x01B%\x01p}\x01q\x08\x03nil\0\0\x02ok\0\0\x07integer\x01x\0\x06double\x01\
 u\0\x04text\x01s\0\x05bytes\x01\0\0\x05array\x01y\0\x03map\x01y\0\x04\0\x05token\
 \x03\0\x01\x01p\x02\x04\0\x05reply\x03\0\x03\x01r\x02\x04codes\x07messages\x04\0\
@@ -4494,44 +4590,46 @@ on\x03\0\x02\x01j\x01\x01\x01\x03\x01@\x02\x06targets\x09arguments\x01\0\x04\x04
 ader\x01B\x08\x02\x03\x02\x01\x05\x04\0\x06header\x03\0\0\x01p\x01\x01p}\x01r\x08\
 \x08endpoints\x06methods\x04paths\x07headers\x02\x04body\x03\x0cordering-key\x03\
 \x07handlers\x07context\x03\x04\0\x07request\x03\0\x04\x01@\x01\x07request\x05\x01\
-\0\x04\0\x04send\x01\x06\x03\0\x19hostd:plugin/outbox@0.1.0\x05\x06\x01B\x02\x01\
-@\0\0s\x04\0\x08identity\x01\0\x03\0\x19hostd:plugin/caller@0.1.0\x05\x07\x01B\x08\
-\x01@\0\0y\x04\0\x08selected\x01\0\x01@\x01\x06numbery\x01\0\x04\0\x06select\x01\
-\x01\x01@\0\x01\0\x04\0\x05clear\x01\x02\x01@\x02\x03oney\x05othery\x01\0\x04\0\x04\
-swap\x01\x03\x03\0\x1chostd:plugin/databases@0.1.0\x05\x08\x01B\x16\x01p}\x01k\0\
-\x01r\x05\x05start\0\x03end\x01\x07reverse\x7f\x09keys-only\x7f\x05limity\x04\0\x05\
-range\x03\0\x02\x01@\x01\x03key\0\0\x01\x04\0\x03get\x01\x04\x01p\0\x01p\x01\x01\
-@\x01\x04keys\x05\0\x06\x04\0\x08get-many\x01\x07\x01@\x02\x03key\0\x05value\0\x01\
-\0\x04\0\x03put\x01\x08\x01@\x01\x03key\0\x01\0\x04\0\x06delete\x01\x09\x01o\x02\
-\0\x01\x01p\x0a\x01@\x01\x06writes\x0b\x01\0\x04\0\x0bwrite-batch\x01\x0c\x01@\x01\
-\x05range\x03\0\0\x04\0\x04scan\x01\x0d\x01@\x01\x05range\x03\0w\x04\0\x0cdelete\
--range\x01\x0e\x03\0\x18hostd:plugin/state@0.1.0\x05\x09\x01B\x02\x01@\0\0w\x04\0\
-\x03now\x01\0\x03\0\x18hostd:plugin/clock@0.1.0\x05\x0a\x01B\x05\x01@\0\0w\x04\0\
-\x04next\x01\0\x01p}\x01@\x01\x06lengthy\0\x01\x04\0\x05bytes\x01\x02\x03\0\x19h\
-ostd:plugin/random@0.1.0\x05\x0b\x01B\x08\x01p}\x01@\x02\x02id\0\x02atw\x01\0\x04\
-\0\x03set\x01\x01\x01@\x01\x02id\0\x01\0\x04\0\x06cancel\x01\x02\x01kw\x01@\x01\x02\
-id\0\0\x03\x04\0\x03get\x01\x04\x03\0\x18hostd:plugin/timer@0.1.0\x05\x0c\x01B\x03\
-\x01p}\x01@\x02\x05topics\x07payload\0\x01\0\x04\0\x07publish\x01\x01\x03\0\x19h\
-ostd:plugin/events@0.1.0\x05\x0d\x01B\x04\x01m\x05\x05error\x04warn\x04info\x05d\
-ebug\x05trace\x04\0\x05level\x03\0\0\x01@\x02\x05level\x01\x07messages\x01\0\x04\
-\0\x05write\x01\x02\x03\0\x16hostd:plugin/log@0.1.0\x05\x0e\x02\x03\0\x01\x05tok\
-en\x03\0\x05token\x03\0\x0f\x02\x03\0\x01\x08response\x03\0\x08response\x03\0\x11\
-\x02\x03\0\x01\x0bundelivered\x03\0\x0bundelivered\x03\0\x13\x03\0\x05error\x03\0\
-\x03\x02\x03\0\x01\x0bdescription\x03\0\x0bdescription\x03\0\x16\x02\x03\0\x01\x0c\
-watched-part\x03\0\x0cwatched-part\x03\0\x18\x03\0\x05reply\x03\0\x02\x03\0\x09r\
-ejection\x03\0\x03\x01@\0\0s\x04\0\x06schema\x01\x1c\x01p}\x01p\x10\x01j\x01\x1e\
-\x01\x15\x01@\x02\x06writes\x7f\x04call\x1d\0\x1f\x04\0\x0bcall-packed\x01\x20\x01\
-j\x01\x12\x01\x14\x01j\0\x01\x15\x01@\x03\x07handlers\x07context\x1d\x07outcome!\
-\0\"\x04\0\x07respond\x01#\x01@\0\0y\x04\0\x0edatabase-count\x01$\x01ps\x01@\0\0\
-%\x04\0\x10waiting-commands\x01&\x01@\0\0\x17\x04\0\x08describe\x01'\x01p\x19\x01\
-@\0\0(\x04\0\x07watched\x01)\x01p\x1d\x01j\x01\x1a\x01\x1b\x01@\x02\x07commands\x09\
-arguments*\0+\x04\0\x05apply\x01,\x04\0\x05query\x01,\x01j\0\x01\x1b\x01@\x01\x02\
-id\x1d\0-\x04\0\x04wake\x01.\x01k\x1d\x01j\x01/\x01\x1b\x01@\x02\x0cfrom-version\
-y\x06cursor\x1d\00\x04\0\x07migrate\x011\x01o\x02\x1d\x1d\x01p2\x01j\x013\x01\x1b\
-\x01@\x03\x0cfrom-versiony\x03key\x1d\x05value\x1d\04\x04\0\x0bmigrate-key\x015\x04\
-\0\x1fhostd:plugin/typed-plugin@0.1.0\x04\0\x0b\x12\x01\0\x0ctyped-plugin\x03\0\0\
-\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x070.254.2\x10wit-bind\
-gen-rust\x060.60.0";
+\0\x04\0\x04send\x01\x06\x03\0\x19hostd:plugin/outbox@0.1.0\x05\x06\x01B\x03\x01\
+ks\x01@\x01\x04names\0\0\x04\0\x05claim\x01\x01\x03\0\x19hostd:plugin/claims@0.1\
+.0\x05\x07\x01B\x02\x01@\x01\x04timew\0\x7f\x04\0\x0ahas-passed\x01\0\x03\0\x1ch\
+ostd:plugin/deadlines@0.1.0\x05\x08\x01B\x02\x01@\0\0s\x04\0\x08identity\x01\0\x03\
+\0\x19hostd:plugin/caller@0.1.0\x05\x09\x01B\x08\x01@\0\0y\x04\0\x08selected\x01\
+\0\x01@\x01\x06numbery\x01\0\x04\0\x06select\x01\x01\x01@\0\x01\0\x04\0\x05clear\
+\x01\x02\x01@\x02\x03oney\x05othery\x01\0\x04\0\x04swap\x01\x03\x03\0\x1chostd:p\
+lugin/databases@0.1.0\x05\x0a\x01B\x16\x01p}\x01k\0\x01r\x05\x05start\0\x03end\x01\
+\x07reverse\x7f\x09keys-only\x7f\x05limity\x04\0\x05range\x03\0\x02\x01@\x01\x03\
+key\0\0\x01\x04\0\x03get\x01\x04\x01p\0\x01p\x01\x01@\x01\x04keys\x05\0\x06\x04\0\
+\x08get-many\x01\x07\x01@\x02\x03key\0\x05value\0\x01\0\x04\0\x03put\x01\x08\x01\
+@\x01\x03key\0\x01\0\x04\0\x06delete\x01\x09\x01o\x02\0\x01\x01p\x0a\x01@\x01\x06\
+writes\x0b\x01\0\x04\0\x0bwrite-batch\x01\x0c\x01@\x01\x05range\x03\0\0\x04\0\x04\
+scan\x01\x0d\x01@\x01\x05range\x03\0w\x04\0\x0cdelete-range\x01\x0e\x03\0\x18hos\
+td:plugin/state@0.1.0\x05\x0b\x01B\x02\x01@\0\0w\x04\0\x03now\x01\0\x03\0\x18hos\
+td:plugin/clock@0.1.0\x05\x0c\x01B\x05\x01@\0\0w\x04\0\x04next\x01\0\x01p}\x01@\x01\
+\x06lengthy\0\x01\x04\0\x05bytes\x01\x02\x03\0\x19hostd:plugin/random@0.1.0\x05\x0d\
+\x01B\x08\x01p}\x01@\x02\x02id\0\x02atw\x01\0\x04\0\x03set\x01\x01\x01@\x01\x02i\
+d\0\x01\0\x04\0\x06cancel\x01\x02\x01kw\x01@\x01\x02id\0\0\x03\x04\0\x03get\x01\x04\
+\x03\0\x18hostd:plugin/timer@0.1.0\x05\x0e\x01B\x03\x01p}\x01@\x02\x05topics\x07\
+payload\0\x01\0\x04\0\x07publish\x01\x01\x03\0\x19hostd:plugin/events@0.1.0\x05\x0f\
+\x01B\x04\x01m\x05\x05error\x04warn\x04info\x05debug\x05trace\x04\0\x05level\x03\
+\0\0\x01@\x02\x05level\x01\x07messages\x01\0\x04\0\x05write\x01\x02\x03\0\x16hos\
+td:plugin/log@0.1.0\x05\x10\x02\x03\0\x01\x05token\x03\0\x05token\x03\0\x11\x02\x03\
+\0\x01\x08response\x03\0\x08response\x03\0\x13\x02\x03\0\x01\x0bundelivered\x03\0\
+\x0bundelivered\x03\0\x15\x03\0\x05error\x03\0\x03\x02\x03\0\x01\x0bdescription\x03\
+\0\x0bdescription\x03\0\x18\x02\x03\0\x01\x0cwatched-part\x03\0\x0cwatched-part\x03\
+\0\x1a\x03\0\x05reply\x03\0\x02\x03\0\x09rejection\x03\0\x03\x01@\0\0s\x04\0\x06\
+schema\x01\x1e\x01p}\x01p\x12\x01j\x01\x20\x01\x17\x01@\x02\x06writes\x7f\x04cal\
+l\x1f\0!\x04\0\x0bcall-packed\x01\"\x01j\x01\x14\x01\x16\x01j\0\x01\x17\x01@\x03\
+\x07handlers\x07context\x1f\x07outcome#\0$\x04\0\x07respond\x01%\x01@\0\0y\x04\0\
+\x0edatabase-count\x01&\x01ps\x01@\0\0'\x04\0\x10waiting-commands\x01(\x01@\0\0\x19\
+\x04\0\x08describe\x01)\x01p\x1b\x01@\0\0*\x04\0\x07watched\x01+\x01p\x1f\x01j\x01\
+\x1c\x01\x1d\x01@\x02\x07commands\x09arguments,\0-\x04\0\x05apply\x01.\x04\0\x05\
+query\x01.\x01j\0\x01\x1d\x01@\x01\x02id\x1f\0/\x04\0\x04wake\x010\x01k\x1f\x01j\
+\x011\x01\x1d\x01@\x02\x0cfrom-versiony\x06cursor\x1f\02\x04\0\x07migrate\x013\x01\
+o\x02\x1f\x1f\x01p4\x01j\x015\x01\x1d\x01@\x03\x0cfrom-versiony\x03key\x1f\x05va\
+lue\x1f\06\x04\0\x0bmigrate-key\x017\x04\0\x1fhostd:plugin/typed-plugin@0.1.0\x04\
+\0\x0b\x12\x01\0\x0ctyped-plugin\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\
+\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
         };
     };
 }
@@ -4544,9 +4642,9 @@ pub use __export_typed_plugin_impl as export_plugin;
 )]
 #[doc(hidden)]
 #[allow(clippy::octal_escapes)]
-pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 2455] = *b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xf4\x11\x01A\x02\x01\
-A(\x01B\x02\x01@\0\x01\0\x04\0\x07require\x01\0\x03\0\x18hostd:plugin/typed@0.1.\
+pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 2574] = *b"\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xeb\x12\x01A\x02\x01\
+A,\x01B\x02\x01@\0\x01\0\x04\0\x07require\x01\0\x03\0\x18hostd:plugin/typed@0.1.\
 0\x05\0\x01B%\x01p}\x01q\x08\x03nil\0\0\x02ok\0\0\x07integer\x01x\0\x06double\x01\
 u\0\x04text\x01s\0\x05bytes\x01\0\0\x05array\x01y\0\x03map\x01y\0\x04\0\x05token\
 \x03\0\x01\x01p\x02\x04\0\x05reply\x03\0\x03\x01r\x02\x04codes\x07messages\x04\0\
@@ -4572,35 +4670,37 @@ on\x03\0\x02\x01j\x01\x01\x01\x03\x01@\x02\x06targets\x09arguments\x01\0\x04\x04
 ader\x01B\x08\x02\x03\x02\x01\x05\x04\0\x06header\x03\0\0\x01p\x01\x01p}\x01r\x08\
 \x08endpoints\x06methods\x04paths\x07headers\x02\x04body\x03\x0cordering-key\x03\
 \x07handlers\x07context\x03\x04\0\x07request\x03\0\x04\x01@\x01\x07request\x05\x01\
-\0\x04\0\x04send\x01\x06\x03\0\x19hostd:plugin/outbox@0.1.0\x05\x06\x01B\x02\x01\
-@\0\0s\x04\0\x08identity\x01\0\x03\0\x19hostd:plugin/caller@0.1.0\x05\x07\x01B\x08\
-\x01@\0\0y\x04\0\x08selected\x01\0\x01@\x01\x06numbery\x01\0\x04\0\x06select\x01\
-\x01\x01@\0\x01\0\x04\0\x05clear\x01\x02\x01@\x02\x03oney\x05othery\x01\0\x04\0\x04\
-swap\x01\x03\x03\0\x1chostd:plugin/databases@0.1.0\x05\x08\x01B\x16\x01p}\x01k\0\
-\x01r\x05\x05start\0\x03end\x01\x07reverse\x7f\x09keys-only\x7f\x05limity\x04\0\x05\
-range\x03\0\x02\x01@\x01\x03key\0\0\x01\x04\0\x03get\x01\x04\x01p\0\x01p\x01\x01\
-@\x01\x04keys\x05\0\x06\x04\0\x08get-many\x01\x07\x01@\x02\x03key\0\x05value\0\x01\
-\0\x04\0\x03put\x01\x08\x01@\x01\x03key\0\x01\0\x04\0\x06delete\x01\x09\x01o\x02\
-\0\x01\x01p\x0a\x01@\x01\x06writes\x0b\x01\0\x04\0\x0bwrite-batch\x01\x0c\x01@\x01\
-\x05range\x03\0\0\x04\0\x04scan\x01\x0d\x01@\x01\x05range\x03\0w\x04\0\x0cdelete\
--range\x01\x0e\x03\0\x18hostd:plugin/state@0.1.0\x05\x09\x01B\x02\x01@\0\0w\x04\0\
-\x03now\x01\0\x03\0\x18hostd:plugin/clock@0.1.0\x05\x0a\x01B\x05\x01@\0\0w\x04\0\
-\x04next\x01\0\x01p}\x01@\x01\x06lengthy\0\x01\x04\0\x05bytes\x01\x02\x03\0\x19h\
-ostd:plugin/random@0.1.0\x05\x0b\x01B\x08\x01p}\x01@\x02\x02id\0\x02atw\x01\0\x04\
-\0\x03set\x01\x01\x01@\x01\x02id\0\x01\0\x04\0\x06cancel\x01\x02\x01kw\x01@\x01\x02\
-id\0\0\x03\x04\0\x03get\x01\x04\x03\0\x18hostd:plugin/timer@0.1.0\x05\x0c\x01B\x03\
-\x01p}\x01@\x02\x05topics\x07payload\0\x01\0\x04\0\x07publish\x01\x01\x03\0\x19h\
-ostd:plugin/events@0.1.0\x05\x0d\x01B\x04\x01m\x05\x05error\x04warn\x04info\x05d\
-ebug\x05trace\x04\0\x05level\x03\0\0\x01@\x02\x05level\x01\x07messages\x01\0\x04\
-\0\x05write\x01\x02\x03\0\x16hostd:plugin/log@0.1.0\x05\x0e\x02\x03\0\x01\x05tok\
-en\x03\0\x05token\x03\0\x0f\x02\x03\0\x01\x08response\x03\0\x08response\x03\0\x11\
-\x02\x03\0\x01\x0bundelivered\x03\0\x0bundelivered\x03\0\x13\x03\0\x05error\x03\0\
-\x03\x02\x03\0\x01\x0bdescription\x03\0\x0bdescription\x03\0\x16\x02\x03\0\x01\x0c\
-watched-part\x03\0\x0cwatched-part\x03\0\x18\x03\0\x05reply\x03\0\x02\x03\0\x09r\
-ejection\x03\0\x03\x04\0?hostd:plugin/typed-plugin-with-all-of-its-exports-remov\
-ed@0.1.0\x04\0\x0b2\x01\0,typed-plugin-with-all-of-its-exports-removed\x03\0\0\0\
-G\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x070.254.2\x10wit-bindge\
-n-rust\x060.60.0";
+\0\x04\0\x04send\x01\x06\x03\0\x19hostd:plugin/outbox@0.1.0\x05\x06\x01B\x03\x01\
+ks\x01@\x01\x04names\0\0\x04\0\x05claim\x01\x01\x03\0\x19hostd:plugin/claims@0.1\
+.0\x05\x07\x01B\x02\x01@\x01\x04timew\0\x7f\x04\0\x0ahas-passed\x01\0\x03\0\x1ch\
+ostd:plugin/deadlines@0.1.0\x05\x08\x01B\x02\x01@\0\0s\x04\0\x08identity\x01\0\x03\
+\0\x19hostd:plugin/caller@0.1.0\x05\x09\x01B\x08\x01@\0\0y\x04\0\x08selected\x01\
+\0\x01@\x01\x06numbery\x01\0\x04\0\x06select\x01\x01\x01@\0\x01\0\x04\0\x05clear\
+\x01\x02\x01@\x02\x03oney\x05othery\x01\0\x04\0\x04swap\x01\x03\x03\0\x1chostd:p\
+lugin/databases@0.1.0\x05\x0a\x01B\x16\x01p}\x01k\0\x01r\x05\x05start\0\x03end\x01\
+\x07reverse\x7f\x09keys-only\x7f\x05limity\x04\0\x05range\x03\0\x02\x01@\x01\x03\
+key\0\0\x01\x04\0\x03get\x01\x04\x01p\0\x01p\x01\x01@\x01\x04keys\x05\0\x06\x04\0\
+\x08get-many\x01\x07\x01@\x02\x03key\0\x05value\0\x01\0\x04\0\x03put\x01\x08\x01\
+@\x01\x03key\0\x01\0\x04\0\x06delete\x01\x09\x01o\x02\0\x01\x01p\x0a\x01@\x01\x06\
+writes\x0b\x01\0\x04\0\x0bwrite-batch\x01\x0c\x01@\x01\x05range\x03\0\0\x04\0\x04\
+scan\x01\x0d\x01@\x01\x05range\x03\0w\x04\0\x0cdelete-range\x01\x0e\x03\0\x18hos\
+td:plugin/state@0.1.0\x05\x0b\x01B\x02\x01@\0\0w\x04\0\x03now\x01\0\x03\0\x18hos\
+td:plugin/clock@0.1.0\x05\x0c\x01B\x05\x01@\0\0w\x04\0\x04next\x01\0\x01p}\x01@\x01\
+\x06lengthy\0\x01\x04\0\x05bytes\x01\x02\x03\0\x19hostd:plugin/random@0.1.0\x05\x0d\
+\x01B\x08\x01p}\x01@\x02\x02id\0\x02atw\x01\0\x04\0\x03set\x01\x01\x01@\x01\x02i\
+d\0\x01\0\x04\0\x06cancel\x01\x02\x01kw\x01@\x01\x02id\0\0\x03\x04\0\x03get\x01\x04\
+\x03\0\x18hostd:plugin/timer@0.1.0\x05\x0e\x01B\x03\x01p}\x01@\x02\x05topics\x07\
+payload\0\x01\0\x04\0\x07publish\x01\x01\x03\0\x19hostd:plugin/events@0.1.0\x05\x0f\
+\x01B\x04\x01m\x05\x05error\x04warn\x04info\x05debug\x05trace\x04\0\x05level\x03\
+\0\0\x01@\x02\x05level\x01\x07messages\x01\0\x04\0\x05write\x01\x02\x03\0\x16hos\
+td:plugin/log@0.1.0\x05\x10\x02\x03\0\x01\x05token\x03\0\x05token\x03\0\x11\x02\x03\
+\0\x01\x08response\x03\0\x08response\x03\0\x13\x02\x03\0\x01\x0bundelivered\x03\0\
+\x0bundelivered\x03\0\x15\x03\0\x05error\x03\0\x03\x02\x03\0\x01\x0bdescription\x03\
+\0\x0bdescription\x03\0\x18\x02\x03\0\x01\x0cwatched-part\x03\0\x0cwatched-part\x03\
+\0\x1a\x03\0\x05reply\x03\0\x02\x03\0\x09rejection\x03\0\x03\x04\0?hostd:plugin/\
+typed-plugin-with-all-of-its-exports-removed@0.1.0\x04\0\x0b2\x01\0,typed-plugin\
+-with-all-of-its-exports-removed\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\
+\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
 #[inline(never)]
 #[doc(hidden)]
 pub fn __link_custom_section_describing_imports() {

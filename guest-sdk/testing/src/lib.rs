@@ -35,7 +35,7 @@ mod lookup;
 mod script;
 
 pub use component::component;
-pub use host::{Call, Event, Host, Request, engine};
+pub use host::{Call, Event, Host, Request, Reruns, engine};
 pub use hostd_protocol::outbox::{HttpResponse, RequestInfo, RequestState};
 pub use hostd_protocol::{FailedTimer, Limits, Outcome, Rejection, RejectionCode, Reply, show};
 pub use lookup::plugin;

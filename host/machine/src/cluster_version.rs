@@ -57,6 +57,9 @@ pub const VERSION_FAILED_TIMERS: u32 = hostd_protocol::timers::CLUSTER_VERSION;
 /// From this version on, plugins can call each other, and no client has an identity that begins with `plugin:`.
 pub const VERSION_CALLS: u32 = 12;
 
+/// From this version on, identities that begin with `jwt:` are end users, and their calls can have claims.
+pub const VERSION_END_USERS: u32 = 12;
+
 /// From this version on, there is an outbox.
 pub const VERSION_OUTBOX: u32 = hostd_protocol::outbox::CLUSTER_VERSION;
 

@@ -59,7 +59,7 @@ mod writers;
 pub use catalogue::Catalogue;
 pub use cluster_version::{
     VERSION_ATTEMPTS, VERSION_CALLS, VERSION_CERTIFICATES, VERSION_DATABASES, VERSION_DATES,
-    VERSION_FAILED_TIMERS, VERSION_OUTBOX, VERSION_SCHEMA,
+    VERSION_END_USERS, VERSION_FAILED_TIMERS, VERSION_OUTBOX, VERSION_SCHEMA,
 };
 pub use dates::{CORRECTION_NS, Dates};
 pub use fault::{Fault, OpenError};
@@ -74,11 +74,12 @@ pub use sandbox::{
     is_name,
 };
 pub use store::{FlushJob, Flushed, Frozen, InstallError, SnapshotReader, set_row_cache_bytes};
+pub use store::{ReadIndex, ReadSet, WriteSet, WrittenKeys};
 pub use verification::{
     FoundRow, Names, Piece, RowLocation, Rows, RowsAnswer, RowsQuestion, Sum, Verifier,
 };
 pub use view::{
-    Budget, InitialSnapshotCursor, InitialSnapshotPage, PluginBacklog, Query, QueryTime,
+    Budget, Dependencies, InitialSnapshotCursor, InitialSnapshotPage, PluginBacklog, Query, QueryTime,
     ReadyRequest, View, Views,
 };
 pub use watched::{LazyChanged, Past};

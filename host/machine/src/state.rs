@@ -140,7 +140,18 @@ impl State {
         };
         engine.check_plugins(state.running_versions())?;
         state.settle_timers()?;
+        state.follow_cluster_version();
         Ok(state)
+    }
+
+    /// Tells the access rules and the sessions whether the cluster version in force has end users.
+    pub(crate) fn follow_cluster_version(&mut self) {
+        let version = self.system.engine().map_or(0, |engine| engine.rules);
+        let has_end_users = version >= crate::VERSION_END_USERS;
+        if self.policy.has_end_users != has_end_users {
+            Arc::make_mut(&mut self.policy).has_end_users = has_end_users;
+        }
+        self.sessions.has_end_users = has_end_users;
     }
 
     /// How many versions of plugins can have an instance for the log.

@@ -66,7 +66,8 @@ pub enum Command {
     },
     /// Calls a write command of a plugin.
     Call {
-        /// Who asked: the common name of the client's certificate, or the name of a user.
+        /// Who asked: the common name of the client's certificate, the name of a user, or an end user
+        /// [with its claims](crate::principal).
         principal: String,
         /// The plugin's name, perhaps with a [database](crate::database); `None` if the caller gave only the command's name.
         plugin: Option<String>,

@@ -19,10 +19,12 @@ pub mod error;
 pub mod history;
 pub mod json;
 pub mod limits;
+pub mod live;
 pub mod outbox;
 pub mod outcome;
 pub mod plugin;
 pub mod policy;
+pub mod principal;
 pub mod reply;
 pub mod request;
 pub mod revision;
@@ -46,6 +48,7 @@ pub use entry::{Batch, Command, EngineIdentity, Entry, ONCE_KEY_BYTES_MAX, Once,
 pub use error::{CallError, Failure, FailureCode};
 pub use history::{Difference, DryRun, LogLine, LogPage, Logged, WriteDifference, Written};
 pub use limits::{LimitInfo, Limits};
+pub use live::{LiveRequest, LiveUpdate};
 pub use outcome::{Outcome, Rejection, RejectionCode};
 pub use plugin::{
     Activated, FailedMigration, MigrationInfo, PluginChange, PluginInfo, STILL_COMPILING,

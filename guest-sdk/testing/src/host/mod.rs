@@ -1,6 +1,8 @@
 //! A cluster of one node in the test's process. The test controls its clock.
 
+mod caller;
 mod calls;
+mod live;
 mod outbox;
 mod upgrade;
 
@@ -13,7 +15,7 @@ use hostd_machine::{
 };
 use hostd_protocol::{
     Access, Batch, Command, Entry, FailedTimer, Limits, Outcome, Rejection, RejectionCode, TimeNs,
-    TimerAction, TimerChange,
+    TimerAction, TimerChange, principal,
 };
 use parking_lot::Mutex;
 use serde_bytes::ByteBuf;
@@ -22,6 +24,7 @@ use crate::disk::Disk;
 
 pub use calls::Call;
 pub use hostd_machine::Event;
+pub use live::Reruns;
 pub use outbox::Request;
 
 /// The time at which a test begins: 2025-01-01T00:00:00Z.
@@ -45,6 +48,8 @@ pub struct Host {
     fuel: u64,
     has_checkpoints: bool,
     caller: String,
+    /// Of an end user, as a JSON object.
+    claims: Option<String>,
     /// The name of the plugin under test.
     plugin: String,
     /// What the machine has recorded of the running entry.
@@ -91,6 +96,7 @@ impl Host {
             index: 0,
             clock: START,
             caller: "test".into(),
+            claims: None,
             seed: 0,
             events: Vec::new(),
             fuel: 0,
@@ -127,11 +133,6 @@ impl Host {
         self.call_bytes(command, &arguments)
     }
 
-    /// Sets the identity that the next calls come from. It is `test` until then.
-    pub fn call_as(&mut self, identity: &str) {
-        identity.clone_into(&mut self.caller);
-    }
-
     /// Whether the plugin under test has this command.
     pub(crate) fn has_command(&self, command: &str) -> bool {
         let view = self.view();
@@ -153,6 +154,7 @@ impl Host {
         if access == Access::Read {
             let query = Query {
                 principal: &self.caller,
+                claims: self.claims.as_deref(),
                 plugin: plugin.as_deref(),
                 command,
                 arguments: &arguments,
@@ -168,7 +170,7 @@ impl Host {
         }
         drop(view);
         let logged = self.apply(Command::Call {
-            principal: self.caller.clone(),
+            principal: principal::join(&self.caller, self.claims.as_deref()),
             plugin,
             command: command.into(),
             arguments,

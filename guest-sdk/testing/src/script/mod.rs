@@ -21,6 +21,8 @@ type Line<T = String> = Result<T, Box<dyn Error>>;
 /// user would type it. Other lines are for the host:
 ///
 /// - `advance 1h30m`: time passes, timers fire;
+/// - `caller ada`, `end-user ada email=ada@example.com`: who the next calls come from, and with which claims;
+/// - `live seats 1`: shows when this read would run again as a live query;
 /// - `failed`: shows the timers, jobs and requests that have failed;
 /// - `retry`: makes these timers and jobs due again, for the next `advance`, and retries the requests;
 /// - `install ticket`, `install ../other`: adds another [plugin](crate::plugin). A path is relative to the directory that

@@ -8,7 +8,7 @@ use hostd_protocol::{Outcome, Reply, show, show_bytes};
 use super::{Line, outbox, words};
 use crate::{Call, Host, lookup};
 
-const LINES: &str = "advance, caller, restart, events, failed, retry, install, calls, endpoint, requests, respond, fail, timeout, or `> call`";
+const LINES: &str = "advance, caller, end-user, live, restart, events, failed, retry, install, calls, endpoint, requests, respond, fail, timeout, or `> call`";
 
 pub(super) struct Story {
     host: Host,
@@ -78,6 +78,21 @@ impl Story {
             "caller" => {
                 host.call_as(arguments.next_pos().ok_or("who? `caller ada`")?);
                 String::new()
+            }
+            "end-user" => {
+                let subject = arguments.next_pos();
+                let subject = subject.ok_or("who? `end-user ada email=ada@example.com`")?;
+                let claims: Vec<_> = std::iter::from_fn(|| arguments.next_key()).collect();
+                host.call_as_end_user(subject, &claims);
+                String::new()
+            }
+            "live" => {
+                let command = arguments.next_pos().ok_or("which read? `live seats 1`")?;
+                let words: Vec<_> = std::iter::from_fn(|| arguments.next_pos()).collect();
+                match host.reruns(command, &words) {
+                    Ok(reruns) => reruns.to_string(),
+                    Err(rejection) => show(&Err(rejection)),
+                }
             }
             "restart" => {
                 host.restart();

@@ -13,7 +13,7 @@
 
 use hostd_planted::{self as planted, Bug};
 use hostd_protocol::{
-    Command, Failure, FailureCode, Once, Outcome, Rejection, RejectionCode, Reply,
+    Command, Failure, FailureCode, Once, Outcome, Rejection, RejectionCode, Reply, principal,
 };
 use tokio::time::{Duration, Instant, sleep};
 
@@ -72,10 +72,10 @@ impl Service {
         self.replica.propose(commands, has_id, deadline).await
     }
 
-    /// The client of a batch, and what each command is. `None` if the batch cannot get request ids, or has some already.
+    /// The identity of the client of a batch, and what each command is. `None` if the batch cannot get request ids, or has some already.
     fn parts<'a>(&self, commands: &'a [Command], is_read: &[bool]) -> Option<(&'a str, Vec<Part>)> {
         let principal = match commands.first()? {
-            Command::Call { principal, .. } => principal.as_str(),
+            Command::Call { principal, .. } => principal::split(principal).0,
             other => other.begins_transaction()?.0,
         };
         let parts = commands.iter().zip(is_read).map(|part| match part {
@@ -151,7 +151,7 @@ impl Service {
         if let Some(session) = self.sessions.take(principal) {
             return Ok(Some(session));
         }
-        let Some(permit) = self.sessions.permit() else {
+        let Some(permit) = self.sessions.permit(principal) else {
             return Ok(None);
         };
         let open = [Command::OpenSession {

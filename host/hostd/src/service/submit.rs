@@ -12,7 +12,7 @@ use hostd_machine::{QueryTime, View};
 use hostd_planted::{self as planted, Bug};
 use hostd_protocol::{
     CallError, Command, Consistency, Failure, FailureCode, Health, Once, Rejection, RejectionCode,
-    Reply,
+    Reply, principal,
 };
 use hostd_schema::ResolvedCall;
 use tokio::time::{Duration, Instant, sleep};
@@ -384,7 +384,11 @@ impl Service {
 
 /// Checks all that can be checked without running a call. The machine checks a write again when it applies it, and that
 /// result counts.
-fn check(view: &View, call: &ResolvedCall, submission: &Submission<'_>) -> Result<(), CallError> {
+pub(super) fn check(
+    view: &View,
+    call: &ResolvedCall,
+    submission: &Submission<'_>,
+) -> Result<(), CallError> {
     let (caller, arguments) = (submission.caller, &call.call.arguments);
     check_credential(view.policy(), view.cluster_version(), caller)?;
     permit_entry(view.policy(), &caller.identity)?;
@@ -432,7 +436,7 @@ fn take_commands(
         is_read.push(resolved.is_read() && !matches!(mode, Mode::Transaction(_)));
         let call = &mut resolved.call;
         commands.push(Command::Call {
-            principal: caller.identity.to_string(),
+            principal: principal::join(&caller.identity, caller.claims.as_deref()),
             plugin: call.plugin.take(),
             command: take(&mut call.command),
             arguments: take(&mut call.arguments),

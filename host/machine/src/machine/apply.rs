@@ -171,8 +171,10 @@ impl Machine {
                 arguments,
                 once,
             } => {
+                let (principal, claims) = policy::caller_of(&self.state.policy, &principal);
                 let call = Call {
-                    principal: &principal,
+                    principal,
+                    claims,
                     plugin: plugin.as_deref(),
                     command: &command,
                     arguments,
@@ -279,6 +281,7 @@ impl Machine {
             .system
             .bootstrap(bootstrap, layers, moment.revision);
         self.state.limits = Arc::new(limits);
+        self.state.follow_cluster_version();
         Ok(Ok(Reply::Ok))
     }
 
@@ -300,6 +303,7 @@ impl Machine {
             self.state
                 .system
                 .set_engine(engine, layers, moment.revision);
+            self.state.follow_cluster_version();
             self.add_all_databases(moment);
         }
         Ok(Ok(Reply::Ok))

@@ -26,7 +26,9 @@ use crate::{Fault, policy};
 
 /// A call, as it is in the log.
 pub(super) struct Call<'a> {
+    /// The identity alone. Sessions and idempotency keys belong to it, whatever the claims are.
     pub(super) principal: &'a str,
+    pub(super) claims: Option<&'a str>,
     pub(super) plugin: Option<&'a str>,
     pub(super) command: &'a str,
     pub(super) arguments: Vec<ByteBuf>,
@@ -51,6 +53,8 @@ pub(super) struct Origin<'a> {
     pub(super) database: u32,
     /// Empty unless it is a call.
     pub(super) principal: &'a str,
+    /// Of an end user's call.
+    pub(super) claims: Option<&'a str>,
 }
 
 impl Machine {
@@ -149,7 +153,9 @@ impl Machine {
         let mut arguments = call.arguments;
         let cluster_version = self.cluster_version();
         // A node that is behind may have let the client in under the cluster version before.
-        if let Err(rejection) = policy::check_not_reserved(call.principal, cluster_version) {
+        if policy::subject_of(&self.state.policy, call.principal).is_none()
+            && let Err(rejection) = policy::check_not_reserved(call.principal, cluster_version)
+        {
             return Ok(Err(rejection));
         }
         if cluster_version >= VERSION_SCHEMA {
@@ -163,6 +169,7 @@ impl Machine {
             step: 0,
             database,
             principal: call.principal,
+            claims: call.claims,
         };
         self.run(
             moment,
@@ -239,6 +246,7 @@ impl Machine {
         let task = Task {
             databases: Selection::new(code.databases, origin.database, next_number),
             caller: code.plugin.caller(origin.principal),
+            claims: code.plugin.claims(origin.claims),
             plugin_name: Arc::clone(&installed.name),
             access,
             migrating: code.migrating,

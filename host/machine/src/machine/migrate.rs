@@ -286,6 +286,7 @@ impl Machine {
                 step: 0,
                 database: moving.row.others.database as u32,
                 principal: "",
+                claims: None,
             },
             plugin: &moving.plugin,
             migrating: true,

@@ -239,7 +239,9 @@ impl Machine {
     /// rather than after each, because the state shares structure with its views: the first
     /// change of a shared part copies it.
     pub fn publish(&self) {
-        self.views.publish(self.view());
+        let view = self.view();
+        self.views
+            .publish(view, &mut self.state.layers.written.lock());
     }
 
     /// The state as it is now. In the middle of a batch, its position is still that of the entry before.

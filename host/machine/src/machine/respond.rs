@@ -162,6 +162,7 @@ impl Machine {
             step: 0,
             database: request.database,
             principal: "",
+            claims: None,
         };
         let fuel_before = self.state.system.running.fuel;
         let handler = (request.handler.clone(), request.context.to_vec());

@@ -150,7 +150,8 @@ fn may_run(state: &State, command: &Command) -> Result<(), Rejection> {
     let target = state.catalogue.resolve(plugin.as_deref(), command)?;
     let description = target.description();
     target.check_arguments(arguments)?;
-    state.authorize(principal, &target.spec, arguments)?;
+    let (identity, _) = policy::caller_of(&state.policy, principal);
+    state.authorize(identity, &target.spec, arguments)?;
     // Whether it calls a plugin that is migrated would show only when the calls before it have taken effect.
     let version = state.system.engine().map_or(0, |engine| engine.rules);
     let waits = || match version {

@@ -59,6 +59,7 @@ impl Machine {
                 step: fired,
                 database,
                 principal: "",
+                claims: None,
             };
             match self.fire(&firing, origin, &installed, &timer.id, events)? {
                 Ok(_) => {}

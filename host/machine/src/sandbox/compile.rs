@@ -119,7 +119,9 @@ impl Engine {
         let asks_caller = has(imports::caller::INTERFACE);
         let is_extended = asks_caller || has(imports::databases::INTERFACE);
         let reaches_out = has(imports::calls::INTERFACE) || has(imports::outbox::INTERFACE);
-        let cluster_version_min = match (is_typed || reaches_out, is_extended) {
+        let asks_claims = has(imports::claims::INTERFACE);
+        let asks_more = asks_claims || has(imports::deadlines::INTERFACE);
+        let cluster_version_min = match (is_typed || reaches_out || asks_more, is_extended) {
             (true, _) => VERSION_SCHEMA,
             (false, true) => VERSION_DATABASES,
             (false, false) => 0,
@@ -134,6 +136,7 @@ impl Engine {
             schema_problem,
             database_count: database_count.max(1),
             asks_caller,
+            asks_claims,
             cluster_version_min,
             code,
         })

@@ -56,6 +56,8 @@ pub(crate) struct Scope {
     /// The fuel that the plugins that it called have used.
     pub(super) callees_fuel: u64,
     pub(super) output: Output,
+    /// Whether the command has asked who calls.
+    pub(super) asked_caller: bool,
     /// Reused for building keys.
     pub(super) buffer: Vec<u8>,
     /// The first keys that the command has read or written, if they are asked for.
@@ -70,6 +72,8 @@ pub(crate) struct Task {
     pub(crate) databases: Selection,
     /// Who calls; see [`Plugin::caller`](super::Plugin::caller).
     pub(crate) caller: String,
+    /// The caller's claims as a JSON object, or empty; see [`Plugin::claims`](super::Plugin::claims).
+    pub(crate) claims: String,
     pub(crate) plugin_name: Arc<str>,
     pub(crate) access: Access,
     /// Whether it migrates the state from an older schema version. Timers cannot be changed then.
@@ -127,8 +131,18 @@ pub(crate) struct CommandTime {
     /// The latest time that it can be. Later than `now` only in a query, whose view may be older.
     latest: TimeNs,
     dates: Dates,
-    /// The plugin has asked for `now` or for the date, so its outcome may depend on them.
-    asked: bool,
+    used: TimeUse,
+}
+
+/// How the outcome of a command may depend on its time.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct TimeUse {
+    /// It has asked for the exact time, or for the date.
+    pub(crate) is_exact: bool,
+    /// It has read some clock.
+    pub(crate) has_read_clock: bool,
+    /// The earliest time that it has found to be still to come.
+    pub(crate) deadline: Option<TimeNs>,
 }
 
 impl CommandTime {
@@ -137,36 +151,53 @@ impl CommandTime {
             now,
             latest: latest.max(now),
             dates,
-            asked: false,
+            used: TimeUse::default(),
         }
     }
 
     /// The command's time.
     pub(crate) fn now(&mut self) -> TimeNs {
-        self.asked = true;
+        self.used.is_exact = true;
+        self.used.has_read_clock = true;
         self.now
     }
 
     /// The command's time as a date in UTC.
     pub(crate) fn date(&mut self) -> TimeNs {
-        self.asked = true;
-        self.now
-            .saturating_add_signed(self.dates.correction_at(self.now))
+        let now = self.now();
+        now.saturating_add_signed(self.dates.correction_at(now))
     }
 
     /// The latest time that it can be. A plugin that only finds its expiry times later than this has an outcome that does
     /// not depend on the exact time.
-    pub(crate) fn latest(&self) -> TimeNs {
+    pub(crate) fn latest(&mut self) -> TimeNs {
+        self.used.has_read_clock = true;
         self.latest
     }
 
-    pub(crate) fn was_asked(&self) -> bool {
-        self.asked
+    /// Whether it is `time` or later. The plugin learns no more than that, so its outcome holds until then.
+    pub(crate) fn has_passed(&mut self, time: TimeNs) -> bool {
+        if time <= self.now {
+            return true;
+        }
+        self.note(TimeUse {
+            is_exact: time <= self.latest,
+            has_read_clock: false,
+            deadline: Some(time),
+        });
+        false
     }
 
-    /// The outcome depends on the time if that of a callee does.
-    pub(super) fn note_asked(&mut self, by_callee: bool) {
-        self.asked |= by_callee;
+    pub(crate) fn used(&self) -> TimeUse {
+        self.used
+    }
+
+    /// Adds another use, such as that of a callee.
+    pub(super) fn note(&mut self, other: TimeUse) {
+        let used = &mut self.used;
+        used.is_exact |= other.is_exact;
+        used.has_read_clock |= other.has_read_clock;
+        used.deadline = used.deadline.into_iter().chain(other.deadline).min();
     }
 
     /// What turns times into dates.
@@ -182,6 +213,7 @@ impl Scope {
             writes: Writes::new(),
             events: Vec::new(),
             callees_fuel: 0,
+            asked_caller: false,
             output: Output::default(),
             buffer: Vec::new(),
             used_keys: None,

@@ -10,7 +10,7 @@ use wasmtime::Store;
 use wasmtime::component::{self, ComponentNamedList, InstancePre, Lift, Lower, TypedFunc};
 
 use super::errors::{is_recoverable, loses_fuel, sort, sorted};
-use super::host::{
+use super::host::{TimeUse, 
     Event, HostState, MemoryLimiter, Nest, Published, Scope, TABLE_ELEMENTS_MAX,
     TYPED_TABLE_ELEMENTS_MAX, Task,
 };
@@ -57,8 +57,9 @@ pub(crate) struct Finished {
     pub(super) is_fatal: bool,
     /// The task's, after its nested calls.
     pub(crate) nesting: Option<Box<dyn Nest>>,
-    /// Whether it asked what time it is.
-    pub(crate) asked_time: bool,
+    pub(crate) time_use: TimeUse,
+    /// Whether it asked who calls. Its callees only learn of their own callers.
+    pub(crate) asked_caller: bool,
     /// Messages that were kept.
     pub(crate) messages: Vec<Message>,
 }
@@ -280,6 +281,7 @@ impl Instance {
         let mut writes = std::mem::take(&mut scope.writes);
         let mut events = std::mem::take(&mut scope.events);
         let callees_fuel = std::mem::take(&mut scope.callees_fuel);
+        let asked_caller = std::mem::take(&mut scope.asked_caller);
         let is_fatal = result.as_ref().is_err_and(|error| !is_recoverable(error));
         let outcome = result.or_else(|error| {
             self.poisoned = true;
@@ -302,7 +304,8 @@ impl Instance {
             callees_fuel,
             is_fatal,
             nesting: task.nesting,
-            asked_time: task.time.was_asked(),
+            time_use: task.time.used(),
+            asked_caller,
             messages,
         }
     }

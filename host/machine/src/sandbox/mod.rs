@@ -49,7 +49,7 @@ pub use compile::is_name;
 pub use engine::Engine;
 pub(crate) use errors::out_of_fuel;
 pub use host::Event;
-pub(crate) use host::{CommandTime, Published, Task};
+pub(crate) use host::{CommandTime, Published, Task, TimeUse};
 pub use inspect::Inspection;
 pub(crate) use instance::{Finished, GuestPair, Instance};
 pub(crate) use instance_pool::InstancePool;

@@ -216,7 +216,7 @@ fn run(
     scope.writes = layers.callers.pop().expect("they were put there");
     caller.layers = layers;
     caller.nesting = finished.nesting;
-    caller.time.note_asked(finished.asked_time);
+    caller.time.note(finished.time_use);
     scope.output.adopt(finished.messages);
     scope.callees_fuel += finished.fuel;
 
@@ -272,6 +272,7 @@ fn task_for(caller: &mut Task, callee: &Callee<'_>, fuel_max: u64) -> Task {
         },
         published: earlier.map_or_else(Published::default, |earlier| earlier.published),
         caller: callee.identity.clone(),
+        claims: String::new(),
         plugin_name: Arc::clone(callee.name),
         access: callee.spec.description().access,
         migrating: false,

@@ -25,6 +25,8 @@ pub struct Plugin {
     pub(super) commands: Vec<Arc<CommandSpec>>,
     /// Whether it imports `caller`.
     pub(super) asks_caller: bool,
+    /// Whether it imports `claims`.
+    pub(super) asks_claims: bool,
     pub(super) cluster_version_min: u32,
     pub(super) code: InstancePre<HostState>,
 }
@@ -147,6 +149,12 @@ impl Plugin {
     /// A caller's identity for a command's task. It is empty if the plugin cannot ask for it, which saves the copy.
     pub(crate) fn caller(&self, identity: &str) -> String {
         if self.asks_caller { identity } else { "" }.to_owned()
+    }
+
+    /// The same for a caller's claims.
+    pub(crate) fn claims(&self, claims: Option<&str>) -> String {
+        let asked = claims.filter(|_| self.asks_claims);
+        asked.unwrap_or_default().to_owned()
     }
 
     /// The oldest cluster version that has all of its imports.

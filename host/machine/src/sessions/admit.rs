@@ -159,7 +159,9 @@ impl Sessions {
             return ran.replay();
         }
         let own = self.keys_of.get(principal).copied().unwrap_or(0);
-        if self.keys.len() as u64 >= limits.once_keys_max || own >= limits.once_keys_max.div_ceil(2)
+        if self.keys.len() as u64 >= limits.once_keys_max
+            || own >= limits.once_keys_max.div_ceil(2)
+            || (self.is_end_user(principal) && !self.shares.admits_key(own, limits))
         {
             return Err(Rejection::new(
                 RejectionCode::SessionFull,

@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use hostd_protocol::principal::JWT_PREFIX;
 use hostd_protocol::{Limits, Once, Outcome, RejectionCode, TimeNs};
 
-use super::{Fingerprint, Holder, OnceKey, Ran, RequestId, Session, Sessions};
+use super::{Fingerprint, Holder, Kept, OnceKey, Ran, RequestId, Session, Sessions};
 
 impl Sessions {
     /// Keeps the outcome of an admitted command.
@@ -31,7 +32,7 @@ impl Sessions {
             | Once::SessionAttempt {
                 session, sequence, ..
             } => {
-                self.keep(Holder::Session((*session, *sequence)), &ran);
+                self.keep(Holder::Session((*session, *sequence)), principal, &ran);
                 if let Some(session) = self.open.get_mut(session) {
                     session.ran.insert(*sequence, ran);
                 }
@@ -41,38 +42,47 @@ impl Sessions {
                     principal: principal.to_owned(),
                     key: key.clone(),
                 });
-                self.keep(Holder::Key(Arc::clone(&key)), &ran);
+                self.keep(Holder::Key(Arc::clone(&key)), principal, &ran);
                 self.keys_by_age.push_back((now, Arc::clone(&key)));
                 *self.keys_of.entry(principal.to_owned()).or_default() += 1;
+                self.shares.add_key(principal);
                 // If the key was used before, the last checkpoint may have a row for that use.
                 ran.saved = !self.dirty_keys.insert(Arc::clone(&key));
                 self.keys.insert(key, ran);
             }
         }
-        self.forget_oldest(limits);
+        self.forget_oldest(principal, limits);
     }
 
-    pub(super) fn keep(&mut self, holder: Holder, ran: &Ran) {
+    pub(super) fn keep(&mut self, holder: Holder, principal: &str, ran: &Ran) {
         if let Some(outcome) = &ran.outcome {
             let bytes = outcome_bytes(outcome);
-            self.kept.insert(ran.time, (holder, bytes));
+            let kept = Kept {
+                holder,
+                bytes,
+                owner: self.shares.keep(principal, ran.time, bytes),
+            };
+            self.kept.insert(ran.time, kept);
             self.kept_bytes += bytes;
         }
     }
 
-    pub(super) fn release(&mut self, ran: &Ran) {
-        if let Some((_, bytes)) = self.kept.remove(&ran.time) {
-            self.kept_bytes -= bytes;
+    /// Stops counting the outcome of the command that ran at this time. Returns what it was kept for.
+    fn release(&mut self, time: TimeNs) -> Option<Holder> {
+        let kept = self.kept.remove(&time)?;
+        self.kept_bytes -= kept.bytes;
+        if let Some(owner) = &kept.owner {
+            self.shares.release(owner, time, kept.bytes);
         }
+        Some(kept.holder)
     }
 
-    /// Drops the oldest outcomes above the size limit. It stays known that their commands ran.
-    fn forget_oldest(&mut self, limits: &Limits) {
-        while self.kept_bytes as u64 > limits.session_reply_bytes_max {
-            let Some((_, (holder, bytes))) = self.kept.pop_first() else {
-                break;
-            };
-            self.kept_bytes -= bytes;
+    /// Drops the oldest outcomes above the size limits: first those of this principal, if it is an end user above its share.
+    /// It stays known that their commands ran.
+    fn forget_oldest(&mut self, principal: &str, limits: &Limits) {
+        while let Some(time) = self.next_to_forget(principal, limits)
+            && let Some(holder) = self.release(time)
+        {
             match holder {
                 Holder::Session(request_id) => {
                     let (number, sequence) = request_id;
@@ -92,9 +102,42 @@ impl Sessions {
         }
     }
 
+    fn next_to_forget(&self, principal: &str, limits: &Limits) -> Option<TimeNs> {
+        if self.is_end_user(principal)
+            && let Some(own) = self.shares.excess(principal, limits)
+        {
+            return Some(own);
+        }
+        if self.kept_bytes as u64 <= limits.session_reply_bytes_max {
+            return None;
+        }
+        self.kept.keys().next().copied()
+    }
+
+    /// Removes the least recently used session of an end user that has as many as it may.
+    pub(super) fn evict_own(&mut self, principal: &str) {
+        let own = self.shares.full_sessions(principal);
+        let own = own.filter(|_| self.has_end_users).into_iter().flatten();
+        if let Some(number) = own
+            .copied()
+            .min_by_key(|number| self.open[number].last_used)
+        {
+            self.remove_session(number);
+        }
+    }
+
+    /// The principal as which a session counts when there are too many.
+    fn group<'a>(&self, session: &'a Session) -> &'a str {
+        if self.is_end_user(&session.principal) {
+            JWT_PREFIX
+        } else {
+            &session.principal
+        }
+    }
+
     /// If there are too many sessions, removes a sixteenth of them, so that sorting them is needed only now and then.
     /// The principal with the most sessions loses its own first, so that no client can push out the sessions of
-    /// others; of these, the least recently used go first.
+    /// others; of these, the least recently used go first. All end users count as one principal.
     pub(super) fn evict_if_full(&mut self, limits: &Limits) {
         let count = self.open.len();
         if (count as u64) < limits.sessions_max {
@@ -102,10 +145,11 @@ impl Sessions {
         }
         let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
         for session in self.open.values() {
-            *counts.entry(&session.principal).or_default() += 1;
+            *counts.entry(self.group(session)).or_default() += 1;
         }
         let most = counts.into_iter().max_by_key(|(_, count)| *count);
-        let is_spared = |session: &Session| most.is_some_and(|(most, _)| session.principal != most);
+        let is_spared =
+            |session: &Session| most.is_some_and(|(most, _)| self.group(session) != most);
         let mut by_use: Vec<(bool, TimeNs, u64)> = self
             .open
             .iter()
@@ -146,7 +190,8 @@ impl Sessions {
         let Some(ran) = self.keys.remove(key) else {
             return;
         };
-        self.release(&ran);
+        self.release(ran.time);
+        self.shares.remove_key(&key.principal);
         mark_removed(&mut self.dirty_keys, Arc::clone(key), &ran);
         if let Some(own) = self.keys_of.get_mut(&key.principal) {
             *own -= 1;
@@ -158,6 +203,7 @@ impl Sessions {
 
     pub(super) fn remove_session(&mut self, number: u64) {
         if let Some(session) = self.open.remove(&number) {
+            self.shares.remove_session(&session.principal, number);
             for (sequence, ran) in session.ran {
                 self.forget((number, sequence), &ran);
             }
@@ -178,7 +224,7 @@ impl Sessions {
 
     /// Forgets a command that its session no longer lists.
     fn forget(&mut self, request_id: RequestId, ran: &Ran) {
-        self.release(ran);
+        self.release(ran.time);
         mark_removed(&mut self.dirty_ran, request_id, ran);
     }
 }

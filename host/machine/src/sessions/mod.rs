@@ -13,16 +13,19 @@
 mod admit;
 mod keep;
 mod rows;
+mod shares;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use hostd_protocol::principal::JWT_PREFIX;
 use hostd_protocol::{Limits, Outcome, TimeNs};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
+use self::shares::Shares;
 use crate::store::encode;
 
 /// A client's session.
@@ -78,6 +81,14 @@ enum Holder {
     Key(Arc<OnceKey>),
 }
 
+/// An outcome that is kept for a retry.
+struct Kept {
+    holder: Holder,
+    bytes: usize,
+    /// In whose share it is, if it is an end user's.
+    owner: Option<Arc<str>>,
+}
+
 /// What to do with a command.
 pub(crate) enum Admission {
     /// The command is new: run it, then record the outcome.
@@ -95,9 +106,12 @@ pub(crate) struct Sessions {
     keys_by_age: VecDeque<(TimeNs, Arc<OnceKey>)>,
     /// How many keys each principal has.
     keys_of: BTreeMap<String, u64>,
-    /// Kept outcomes, oldest first, with their sizes.
-    kept: BTreeMap<TimeNs, (Holder, usize)>,
+    /// Kept outcomes, oldest first.
+    kept: BTreeMap<TimeNs, Kept>,
     kept_bytes: usize,
+    /// Whether the cluster version has end users, who are held to their `shares`.
+    pub(crate) has_end_users: bool,
+    shares: Shares,
     /// What has changed since the last checkpoint. New commands are not in `dirty_ran`: most are acknowledged before the
     /// next checkpoint, which finds the others in their sessions.
     dirty: BTreeSet<u64>,
@@ -108,6 +122,7 @@ pub(crate) struct Sessions {
 impl Sessions {
     /// Opens a session. Its number was never used before.
     pub(crate) fn open(&mut self, number: u64, principal: &str, now: TimeNs, limits: &Limits) {
+        self.evict_own(principal);
         self.evict_if_full(limits);
         let session = Session {
             principal: principal.to_owned(),
@@ -116,7 +131,12 @@ impl Sessions {
             ran: BTreeMap::new(),
         };
         self.open.insert(number, session);
+        self.shares.add_session(principal, number);
         self.dirty.insert(number);
+    }
+
+    fn is_end_user(&self, principal: &str) -> bool {
+        self.has_end_users && principal.starts_with(JWT_PREFIX)
     }
 
     /// Ends a session. This is no error if it does not exist any more.

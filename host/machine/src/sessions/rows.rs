@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{Holder, OnceKey, Ran, Sessions};
+use super::{Holder, OnceKey, Ran, Session, Sessions};
 use crate::Fault;
 use crate::store::{Key, Layers, Revision, Table, Writes, decode, encode};
 
@@ -24,7 +24,8 @@ impl Sessions {
             ran.of = of.try_into().ok();
             ran.saved = true;
             let key = Arc::new(key);
-            sessions.keep(Holder::Key(Arc::clone(&key)), &ran);
+            sessions.keep(Holder::Key(Arc::clone(&key)), &key.principal, &ran);
+            sessions.shares.add_key(&key.principal);
             by_age.insert(ran.time, Arc::clone(&key));
             *sessions.keys_of.entry(key.principal.clone()).or_default() += 1;
             sessions.keys.insert(key, ran);
@@ -39,13 +40,21 @@ impl Sessions {
         let (number, sequence) = key.split_first_chunk().ok_or_else(damaged)?;
         let number = u64::from_be_bytes(*number);
         if sequence.is_empty() {
-            self.open.insert(number, decode(value)?);
+            let session: Session = decode(value)?;
+            self.shares.add_session(&session.principal, number);
+            self.open.insert(number, session);
             return Ok(());
         }
         let sequence = u64::from_be_bytes(sequence.try_into().map_err(|_| damaged())?);
         let mut ran: Ran = decode(value)?;
         ran.saved = true;
-        self.keep(Holder::Session((number, sequence)), &ran);
+        let principal = self
+            .open
+            .get(&number)
+            .ok_or_else(damaged)?
+            .principal
+            .clone();
+        self.keep(Holder::Session((number, sequence)), &principal, &ran);
         let session = self.open.get_mut(&number).ok_or_else(damaged)?;
         session.ran.insert(sequence, ran);
         Ok(())

@@ -276,6 +276,7 @@ fn a_command_that_runs_again_logs_no_messages() {
     let ask = |time| {
         let query = Query {
             principal: "test",
+            claims: None,
             plugin: Some("scripted"),
             command: "read",
             arguments: &steps,

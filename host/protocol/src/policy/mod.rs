@@ -30,14 +30,14 @@ pub const USERS_MAX: usize = 10_000;
 /// Clients whose certificates can be revoked at the same time.
 pub const REVOKED_MAX: usize = 10_000;
 
-/// The identity that means everybody who has an identity.
+/// The identity that means everybody who has an identity, except for end users.
 pub const EVERYBODY: &str = "*";
 
 /// The path that covers every key.
 pub const ROOT: &str = "/";
 
 /// All rules and the digests of all secrets. Without any rule everybody may do everything. With at least one rule,
-/// only what a rule allows is allowed.
+/// only what a rule allows is allowed. End users always need a rule.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Policy {
     /// What each identity may do.
@@ -49,6 +49,10 @@ pub struct Policy {
     /// of its own, and clients ask for it with [`Request::Revoked`](crate::Request::Revoked).
     #[serde(skip)]
     pub revoked: BTreeMap<String, u64>,
+    /// Whether identities that begin with `jwt:` are end users. Before cluster version 12 they are names like any other.
+    /// It is not encoded: a node sets it by the cluster version in force.
+    #[serde(skip)]
+    pub has_end_users: bool,
 }
 
 /// Something that an identity may do.
@@ -78,7 +82,7 @@ pub enum Grant {
 /// One line of a policy.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Rule {
-    /// Who: a certificate's common name, a user's name, `node-N`, or [`EVERYBODY`].
+    /// Who: a certificate's common name, a user's name, `node-N`, `jwt:SUBJECT`, `jwt:*`, or [`EVERYBODY`].
     pub identity: String,
     /// What.
     pub grant: Grant,

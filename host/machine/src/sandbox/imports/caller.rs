@@ -11,6 +11,7 @@ pub(super) fn add(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
     linker.instance(INTERFACE)?.func_wrap(
         "identity",
         |mut store: StoreContextMut<'_, HostState>, (): ()| {
+            store.data_mut().scope.asked_caller = true;
             let identity = store.data_mut().scope.task()?.caller.clone();
             charge(&mut store, identity.len())?;
             Ok((identity,))

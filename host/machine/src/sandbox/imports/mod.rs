@@ -2,8 +2,10 @@
 
 pub(super) mod caller;
 pub(super) mod calls;
+pub(super) mod claims;
 mod clock;
 pub(super) mod databases;
+pub(super) mod deadlines;
 mod events;
 mod log;
 pub(super) mod outbox;
@@ -17,11 +19,13 @@ use wasmtime::component::Linker;
 use super::host::HostState;
 
 /// Every interface that a component may import.
-pub(super) const INTERFACES: [&str; 12] = [
+pub(super) const INTERFACES: [&str; 14] = [
     caller::INTERFACE,
     calls::INTERFACE,
+    claims::INTERFACE,
     clock::INTERFACE,
     databases::INTERFACE,
+    deadlines::INTERFACE,
     events::INTERFACE,
     log::INTERFACE,
     outbox::INTERFACE,
@@ -35,8 +39,10 @@ pub(super) const INTERFACES: [&str; 12] = [
 pub(super) fn add_all(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
     caller::add(linker)?;
     calls::add(linker)?;
+    claims::add(linker)?;
     clock::add(linker)?;
     databases::add(linker)?;
+    deadlines::add(linker)?;
     events::add(linker)?;
     log::add(linker)?;
     outbox::add(linker)?;

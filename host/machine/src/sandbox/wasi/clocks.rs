@@ -57,7 +57,7 @@ pub(super) fn add_monotonic(
     linker.func_wrap(
         "now",
         move |store: StoreContextMut<'_, HostState>, (): ()| {
-            Ok((read(store, |time| time.latest())?.max(start),))
+            Ok((read(store, CommandTime::latest)?.max(start),))
         },
     )?;
     linker.func_wrap(

@@ -85,6 +85,7 @@ fn a_plugin_learns_who_calls_and_in_which_database() {
     let mut cluster = Cluster::new(vec![tenants()]);
     let query = Query {
         principal: "ada",
+        claims: None,
         plugin: Some("@2"),
         command: "who",
         arguments: &[],

@@ -25,6 +25,7 @@ fn ask(rig: &Rig, time: QueryTime, line: &str) -> Option<(Outcome, u64)> {
     let view = rig.machine.views().latest();
     let query = Query {
         principal: "test",
+        claims: None,
         plugin: None,
         command: words[0],
         arguments: &arguments,

@@ -1,8 +1,10 @@
 //! Plugins call each other. The scripts are those of `tests/fixtures/caller`.
 
 mod callees;
+mod end_users;
 mod limits;
 mod queries;
+mod read_sets;
 mod subtransactions;
 
 use std::sync::{Arc, OnceLock};

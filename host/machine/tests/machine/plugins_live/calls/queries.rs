@@ -26,6 +26,7 @@ fn a_query_depends_on_the_time_if_a_callee_does() {
         let arguments = ["call", "relay-a.look", "[", step, "]"].map(ByteBuf::from);
         let query = Query {
             principal: "test",
+            claims: None,
             plugin: Some("relay-x"),
             command: "look",
             arguments: &arguments,

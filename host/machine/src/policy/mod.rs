@@ -3,6 +3,9 @@
 //!
 //! It must not know: frontends, certificates, clocks, the state. An identity is a name here.
 
+mod end_users;
+
+use std::borrow::Cow;
 use std::fmt::Write as _;
 
 use hostd_planted::{self as planted, Bug};
@@ -15,8 +18,12 @@ use hostd_protocol::{
 use hostd_schema::CommandSpec;
 use serde_bytes::ByteBuf;
 
-use crate::cluster_version::{VERSION_CALLS, VERSION_SCHEMA};
+use crate::cluster_version::{VERSION_CALLS, VERSION_END_USERS, VERSION_SCHEMA};
 use crate::revoked;
+
+pub(crate) use end_users::caller_of;
+pub use end_users::{EVERY_END_USER, SUBJECT, subject_of};
+pub use hostd_protocol::principal::JWT_PREFIX;
 
 /// In place of a plugin's name, for all of them.
 pub const EVERY_PLUGIN: &str = "*";
@@ -24,9 +31,10 @@ pub const EVERY_PLUGIN: &str = "*";
 /// What the identity of a plugin that calls another one begins with. Its name follows.
 pub const PLUGIN_PREFIX: &str = "plugin:";
 
-/// Whether only a plugin can have this identity, in a cluster of this version.
+/// Whether only a plugin or an end user can have this identity, in a cluster of this version.
 pub fn is_reserved(identity: &str, cluster_version: u32) -> bool {
-    cluster_version >= VERSION_CALLS && identity.starts_with(PLUGIN_PREFIX)
+    (cluster_version >= VERSION_CALLS && identity.starts_with(PLUGIN_PREFIX))
+        || (cluster_version >= VERSION_END_USERS && identity.starts_with(JWT_PREFIX))
 }
 
 /// Refuses a name that [is reserved](is_reserved), for a client or for a new user.
@@ -34,10 +42,20 @@ pub(crate) fn check_not_reserved(identity: &str, cluster_version: u32) -> Result
     if !is_reserved(identity, cluster_version) {
         return Ok(());
     }
+    let (prefix, whose) = if identity.starts_with(JWT_PREFIX) {
+        (JWT_PREFIX, "end users")
+    } else {
+        (PLUGIN_PREFIX, "plugins")
+    };
     Err(Rejection::new(
         RejectionCode::PermissionDenied,
-        format!("names that begin with '{PLUGIN_PREFIX}' are those of plugins; choose another one"),
+        format!("names that begin with '{prefix}' are those of {whose}; choose another one"),
     ))
+}
+
+/// Whether an identity may do everything because the cluster has no rules.
+pub fn is_unrestricted(policy: &Policy, identity: &str) -> bool {
+    policy.rules.is_empty() && subject_of(policy, identity).is_none()
 }
 
 /// An action that needs permission.
@@ -77,28 +95,51 @@ pub enum Action<'a> {
 
 /// Checks whether the policy allows an identity an action. The error is one line for people.
 pub fn decide(policy: &Policy, identity: &str, action: Action<'_>) -> Result<(), String> {
-    if policy.rules.is_empty() {
+    if is_unrestricted(policy, identity) {
         return Ok(());
     }
-    let grants = || {
-        [identity, EVERYBODY]
-            .into_iter()
-            .filter_map(|name| policy.rules.get(name))
-            .flatten()
+    let Some(subject) = subject_of(policy, identity) else {
+        let grants = [identity, EVERYBODY].map(|name| policy.rules.get(name));
+        return decide_by(policy, identity, action, || {
+            grants.iter().copied().flatten().flatten()
+        });
     };
+    let is_watch = matches!(action, Action::Watch { .. } | Action::See { .. });
+    let grants = end_users::grants(policy, identity, subject, is_watch);
+    decide_by(policy, identity, action, || grants.iter().map(Cow::as_ref))
+}
+
+/// As [`decide`], for an identity that has these grants.
+fn decide_by<'a, Grants: Iterator<Item = &'a Grant>>(
+    policy: &Policy,
+    identity: &str,
+    action: Action<'_>,
+    grants: impl Fn() -> Grants,
+) -> Result<(), String> {
     if grants().any(|grant| *grant == Grant::Admin) {
         return Ok(());
     }
     // A certificate of another CA may have any name.
     let name = || one_line(identity);
+    let is_end_user = subject_of(policy, identity).is_some();
     let refuse = |what: &str, rule: &str| {
-        let identity = name();
+        let name = name();
+        let word = if is_end_user {
+            end_user_word(identity).into()
+        } else {
+            name.clone()
+        };
         Err(format!(
-            "'{identity}' may not {what}; an admin can allow it: hostctl policy allow {identity} {rule}"
+            "'{name}' may not {what}; an admin can allow it: hostctl policy allow {word} {rule}"
         ))
     };
     match action {
         Action::Enter if grants().next().is_some() => Ok(()),
+        Action::Enter if is_end_user => Err(format!(
+            "no rule of this cluster is for the end user '{}'; an admin can add one for all end users: \
+             hostctl policy allow '{EVERY_END_USER}' call PLUGIN.COMMAND",
+            name()
+        )),
         Action::Enter => Err(format!(
             "no rule of this cluster names '{}'; an admin can add one: hostctl policy allow --help",
             name()
@@ -226,6 +267,14 @@ fn quoted(path: &str) -> String {
     }
 }
 
+/// One end user's identity for a shell. An issuer may let users choose their subjects.
+fn end_user_word(identity: &str) -> String {
+    match typed(identity.as_bytes()) {
+        Some(word) if word == identity && !word.contains('*') => quoted(word),
+        _ => format!("{JWT_PREFIX}SUBJECT"),
+    }
+}
+
 /// Whether a path is a key, or one of the parts before its slashes: `/foo` covers `/foo` and
 /// `/foo/bar`, and not `/foobar`.
 fn covers(path: &str, key: &[u8]) -> bool {
@@ -294,7 +343,7 @@ pub(crate) fn judge_call(
     spec: &CommandSpec,
     arguments: &[ByteBuf],
 ) -> Result<(), Rejection> {
-    if policy.rules.is_empty() {
+    if is_unrestricted(policy, identity) {
         return Ok(());
     }
     let command = spec.description();
@@ -332,6 +381,11 @@ pub(crate) fn change(
             for rule in rules {
                 check(&rule)?;
                 add(policy, rule, &mut added);
+            }
+            for rule in added.iter().filter(|_| policy.has_end_users) {
+                end_users::check(rule).map_err(|reason| {
+                    Rejection::new(RejectionCode::InvalidArgument, format!("{rule}: {reason}"))
+                })?;
             }
             let admin = |policy: &Policy| decide(policy, principal, Action::Administer).is_ok();
             if first && !principal.is_empty() && !policy.rules.is_empty() && !admin(policy) {
@@ -441,7 +495,7 @@ fn check(rule: &Rule) -> Result<(), Rejection> {
 mod tests {
     use super::*;
 
-    fn policy(lines: &[&str]) -> Policy {
+    pub(super) fn policy(lines: &[&str]) -> Policy {
         let mut policy = Policy::default();
         for line in lines {
             add(&mut policy, line.parse().unwrap(), &mut Vec::new());
@@ -489,7 +543,13 @@ mod tests {
         }
     }
 
-    fn call(policy: &Policy, who: &str, name: &str, access: Access, keys: &[&str]) -> bool {
+    pub(super) fn call(
+        policy: &Policy,
+        who: &str,
+        name: &str,
+        access: Access,
+        keys: &[&str],
+    ) -> bool {
         let keys: Vec<&[u8]> = keys.iter().map(|key| key.as_bytes()).collect();
         let action = Action::Call {
             plugin: "kv",

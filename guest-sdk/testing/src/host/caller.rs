@@ -1,0 +1,33 @@
+//! Who a test's calls come from.
+
+use hostd_machine::policy::JWT_PREFIX;
+use hostd_protocol::{Command, PolicyChange};
+
+use super::Host;
+
+/// End users get nothing without rules. With these, everybody may call everything.
+const OPEN_RULES: [&str; 2] = ["* admin", "jwt:* write /"];
+
+impl Host {
+    /// Sets the identity that the next calls come from. It is `test` until then.
+    pub fn call_as(&mut self, identity: &str) {
+        identity.clone_into(&mut self.caller);
+        self.claims = None;
+        if identity.starts_with(JWT_PREFIX) && self.view().policy().rules.is_empty() {
+            let rules = OPEN_RULES.map(|rule| rule.parse().expect("a valid rule"));
+            let allowed = self.apply(Command::Policy {
+                principal: "test".into(),
+                change: PolicyChange::Allow(rules.into()),
+            });
+            allowed.expect("anybody can make the first rules");
+        }
+    }
+
+    /// Makes the next calls come from an end user, whose token has this subject and these claims. A claim's value is the
+    /// text that the plugin gets, such as `ada@example.com`, `true` or `["staff"]`. The end user may call every command.
+    pub fn call_as_end_user(&mut self, subject: &str, claims: &[(&str, &str)]) {
+        self.call_as(&format!("{JWT_PREFIX}{subject}"));
+        let claims: serde_json::Value = claims.iter().copied().collect();
+        self.claims = Some(claims.to_string());
+    }
+}

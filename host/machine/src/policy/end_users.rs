@@ -1,0 +1,235 @@
+//! The rules of end users: clients with a token of the cluster's issuer, whose identity is `jwt:SUBJECT`.
+//!
+//! Anybody may be able to get such a token. So an end user has only what a `jwt:` rule grants: nothing in a cluster without
+//! rules, and nothing through `*`.
+
+use std::borrow::Cow;
+
+use hostd_protocol::principal::{self, JWT_PREFIX};
+use hostd_protocol::{Grant, Policy, Rule};
+
+/// The identity that means all end users.
+pub const EVERY_END_USER: &str = "jwt:*";
+
+/// In the path of a rule for end users, it stands for the subject of the one who asks.
+pub const SUBJECT: &str = "{subject}";
+
+/// The subject, if an identity is that of an end user.
+pub fn subject_of<'a>(policy: &Policy, identity: &'a str) -> Option<&'a str> {
+    identity
+        .strip_prefix(JWT_PREFIX)
+        .filter(|_| policy.has_end_users)
+}
+
+/// The identity and the claims in the principal of a logged call.
+pub(crate) fn caller_of<'a>(policy: &Policy, principal: &'a str) -> (&'a str, Option<&'a str>) {
+    if policy.has_end_users {
+        principal::split(principal)
+    } else {
+        (principal, None)
+    }
+}
+
+/// What an end user is granted, with its subject in the paths. `is_watch` says that keys are named as watchers see them.
+pub(super) fn grants<'a>(
+    policy: &'a Policy,
+    identity: &str,
+    subject: &str,
+    is_watch: bool,
+) -> Vec<Cow<'a, Grant>> {
+    // With a slash, it would be a path below another subject's. Watchers see keys percent-encoded, so `a%2Fb` would get the
+    // rows of `a/b`.
+    let fills = !(subject.is_empty() || subject.contains('/') || is_watch && subject.contains('%'));
+    let filled = |grant: &'a Grant| {
+        if !names_subject(grant) {
+            return Some(Cow::Borrowed(grant));
+        }
+        let mut grant = grant.clone();
+        if let Grant::Read(path) | Grant::Write(path) | Grant::Call { path, .. } = &mut grant {
+            *path = path.replace(SUBJECT, subject);
+        }
+        fills.then_some(Cow::Owned(grant))
+    };
+    let of = |name: &str| {
+        let is_for_all = name == EVERY_END_USER;
+        let grants = policy.rules.get(name).into_iter().flatten();
+        // Such rules can be from the time when these were names like any other.
+        grants.filter(move |grant| !is_too_much(grant, is_for_all))
+    };
+    let all = of(identity).chain(of(EVERY_END_USER));
+    all.filter_map(filled).collect()
+}
+
+fn names_subject(grant: &Grant) -> bool {
+    match grant {
+        Grant::Read(path) | Grant::Write(path) | Grant::Call { path, .. } => path.contains(SUBJECT),
+        Grant::Admin | Grant::Observe | Grant::Peer => false,
+    }
+}
+
+/// Whether an end user cannot have this grant, or not all of them at once.
+fn is_too_much(grant: &Grant, is_for_all: bool) -> bool {
+    *grant == Grant::Peer || (*grant == Grant::Admin && is_for_all)
+}
+
+/// Refuses a new rule that would not do what it seems to, or that would give the cluster to anybody with a token.
+pub(super) fn check(rule: &Rule) -> Result<(), String> {
+    let Some(subject) = rule.identity.strip_prefix(JWT_PREFIX) else {
+        if names_subject(&rule.grant) {
+            return Err(format!(
+                "only end users have a {SUBJECT}; make the rule for '{EVERY_END_USER}', or write the name into its path"
+            ));
+        }
+        return Ok(());
+    };
+    let is_for_all = rule.identity == EVERY_END_USER;
+    if subject.is_empty() || subject == SUBJECT || (subject.contains('*') && !is_for_all) {
+        return Err(format!(
+            "'{EVERY_END_USER}' names all end users, and '{JWT_PREFIX}SUBJECT' one of them; there are no other patterns"
+        ));
+    }
+    match &rule.grant {
+        grant if !is_too_much(grant, is_for_all) => Ok(()),
+        Grant::Peer => Err("an end user cannot be a peer; nodes are called node-N".to_owned()),
+        _ => Err(format!(
+            "anybody with a token would be an admin; name one end user: '{JWT_PREFIX}SUBJECT'"
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hostd_protocol::{Access, PolicyChange};
+
+    use super::super::tests::{call, policy};
+    use super::super::{Action, change, decide};
+    use super::*;
+
+    fn with_end_users(lines: &[&str]) -> Policy {
+        Policy {
+            has_end_users: true,
+            ..policy(lines)
+        }
+    }
+
+    fn may_set(policy: &Policy, who: &str, key: &str) -> bool {
+        call(policy, who, "set", Access::Write, &[key])
+    }
+
+    fn may_watch(policy: &Policy, who: &str, prefix: &str) -> bool {
+        let (plugin, prefix) = ("kv", prefix.as_bytes());
+        decide(policy, who, Action::Watch { plugin, prefix }).is_ok()
+    }
+
+    #[test]
+    fn end_users_get_nothing_without_rules_and_nothing_through_everybody() {
+        for lines in [&[][..], &["* admin"], &["* write /"], &["alice admin"]] {
+            let rules = with_end_users(lines);
+            assert!(decide(&rules, "jwt:alice", Action::Enter).is_err());
+            assert!(!may_set(&rules, "jwt:alice", "k"), "{lines:?}");
+            assert!(may_set(&rules, "alice", "k"), "{lines:?}");
+        }
+    }
+
+    #[test]
+    fn rules_name_all_end_users_or_one() {
+        let rules = with_end_users(&["jwt:* write all", "jwt:auth0|5f write one"]);
+        assert!(may_set(&rules, "jwt:auth0|5f", "all") && may_set(&rules, "jwt:auth0|5f", "one"));
+        assert!(may_set(&rules, "jwt:bob", "all") && !may_set(&rules, "jwt:bob", "one"));
+        assert!(!may_set(&rules, "auth0|5f", "one") && !may_set(&rules, "bob", "all"));
+    }
+
+    #[test]
+    fn the_subject_is_literal_text_in_a_path() {
+        let rules = with_end_users(&["jwt:* call kv.set {subject}", "jwt:* write u/{subject}"]);
+        for subject in ["al", "auth0|5f", "a.b+c@example.com", "*", "{subject}", "%"] {
+            let who = format!("jwt:{subject}");
+            for own in ["{}", "{}/cart", "u/{}", "u/{}/cart"] {
+                assert!(may_set(&rules, &who, &own.replace("{}", subject)), "{who}");
+                assert!(!may_set(&rules, &who, &own.replace("{}", "alice")), "{who}");
+            }
+            assert!(!call(&rules, &who, "set", Access::Write, &[]), "{who}");
+        }
+        assert!(!may_set(&rules, "jwt:al", "{subject}"));
+    }
+
+    #[test]
+    fn a_subject_that_is_empty_or_has_a_slash_fills_no_path() {
+        let rules = with_end_users(&["jwt:* write {subject}", "jwt:* write u/{subject}"]);
+        for who in ["jwt:", "jwt:/", "jwt:alice/cart"] {
+            for key in [
+                "",
+                "/",
+                "/a",
+                "u/",
+                "u//",
+                "alice/cart",
+                "u/alice/cart",
+                SUBJECT,
+            ] {
+                assert!(!may_set(&rules, who, key), "{who} {key}");
+                assert!(!may_watch(&rules, who, &format!("{key}/")), "{who} {key}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_watch_stays_below_the_subject() {
+        let rules = with_end_users(&["jwt:* read orders/{subject}"]);
+        assert!(may_watch(&rules, "jwt:al", "orders/al/"));
+        for prefix in ["orders/al", "orders/alice/", "orders/", ""] {
+            assert!(!may_watch(&rules, "jwt:al", prefix), "{prefix}");
+        }
+        assert!(!may_watch(&rules, "jwt:a%2Fb", "orders/a%2Fb/"));
+        let sees = |key| decide(&rules, "jwt:al", Action::See { key }).is_ok();
+        assert!(sees(b"orders/al") && !sees(b"orders/alice"));
+    }
+
+    #[test]
+    fn without_end_users_their_names_and_the_placeholder_are_plain_text() {
+        assert!(may_set(&policy(&[]), "jwt:al", "k"));
+        let rules = policy(&["* write a", "jwt:* write b", "jwt:al write {subject}"]);
+        assert!(may_set(&rules, "jwt:al", "a") && may_set(&rules, "jwt:al", "{subject}"));
+        assert!(!may_set(&rules, "jwt:al", "b") && !may_set(&rules, "jwt:al", "al"));
+        assert_eq!(caller_of(&rules, "jwt:al\0{}"), ("jwt:al\0{}", None));
+    }
+
+    #[test]
+    fn senseless_and_dangerous_rules_are_refused_once_there_are_end_users() {
+        let allow = |mut rules: Policy, line: &str| {
+            let rule = PolicyChange::Allow(vec![line.parse().unwrap()]);
+            change(&mut rules, "root", rule, 0).map_err(|refused| refused.message)
+        };
+        for (line, why) in [
+            ("alice read u/{subject}", "only end users have"),
+            ("* call kv.get {subject}", "only end users have"),
+            ("jwt:* admin", "anybody with a token"),
+            ("jwt:* peer", "cannot be a peer"),
+            ("jwt:alice peer", "cannot be a peer"),
+            ("jwt:*@example.com read /", "no other patterns"),
+            ("jwt:{subject} read /", "no other patterns"),
+            ("jwt: read /", "no other patterns"),
+        ] {
+            let refused = allow(with_end_users(&[]), line).unwrap_err();
+            assert!(refused.contains(why) && refused.contains(line), "{refused}");
+            assert!(allow(policy(&[]), line).is_ok(), "{line}");
+        }
+        assert!(allow(with_end_users(&[]), "jwt:alice admin").is_ok());
+    }
+
+    #[test]
+    fn an_old_rule_does_not_make_all_end_users_admins() {
+        let rules = with_end_users(&["jwt:* admin", "jwt:boss admin"]);
+        let administers = |who| decide(&rules, who, Action::Administer).is_ok();
+        assert!(administers("jwt:boss") && !administers("jwt:eve") && !administers("jwt:*"));
+    }
+
+    #[test]
+    fn advice_for_an_end_user_is_safe_to_paste_into_a_shell() {
+        let rules = with_end_users(&["jwt:* read public"]);
+        let told = |who| decide(&rules, who, Action::Observe).unwrap_err();
+        assert!(told("jwt:auth0|5f").ends_with("allow 'jwt:auth0|5f' observe"));
+        assert!(told("jwt:a';b'").ends_with("allow jwt:SUBJECT observe"));
+        assert!(told("jwt:*").ends_with("allow jwt:SUBJECT observe"));
+    }
+}

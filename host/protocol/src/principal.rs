@@ -1,0 +1,53 @@
+//! Who asks for a [call in the log](crate::Command::Call): an identity, and for an end user also the claims of its token.
+//!
+//! Both are one text, so a call with claims is encoded, forwarded and replayed like any other. Claims are logged from
+//! cluster version 12 on.
+
+/// What the identity of an end user begins with. The subject of its token follows.
+pub const JWT_PREFIX: &str = "jwt:";
+
+/// Stands before the claims. JSON cannot contain it.
+const SEPARATOR: char = '\0';
+
+/// The principal of a client. `claims` is a JSON object, which only end users have.
+pub fn join(identity: &str, claims: Option<&str>) -> String {
+    let is_end_user = identity.starts_with(JWT_PREFIX);
+    if !is_end_user || (claims.is_none() && !identity.contains(SEPARATOR)) {
+        return identity.to_owned();
+    }
+    // Also without claims, so that no part of a subject is taken for them.
+    format!("{identity}{SEPARATOR}{}", claims.unwrap_or_default())
+}
+
+/// The identity and the claims that were [joined](join).
+pub fn split(principal: &str) -> (&str, Option<&str>) {
+    if principal.starts_with(JWT_PREFIX)
+        && let Some((identity, claims)) = principal.rsplit_once(SEPARATOR)
+    {
+        return (identity, Some(claims).filter(|claims| !claims.is_empty()));
+    }
+    (principal, None)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn identity_and_claims_come_back_as_they_were() {
+        for identity in ["jwt:auth0|5f", "jwt:", "jwt:eve\0{\"admin\":true}"] {
+            for claims in [None, Some(r#"{"email":"a\u0000@example.com"}"#)] {
+                assert_eq!(split(&join(identity, claims)), (identity, claims));
+            }
+        }
+    }
+
+    #[test]
+    fn the_principal_of_other_clients_is_their_identity() {
+        for identity in ["alice", "", "plugin:shop", "alice\0{}"] {
+            assert_eq!(join(identity, Some("{}")), identity);
+            assert_eq!(split(identity), (identity, None));
+        }
+        assert_eq!(join("jwt:alice", None), "jwt:alice");
+    }
+}
