@@ -51,7 +51,7 @@ export function settingsOf(options: ClientOptions & { servers: string | readonly
   const unsafe = servers.find((url) => !isSafe(url));
   if (unsafe) {
     throw invalidConfig(
-      `the secret, password or token would go to ${unsafe.host} unencrypted; use TLS (pki, ca or tls), or set allowCleartext`,
+      `the credential would go to ${unsafe.host} unencrypted; use TLS (pki, ca or tls), or set allowCleartext`,
     );
   }
   return {

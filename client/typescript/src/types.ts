@@ -17,7 +17,7 @@ export interface ClientOptions {
   secret?: string;
   /** The password of `hostd --auth`. */
   password?: string;
-  /** An end user's JWT, or a function that gives one. That is asked for each connection, and before the token expires. */
+  /** An end user's JWT, or a function that is asked for one at each connection, and before the last one expires. */
   token?: string | (() => string | Promise<string>);
   /** Node.js only: the directory with the certificates. Default: `HOSTCTL_PKI`, or `./data/pki` if it exists. */
   pki?: string;
