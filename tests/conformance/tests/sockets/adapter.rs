@@ -5,7 +5,8 @@
 //! |---|---|
 //! | `"do":"call"`, `command`, `args`, and perhaps `stale`, `key`, `timeout_ms` | `result`, or `error` with `code`, `plugin_code`, `message` and `unknown` |
 //! | `"do":"watch"`, `plugin`, `prefix` or `topics`, and perhaps `present`, `from` | `type`, `key`, `value` and `revision` of each change |
-//! | `"do":"cancel"` | for a call, an `error` with the code `cancelled` |
+//! | `"do":"live"`, `command`, `args`, and perhaps `stale` | `result` for each reply; `rejected` with `code` and `plugin_code` for each rejection, after which it goes on; `error`, as for a call, if it ends |
+//! | `"do":"cancel"` | for a call, an `error` with the code `cancelled`. Later lines of a watch or live query are ignored |
 
 use std::collections::HashMap;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -90,6 +91,10 @@ impl Adapter {
         self.begin_call(command, args, json!({}))?.result()
     }
 
+    pub(crate) fn live(&self, command: &str, args: &Value) -> Result<Pending> {
+        self.begin(json!({ "do": "live", "command": command, "args": args }))
+    }
+
     pub(crate) fn cancel(&self, pending: &Pending) -> Result<()> {
         self.write(&json!({ "id": pending.request["id"], "do": "cancel" }))
     }
@@ -126,7 +131,8 @@ impl Pending {
 
     pub(crate) fn result(&self) -> Result<Value> {
         let mut line = self.next()?;
-        ensure!(line["error"].is_null(), "{} got {line}", self.request);
+        let has_failed = line["error"].is_object() || line["rejected"].is_object();
+        ensure!(!has_failed, "{} got {line}", self.request);
         Ok(line["result"].take())
     }
 

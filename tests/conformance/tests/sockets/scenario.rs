@@ -70,14 +70,25 @@ fn play(cluster: &mut Cluster, program: &dyn Fn() -> Command, login: Login) -> R
     values_and_errors_arrive_unchanged(&client)?;
     a_cancelled_call_stops_waiting(&client)?;
     a_watch_that_no_node_can_continue_ends(&client)?;
+    a_live_query_follows_changes_and_rejections(&client)?;
+    a_live_query_that_cannot_run_ends(&client)?;
     let watch = watch_from_a_snapshot(&client)?;
+    let count = client.live("get", &json!(["count"]))?;
+    ensure!(count.result()? == "0");
+    client.call("set", json!(["quiet", "before"]))?;
+    let quiet = client.live("get", &json!(["quiet"]))?;
+    ensure!(quiet.result()? == "before");
     let blocked = client.begin_call("blpop", json!(["jobs", 0]), json!({}))?;
 
     let mut counts = Vec::new();
     let leader = cluster.wait_leader()?;
     counts.extend(write_while_the_leader_dies(cluster, &client, leader)?);
     counts.extend(write_during_faults(cluster, &client)?);
+    a_live_query_only_goes_forward(&count, counts.len())?;
     each_write_took_effect_once(&client, counts, &watch)?;
+    // It has moved from node to node without repeating its value.
+    client.call("set", json!(["quiet", "after"]))?;
+    ensure!(quiet.result()? == "after");
 
     ensure!(client.call("rpush", json!(["jobs", "one", "two"]))? == 2);
     ensure!(blocked.result()? == json!(["jobs", "one"]));
@@ -138,6 +149,52 @@ fn a_watch_that_no_node_can_continue_ends(client: &Adapter) -> Result<()> {
     client.call("swapdb", json!([5, 6]))?;
     let error = watch.error()?;
     ensure!(error["code"] == "compacted", "{error}");
+    Ok(())
+}
+
+fn a_live_query_follows_changes_and_rejections(client: &Adapter) -> Result<()> {
+    let live = client.live("get", &json!(["seat"]))?;
+    ensure!(live.result()?.is_null());
+    for value in [json!("held"), json!({ "base64": "/wA=" })] {
+        // The second write changes nothing, so it gives no line.
+        for _ in 0..2 {
+            client.call("set", json!(["seat", value]))?;
+        }
+        ensure!(live.result()? == value);
+    }
+
+    client.call("rpush", json!(["list", "item"]))?;
+    client.call("rename", json!(["list", "seat"]))?;
+    let line = live.next()?;
+    let codes = json!([line["rejected"]["code"], line["rejected"]["plugin_code"]]);
+    ensure!(codes == json!(["rejected", "WRONGTYPE"]), "{line}");
+    client.call("set", json!(["seat", "sold"]))?;
+    ensure!(live.result()? == "sold");
+    client.cancel(&live)?;
+
+    client.call("set", json!(["seat", "free"]))?;
+    let later = client.live("get", &json!(["seat"]))?;
+    ensure!(later.result()? == "free");
+    client.cancel(&later)
+}
+
+fn a_live_query_that_cannot_run_ends(client: &Adapter) -> Result<()> {
+    for (command, code) in [("incr", "read_only"), ("nothing", "unknown_command")] {
+        let error = client.live(command, &json!(["a"]))?.error()?;
+        ensure!(error["code"] == code, "{error}");
+    }
+    Ok(())
+}
+
+/// It may skip counts, but not the last one.
+fn a_live_query_only_goes_forward(live: &Pending, writes: usize) -> Result<()> {
+    let mut last = 0;
+    while last < writes {
+        let count = live.result()?;
+        let count = count.as_str().context("GET replies with text")?.parse()?;
+        ensure!(count > last, "the live query has {count} after {last}");
+        last = count;
+    }
     Ok(())
 }
 
