@@ -32,6 +32,7 @@ mod system;
 mod systems;
 mod target;
 mod tool;
+mod turns;
 
 use std::process::ExitCode;
 

@@ -4,7 +4,11 @@ use anyhow::Result;
 
 use crate::case::Case;
 use crate::progress::say;
+use crate::report::format::{count, micros};
 use crate::sample::Series;
+use crate::scenario::live::Live;
+use crate::scenario::outbox::Outbox;
+use crate::turns::Rounds;
 
 /// Other processes that use more than this share of the CPUs disturb the figures.
 const DISTURBING_SHARE: f64 = 0.05;
@@ -39,6 +43,61 @@ pub(crate) fn loads() -> Vec<String> {
     ]
     .map(str::to_owned)
     .to_vec()
+}
+
+/// How to read the scenario `outbox`, and what it has checked.
+pub(crate) fn outbox(outbox: &Outbox) -> Vec<String> {
+    let loads = outbox
+        .speeds
+        .iter()
+        .flat_map(|it| [&it.writes, &it.requests]);
+    vec![
+        "Outbox: the recipe webhook posts 100 bytes over HTTP/1.1 without TLS to a mock in the load \
+         generator; SET writes as many. Each client has a connection. The rate of requests counts the \
+         time until the last handler has run. The backlog's endpoint answers 503."
+            .to_owned(),
+        "The commit lies between a write's sending and its reply, so the time from the commit lies \
+         between the two that are shown. Percentiles of these are over all rounds."
+            .to_owned(),
+        "A nested call's CPU time is what it adds to a command that makes none. Clients use RESP."
+            .to_owned(),
+        format!(
+            "Checked: {} requests were made, arrived and were handled once; {} attempts were \
+             repetitions; the backlog is whole; each call took one ticket. {}",
+            count(outbox.delivered as f64),
+            outbox.repeated,
+            foreign(loads)
+        ),
+    ]
+}
+
+/// How to read the scenario `live`, and what it has checked.
+pub(crate) fn live(live: &Live) -> Vec<String> {
+    let expensive = &live.with_expensive;
+    vec![
+        "Live queries: each subscriber has a WebSocket without TLS, an address and one GET. One client \
+         sends SET over QUIC at a fixed rate. The commit lies between a write's sending and its reply. \
+         Percentiles are over all rounds. Memory is the node's, without the kernel's for sockets. \
+         Writes that touch no query are INCR over RESP, 64×1."
+            .to_owned(),
+        format!(
+            "Every tenth write touches the expensive query. Its first reply took {}, and it got {:.1} \
+             replies a second.",
+            micros(live.expensive_first.p50_us),
+            expensive.expensive_replies as f64 / expensive.seconds
+        ),
+        format!(
+            "Checked: after each load, every subscriber had the true value, and none had gone back. {}",
+            foreign([&live.missing_few, &live.missing_many])
+        ),
+    ]
+}
+
+/// How much of the machine others used during these loads.
+fn foreign<'a>(loads: impl IntoIterator<Item = &'a Rounds>) -> String {
+    let samples = loads.into_iter().flat_map(|rounds| &rounds.0);
+    let most = samples.map(|it| it.foreign_share).fold(0.0, f64::max);
+    format!("Others used up to {:.0} % of the CPUs.", 100.0 * most)
 }
 
 /// How to read the scenario `clients`.

@@ -21,7 +21,7 @@ use crate::system::peer::Peer;
 #[derive(Debug, Parser)]
 #[command(name = "hostd-bench", version, max_term_width = 100)]
 pub(crate) struct Options {
-    /// What to measure [default: everything but growth and mixed]
+    /// What to measure [default: everything but growth, mixed, outbox and live]
     pub(crate) scenarios: Vec<Scenario>,
 
     /// One short round, fewer repetitions; its ratios are rough
@@ -108,15 +108,23 @@ pub(crate) struct Options {
     #[arg(long, value_name = "N", default_value = "2", value_parser = minutes)]
     pub(crate) minutes: Duration,
 
-    /// Rounds over all loads [default: 5, transfer: 3, quick: 1]
+    /// outbox: requests that wait for an endpoint that is down [default: 1000000, quick: 10000]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
+    backlog: Option<u64>,
+
+    /// live: subscribers, ten for each query [default: 10000, quick: 1000]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    subscribers: Option<u32>,
+
+    /// Rounds over all loads [default: 5; transfer, outbox, live: 3; quick: 1]
     #[arg(long, value_name = "N")]
     pub(crate) rounds: Option<usize>,
 
-    /// Measured seconds of one load in one round [default: 3, transfer: 0.8, quick: 1]
+    /// Measured seconds of one load in one round [default: 3, transfer: 0.8, outbox: 1, quick: 1]
     #[arg(long, value_name = "SECONDS", value_parser = seconds)]
     pub(crate) seconds: Option<Duration>,
 
-    /// Seconds before each measurement [default: 1, transfer: 0.2, quick: 0.4]
+    /// Seconds before each measurement [default: 1; transfer, outbox: 0.2; live: 0.3; quick: 0.4]
     #[arg(long, value_name = "SECONDS", value_parser = seconds)]
     pub(crate) warmup: Option<Duration>,
 
@@ -164,6 +172,10 @@ pub(crate) enum Scenario {
     Mixed,
     /// The plugin log: a million records of 200 bytes are appended and read back
     Log,
+    /// The outbox beside plain writes, its first attempts, a backlog of a million, and calls between plugins
+    Outbox,
+    /// Live queries on one node: 10 000 subscribers, while 1 000 writes a second touch their queries
+    Live,
     /// SIGKILL of the leader until the next acknowledged write
     Failover,
     /// CPU and log of an idle cluster
@@ -202,7 +214,10 @@ impl Options {
     /// Whether this scenario is selected.
     pub(crate) fn wants(&self, scenario: Scenario) -> bool {
         if self.scenarios.is_empty() {
-            !matches!(scenario, Scenario::Growth | Scenario::Mixed)
+            !matches!(
+                scenario,
+                Scenario::Growth | Scenario::Mixed | Scenario::Outbox | Scenario::Live
+            )
         } else {
             self.scenarios.contains(&scenario)
         }
@@ -257,12 +272,30 @@ impl Options {
 
     /// Rounds and timing of the scenario `transfer`. It has some fifty loads, so each gets less time.
     pub(crate) fn transfer_rounds(&self) -> (usize, Timing) {
+        self.short_rounds(Timing {
+            warmup: Duration::from_millis(200),
+            duration: Duration::from_millis(800),
+        })
+    }
+
+    /// Rounds and timing of a scenario that has a `usual` timing of its own.
+    pub(crate) fn short_rounds(&self, usual: Timing) -> (usize, Timing) {
         let rounds = self.rounds.unwrap_or(if self.quick { 1 } else { 3 });
         let timing = Timing {
-            warmup: self.warmup.unwrap_or(Duration::from_millis(200)),
-            duration: self.seconds.unwrap_or(Duration::from_millis(800)),
+            warmup: self.warmup.unwrap_or(usual.warmup),
+            duration: self.seconds.unwrap_or(usual.duration),
         };
         (rounds.max(1), timing)
+    }
+
+    /// Requests in the backlog of the scenario `outbox`.
+    pub(crate) fn backlog(&self) -> u64 {
+        (self.backlog).unwrap_or(if self.quick { 10_000 } else { 1_000_000 })
+    }
+
+    /// Subscribers of the scenario `live`.
+    pub(crate) fn subscribers(&self) -> usize {
+        (self.subscribers).unwrap_or(if self.quick { 1_000 } else { 10_000 }) as usize
     }
 
     /// Warm-up and measured time of one load in one round.
@@ -286,6 +319,24 @@ pub(crate) struct Timing {
     pub(crate) warmup: Duration,
     /// Measured.
     pub(crate) duration: Duration,
+}
+
+impl Timing {
+    /// The warm-up as a load of its own.
+    pub(crate) fn only_warmup(self) -> Self {
+        Self {
+            duration: Duration::ZERO,
+            ..self
+        }
+    }
+
+    /// The measured time as a load of its own.
+    pub(crate) fn without_warmup(self) -> Self {
+        Self {
+            warmup: Duration::ZERO,
+            ..self
+        }
+    }
 }
 
 fn seconds(text: &str) -> Result<Duration, String> {

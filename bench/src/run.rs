@@ -19,7 +19,7 @@ use crate::sample::Series;
 use crate::scenario::commands::{self, Rates};
 use crate::scenario::growth::{self, Growth};
 use crate::scenario::transfer::{self, Transfers};
-use crate::scenario::{self, failover, idle, log, memory, mixed};
+use crate::scenario::{self, failover, idle, live, log, memory, mixed, outbox};
 use crate::system::clients::Generator;
 use crate::system::hostd::{Binaries, Hostd, NODES};
 use crate::system::redis::Redis;
@@ -73,12 +73,15 @@ pub(crate) async fn run(options: &Options) -> Result<Report> {
     let failover = failover(options, binaries, dir.path()).await?;
     let growth = growth(options, binaries, dir.path(), &mut notes).await?;
     let mixed = mixed(options, binaries, dir.path()).await?;
+    let (outbox, live) = applications(options, binaries, dir.path(), &mut notes).await?;
     let transfer_loads = transfers.as_ref().map_or(&[][..], |it| &it.loads);
     notes.extend(notes::disturbances(&[transfer_loads, &loads].concat()));
 
     let mut checks: Vec<_> = transfers.iter().flat_map(target::of_transfers).collect();
     checks.extend(transfers.iter().flat_map(target::of_twins));
     checks.extend(target::of_loads(&loads));
+    checks.extend(outbox.iter().flat_map(target::of_outbox));
+    checks.extend(live.iter().flat_map(target::of_live));
     checks.extend(failover.iter().flat_map(target::of_failover));
     checks.extend(idle.iter().flat_map(target::of_idle));
     checks.extend(memory.iter().flat_map(target::of_memory));
@@ -94,6 +97,8 @@ pub(crate) async fn run(options: &Options) -> Result<Report> {
         commands,
         growth,
         mixed,
+        outbox,
+        live,
         log,
         failover,
         idle,
@@ -331,6 +336,27 @@ async fn mixed(
     let dir = own(base)?;
     let mixed = mixed::run(binaries, dir.path(), options.minutes).await;
     Ok(Some(mixed.context("mixed")?))
+}
+
+/// The outbox and live queries.
+async fn applications(
+    options: &Options,
+    binaries: Option<&Binaries>,
+    base: &Path,
+    notes: &mut Vec<String>,
+) -> Result<(Option<outbox::Outbox>, Option<live::Live>)> {
+    let mut results = (None, None);
+    if let Some(binaries) = binaries.filter(|_| options.wants(Scenario::Outbox)) {
+        let dir = own(base)?;
+        let outbox = outbox::run(options, binaries, dir.path()).await;
+        notes.extend(notes::outbox(results.0.insert(outbox.context("outbox")?)));
+    }
+    if let Some(binaries) = binaries.filter(|_| options.wants(Scenario::Live)) {
+        let dir = own(base)?;
+        let live = live::run(options, binaries, dir.path()).await;
+        notes.extend(notes::live(results.1.insert(live.context("live")?)));
+    }
+    Ok(results)
 }
 
 /// A temporary directory for one scenario.

@@ -5,6 +5,8 @@ mod chart;
 mod clients;
 mod commands;
 pub(crate) mod format;
+mod live;
+mod outbox;
 mod stories;
 mod table;
 mod transfers;
@@ -22,13 +24,16 @@ use crate::scenario::commands::Rates;
 use crate::scenario::failover::Failover;
 use crate::scenario::growth::Growth;
 use crate::scenario::idle::Idle;
+use crate::scenario::live::Live;
 use crate::scenario::log::Log;
 use crate::scenario::memory::Memory;
 use crate::scenario::mixed::Mixed;
+use crate::scenario::outbox::Outbox;
 use crate::scenario::transfer::Transfers;
 use crate::shape::Shape;
 use crate::system::{REDIS_CLIENTS, Work};
 use crate::target::Check;
+use crate::turns::Rounds;
 use format::{count, cpu, micros, seconds, times};
 use table::Table;
 use transfers::Grid;
@@ -42,6 +47,9 @@ const FIGURES: [&str; 6] = [
     "CPU µs: servers",
     "client",
 ];
+
+/// The headings of [`rounds_figures`].
+const ROUNDS_FIGURES: [&str; 4] = ["a second", "least to most", "CPU µs: servers", "client"];
 
 /// Everything that was measured.
 #[derive(Clone, Debug, Serialize)]
@@ -70,6 +78,10 @@ pub(crate) struct Report {
     pub(crate) growth: Vec<Growth>,
     /// Everything together.
     pub(crate) mixed: Option<Mixed>,
+    /// The outbox, and calls between plugins.
+    pub(crate) outbox: Option<Outbox>,
+    /// Live queries.
+    pub(crate) live: Option<Live>,
     /// Streams of records.
     pub(crate) log: Option<Log>,
     /// SIGKILL of the leader.
@@ -130,6 +142,16 @@ impl Report {
         if let Some(mixed) = &self.mixed {
             section("Everything together", stories::mixed(mixed));
             section("The same, interval by interval", stories::intervals(mixed));
+        }
+        if let Some(results) = &self.outbox {
+            section("Outbox", outbox::speeds(results));
+            section("Outbox: first attempt", outbox::first_attempts(results));
+            section("Outbox: memory", outbox::memory(results));
+            section("Calls between plugins", outbox::nested(&results.nested));
+        }
+        if let Some(results) = &self.live {
+            section("Live queries", live::touching(results));
+            section("Writes that touch no query", live::missing(results));
         }
         section("Targets", self.targets());
         section("Loads", self.loads());
@@ -302,6 +324,23 @@ fn figures(series: &Series) -> [String; FIGURES.len()] {
         micros(series.median(|sample| sample.p99_us)),
         cpu(&series.servers_cpu_us()),
         format!("{:.1}", series.median(|sample| sample.client_cpu_us)),
+    ]
+}
+
+/// What a table shows of a load on hostd alone.
+fn rounds_figures(rounds: &Rounds) -> [String; ROUNDS_FIGURES.len()] {
+    let rates = || rounds.0.iter().map(|sample| sample.per_second);
+    let (least, most) = (
+        rates().fold(f64::INFINITY, f64::min),
+        rates().fold(0.0, f64::max),
+    );
+    let servers = rounds.0.first().map_or(0, |it| it.servers_cpu_us.len());
+    let servers = (0..servers).map(|server| rounds.median(|it| it.servers_cpu_us[server]));
+    [
+        count(rounds.median(|sample| sample.per_second)),
+        format!("{} – {}", count(least), count(most)),
+        cpu(&servers.collect::<Vec<_>>()),
+        format!("{:.1}", rounds.median(|sample| sample.client_cpu_us)),
     ]
 }
 

@@ -58,16 +58,24 @@ impl Binaries {
 
     /// The same hostd with this plugin and no other.
     pub(crate) fn with_only(&self, plugin: &str) -> Result<Self> {
+        self.with(&[plugin])
+    }
+
+    /// The same hostd with these plugins and no others.
+    pub(crate) fn with(&self, plugins: &[&str]) -> Result<Self> {
         let beside = self.plugins.first().context("no plugin is known")?;
-        let file = beside.with_file_name(format!("{plugin}.wasm"));
-        ensure!(
-            file.is_file(),
-            "{} is missing: `cargo xtask plugins {plugin}` builds it",
-            file.display()
-        );
+        let find = |plugin: &&str| {
+            let file = beside.with_file_name(format!("{plugin}.wasm"));
+            ensure!(
+                file.is_file(),
+                "{} is missing: `cargo xtask plugins {plugin}` builds it",
+                file.display()
+            );
+            Ok(file)
+        };
         Ok(Self {
             hostd: self.hostd.clone(),
-            plugins: vec![file],
+            plugins: plugins.iter().map(find).collect::<Result<_>>()?,
         })
     }
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod bank;
 pub(crate) mod clients;
+pub(crate) mod endpoint;
 pub(crate) mod etcd;
 pub(crate) mod hostd;
 pub(crate) mod pairs;

@@ -13,6 +13,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::{Rows, key};
+use crate::load::Pipeline;
 
 /// A server that takes longer for an answer counts as broken.
 const ANSWER_WITHIN: Duration = Duration::from_secs(30);
@@ -31,12 +32,12 @@ pub(crate) struct Connection {
     line: Vec<u8>,
 }
 
-/// An answer that is no array.
+/// An answer that has no parts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum RespReply {
     /// A status, such as OK.
     Status(String),
-    /// A value, or none.
+    /// A value. `None` for nil, and for an empty array.
     Value(Option<Vec<u8>>),
     /// An error, with its code in front.
     Error(String),
@@ -114,7 +115,7 @@ impl Connection {
             Some((":", number)) => Ok(RespReply::Integer(
                 number.parse().ok().with_context(foreign)?,
             )),
-            Some(("$", "-1")) => Ok(RespReply::Value(None)),
+            Some(("$", "-1") | ("*", "0")) => Ok(RespReply::Value(None)),
             Some(("$", length)) => {
                 let length: usize = length.parse().ok().with_context(foreign)?;
                 let mut value = vec![0; length + 2];
@@ -124,6 +125,50 @@ impl Connection {
             }
             _ => bail!(foreign()),
         }
+    }
+}
+
+/// A client that sends one command again and again, and takes any answer but an error.
+#[derive(Debug)]
+pub(crate) struct Repeater {
+    connection: Connection,
+    /// The command, encoded.
+    request: Vec<u8>,
+}
+
+/// Connects so many clients for a command, whose words have spaces between them.
+pub(crate) async fn repeaters(
+    address: SocketAddr,
+    command: &str,
+    count: usize,
+) -> Result<Vec<Repeater>> {
+    let words: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
+    let mut clients = Vec::new();
+    for _ in 0..count {
+        let mut connection = Connection::open(address).await?;
+        connection.add(&words);
+        let request = std::mem::take(&mut connection.unsent);
+        clients.push(Repeater {
+            connection,
+            request,
+        });
+    }
+    Ok(clients)
+}
+
+impl Pipeline for Repeater {
+    async fn send(&mut self, requests: usize) -> Result<()> {
+        for _ in 0..requests {
+            self.connection.unsent.extend_from_slice(&self.request);
+        }
+        self.connection.flush().await
+    }
+
+    async fn receive(&mut self) -> Result<Result<()>> {
+        Ok(match self.connection.answer().await? {
+            RespReply::Error(error) => Err(anyhow::Error::msg(error)),
+            _ => Ok(()),
+        })
     }
 }
 

@@ -1,7 +1,10 @@
 //! Compares the figures with what they must reach.
 
+mod applications;
+
 use serde::Serialize;
 
+pub(crate) use self::applications::{of_live, of_outbox};
 use crate::accounts::{Accounts, Distribution};
 use crate::case::{Cluster, Contender, Language, Protocol};
 use crate::report::format::{exact_times, seconds, times};

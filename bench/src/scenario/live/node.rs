@@ -1,0 +1,217 @@
+//! One node with its keys and their subscribers, and writes at a fixed rate.
+//!
+//! Writes are numbered. Write `n` sets the key `n % keys` to `n`, so a reply tells which write has caused it.
+
+use std::collections::HashMap;
+use std::net::SocketAddr;
+use std::ops::Range;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, bail, ensure};
+use hostd_client::Client;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, sleep_until};
+
+use super::subscribers::{Query, Subscriber};
+use super::{Touching, WRITES_PER_SECOND};
+use crate::cpu::{self, Meter};
+use crate::load;
+use crate::options::Timing;
+use crate::shape::Shape;
+use crate::system::hostd::{Binaries, Hostd};
+use crate::system::resp;
+use crate::turns::{Latencies, Rounds};
+
+/// Reads of a row with which the expensive query spends its time.
+const EXPENSIVE_READS: usize = 20_000;
+
+/// A subscriber that lacks the true value this long after the last write never gets it.
+const CURRENT_WITHIN: Duration = Duration::from_mins(1);
+
+/// A running node.
+pub(super) struct Node {
+    hostd: Hostd,
+    client: Client,
+    pub(super) address: SocketAddr,
+    /// The number of the last write to each key.
+    values: Vec<u64>,
+    pub(super) subscribers: Vec<Subscriber>,
+}
+
+/// The time from sending to reply, by the numbers of writes.
+type Writes = HashMap<u64, Range<Instant>>;
+
+impl Node {
+    /// Starts it in `dir`, and writes each key once.
+    pub(super) async fn start(binaries: &Binaries, dir: &Path, keys: usize) -> Result<Self> {
+        let hostd = Hostd::start(&binaries.with(&["kv", "caller"])?, dir, 1).await?;
+        let (address, _) = hostd.leader_first().await?;
+        let client = hostd.client().await?;
+        client.prepare().await?;
+        let values: Vec<u64> = (0..keys as u64).collect();
+        let set = |connection: &mut resp::Connection, number: u64| {
+            let (key, value) = (key(number as usize), number.to_string());
+            connection.add(&[b"set", key.as_bytes(), value.as_bytes()]);
+        };
+        resp::for_each(address, keys as u64, 64, set, |_| Ok(0)).await?;
+        Ok(Self {
+            hostd,
+            client,
+            address,
+            values,
+            subscribers: Vec::new(),
+        })
+    }
+
+    /// The query of the subscriber with this number: GET of one key.
+    pub(super) fn cheap_query(&self, subscriber: usize) -> Query {
+        let index = subscriber % self.values.len();
+        Query {
+            plugin: "kv",
+            command: "get",
+            args: vec![key(index)],
+            keys: vec![index],
+        }
+    }
+
+    /// A script for the fixture `caller` that is slow, and reads every tenth key.
+    pub(super) fn expensive_query(&self) -> Query {
+        let keys: Vec<usize> = (0..self.values.len()).step_by(10).collect();
+        let mut script = vec![format!("repeat {EXPENSIVE_READS} [ get row ]")];
+        script.extend(
+            keys.iter()
+                .map(|it| format!("call kv.get [ {} ]", key(*it))),
+        );
+        Query {
+            plugin: "relay-x",
+            command: "look",
+            args: script.join(" ").split(' ').map(str::to_owned).collect(),
+            keys,
+        }
+    }
+
+    /// Resident memory, once the node is idle.
+    pub(super) async fn resident_kib(&self) -> Result<f64> {
+        cpu::settle(&self.hostd.pids()).await?;
+        let (_, process) = self.hostd.processes().next().context("no node")?;
+        Ok(process.memory()?.resident_kib as f64)
+    }
+
+    /// Measures writes as fast as they go, to a key that no query reads.
+    pub(super) async fn miss(&self, timing: Timing, rounds: &mut Rounds) -> Result<()> {
+        let (pids, shape) = (self.hostd.pids(), Shape::MANY);
+        let clients = || resp::repeaters(self.address, "incr unread", shape.clients);
+        let (warm, clients) = (clients().await?, clients().await?);
+        cpu::settle(&pids).await?;
+        load::run_pipelines(warm, shape.in_flight, timing.only_warmup()).await?;
+        let meter = Meter::start(&pids)?;
+        let measured = load::run_pipelines(clients, shape.in_flight, timing.without_warmup());
+        rounds.add(&measured.await?, &meter.stop()?)?;
+        let is_quiet = |it: &Subscriber| it.received().updates.is_empty();
+        ensure!(
+            self.subscribers.iter().all(is_quiet),
+            "a subscriber got a reply although its key was not written"
+        );
+        Ok(())
+    }
+
+    /// Measures writes at the fixed rate, until all subscribers and the `expensive` one have the true values.
+    pub(super) async fn touch(
+        &mut self,
+        timing: Timing,
+        expensive: Option<&Subscriber>,
+        into: &mut Touching<Latencies>,
+    ) -> Result<()> {
+        let pids = self.hostd.pids();
+        cpu::settle(&pids).await?;
+        self.write(timing.warmup).await?;
+        self.wait_until_current(expensive).await?;
+        for subscriber in self.subscribers.iter().chain(expensive) {
+            subscriber.received().updates.clear();
+        }
+        let meter = Meter::start(&pids)?;
+        let writes = self.write(timing.duration).await?;
+        let used = meter.stop()?;
+        self.wait_until_current(expensive).await?;
+
+        into.seconds += used.elapsed.as_secs_f64();
+        into.node_cpu_seconds += used.all_servers();
+        into.expensive_replies += expensive.map_or(0, |it| it.received().updates.len());
+        for write in writes.values() {
+            into.writes.add(write.end - write.start);
+        }
+        let keys = self.values.len() as u64;
+        for subscriber in &self.subscribers {
+            let mut before = None;
+            for (newest, arrived) in std::mem::take(&mut subscriber.received().updates) {
+                // A write whose state was skipped has reached the subscriber with the next reply.
+                let earlier = std::iter::successors(Some(newest), |it| it.checked_sub(keys));
+                let included = earlier.take_while(|number| Some(*number) > before);
+                for write in included.map_while(|number| writes.get(&number)) {
+                    into.delay.add(write, arrived);
+                }
+                before = Some(newest);
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes the keys in turn. A write waits only for the one before it to the same key.
+    async fn write(&mut self, duration: Duration) -> Result<Writes> {
+        let first = self.values.iter().max().context("no key")? + 1;
+        let end = first + (duration.as_secs_f64() * f64::from(WRITES_PER_SECOND)) as u64;
+        let (keys, start) = (self.values.len(), Instant::now());
+        let mut lanes = JoinSet::new();
+        for lane in (first..end).take(keys) {
+            let (client, key) = (self.client.clone(), key(lane as usize % keys));
+            lanes.spawn(async move {
+                let mut writes = Vec::new();
+                for number in (lane..end).step_by(keys) {
+                    let due = start + Duration::from_secs(number - first) / WRITES_PER_SECOND;
+                    sleep_until(due.into()).await;
+                    let sent = Instant::now();
+                    client.call("set", [&key, &number.to_string()]).await?;
+                    writes.push((number, sent..Instant::now()));
+                }
+                anyhow::Ok(writes)
+            });
+        }
+        let mut writes = Writes::new();
+        while let Some(lane) = lanes.join_next().await {
+            for (number, write) in lane?? {
+                self.values[number as usize % keys] = number;
+                writes.insert(number, write);
+            }
+        }
+        Ok(writes)
+    }
+
+    /// Waits until every subscriber has the last write of each of its keys.
+    async fn wait_until_current(&self, expensive: Option<&Subscriber>) -> Result<()> {
+        let deadline = Instant::now() + CURRENT_WITHIN;
+        for subscriber in self.subscribers.iter().chain(expensive) {
+            let truth: Vec<u64> = subscriber.keys.iter().map(|it| self.values[*it]).collect();
+            loop {
+                let (last, error) = {
+                    let received = subscriber.received();
+                    (received.last.clone(), received.error.clone())
+                };
+                match error {
+                    Some(error) => bail!("a subscriber has stopped: {error}"),
+                    None if last == truth => break,
+                    None => ensure!(
+                        Instant::now() < deadline,
+                        "a subscriber ends at {last:?}, and the true value is {truth:?}"
+                    ),
+                }
+                sleep(Duration::from_millis(5)).await;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn key(index: usize) -> String {
+    format!("live:{index}")
+}
