@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hostd_client::Client;
-use hostd_protocol::timers::{JOB_PREFIX, TIMERS_MAX, parse_id, show_id};
+use hostd_protocol::json::of_failed_timer;
+use hostd_protocol::timers::{JOB_PREFIX, TIMERS_MAX, parse_id};
 use hostd_protocol::{FailedTimer, Rejection, RejectionCode, TimerAction, TimerChange, database};
 use serde_json::{Value, json};
 
@@ -135,17 +136,7 @@ fn row(timer: &FailedTimer) -> Vec<String> {
 }
 
 fn object(timer: &FailedTimer) -> Value {
-    json!({
-        "plugin": timer.plugin,
-        "timer": timer.name(),
-        "id": show_id(&timer.id),
-        "due": date(timer.due),
-        "failed": date(timer.failed),
-        "attempts": timer.attempts,
-        "version": timer.version,
-        "code": timer.code,
-        "message": timer.message,
-    })
+    of_failed_timer(timer, humantime::format_rfc3339_seconds)
 }
 
 async fn change(

@@ -1,9 +1,12 @@
 //! The answers to `hostctl log show` and `hostctl plugin upgrade --dry-run`: log entries for people, and how a new
 //! version would have handled them.
 
+mod tree;
+
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
+pub use self::tree::{Inner, Tree, trees};
 use crate::{Outcome, TimeNs};
 
 /// A piece of the log.
@@ -46,7 +49,7 @@ pub struct LogLine {
 pub enum Logged {
     /// A call of a plugin's command.
     Call {
-        /// Who called.
+        /// Who called, perhaps [with claims](crate::principal::split).
         principal: String,
         /// The plugin; `None` if no installed plugin has this command.
         plugin: Option<String>,

@@ -1,9 +1,12 @@
 //! Replies, changes, commands and plugins as JSON: the same in `hostctl -o json` and over HTTP.
 
+mod operations;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value, json};
 
+pub use self::operations::{of_endpoint, of_failed_timer, of_logged, of_outcome, of_request};
 use crate::{
     Access, Argument, ArgumentKind, ArgumentType, Change, ChangeEvent, CommandDescription,
     PluginInfo, PresentKey, Reply, Revision,

@@ -5,6 +5,7 @@ mod ca;
 mod settings;
 
 use hostd_client::Client;
+use hostd_protocol::json::of_endpoint;
 use hostd_protocol::outbox::{EndpointStatus, Pause};
 use hostd_protocol::{Rejection, RejectionCode};
 use serde_json::{Value, json};
@@ -140,17 +141,7 @@ fn backlog(status: &EndpointStatus) -> [(&'static str, String); 2] {
 }
 
 fn object(status: &EndpointStatus) -> Value {
-    let mut object = settings::object(&status.endpoint);
-    object["paused"] = json!(status.paused.map(|pause| match pause {
-        Pause::Operator => "operator",
-        Pause::Restored => "restored",
-    }));
-    object["pending"] = json!(status.pending);
-    object["failed"] = json!(status.failed);
-    object["backlog_bytes"] = json!(status.bytes);
-    object["oldest"] = json!(status.oldest.map(output::date));
-    object["last_error"] = json!(status.last_error);
-    object
+    of_endpoint(status, humantime::format_rfc3339_seconds)
 }
 
 async fn remove(global: &Global, client: &Client, name: &str) -> Result<(), Exit> {

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use hostd_protocol::outbox::{Endpoint, Header};
-use serde_json::{Value, json};
 
 use crate::output;
 
@@ -38,32 +37,6 @@ pub(super) fn lines(endpoint: &Endpoint) -> Vec<(&'static str, String)> {
         ("max-backlog-size", output::size(endpoint.backlog_bytes_max)),
     ]);
     lines
-}
-
-/// The settings, for programs.
-pub(super) fn object(endpoint: &Endpoint) -> Value {
-    let pairs = |headers: &[Header], second: &str| -> Vec<Value> {
-        let pair = |(name, value): &Header| json!({"name": name, second: value});
-        headers.iter().map(pair).collect()
-    };
-    json!({
-        "name": endpoint.name,
-        "urls": endpoint.urls,
-        "plugins": endpoint.plugins,
-        "headers": pairs(&endpoint.headers, "value"),
-        "secret_headers": pairs(&endpoint.secret_headers, "file"),
-        "sign_with": endpoint.signing_secret,
-        "ca": endpoint.ca,
-        "client_certificate": endpoint.client_certificate,
-        "concurrency": endpoint.concurrency,
-        "attempt_timeout_ms": endpoint.timeout_ms,
-        "attempts": endpoint.attempts_max,
-        "retry_for_ms": endpoint.retry_for_ms,
-        "max_backoff_ms": endpoint.backoff_ms_max,
-        "max_response_bytes": endpoint.response_bytes_max,
-        "max_backlog": endpoint.backlog_max,
-        "max_backlog_bytes": endpoint.backlog_bytes_max,
-    })
 }
 
 /// The settings that differ, each as `name: old -> new`.

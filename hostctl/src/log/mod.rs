@@ -2,13 +2,12 @@
 
 mod replay;
 mod show;
-mod tree;
 
 use crate::args::Global;
 use crate::exit::Exit;
 use crate::run_here;
 
-pub(crate) use show::{call_words, outcome_json};
+pub(crate) use show::call_words;
 
 #[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\

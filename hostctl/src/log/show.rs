@@ -5,12 +5,12 @@ use std::io;
 use std::time::{Duration, SystemTime};
 
 use hostd_client::Client;
-use hostd_protocol::json::of_reply;
+use hostd_protocol::history::{Tree, trees};
+use hostd_protocol::json::{of_logged, of_reply};
 use hostd_protocol::text::shortened;
-use hostd_protocol::{LogLine, Logged, Outcome, Reply, TimeNs, show_bytes};
-use serde_json::{Value, json};
+use hostd_protocol::{LogLine, Logged, Outcome, TimeNs, show_bytes};
+use serde_json::Value;
 
-use super::tree::{Tree, trees};
 use crate::args::{Format, Global};
 use crate::connect;
 use crate::exit::Exit;
@@ -225,7 +225,10 @@ fn fuel(line: &LogLine) -> String {
 
 fn words(logged: &Logged) -> (&str, String) {
     match logged {
-        Logged::Call { principal, .. } => (principal, call_words(logged)),
+        Logged::Call { principal, .. } => {
+            let (identity, _) = hostd_protocol::principal::split(principal);
+            (identity, call_words(logged))
+        }
         Logged::Own {
             principal,
             what,
@@ -284,64 +287,5 @@ fn when(time: TimeNs) -> String {
 }
 
 fn tree_object(tree: &Tree) -> Value {
-    let mut command = object(&tree.command);
-    if !tree.inner.is_empty() {
-        let inner = tree.inner.iter().map(|inner| {
-            let mut object = object(&inner.line);
-            object["depth"] = inner.depth.into();
-            object["rolled_back"] = inner.is_rolled_back.into();
-            object
-        });
-        command["inner"] = inner.collect();
-    }
-    command
-}
-
-fn object(line: &LogLine) -> Value {
-    let (principal, plugin, what, detail, arguments) = match &line.logged {
-        Logged::Call {
-            principal,
-            plugin,
-            command,
-            arguments,
-        } => {
-            let arguments: Vec<Value> = arguments
-                .iter()
-                .map(|argument| match argument {
-                    Some(bytes) => of_reply(&Reply::Bytes(bytes.to_vec())),
-                    None => Value::Null,
-                })
-                .collect();
-            (principal, plugin.clone(), command, None, Some(arguments))
-        }
-        Logged::Own {
-            principal,
-            what,
-            detail,
-        } => (principal, None, what, Some(detail), None),
-    };
-    json!({
-        "index": line.index,
-        "offset": line.offset,
-        "term": line.term,
-        "time": line.time.map(when),
-        "principal": principal,
-        "kind": if arguments.is_some() { "call" } else { what.as_str() },
-        "plugin": plugin,
-        "command": arguments.as_ref().map(|_| what),
-        "arguments": arguments,
-        "detail": detail,
-        "outcome": line.outcome.as_ref().map(outcome_json),
-        "fuel": line.fuel,
-    })
-}
-
-pub(crate) fn outcome_json(outcome: &Outcome) -> Value {
-    match outcome {
-        Ok(reply) => json!({ "ok": of_reply(reply) }),
-        Err(rejection) => json!({
-            "error": rejection.code.as_str(),
-            "message": rejection.message,
-        }),
-    }
+    of_logged(tree, humantime::format_rfc3339_micros)
 }

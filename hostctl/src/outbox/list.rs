@@ -1,8 +1,9 @@
 //! `hostctl outbox list`: the backlog of each endpoint, and its first requests.
 
 use hostd_client::Client;
-use hostd_protocol::outbox::{EndpointStatus, OutboxQuery, RequestInfo, RequestState};
-use serde_json::{Value, json};
+use hostd_protocol::json::of_request;
+use hostd_protocol::outbox::{EndpointStatus, OutboxQuery, RequestInfo};
+use serde_json::Value;
 
 use super::pauses;
 use crate::args::{Format, Global};
@@ -158,33 +159,12 @@ fn request_row((endpoint, request): &(&str, RequestInfo)) -> Vec<String> {
         request.method.clone(),
         or_dash(&request.path),
         output::date(request.created),
-        state(request.state).to_owned(),
+        request.state.as_str().to_owned(),
         request.attempts.to_string(),
         or_dash(request.error.as_deref().unwrap_or_default()),
     ]
 }
 
 fn object((endpoint, request): &(&str, RequestInfo)) -> Value {
-    json!({
-        "endpoint": endpoint,
-        "id": request.id,
-        "plugin": request.plugin,
-        "handler": Some(&request.handler).filter(|handler| !handler.is_empty()),
-        "method": request.method,
-        "path": request.path,
-        "idempotency_key": request.idempotency_key,
-        "created": output::date(request.created),
-        "state": state(request.state),
-        "attempts": request.attempts,
-        "error": request.error,
-    })
-}
-
-fn state(state: RequestState) -> &'static str {
-    match state {
-        RequestState::Ready => "ready",
-        RequestState::Waiting => "waiting",
-        RequestState::HandlerFailed => "handler_failed",
-        RequestState::DeliveryFailed => "delivery_failed",
-    }
+    of_request(endpoint, request, humantime::format_rfc3339_seconds)
 }

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use hostd_client::Client;
-use hostd_protocol::json::of_reply;
+use hostd_protocol::json::{of_outcome, of_reply};
 use hostd_protocol::text::excerpts;
 use hostd_protocol::{
     Candidate, Difference, DryRun, Outcome, WriteDifference, Written, show_bytes,
@@ -15,7 +15,7 @@ use super::compatibility::{Compatibility, Consent, note_unsupported};
 use super::{connect_with_long_timeout, refusal};
 use crate::args::{Format, Global};
 use crate::exit::Exit;
-use crate::log::{call_words, outcome_json};
+use crate::log::call_words;
 use crate::output::{self, Page};
 use crate::progress::Progress;
 
@@ -311,8 +311,8 @@ fn difference_json(difference: &Difference, tables: &[String]) -> Value {
         "offset": line.offset,
         "call": call_words(&line.logged),
         "outcome": {
-            "present": line.outcome.as_ref().map(outcome_json),
-            "candidate": difference.outcome.as_ref().map(outcome_json),
+            "present": line.outcome.as_ref().map(of_outcome),
+            "candidate": difference.outcome.as_ref().map(of_outcome),
         },
         "fuel": { "present": line.fuel, "candidate": difference.fuel },
         "writes": writes,

@@ -1,37 +1,84 @@
-//! `GET /`: the dashboard, a page about members, plugins and commands. It loads nothing from other servers, and its
-//! security policy forbids it to.
+//! `GET /`: the dashboard, on which operators see the cluster, call commands, read tables, and repair timers and the
+//! outbox. It is a client like any other, of the JSON routes and the WebSocket. It loads nothing from other servers,
+//! and its security policy forbids it to.
 
 use axum::response::{IntoResponse, Response};
 use hyper::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue, REFERRER_POLICY};
+use hyper::{StatusCode, Uri};
 
 use super::answer;
+use crate::refused::Refused;
 
 const PAGE: &str = include_str!("dashboard/page.html");
-const STYLE: &str = include_str!("dashboard/style.css");
-const SCRIPT: &str = include_str!("dashboard/script.js");
 
+macro_rules! files {
+    ($($name:literal),* $(,)?) => {
+        &[$(($name, include_str!(concat!("dashboard/", $name)))),*]
+    };
+}
+
+/// The style and the modules, by name. `main.js` is the first that runs.
+const FILES: &[(&str, &str)] = files![
+    "api.js",
+    "arguments.js",
+    "call.js",
+    "chart.js",
+    "commands.js",
+    "data.js",
+    "dom.js",
+    "fields.js",
+    "format.js",
+    "header.js",
+    "inputs.js",
+    "keys.js",
+    "log.js",
+    "main.js",
+    "metrics.js",
+    "monitor.js",
+    "outbox.js",
+    "overview.js",
+    "panel.js",
+    "repair.js",
+    "route.js",
+    "rows.js",
+    "socket.js",
+    "style.css",
+    "tasks.js",
+    "timers.js",
+    "types.js",
+    "value.js",
+];
+
+/// With Trusted Types and no policy for them, a browser refuses every string as HTML.
 const POLICY: HeaderValue = HeaderValue::from_static(
     "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; \
-     base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
+     base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; \
+     trusted-types 'none'",
 );
 
 pub(super) async fn page() -> Response {
-    let mut page = file(PAGE, "text/html; charset=utf-8");
+    let mut page = typed(PAGE, "text/html; charset=utf-8");
     let headers = page.headers_mut();
     headers.insert(CONTENT_SECURITY_POLICY, POLICY);
     headers.insert(REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
     page
 }
 
-pub(super) async fn style() -> Response {
-    file(STYLE, "text/css; charset=utf-8")
+/// `GET /dashboard/{file}`.
+pub(super) async fn file(uri: Uri) -> Result<Response, Refused> {
+    let asked = uri.path().strip_prefix("/dashboard/");
+    match FILES.iter().find(|(name, _)| Some(*name) == asked) {
+        Some(("style.css", text)) => Ok(typed(text, "text/css; charset=utf-8")),
+        Some((_, text)) => Ok(typed(text, "text/javascript; charset=utf-8")),
+        None => Err(Refused::new(
+            StatusCode::NOT_FOUND,
+            "not_found",
+            "the dashboard has no such file",
+        )),
+    }
 }
 
-pub(super) async fn script() -> Response {
-    file(SCRIPT, "text/javascript; charset=utf-8")
-}
-
-fn file(text: &'static str, kind: &'static str) -> Response {
+fn typed(text: &'static str, kind: &'static str) -> Response {
     let mut response = answer::tagged(text.into()).into_response();
     response
         .headers_mut()

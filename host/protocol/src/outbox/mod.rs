@@ -331,3 +331,15 @@ pub enum RequestState {
     /// sends it again.
     DeliveryFailed,
 }
+
+impl RequestState {
+    /// The state as users see it.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Ready => "ready",
+            Self::Waiting => "waiting",
+            Self::HandlerFailed => "handler_failed",
+            Self::DeliveryFailed => "delivery_failed",
+        }
+    }
+}

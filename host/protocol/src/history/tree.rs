@@ -1,25 +1,29 @@
 //! Puts together a command of the log and what ran inside it. A node sends these as lines with the same index and offset.
 
-use hostd_protocol::{LogLine, Logged, database};
+use crate::{LogLine, Logged, database};
 
 /// A command with its nested calls, and with the handlers that it ran.
-pub(super) struct Tree {
-    pub(super) command: LogLine,
+#[derive(Debug)]
+pub struct Tree {
+    /// The command's own line.
+    pub command: LogLine,
     /// In the order in which they began.
-    pub(super) inner: Vec<Inner>,
+    pub inner: Vec<Inner>,
 }
 
 /// A line below a command.
-pub(super) struct Inner {
-    pub(super) line: LogLine,
+#[derive(Debug)]
+pub struct Inner {
+    /// A nested call, or a handler.
+    pub line: LogLine,
     /// 1 directly below the command.
-    pub(super) depth: usize,
+    pub depth: usize,
     /// It succeeded, but one of its callers failed afterwards.
-    pub(super) is_rolled_back: bool,
+    pub is_rolled_back: bool,
 }
 
 /// The commands of a page. A page never ends within an entry.
-pub(super) fn trees(lines: Vec<LogLine>) -> Vec<Tree> {
+pub fn trees(lines: Vec<LogLine>) -> Vec<Tree> {
     let mut trees: Vec<Tree> = Vec::new();
     // The command and the calls that wait for another: each plugin, and whether its writes are kept.
     let mut callers: Vec<(String, bool)> = Vec::new();
@@ -68,7 +72,7 @@ fn plugin_of(line: &LogLine) -> &str {
 
 #[cfg(test)]
 mod tests {
-    use hostd_protocol::{Rejection, RejectionCode, Reply};
+    use crate::{Rejection, RejectionCode, Reply};
 
     use super::*;
 

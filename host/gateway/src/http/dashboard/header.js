@@ -1,0 +1,35 @@
+// The state of the cluster at the top of every page.
+
+import { fill, find, make } from "./dom.js";
+import { count } from "./format.js";
+import { total } from "./metrics.js";
+import { cluster, isRemoved } from "./monitor.js";
+
+/** @returns {[text: string, style: string]} */
+function state() {
+  const members = cluster.members?.filter((member) => !isRemoved(member));
+  if (cluster.error) return [cluster.error.code === "no_answer" ? "this node does not answer" : "no status", "bad"];
+  if (members && !members.some((member) => member.leader)) return ["no leader", "bad"];
+  if (!cluster.isReady) return ["this node is not ready", "bad"];
+  if (!members) return ["ready", "good"];
+  return members.every((member) => member.health === "ok") ? ["healthy", "good"] : ["degraded", "warn"];
+}
+
+/** @type {(id: string, metric: string) => void} */
+function showBadge(id, metric) {
+  const failed = cluster.metrics ? total(cluster.metrics, metric) : 0;
+  Object.assign(find(id), { hidden: failed === 0, textContent: count(failed) });
+}
+
+export function showHeader() {
+  const [text, style] = state();
+  // Screen readers announce each change of this element.
+  if (find("state").textContent !== text) Object.assign(find("state"), { textContent: text, className: `pill ${style}` });
+  document.title = `hostd – ${text}`;
+  if (!cluster.error) find("seen").textContent = `updated ${new Date().toLocaleTimeString()}`;
+  const problem = (line) => make(`li.notice.${line.startsWith("[-]") ? "bad" : "warn"}`, {}, line.slice(3));
+  fill(find("problems"), ...cluster.problems.map(problem));
+  find("problems").hidden = cluster.problems.length === 0;
+  showBadge("failed-timers", "plugin_failed_timers");
+  showBadge("failed-requests", "outbox_failed");
+}

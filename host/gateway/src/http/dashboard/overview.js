@@ -1,0 +1,93 @@
+// The first page: figures, charts, members and plugins.
+
+import { pluginNames } from "./api.js";
+import { chart } from "./chart.js";
+import { code, empty, fill, heading, make, pill, quiet, table } from "./dom.js";
+import { count, counted, rounded, seconds, size } from "./format.js";
+import { total } from "./metrics.js";
+import { cluster, isRemoved, onReading, retryMonitor } from "./monitor.js";
+import { notice } from "./panel.js";
+import { link } from "./route.js";
+
+const HEALTH = { ok: "good", lagging: "warn", no_space: "warn", quarantined: "bad", unreachable: "bad" };
+
+const CHARTS = [
+  { title: "Calls per second", series: [["calls", "all", "first"], ["errors", "errors", "alarm"]], format: rounded, least: 1 },
+  { title: "Latency of calls", series: [["callMedian", "median", "first"], ["callTail", "p99", "second"]], format: seconds, least: 0.001 },
+  { title: "Log entries per second", series: [["entries", "applied", "first"]], format: rounded, least: 1 },
+  { title: "Latency of the disk", series: [["syncMedian", "median", "first"], ["syncTail", "p99", "second"]], format: seconds, least: 0.001 },
+];
+
+/** @param {any[]} members */
+function figures(members) {
+  const leader = members.find((member) => member.leader);
+  const most = (key) => Math.max(0, ...members.map((member) => member[key]));
+  return Object.entries({
+    "Leader": leader ? `node ${leader.id}` : "none",
+    "Healthy members": `${members.filter((member) => member.health === "ok").length} of ${members.length}`,
+    "Entries applied": count(most("applied")),
+    "Largest data size": size(most("data_bytes")),
+  }).map(([name, value]) => make("div.card.figure", {}, quiet(name), make("b", {}, value)));
+}
+
+/** @param {any[]} members */
+function membersTable(members) {
+  const last = Math.max(1, ...members.map((member) => member.last_log));
+  const columns = ["Node", "Health", "Role", "Address", "Applied", "Term|number", "Checkpoint|number", "Digest", "Data|number", "Version"];
+  return table(columns, members.map((member) => {
+    const known = (content) => (member.reachable ? content : "–");
+    const bar = make("progress", { max: last, value: member.applied, title: `${count(last - member.applied)} entries behind` });
+    return [
+      String(member.id),
+      isRemoved(member) ? pill("removed", "bad") : pill(member.health.replace("_", " "), HEALTH[member.health]),
+      member.leader ? pill("leader", "good") : isRemoved(member) ? "–" : known(member.role),
+      code(member.address),
+      known(make("span", {}, count(member.applied), bar)),
+      known(String(member.term)),
+      known(member.checkpoint ? count(member.checkpoint) : "–"),
+      known(code(member.digest.slice(0, 8) || "–")),
+      known(size(member.data_bytes)),
+      known(member.version),
+    ];
+  }));
+}
+
+/** @param {{name: string, version?: string, digest?: string}} plugin */
+function pluginCard({ name, version, digest }) {
+  const measured = (metric) => total(cluster.metrics, metric, `plugin="${name}"`);
+  return make("a.card.plugin", { href: link(["data", name]) },
+    make("div", {}, make("b", {}, name), " ", version && quiet(version)),
+    cluster.metrics && quiet(`${counted(measured("plugin_keys"), "key")}, ${size(measured("plugin_state_bytes"))}`),
+    digest && code(digest.slice(0, 16)));
+}
+
+/** Keeps the element's children if they would not change, so that focus and selected text stay. */
+function update(element, children) {
+  const isSame = children.length === element.children.length && children.every((child, at) => child.isEqualNode(element.children[at]));
+  if (!isSame) fill(element, ...children);
+}
+
+/** @type {import("./main.js").Page} */
+export async function overviewPage(_route, signal) {
+  const [problem, numbers, charts, members, plugins] = ["div", "div.grid", "div.grid.charts", "div", "div.grid"].map((name) => make(name));
+  const observed = make("div.page", { hidden: true }, numbers,
+    make("section", {}, heading("This node"), charts),
+    make("section", { id: "members" }, heading("Members"), members));
+  const showPlugins = (all) => update(plugins, all.length ? all.map(pluginCard) : [empty("No plugin is installed.")]);
+  let names;
+  onReading(async () => {
+    const error = cluster.refusal ?? cluster.error;
+    update(problem, error ? [notice(error, retryMonitor)] : []);
+    observed.hidden = !cluster.members;
+    if (!cluster.members) {
+      if (cluster.refusal) showPlugins((await (names ??= pluginNames().catch(() => []))).map((name) => ({ name })));
+      return;
+    }
+    update(numbers, figures(cluster.members.filter((member) => !isRemoved(member))));
+    update(charts, CHARTS.map((one) => chart(one, cluster.samples)));
+    update(members, [membersTable(cluster.members)]);
+    const source = cluster.members.find((member) => member.leader) ?? cluster.members.find((member) => member.reachable);
+    showPlugins(source?.plugins ?? []);
+  }, signal);
+  return make("div.page", {}, problem, observed, make("section", {}, heading("Plugins"), plugins));
+}

@@ -1,0 +1,83 @@
+// One page of a table's rows, which follows the table's changes.
+
+import { get, path, query } from "./api.js";
+import { empty, fill, labelled, make, pill, quiet, select, toggle } from "./dom.js";
+import { counted } from "./format.js";
+import { EVERY_MS } from "./monitor.js";
+import { Panel } from "./panel.js";
+import { current, go, link } from "./route.js";
+import { afterChanges, connected } from "./socket.js";
+import { poll } from "./tasks.js";
+import { resolve } from "./types.js";
+import { recordsTable } from "./value.js";
+
+const PAGE_ROWS = 50;
+
+/** The cursor of the page before, by that of a page. The node's cursors lead only forwards. @type {Map<string, string>} */
+const previous = new Map();
+
+/** @typedef {{index: string, key: string[], reverse: boolean}} Selection */
+
+/** @type {(table: any, selection: Selection) => HTMLElement} */
+function filters(table, selection) {
+  const fields = table.indexes.find(({ name }) => name === selection.index)?.fields ?? table.key;
+  const inputs = fields.map((_, at) => make("input", { id: `key-${at}`, value: selection.key[at], placeholder: "any", autocomplete: "off", autocapitalize: "off" }));
+  // Only leading fields select rows.
+  const update = () => inputs.forEach((input, at) => (input.disabled = inputs.slice(0, at).some(({ value }) => !value)));
+  const onsubmit = (event) => {
+    event.preventDefault();
+    go({ ...selection, key: inputs.filter((input) => input.value && !input.disabled).map((input) => input.value) });
+  };
+  update();
+  const orders = [["", "primary key"], ...table.indexes.map(({ name }) => [name, name])];
+  const index = select(orders, selection.index, { id: "index", onchange: () => go({ index: index.value, reverse: selection.reverse }) });
+  return make("form.filters", { onsubmit, oninput: update },
+    table.indexes.length > 0 && labelled("sorted by", index),
+    ...inputs.map((input, at) => labelled(fields[at], input)),
+    make("button", { id: "find" }, "Find"),
+    toggle("Last first", "reverse", selection.reverse, (reverse) => go({ ...selection, reverse })));
+}
+
+/** @type {(selection: Selection, after: string, page: {rows: any[], next: string | null}) => HTMLElement} */
+function pager(selection, after, { rows, next }) {
+  const to = (text, cursor) => make("a.button", { id: text.toLowerCase(), href: link(current().names, { ...selection, after: cursor }) }, text);
+  if (next) previous.set(next, after);
+  return make("div.line.pager", {}, quiet(counted(rows.length, "row")),
+    after && to("First", ""), previous.has(after) && to("Previous", previous.get(after)), next && to("Next", next));
+}
+
+/** @type {(plugin: string, schema: any, table: any, parameters: URLSearchParams, signal: AbortSignal) => Promise<Node[]>} */
+export async function rowsView(plugin, schema, table, parameters, signal) {
+  const selection = { index: parameters.get("index") ?? "", key: parameters.getAll("key"), reverse: parameters.has("reverse") };
+  const after = parameters.get("after") ?? "";
+  const route = path`/v1/data/${plugin}/${table.name}` + query({ ...selection, after, limit: PAGE_ROWS });
+  let known;
+  const panel = new Panel(() => get(route), (page) => {
+    const texts = page.rows.map((row) => JSON.stringify(row));
+    const shown = texts.length ? recordsTable(schema, resolve(schema, table.row)[1], page.rows) : empty("No rows.");
+    shown.querySelectorAll(":scope > table > tbody > tr").forEach((row, at) => row.classList.toggle("fresh", known?.has(texts[at]) === false));
+    known = new Set(texts);
+    return make("div", { id: "rows" }, shown, (texts.length > 0 || after !== "") && pager(selection, after, page));
+  });
+  const state = make("span", { id: "following" });
+  const read = async (label) => {
+    const isRead = await panel.update();
+    fill(state, isRead && label);
+    return isRead;
+  };
+  const readOften = () => poll(EVERY_MS, signal, () => read(pill(`read every ${EVERY_MS / 1000} s`)));
+  await panel.refresh();
+  if (table.watchable && !panel.isRefused) {
+    const readLive = async () => {
+      // No further change may come, so a read that failed is repeated on a new connection.
+      if (!(await read(pill("live", "good.live")))) throw Object.assign(new Error(), { code: panel.isRefused ? "refused" : "no_answer" });
+    };
+    const watch = { plugin, prefix: `${table.name}/` };
+    connected(signal, (connection, visible) => afterChanges(connection, watch, readLive, visible),
+      (_, isFinal) => (isFinal ? readOften() : read(pill("reconnecting", "warn"))));
+  } else {
+    readOften();
+  }
+  const title = make("div.heading", {}, make("h2", { tabindex: -1 }, quiet(`${plugin} / `), table.name), state);
+  return [title, filters(table, selection), panel.element];
+}

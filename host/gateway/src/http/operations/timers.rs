@@ -1,0 +1,99 @@
+//! `/v1/timers`: lists, retries and drops timers and jobs whose handlers have failed.
+
+use axum::Json;
+use axum::extract::Request;
+use axum::response::{IntoResponse, Response};
+use hostd_protocol::json::of_failed_timer;
+use hostd_protocol::timers::{TIMERS_MAX, parse_id};
+use hostd_protocol::{
+    Reply, Request as NodeRequest, Response as NodeResponse, TimerAction, TimerChange,
+};
+use humantime::format_rfc3339_seconds;
+use serde::Deserialize;
+use serde_bytes::ByteBuf;
+use serde_json::json;
+
+use super::parameters::{Parameters, name, selection};
+use crate::Service;
+use crate::http::answer;
+use crate::http::client::HttpClient;
+use crate::refused::Refused;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Selection {
+    Ids(Vec<String>),
+    All(bool),
+}
+
+/// `GET /v1/timers`.
+pub(in crate::http) async fn list<S: Service>(
+    client: HttpClient<S>,
+    request: Request,
+) -> Result<Response, Refused> {
+    let parameters = Parameters::of(&request, &["plugin", "limit"])?;
+    let limit = parameters.limit()?;
+    let (mut timers, mut next) = (Vec::new(), Some(ByteBuf::new()));
+    while let Some(from) = next.filter(|_| timers.len() < limit as usize) {
+        let asked = NodeRequest::FailedTimers {
+            plugin: parameters.text("plugin"),
+            from,
+            count: limit - timers.len() as u32,
+        };
+        let NodeResponse::FailedTimers(page) = client.ask(asked).await? else {
+            return Err(Refused::misunderstood());
+        };
+        let found = page.timers.iter();
+        timers.extend(found.map(|timer| of_failed_timer(timer, format_rfc3339_seconds)));
+        next = page.next;
+    }
+    Ok(answer::document(&timers))
+}
+
+/// `POST /v1/timers/{plugin}/retry`.
+pub(in crate::http) async fn retry<S: Service>(
+    client: HttpClient<S>,
+    request: Request,
+) -> Result<Response, Refused> {
+    change(&client, request, TimerAction::Retry).await
+}
+
+/// `POST /v1/timers/{plugin}/drop`.
+pub(in crate::http) async fn drop<S: Service>(
+    client: HttpClient<S>,
+    request: Request,
+) -> Result<Response, Refused> {
+    change(&client, request, TimerAction::Drop).await
+}
+
+async fn change<S: Service>(
+    client: &HttpClient<S>,
+    request: Request,
+    action: TimerAction,
+) -> Result<Response, Refused> {
+    let plugin = name(&request, 0)?;
+    let malformed = || {
+        Refused::invalid(format!(
+            "the body must be {{\"all\": true}}, or {{\"ids\": […]}} with at most {TIMERS_MAX} ids of /v1/timers in 256 KiB"
+        ))
+    };
+    let ids = match selection(&client.body(request).await?).ok_or_else(malformed)? {
+        Selection::All(true) => None,
+        Selection::Ids(ids) if ids.len() <= TIMERS_MAX => {
+            let ids = ids.iter().map(|id| parse_id(id).map(ByteBuf::from));
+            Some(ids.collect::<Option<_>>().ok_or_else(malformed)?)
+        }
+        _ => return Err(malformed()),
+    };
+    let change = TimerChange {
+        action,
+        plugin: plugin.clone(),
+        ids,
+    };
+    match client.ask(NodeRequest::ChangeTimers(change)).await? {
+        NodeResponse::Reply(Reply::Integer(count)) => {
+            Ok(Json(json!({ "plugin": plugin, "timers": count })).into_response())
+        }
+        _ => Err(Refused::misunderstood()),
+    }
+}
