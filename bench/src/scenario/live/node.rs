@@ -45,7 +45,10 @@ type Writes = HashMap<u64, Range<Instant>>;
 impl Node {
     /// Starts it in `dir`, and writes each key once.
     pub(super) async fn start(binaries: &Binaries, dir: &Path, keys: usize) -> Result<Self> {
-        let hostd = Hostd::start(&binaries.with(&["kv", "caller"])?, dir, 1).await?;
+        let mut hostd = Hostd::start(&binaries.with(&["kv", "caller"])?, dir, 1).await?;
+        // With its plugins from the code cache, it has no memory left from compiling, in which subscribers would hide.
+        hostd.kill(1)?;
+        hostd.restart(1).await?;
         let (address, _) = hostd.leader_first().await?;
         let client = hostd.client().await?;
         client.prepare().await?;
