@@ -6,6 +6,12 @@ use rustix::process::{Resource, getrlimit, setrlimit};
 /// Files that the connections of clients always leave: for databases, logs, the outbox, and clients that are being refused.
 const RESERVED_MIN: usize = 256;
 
+/// Pools of ordinary clients can reach this number. More are needed only for many subscribers.
+const CONNECTIONS_FEW: usize = 2_048;
+
+const FEWER: &str = "the limit of open files allows fewer TCP connections of clients than usual; for more, raise it to 65536: \
+                     LimitNOFILE= in a systemd unit, --ulimit nofile= for a container, or ulimit -n";
+
 /// Raises the limit to what the system allows: the usual one, 1024, is made for programs that use `select`. Logs it if that
 /// is too few for all connections that clients may make.
 pub fn raise_limit() {
@@ -17,14 +23,11 @@ pub fn raise_limit() {
             tracing::debug!(%error, "the limit of open files cannot be raised");
         }
     }
-    let connections = connections_max();
-    if connections < Limits::default().connections_max {
-        tracing::info!(
-            open_files = allowed(),
-            connections,
-            "the limit of open files allows fewer TCP connections of clients than usual; for more, raise it to 65536: \
-             LimitNOFILE= in a systemd unit, --ulimit nofile= for a container, or ulimit -n"
-        );
+    let (open_files, connections) = (allowed(), connections_max());
+    if connections < CONNECTIONS_FEW {
+        tracing::warn!(open_files, connections, "{FEWER}");
+    } else if connections < Limits::default().connections_max {
+        tracing::info!(open_files, connections, "{FEWER}");
     }
 }
 
