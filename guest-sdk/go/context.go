@@ -30,6 +30,14 @@ type Reader interface {
 	Now() Time
 	// IsPast says whether a deadline has passed.
 	IsPast(deadline Time) bool
+	// HasPassed says the same, and lets a live query run again at this time.
+	HasPassed(deadline Time) bool
+	// Caller returns the client's identity.
+	Caller() string
+	// Subject returns the subject of the end user who calls.
+	Subject() (subject string, isEndUser bool)
+	// Claim returns a claim of the end user who calls.
+	Claim(name string) (value string, isPresent bool)
 
 	view() *View
 }
@@ -41,6 +49,18 @@ var current Context
 
 // Caller returns the client's identity, as access rules name it. It is empty for a timer, a job and a migration.
 func (*View) Caller() string { return host.Caller() }
+
+// Subject returns the subject of the end user who calls, as its token names it. Other callers have none.
+func (*View) Subject() (subject string, isEndUser bool) {
+	if subject, isEndUser = strings.CutPrefix(host.Caller(), "jwt:"); !isEndUser {
+		return "", false
+	}
+	return subject, true
+}
+
+// Claim returns a claim of the end user who calls, if its token has the claim and the operator lists it with --jwt-claim.
+// A string comes as it is, and any other value as JSON, such as true or ["staff"].
+func (*View) Claim(name string) (value string, isPresent bool) { return host.Claim(validText(name)) }
 
 // Rand returns the command's random numbers. Clients cannot predict them, and they are the same on every node. Do not use
 // them for keys or other secrets: their seeds are in the log.

@@ -47,6 +47,10 @@ func (v *View) IsPast(deadline Time) bool {
 	return deadline <= Time(host.Latest()) && deadline <= v.Now()
 }
 
+// HasPassed says whether it is this time or later. A live query that asks this runs again at that time. After [View.Now] or
+// [View.IsPast] it runs again each second.
+func (*View) HasPassed(deadline Time) bool { return host.HasPassed(uint64(deadline)) }
+
 // Date returns the date of a time, in UTC. The date of [View.Now] is what [time.Now] returns.
 func (v *View) Date(t Time) time.Time {
 	date := t.Add(v.dateOffset())

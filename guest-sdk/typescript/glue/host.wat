@@ -56,6 +56,9 @@
 (func (export "native:latest") (param i32 i64 i32 i32) (result i64)
   (call $JS_NewBigUint64 (global.get $context) (call $monotonic-clock.now)))
 
+(func (export "native:hasPassed") (param i32 i64 i32) (param $arguments i32) (result i64)
+  (call $boolean (call $deadlines.has-passed (call $integer (i64.load (local.get $arguments))))))
+
 (func $date (result i64)
   (call $wall-clock.now (global.get $returned))
   (i64.add (i64.mul (i64.load (global.get $returned)) (i64.const 1_000_000_000)) (i64.load32_u offset=8 (global.get $returned))))
@@ -107,6 +110,12 @@
 (func (export "native:caller") (param i32 i64 i32 i32) (result i64)
   (call $caller.identity (global.get $returned))
   (call $new-string (call $returned-list (i32.const 0))))
+
+(func (export "native:claim") (param i32 i64 i32) (param $arguments i32) (result i64)
+  (call $claims.claim (call $bytes (i64.load (local.get $arguments))) (global.get $returned))
+  (if (result i64) (i32.load8_u (global.get $returned))
+    (then (call $new-string (call $returned-list (i32.const 4))))
+    (else (global.get $UNDEFINED))))
 
 ;; hostd ends the command with `trapped` and the last line of standard error.
 (func (export "native:crash") (param i32 i64 i32) (param $arguments i32) (result i64)

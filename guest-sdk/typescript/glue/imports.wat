@@ -43,7 +43,9 @@
 
 (import "hostd:plugin/caller@0.1.0" "identity" (func $caller.identity (param i32)))
 (import "hostd:plugin/calls@0.1.0" "call" (func $calls.call (param i32 i32 i32 i32 i32)))
+(import "hostd:plugin/claims@0.1.0" "claim" (func $claims.claim (param i32 i32 i32)))
 (import "hostd:plugin/clock@0.1.0" "now" (func $clock.now (result i64)))
+(import "hostd:plugin/deadlines@0.1.0" "has-passed" (func $deadlines.has-passed (param i64) (result i32)))
 (import "hostd:plugin/events@0.1.0" "publish" (func $events.publish (param i32 i32 i32 i32)))
 (import "hostd:plugin/log@0.1.0" "write" (func $log.write (param i32 i32 i32)))
 (import "hostd:plugin/outbox@0.1.0" "send"

@@ -37,6 +37,8 @@ export interface View<Code extends string = never> {
   now(): bigint;
   /** Whether a time has passed. In a read this is cheaper than `now()`, which may have to wait for a log entry. */
   isPast(time: bigint): boolean;
+  /** The same. A live query that asks this runs again at that time, and after `now()` or `isPast()` each second. */
+  hasPassed(time: bigint): boolean;
   /** The date in UTC of a time on the cluster's clock. */
   date(time: bigint): Date;
   /** The time on the cluster's clock of a date. */
@@ -45,6 +47,10 @@ export interface View<Code extends string = never> {
   readonly random: Random;
   /** The client's identity. It is `plugin:NAME` in a nested call, and empty for a timer, job, handler or migration. */
   caller(): string;
+  /** The subject of the end user who calls, as its token names it. Other callers have none. */
+  subject(): string | undefined;
+  /** A claim of that token, if the operator lists it. A string comes as it is, and any other value as JSON. */
+  claim(name: string): string | undefined;
   /** Runs a declared command of another plugin inside this one, and returns its reply or throws its rejection. */
   call<P extends unknown[], R>(callee: Callee<P, R, false>, ...args: NoInfer<P>): R;
   /** The same without types. The arguments are in the order in which a client gives them, with keywords as strings. */
@@ -75,6 +81,12 @@ export interface Context<Code extends string = never> extends View<Code> {
 }
 
 const COUNTER = 1;
+const END_USER = "jwt:";
+
+function subject(): string | undefined {
+  const identity = native.caller();
+  return identity.startsWith(END_USER) ? identity.slice(END_USER.length) : undefined;
+}
 
 function unlisted(table: TableDefinition): never {
   throw new TypeError(`add the table '${table.layout.name}' to \`tables\` of the plugin`);
@@ -91,10 +103,13 @@ export const context: Context = Object.freeze<Context>({
   jobs: <K, S>(kind: JobKind<K, S>) => jobKeys(kind) as Iterable<K>,
   now: native.now,
   isPast: (time) => time <= native.latest() && time <= native.now(),
+  hasPassed: (time) => native.hasPassed(checkNanos(time, "time")),
   date: (time) => new Date(Number(dateOfTime(checkNanos(time, "time")) / 1_000_000n)),
   timeOf: (date) => timeOfDate(BigInt(date.getTime()) * 1_000_000n),
   random,
   caller: native.caller,
+  subject,
+  claim: (name) => native.claim(utf8(name)),
   call: call as Context["call"],
   callByName,
   endpoint: (name) => new Endpoint(name),

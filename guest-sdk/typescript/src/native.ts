@@ -51,6 +51,7 @@ export interface Native {
   now(this: void): bigint;
   /** The latest time that it can be. Unlike `now`, it never needs a log entry. */
   latest(this: void): bigint;
+  hasPassed(this: void, time: bigint): boolean;
   /** Nanoseconds since the Unix epoch, in UTC. */
   date(this: void): bigint;
   randomInteger(this: void): bigint;
@@ -62,6 +63,7 @@ export interface Native {
   publish(this: void, topic: Uint8Array, payload: Uint8Array): void;
   log(this: void, level: number, message: Uint8Array): void;
   caller(this: void): string;
+  claim(this: void, name: Uint8Array): string | undefined;
   /** Returns the reply. A rejection begins with its first text instead; then come its case and any second text. */
   call(this: void, target: Uint8Array, args: Tokens): Tokens;
   /** Endpoint, method, path, body, ordering key, handler and context, and then the headers' names and values in turn. */

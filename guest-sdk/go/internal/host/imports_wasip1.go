@@ -93,6 +93,16 @@ func Caller() string {
 	return string(Import(result.words[0], result.words[1]))
 }
 
+// Claim returns a claim of the end user who calls.
+func Claim(name string) (string, bool) {
+	Release()
+	claimsClaim(name, unsafe.Pointer(&result))
+	if byte(result.words[0]) == 0 {
+		return "", false
+	}
+	return string(Import(result.words[1], result.words[2])), true
+}
+
 func data[T any](items []T) unsafe.Pointer { return unsafe.Pointer(unsafe.SliceData(items)) }
 func size[T any](items []T) uint32         { return uint32(len(items)) }
 func address(bytes []byte) uint32          { return uint32(uintptr(data(bytes))) }
@@ -151,6 +161,11 @@ func stateDeleteRange(start unsafe.Pointer, startSize uint32, hasEnd bool, end u
 //go:wasmimport hostd:plugin/clock@0.1.0 now
 func Now() uint64
 
+// HasPassed says whether [Now] is this time or later, without reading the clock.
+//
+//go:wasmimport hostd:plugin/deadlines@0.1.0 has-passed
+func HasPassed(time uint64) bool
+
 // Latest returns the latest time that it can be. In a read it is cheaper than [Now].
 //
 //go:wasmimport wasi:clocks/monotonic-clock@0.2.0 now
@@ -189,6 +204,9 @@ func Log(level uint32, message string)
 
 //go:wasmimport hostd:plugin/caller@0.1.0 identity
 func callerIdentity(result unsafe.Pointer)
+
+//go:wasmimport hostd:plugin/claims@0.1.0 claim
+func claimsClaim(name string, result unsafe.Pointer)
 
 // Database returns the number of the selected database.
 //

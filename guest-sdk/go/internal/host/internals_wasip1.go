@@ -32,6 +32,14 @@ func bootstrapRand() uint64
 //go:linkname seedThread runtime.mrandinit
 func seedThread(thread unsafe.Pointer)
 
+//go:linkname canPreempt runtime.canPreemptM
+func canPreempt(thread unsafe.Pointer) bool
+
+// isInRuntime says whether the runtime does work of its own, during which no code of the plugin runs.
+//
+//go:nosplit
+func isInRuntime() bool { return !canPreempt(unsafe.Pointer(&mainThread)) }
+
 // canReseed checks that globalRand has the layout that is declared here.
 func canReseed() bool {
 	return bootstrapRand() == globalRand.buffer[(globalRand.next-1)%32]

@@ -21,6 +21,8 @@ func CancelTimer(string)           { panic(absent) }
 func Timer(string) (uint64, bool)  { panic(absent) }
 func Publish(string, []byte)       { panic(absent) }
 func Caller() string               { panic(absent) }
+func Claim(string) (string, bool)  { panic(absent) }
+func HasPassed(uint64) bool        { panic(absent) }
 func Database() uint32             { panic(absent) }
 func SelectDatabase(uint32)        { panic(absent) }
 func ClearDatabase()               { panic(absent) }

@@ -7,3 +7,4 @@ package host
 func canReseed() bool      { return false }
 func reseed()              {}
 func exitAfterCrash() bool { return false }
+func isInRuntime() bool    { return false }

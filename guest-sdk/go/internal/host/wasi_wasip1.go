@@ -25,10 +25,14 @@ const monotonicTime = 1
 //go:nosplit
 func clockTimeGet(clock uint32, _ uint64, time *uint64) uint32 {
 	const wall = 0
-	if clock == wall {
-		*time = Date()
-	} else {
+	switch {
+	case clock != wall:
 		*time, clockWasRead = monotonicTime, true
+	case isStarted && isInRuntime():
+		// The collector notes the date when it ends. If hostd saw that, a live query would run again each second.
+		*time = 0
+	default:
+		*time = Date()
 	}
 	return success
 }
