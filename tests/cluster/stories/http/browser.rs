@@ -1,6 +1,6 @@
-//! The dashboard and `EventSource` in a real browser.
+//! `EventSource` in a real browser.
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use cluster_tests::{Cluster, PATIENCE, Tool, has};
 
 use crate::live_plugins::{file_ok, fixture};
@@ -25,29 +25,6 @@ fn page(cluster: &Cluster) -> Result<Browser> {
     let mut browser = Browser::open(&format!("http://{}/", cluster.address(1)?))?;
     browser.run(MIRROR)?;
     Ok(browser)
-}
-
-#[test]
-fn a_user_logs_in_to_the_dashboard() {
-    // A double cannot hold this number.
-    const NODE: u64 = (1 << 53) + 1;
-    if !has(&[Tool::CHROMIUM]) {
-        return;
-    }
-    story(0, |cluster| {
-        cluster.start(cluster.launch(NODE)?)?;
-        let hostctl = cluster.hostctl();
-        let user = hostctl.json(&["user", "add", "ann"])?;
-        let secret = user["secret"].as_str().with_context(|| user.to_string())?;
-        hostctl.ok(["policy", "allow", "ann", "admin"])?;
-        // The browser sends these only in answer to a challenge that it understands, as it does with its dialog.
-        let url = format!("http://ann:{secret}@{}/", cluster.address(NODE)?);
-        let mut browser = Browser::open(&url)?;
-        browser.wait("document.querySelectorAll('#commands td').length > 0")?;
-        let text = browser.run("document.body.innerText")?.to_string();
-        ensure!(text.contains(&format!("node {NODE}")), "{text}");
-        Ok(())
-    });
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! HTTP, as curl, browsers and hostile clients use it.
 
 mod browser;
+mod dashboard;
 mod exchanges;
 mod health;
 mod hostile;

@@ -86,6 +86,14 @@ impl Browser {
         wait_for(condition, PATIENCE, is_true).map(drop)
     }
 
+    /// Makes the page this many pixels wide.
+    pub(crate) fn resize(&mut self, width: u32) -> Result<()> {
+        let screen =
+            json!({ "width": width, "height": 800, "deviceScaleFactor": 1, "mobile": false });
+        self.ask("Emulation.setDeviceMetricsOverride", &screen)
+            .map(drop)
+    }
+
     fn ask(&mut self, method: &str, parameters: &Value) -> Result<Value> {
         self.last_id += 1;
         let mut request = json!({ "id": self.last_id, "method": method, "params": parameters });

@@ -53,11 +53,20 @@ async function body(route, options) {
   throw new Failure({ code: "no_answer", message: `The answer has the HTTP status ${status}.`, ...error });
 }
 
-/** Longer than a node tries by itself. */
-const TIMEOUT_MS = 20_000;
+/** How often a request that waits checks that the node is alive. */
+const CHECK_MS = 10_000;
 
-/** @type {(route: string) => Promise<string>} */
-export const getText = (route) => body(route, { signal: AbortSignal.timeout(TIMEOUT_MS) });
+/** It waits as long as the node is alive, because the browser may be asking for a password. @type {(route: string) => Promise<string>} */
+export async function getText(route) {
+  const request = new AbortController();
+  const check = () => send("/livez", { signal: AbortSignal.timeout(CHECK_MS) }).catch(() => request.abort());
+  const timer = setInterval(() => document.hidden || check(), CHECK_MS);
+  try {
+    return await body(route, { signal: request.signal });
+  } finally {
+    clearInterval(timer);
+  }
+}
 
 /** @type {(route: string) => Promise<any>} */
 export const get = async (route) => parse(await getText(route));

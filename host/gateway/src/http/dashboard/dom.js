@@ -2,7 +2,7 @@
 
 /** @typedef {Node | string | null | undefined | false} Child */
 
-/** @param {Child[]} children */
+/** @type {(children: Child[]) => any[]} */
 const present = (children) => children.filter((child) => child || child === "");
 
 /**

@@ -89,8 +89,9 @@ export function retryMonitor() {
 
 /**
  * Calls `load` when a figure of the cluster differs from that at the last call, at most once in `ms`. It is for the
- * lists of admins, which are not polled because the audit log notes each request for them.
- * @type {(figure: (metrics: import("./metrics.js").Metrics) => unknown, ms: number, signal: AbortSignal, load: () => unknown) => void}
+ * lists of admins, which are not polled because the audit log notes each request for them. The function that it
+ * returns makes the next reading count as a change.
+ * @type {(figure: (metrics: import("./metrics.js").Metrics) => unknown, ms: number, signal: AbortSignal, load: () => unknown) => () => void}
  */
 export function whenChanged(figure, ms, signal, load) {
   let seen = cluster.metrics && figure(cluster.metrics);
@@ -100,4 +101,5 @@ export function whenChanged(figure, ms, signal, load) {
     [seen, loadedAt] = [figure(cluster.metrics), Date.now()];
     load();
   }, signal);
+  return () => ([seen, loadedAt] = [undefined, 0]);
 }

@@ -4,9 +4,9 @@ import { get, path, post, query } from "./api.js";
 import { button, code, empty, heading, make, pill, quiet, table, toggle } from "./dom.js";
 import { count, counted, date, size } from "./format.js";
 import { total } from "./metrics.js";
-import { EVERY_MS, whenChanged } from "./monitor.js";
+import { EVERY_MS } from "./monitor.js";
 import { Panel } from "./panel.js";
-import { RELOAD_MS, Repair } from "./repair.js";
+import { Repair } from "./repair.js";
 import { go, link } from "./route.js";
 import { poll } from "./tasks.js";
 
@@ -57,11 +57,10 @@ function requestsTable(endpoint, requests, repair) {
 
 /** @type {(endpoint: string, withPending: boolean, signal: AbortSignal) => Promise<HTMLElement>} */
 async function requestsSection(endpoint, withPending, signal) {
-  const repair = new Repair(CONSEQUENCES, () => panel.refresh());
+  const repair = new Repair(CONSEQUENCES);
   const panel = new Panel(() => get(path`/v1/outbox/${endpoint}` + query({ failed: !withPending, limit: LISTED_MAX })), (requests) =>
     (requests.length ? requestsTable(endpoint, requests, repair) : empty(withPending ? "No request is pending or has failed." : "No request has failed.")));
-  await panel.refresh();
-  whenChanged((metrics) => total(metrics, "outbox_failed", `endpoint="${endpoint}"`), RELOAD_MS, signal, () => panel.update());
+  await repair.follow(panel, (metrics) => total(metrics, "outbox_failed", `endpoint="${endpoint}"`), signal);
   const tools = make("div.line.tools", {}, toggle("Pending too", "pending", withPending, (pending) => go({ pending })), button("Refresh", () => panel.refresh()));
   return make("section", { id: "requests" }, heading(`${withPending ? "Requests" : "Failed requests"} of ${endpoint}`, tools), repair.element, panel.element);
 }

@@ -1,10 +1,11 @@
 // Retries or drops failed timers and requests, after the viewer has confirmed it.
 
 import { button, fill, make } from "./dom.js";
+import { whenChanged } from "./monitor.js";
 import { notice } from "./panel.js";
 
 /** The least time between two requests for a list whose items keep failing. */
-export const RELOAD_MS = 10_000;
+const RELOAD_MS = 10_000;
 
 /** @type {(question: string, consequence: string, verb: string) => Promise<boolean>} */
 function confirmed(question, consequence, verb) {
@@ -22,12 +23,27 @@ export class Repair {
   /** Says what the last change has done. */
   element = make("div", { role: "status" });
   #consequences;
-  #reload;
+  #reload = () => {};
 
-  /** @param {{Retry: string, Drop: string}} consequences @param {() => unknown} reload */
-  constructor(consequences, reload) {
+  /** @param {{Retry: string, Drop: string}} consequences */
+  constructor(consequences) {
     this.#consequences = consequences;
-    this.#reload = reload;
+  }
+
+  /**
+   * Loads the list, and again after each repair and when the number of failures changes.
+   * @param {import("./panel.js").Panel} list
+   * @param {(metrics: import("./metrics.js").Metrics) => number} failures
+   * @param {AbortSignal} signal
+   */
+  async follow(list, failures, signal) {
+    await list.refresh();
+    const expectChange = whenChanged(failures, RELOAD_MS, signal, () => list.update());
+    this.#reload = () => {
+      list.refresh();
+      // What fails again at once leaves the number as it was.
+      expectChange();
+    };
   }
 
   /**

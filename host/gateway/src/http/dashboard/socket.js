@@ -1,6 +1,6 @@
 // Watches and live queries over the node's WebSocket: see docs/socket.md.
 
-import { Failure, noAnswer, parse } from "./api.js";
+import { Failure, get, noAnswer, parse } from "./api.js";
 import { pause, whileVisible } from "./tasks.js";
 
 const RECONNECT_MS = 2000;
@@ -11,25 +11,33 @@ const REREAD_MS = 400;
 /** The errors after which the same request may succeed. */
 const TEMPORARY = ["no_answer", "no_leader", "no_quorum", "timeout", "unreachable", "overloaded", "fault", "compacted", "migrating"];
 
+/** Handshakes that may fail in a row while the node answers other requests. */
+const HANDSHAKES_MAX = 3;
+
+const NO_SOCKET = { code: "no_socket", message: "The node answers, but its WebSocket does not open. Does a proxy pass it on?" };
+
 export class Connection {
   #socket = new WebSocket(`${location.origin.replace(/^http/, "ws")}/v1/socket`);
   /** @type {Map<number, (message: any) => void>} */
   #receivers = new Map();
   #lastId = 0;
 
+  /** Returns whether the handshake has succeeded. */
   async open() {
     this.#socket.onmessage = ({ data }) => [parse(data)].flat().forEach((message) => this.#receivers.get(message.id)?.(message));
-    await new Promise((resolve, reject) => {
-      this.#socket.onopen = resolve;
+    const isOpen = await new Promise((resolve) => {
+      this.#socket.onopen = () => resolve(true);
       this.#socket.onclose = () => {
-        reject(noAnswer());
+        resolve(false);
         this.#receivers.forEach((receive) => receive({ error: noAnswer() }));
       };
     });
+    if (!isOpen) return false;
     // The browser has sent its certificate or password with the handshake.
     const hello = this.messages({ op: "hello" });
     await hello.next();
     await hello.return(undefined);
+    return true;
   }
 
   close() {
@@ -41,8 +49,11 @@ export class Connection {
     if (this.#socket.readyState !== WebSocket.OPEN) throw noAnswer();
     const id = ++this.#lastId;
     const queue = [];
-    let wake = (message) => message;
-    this.#receivers.set(id, (message) => wake(queue.push(message)));
+    let wake;
+    this.#receivers.set(id, (message) => {
+      queue.push(message);
+      wake?.();
+    });
     this.#send({ id, ...request });
     try {
       for (;;) {
@@ -71,13 +82,19 @@ export class Connection {
  */
 export function connected(signal, work, failed) {
   let isFinal = false;
+  let handshakesFailed = 0;
   whileVisible(signal, async (visible) => {
     while (!visible.aborted && !isFinal) {
       const connection = new Connection();
       const close = () => connection.close();
       visible.addEventListener("abort", close);
       try {
-        await connection.open();
+        if (!(await connection.open())) {
+          // A browser does not say why a handshake has failed. A request shows whether the node is down or refuses.
+          if (!visible.aborted) await get("/v1/commands");
+          throw visible.aborted || ++handshakesFailed < HANDSHAKES_MAX ? noAnswer() : new Failure(NO_SOCKET);
+        }
+        handshakesFailed = 0;
         await work(connection, visible);
       } catch (error) {
         if (visible.aborted) return;

@@ -4,9 +4,8 @@ import { get, path, post } from "./api.js";
 import { button, code, empty, heading, make, pill, quiet, table } from "./dom.js";
 import { count, counted, date } from "./format.js";
 import { total } from "./metrics.js";
-import { whenChanged } from "./monitor.js";
 import { Panel } from "./panel.js";
-import { RELOAD_MS, Repair } from "./repair.js";
+import { Repair } from "./repair.js";
 
 const LISTED_MAX = 200;
 
@@ -32,7 +31,7 @@ function ofPlugin(plugin, timers, repair) {
 
 /** @type {import("./main.js").Page} */
 export async function timersPage(_route, signal) {
-  const repair = new Repair(CONSEQUENCES, () => panel.refresh());
+  const repair = new Repair(CONSEQUENCES);
   const panel = new Panel(() => get(`/v1/timers?limit=${LISTED_MAX}`), (timers) => {
     if (timers.length === 0) return empty("No timer has failed.");
     // The databases of a plugin are listed together.
@@ -40,7 +39,6 @@ export async function timersPage(_route, signal) {
     const sections = [...new Set(timers.map(owner))].map((plugin) => ofPlugin(plugin, timers.filter((timer) => owner(timer) === plugin), repair));
     return make("div.page", {}, ...sections, timers.length === LISTED_MAX && quiet(`These are the first ${LISTED_MAX}.`));
   });
-  await panel.refresh();
-  whenChanged((metrics) => total(metrics, "plugin_failed_timers"), RELOAD_MS, signal, () => panel.update());
+  await repair.follow(panel, (metrics) => total(metrics, "plugin_failed_timers"), signal);
   return make("section", { id: "timers" }, heading("Failed timers", button("Refresh", () => panel.refresh(), "tools")), repair.element, panel.element);
 }

@@ -1,0 +1,231 @@
+//! The dashboard in a real browser, and the routes that it reads.
+
+use anyhow::{Context as _, Result, ensure};
+use cluster_tests::{Cluster, Mock, MockReply, PATIENCE, Tool, has, wait_for};
+use serde_json::json;
+
+use crate::support::browser::Browser;
+use crate::support::http::{ask, get};
+use crate::support::story_with;
+
+const MARKUP: &str = "<img src=x onerror=alert(1)>";
+
+/// What a user does and sees. `requests` counts those of the page to a route.
+const USER: &str = "
+    var shows = (selector, text) => [...document.querySelectorAll(selector)].some((one) => one.innerText.includes(text));
+    var named = (selector, text) => [...document.querySelectorAll(selector)].find((one) => one.innerText.trim().startsWith(text));
+    var press = (text, within = 'main') => named(`${within} button`, text).click();
+    var type = (label, text) => { named('main label', label).control.value = text; };
+    var requests = (route) => performance.getEntriesByType('resource').filter(({ name }) => name.endsWith(route)).length;
+    performance.setResourceTimingBufferSize(10000);";
+
+/// Adds a user with these rules, and opens the dashboard as that user.
+fn log_in(cluster: &Cluster, node: u64, name: &str, rules: &[&[&str]]) -> Result<Browser> {
+    let hostctl = cluster.hostctl();
+    let user = hostctl.json(&["user", "add", name])?;
+    let secret = user["secret"].as_str().with_context(|| user.to_string())?;
+    for rule in rules {
+        hostctl.ok([&["policy", "allow", name], *rule].concat())?;
+    }
+    // The browser sends these only in answer to a challenge that it understands, as it does with its dialog.
+    let url = format!("http://{name}:{secret}@{}/", cluster.address(node)?);
+    let mut browser = Browser::open(&url)?;
+    browser.run(USER)?;
+    Ok(browser)
+}
+
+/// Waits until an element has this text.
+fn see(browser: &mut Browser, selector: &str, text: &str) -> Result<()> {
+    let seen = browser.wait(&format!("shows({}, {})", json!(selector), json!(text)));
+    seen.with_context(|| format!("{:?}", browser.run("document.body.innerText")))
+}
+
+/// Opens a page, waits for its text, and checks that it fits a phone and a desktop.
+fn visit(browser: &mut Browser, page: &str, selector: &str, text: &str) -> Result<()> {
+    browser.run(&format!("location.hash = '#/{page}'"))?;
+    see(browser, selector, text)?;
+    for width in [360, 1280] {
+        browser.resize(width)?;
+        browser.wait(&format!("innerWidth == {width}"))?;
+        let beyond = "document.documentElement.scrollWidth - document.documentElement.clientWidth";
+        ensure!(browser.run(beyond)? == 0, "{page} is wider than {width}");
+    }
+    Ok(())
+}
+
+/// Leaves two failed timers, and two failed requests to the endpoint `crm`.
+fn cause_failures(cluster: &Cluster) -> Result<Mock> {
+    let hostctl = cluster.hostctl().timeout("40s");
+    let mock = Mock::start(|_| MockReply::Status(503))?;
+    let options = ["--plugin=webhook", "--attempts=1"];
+    hostctl.ok([&["endpoint", "add", "crm", &mock.url()], &options[..]].concat())?;
+    for timer in ["gated-seat 7", "panic"] {
+        hostctl.call(&["hostile.timer", timer, "0"])?;
+        hostctl.call(&["notify", "crm", "{}"])?;
+    }
+    wait_for("all have failed", PATIENCE, || {
+        let lists = [&["timer", "list"][..], &["outbox", "list", "--failed"]];
+        let has_two = |words| hostctl.json(words).is_ok_and(|list| list[1].is_object());
+        lists.into_iter().all(has_two)
+    })?;
+    Ok(mock)
+}
+
+#[test]
+fn an_admin_calls_commands_follows_rows_and_repairs() {
+    // A double cannot hold this number.
+    const NODE: u64 = (1 << 53) + 1;
+    if !has(&[Tool::CHROMIUM]) {
+        return;
+    }
+    story_with(&["orders", "webhook", "hostile"], 0, |cluster| {
+        cluster.start(cluster.launch(NODE)?)?;
+        let _mock = cause_failures(cluster)?;
+        let browser = &mut log_in(cluster, NODE, "ann", &[&["admin"]])?;
+        visit(browser, "overview", ".figure", &format!("node {NODE}"))?;
+        call_from_the_form(browser)?;
+        follow_changes(cluster, browser)?;
+        visit(browser, "log?plugin=orders", "#log td", MARKUP)?;
+        ensure!(browser.run("document.querySelector('main img') == null")? == true);
+        repair(cluster, browser)?;
+        visit(browser, "overview", ".chart", "Calls per second")?;
+        browser.wait("document.querySelector('.chart path.line') != null")
+    });
+}
+
+fn call_from_the_form(browser: &mut Browser) -> Result<()> {
+    visit(browser, "call/orders/place-all", "h2", "orders.place-all")?;
+    browser.run(&format!(
+        "press('Add'); type('customer', '{MARKUP}'); type('total', '-1'); press('Write')"
+    ))?;
+    see(browser, ".error", "must be")?;
+    ensure!(browser.run("named('label', 'total').control.ariaInvalid")? == "true");
+    browser.run("type('total', '25'); press('Write')")?;
+    see(browser, "#reply", "1")?;
+    see(browser, ".result", "idempotency key")
+}
+
+fn follow_changes(cluster: &Cluster, browser: &mut Browser) -> Result<()> {
+    let hostctl = cluster.hostctl();
+    visit(browser, "data/orders/orders", "#rows td", MARKUP)?;
+    ensure!(browser.run("document.querySelector('main img') == null")? == true);
+    see(browser, "#following", "live")?;
+    hostctl.call(&["place", "grace", "7"])?;
+    see(browser, "#rows td", "grace")?;
+    hostctl.call(&["place-many", "50"])?;
+    see(browser, "#rows", "Next")?;
+    browser.run("named('#rows a', 'Next').click()")?;
+    see(browser, "#rows td", "c49")?;
+
+    visit(browser, "call/orders/order", "h2", "orders.order")?;
+    browser.run("type('id', '2'); named('label', 'Live').click()")?;
+    see(browser, "#reply", "open")?;
+    hostctl.call(&["pay", "2"])?;
+    see(browser, "#reply", "paid")?;
+    ensure!(browser.run("location.hash.endsWith('live=true')")? == true);
+    Ok(())
+}
+
+fn repair(cluster: &Cluster, browser: &mut Browser) -> Result<()> {
+    let hostctl = cluster.hostctl();
+    visit(browser, "timers", "#timers td", "gated-seat%207")?;
+    browser.run("press('Drop all'); press('Cancel', 'dialog')")?;
+    browser.wait("document.querySelector('dialog') == null")?;
+    browser.run("press('Drop', 'td'); press('Drop', 'dialog')")?;
+    see(browser, "#timers", "Dropped 1 timer")?;
+    let left = hostctl.json(&["timer", "list"])?;
+    ensure!(left[0]["timer"] == "panic" && left[1].is_null(), "{left}");
+
+    visit(browser, "outbox", "#requests td", "answered 503")?;
+    browser.run("press('Drop 2 failed'); press('Drop', 'dialog')")?;
+    see(browser, "#requests", "No request has failed")?;
+    ensure!(hostctl.json(&["outbox", "list"])? == json!([]));
+    Ok(())
+}
+
+#[test]
+fn a_viewer_is_told_the_missing_rule_and_is_refused_only_once() {
+    if !has(&[Tool::CHROMIUM]) {
+        return;
+    }
+    story_with(&["orders"], 1, |cluster| {
+        let browser = &mut log_in(cluster, 1, "bob", &[&["read", "orders"]])?;
+        let missing = |rule: &str| format!("hostctl policy allow bob {rule}");
+        visit(browser, "overview", ".refused", &missing("observe"))?;
+        visit(browser, "data/orders/orders", "#following", "live")?;
+        cluster.hostctl().call(&["place", "grace", "7"])?;
+        see(browser, "#rows td", "grace")?;
+        visit(browser, "log", "#log .refused", &missing("admin"))?;
+        visit(browser, "timers", "#timers .refused", &missing("admin"))?;
+        visit(browser, "call/orders/pay", "h2", "orders.pay")?;
+        browser.run("type('id', '1'); press('Write')")?;
+        see(browser, "#reply .refused", &missing("call orders.pay"))?;
+
+        // This page polls. The health, which needs no rule, shows that time passes.
+        visit(
+            browser,
+            "outbox",
+            "#endpoints .refused",
+            &missing("observe"),
+        )?;
+        browser.run("var before = requests('/readyz?verbose')")?;
+        browser.wait("requests('/readyz?verbose') >= before + 2")?;
+        let refused = browser.run("['/v1/status', '/v1/endpoints', '/metrics'].map(requests)")?;
+        ensure!(refused == json!([1, 1, 0]), "{refused}");
+        Ok(())
+    });
+}
+
+#[test]
+fn the_routes_of_operators_answer_as_hostctl_does() {
+    story_with(&["orders", "webhook", "hostile"], 1, |cluster| {
+        let (hostctl, address) = (cluster.hostctl(), cluster.address(1)?);
+        let _mock = cause_failures(cluster)?;
+        hostctl.call(&["place-many", "5"])?;
+        for (route, command) in [
+            (
+                "/v1/data/orders/orders?reverse=true&limit=2",
+                "data orders orders --reverse --limit 2",
+            ),
+            (
+                "/v1/data/orders/orders?index=by_customer&key=c3",
+                "data orders orders --index by_customer --key c3",
+            ),
+            ("/v1/timers?limit=1", "timer list --limit 1"),
+            ("/v1/endpoints", "endpoint list"),
+            ("/v1/outbox/crm", "outbox list crm"),
+        ] {
+            let printed = hostctl.json(&command.split(' ').collect::<Vec<_>>())?;
+            let answer = get(&address, route)?.json()?;
+            ensure!(answer == printed, "{route}: {answer}\n{printed}");
+        }
+        let log = get(&address, "/v1/log?plugin=hostile&limit=1")?.json()?;
+        ensure!(log[0].is_object() && log[1].is_null(), "{log}");
+        for route in ["/v1/log?limit=1001", "/v1/timers?what=1"] {
+            ensure!(get(&address, route)?.status == 400, "{route}");
+        }
+
+        let first = &hostctl.json(&["outbox", "list"])?[0]["id"];
+        for (route, body, counted) in [
+            (
+                "/v1/timers/hostile/retry",
+                json!({ "ids": ["panic"] }),
+                "timers",
+            ),
+            (
+                "/v1/outbox/crm/retry",
+                json!({ "ids": [first] }),
+                "requests",
+            ),
+        ] {
+            let post = |headers, body: &str| ask(&address, "POST", route, headers, body.as_bytes());
+            let body = body.to_string();
+            let foreign = post(&[("Origin", "http://other.example")], &body)?;
+            ensure!(foreign.status == 403, "{foreign:?}");
+            ensure!(post(&[], r#"{"all": false}"#)?.status == 400);
+            let done = post(&[], &body)?.json()?;
+            ensure!(done[counted] == 1, "{done}");
+        }
+        Ok(())
+    });
+}
