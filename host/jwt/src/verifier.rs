@@ -48,6 +48,8 @@ pub struct Verifier {
 /// Figures for monitoring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyStatus {
+    /// `discovery`, `url` or `file`.
+    pub source: &'static str,
     /// Keys in use. With none, all tokens are refused.
     pub keys: usize,
     /// Loads that have failed since the start.
@@ -126,6 +128,11 @@ impl Verifier {
     pub fn status(&self) -> KeyStatus {
         let state = self.shared.state.lock();
         KeyStatus {
+            source: match self.shared.settings.keys {
+                KeySource::Discovery => "discovery",
+                KeySource::Url(_) => "url",
+                KeySource::File(_) => "file",
+            },
             keys: state.usable().map_or(0, |keys| keys.set.keys.len()),
             failures: state.failures,
         }

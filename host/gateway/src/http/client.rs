@@ -16,7 +16,7 @@ use crate::call::named::{self, Typed};
 use crate::call::{Client, IfBlocking};
 use crate::context::Shared;
 use crate::refused::Refused;
-use crate::{Caller, Mode, Service};
+use crate::{Caller, Credential, Mode, Service};
 
 /// A client that is admitted and identified, for one request.
 pub(super) struct HttpClient<S> {
@@ -55,7 +55,13 @@ impl<S: Service> HttpClient<S> {
 
     /// The plugins with their commands, if the client may list them.
     pub(super) async fn commands(&self) -> Result<Vec<PluginDescription>, Refused> {
+        let is_end_user = matches!(self.caller.credential, Some(Credential::Token(_)));
         match self.ask(Request::Commands).await? {
+            Response::Commands(plugins) if plugins.is_empty() && is_end_user => {
+                Err(Refused::forbidden(
+                    "an end user needs the right observe to list commands and schemas",
+                ))
+            }
             Response::Commands(plugins) => Ok(plugins),
             _ => Err(Refused::misunderstood()),
         }

@@ -22,7 +22,9 @@ use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hyper::Version;
-use hyper::header::{AUTHORIZATION, HOST, HeaderMap, HeaderName, HeaderValue, ORIGIN};
+use hyper::header::{
+    AUTHORIZATION, HOST, HeaderMap, HeaderName, HeaderValue, ORIGIN, WWW_AUTHENTICATE,
+};
 use hyper::http::request::Parts;
 use tokio::time::sleep;
 
@@ -56,10 +58,18 @@ pub(super) async fn identify<S: Service>(
     match add_identity(&shared, &mut parts).await {
         Ok(()) => next.run(Request::from_parts(parts, body)).await,
         Err(refused) => {
-            if parts.headers.contains_key(AUTHORIZATION) {
-                sleep(WRONG_PAUSE).await;
+            let mut response = refused.into_response();
+            let Some(credentials) = parts.headers.get(AUTHORIZATION) else {
+                return response;
+            };
+            // With the challenge `Basic`, a browser would ask the user of a page for a password (RFC 6750, section 3).
+            let headers = response.headers_mut();
+            if is_bearer(credentials.as_bytes()) && headers.contains_key(WWW_AUTHENTICATE) {
+                let challenge = r#"Bearer realm="hostd", error="invalid_token""#;
+                headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static(challenge));
             }
-            refused.into_response()
+            sleep(WRONG_PAUSE).await;
+            response
         }
     }
 }

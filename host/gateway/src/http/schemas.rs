@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use axum::extract::Request;
 use axum::response::Response;
-use hostd_protocol::Request as NodeRequest;
 use hostd_schema::Schema;
 use hyper::StatusCode;
 
@@ -40,7 +39,7 @@ pub(super) async fn one<S: Service>(
 ) -> Result<Arc<Schema>, Refused> {
     let service = &client.shared.service;
     // This request checks the caller's rights.
-    client.ask(NodeRequest::Commands).await?;
+    client.commands().await?;
     if let Some(schema) = schema_of(service, plugin) {
         return Ok(schema);
     }

@@ -128,18 +128,16 @@ impl Collector for Snapshot {
 
 impl Snapshot {
     fn jwt_keys(&self, page: &mut Page<'_>) -> fmt::Result {
-        let Some(status) = self.jwt else {
-            return Ok(());
-        };
-        page.gauge(
+        let sources = || self.jwt.map(|status| ([("source", status.source)], status));
+        page.gauges(
             "jwt_keys",
             "Keys that verify the tokens of end users; with none, all tokens are refused",
-            status.keys as u64,
+            sources().map(|(source, status)| (source, status.keys as u64)),
         )?;
-        page.counter(
+        page.counters(
             "jwt_key_loads_failed",
             "Failed attempts to load these keys",
-            status.failures,
+            sources().map(|(source, status)| (source, status.failures)),
         )
     }
 

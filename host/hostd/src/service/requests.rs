@@ -10,7 +10,7 @@ use hostd_protocol::{
 use tokio::time::Instant;
 
 use super::{Service, TIMEOUT, TIMEOUT_MAX, failure, timeout_of};
-use crate::access::{is_administration, permit};
+use crate::access::{is_administration, may_list, permit};
 use crate::metrics;
 
 /// The longest time for `hostctl verify`, which reads all data of every member.
@@ -50,7 +50,11 @@ impl Service {
         request: Request,
     ) -> Result<Response, CallError> {
         let principal = &caller.identity;
+        let may_list = || may_list(self.views.latest().policy(), principal);
         match request {
+            // Not refused: each WebSocket asks for the members, and a refusal costs a read barrier and a line of the audit log.
+            Request::Members if !may_list() => Ok(Response::Members(Vec::new())),
+            Request::Commands if !may_list() => Ok(Response::Commands(Vec::new())),
             Request::Call(_) | Request::Read(_) | Request::Block { .. } => Err(failure(
                 FailureCode::Fault,
                 "a frontend has not resolved a call; this is a fault in hostd, please report it",
@@ -62,6 +66,8 @@ impl Service {
                     view: &self.views.latest(),
                     calls: &self.calls,
                     outbox: &self.outbox,
+                    live: self.live.counts(),
+                    jwt: self.end_users.key_status(),
                     credentials: &self.credentials,
                     room: (self.room)(),
                 };
@@ -151,9 +157,9 @@ impl Service {
             Request::ChangeOutbox(change) => self.change_outbox(principal, change).await,
             Request::Token(request) => self.tokens(principal, request).await,
             Request::Snapshot(request) => crate::snapshots::answer(&self.replica, request).await,
-            Request::Watch(_) => Err(failure(
+            Request::Watch(_) | Request::Live(_) => Err(failure(
                 FailureCode::InvalidArgument,
-                "a watch must be the first request of its own stream",
+                "a watch or a live query must be the first request of its own stream",
             )),
             Request::Member(change) => {
                 if let MemberChange::Add { address, .. } = &change
