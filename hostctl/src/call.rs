@@ -8,7 +8,7 @@ use hostd_client::{ARGUMENTS_BYTES_MAX, CallOptions};
 
 use crate::args::{Global, Read};
 use crate::exit::Exit;
-use crate::{advice, connect, reply};
+use crate::{advice, connect, live, reply};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -20,9 +20,13 @@ Examples:
   hostctl call set picture --stdin < picture.png
   hostctl call set -- --odd-key value         an argument, not an option
   hostctl call incr orders --key order-4711   repeated, it changes nothing
+  hostctl call get greeting --live            now, and whenever it changes
 
 Every node takes calls and passes writes on to the leader. hostctl tries again when a node does not \
-answer; a write still takes effect once.")]
+answer; a write still takes effect once.
+
+With --live it runs until you stop it, also when nodes restart. Nil is an empty line, an empty line ends an array or a map, \
+and rejections go to standard error. With -o json, each line has a revision, and reply or rejected.")]
 pub(crate) struct Call {
     /// Name of the command, in upper or lower case; PLUGIN.COMMAND where two plugins have it
     command: String,
@@ -46,6 +50,10 @@ pub(crate) struct Call {
     /// Idempotency key: of all writes with the same key one takes effect, and all get its reply
     #[arg(long = "key", value_name = "IDEMPOTENCY-KEY")]
     idempotency_key: Option<String>,
+
+    /// Print the reply of a read now, and again whenever it changes
+    #[arg(long, conflicts_with = "idempotency_key")]
+    live: bool,
 }
 
 pub(crate) async fn run(global: &Global, call: Call) -> Result<(), Exit> {
@@ -67,6 +75,9 @@ pub(crate) async fn run(global: &Global, call: Call) -> Result<(), Exit> {
         key: call.idempotency_key,
         timeout: None,
     };
+    if call.live {
+        return live::run(global, &call.command, arguments, &options).await;
+    }
     let client = connect::one_shot(global).await?;
     let mut answer = client.call_with(&call.command, arguments, &options).await;
     if let Err(error) = answer {

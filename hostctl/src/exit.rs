@@ -108,7 +108,7 @@ fn may_not_read(directory: &Path) -> bool {
 }
 
 /// The message of an error, after the plugin's own code if it has one.
-fn message(error: &CallError) -> String {
+pub(crate) fn message(error: &CallError) -> String {
     let message = error.message();
     match error {
         CallError::Rejected(Rejection {

@@ -22,6 +22,7 @@ mod exit;
 mod follow;
 mod import;
 mod input;
+mod live;
 mod log;
 mod member;
 mod names;

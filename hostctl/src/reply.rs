@@ -20,6 +20,16 @@ pub(crate) fn print(reply: &Reply, format: Format) -> io::Result<()> {
     }
 }
 
+/// Prints one of many replies as text. Each has at least one line, and an empty line ends an array or a map.
+pub(crate) fn print_among_others(reply: &Reply) -> io::Result<()> {
+    let mut text = Vec::new();
+    write_lines(reply, 0, &mut text)?;
+    if matches!(reply, Reply::Array(_) | Reply::Map(_)) {
+        text.push(b'\n');
+    }
+    output::values(&text)
+}
+
 /// Writes the bare value: an array as one item a line, nil as nothing.
 fn write_text(reply: &Reply, out: &mut impl Write) -> io::Result<()> {
     match reply {

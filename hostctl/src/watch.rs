@@ -91,11 +91,11 @@ pub(crate) async fn run(global: &Global, arguments: Arguments) -> Result<(), Exi
     }
 }
 
-/// Prints the client library's warnings that no node serves a watch.
+/// Prints the client library's warnings that no node serves a watch or a live query.
 pub(crate) fn show_outages() {
     // Fails only if a logger is set already.
     let _ = tracing_subscriber::fmt()
-        .with_env_filter("hostd_client::watch=warn")
+        .with_env_filter("hostd_client::watch=warn,hostd_client::subscriptions=warn")
         .with_writer(|| Warning)
         .with_level(false)
         .with_ansi(false)

@@ -5,5 +5,6 @@
 #![allow(missing_docs)]
 
 mod calls;
+mod live;
 mod support;
 mod trouble;

@@ -12,7 +12,9 @@ mod table;
 mod unwaited;
 mod wrap;
 
+use std::future::pending;
 use std::io::{self, IsTerminal as _, Write as _};
+use std::os::fd::AsFd as _;
 use std::process::Stdio;
 use std::sync::OnceLock;
 use std::time::{Duration, SystemTime};
@@ -20,6 +22,8 @@ use std::time::{Duration, SystemTime};
 use hostd_protocol::{TimeNs, text};
 use serde::Serialize;
 use terminal_size::{Width, terminal_size_of};
+use tokio::io::Interest;
+use tokio::net::unix::pipe;
 
 use self::unwaited::Unwaited;
 pub(crate) use table::Table;
@@ -148,6 +152,18 @@ pub(crate) async fn aside(
 ) -> io::Result<()> {
     let printed = tokio::task::spawn_blocking(print).await;
     printed.map_err(io::Error::other)?
+}
+
+/// Completes when the reader of standard output has closed the pipe, also while nothing is printed.
+pub(crate) async fn closed() {
+    // Unchecked, because the other way would make writes to standard output non-blocking. It fails for files.
+    let out = io::stdout().as_fd().try_clone_to_owned();
+    let Ok(out) = out.and_then(pipe::Sender::from_owned_fd_unchecked) else {
+        return pending().await;
+    };
+    if out.ready(Interest::ERROR).await.is_err() {
+        pending::<()>().await;
+    }
 }
 
 /// Prints bytes that this program made itself, such as a completion script.

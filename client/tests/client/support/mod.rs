@@ -15,7 +15,7 @@ use std::time::Duration;
 use futures_util::stream::Pending;
 use hostd_client::{Builder, Client, Credentials};
 use hostd_gateway::{
-    Authenticator, Caller, Catalogue, Gateway, Limits, Listeners, Service, Settings,
+    Authenticator, Caller, Catalogue, Gateway, Limits, Listeners, Live, Service, Settings,
 };
 use hostd_pki::CertificateAuthority;
 use hostd_protocol::{
@@ -62,6 +62,8 @@ pub struct Seen {
     pub mute: AtomicBool,
     /// Answers every call with this error.
     pub failure: Mutex<Option<FailureCode>>,
+    /// The live queries of the next connection. Without them, the node does not support any.
+    pub live: Mutex<Option<Live>>,
 }
 
 impl World {
@@ -301,6 +303,11 @@ impl Service for FakeService {
             _ => FailureCode::Compacted(Revision::start_of(9)),
         };
         Err(Failure::new(code, "no changes here").into())
+    }
+
+    fn live(&self, _: &Caller) -> Result<Live, CallError> {
+        let live = self.seen.live.lock().unwrap().take();
+        Ok(live.ok_or_else(|| Failure::new(FailureCode::Unsupported, "no live queries here"))?)
     }
 
     async fn handle(&self, _: &Caller, request: Request) -> Result<Response, CallError> {

@@ -88,9 +88,12 @@ impl {client} {{
         );
         let mut methods = Scope::new(&[KEYWORDS, "new with clone"]);
         let mut options = String::new();
-        for command in &model.commands {
-            let name = methods.take(Case::Snake, &command.name);
-            self.command(out, &mut options, &name, command);
+        // Commands get their names first, also one that is called `live-seats`.
+        let names = methods.take_all(Case::Snake, model.commands.iter().map(|one| &one.name));
+        for (command, name) in model.commands.iter().zip(&names) {
+            let live = format!("live {}", command.name);
+            let live = (!command.writes).then(|| methods.take(Case::Snake, &live));
+            self.command(out, &mut options, name, live.as_deref(), command);
         }
         let parameters = ["&self".into(), "start: hostd_client::Start".into()];
         let mut watch = |name: &str, help: String, watcher: String, body: String| {
@@ -133,8 +136,15 @@ impl {client} {{
         out.push_str(&options);
     }
 
-    /// Writes the method to `out`, and the struct of its optional arguments to `structs`.
-    fn command(&mut self, out: &mut String, structs: &mut String, name: &str, command: &Command) {
+    /// Writes the method `name`, and perhaps `live`, to `out`, and the struct of their optional arguments to `structs`.
+    fn command(
+        &mut self,
+        out: &mut String,
+        structs: &mut String,
+        name: &str,
+        live: Option<&str>,
+        command: &Command,
+    ) {
         let labels = command.arguments.iter().map(|argument| &argument.label);
         let names = Scope::new(&[KEYWORDS, "options"]).take_all(Case::Snake, labels);
         let arguments: Vec<_> = command.arguments.iter().zip(&names).collect();
@@ -180,13 +190,23 @@ impl {client} {{
                 .iter()
                 .map(|(argument, name)| step(argument, name)),
         );
-        chain.push(".send().await".into());
         let separator = if arguments.len() > 1 {
             "\n            "
         } else {
             ""
         };
-        emit!(out, "        {}\n    }}", chain.join(separator));
+        let chain = chain.join(separator) + separator;
+        emit!(out, "        {chain}.send().await\n    }}");
+
+        let Some(live) = live else { return };
+        emit!(
+            out,
+            "\n    /// The result of [`Self::{name}`] now, and again whenever it changes."
+        );
+        let open = format!("pub fn {live}(");
+        let close = format!(") -> typed::Live<{}, Error> {{", self.ty(&command.reply));
+        emit!(out, "{}", list(STEP, STEP, &open, &parameters, &close));
+        emit!(out, "        {chain}.live()\n    }}");
     }
 
     fn options(&self, out: &mut String, ty: &str, method: &str, options: &[(&Argument, &String)]) {

@@ -36,9 +36,25 @@ impl AwkwardClient {
             .send().await
     }
 
+    /// The result of [`Self::find`] now, and again whenever it changes.
+    pub fn live_find2(&self, house: &str, id: u64) -> typed::Live<Option<FindReply>, Error> {
+        self.0.call("find")
+            .required("house", house)
+            .required("id", id)
+            .live()
+    }
+
     /// Ends with a backslash: \\
     pub async fn echo_origin(&self, origin: &EchoOriginOrigin) -> Result<EchoOriginReply, Error> {
         self.0.call("echo-origin").required("origin", origin).send().await
+    }
+
+    /// The result of [`Self::echo_origin`] now, and again whenever it changes.
+    pub fn live_echo_origin(
+        &self,
+        origin: &EchoOriginOrigin,
+    ) -> typed::Live<EchoOriginReply, Error> {
+        self.0.call("echo-origin").required("origin", origin).live()
     }
 
     /// */ boom() /* """; boom(); """ a boom() boom()
@@ -90,18 +106,40 @@ impl AwkwardClient {
         self.0.call("a-b").send().await
     }
 
+    /// The result of [`Self::a_b`] now, and again whenever it changes.
+    pub fn live_a_b(&self) -> typed::Live<Option<()>, Error> {
+        self.0.call("a-b").live()
+    }
+
     pub async fn a_b2(
         &self,
     ) -> Result<((hostd_client::Reply,), Vec<hostd_client::Reply>, (), hostd_client::Reply), Error> {
         self.0.call("a_b").send().await
     }
 
+    /// The result of [`Self::a_b2`] now, and again whenever it changes.
+    pub fn live_a_b2(
+        &self,
+    ) -> typed::Live<((hostd_client::Reply,), Vec<hostd_client::Reply>, (), hostd_client::Reply), Error> {
+        self.0.call("a_b").live()
+    }
+
     pub async fn constructor(&self) -> Result<Expression, Error> {
         self.0.call("constructor").send().await
     }
 
+    /// The result of [`Self::constructor`] now, and again whenever it changes.
+    pub fn live_constructor(&self) -> typed::Live<Expression, Error> {
+        self.0.call("constructor").live()
+    }
+
     pub async fn then(&self) -> Result<Vec<(bool, ThenReply)>, Error> {
         self.0.call("then").send().await
+    }
+
+    /// The result of [`Self::then`] now, and again whenever it changes.
+    pub fn live_then(&self) -> typed::Live<Vec<(bool, ThenReply)>, Error> {
+        self.0.call("then").live()
     }
 
     pub async fn list(&self, name: &[&str], count: &[u16]) -> Result<Vec<(String, i64)>, Error> {
@@ -111,12 +149,52 @@ impl AwkwardClient {
             .send().await
     }
 
+    /// The result of [`Self::list`] now, and again whenever it changes.
+    pub fn live_list(
+        &self,
+        name: &[&str],
+        count: &[u16],
+    ) -> typed::Live<Vec<(String, i64)>, Error> {
+        self.0.call("list")
+            .repeated("name", name)
+            .repeated("count", count)
+            .live()
+    }
+
     pub async fn read_byte(&self) -> Result<(), Error> {
         self.0.call("read-byte").send().await
     }
 
+    /// The result of [`Self::read_byte`] now, and again whenever it changes.
+    pub fn live_read_byte(&self) -> typed::Live<(), Error> {
+        self.0.call("read-byte").live()
+    }
+
+    pub async fn live(&self) -> Result<hostd_client::Reply, Error> {
+        self.0.call("live").send().await
+    }
+
+    /// The result of [`Self::live`] now, and again whenever it changes.
+    pub fn live_live(&self) -> typed::Live<hostd_client::Reply, Error> {
+        self.0.call("live").live()
+    }
+
+    pub async fn live_find(&self) -> Result<hostd_client::Reply, Error> {
+        self.0.call("live-find").send().await
+    }
+
+    /// The result of [`Self::live_find`] now, and again whenever it changes.
+    pub fn live_live_find(&self) -> typed::Live<hostd_client::Reply, Error> {
+        self.0.call("live-find").live()
+    }
+
     pub async fn watch_type(&self) -> Result<hostd_client::Reply, Error> {
         self.0.call("watch-type").send().await
+    }
+
+    /// The result of [`Self::watch_type`] now, and again whenever it changes.
+    pub fn live_watch_type(&self) -> typed::Live<hostd_client::Reply, Error> {
+        self.0.call("watch-type").live()
     }
 
     /// Watches the table `type`.

@@ -19,6 +19,7 @@ pub(crate) async fn run(client: &Client) -> Result<()> {
     values(&zoo).await?;
     arguments(&zoo).await?;
     writes(&zoo).await?;
+    live(&zoo).await?;
     let at_zoo = CallOptions {
         plugin: Some("zoo".into()),
         ..CallOptions::default()
@@ -159,6 +160,25 @@ async fn writes(zoo: &ZooClient) -> Result<()> {
     assert!(
         matches!(events.next().await?, RowEvent::Put { key, row, .. } if key == animal_key && row == watched)
     );
+    Ok(())
+}
+
+async fn live(zoo: &ZooClient) -> Result<()> {
+    let (house, id) = ("a/b", u64::MAX);
+    let mut found = zoo.live_find(house, id);
+    let animal = found.next().await??.expect("it was admitted");
+    zoo.release(house, id).await?;
+    assert_eq!(found.next().await??, None);
+    zoo.admit(&animal).await?;
+    assert_eq!(found.next().await??, Some(animal));
+
+    let (too_early, nap) = (
+        SystemTime::UNIX_EPOCH - Duration::from_secs(1),
+        Duration::ZERO,
+    );
+    let mut refused = zoo.live_echo_scalars(1, 1.0, true, [0], too_early, nap, Diet::Plants);
+    let ended = refused.next().await;
+    assert!(matches!(ended, Err(Error::Call(error)) if error.code() == "invalid_argument"));
     Ok(())
 }
 

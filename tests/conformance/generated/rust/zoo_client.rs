@@ -33,9 +33,19 @@ impl ZooClient {
         self.0.call("echo").required("sample", sample).send().await
     }
 
+    /// The result of [`Self::echo`] now, and again whenever it changes.
+    pub fn live_echo(&self, sample: &Sample) -> typed::Live<Sample, Error> {
+        self.0.call("echo").required("sample", sample).live()
+    }
+
     /// Replies with its argument, which is sent in another form than inside a record.
     pub async fn echo_origin(&self, origin: &Origin) -> Result<Origin, Error> {
         self.0.call("echo-origin").required("origin", origin).send().await
+    }
+
+    /// The result of [`Self::echo_origin`] now, and again whenever it changes.
+    pub fn live_echo_origin(&self, origin: &Origin) -> typed::Live<Origin, Error> {
+        self.0.call("echo-origin").required("origin", origin).live()
     }
 
     /// Replies with its arguments.
@@ -60,6 +70,28 @@ impl ZooClient {
             .send().await
     }
 
+    /// The result of [`Self::echo_scalars`] now, and again whenever it changes.
+    pub fn live_echo_scalars(
+        &self,
+        id: u64,
+        weight: f64,
+        tame: bool,
+        photo: impl AsRef<[u8]>,
+        at: SystemTime,
+        nap: Duration,
+        diet: Diet,
+    ) -> typed::Live<((u64, f64, bool), Vec<u8>, (SystemTime, Duration), Diet), Error> {
+        self.0.call("echo-scalars")
+            .required("id", id)
+            .required("weight", weight)
+            .required("tame", tame)
+            .required("photo", photo.as_ref())
+            .required("at", at)
+            .required("nap", nap)
+            .required("diet", diet)
+            .live()
+    }
+
     /// Says which of its arguments were given.
     pub async fn describe(
         &self,
@@ -75,12 +107,39 @@ impl ZooClient {
             .send().await
     }
 
+    /// The result of [`Self::describe`] now, and again whenever it changes.
+    pub fn live_describe(
+        &self,
+        cage: impl AsRef<[u8]>,
+        options: DescribeOptions,
+    ) -> typed::Live<String, Error> {
+        self.0.call("describe")
+            .required("cage", cage.as_ref())
+            .optional("first", options.first)
+            .optional("second", options.second)
+            .keyword("time", "FOR", options.time)
+            .flag("loud", "LOUD", options.loud)
+            .live()
+    }
+
     /// Replies with its pairs.
     pub async fn list(&self, name: &[&str], count: &[i64]) -> Result<Vec<(String, i64)>, Error> {
         self.0.call("list")
             .repeated("name", name)
             .repeated("count", count)
             .send().await
+    }
+
+    /// The result of [`Self::list`] now, and again whenever it changes.
+    pub fn live_list(
+        &self,
+        name: &[&str],
+        count: &[i64],
+    ) -> typed::Live<Vec<(String, i64)>, Error> {
+        self.0.call("list")
+            .repeated("name", name)
+            .repeated("count", count)
+            .live()
     }
 
     /// Takes in an animal.
@@ -99,6 +158,14 @@ impl ZooClient {
             .required("house", house)
             .required("id", id)
             .send().await
+    }
+
+    /// The result of [`Self::find`] now, and again whenever it changes.
+    pub fn live_find(&self, house: &str, id: u64) -> typed::Live<Option<Animal>, Error> {
+        self.0.call("find")
+            .required("house", house)
+            .required("id", id)
+            .live()
     }
 
     /// Lets an animal go.
