@@ -116,10 +116,10 @@ impl<S: Service> LiveStream<'_, S> {
             }
             if !moved {
                 let bytes = self.stream.free_buffers();
-                return match self.buffers.set(bytes) {
-                    true => Poll::Pending,
-                    false => Poll::Ready(Err(Finished::Gone)),
-                };
+                if !self.buffers.set(bytes) {
+                    return Poll::Ready(Err(Finished::Gone));
+                }
+                return Poll::Pending;
             }
             if started.elapsed() >= SLICE {
                 context.waker().wake_by_ref();

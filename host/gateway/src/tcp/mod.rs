@@ -279,9 +279,12 @@ async fn secure<S: Service>(
     let (mut stream, enrolls) = handshake
         .inspect_err(|_| debug!(%from, "TLS handshake took too long"))
         .ok()?
-        .inspect_err(|error| match is_about_certificate(error) {
-            true => note(&error.to_string()),
-            false => debug!(%from, %error, "TLS handshake failed"),
+        .inspect_err(|error| {
+            if is_about_certificate(error) {
+                note(&error.to_string());
+            } else {
+                debug!(%from, %error, "TLS handshake failed");
+            }
         })
         .ok()?;
     if enrolls {
