@@ -68,9 +68,11 @@ fn unsigned(header: &Value, changes: &Value) -> String {
     format!("{header}.{claims}")
 }
 
+type Pages = HashMap<&'static str, Value>;
+
 /// Pages by URL, and the URLs that were asked for.
 #[derive(Clone, Default)]
-struct Provider(Arc<Mutex<(HashMap<&'static str, Value>, Vec<String>)>>);
+struct Provider(Arc<Mutex<(Pages, Vec<String>)>>);
 
 impl Provider {
     fn with(keys: &[&Key]) -> Self {

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt, TryStreamExt};
 use hostd_gateway::{
-    AnonymousAccess, Authenticator, Caller, Catalogue, Check, ClusterInfo, Redirection, Submission,
-    Submitted,
+    AnonymousAccess, Authenticator, Caller, Catalogue, Check, ClusterInfo, Live, Redirection,
+    Submission, Submitted,
 };
 use hostd_machine::VERSION_ATTEMPTS;
 use hostd_protocol::database::EVERY_DATABASE;
@@ -96,6 +96,10 @@ impl hostd_gateway::Service for Service {
         watching
     }
 
+    fn live(&self, caller: &Caller) -> Result<Live, CallError> {
+        Ok(Self::live(self, caller))
+    }
+
     fn node(&self) -> NodeId {
         self.replica.id()
     }
@@ -166,6 +170,15 @@ impl Authenticator for Service {
     fn authenticate(&self, from: SocketAddr, name: Option<&str>, secret: &str) -> Option<Caller> {
         let view = self.views.latest();
         self.logins.authenticate(view.policy(), from, name, secret)
+    }
+
+    fn authenticate_token(
+        &self,
+        from: SocketAddr,
+        secret: &str,
+    ) -> Option<Result<Caller, Failure>> {
+        let version = self.views.latest().cluster_version();
+        self.end_users.authenticate(version, from, secret)
     }
 
     fn verify(&self, caller: &Caller) -> Result<(), Failure> {

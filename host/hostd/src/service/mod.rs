@@ -6,6 +6,7 @@ mod changes;
 mod deduplicate;
 mod frontend;
 mod key_versions;
+mod live;
 mod outbox;
 mod query;
 mod requests;
@@ -27,10 +28,12 @@ use hostd_protocol::{Call, CallError, Failure, FailureCode, Outcome, Request};
 use hostd_replica::{MeasureDiskSpace, Replica};
 use tokio::time::{Instant, timeout};
 
+use self::live::LiveQueries;
 use crate::access::{Logins, check_credential};
 use crate::audit::AuditLog;
 use crate::certificates;
 use crate::config::{Config, Redirect};
+use crate::end_users::EndUsers;
 use crate::enroll::Issuer;
 use crate::fair_queue::FairQueue;
 use crate::metrics::Calls;
@@ -57,6 +60,7 @@ pub(crate) struct Service {
     /// This node has caught up with the leader since its start.
     caught_up: Arc<AtomicBool>,
     logins: Logins,
+    end_users: EndUsers,
     issuer: Issuer,
     credentials: CurrentCredentials,
     room: MeasureDiskSpace,
@@ -64,6 +68,7 @@ pub(crate) struct Service {
     /// A [`Serving`].
     serving: Arc<AtomicU8>,
     long_queries: FairQueue,
+    live: LiveQueries,
     calls: Calls,
     outbox: Outbox,
     sessions: Arc<sessions::Sessions>,
@@ -101,10 +106,12 @@ impl Service {
         replica.answer_certificate_warnings(certificates::warner(config, credentials.clone()));
         Self {
             replica,
+            live: LiveQueries::new(views.clone()),
             views,
             open_reads: config.open_reads,
             caught_up: Arc::default(),
             logins: Logins::new(config),
+            end_users: EndUsers::start(config.jwt.as_ref()),
             issuer,
             credentials,
             room,
