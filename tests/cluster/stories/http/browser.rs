@@ -2,6 +2,7 @@
 
 use anyhow::{Result, ensure};
 use cluster_tests::{Cluster, PATIENCE, Tool, has};
+use serde_json::json;
 
 use crate::live_plugins::{file_ok, fixture};
 use crate::support::browser::Browser;
@@ -51,7 +52,7 @@ fn an_event_source_outlasts_a_lost_majority_and_a_restart() {
         cluster.hostctl().call(&["set", "b", "2"])?;
         browser.wait("kv.keys.b == '2'")?;
         let counts = browser.run("[kv.synced, kv.changes]")?;
-        ensure!(counts.to_string() == "[1,2]", "it began again: {counts}");
+        ensure!(counts == json!([1, 2]), "it began again: {counts}");
         Ok(())
     });
 }
