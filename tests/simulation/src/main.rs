@@ -242,6 +242,9 @@ fn run_one(arguments: OneArguments) -> Result<bool> {
     let names = workloads::plugins(arguments.seed);
     let mut fixtures = Fixtures::prepare(&arguments.common.plugins, &names, directory.path())?;
     let mut load = arguments.common.load;
+    if load.is_empty() {
+        load = Chosen::of(arguments.seed).to_vec();
+    }
     load.sort_unstable();
     load.dedup();
     for chosen in &load {

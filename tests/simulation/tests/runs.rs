@@ -180,6 +180,29 @@ fn planted_bugs_of_nested_calls_and_the_outbox_are_found() {
     }
 }
 
+/// Subscribers of live queries, while nodes are cut off and killed.
+const LIVE: [&str; 6] = ["--seed", "2", "--load", "live", "--only", "isolate,kill"];
+
+#[test]
+fn live_queries_withstand_faults() {
+    let outcome = one(&LIVE);
+    assert_eq!(outcome["violation"], Value::Null);
+    assert!(outcome["counts"]["live replies"].as_u64() > Some(100));
+}
+
+#[test]
+fn planted_bugs_of_live_queries_are_found() {
+    for (bug, finding) in [
+        ("live-misses-removals", "kv.mget"),
+        ("live-misses-swaps", "live-swapped"),
+        ("live-without-barrier", "before it subscribed"),
+    ] {
+        let outcome = one(&[&LIVE[..], &["--plant", bug]].concat());
+        let violation = outcome["violation"].as_str().unwrap_or_default();
+        assert!(violation.contains(finding), "{bug}: {violation:?}");
+    }
+}
+
 #[test]
 fn an_unknown_fault_is_named_in_the_error() {
     let output = Command::new(env!("CARGO_BIN_EXE_hostd-sim"))

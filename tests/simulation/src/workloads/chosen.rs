@@ -1,30 +1,43 @@
-//! Workloads that a run has only if `--load` names them, and then instead of the usual ones. Their plugins would change
-//! the run of every seed that has them.
+//! Workloads that a run has instead of the usual ones: if `--load` names them, and in a few seeds. Beside the usual ones,
+//! they would change the runs of seeds that once found a fault.
 
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::Result;
+use clap::ValueEnum;
 
-use super::{Workload, calls, outbox};
-use crate::world::CLIENTS;
+use super::{Workload, calls, live, outbox};
+use crate::world::{CLIENTS, World};
 
 /// A workload that `--load` can name.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub(crate) enum Chosen {
     /// Calls between plugins
     Calls,
     /// HTTP requests of a plugin to an unreliable service
     Outbox,
+    /// Live queries of kv
+    Live,
 }
 
 impl Chosen {
+    /// Those of a seed without `--load`: all of them in every twentieth seed, none of which has found a fault with the usual
+    /// ones.
+    pub(crate) fn of(seed: u64) -> &'static [Self] {
+        match seed % 20 {
+            17 => Self::value_variants(),
+            _ => &[],
+        }
+    }
+
     /// Its name on the command line.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Calls => "calls",
             Self::Outbox => "outbox",
+            Self::Live => "live",
         }
     }
 
@@ -33,11 +46,12 @@ impl Chosen {
         match self {
             Self::Calls => calls::plugins(plugins, directory),
             Self::Outbox => Ok(vec![plugins.join("sender.wasm")]),
+            Self::Live => Ok(Vec::new()),
         }
     }
 
     /// The workload, and the numbers of its clients.
-    pub(super) fn workload(self) -> (Arc<dyn Workload>, RangeInclusive<u64>) {
+    pub(super) fn workload(self, world: &World) -> (Arc<dyn Workload>, RangeInclusive<u64>) {
         match self {
             Self::Calls => (
                 Arc::new(calls::Calls::default()),
@@ -47,6 +61,7 @@ impl Chosen {
                 Arc::new(outbox::Outbox::default()),
                 CLIENTS + 33..=CLIENTS + 34,
             ),
+            Self::Live => (Arc::new(live::Live::new(world)), live::WRITERS),
         }
     }
 }

@@ -8,6 +8,7 @@ mod databases;
 mod expiry;
 mod hostile;
 mod jobs;
+mod live;
 mod locks;
 mod mirrors;
 mod outbox;
@@ -344,7 +345,7 @@ impl Load {
         let mut load = Self::default();
         let pause_ms = Chance::new(world.seed, "load").within(50..=150);
         for chosen in chosen {
-            let (workload, clients) = chosen.workload();
+            let (workload, clients) = chosen.workload(world);
             for number in clients {
                 load.client(number, Arc::clone(&workload), pause_ms, world);
             }
