@@ -9,7 +9,7 @@ use parking_lot::{Mutex, MutexGuard};
 
 use super::key::Sought;
 use super::versions::Change;
-use super::{Key, Revision, Row};
+use super::{Key, Revision, Row, Table};
 
 /// Memory for the rows of one state.
 static BYTES_MAX: AtomicUsize = AtomicUsize::new(128 << 20);
@@ -137,7 +137,7 @@ impl Shard {
     /// Caches what the newest checkpoint has for a key.
     fn cache(&mut self, key: Sought<'_>, row: Option<&Row>) {
         let is_large = |row: &Row| row.value.len() > VALUE_BYTES_MAX;
-        if row.is_some_and(is_large) {
+        if row.is_some_and(is_large) || is_queued(key.key) {
             self.young.remove(key);
             self.old.remove(key);
             return;
@@ -151,6 +151,18 @@ impl Shard {
         }
         self.young.put(key, cached);
     }
+}
+
+/// Whether a row is in a queue of the outbox. It is read once or twice, and never after its removal, so a backlog would
+/// only push other rows out.
+fn is_queued(key: &[u8]) -> bool {
+    const TABLES: [u8; 4] = [
+        Table::Request as u8,
+        Table::FailedRequest as u8,
+        Table::ReadyRequest as u8,
+        Table::WaitingRequest as u8,
+    ];
+    key.first().is_some_and(|table| TABLES.contains(table))
 }
 
 impl Rows {
@@ -276,6 +288,15 @@ mod tests {
     }
 
     #[test]
+    fn requests_of_the_outbox_are_not_cached() {
+        let (row_cache, key) = (RowCache::default(), Table::Request.key(&[b"a"]));
+        for (number, change) in [(1, row(1)), (2, None)] {
+            row_cache.update(number, &[(key.clone(), change)]);
+            assert_eq!(size(&row_cache, &key, number), None);
+        }
+    }
+
+    #[test]
     fn a_cached_row_is_the_one_that_was_written() {
         let revision = Revision {
             index: 7 << 32 | 9,
@@ -294,7 +315,7 @@ mod tests {
         row_cache.add(Sought::new(b"read"), 0, row(1).as_ref());
         for (rows, value_bytes) in [(2_000_000_u32, 0), (50_000, 5_000)] {
             for number in 0..rows {
-                let key = number.to_le_bytes();
+                let key = number.to_be_bytes();
                 row_cache.add(Sought::new(&key), 0, row(value_bytes).as_ref());
                 assert!(size(&row_cache, b"read", 0).is_some());
             }
