@@ -1,8 +1,9 @@
-//! hostd's chores: `cargo xtask demo`, `test`, `build`, `plugins`, `sim`, `nemesis`, `fuzz`, `bench`.
+//! hostd's chores: `cargo xtask demo`, `box-office`, `test`, `build`, `plugins`, `sim`, `nemesis`, `fuzz`, `bench`.
 
 #![forbid(unsafe_code)]
 
 mod bench;
+mod box_office;
 mod build;
 mod check;
 mod demo;
@@ -29,6 +30,8 @@ struct Arguments {
 enum Chore {
     /// Starts three nodes, kills the leader in the middle of a load, and shows that nothing is lost
     Demo(demo::Options),
+    /// Starts the example application on three nodes, and prints the address of its page. Needs Node.js
+    BoxOffice,
     /// Runs the tests that need only Rust; with --long all others; or one test by its name
     Test(check::Options),
     /// Builds hostd, hostctl (release) and the plugins
@@ -54,6 +57,7 @@ fn main() -> ExitCode {
     }
     let done = match Arguments::parse().chore {
         Chore::Demo(options) => demo::run(&options),
+        Chore::BoxOffice => box_office::run(),
         Chore::Test(options) => check::run(&options),
         Chore::Build => build::release(),
         Chore::Package(options) => package::run(&options),

@@ -225,6 +225,7 @@ pub(crate) fn subject(request: &Request) -> Option<String> {
         Request::Snapshot(SnapshotRequest::List) => "snapshot list".into(),
         Request::Snapshot(SnapshotRequest::Read { .. }) => "snapshot read".into(),
         Request::Plugin { .. }
+        | Request::Live(_)
         | Request::Call(_)
         | Request::Read(_)
         | Request::Block { .. }

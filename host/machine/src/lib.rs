@@ -79,8 +79,8 @@ pub use verification::{
     FoundRow, Names, Piece, RowLocation, Rows, RowsAnswer, RowsQuestion, Sum, Verifier,
 };
 pub use view::{
-    Budget, Dependencies, InitialSnapshotCursor, InitialSnapshotPage, PluginBacklog, Query, QueryTime,
-    ReadyRequest, View, Views,
+    Budget, Dependencies, InitialSnapshotCursor, InitialSnapshotPage, PluginBacklog, Query,
+    QueryTime, ReadyRequest, View, Views,
 };
 pub use watched::{LazyChanged, Past};
 

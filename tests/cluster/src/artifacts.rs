@@ -56,6 +56,12 @@ impl Artifacts {
         Ok(artifacts)
     }
 
+    /// `PATH` with the directory of these programs in front.
+    pub fn search_path(&self) -> String {
+        let path = std::env::var("PATH").unwrap_or_default();
+        format!("{}:{path}", self.hostd.with_file_name("").display())
+    }
+
     /// The component of a plugin.
     pub fn plugin(&self, name: &str) -> Result<PathBuf> {
         let file = self.plugins.join(name).with_extension("wasm");

@@ -172,9 +172,14 @@ const CONFORMANCE: Step = Step {
 
 const LANGUAGES: Step = Step {
     name: "other-languages",
-    what: "the SDKs, client libraries and generated clients for Go, Python and TypeScript",
+    what: "the SDKs and clients for Go, Python and TypeScript, and the box office",
     lane: Lane::Nodes,
-    targets: &["--test=generated", "--test=sdks", "--test=sockets"],
+    targets: &[
+        "--test=box_office",
+        "--test=generated",
+        "--test=sdks",
+        "--test=sockets",
+    ],
     run: |build| tests(build, LANGUAGES.targets, &["--test-threads=2"]),
 };
 

@@ -2,21 +2,37 @@
 
 use std::time::Duration;
 
+use std::sync::Arc;
+
 use hostd_protocol::json::of_reply;
 use hostd_protocol::{CallError, Failure, FailureCode, Request as NodeRequest, Response};
+use parking_lot::Mutex;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::live::Barrier;
 use super::request::{CallRequest, Request};
-use crate::Service;
 use crate::call::named::Typed;
 use crate::call::{Client, IfBlocking};
 use crate::expiry;
 use crate::refused::Refused;
+use crate::{Service, Subscriptions};
 
 /// The property that says for how long the token of a connection is valid.
 const EXPIRES: &str = "expires_in_ms";
+
+/// What the answer to a write waits for while its connection has live queries.
+#[derive(Default)]
+pub(super) struct Barrier(pub(super) Mutex<Option<Arc<dyn Subscriptions>>>);
+
+impl Barrier {
+    /// Waits until the live queries have caught up with the writes that were acknowledged before.
+    async fn pass(&self) {
+        let subscriptions = self.0.lock().clone();
+        if let Some(subscriptions) = subscriptions {
+            subscriptions.sync().await;
+        }
+    }
+}
 
 /// An object that the node sends.
 #[derive(Serialize)]

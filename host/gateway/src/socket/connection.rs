@@ -10,9 +10,9 @@ use std::task::{Context, Poll};
 use tokio::time::{Instant, Interval, MissedTickBehavior, Sleep, interval_at, sleep};
 
 use super::answer::Answer;
+use super::answer::Barrier;
 use super::frames::{Close, CloseCode};
 use super::hello::Identity;
-use super::live::Barrier;
 use super::message::{Incoming, Message};
 use super::request::Op;
 use super::requests::Requests;

@@ -1,41 +1,25 @@
 //! The live queries of a connection. One that has never had any has nothing of this but a pointer.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures_util::future::{AbortHandle, Abortable, BoxFuture, FutureExt as _, abortable};
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use hostd_protocol::CallError;
-use parking_lot::Mutex;
 use serde::Serialize;
 use serde_json::value::RawValue;
 
-use super::answer::Answer;
+use super::answer::{Answer, Barrier};
 use super::request::CallRequest;
 use super::wire::Wire;
+use crate::Service;
 use crate::admission::RequestPermit;
 use crate::call::Client;
 use crate::call::live::{Queries, Query, Update, no_memory};
 use crate::refused::Refused;
-use crate::{Service, Subscriptions};
 
 /// Bytes of an event besides its data.
 const EVENT_BYTES: usize = 96;
-
-/// What the answer to a write waits for while its connection has live queries.
-#[derive(Default)]
-pub(super) struct Barrier(Mutex<Option<Arc<dyn Subscriptions>>>);
-
-impl Barrier {
-    /// Waits until the live queries have caught up with the writes that were acknowledged before.
-    pub(super) async fn pass(&self) {
-        let subscriptions = self.0.lock().clone();
-        if let Some(subscriptions) = subscriptions {
-            subscriptions.sync().await;
-        }
-    }
-}
 
 type Converted = (u64, Result<Query, Refused>);
 

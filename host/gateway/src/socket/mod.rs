@@ -21,10 +21,10 @@ use std::sync::Arc;
 
 use tracing::debug;
 
+use self::answer::Barrier;
 use self::connection::Connection;
 use self::frames::{Close, CloseCode};
 use self::hello::{Hello, hello};
-use self::live::Barrier;
 use self::wire::{Ended, Wire};
 use crate::Service;
 use crate::admission::ConnectionPermit;

@@ -10,9 +10,9 @@ use futures_util::stream::{
 };
 use hostd_protocol::CallError;
 
-use super::answer::{Answer, answer};
+use super::answer::{Answer, Barrier, answer};
 use super::frames::{Close, CloseCode};
-use super::live::{Barrier, LiveQueries};
+use super::live::LiveQueries;
 use super::message::Incoming;
 use super::request::{Fields, Op, Request};
 use super::watch::{Counted, Credit, events};

@@ -10,9 +10,9 @@ use wasmtime::Store;
 use wasmtime::component::{self, ComponentNamedList, InstancePre, Lift, Lower, TypedFunc};
 
 use super::errors::{is_recoverable, loses_fuel, sort, sorted};
-use super::host::{TimeUse, 
+use super::host::{
     Event, HostState, MemoryLimiter, Nest, Published, Scope, TABLE_ELEMENTS_MAX,
-    TYPED_TABLE_ELEMENTS_MAX, Task,
+    TYPED_TABLE_ELEMENTS_MAX, Task, TimeUse,
 };
 use super::imports::outbox::{Response, Undelivered};
 use super::imports::typed;

@@ -223,8 +223,9 @@ impl Registry {
         let (view, written) = self.views.follow();
         if matches!(written, WriteSet::All) {
             // Also those whose queries have no result at present: their access must be checked again.
-            let all: Vec<Id> = self.queries.keys().copied().collect();
-            all.into_iter().for_each(|query| self.mark_stale(query));
+            for query in self.queries.keys().copied().collect::<Vec<_>>() {
+                self.mark_stale(query);
+            }
         }
         for query in self.results.invalidate(&view, written) {
             self.mark_stale(query);

@@ -234,8 +234,8 @@ fn a_scan_depends_on_the_keys_that_it_has_passed_and_on_no_others() {
         });
         keys.collect::<Vec<u16>>()
     };
-    assert_eq!(touching(false, 2), Vec::from_iter(5..=20));
-    assert_eq!(touching(true, 2), Vec::from_iter(30..45));
-    assert_eq!(touching(false, 9), Vec::from_iter(5..45));
-    assert_eq!(touching(true, 9), Vec::from_iter(5..45));
+    assert_eq!(touching(false, 2), (5..=20).collect::<Vec<_>>());
+    assert_eq!(touching(true, 2), (30..45).collect::<Vec<_>>());
+    assert_eq!(touching(false, 9), (5..45).collect::<Vec<_>>());
+    assert_eq!(touching(true, 9), (5..45).collect::<Vec<_>>());
 }

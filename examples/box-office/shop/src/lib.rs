@@ -1,0 +1,156 @@
+//! Sells the seats of one show. A customer holds a seat for five minutes, and pays for it through an outside service.
+
+#![forbid(unsafe_code)]
+
+use hostd_sdk::prelude::*;
+use hostd_sdk::serde_json::json;
+
+const SEATS: u32 = 48;
+const PRICE_CENTS: u32 = 2_500;
+const HOLD_TIME: Duration = Duration::from_mins(5);
+
+/// So that nobody can block the whole hall.
+const UNPAID_MAX: usize = 4;
+
+#[derive(Clone, Copy, PartialEq, Record)]
+enum Status {
+    Held,
+    Paying,
+    Paid,
+}
+
+#[derive(Record)]
+#[table(name = "orders")]
+#[index(by_customer = (customer, created), by_status = (status, created), unique(by_seat = seat))]
+struct Order {
+    #[key]
+    id: u64,
+    customer: String,
+    seat: u32,
+    status: Status,
+    created: Time,
+    /// Whether the last payment was declined.
+    declined: bool,
+    ticket: Option<i64>,
+    /// Where the ticket is sent. Version 2 adds it.
+    #[cfg(feature = "v2")]
+    email: Option<String>,
+}
+
+/// What everybody may know of a seat.
+#[derive(Record)]
+struct Seat {
+    number: u32,
+    /// Missing while it is free.
+    status: Option<Status>,
+}
+
+struct Shop;
+
+#[plugin(name = "shop", tables = [Order], calls = ["ticket.ticket", "log.append"])]
+impl Shop {
+    /// The seat map.
+    #[read(example = "seats")]
+    fn seats(view: &View) -> Vec<Seat> {
+        let free = |number| Seat {
+            number,
+            status: None,
+        };
+        let mut seats: Vec<Seat> = (1..=SEATS).map(free).collect();
+        for order in view.table::<Order>().all() {
+            seats[order.seat as usize - 1].status = Some(order.status);
+        }
+        seats
+    }
+
+    /// The orders of a customer, newest first.
+    #[read(example = "orders-of ada")]
+    fn orders_of(view: &View, #[key] customer: String) -> Vec<Order> {
+        let by_customer = view.table::<Order>().index(Order::BY_CUSTOMER);
+        by_customer.eq(&customer).reverse().collect()
+    }
+
+    /// For staff: the unpaid holds, oldest first.
+    #[read(example = "unpaid")]
+    fn unpaid(view: &View) -> Vec<Order> {
+        let by_status = view.table::<Order>().index(Order::BY_STATUS);
+        by_status.eq(&Status::Held).collect()
+    }
+
+    /// Holds a seat for five minutes, and replies with the number of the order.
+    #[write(example = "hold ada 14")]
+    fn hold(ctx: &Context, #[key] customer: String, seat: u32) -> Result<u64> {
+        let orders = ctx.table::<Order>();
+        if !(1..=SEATS).contains(&seat) {
+            return Err(Rejection::not_found("there is no such seat"));
+        }
+        if orders.index(Order::BY_SEAT).eq(&seat).count() > 0 {
+            return Err(Rejection::new("taken", "this seat is taken"));
+        }
+        let own = orders.index(Order::BY_CUSTOMER).eq(&customer);
+        if own.filter(|order| order.status != Status::Paid).count() >= UNPAID_MAX {
+            return Err(Rejection::new("too_many", "pay for your other seats first"));
+        }
+        let id = orders.next_id();
+        orders.insert(&Order {
+            id,
+            customer,
+            seat,
+            status: Status::Held,
+            created: ctx.now(),
+            declined: false,
+            ticket: None,
+            #[cfg(feature = "v2")]
+            email: ctx.claim("email"),
+        })?;
+        ctx.job(Self::EXPIRE, &id).start_after(HOLD_TIME, &());
+        Ok(id)
+    }
+
+    #[step]
+    fn expire(ctx: &Context, id: u64, _state: ()) -> Option<()> {
+        ctx.table::<Order>().delete(id);
+        None
+    }
+
+    /// Begins to pay for a seat that is held. The order shows how that ends.
+    #[write(example = "pay ada 1")]
+    fn pay(ctx: &Context, #[key] customer: String, id: u64) -> Result<()> {
+        let orders = ctx.table::<Order>();
+        let is_own_hold = |order: Order| order.customer == customer && order.status == Status::Held;
+        if !orders.get(id).is_some_and(is_own_hold) {
+            return Err(Rejection::not_found("you hold no such seat"));
+        }
+        orders.update(id, |order| order.status = Status::Paying)?;
+        ctx.job(Self::EXPIRE, &id).cancel();
+        let charge = json!({ "order": id, "customer": customer, "cents": PRICE_CENTS });
+        let request = ctx.endpoint("payments").post("/charges");
+        request.json(&charge).then(Self::CHARGED, &id);
+        Ok(())
+    }
+
+    /// Runs once for each payment, however often its request was sent. All of it takes effect together.
+    #[response]
+    fn charged(ctx: &Context, id: u64, response: Result<Response, Undelivered>) -> Result<()> {
+        let orders = ctx.table::<Order>();
+        // Without a response nobody knows whether the card was charged. The error leaves that to an operator.
+        if !response?.is_success() {
+            let order = orders.update(id, |order| {
+                order.status = Status::Held;
+                order.declined = true;
+            })?;
+            let expiry = order.created + HOLD_TIME;
+            ctx.job(Self::EXPIRE, &id).start_at(expiry, &());
+            return Ok(());
+        }
+        let ticket: i64 = ctx.call("ticket.ticket", ())?;
+        let order = orders.update(id, |order| {
+            order.status = Status::Paid;
+            order.ticket = Some(ticket);
+        })?;
+        let sale = json!({ "order": id, "customer": order.customer, "seat": order.seat, "ticket": ticket });
+        ctx.call::<()>("log.append", ("audit", sale.to_string()))?;
+        ctx.endpoint("crm").post("/sales").json(&sale).send();
+        Ok(())
+    }
+}
