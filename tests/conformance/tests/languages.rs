@@ -47,14 +47,11 @@ fn passes_the_scripts(language: &str, directory: &str) -> Result<()> {
         copy_files(&examples.join(part), &place.join(part))?;
     }
 
-    let hostctl = Artifacts::locate()?.hostctl;
-    let binaries = hostctl.parent().context("hostctl is in a directory")?;
-    let path = std::env::var("PATH").unwrap_or_default();
     let mut shell = Command::new("bash");
     shell
         .args(["-euxc", &commands(language)?])
         .current_dir(place.join(directory))
-        .env("PATH", format!("{}:{path}", binaries.display()));
+        .env("PATH", Artifacts::locate()?.search_path());
     run(
         &mut shell,
         "docs/other-languages.md says what has to be installed",

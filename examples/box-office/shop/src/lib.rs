@@ -74,7 +74,7 @@ impl Shop {
     #[read(example = "unpaid")]
     fn unpaid(view: &View) -> Vec<Order> {
         let by_status = view.table::<Order>().index(Order::BY_STATUS);
-        by_status.eq(&Status::Held).collect()
+        by_status.eq(Status::Held).collect()
     }
 
     /// Holds a seat for five minutes, and replies with the number of the order.
@@ -84,7 +84,7 @@ impl Shop {
         if !(1..=SEATS).contains(&seat) {
             return Err(Rejection::not_found("there is no such seat"));
         }
-        if orders.index(Order::BY_SEAT).eq(&seat).count() > 0 {
+        if orders.index(Order::BY_SEAT).eq(seat).count() > 0 {
             return Err(Rejection::new("taken", "this seat is taken"));
         }
         let own = orders.index(Order::BY_CUSTOMER).eq(&customer);

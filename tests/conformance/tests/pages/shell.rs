@@ -33,9 +33,6 @@ pub(super) struct Shell {
 impl Shell {
     /// Starts a shell in a directory. hostd and hostctl use this address by default.
     pub(super) fn start(place: &Path, first_address: &str) -> Result<Self> {
-        let programs = Artifacts::locate()?.hostd;
-        let programs = programs.parent().context("hostd is in a directory")?;
-        let path = std::env::var("PATH").unwrap_or_default();
         std::fs::write(place.join(".curlrc"), "silent\nshow-error\n")?;
         let background = place.join(".background");
         std::fs::write(&background, "")?;
@@ -49,7 +46,7 @@ impl Shell {
         }
         let mut process = shell
             .current_dir(place)
-            .env("PATH", format!("{}:{path}", programs.display()))
+            .env("PATH", Artifacts::locate()?.search_path())
             .env("HOSTD_LISTEN", first_address)
             .env("HOSTCTL_SERVER", first_address)
             // Pages do not show the log.
