@@ -118,7 +118,7 @@ mod tests {
     use std::io::{BufRead as _, BufReader};
     use std::process::Stdio;
 
-    use cluster_tests::{PATIENCE, wait_for};
+    use cluster_tests::{WAIT_TIMEOUT, wait_for};
 
     use super::*;
 
@@ -131,7 +131,7 @@ mod tests {
         let stat = format!("/proc/{}/stat", lines.next().unwrap().unwrap());
         end(&mut shell);
         let has_ended = || !std::fs::read_to_string(&stat).is_ok_and(|it| !it.contains(") Z "));
-        wait_for("its child ends", PATIENCE, has_ended).unwrap();
+        wait_for("its child ends", WAIT_TIMEOUT, has_ended).unwrap();
 
         let error = run_within(Duration::ZERO, Command::new("sleep").arg("600")).unwrap_err();
         assert!(format!("{error:#}").contains("hung"), "{error:#}");

@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result, bail};
 use tempfile::TempDir;
 
 use crate::{
-    Artifacts, CHECKPOINT_PATIENCE, Hostctl, Launch, Node, PATIENCE, Row, Signal, free_address,
+    Artifacts, CHECKPOINT_TIMEOUT, Hostctl, Launch, Node, Row, Signal, WAIT_TIMEOUT, free_address,
     wait_for_value,
 };
 
@@ -119,7 +119,7 @@ impl Cluster {
 
     /// Starts a node and waits until it is ready. Returns its ready line.
     pub fn start(&mut self, launch: Launch) -> Result<String> {
-        self.spawn(launch)?.wait_ready(PATIENCE)
+        self.spawn(launch)?.wait_ready(WAIT_TIMEOUT)
     }
 
     /// Starts a node without waiting. A node of the same id must have ended.
@@ -139,7 +139,7 @@ impl Cluster {
     pub fn restart(&mut self, id: u64) -> Result<()> {
         let node = self.node(id)?;
         node.spawn()?;
-        node.wait_ready(PATIENCE)?;
+        node.wait_ready(WAIT_TIMEOUT)?;
         Ok(())
     }
 
@@ -225,7 +225,7 @@ impl Cluster {
 
     /// Waits until the status table satisfies `condition`, and returns it.
     pub fn wait_status(&self, what: &str, condition: impl Fn(&[Row]) -> bool) -> Result<Vec<Row>> {
-        self.wait_status_for(PATIENCE, what, condition)
+        self.wait_status_for(WAIT_TIMEOUT, what, condition)
     }
 
     /// The same, with another time limit.
@@ -310,7 +310,7 @@ impl Cluster {
     /// checkpoints; unequal digests there are an error at once.
     pub fn wait_equal_digests(&self, index: u64) -> Result<(u64, String)> {
         let what = format!("equal checkpoints from {index} on");
-        let rows = self.wait_status_for(CHECKPOINT_PATIENCE, &what, |rows| {
+        let rows = self.wait_status_for(CHECKPOINT_TIMEOUT, &what, |rows| {
             rows.iter()
                 .all(|row| row.reachable && row.checkpoint >= index.max(1))
                 && rows.iter().all(|row| row.checkpoint == rows[0].checkpoint)
@@ -335,7 +335,7 @@ impl Cluster {
             node.signal(Signal::Term)?;
         }
         for node in self.nodes.values_mut().filter(|node| node.is_running()) {
-            node.wait_stopped(PATIENCE)?;
+            node.wait_stopped(WAIT_TIMEOUT)?;
         }
         Ok(())
     }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 
-use crate::{PATIENCE, wait_for_value};
+use crate::{WAIT_TIMEOUT, wait_for_value};
 
 /// How long a process must be idle. Longer than the period of any loop that would poll.
 const IDLE_FOR: Duration = Duration::from_secs(3);
@@ -19,7 +19,7 @@ pub fn wait_until_idle(process: u32, percent_max: u64) -> Result<()> {
         Ok(cpu_ticks(process)? - before <= percent_max * begun.elapsed().as_secs())
     };
     let what = format!("process {process} uses at most {percent_max} % of a core");
-    wait_for_value(&what, PATIENCE, || match is_idle() {
+    wait_for_value(&what, WAIT_TIMEOUT, || match is_idle() {
         Ok(false) => None,
         other => Some(other.map(drop)),
     })?

@@ -37,4 +37,4 @@ pub use row::Row;
 pub use signal::Signal;
 pub use tickets::{Ticket, Tickets};
 pub use tools::{SKIPPED_FILE, Tool, has, skip};
-pub use wait::{CHECKPOINT_PATIENCE, PATIENCE, wait_for, wait_for_value};
+pub use wait::{CHECKPOINT_TIMEOUT, WAIT_TIMEOUT, wait_for, wait_for_value};

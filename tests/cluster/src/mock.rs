@@ -10,7 +10,7 @@ use std::time::Instant;
 
 use anyhow::{Result, ensure};
 
-use crate::PATIENCE;
+use crate::WAIT_TIMEOUT;
 
 /// A request that the mock has read completely.
 #[derive(Clone, Debug)]
@@ -123,7 +123,7 @@ impl Mock {
         condition: impl Fn(&[MockRequest]) -> bool,
     ) -> Result<Vec<MockRequest>> {
         let (state, waited) = (self.shared.changed)
-            .wait_timeout_while(self.shared.lock(), PATIENCE, |state| {
+            .wait_timeout_while(self.shared.lock(), WAIT_TIMEOUT, |state| {
                 !condition(&state.requests)
             })
             .unwrap_or_else(PoisonError::into_inner);

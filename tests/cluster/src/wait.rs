@@ -6,10 +6,10 @@ use anyhow::{Result, bail};
 
 /// How long tests wait for something that a healthy cluster does within two seconds. It is far longer, because the
 /// machine may be busy.
-pub const PATIENCE: Duration = Duration::from_mins(2);
+pub const WAIT_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// How long tests wait for a checkpoint, which may take half a minute to begin.
-pub const CHECKPOINT_PATIENCE: Duration = Duration::from_mins(2);
+pub const CHECKPOINT_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// How often to look.
 const INTERVAL: Duration = Duration::from_millis(20);

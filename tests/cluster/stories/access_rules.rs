@@ -1,7 +1,7 @@
 //! Access rules on every node and over restarts, and the audit log.
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Cluster, PATIENCE, wait_for};
+use cluster_tests::{Cluster, WAIT_TIMEOUT, wait_for};
 use serde_json::Value;
 
 use crate::support::{Resp, http, story};
@@ -76,7 +76,7 @@ fn rules_hold_on_every_node_and_over_restarts() {
         };
         check(cluster)?;
         for id in 1..=3 {
-            cluster.node(id)?.stop(PATIENCE)?;
+            cluster.node(id)?.stop(WAIT_TIMEOUT)?;
             cluster.restart(id)?;
         }
         cluster.wait_voters(3)?;
@@ -133,7 +133,7 @@ fn the_audit_log_has_admin_actions_and_refusals_without_values() {
         hostctl
             .run(["member", "demote", "1"])?
             .refused(3, "invalid_argument")?;
-        wait_for("four lines", PATIENCE, || {
+        wait_for("four lines", WAIT_TIMEOUT, || {
             audit(cluster, 1).is_ok_and(|lines| lines.len() >= 4)
         })?;
         let noted: Vec<[String; 3]> = audit(cluster, 1)?
@@ -159,7 +159,7 @@ fn the_audit_log_has_admin_actions_and_refusals_without_values() {
         let long = "k".repeat(100_000);
         let told = denied(cluster, 1, "mallory", &["call", "get", &long])?;
         ensure!(told.len() < 1_000, "{} bytes", told.len());
-        wait_for("five lines", PATIENCE, || {
+        wait_for("five lines", WAIT_TIMEOUT, || {
             audit(cluster, 1).is_ok_and(|lines| lines.len() >= 5)
         })?;
         let lines = audit(cluster, 1)?;
@@ -189,7 +189,7 @@ fn a_cluster_begins_with_the_rules_of_a_file() {
         ] {
             let launch = start(cluster, rules)?;
             let node = cluster.spawn(launch)?;
-            let code = node.wait_exit(PATIENCE)?;
+            let code = node.wait_exit(WAIT_TIMEOUT)?;
             let log = node.log_since_start();
             ensure!(code == Some(2) && log.contains(why), "{code:?}: {log}");
             cluster.forget(1);
@@ -209,7 +209,7 @@ fn a_cluster_begins_with_the_rules_of_a_file() {
         cluster
             .hostctl()
             .ok(["policy", "revoke", "alice", "read", "/app"])?;
-        cluster.node(1)?.stop(PATIENCE)?;
+        cluster.node(1)?.stop(WAIT_TIMEOUT)?;
         cluster.restart(1)?;
         let shown = cluster.hostctl().ok(["policy", "show"])?;
         ensure!(shown == "admin admin", "{shown}");
@@ -227,7 +227,7 @@ fn more_rules_than_a_cluster_can_have_are_refused() {
         let mut launch = cluster.launch(1)?;
         launch.flags = vec!["--policy".into(), file.display().to_string()];
         let node = cluster.spawn(launch.clone())?;
-        let code = node.wait_exit(PATIENCE)?;
+        let code = node.wait_exit(WAIT_TIMEOUT)?;
         let log = node.log_since_start();
         let why = "--policy: a cluster can have at most 10000 rules; the file has 10001";
         ensure!(code == Some(2) && log.contains(why), "{code:?}: {log}");
@@ -252,7 +252,7 @@ fn the_first_rule_needs_an_identity() {
         joining.flags.clone_from(&flags);
         cluster.spawn(joining)?;
         let waits = |cluster: &mut Cluster, id: u64| {
-            wait_for("the node says why it serves nobody", PATIENCE, || {
+            wait_for("the node says why it serves nobody", WAIT_TIMEOUT, || {
                 let log = cluster.node(id).map(|node| node.log_since_start());
                 log.is_ok_and(|log| log.contains("so this node serves no clients"))
             })?;
@@ -266,7 +266,7 @@ fn the_first_rule_needs_an_identity() {
         waits(cluster, 2)?;
         // Nor does a restart with the flag, though others are served.
         cluster.wait_voters(2)?;
-        cluster.node(1)?.stop(PATIENCE)?;
+        cluster.node(1)?.stop(WAIT_TIMEOUT)?;
         let mut launch = cluster.launch(1)?;
         launch.flags = flags;
         cluster.spawn(launch)?;
@@ -283,10 +283,10 @@ fn the_first_rule_needs_an_identity() {
             .ok(["policy", "allow", "alice", "read", "/app"])?;
         ensure!(first.contains("admin admin"), "{first}");
         for id in [1, 2] {
-            cluster.node(id)?.wait_ready(PATIENCE)?;
+            cluster.node(id)?.wait_ready(WAIT_TIMEOUT)?;
         }
         // From now on there are rules, and the flag may stay.
-        cluster.node(1)?.stop(PATIENCE)?;
+        cluster.node(1)?.stop(WAIT_TIMEOUT)?;
         cluster.restart(1)?;
         Ok(())
     });
@@ -300,7 +300,7 @@ fn a_node_needs_a_rule_once_there_are_rules_about_nodes() {
         cluster.grow_to(2)?;
         let launch = cluster.launch_joining(3)?;
         let node = cluster.spawn(launch)?;
-        let code = node.wait_exit(PATIENCE)?;
+        let code = node.wait_exit(WAIT_TIMEOUT)?;
         let log = node.log_since_start();
         let way = "hostctl policy allow node-3 peer";
         ensure!(code == Some(1) && log.contains(way), "{code:?}: {log}");

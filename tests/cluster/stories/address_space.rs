@@ -1,7 +1,7 @@
 //! A node with little address space has the same results as the others, or says how much it needs.
 
 use anyhow::{Result, ensure};
-use cluster_tests::{Cluster, PATIENCE};
+use cluster_tests::{Cluster, WAIT_TIMEOUT};
 use tokio::task::JoinSet;
 
 use crate::live_plugins::{file_ok, fixture};
@@ -111,7 +111,7 @@ fn a_node_with_too_little_address_space_says_how_much_it_needs() {
             let node = cluster.node(1)?;
             node.launch.through = limited_to(gib);
             node.spawn()?;
-            ensure!(node.wait_exit(PATIENCE)? == Some(1));
+            ensure!(node.wait_exit(WAIT_TIMEOUT)? == Some(1));
             let log = node.log_since_start();
             let reason = reason(&log);
             ensure!(

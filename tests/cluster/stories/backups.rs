@@ -7,7 +7,7 @@ use std::process::Command;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Cluster, PATIENCE};
+use cluster_tests::{Cluster, WAIT_TIMEOUT};
 use hostd_client::Snapshots;
 use hostd_machine::{Engine, Machine};
 use hostd_replica::{Restoration, SnapshotFile, SnapshotHeader, open_database, write_snapshot};
@@ -107,7 +107,7 @@ fn a_restored_cluster_has_the_saved_state_and_others_can_join() {
         let node = other.node(1)?;
         node.launch.flags = vec!["--restore".into(), file.to_string_lossy().into_owned()];
         node.spawn()?;
-        let code = node.wait_exit(PATIENCE)?;
+        let code = node.wait_exit(WAIT_TIMEOUT)?;
         let said = node.log_since_start();
         ensure!(
             code == Some(2) && said.contains("holds a node's data already"),
@@ -254,11 +254,11 @@ fn a_truncated_or_altered_snapshot_is_refused_without_changes() {
         let mut launch = other.launch(1)?;
         launch.flags = vec!["--restore".into(), nowhere];
         let node = other.spawn(launch)?;
-        let code = node.wait_exit(PATIENCE)?;
+        let code = node.wait_exit(WAIT_TIMEOUT)?;
         ensure!(code == Some(2), "{code:?}: {}", node.log_since_start());
         node.launch.flags[1] = short;
         node.spawn()?;
-        let code = node.wait_exit(PATIENCE)?;
+        let code = node.wait_exit(WAIT_TIMEOUT)?;
         let said = node.log_since_start();
         ensure!(
             code == Some(2) && said.contains("truncated"),
@@ -271,7 +271,7 @@ fn a_truncated_or_altered_snapshot_is_refused_without_changes() {
         let node = other.node(1)?;
         node.launch.flags[1] = good.to_string_lossy().into_owned();
         node.spawn()?;
-        node.wait_ready(PATIENCE)?;
+        node.wait_ready(WAIT_TIMEOUT)?;
         ensure!(other.hostctl().call(&["get", "key"])? == "value");
         // Files with the data of all clients must be readable only by their owner.
         other.hostctl().ok(["snapshot", "now"])?;
@@ -293,8 +293,8 @@ fn snapshots_are_listed_and_read_in_ranges_and_only_three_are_kept() {
             let node = client.snapshots().await?;
             ensure!(node.list().await?.is_empty());
             client.call("set", ["key", &"x".repeat(3 << 20)]).await?;
-            let taken = node.take(PATIENCE).await?;
-            let again = node.take(PATIENCE).await.unwrap_err();
+            let taken = node.take(WAIT_TIMEOUT).await?;
+            let again = node.take(WAIT_TIMEOUT).await.unwrap_err();
             ensure!(
                 again.message().starts_with("nothing new to snapshot"),
                 "{again}"
@@ -317,7 +317,7 @@ fn snapshots_are_listed_and_read_in_ranges_and_only_three_are_kept() {
             }
             for round in 0..4 {
                 client.call("set", ["key", &round.to_string()]).await?;
-                node.take(PATIENCE).await?;
+                node.take(WAIT_TIMEOUT).await?;
             }
             let kept = node.list().await?;
             ensure!(
@@ -389,7 +389,7 @@ fn a_snapshot_of_another_target_is_restored_and_its_data_directory_is_refused() 
         let advises = |text: &str| text.contains(OTHER_TARGET) && text.contains("hostd --restore");
         let node = cluster.node(1)?;
         node.spawn()?;
-        ensure!(node.wait_exit(PATIENCE)? == Some(1));
+        ensure!(node.wait_exit(WAIT_TIMEOUT)? == Some(1));
         let log = node.log_since_start();
         ensure!(advises(reason(&log)), "{log}");
         let mut recover = Command::new(&cluster.artifacts.hostd);

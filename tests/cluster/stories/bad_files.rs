@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
-use cluster_tests::{Cluster, Launch, PATIENCE, wait_for_value};
+use cluster_tests::{Cluster, Launch, WAIT_TIMEOUT, wait_for_value};
 
 use crate::support::{copy_directory, reason, story};
 
@@ -51,7 +51,7 @@ fn find(bytes: &[u8]) -> Vec<usize> {
 fn ensure_refused(cluster: &mut Cluster, path: &Path, how: &str) -> Result<()> {
     let node = cluster.node(1)?;
     node.spawn()?;
-    let code = node.wait_exit(PATIENCE)?;
+    let code = node.wait_exit(WAIT_TIMEOUT)?;
     let log = node.log_since_start();
     let why = reason(&log);
     ensure!(
@@ -187,7 +187,7 @@ fn start_or_refuse(cluster: &mut Cluster, path: &Path, how: &str) -> Result<()> 
     node.spawn()?;
     let ended = wait_for_value(
         &format!("{how}: the node is ready or ends"),
-        PATIENCE,
+        WAIT_TIMEOUT,
         || {
             let ready = node.ready_line().map(|_| None);
             ready.or_else(|| node.exit_code().map(Some))

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::{Result, ensure};
-use cluster_tests::{Cluster, PATIENCE};
+use cluster_tests::{Cluster, WAIT_TIMEOUT};
 
 use crate::support::story;
 
@@ -13,7 +13,7 @@ fn refused(cluster: &mut Cluster, file: PathBuf, reason: &str) -> Result<()> {
     let mut launch = cluster.launch(1)?;
     launch.plugins = vec![file.clone()];
     let node = cluster.spawn(launch)?;
-    let code = node.wait_exit(PATIENCE)?;
+    let code = node.wait_exit(WAIT_TIMEOUT)?;
     let message = node.log_since_start();
     ensure!(
         code == Some(2),
@@ -105,7 +105,7 @@ fn a_bad_plugin_file_on_a_further_node_does_not_disturb_the_cluster() {
     story(1, |cluster| {
         let mut launch = cluster.launch_joining(2)?;
         launch.plugins = vec![write(cluster, "bad.wasm", b"bad")?];
-        let code = cluster.spawn(launch)?.wait_exit(PATIENCE)?;
+        let code = cluster.spawn(launch)?.wait_exit(WAIT_TIMEOUT)?;
         ensure!(code == Some(2), "ended with {code:?}");
         ensure!(cluster.hostctl().call(&["ticket"])? == "1");
         ensure!(

@@ -2,7 +2,7 @@
 //! others.
 
 use anyhow::{Result, ensure};
-use cluster_tests::{Cluster, Launch, PATIENCE};
+use cluster_tests::{Cluster, Launch, WAIT_TIMEOUT};
 
 use crate::support::{Resp, copy_directory, reason, story};
 
@@ -11,7 +11,7 @@ fn refused(cluster: &mut Cluster, launch: Launch, exit: i32) -> Result<String> {
     let id = launch.id;
     cluster.spawn(launch)?;
     let node = cluster.node(id)?;
-    let code = node.wait_exit(PATIENCE)?;
+    let code = node.wait_exit(WAIT_TIMEOUT)?;
     let log = node.log_since_start();
     ensure!(code == Some(exit), "it ended with {code:?}:\n{log}");
     ensure!(node.ready_line().is_none(), "it said that it was ready");
@@ -68,7 +68,7 @@ fn a_member_with_an_address_that_cannot_be_dialled_warns_and_keeps_its_old_one()
         let node = cluster.node(1)?;
         let mut launch = node.launch.clone();
         let address = launch.address();
-        node.stop(PATIENCE)?;
+        node.stop(WAIT_TIMEOUT)?;
         launch.flags = vec!["--advertise".into(), "0.0.0.0".into()];
         cluster.start(launch)?;
         let log = cluster.node(1)?.log_since_start();
@@ -126,7 +126,7 @@ fn a_variable_in_quotes_is_refused_with_what_to_do() {
         with_variables(&mut launch, &["HOSTD_JOIN=\"node1:11001\""]);
         cluster.spawn(launch)?;
         let node = cluster.node(1)?;
-        let code = node.wait_exit(PATIENCE)?;
+        let code = node.wait_exit(WAIT_TIMEOUT)?;
         ensure!(code == Some(2), "it ended with {code:?}");
         ensure_says(
             &node.log_since_start(),
@@ -144,7 +144,7 @@ fn an_empty_variable_does_not_leave_a_node_unprotected() {
             with_variables(&mut launch, &[&variable]);
             cluster.spawn(launch)?;
             let node = cluster.node(1)?;
-            let code = node.wait_exit(PATIENCE)?;
+            let code = node.wait_exit(WAIT_TIMEOUT)?;
             let log = node.log_since_start();
             ensure!(code == Some(2), "{variable} ended with {code:?}: {log}");
             ensure_says(&log, &[&format!("--{flag}")])?;
@@ -177,7 +177,7 @@ fn configuration_files_of_all_editors_are_read() {
             let mut launch = cluster.launch(1)?;
             launch.flags = vec!["--config".into(), path.display().to_string()];
             cluster.start(launch)?;
-            cluster.node(1)?.stop(PATIENCE)?;
+            cluster.node(1)?.stop(WAIT_TIMEOUT)?;
         }
         Ok(())
     });
@@ -204,7 +204,7 @@ fn a_data_directory_in_use_is_named() {
         let mut second =
             cluster_tests::Node::new(launch.clone(), &cluster.artifacts.hostd, output.path());
         second.spawn()?;
-        let code = second.wait_exit(PATIENCE)?;
+        let code = second.wait_exit(WAIT_TIMEOUT)?;
         let log = second.log_since_start();
         ensure!(code == Some(1), "it ended with {code:?}: {log}");
         ensure_says(&log, &[&launch.directory().display().to_string(), "in use"])?;
@@ -255,7 +255,7 @@ fn refuse_a_second_node_2(flags: &[&str], why: &'static str) {
         let output = tempfile::tempdir()?;
         let mut second = cluster_tests::Node::new(launch, &cluster.artifacts.hostd, output.path());
         second.spawn()?;
-        let code = second.wait_exit(PATIENCE)?;
+        let code = second.wait_exit(WAIT_TIMEOUT)?;
         let log = second.log_since_start();
         ensure!(code == Some(1), "it ended with {code:?}: {log}");
         ensure_says(reason(&log), &["number 2", why])?;
@@ -328,11 +328,11 @@ fn the_data_of_another_cluster_is_refused() {
         let mut founder =
             cluster_tests::Node::new(launch.clone(), &cluster.artifacts.hostd, output.path());
         founder.spawn()?;
-        founder.wait_ready(PATIENCE)?;
-        founder.stop(PATIENCE)?;
+        founder.wait_ready(WAIT_TIMEOUT)?;
+        founder.stop(WAIT_TIMEOUT)?;
         // The data of the second cluster is copied to this cluster's node 2.
         let node = cluster.node(2)?;
-        node.stop(PATIENCE)?;
+        node.stop(WAIT_TIMEOUT)?;
         let mine = node.launch.clone();
         std::fs::remove_dir_all(mine.directory())?;
         copy_directory(&launch.directory(), &mine.directory())?;

@@ -6,7 +6,7 @@ use std::process::Command;
 use std::sync::mpsc::channel;
 
 use anyhow::{Result, ensure};
-use cluster_tests::{Cluster, PATIENCE, wait_for};
+use cluster_tests::{Cluster, WAIT_TIMEOUT, wait_for};
 
 use crate::support::{http, story};
 
@@ -78,11 +78,15 @@ fn a_node_whose_log_is_not_read_continues_to_serve() {
             }
         });
         let mut log = Vec::new();
-        wait_for("the log says how many lines are missing", PATIENCE, || {
-            log.extend(read.try_iter().flatten());
-            String::from_utf8_lossy(&log).contains("log lines are missing")
-        })?;
-        cluster.node(1)?.stop(PATIENCE)
+        wait_for(
+            "the log says how many lines are missing",
+            WAIT_TIMEOUT,
+            || {
+                log.extend(read.try_iter().flatten());
+                String::from_utf8_lossy(&log).contains("log lines are missing")
+            },
+        )?;
+        cluster.node(1)?.stop(WAIT_TIMEOUT)
     });
 }
 
@@ -93,7 +97,7 @@ fn a_node_whose_log_is_not_read_stops_in_order() {
         let _pipe = OpenOptions::new().read(true).write(true).open(&path)?;
         start_with_log_in(cluster, &path)?;
         log_lines(cluster, REQUESTS)?;
-        cluster.node(1)?.stop(PATIENCE)
+        cluster.node(1)?.stop(WAIT_TIMEOUT)
     });
 }
 
@@ -106,7 +110,7 @@ fn a_node_continues_after_the_reader_of_its_log_has_ended() {
         drop(pipe);
         log_lines(cluster, 10)?;
         ensure!(cluster.hostctl().call(&["ticket"])? == "1");
-        cluster.node(1)?.stop(PATIENCE)
+        cluster.node(1)?.stop(WAIT_TIMEOUT)
     });
 }
 
@@ -116,6 +120,6 @@ fn a_node_serves_although_the_disk_of_its_log_is_full() {
         start_with_log_in(cluster, "/dev/full")?;
         log_lines(cluster, 10)?;
         ensure!(cluster.hostctl().call(&["ticket"])? == "1");
-        cluster.node(1)?.stop(PATIENCE)
+        cluster.node(1)?.stop(WAIT_TIMEOUT)
     });
 }

@@ -6,7 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Cluster, PATIENCE, wait_for};
+use cluster_tests::{Cluster, WAIT_TIMEOUT, wait_for};
 use hostd_client::{CallOptions, Reply};
 
 use crate::support::{Resp, connect, http, runtime, story, story_with};
@@ -16,7 +16,7 @@ fn wait_blocked(cluster: &Cluster, id: u64, count: usize) -> Result<()> {
     let mut client = Resp::to(cluster, id)?;
     let expected = format!("blocked_clients:{count}\\r");
     let what = format!("{count} clients wait at node {id}");
-    wait_for(&what, PATIENCE, || {
+    wait_for(&what, WAIT_TIMEOUT, || {
         let info = client.ask(&["INFO", "clients"]);
         info.is_ok_and(|info| info.contains(&expected))
     })?;
@@ -365,16 +365,16 @@ fn a_library_call_blocks_beyond_its_timeout_survives_its_node_and_can_be_cancell
         ensure!(begun.elapsed() >= Duration::from_secs(4));
 
         let cancelled = pop("0", None);
-        wait_for("the call blocks", PATIENCE, || {
+        wait_for("the call blocks", WAIT_TIMEOUT, || {
             blocked_at(cluster, "1").len() == 1
         })?;
         cancelled.abort();
-        wait_for("the call is cancelled", PATIENCE, || {
+        wait_for("the call is cancelled", WAIT_TIMEOUT, || {
             blocked_at(cluster, "0").len() == 3
         })?;
 
         let survivor = pop("0", None);
-        wait_for("the call blocks", PATIENCE, || {
+        wait_for("the call blocks", WAIT_TIMEOUT, || {
             blocked_at(cluster, "1").len() == 1
         })?;
         let at = blocked_at(cluster, "1")[0];

@@ -1,7 +1,7 @@
 //! What operators and authors see of calls between plugins and of the outbox: in checks, in the log and in dry runs.
 
 use anyhow::{Result, ensure};
-use cluster_tests::{Artifacts, Cluster, Hostctl, Mock, MockReply, PATIENCE, wait_for};
+use cluster_tests::{Artifacts, Cluster, Hostctl, Mock, MockReply, WAIT_TIMEOUT, wait_for};
 use serde_json::{Value, json};
 
 use crate::support::story_with;
@@ -48,7 +48,7 @@ fn nested_calls_are_checked_shown_and_compared() {
     story_with(&["ticket", "secrets", "desk"], 1, |cluster| {
         let hostctl = cluster.hostctl();
         let node = cluster.node(1)?;
-        wait_for("a warning about a missing callee", PATIENCE, || {
+        wait_for("a warning about a missing callee", WAIT_TIMEOUT, || {
             node.log_since_start().contains("log.append by desk fails")
         })?;
 
@@ -157,7 +157,7 @@ fn a_dry_run_gives_logged_responses_to_the_right_handlers() {
 
         hostctl.ok(["outbox", "resume"])?;
         let mut log = String::new();
-        wait_for("both handlers", PATIENCE, || {
+        wait_for("both handlers", WAIT_TIMEOUT, || {
             log = hostctl.ok(["log", "show"]).unwrap_or_default();
             log.matches("  [handler] relay-").count() == 2
         })?;

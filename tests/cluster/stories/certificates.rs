@@ -6,7 +6,7 @@ use std::time::SystemTime;
 
 use anyhow::{Context as _, Result, ensure};
 use cluster_tests::{
-    Clocks, Cluster, Hostctl, HostctlOutput, PATIENCE, Signal, Tool, has, skip, wait_for,
+    Clocks, Cluster, Hostctl, HostctlOutput, Signal, Tool, WAIT_TIMEOUT, has, skip, wait_for,
 };
 use hostd_client::{CallError, Client, Credentials, Start, Watch, Watcher};
 use tokio::time::timeout;
@@ -79,7 +79,7 @@ fn curl_and_redis_cli_verify_a_node_by_its_name() {
 fn wait_taken_up(cluster: &mut Cluster, id: u64, times: usize) -> Result<()> {
     let what = format!("node {id} takes up its certificates, {times} in all");
     let node = cluster.node(id)?;
-    wait_for(&what, PATIENCE, || {
+    wait_for(&what, WAIT_TIMEOUT, || {
         node.log_since_start()
             .matches("certificates read again")
             .count()
@@ -90,7 +90,9 @@ fn wait_taken_up(cluster: &mut Cluster, id: u64, times: usize) -> Result<()> {
 
 fn wait_logged(cluster: &mut Cluster, id: u64, words: &str) -> Result<()> {
     let node = cluster.node(id)?;
-    wait_for(words, PATIENCE, || node.log_since_start().contains(words))?;
+    wait_for(words, WAIT_TIMEOUT, || {
+        node.log_since_start().contains(words)
+    })?;
     Ok(())
 }
 
@@ -195,7 +197,7 @@ fn the_authority_is_rotated_under_load() {
 
         // New connections to all others.
         let away = cluster.follower()?;
-        cluster.node(away)?.stop(PATIENCE)?;
+        cluster.node(away)?.stop(WAIT_TIMEOUT)?;
         cluster.restart(away)?;
         cluster.wait_voters(3)?;
         cluster.hostctl_at(away)?.call(&["ticket"])?;
@@ -250,7 +252,7 @@ fn certificates_can_be_on_a_read_only_mount() {
             launch.flags = vec!["--pki".into(), pki.display().to_string()];
             cluster.start(launch)?;
             ensure!(!pki.join(".lock").exists(), "the directory can be written");
-            cluster.node(1)?.stop(PATIENCE)?;
+            cluster.node(1)?.stop(WAIT_TIMEOUT)?;
             std::fs::write(pki.join(".lock"), "")?;
         }
         Ok(())
@@ -365,7 +367,7 @@ fn certificates_are_renewed_while_nodes_run() {
         // Longer than the first certificates were valid.
         set_all(735)?;
         cluster.hostctl().timeout("20s").call(&["ticket"])?;
-        cluster.node(3)?.stop(PATIENCE)?;
+        cluster.node(3)?.stop(WAIT_TIMEOUT)?;
         cluster.restart(3)?;
         cluster.wait_voters(3)?;
         Ok(())
@@ -393,7 +395,7 @@ fn a_node_waits_until_its_machine_has_a_clock() {
         wait_logged(cluster, 3, "set the clock")?;
         ensure!(cluster.node(3)?.ready_line().is_none());
         clocks.set(3, 0)?;
-        cluster.node(3)?.wait_ready(PATIENCE)?;
+        cluster.node(3)?.wait_ready(WAIT_TIMEOUT)?;
         cluster.wait_voters(3)?;
         ensure!(std::fs::read(&certificate)? == before, "it was replaced");
         Ok(())
@@ -467,7 +469,7 @@ fn ensure_accepted(cluster: &Cluster, certificate: &str, is_accepted: bool) -> R
 /// Why a watch ends.
 async fn end(watcher: &mut Watcher) -> Result<CallError> {
     loop {
-        if let Err(error) = timeout(PATIENCE, watcher.next()).await? {
+        if let Err(error) = timeout(WAIT_TIMEOUT, watcher.next()).await? {
             return Ok(error);
         }
     }
@@ -512,7 +514,7 @@ fn a_revoked_certificate_is_refused_on_every_node_and_a_later_one_is_not() {
         hostctl.ok(["pki", "issue", "alice", "--replace"])?;
         ensure_accepted(cluster, "alice", true)?;
         for id in cluster.ids() {
-            cluster.node(id)?.stop(PATIENCE)?;
+            cluster.node(id)?.stop(WAIT_TIMEOUT)?;
             cluster.restart(id)?;
         }
         cluster.wait_voters(3)?;

@@ -1,7 +1,7 @@
 //! The time and the random numbers that a command gets are the same on every node, and after a replay.
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Artifacts, Clocks, Cluster, PATIENCE, wait_for_value};
+use cluster_tests::{Artifacts, Clocks, Cluster, WAIT_TIMEOUT, wait_for_value};
 
 use crate::support::{Resp, story};
 
@@ -21,7 +21,7 @@ fn install(cluster: &Cluster) -> Result<()> {
 fn stamps(client: &mut Resp, count: usize) -> Result<Vec<i64>> {
     let mut stamps = Vec::new();
     while stamps.len() < count {
-        let stamp = wait_for_value("a write is answered", PATIENCE, || {
+        let stamp = wait_for_value("a write is answered", WAIT_TIMEOUT, || {
             let answer = client.ask(&["stamp"]).ok()?;
             answer.strip_prefix(':')?.parse().ok()
         })?;
@@ -105,7 +105,7 @@ fn drawn(cluster: &Cluster) -> Result<Vec<String>> {
     let all: Vec<String> = serde_json::from_value(all)?;
     for id in cluster.ids() {
         let hostctl = cluster.hostctl_directly_at(id)?;
-        let own = wait_for_value("a node has applied everything", PATIENCE, || {
+        let own = wait_for_value("a node has applied everything", WAIT_TIMEOUT, || {
             let own = hostctl.json(&["call", "--read", "stale", "drawn"]).ok()?;
             let own: Vec<String> = serde_json::from_value(own).ok()?;
             (own.len() == all.len()).then_some(own)

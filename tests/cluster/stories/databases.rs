@@ -1,7 +1,7 @@
 //! SELECT: each database has its own keys, for every feature of the Redis protocol.
 
 use anyhow::{Result, ensure};
-use cluster_tests::{Cluster, PATIENCE, wait_for};
+use cluster_tests::{Cluster, WAIT_TIMEOUT, wait_for};
 
 use crate::support::{Resp, story};
 
@@ -105,7 +105,7 @@ fn watch_waiting_and_events_follow_the_database_of_their_key() {
         subscriber.answers(2)?;
         let event = |name| format!("[\"message\" \"__keyspace@1__:jobs\" \"{name}\"]");
         waiter.send("BLPOP jobs 0\r\n")?;
-        wait_for("the client waits", PATIENCE, || {
+        wait_for("the client waits", WAIT_TIMEOUT, || {
             let info = zero.ask(&["INFO", "clients"]);
             info.is_ok_and(|info| info.contains("blocked_clients:1"))
         })?;

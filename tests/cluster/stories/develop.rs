@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use cluster_tests::{Artifacts, Hostctl, PATIENCE, Signal, free_address};
+use cluster_tests::{Artifacts, Hostctl, Signal, WAIT_TIMEOUT, free_address};
 
 /// A terminal in which `hostd dev` runs.
 pub(crate) struct Terminal {
@@ -37,7 +37,7 @@ impl Terminal {
     /// Waits for a line that contains this text.
     pub(crate) fn wait_for(&self, what: &str) -> Result<String> {
         loop {
-            match self.lines.recv_timeout(PATIENCE) {
+            match self.lines.recv_timeout(WAIT_TIMEOUT) {
                 Ok(line) if line.contains(what) => return Ok(line),
                 Ok(_) => {}
                 Err(_) => bail!("in vain: {what:?}"),
@@ -107,7 +107,7 @@ fn an_author_sees_each_call_and_a_changed_file_takes_over() -> Result<()> {
     ensure!(hostctl.call(&["version"])? == "1.0.0");
     replace(&artifacts.plugin("tally-keys")?, &plugin)?;
     terminal.wait_for("tally 2.0.0")?;
-    cluster_tests::wait_for("the new version", PATIENCE, || {
+    cluster_tests::wait_for("the new version", WAIT_TIMEOUT, || {
         hostctl
             .call(&["version"])
             .is_ok_and(|version| version == "2.0.0")

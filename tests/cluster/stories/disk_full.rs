@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Result, ensure};
-use cluster_tests::{PATIENCE, skip, wait_for};
+use cluster_tests::{WAIT_TIMEOUT, skip, wait_for};
 
 use crate::support::story;
 
@@ -56,7 +56,7 @@ fn a_full_disk_refuses_writes_serves_reads_and_recovers_by_itself() {
         let mut ballast = File::create(disk.ballast())?;
         let used = usize::try_from(fs_used(&disk.0)?)?;
         ballast.write_all(&vec![1; DISK_BYTES * 19 / 20 - used])?;
-        wait_for("writes are refused", PATIENCE, || {
+        wait_for("writes are refused", WAIT_TIMEOUT, || {
             let answer = hostctl.run(["call", "set", "color", "red"]);
             answer.is_ok_and(|answer| answer.refused(7, "no_space").is_ok())
         })?;
@@ -79,11 +79,11 @@ fn a_full_disk_refuses_writes_serves_reads_and_recovers_by_itself() {
         // The space becomes free when the file is closed.
         drop(ballast);
         std::fs::remove_file(disk.ballast())?;
-        wait_for("writes go on", PATIENCE, || {
+        wait_for("writes go on", WAIT_TIMEOUT, || {
             hostctl.call(&["set", "color", "green"]).is_ok()
         })?;
         ensure!(hostctl.call(&["get", "color"])?.trim() == "green");
-        wait_for("a snapshot is taken", PATIENCE, || {
+        wait_for("a snapshot is taken", WAIT_TIMEOUT, || {
             hostctl.ok(["snapshot", "now"]).is_ok()
         })?;
         cluster.stop()

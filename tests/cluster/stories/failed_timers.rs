@@ -1,14 +1,14 @@
 //! An operator finds timers that have failed, and retries or drops them.
 
 use anyhow::{Result, ensure};
-use cluster_tests::{Cluster, PATIENCE, wait_for};
+use cluster_tests::{Cluster, WAIT_TIMEOUT, wait_for};
 
 use crate::live_plugins::show;
 use crate::support::http::get;
 use crate::support::story_with;
 
 fn wait_until_failed(cluster: &Cluster, count: usize) -> Result<()> {
-    wait_for("the timers have failed", PATIENCE, || {
+    wait_for("the timers have failed", WAIT_TIMEOUT, || {
         let listed = cluster.hostctl().json(&["timer", "list"]);
         listed.is_ok_and(|timers| timers.as_array().is_some_and(|all| all.len() == count))
     })?;
@@ -42,7 +42,7 @@ fn failed_timers_are_shown_retried_and_dropped() {
 
         hostctl.call(&["hostile.put", "gated-seat 7", "open"])?;
         hostctl.ok(["timer", "retry", "hostile", "gated-seat%207"])?;
-        wait_for("the handler has run", PATIENCE, || {
+        wait_for("the handler has run", WAIT_TIMEOUT, || {
             let value = hostctl.call(&["hostile.get", "gated-seat 7"]);
             value.is_ok_and(|value| value.contains("open!"))
         })?;

@@ -3,7 +3,7 @@
 use std::net::UdpSocket;
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Cluster, Launch, PATIENCE};
+use cluster_tests::{Cluster, Launch, WAIT_TIMEOUT};
 
 use crate::support::story;
 
@@ -73,13 +73,13 @@ fn a_node_waits_for_the_member_to_join_through_and_says_so() {
         let address = founder.address();
         cluster_tests::wait_for(
             "its log names the address that it cannot reach",
-            PATIENCE,
+            WAIT_TIMEOUT,
             || node.log_since_start().contains(&address),
         )?;
         ensure!(node.exit_code().is_none(), "it gave up");
         ensure!(node.ready_line().is_none(), "it is ready without a cluster");
         cluster.start(founder)?;
-        cluster.node(2)?.wait_ready(PATIENCE)?;
+        cluster.node(2)?.wait_ready(WAIT_TIMEOUT)?;
         cluster.wait_voters(2)?;
         Ok(())
     });
@@ -106,7 +106,7 @@ fn all_nodes_can_have_the_same_member_to_join_through() {
             })?;
         }
         cluster.wait_voters(3)?;
-        cluster.node(1)?.stop(PATIENCE)?;
+        cluster.node(1)?.stop(WAIT_TIMEOUT)?;
         cluster.restart(1)?;
         cluster.wait_voters(3)?;
         let log = cluster.node(1)?.log_since_start();
@@ -134,7 +134,7 @@ fn form(cluster: &mut Cluster, order: [u64; 3]) -> Result<()> {
     cluster.start(launches[*last as usize - 1].clone())?;
     let mut identities = Vec::new();
     for id in order {
-        let ready = cluster.node(id)?.wait_ready(PATIENCE)?;
+        let ready = cluster.node(id)?.wait_ready(WAIT_TIMEOUT)?;
         identities.push(
             ready
                 .split_once("cluster=")

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Cluster, Launch, PATIENCE};
+use cluster_tests::{Cluster, Launch, WAIT_TIMEOUT};
 use serde_json::Value;
 
 use crate::support::{Load, Resp, reason, story};
@@ -48,7 +48,7 @@ fn a_cluster_is_upgraded_node_by_node_and_then_follows_newer_cluster_versions() 
         let launch = cluster.launch(9)?;
         cluster.start(launch)?;
         let (old, new) = (OLD_VERSION, newest(cluster)?);
-        cluster.node(9)?.stop(PATIENCE)?;
+        cluster.node(9)?.stop(WAIT_TIMEOUT)?;
         cluster.forget(9);
 
         for id in 1..=3 {
@@ -76,7 +76,7 @@ fn a_cluster_is_upgraded_node_by_node_and_then_follows_newer_cluster_versions() 
         load.wait_for_more(100)?;
         for id in 1..=3 {
             ensure!(rules(cluster)? == [old; 3], "{:?}", rules(cluster)?);
-            cluster.node(id)?.stop(PATIENCE)?;
+            cluster.node(id)?.stop(WAIT_TIMEOUT)?;
             load.wait_for_more(100)?;
             cluster.node(id)?.launch.flags.clear();
             cluster.restart(id)?;
@@ -90,7 +90,7 @@ fn a_cluster_is_upgraded_node_by_node_and_then_follows_newer_cluster_versions() 
         }
         let patience = std::time::Instant::now();
         while rules(cluster)? != [new; 3] {
-            ensure!(patience.elapsed() < PATIENCE, "{:?}", rules(cluster)?);
+            ensure!(patience.elapsed() < WAIT_TIMEOUT, "{:?}", rules(cluster)?);
             std::thread::sleep(std::time::Duration::from_millis(50));
         }
         load.wait_for_more(100)?;
@@ -99,11 +99,11 @@ fn a_cluster_is_upgraded_node_by_node_and_then_follows_newer_cluster_versions() 
         ensure!(cluster.hostctl().call(&["kv@1.dbsize"])? == "0");
 
         // A node cannot go back to the old version. Its error says why, and nothing is lost.
-        cluster.node(2)?.stop(PATIENCE)?;
+        cluster.node(2)?.stop(WAIT_TIMEOUT)?;
         as_old(&mut cluster.node(2)?.launch, old);
         let node = cluster.node(2)?;
         node.spawn()?;
-        let code = node.wait_exit(PATIENCE)?;
+        let code = node.wait_exit(WAIT_TIMEOUT)?;
         let log = node.log_since_start();
         let why = reason(&log);
         ensure!(

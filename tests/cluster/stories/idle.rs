@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Cluster, PATIENCE, wait_for};
+use cluster_tests::{Cluster, WAIT_TIMEOUT, wait_for};
 
 use crate::support::story;
 
@@ -35,7 +35,7 @@ fn the_log_of_an_idle_cluster_does_not_grow() {
         let mut before = term()?;
         let begun = Instant::now();
         while !stays()? {
-            ensure!(begun.elapsed() < PATIENCE, "the elections do not end");
+            ensure!(begun.elapsed() < WAIT_TIMEOUT, "the elections do not end");
             let now = term()?;
             ensure!(now > before, "the log grows without a write");
             before = now;
@@ -52,12 +52,16 @@ fn an_expired_key_is_gone_on_every_node() {
         for id in cluster.ids() {
             let hostctl = cluster.hostctl_at(id)?;
             let read = |key: &str| hostctl.ok(["call", "--read", "stale", "get", key]);
-            wait_for(&format!("the key is gone on node {id}"), PATIENCE, || {
-                read("short").is_ok_and(|value| value.is_empty())
-            })?;
-            wait_for(&format!("the other key is on node {id}"), PATIENCE, || {
-                read("long").is_ok_and(|value| value == "v")
-            })?;
+            wait_for(
+                &format!("the key is gone on node {id}"),
+                WAIT_TIMEOUT,
+                || read("short").is_ok_and(|value| value.is_empty()),
+            )?;
+            wait_for(
+                &format!("the other key is on node {id}"),
+                WAIT_TIMEOUT,
+                || read("long").is_ok_and(|value| value == "v"),
+            )?;
         }
         ensure!(cluster.hostctl().call(&["dbsize"])? == "1");
         cluster.compare_digests()?;
@@ -79,7 +83,7 @@ fn a_key_expires_although_all_nodes_were_down_at_its_deadline() {
             cluster.node(id)?.spawn()?;
         }
         cluster.wait_voters(3)?;
-        wait_for("the key is gone", PATIENCE, || {
+        wait_for("the key is gone", WAIT_TIMEOUT, || {
             cluster
                 .hostctl()
                 .call(&["get", "short"])

@@ -6,7 +6,7 @@ use std::fs::{self, File};
 use std::process::{Child, Command};
 
 use anyhow::{Result, ensure};
-use cluster_tests::{Cluster, HostctlOutput, PATIENCE, Tool, free_address, has, wait_for};
+use cluster_tests::{Cluster, HostctlOutput, Tool, WAIT_TIMEOUT, free_address, has, wait_for};
 use serde_json::{Value, json};
 
 use self::redis::{Redis, ask, compare, run};
@@ -109,7 +109,7 @@ fn sum(report: &Value, column: &str) -> usize {
 fn begin_import(cluster: &Cluster, kv: &mut Resp, url: &str) -> Result<Child> {
     let hostctl = cluster.hostctl().timeout("1m");
     let mut import = hostctl.command(["import", url, "-o", "json"]).spawn()?;
-    wait_for("the import writes a large key", PATIENCE, || {
+    wait_for("the import writes a large key", WAIT_TIMEOUT, || {
         let unfinished = kv.ask(&["KEYS", "hostctl-import:*"]);
         unfinished.is_ok_and(|keys| keys.starts_with("[\""))
             || !matches!(import.try_wait(), Ok(None))
@@ -150,7 +150,7 @@ fn every_key_is_imported_once_although_the_leader_is_killed() {
         let report: Value = serde_json::from_slice(&ended.stdout)?;
         assert_eq!(sum(&report, "copied"), keys.len() + 1, "{report}");
         let size = redis.ask(&["DBSIZE"])?;
-        wait_for("kv has as many keys as Redis", PATIENCE, || {
+        wait_for("kv has as many keys as Redis", WAIT_TIMEOUT, || {
             kv.ask(&["DBSIZE"]).is_ok_and(|own| own == size)
         })?;
         for key in &keys {
@@ -445,7 +445,7 @@ fn logins_tls_and_wrong_sources() {
 
         let mut redis = node.connect()?;
         run(&mut redis, "CLUSTER ADDSLOTSRANGE 0 16383")?;
-        wait_for("Redis's cluster is up", PATIENCE, || {
+        wait_for("Redis's cluster is up", WAIT_TIMEOUT, || {
             run(&mut redis, "SET sharded 1").is_ok()
         })?;
         import(cluster, 0, &[&node.url(), "--cluster-node"])?;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::ensure;
-use cluster_tests::{PATIENCE, wait_for};
+use cluster_tests::{WAIT_TIMEOUT, wait_for};
 use hostd_client::{Client, Credentials};
 
 use crate::support::{Load, runtime, story};
@@ -128,7 +128,7 @@ fn a_leader_without_followers_reports_it_and_leads_again_with_one_other() {
             cluster.node(*id)?.kill()?;
         }
         let alone = cluster.hostctl_at(leader)?.timeout("8s");
-        wait_for("no node leads", PATIENCE, || {
+        wait_for("no node leads", WAIT_TIMEOUT, || {
             let status = alone.run(["-o", "json", "status"]);
             status.is_ok_and(|status| {
                 let says = |words| status.stdout.contains(words);

@@ -6,7 +6,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Cluster, PATIENCE, wait_for, wait_for_value};
+use cluster_tests::{Cluster, WAIT_TIMEOUT, wait_for, wait_for_value};
 
 use crate::live_plugins::{file_ok, fixture, show};
 use crate::support::{Load, connect, runtime, story};
@@ -18,7 +18,7 @@ const KEYS: u32 = 100_000;
 const BATCH: u32 = 10_000;
 
 /// Time limit for migrating a million keys on a busy machine.
-const MIGRATION_PATIENCE: Duration = Duration::from_mins(10);
+const MIGRATION_TIMEOUT: Duration = Duration::from_mins(10);
 
 fn keys() -> Result<u32> {
     std::env::var("HOSTD_STORY_KEYS").map_or(Ok(KEYS), |keys| {
@@ -45,7 +45,7 @@ fn begin_upgrade(cluster: &Cluster, name: &str) -> Result<String> {
 
 /// Waits until no migration is under way.
 fn wait_migrated(cluster: &Cluster) -> Result<()> {
-    wait_for("the migration has ended", MIGRATION_PATIENCE, || {
+    wait_for("the migration has ended", MIGRATION_TIMEOUT, || {
         show(cluster, "tally").is_ok_and(|tally| tally["migration"].is_null())
     })?;
     Ok(())
@@ -192,7 +192,7 @@ fn wait_idle(cluster: &Cluster) -> Result<()> {
         let rows = cluster.status().ok()?;
         rows.iter().map(|row| row.last_log).max()
     };
-    wait_for_value("nothing is logged any more", 3 * PATIENCE, || {
+    wait_for_value("nothing is logged any more", 3 * WAIT_TIMEOUT, || {
         let before = last()?;
         std::thread::sleep(Duration::from_millis(500));
         (last()? == before).then_some(())

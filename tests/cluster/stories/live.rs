@@ -4,7 +4,7 @@ use std::io::{BufRead as _, BufReader};
 use std::process::Child;
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Cluster, PATIENCE, Signal, wait_for_value, workspace_root};
+use cluster_tests::{Cluster, Signal, WAIT_TIMEOUT, wait_for_value, workspace_root};
 use hostd_client::{CallError, Client, Credentials, Live, Outcome, Reply};
 use serde_json::Value;
 use tokio::time::timeout;
@@ -13,7 +13,7 @@ use crate::live_plugins::{file_ok, fixture};
 use crate::support::{connect, runtime, story_with};
 
 async fn next(live: &mut Live) -> Result<Result<Outcome, CallError>> {
-    let next = timeout(PATIENCE, live.next()).await;
+    let next = timeout(WAIT_TIMEOUT, live.next()).await;
     next.context("a live query stays silent")
 }
 
@@ -125,7 +125,7 @@ async fn connect_as(cluster: &Cluster, name: &str) -> Result<Client> {
     cluster.hostctl().ok(["pki", "issue", name])?;
     let builder = Client::builder()
         .servers(cluster.addresses())
-        .timeout(PATIENCE);
+        .timeout(WAIT_TIMEOUT);
     let credentials = Credentials::from_dir_client(&cluster.pki(), name)?;
     Ok(builder.credentials(credentials).connect().await?)
 }
@@ -165,7 +165,9 @@ struct Following(Child);
 
 impl Following {
     fn ends_quietly(mut self) -> Result<()> {
-        let status = wait_for_value("the end of hostctl", PATIENCE, || self.0.try_wait().ok()?)?;
+        let status = wait_for_value("the end of hostctl", WAIT_TIMEOUT, || {
+            self.0.try_wait().ok()?
+        })?;
         let said = self
             .0
             .stderr

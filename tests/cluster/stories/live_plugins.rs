@@ -5,7 +5,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Artifacts, Cluster, Hostctl, HostctlOutput, Node, PATIENCE, wait_for};
+use cluster_tests::{Artifacts, Cluster, Hostctl, HostctlOutput, Node, WAIT_TIMEOUT, wait_for};
 use serde_json::Value;
 
 use crate::costly;
@@ -161,7 +161,7 @@ fn kill_the_leader_after_activate_is_asked(
     later: Duration,
 ) -> Result<u64> {
     let leader = cluster.wait_leader()?;
-    wait_for("a version is to be activated", PATIENCE, || {
+    wait_for("a version is to be activated", WAIT_TIMEOUT, || {
         asked_to_activate(cluster) > asked_before
     })?;
     std::thread::sleep(later);
@@ -228,7 +228,7 @@ fn a_state_is_migrated_under_load_although_the_leader_dies() {
         for (version, name) in [("2.0.0", "tally-keys"), ("3.0.0", "tally-steps")] {
             let file = fixture(name)?;
             let upgrade = beside(cluster, &["upgrade", &file.to_string_lossy()]);
-            wait_for("the migration is under way", PATIENCE, || {
+            wait_for("the migration is under way", WAIT_TIMEOUT, || {
                 show(cluster, "tally").is_ok_and(|tally| {
                     !tally["migration"].is_null() || tally["description"]["version"] == version
                 })
@@ -272,7 +272,7 @@ fn a_node_that_joins_by_snapshot_in_the_middle_of_a_migration_has_the_right_code
             cluster.hostctl_at(1)?,
             &["upgrade", &file.to_string_lossy()],
         );
-        cluster.node(2)?.wait_ready(PATIENCE)?;
+        cluster.node(2)?.wait_ready(WAIT_TIMEOUT)?;
         cluster.grow_to(3)?;
         let under_way = !show(cluster, "tally")?["migration"].is_null();
         println!("with three voters the migration is under way: {under_way}");
@@ -317,7 +317,7 @@ fn a_migration_that_traps_keeps_the_old_version_and_gives_the_reason() {
             ensure!(cluster.hostctl().call(&["total", "trap"])? == "5");
         }
         load.stop()?.check(cluster)?;
-        wait_for("what was made is cleared away", PATIENCE, || {
+        wait_for("what was made is cleared away", WAIT_TIMEOUT, || {
             show(cluster, "tally").is_ok_and(|tally| tally["keys"] == KEYS + 1)
         })?;
         cluster.compare_digests()?;

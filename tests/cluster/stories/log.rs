@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use cluster_tests::{Cluster, PATIENCE, Signal, wait_until_idle};
+use cluster_tests::{Cluster, Signal, WAIT_TIMEOUT, wait_until_idle};
 use hostd_client::{Client, Origin, Reply};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -69,7 +69,7 @@ impl Producers {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
-        timeout(2 * PATIENCE, reached)
+        timeout(2 * WAIT_TIMEOUT, reached)
             .await
             .context("nothing is appended any more")
     }
@@ -183,7 +183,7 @@ fn a_follower_gets_every_record_once_and_in_order_over_kills() {
                     let first = follower.next().await?;
                     let (offset, mut told) = (first.offset, first.records);
                     while told.last().is_none_or(|last| last != b"last") {
-                        let records = timeout(2 * PATIENCE, follower.next()).await??;
+                        let records = timeout(2 * WAIT_TIMEOUT, follower.next()).await??;
                         ensure!(records.offset == offset + told.len() as u64);
                         told.extend(records.records);
                     }
@@ -235,7 +235,7 @@ fn a_group_with_several_consumers_has_each_result_once_over_a_kill() {
                 }
                 anyhow::Ok(())
             };
-            timeout(2 * PATIENCE, done)
+            timeout(2 * WAIT_TIMEOUT, done)
                 .await
                 .context("the group makes no progress")??;
             stop.store(true, Ordering::Relaxed);

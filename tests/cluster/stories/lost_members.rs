@@ -3,7 +3,7 @@
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Cluster, HostctlOutput, PATIENCE, Proxy, wait_for, wait_for_value};
+use cluster_tests::{Cluster, HostctlOutput, Proxy, WAIT_TIMEOUT, wait_for, wait_for_value};
 
 use crate::support::{Load, Resp, copy_directory, story};
 
@@ -47,14 +47,15 @@ fn a_founder_that_lost_its_disk_returns_over_a_slow_link_under_load() {
         node.spawn()?;
         // The first part of the log has old values, so the node must answer no reads until it is a member again.
         let listen = node.launch.listen.to_string();
-        let mut client = wait_for_value("it listens", PATIENCE, || Resp::connect(&listen).ok())?;
+        let mut client =
+            wait_for_value("it listens", WAIT_TIMEOUT, || Resp::connect(&listen).ok())?;
         let value = client.ask(&["GET", "alone"])?;
         ensure!(
             value.contains("not a member") || value.contains(ENTRIES_ALONE),
             "it says {value}"
         );
         load.wait_for_more(300)?;
-        cluster.node(1)?.wait_ready(PATIENCE)?;
+        cluster.node(1)?.wait_ready(WAIT_TIMEOUT)?;
         cluster.wait_voters(3)?;
         ensure!(self::term(cluster)? == term, "another leader was elected");
         // The following check writes much data.
@@ -109,7 +110,7 @@ fn recover_cluster_makes_a_new_cluster_that_refuses_old_members() {
         std::fs::remove_dir_all(node.launch.directory())?;
         cluster.node(2)?.kill()?;
         let survivor = cluster.hostctl_at(3)?.timeout("8s");
-        wait_for("its errors name the way out", PATIENCE, || {
+        wait_for("its errors name the way out", WAIT_TIMEOUT, || {
             let refused = survivor.run(["call", "get", "k"]);
             refused.is_ok_and(|refused| {
                 refused.code == Some(7) && refused.stderr.contains("hostd recover-cluster")
@@ -129,7 +130,9 @@ fn recover_cluster_makes_a_new_cluster_that_refuses_old_members() {
         node.launch.join = vec![third];
         node.spawn()?;
         let first = cluster.address(1)?;
-        let mut client = wait_for_value("node 1 listens", PATIENCE, || Resp::connect(&first).ok())?;
+        let mut client = wait_for_value("node 1 listens", WAIT_TIMEOUT, || {
+            Resp::connect(&first).ok()
+        })?;
         for command in [&["GET", "k"][..], &["SET", "k", "v"]] {
             let refused = client.ask(command)?;
             ensure!(refused.contains("not a member"), "it says {refused}");
@@ -146,7 +149,9 @@ fn recover_cluster_makes_a_new_cluster_that_refuses_old_members() {
         cluster.node(3)?.kill()?;
         cluster.node(2)?.spawn()?;
         let address = cluster.address(2)?;
-        wait_for_value("node 2 listens", PATIENCE, || Resp::connect(&address).ok())?;
+        wait_for_value("node 2 listens", WAIT_TIMEOUT, || {
+            Resp::connect(&address).ok()
+        })?;
         let reached = recover_cluster(cluster, 3, &["--yes"])?;
         ensure!(
             reached.code == Some(1) && reached.stderr.contains("node 2 answers"),
@@ -176,7 +181,7 @@ fn recover_cluster_makes_a_new_cluster_that_refuses_old_members() {
                 // A node must refuse to start if it is to join another cluster than its own.
                 node.launch.join.clear();
                 node.spawn()?;
-                node.wait_ready(PATIENCE)?
+                node.wait_ready(WAIT_TIMEOUT)?
             };
             ensure!(identity(&line) != identity(&old), "{line}");
             let hostctl = cluster.hostctl_at(id)?;
@@ -202,8 +207,9 @@ fn recover_cluster_makes_a_new_cluster_that_refuses_old_members() {
         node.spawn()?;
         cluster.hostctl_at(3)?.call(&["set", "k", "newer"])?;
         // Connects directly, because the client library would continue with node 3, which the old member names.
-        let mut client =
-            wait_for_value("node 2 listens", PATIENCE, || Resp::connect(&address).ok())?;
+        let mut client = wait_for_value("node 2 listens", WAIT_TIMEOUT, || {
+            Resp::connect(&address).ok()
+        })?;
         let refused = client.ask(&["GET", "k"])?;
         ensure!(refused.contains("CLUSTERDOWN"), "it says {refused}");
         ensure!(cluster.status_at(3)?.len() == 1);
@@ -226,7 +232,7 @@ fn an_old_copy_of_the_founders_directory_stops_without_harm() {
     story(1, |cluster| {
         cluster.hostctl().call(&["set", "k", "old"])?;
         let node = cluster.node(1)?;
-        node.stop(PATIENCE)?;
+        node.stop(WAIT_TIMEOUT)?;
         let directory = node.launch.directory();
         let copy = directory.with_extension("copy");
         copy_directory(&directory, &copy)?;
@@ -247,7 +253,7 @@ fn an_old_copy_of_the_founders_directory_stops_without_harm() {
         cluster.node(2)?.spawn()?;
         cluster.restart(3)?;
         let node = cluster.node(1)?;
-        let code = node.wait_exit(PATIENCE)?;
+        let code = node.wait_exit(WAIT_TIMEOUT)?;
         let log = node.log_since_start();
         ensure!(
             code == Some(1) && log.contains("--recover"),

@@ -2,7 +2,7 @@
 //! nodes fail.
 //!
 //! Each story starts its own cluster on free loopback ports and removes everything at the end.
-//! Stories wait for conditions, and not for fixed times. [`cluster_tests::PATIENCE`] is the limit.
+//! Stories wait for conditions, and not for fixed times. [`cluster_tests::WAIT_TIMEOUT`] is the limit.
 
 #![forbid(unsafe_code)]
 

@@ -3,7 +3,7 @@
 use std::net::UdpSocket;
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Cluster, PATIENCE, Row, wait_for};
+use cluster_tests::{Cluster, Row, WAIT_TIMEOUT, wait_for};
 
 use crate::support::{Load, Resp, story};
 
@@ -101,11 +101,11 @@ fn a_demoted_voter_stays_a_learner_until_it_is_promoted() {
             row(cluster, 4)?.role == "learner",
             "it became a voter by itself"
         );
-        cluster.node(4)?.stop(PATIENCE)?;
+        cluster.node(4)?.stop(WAIT_TIMEOUT)?;
         cluster.restart(4)?;
         wait_role(cluster, 4, "learner")?;
         // Refused until the learner has caught up.
-        wait_for("it is promoted", PATIENCE, || {
+        wait_for("it is promoted", WAIT_TIMEOUT, || {
             let promoted = hostctl.run(["member", "promote", "4"]);
             promoted.is_ok_and(|answer| answer.code == Some(0))
         })?;
@@ -147,7 +147,7 @@ fn a_learner_that_lags_is_not_promoted() {
             .run(["member", "promote", "4"])?
             .refused(3, "invalid_argument")?;
         cluster.restart(4)?;
-        wait_for("it can be promoted", PATIENCE, || {
+        wait_for("it can be promoted", WAIT_TIMEOUT, || {
             hostctl.ok(["member", "promote", "4"]).is_ok()
         })?;
         cluster.wait_voters(4)?;
@@ -162,14 +162,14 @@ fn leadership_is_transferred_under_load() {
         let target = cluster.follower()?;
         let hostctl = cluster.hostctl();
         // On a busy machine, there may be another election in between.
-        wait_for("the one that was named leads", PATIENCE, || {
+        wait_for("the one that was named leads", WAIT_TIMEOUT, || {
             let moved = hostctl
                 .ok(["member", "transfer", &target.to_string()])
                 .is_ok();
             moved && cluster.wait_leader().is_ok_and(|leader| leader == target)
         })?;
         load.wait_for_more(100)?;
-        wait_for("another one leads", PATIENCE, || {
+        wait_for("another one leads", WAIT_TIMEOUT, || {
             let before = cluster.wait_leader().ok();
             let moved = hostctl.ok(["member", "transfer"]).is_ok();
             moved && cluster.wait_leader().ok() != before

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{PATIENCE, wait_for, workspace_root};
+use cluster_tests::{WAIT_TIMEOUT, wait_for, workspace_root};
 
 use crate::support::http::get;
 use crate::support::story;
@@ -53,7 +53,7 @@ fn asked(text: &str) -> BTreeSet<&str> {
 fn every_metric_is_documented_and_alerts_use_only_these() {
     story(3, |cluster| {
         let address = cluster.address(1)?;
-        wait_for("the leader has compared the clocks", PATIENCE, || {
+        wait_for("the leader has compared the clocks", WAIT_TIMEOUT, || {
             exported(&address)
                 .is_ok_and(|found| found.contains_key("hostd_clock_difference_seconds"))
         })?;

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Cluster, PATIENCE, Tool, has, skip};
+use cluster_tests::{Cluster, Tool, WAIT_TIMEOUT, has, skip};
 
 use crate::support::{Resp, story};
 
@@ -77,7 +77,7 @@ fn killed_and_whole(cluster: &mut Cluster) -> Result<()> {
     let node = cluster.node(1)?;
     node.launch.through.clear();
     node.spawn()?;
-    node.wait_ready(PATIENCE)?;
+    node.wait_ready(WAIT_TIMEOUT)?;
     let mut client = Resp::to(cluster, 1)?;
     let size = client.ask(&["dbsize"])?;
     ensure!(size == format!(":{WRITES}"), "{size} of {WRITES} are there");

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::path::Path;
 
 use anyhow::{Result, ensure};
-use cluster_tests::{Cluster, PATIENCE, wait_for};
+use cluster_tests::{Cluster, WAIT_TIMEOUT, wait_for};
 use ruzstd::decoding::StreamingDecoder;
 
 use crate::support::{Resp, story_with};
@@ -28,7 +28,7 @@ fn start_on_data_of(cluster: &mut Cluster, commit: &str, port: u16) -> Result<()
 fn upgrade_kv(cluster: &Cluster) -> Result<()> {
     let kv = cluster.artifacts.plugin("kv")?.display().to_string();
     let hostctl = cluster.hostctl().timeout("2m");
-    wait_for("kv is upgraded", PATIENCE, || {
+    wait_for("kv is upgraded", WAIT_TIMEOUT, || {
         hostctl.ok(["plugin", "upgrade", &kv]).is_ok()
     })?;
     Ok(())

@@ -1,7 +1,7 @@
 //! `--open-reads`: a node answers reads from its own data, even without the others, after it has caught up once.
 
 use anyhow::{Result, ensure};
-use cluster_tests::{PATIENCE, wait_for};
+use cluster_tests::{WAIT_TIMEOUT, wait_for};
 
 use crate::support::{Resp, story};
 
@@ -29,7 +29,7 @@ fn a_follower_answers_alone_once_it_has_caught_up() {
         for id in [1, 2] {
             cluster.node(id)?.kill()?;
         }
-        wait_for("writes find no leader", PATIENCE, || {
+        wait_for("writes find no leader", WAIT_TIMEOUT, || {
             let answer = third.run(["call", "set", "greeting", "lost"]);
             answer.is_ok_and(|answer| answer.code == Some(7))
         })?;
@@ -43,8 +43,8 @@ fn a_follower_answers_alone_once_it_has_caught_up() {
         for id in [1, 2] {
             cluster.restart(id)?;
         }
-        cluster.node(3)?.wait_ready(PATIENCE)?;
-        wait_for("the read is answered again", PATIENCE, || {
+        cluster.node(3)?.wait_ready(WAIT_TIMEOUT)?;
+        wait_for("the read is answered again", WAIT_TIMEOUT, || {
             third
                 .call(&["get", "greeting"])
                 .is_ok_and(|value| value == "hello")
@@ -59,7 +59,7 @@ fn wait_for_refusal(cluster: &cluster_tests::Cluster) -> Result<String> {
     let mut said = String::new();
     wait_for(
         "a read is refused because there is no leader",
-        PATIENCE,
+        WAIT_TIMEOUT,
         || {
             let Ok(answer) = third.run(["call", "get", "greeting"]) else {
                 return false;

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 use anyhow::{Result, ensure};
-use cluster_tests::{PATIENCE, wait_for};
+use cluster_tests::{WAIT_TIMEOUT, wait_for};
 
 use crate::support::{Resp, story_with};
 
@@ -52,7 +52,7 @@ fn fill(addresses: &[String], writer: usize, added: &AtomicUsize) -> Result<()> 
     let mut node = writer;
     for thing in 0..THINGS {
         let thing = format!("{writer}.{thing}");
-        wait_for(&format!("{thing} is in the cart"), 2 * PATIENCE, || {
+        wait_for(&format!("{thing} is in the cart"), 2 * WAIT_TIMEOUT, || {
             let put = Resp::connect(&addresses[node % addresses.len()])
                 .and_then(|mut node| Cart::look(&mut node)?.add(&mut node, &thing));
             node += usize::from(put.is_err());
@@ -82,7 +82,7 @@ fn no_update_is_lost_over_a_kill_and_by_a_disconnected_client() {
             let reach = |part: usize| {
                 let what = format!("{part} thirds are in the cart");
                 let reached = || added.load(Ordering::Relaxed) >= part * WRITERS * THINGS / 3;
-                wait_for(&what, 2 * PATIENCE, reached)
+                wait_for(&what, 2 * WAIT_TIMEOUT, reached)
             };
             reach(1)?;
             let leader = cluster.wait_leader()?;
@@ -120,7 +120,7 @@ fn no_update_is_lost_over_a_kill_and_by_a_disconnected_client() {
         for id in cluster.ids() {
             let hostctl = cluster.hostctl_at(id)?;
             let own = || hostctl.ok(["call", "--read", "stale", "values", "cart"]);
-            wait_for(&format!("node {id} has the same"), PATIENCE, || {
+            wait_for(&format!("node {id} has the same"), WAIT_TIMEOUT, || {
                 own().is_ok_and(|own| own == values)
             })?;
         }

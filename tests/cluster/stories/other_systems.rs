@@ -5,7 +5,7 @@ use std::fs;
 use std::net::SocketAddr;
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Cluster, PATIENCE, Tool, has, wait_for_value, workspace_root};
+use cluster_tests::{Cluster, Tool, WAIT_TIMEOUT, has, wait_for_value, workspace_root};
 
 use crate::support::{Resp, story_with};
 
@@ -60,7 +60,7 @@ fn check_sockets(process: u32, address: SocketAddr) -> Result<()> {
     let loopback = format!("{:08X}:", u32::from_ne_bytes([127, 0, 0, 1]));
     let port = format!(":{:04X}", address.port());
     // The kernel can skip a line while other sockets come and go.
-    let found = wait_for_value("both listeners are listed", PATIENCE, || {
+    let found = wait_for_value("both listeners are listed", WAIT_TIMEOUT, || {
         let found = sockets(process).ok()?;
         let listens = |wanted| {
             let mut all = found.iter();
@@ -77,7 +77,7 @@ fn check_sockets(process: u32, address: SocketAddr) -> Result<()> {
 fn take_tickets(cluster: &Cluster, nodes: &[u64]) -> Result<Vec<u64>> {
     let take = |&id: &u64| {
         let mut client = Resp::to(cluster, id)?;
-        wait_for_value(&format!("a ticket of node {id}"), PATIENCE, || {
+        wait_for_value(&format!("a ticket of node {id}"), WAIT_TIMEOUT, || {
             let reply = client.ask(&["TICKET"]).ok()?;
             reply.strip_prefix(':')?.parse().ok()
         })

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use anyhow::{Result, ensure};
 use cluster_tests::{
-    Cluster, Hostctl, Launch, Namespaces, PATIENCE, Proxy, Tool, has, skip, wait_for,
+    Cluster, Hostctl, Launch, Namespaces, Proxy, Tool, WAIT_TIMEOUT, has, skip, wait_for,
 };
 
 use crate::support::story;
@@ -59,7 +59,7 @@ fn tell(cluster: &mut Cluster, network: &mut impl Network) -> Result<()> {
     let alone = network.beside(cluster, cut_off)?.timeout("8s");
     // While its lease lasts, no other node can lead, and its values are right. After that it may neither answer
     // linearizable reads nor acknowledge a write, even if it still believes that it leads.
-    wait_for("the leader's lease has ended", PATIENCE, || {
+    wait_for("the leader's lease has ended", WAIT_TIMEOUT, || {
         let read = alone.run(["call", "get", "k"]);
         read.is_ok_and(|read| read.refused(7, "no_quorum").is_ok())
     })?;
@@ -67,7 +67,7 @@ fn tell(cluster: &mut Cluster, network: &mut impl Network) -> Result<()> {
         .run(["call", "set", "k", "lost"])?
         .refused(7, "no_quorum")?;
 
-    wait_for("the majority has a leader", PATIENCE, || {
+    wait_for("the majority has a leader", WAIT_TIMEOUT, || {
         leader_known_to(cluster, &majority).is_some_and(|leader| majority.contains(&leader))
     })?;
     for (round, &id) in majority.iter().enumerate() {
@@ -179,7 +179,7 @@ fn a_removed_node_does_not_report_that_it_is_healthy() {
         let removed = cluster.follower()?;
         let id = removed.to_string();
         cluster.hostctl().ok(["member", "remove", &id])?;
-        wait_for("it says that it is not well", PATIENCE, || {
+        wait_for("it says that it is not well", WAIT_TIMEOUT, || {
             let rows = cluster.status_at(removed).unwrap_or_default();
             let own = rows.iter().find(|row| row.id == removed);
             own.is_some_and(|row| row.health != "ok" && row.role == "unknown")

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::PATIENCE;
+use cluster_tests::WAIT_TIMEOUT;
 use hostd_client::{Client, Reply};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -73,7 +73,7 @@ fn no_two_holders_have_the_same_token_although_the_leader_dies() {
                 }
                 anyhow::Ok(())
             };
-            timeout(2 * PATIENCE, half)
+            timeout(2 * WAIT_TIMEOUT, half)
                 .await
                 .context("no client gets the lock any more")??;
             let leader = cluster.wait_leader()?;

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
-use cluster_tests::{Cluster, PATIENCE};
+use cluster_tests::{Cluster, WAIT_TIMEOUT};
 use hostd_protocol::Command;
 
 use crate::support::{Load, make_wrong, reason, story};
@@ -18,7 +18,7 @@ fn start_with_recover(cluster: &mut Cluster, id: u64) -> Result<String> {
     let node = cluster.node(id)?;
     node.launch.flags = vec!["--recover".into()];
     node.spawn()?;
-    node.wait_ready(PATIENCE)?;
+    node.wait_ready(WAIT_TIMEOUT)?;
     Ok(node.log_since_start())
 }
 
@@ -37,7 +37,7 @@ fn recover(cluster: &mut Cluster, id: u64) -> Result<()> {
     // It does not need the flag any more, and keeps its number.
     let node = cluster.node(id)?;
     node.launch.flags.clear();
-    node.stop(PATIENCE)?;
+    node.stop(WAIT_TIMEOUT)?;
     cluster.restart(id)?;
     cluster.wait_voters(3)?;
     Ok(())
@@ -52,7 +52,7 @@ fn ruin(path: &Path) -> Result<()> {
 fn ensure_refused_without_the_flag(cluster: &mut Cluster, id: u64) -> Result<()> {
     let node = cluster.node(id)?;
     node.spawn()?;
-    let code = node.wait_exit(PATIENCE)?;
+    let code = node.wait_exit(WAIT_TIMEOUT)?;
     let log = node.log_since_start();
     ensure!(code == Some(1), "it ended with {code:?}: {log}");
     let why = reason(&log);
@@ -107,7 +107,7 @@ fn a_removed_node_can_return() {
     story(3, |cluster| {
         cluster.hostctl().ok(["member", "remove", "3"])?;
         cluster.wait_voters(2)?;
-        cluster.node(3)?.stop(PATIENCE)?;
+        cluster.node(3)?.stop(WAIT_TIMEOUT)?;
         recover(cluster, 3)
     });
 }
@@ -117,7 +117,7 @@ fn good_data_is_not_replaced() {
     story(3, |cluster| {
         cluster.hostctl().call(&["set", "k", "v"])?;
         for id in cluster.ids() {
-            cluster.node(id)?.stop(PATIENCE)?;
+            cluster.node(id)?.stop(WAIT_TIMEOUT)?;
             let log = start_with_recover(cluster, id)?;
             ensure!(log.contains("nothing is set aside"), "{log}");
             ensure!(!aside(cluster, id, 1)?.exists());
@@ -134,14 +134,14 @@ fn the_only_voter_keeps_its_data() {
         cluster.hostctl().call(&["set", "k", "v"])?;
         cluster.make_checkpoint_due()?;
         let node = cluster.node(1)?;
-        node.stop(PATIENCE)?;
+        node.stop(WAIT_TIMEOUT)?;
         let state = node.launch.directory().join("state.redb");
         let whole = std::fs::read(&state)?;
         ruin(&state)?;
         let node = cluster.node(1)?;
         node.launch.flags = vec!["--recover".into()];
         node.spawn()?;
-        let code = node.wait_exit(PATIENCE)?;
+        let code = node.wait_exit(WAIT_TIMEOUT)?;
         let log = node.log_since_start();
         ensure!(code == Some(1), "it ended with {code:?}: {log}");
         ensure!(reason(&log).contains("only voter"), "{log}");
@@ -184,7 +184,7 @@ fn a_node_whose_state_is_wrong_is_found_and_recovers_under_load() {
         let answer = cluster.hostctl_directly_at(wrong)?.call(&["get", "k"])?;
         ensure!(answer == "v7", "it says {answer}");
 
-        cluster.node(wrong)?.stop(PATIENCE)?;
+        cluster.node(wrong)?.stop(WAIT_TIMEOUT)?;
         recover(cluster, wrong)?;
         load.wait_for_more(100)?;
         let record = load.stop()?;

@@ -3,7 +3,7 @@
 use std::thread;
 
 use anyhow::{Result, ensure};
-use cluster_tests::{Cluster, PATIENCE, wait_for};
+use cluster_tests::{Cluster, WAIT_TIMEOUT, wait_for};
 
 use crate::support::{Resp, command, story};
 
@@ -70,7 +70,7 @@ fn a_user_sees_and_closes_only_its_own_connections() {
         let id = id_of(&mut worker)?;
         is(&mut worker, "CLIENT SETNAME worker", "+OK")?;
         worker.send(command(&["BLPOP", "jobs", "0"]))?;
-        wait_for("the worker is listed as waiting", PATIENCE, || {
+        wait_for("the worker is listed as waiting", WAIT_TIMEOUT, || {
             let line = ada.ask(&["CLIENT", "LIST", "ID", &id]).unwrap_or_default();
             let fields = [" name=worker ", " flags=b ", " cmd=blpop ", " user=ada "];
             fields.iter().all(|field| line.contains(field))
@@ -157,7 +157,7 @@ fn a_cache_is_told_once_of_each_key_that_it_has_read() {
         }
         next_is(&mut cache, DROP_ALL)?;
         drop((choosy, wary));
-        wait_for("no key is tracked", PATIENCE, || {
+        wait_for("no key is tracked", WAIT_TIMEOUT, || {
             let info = writer.ask(&["INFO", "stats"]).unwrap_or_default();
             info.contains("tracking_total_keys:0")
         })?;

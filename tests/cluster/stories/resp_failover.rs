@@ -5,7 +5,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, ensure};
-use cluster_tests::{Cluster, PATIENCE, Signal, wait_for};
+use cluster_tests::{Cluster, Signal, WAIT_TIMEOUT, wait_for};
 
 use crate::support::{Resp, story};
 
@@ -69,7 +69,7 @@ fn while_counting(
         let go_on = || {
             for (rounds, counter) in rounds.iter().zip(&counters) {
                 let enough = rounds.load(Ordering::Relaxed) + 10;
-                wait_for("more rounds", PATIENCE, || {
+                wait_for("more rounds", WAIT_TIMEOUT, || {
                     rounds.load(Ordering::Relaxed) >= enough || counter.is_finished()
                 })?;
             }

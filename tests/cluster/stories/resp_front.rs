@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use cluster_tests::{Cluster, PATIENCE, wait_for};
+use cluster_tests::{Cluster, WAIT_TIMEOUT, wait_for};
 
 use crate::shares::{PLACES, start_with_few_files};
 use crate::support::{Resp, command, http, story, story_with};
@@ -13,7 +13,7 @@ use crate::support::{Resp, command, http, story, story_with};
 /// Starts node 1 again with more flags.
 fn with_flags(cluster: &mut Cluster, flags: &[&str]) -> Result<()> {
     let mut launch = cluster.node(1)?.launch.clone();
-    cluster.node(1)?.stop(PATIENCE)?;
+    cluster.node(1)?.stop(WAIT_TIMEOUT)?;
     launch.flags = flags.iter().map(ToString::to_string).collect();
     cluster.start(launch)?;
     Ok(())
@@ -90,10 +90,14 @@ fn wrong_requests_and_slow_monitors_disturb_no_client() {
         }
         let grown = cluster.node(1)?.peak_memory_kib()? - before;
         ensure!(grown < 200 << 10, "{grown} KiB more");
-        wait_for("the monitor that does not read is cut", PATIENCE, || {
-            let log = cluster.node(1).map(|node| node.log_since_start());
-            log.is_ok_and(|log| log.contains("it reads the output of MONITOR too slowly"))
-        })?;
+        wait_for(
+            "the monitor that does not read is cut",
+            WAIT_TIMEOUT,
+            || {
+                let log = cluster.node(1).map(|node| node.log_since_start());
+                log.is_ok_and(|log| log.contains("it reads the output of MONITOR too slowly"))
+            },
+        )?;
         ensure!(watched.ask(&["PING"])? == "+PONG");
         Ok(())
     });
@@ -136,7 +140,7 @@ fn monitor_shows_commands_and_no_passwords() {
         let hostctl = cluster.hostctl();
         hostctl.ok(["policy", "allow", "admin", "admin"])?;
         hostctl.ok(["policy", "allow", "default", "write", "/"])?;
-        wait_for("the monitor is cut", PATIENCE, || {
+        wait_for("the monitor is cut", WAIT_TIMEOUT, || {
             let _ = client.ask(&["set", "k", "hush"]);
             monitor.is_ended().unwrap_or(true)
         })?;
@@ -273,7 +277,7 @@ fn redirect() {
             .collect();
         for (id, flag) in others.iter().zip(["--redirect", "--try-errors"]) {
             let mut launch = cluster.node(*id)?.launch.clone();
-            cluster.node(*id)?.stop(PATIENCE)?;
+            cluster.node(*id)?.stop(WAIT_TIMEOUT)?;
             launch.flags = vec![flag.into()];
             cluster.start(launch)?;
         }
@@ -282,7 +286,7 @@ fn redirect() {
         let mut moved = Resp::to(cluster, others[0])?;
         let mut tried = Resp::to(cluster, others[1])?;
         let hostctl = cluster.hostctl();
-        wait_for("both know the leader", PATIENCE, || {
+        wait_for("both know the leader", WAIT_TIMEOUT, || {
             // On a busy machine there may have been an election.
             if cluster.wait_leader().ok() != Some(leader) {
                 let _ = hostctl.run(["member", "transfer", &leader.to_string()]);
@@ -306,7 +310,7 @@ fn redirect() {
         // Without a majority there is no leader to redirect to.
         cluster.node(leader)?.kill()?;
         cluster.node(others[1])?.kill()?;
-        wait_for("it knows no leader", PATIENCE, || {
+        wait_for("it knows no leader", WAIT_TIMEOUT, || {
             moved
                 .ask(&["set", "k", "v"])
                 .is_ok_and(|answer| answer.starts_with("-CLUSTERDOWN"))
@@ -452,7 +456,7 @@ fn hostile_clients_use_bounded_memory_and_delay_no_others() {
         }
         // Operators use another protocol, and new clients replace silent ones.
         ensure!(cluster.hostctl().call(&["get", "n"])? == "199");
-        wait_for("others get in", PATIENCE, || {
+        wait_for("others get in", WAIT_TIMEOUT, || {
             let answer = Resp::to(cluster, 1).and_then(|mut new| new.ask(&["PING"]));
             answer.is_ok_and(|answer| answer == "+PONG")
         })?;

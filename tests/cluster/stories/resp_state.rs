@@ -1,7 +1,7 @@
 //! Snapshots and expiring keys over the Redis protocol.
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{PATIENCE, wait_for};
+use cluster_tests::{WAIT_TIMEOUT, wait_for};
 
 use crate::support::{Resp, story};
 
@@ -71,7 +71,7 @@ fn expiry() {
         ensure!(clients[0].ask(&["set", "k", "v", "EX", "1"])? == "+OK");
         ensure!(clients[1].ask(&["set", "stays", "v"])? == "+OK");
         for client in &mut clients {
-            wait_for("the key is gone", PATIENCE, || {
+            wait_for("the key is gone", WAIT_TIMEOUT, || {
                 client
                     .ask(&["get", "k"])
                     .is_ok_and(|answer| answer == "nil")
@@ -79,7 +79,7 @@ fn expiry() {
             ensure!(client.ask(&["get", "stays"])? == "\"v\"");
         }
         // One log entry removes it on every node.
-        wait_for("its rows are gone", PATIENCE, || {
+        wait_for("its rows are gone", WAIT_TIMEOUT, || {
             clients[2]
                 .ask(&["dbsize"])
                 .is_ok_and(|answer| answer == ":1")

@@ -3,7 +3,7 @@
 use std::thread;
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Cluster, PATIENCE, wait_for};
+use cluster_tests::{Cluster, WAIT_TIMEOUT, wait_for};
 use serde_json::Value;
 
 use crate::support::{Resp, command, story};
@@ -189,7 +189,7 @@ fn a_message_published_at_one_node_arrives_at_all() {
         publisher.send(command(&binary))?;
         next_is(&mut publisher, "-ERR the name of a channel must be UTF-8")?;
         drop(both);
-        wait_for("closed connections are not counted", PATIENCE, || {
+        wait_for("closed connections are not counted", WAIT_TIMEOUT, || {
             let answer = publisher.ask(&["PUBLISH", "news", "x"]);
             answer.is_ok_and(|answer| answer == ":2")
         })?;
@@ -350,7 +350,7 @@ fn slow_subscribers_are_disconnected_and_others_are_served() {
         ensure!(late.is_ended()?);
         wait_for(
             "a subscriber that never reads is disconnected",
-            3 * PATIENCE,
+            3 * WAIT_TIMEOUT,
             || {
                 publisher
                     .ask(&["PUBLISH", "much", "x"])
@@ -378,7 +378,7 @@ fn a_subscription_needs_a_rule() {
         let rule = ["alice", "read", "/app"];
         hostctl.ok(["policy", "allow", rule[0], rule[1], rule[2]])?;
         let mut client = Resp::to(cluster, one)?;
-        wait_for("alice is known here", PATIENCE, || {
+        wait_for("alice is known here", WAIT_TIMEOUT, || {
             client
                 .ask(&["AUTH", "alice", secret.trim()])
                 .is_ok_and(|answer| answer == "+OK")

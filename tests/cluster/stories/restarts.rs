@@ -5,7 +5,7 @@ use std::os::unix::net::UnixDatagram;
 use std::time::Duration;
 
 use anyhow::ensure;
-use cluster_tests::{PATIENCE, Signal, wait_for};
+use cluster_tests::{Signal, WAIT_TIMEOUT, wait_for};
 
 use crate::support::{Load, story};
 
@@ -15,7 +15,7 @@ fn a_rolling_restart_under_load_is_not_noticed() {
         let load = Load::start(cluster)?;
         for id in cluster.ids() {
             load.wait_for_more(200)?;
-            cluster.node(id)?.stop(PATIENCE)?;
+            cluster.node(id)?.stop(WAIT_TIMEOUT)?;
             load.wait_for_more(100)?;
             cluster.restart(id)?;
             cluster.wait_voters(3)?;
@@ -33,7 +33,7 @@ fn sigterm_hands_leadership_over_first() {
         load.wait_for_more(200)?;
         let leader = cluster.wait_leader()?;
         let other = cluster.follower()?;
-        cluster.node(leader)?.stop(PATIENCE)?;
+        cluster.node(leader)?.stop(WAIT_TIMEOUT)?;
         // Checked at once. If the leader had just ended, the others would still name it for a
         // while.
         let rows = cluster.status_at(other)?;
@@ -54,7 +54,7 @@ fn sigterm_hands_leadership_over_first() {
 fn sigint_stops_a_node_too() {
     story(1, |cluster| {
         cluster.node(1)?.signal(Signal::Int)?;
-        let code = cluster.node(1)?.wait_exit(PATIENCE)?;
+        let code = cluster.node(1)?.wait_exit(WAIT_TIMEOUT)?;
         ensure!(code == Some(0), "SIGINT ended it with {code:?}");
         Ok(())
     });
@@ -67,11 +67,11 @@ fn a_node_that_still_waits_to_join_stops_in_order() {
         let silent = UdpSocket::bind("127.0.0.1:0")?;
         launch.join = vec![silent.local_addr()?.to_string()];
         let node = cluster.spawn(launch)?;
-        wait_for("it says that it waits", PATIENCE, || {
+        wait_for("it says that it waits", WAIT_TIMEOUT, || {
             node.log_since_start().contains("still waiting")
         })?;
         node.signal(Signal::Term)?;
-        let code = node.wait_exit(PATIENCE)?;
+        let code = node.wait_exit(WAIT_TIMEOUT)?;
         ensure!(code == Some(0), "SIGTERM ended it with {code:?}");
         Ok(())
     });
@@ -89,7 +89,7 @@ fn a_leader_that_was_frozen_gives_out_no_ticket_twice() {
             .into_iter()
             .filter(|id| *id != leader)
             .collect();
-        wait_for("another leader", PATIENCE, || {
+        wait_for("another leader", WAIT_TIMEOUT, || {
             let leads = |row: &cluster_tests::Row| row.leader && row.id != leader;
             others.iter().any(|&id| {
                 cluster
@@ -126,7 +126,7 @@ fn after_a_restart_of_all_nodes_the_cluster_has_all_data() {
 
 /// The cluster's identity in the ready line of node 1.
 fn ready_cluster(cluster: &mut cluster_tests::Cluster) -> anyhow::Result<String> {
-    let line = cluster.node(1)?.wait_ready(PATIENCE)?;
+    let line = cluster.node(1)?.wait_ready(WAIT_TIMEOUT)?;
     let identity = line
         .split_once(" cluster=")
         .map(|(_, identity)| identity.to_owned());
@@ -139,12 +139,12 @@ fn a_node_is_ready_once_it_reaches_a_majority() {
         cluster.stop()?;
         let node = cluster.node(1)?;
         node.spawn()?;
-        wait_for("it says what it waits for", PATIENCE, || {
+        wait_for("it says what it waits for", WAIT_TIMEOUT, || {
             node.log_since_start().contains("not ready yet")
         })?;
         ensure!(node.ready_line().is_none(), "it cannot serve");
         cluster.restart(2)?;
-        cluster.node(1)?.wait_ready(PATIENCE)?;
+        cluster.node(1)?.wait_ready(WAIT_TIMEOUT)?;
         cluster.hostctl_at(1)?.call(&["ticket"])?;
         Ok(())
     });
@@ -155,7 +155,7 @@ fn a_node_reports_to_systemd_when_it_is_ready_and_when_it_stops() {
     story(0, |cluster| {
         let path = cluster.directory().join("notify");
         let socket = UnixDatagram::bind(&path)?;
-        socket.set_read_timeout(Some(PATIENCE))?;
+        socket.set_read_timeout(Some(WAIT_TIMEOUT))?;
         let wait_for_message = |wanted: &str| -> anyhow::Result<()> {
             let mut buffer = [0; 1 << 10];
             loop {
@@ -170,7 +170,7 @@ fn a_node_reports_to_systemd_when_it_is_ready_and_when_it_stops() {
         cluster.start(launch.clone())?;
         wait_for_message("STATUS=Serving")?;
         wait_for_message("READY=1")?;
-        cluster.node(1)?.stop(PATIENCE)?;
+        cluster.node(1)?.stop(WAIT_TIMEOUT)?;
         wait_for_message("STOPPING=1")?;
 
         // The nodes of a stopped cluster can be started one after another by commands that wait.

@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use cluster_tests::{Cluster, PATIENCE, wait_for};
+use cluster_tests::{Cluster, WAIT_TIMEOUT, wait_for};
 
 use crate::support::http::{self, get};
 use crate::support::http2::{HEADERS, Http2, frame};
@@ -23,7 +23,7 @@ fn others_are_served(cluster: &Cluster) -> Result<()> {
     ensure!(get(&address, "/v1/call/kv/get?arg=others")?.status == 200);
     ensure!(cluster.hostctl().call(&["get", "others"])? == "x");
     let took = begun.elapsed();
-    ensure!(took < PATIENCE, "they wait for {took:?}");
+    ensure!(took < WAIT_TIMEOUT, "they wait for {took:?}");
     Ok(())
 }
 
@@ -120,7 +120,7 @@ fn unread_answers_do_not_block_other_clients() {
         ensure!(grown < 900 << 10, "{grown} KiB more");
         // There is room for a large answer again, because clients that do not read lose theirs.
         let mut reader = Resp::to(cluster, 1)?;
-        wait_for("a large value is read", PATIENCE, || {
+        wait_for("a large value is read", WAIT_TIMEOUT, || {
             reader
                 .ask(&["GET", "large"])
                 .is_ok_and(|answer| answer.len() > VALUE_BYTES)
@@ -151,7 +151,7 @@ fn unfinished_uploads_do_not_block_other_clients() {
             others_are_served(cluster)?;
         }
         let mut first = uploads.swap_remove(0);
-        first.set_read_timeout(Some(PATIENCE))?;
+        first.set_read_timeout(Some(WAIT_TIMEOUT))?;
         let mut answer = Vec::new();
         first.read_to_end(&mut answer)?;
         let answer = http::parse(&answer)?;
@@ -198,7 +198,7 @@ fn a_node_without_free_connections_still_answers_status() {
             ensure!(client.answer()? == "[\"message\" \"news\" \"x\"]");
         }
         drop(busy.pop());
-        wait_for("there is a place again", PATIENCE, || {
+        wait_for("there is a place again", WAIT_TIMEOUT, || {
             let answer = Resp::to(cluster, 1).and_then(|mut client| client.ask(&["PING"]));
             answer.is_ok_and(|answer| answer == "+PONG")
         })?;

@@ -5,7 +5,7 @@ use std::io::Write as _;
 use std::process::Command;
 
 use anyhow::{Result, anyhow, ensure};
-use cluster_tests::{Cluster, PATIENCE, Signal, wait_for};
+use cluster_tests::{Cluster, Signal, WAIT_TIMEOUT, wait_for};
 
 use crate::support::story_with;
 
@@ -18,7 +18,7 @@ fn start_blocked(cluster: &mut Cluster, flag: &str) -> Result<File> {
     launch.flags = vec![format!("--{flag}"), pipe.display().to_string()];
     cluster.spawn(launch)?;
     let opening = std::thread::spawn(move || File::options().write(true).open(pipe));
-    wait_for("the node opens the pipe", PATIENCE, || {
+    wait_for("the node opens the pipe", WAIT_TIMEOUT, || {
         opening.is_finished()
     })?;
     Ok(opening.join().map_err(|_| anyhow!("it panicked"))??)
@@ -31,8 +31,8 @@ fn sighup_during_the_start_does_not_end_a_node_and_is_not_lost() {
         let node = cluster.node(1)?;
         node.signal(Signal::Hup)?;
         drop(pipe);
-        node.wait_ready(PATIENCE)?;
-        node.stop(PATIENCE)?;
+        node.wait_ready(WAIT_TIMEOUT)?;
+        node.stop(WAIT_TIMEOUT)?;
 
         let plugin = fs::read(cluster.artifacts.plugin("ticket")?)?;
         let mut pipe = start_blocked(cluster, "plugin")?;
@@ -40,8 +40,8 @@ fn sighup_during_the_start_does_not_end_a_node_and_is_not_lost() {
         node.signal(Signal::Hup)?;
         pipe.write_all(&plugin)?;
         drop(pipe);
-        node.wait_ready(PATIENCE)?;
-        wait_for("the node reloads", PATIENCE, || {
+        node.wait_ready(WAIT_TIMEOUT)?;
+        wait_for("the node reloads", WAIT_TIMEOUT, || {
             node.log_since_start().contains("certificates read again")
         })?;
         Ok(())
@@ -55,7 +55,7 @@ fn sigterm_and_sigint_end_a_blocked_start_with_exit_code_0() {
             let _pipe = start_blocked(cluster, flag)?;
             let node = cluster.node(1)?;
             node.signal(signal)?;
-            let code = node.wait_exit(PATIENCE)?;
+            let code = node.wait_exit(WAIT_TIMEOUT)?;
             ensure!(code == Some(0), "--{flag}: it ended with {code:?}");
         }
         Ok(())

@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Cluster, PATIENCE, free_address, wait_for};
+use cluster_tests::{Cluster, WAIT_TIMEOUT, free_address, wait_for};
 use hostd_client::{Client, Credentials};
 use hostd_machine::Engine;
 use hostd_protocol::hex;
@@ -121,13 +121,13 @@ fn a_starting_node_and_hostd_dev_show_progress() {
         let launch = cluster.launch(1)?;
         let node = cluster.spawn(launch)?;
 
-        wait_for("the node logs its progress", PATIENCE, || {
+        wait_for("the node logs its progress", WAIT_TIMEOUT, || {
             node.log_since_start().contains("still compiling")
         })?;
         dev.wait_for("waiting: still compiling")?;
         drop(hold);
         dev.wait_for("installed: ticket")?;
-        node.wait_ready(PATIENCE)?;
+        node.wait_ready(WAIT_TIMEOUT)?;
         ensure!(cluster.hostctl().call(&["ticket"])? == "1");
         Ok(())
     });

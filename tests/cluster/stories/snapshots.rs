@@ -1,7 +1,7 @@
 //! Nodes that need a snapshot, because the log no longer has the entries that they lack.
 
 use anyhow::{Result, ensure};
-use cluster_tests::{CHECKPOINT_PATIENCE, Cluster};
+use cluster_tests::{CHECKPOINT_TIMEOUT, Cluster};
 
 use crate::support::{Load, connect, runtime, story};
 
@@ -41,7 +41,7 @@ fn write(cluster: &Cluster, values: usize, keys: usize) -> Result<()> {
     // Two thirds of the entries, because the newest part of the log is always kept.
     let index = before + values as u64 * 2 / 3;
     cluster.wait_status_for(
-        CHECKPOINT_PATIENCE,
+        CHECKPOINT_TIMEOUT,
         "large values are in a checkpoint, and gone from the log",
         |rows| {
             rows.iter()

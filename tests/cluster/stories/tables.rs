@@ -4,7 +4,7 @@ use std::io::{BufRead as _, BufReader};
 use std::sync::mpsc::channel;
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Artifacts, Hostctl, PATIENCE};
+use cluster_tests::{Artifacts, Hostctl, WAIT_TIMEOUT};
 use serde_json::{Value, json};
 
 use crate::support::story_with;
@@ -42,7 +42,7 @@ fn first_watched(hostctl: &Hostctl, format: &str) -> Result<String> {
     let output = BufReader::new(watch.stdout.take().context("no output")?);
     let (sender, first) = channel();
     std::thread::spawn(move || sender.send(output.lines().next()));
-    let first = first.recv_timeout(PATIENCE);
+    let first = first.recv_timeout(WAIT_TIMEOUT);
     watch.kill()?;
     watch.wait()?;
     Ok(first?.context("the watch ended")??)

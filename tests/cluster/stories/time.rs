@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Clocks, Cluster, PATIENCE, wait_for};
+use cluster_tests::{Clocks, Cluster, WAIT_TIMEOUT, wait_for};
 
 use crate::support::{Resp, http, story};
 
@@ -29,7 +29,7 @@ fn story_with_clocks(tell: impl FnOnce(&mut Cluster, &Clocks) -> Result<()>) {
 fn lead(cluster: &Cluster, id: u64) -> Result<()> {
     let hostctl = cluster.hostctl();
     hostctl.ok(["member", "transfer", &id.to_string()])?;
-    wait_for("it leads", PATIENCE, || {
+    wait_for("it leads", WAIT_TIMEOUT, || {
         cluster.wait_leader().is_ok_and(|leader| leader == id)
     })?;
     Ok(())
@@ -42,7 +42,7 @@ fn held_for(client: &mut Resp, milliseconds: u64) -> Result<Duration> {
     let answer = client.ask(&["SET", "lock", "one", "NX", "PX", &time])?;
     ensure!(answer == "+OK", "{answer}");
     while client.ask(&["SET", "lock", "other", "NX", "PX", "1"])? != "+OK" {
-        ensure!(taken.elapsed() < PATIENCE, "it is never free");
+        ensure!(taken.elapsed() < WAIT_TIMEOUT, "it is never free");
         std::thread::sleep(Duration::from_millis(5));
     }
     std::thread::sleep(Duration::from_millis(5));
@@ -68,7 +68,7 @@ fn a_wrong_clock_changes_no_deadline_and_is_reported() {
             ensure!(session == "\"alive\"", "{session}");
         }
         let named = "the clock of node 3 is 1.0 hours ahead";
-        wait_for("status names it", PATIENCE, || {
+        wait_for("status names it", WAIT_TIMEOUT, || {
             let told = cluster.hostctl().ok(["status"]);
             told.is_ok_and(|told| told.contains(named) && told.matches("the clock of").count() == 1)
         })?;
@@ -80,7 +80,7 @@ fn a_wrong_clock_changes_no_deadline_and_is_reported() {
         let log = cluster.node(3)?.log_since_start();
         ensure!(log.contains(named), "its own log does not name it");
         clocks.set(3, 0)?;
-        wait_for("it is right again", PATIENCE, || {
+        wait_for("it is right again", WAIT_TIMEOUT, || {
             let told = cluster.hostctl().ok(["status"]);
             told.is_ok_and(|told| !told.contains("the clock of"))
         })?;
@@ -155,7 +155,7 @@ fn dates_are_those_of_the_machine() {
         let seconds: u64 = seconds.context("no time")?.parse()?;
         ensure!(seconds.abs_diff(now()?) <= 50, "{time}");
         let address = cluster.address(1)?;
-        wait_for("metrics have the node's clock", PATIENCE, || {
+        wait_for("metrics have the node's clock", WAIT_TIMEOUT, || {
             let page = http::ask(&address, "GET", "/metrics", &[], b"");
             let known = "hostd_clock_ahead_seconds{node=\"1\"}";
             page.is_ok_and(|page| page.text().contains(known))

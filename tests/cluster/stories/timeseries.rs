@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use cluster_tests::{PATIENCE, wait_for};
+use cluster_tests::{WAIT_TIMEOUT, wait_for};
 use hostd_client::Reply;
 use tokio::task::JoinSet;
 
@@ -66,7 +66,7 @@ fn points_are_stored_once_over_a_kill_and_removed_when_they_are_old() {
             let stats = || hostctl.ok(["call", "--read", "stale", "stats"]);
             wait_for(
                 &format!("the points are gone on node {id}"),
-                PATIENCE,
+                WAIT_TIMEOUT,
                 || stats().is_ok_and(|stats| stats.contains("num_points: 0")),
             )?;
         }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::{Result, ensure};
-use cluster_tests::{Cluster, Launch, PATIENCE};
+use cluster_tests::{Cluster, Launch, WAIT_TIMEOUT};
 
 use crate::support::{Load, copy_directory, reason, story};
 
@@ -28,7 +28,7 @@ fn refused(cluster: &mut Cluster, launch: Launch) -> Result<String> {
     let id = launch.id;
     let pki = launch.data.join("pki");
     let node = cluster.spawn(launch)?;
-    let code = node.wait_exit(PATIENCE)?;
+    let code = node.wait_exit(WAIT_TIMEOUT)?;
     let said = reason(&node.log_since_start()).to_owned();
     cluster.forget(id);
     ensure!(matches!(code, Some(1 | 2)), "{code:?}: {said}");
@@ -72,7 +72,7 @@ fn a_node_elsewhere_joins_with_a_token_and_needs_it_once() {
         load.stop()?.check(cluster)?;
 
         // It can be started with the same flags again, because it has its certificate.
-        cluster.node(3)?.stop(PATIENCE)?;
+        cluster.node(3)?.stop(WAIT_TIMEOUT)?;
         cluster.restart(3)?;
         cluster.wait_voters(3)?;
         Ok(())
@@ -158,7 +158,7 @@ fn a_node_with_its_own_authority_learns_how_to_join() {
         let pki = launch.data.join("pki");
         let told = |cluster: &mut Cluster, launch: Launch| -> Result<String> {
             let node = cluster.spawn(launch)?;
-            let code = node.wait_exit(PATIENCE)?;
+            let code = node.wait_exit(WAIT_TIMEOUT)?;
             let said = reason(&node.log_since_start()).to_owned();
             cluster.forget(2);
             ensure!(code == Some(1), "{code:?}: {said}");

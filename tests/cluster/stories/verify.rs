@@ -1,7 +1,7 @@
 //! `hostctl verify`: the states of all nodes at one checkpoint, read from their disks.
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{HostctlOutput, PATIENCE};
+use cluster_tests::{HostctlOutput, WAIT_TIMEOUT};
 use serde_json::Value;
 
 use crate::support::{Load, make_wrong, set, story};
@@ -99,7 +99,7 @@ fn a_node_that_is_down_is_named_and_the_others_compared() {
     story(3, |cluster| {
         cluster.hostctl().call(&["set", "k", "v"])?;
         let down = cluster.follower()?;
-        cluster.node(down)?.stop(PATIENCE)?;
+        cluster.node(down)?.stop(WAIT_TIMEOUT)?;
         let answer = cluster.hostctl().run(["verify", "-o", "json"])?;
         let verified = found(&answer)?;
         let told = answer.refused(7, "timeout")?;

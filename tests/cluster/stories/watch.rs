@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use cluster_tests::{Cluster, PATIENCE, Signal, Tool, has, wait_for, wait_until_idle};
+use cluster_tests::{Cluster, Signal, Tool, WAIT_TIMEOUT, has, wait_for, wait_until_idle};
 use hostd_client::{
     Change, ChangeEvent, Changed, Client, Credentials, Revision, Start, Watch, WatchItem, Watcher,
 };
@@ -59,7 +59,9 @@ impl Writer {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
-        timeout(PATIENCE, reached).await.context("writes stopped")
+        timeout(WAIT_TIMEOUT, reached)
+            .await
+            .context("writes stopped")
     }
 
     /// The number of writes.
@@ -86,7 +88,7 @@ fn value(change: &Change) -> Result<u64> {
 /// The next item that is a change.
 async fn next_change(watcher: &mut Watcher) -> Result<Changed> {
     loop {
-        let item = timeout(PATIENCE, watcher.next())
+        let item = timeout(WAIT_TIMEOUT, watcher.next())
             .await
             .context("nothing is told any more")??;
         if let WatchItem::Changed(changed) = item {
@@ -467,7 +469,7 @@ fn a_node_without_a_majority_ends_and_refuses_every_kind_of_watch() {
         let mut blocked = Resp::to(cluster, 1)?;
         blocked.send(command(&["blpop", "queue", "0"]))?;
         let mut other = Resp::to(cluster, 1)?;
-        wait_for("the client is blocked", PATIENCE, || {
+        wait_for("the client is blocked", WAIT_TIMEOUT, || {
             let info = other.ask(&["info", "clients"]);
             info.is_ok_and(|info| info.contains("blocked_clients:1"))
         })?;
@@ -489,7 +491,7 @@ fn a_node_without_a_majority_ends_and_refuses_every_kind_of_watch() {
         ensure!(other.ask(&["set", "key", "again"])? == "+OK");
         let mut events = Events::of(&url, Some(&last))?;
         ensure!(events.next("data: ")?.contains("again"));
-        cluster.node(1)?.stop(PATIENCE)?;
+        cluster.node(1)?.stop(WAIT_TIMEOUT)?;
         ensure!(events.next("data: ")?.contains("this node is stopping"));
         Ok(())
     });

@@ -18,7 +18,7 @@ use goldenscript::{Argument, Command, Context, Runner};
 
 /// The longest wait for an answer. A later answer would be reported as missing. So after each command, another one is
 /// sent whose answer is known: see [`Exchange::answers`].
-const PATIENCE: Duration = Duration::from_secs(20);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Sent after every command, to know where its answers end.
 const MARK: &str = "end-of-the-answers";
@@ -48,7 +48,7 @@ impl Exchange {
         let begun = Instant::now();
         let mut bytes = Vec::new();
         let mut piece = [0; 4096];
-        while begun.elapsed() < PATIENCE {
+        while begun.elapsed() < WAIT_TIMEOUT {
             match stream.read(&mut piece) {
                 Ok(0) => break,
                 Ok(count) => bytes.extend(&piece[..count]),
@@ -90,7 +90,7 @@ impl Runner for Exchange {
             "closed" => {
                 let stream = self.connection(&name)?;
                 let begun = Instant::now();
-                while begun.elapsed() < PATIENCE {
+                while begun.elapsed() < WAIT_TIMEOUT {
                     match stream.read(&mut [0; 1]) {
                         Err(error)
                             if matches!(

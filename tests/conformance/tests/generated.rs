@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Result, ensure};
-use cluster_tests::{Artifacts, Cluster, Hostctl, PATIENCE, Tool, has, workspace_root};
+use cluster_tests::{Artifacts, Cluster, Hostctl, Tool, WAIT_TIMEOUT, has, workspace_root};
 use hostd_client::{Client, Credentials};
 use support::{copy_sources, empty_directory, run};
 
@@ -134,10 +134,10 @@ async fn rust() -> Result<()> {
     }
 
     let credentials = Credentials::from_dir_client(&cluster.pki(), "admin")?;
-    let builder = Client::builder().timeout(PATIENCE);
+    let builder = Client::builder().timeout(WAIT_TIMEOUT);
     let builder = builder.servers(cluster.addresses());
     let client = builder.credentials(credentials).connect().await?;
-    tokio::time::timeout(PATIENCE, program::run(&client)).await?
+    tokio::time::timeout(WAIT_TIMEOUT, program::run(&client)).await?
 }
 
 #[test]

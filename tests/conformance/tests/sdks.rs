@@ -8,7 +8,7 @@ use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context as _, Result, ensure};
 use cluster_tests::{
-    Artifacts, CHECKPOINT_PATIENCE, Cluster, Hostctl, PATIENCE, Signal, Tool, free_address, has,
+    Artifacts, CHECKPOINT_TIMEOUT, Cluster, Hostctl, Signal, Tool, WAIT_TIMEOUT, free_address, has,
     target_directory, wait_for, workspace_root,
 };
 use serde_json::json;
@@ -208,7 +208,7 @@ fn hostd_dev_takes_up_an_edit(sdk: Sdk) -> Result<()> {
     let hostctl = Hostctl::new(&artifacts.hostctl, vec![address], &pki);
     let is_refused_with = |text: &str| {
         let said = || hostctl.run(["call", "forget", "home"]);
-        wait_for(text, PATIENCE, || {
+        wait_for(text, WAIT_TIMEOUT, || {
             said().is_ok_and(|said| said.stderr.contains(text))
         })
     };
@@ -260,7 +260,7 @@ fn all_nodes_compute_the_same(sdk: Sdk) -> Result<()> {
     cluster.compare_digests()?;
 
     cluster.make_checkpoint_due()?;
-    cluster.wait_status_for(CHECKPOINT_PATIENCE, "a purged log", |rows| {
+    cluster.wait_status_for(CHECKPOINT_TIMEOUT, "a purged log", |rows| {
         rows.iter().all(|row| row.first_log > 2)
     })?;
 

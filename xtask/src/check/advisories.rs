@@ -13,7 +13,7 @@ use super::Outcome;
 use crate::run;
 
 /// Fetching the database takes seconds. A firewall can make it hang.
-const PATIENCE: Duration = Duration::from_mins(1);
+const WAIT_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// How the summary begins that cargo-deny prints after a check. Without the database it prints none.
 const SUMMARY: &str = "advisories ";
@@ -36,7 +36,7 @@ fn check_with(command: impl Fn(&[&str]) -> Command) -> Result<Outcome> {
     ] {
         let mut printed = tempfile::tempfile()?;
         let mut command = command(arguments);
-        let ended = run::run_within(PATIENCE, command.stdout(printed.try_clone()?));
+        let ended = run::run_within(WAIT_TIMEOUT, command.stdout(printed.try_clone()?));
         let mut summary = String::new();
         printed.rewind()?;
         printed.read_to_string(&mut summary)?;

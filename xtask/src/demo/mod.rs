@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, bail};
-use cluster_tests::{Artifacts, Cluster, PATIENCE, free_address, is_free, wait_for};
+use cluster_tests::{Artifacts, Cluster, WAIT_TIMEOUT, free_address, is_free, wait_for};
 use load::{Load, Taken};
 use narrate::Narrator;
 
@@ -163,7 +163,7 @@ fn load_with_a_kill(narrator: &Narrator, cluster: &mut Cluster) -> Result<(Taken
         load::CLIENTS
     ));
     let bar = narrator.bar("tickets", 2 * TICKETS_PER_HALF);
-    wait_for("the first half of the tickets", PATIENCE, || {
+    wait_for("the first half of the tickets", WAIT_TIMEOUT, || {
         bar.set_position(load.taken_count() as u64);
         load.taken_count() >= TICKETS_PER_HALF || load.has_failed()
     })?;
@@ -175,7 +175,7 @@ fn load_with_a_kill(narrator: &Narrator, cluster: &mut Cluster) -> Result<(Taken
     cluster.node(leader)?.kill()?;
     let what = format!("kill -9 {process}     that was node {leader}, the leader");
     bar.suspend(|| narrator.say(&what));
-    wait_for("the second half of the tickets", PATIENCE * 2, || {
+    wait_for("the second half of the tickets", WAIT_TIMEOUT * 2, || {
         bar.set_position(load.taken_count() as u64);
         load.begun_and_taken_since(kill) >= TICKETS_PER_HALF || load.has_failed()
     })?;

@@ -11,7 +11,7 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 
 use crate::check;
 use crate::fault::Kind;
-use crate::field::{Field, PATIENCE};
+use crate::field::{Field, WAIT_TIMEOUT};
 use crate::meter::Ending;
 use crate::options::Options;
 use crate::random::Random;
@@ -279,7 +279,7 @@ fn progress(field: &mut Field, workloads: &mut Workloads) -> Result<Duration> {
             return Ok(waited);
         }
         ensure!(
-            waited < PATIENCE,
+            waited < WAIT_TIMEOUT,
             "the cluster is healthy and clients are not served after {} s: {}",
             waited.as_secs(),
             missing.join(", ")

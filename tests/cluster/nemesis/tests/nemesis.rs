@@ -12,7 +12,7 @@ use cluster_tests::wait_for_value;
 const MINUTES: &str = "1.25";
 
 /// Time limit for the whole run, including the time to heal after each fault.
-const PATIENCE: Duration = Duration::from_mins(15);
+const WAIT_TIMEOUT: Duration = Duration::from_mins(15);
 
 #[test]
 fn no_write_is_lost_or_done_twice_while_nodes_fail() {
@@ -28,7 +28,7 @@ fn run(arguments: &[&str]) -> ExitStatus {
         .args(arguments)
         .spawn();
     let mut nemesis = Killed(nemesis.expect("the nemesis starts"));
-    wait_for_value("the nemesis ends", PATIENCE, || {
+    wait_for_value("the nemesis ends", WAIT_TIMEOUT, || {
         nemesis.0.try_wait().ok().flatten()
     })
     .expect("the nemesis ends")

@@ -6,7 +6,7 @@ use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 
 use anyhow::{Result, ensure};
-use cluster_tests::{Cluster, PATIENCE, Tool, free_address, has, wait_for, wait_for_value};
+use cluster_tests::{Cluster, Tool, WAIT_TIMEOUT, free_address, has, wait_for, wait_for_value};
 use serde_json::{Value, json};
 
 use self::provider::Provider;
@@ -31,7 +31,7 @@ fn end_users_log_in_with_the_tokens_of_an_openid_provider() {
         launch.flags = flags.split(' ').map(str::to_owned).collect();
         cluster.start(launch)?;
         let node = cluster.address(1)?;
-        wait_for("the log says that there are no keys", PATIENCE, || {
+        wait_for("the log says that there are no keys", WAIT_TIMEOUT, || {
             let log = cluster.node(1).map(|node| node.log_since_start());
             log.is_ok_and(|log| log.contains("all tokens are refused until"))
         })?;
@@ -79,7 +79,7 @@ fn read(node: &str, token: &str, path: &str) -> Result<HttpResponse> {
 
 /// The first answer that does not ask for a retry.
 fn settled(node: &str, token: &str, path: &str) -> Result<HttpResponse> {
-    wait_for_value("the node has asked for the keys", PATIENCE, || {
+    wait_for_value("the node has asked for the keys", WAIT_TIMEOUT, || {
         let answer = read(node, token, path).ok()?;
         answer.header("retry-after").is_none().then_some(answer)
     })
@@ -189,7 +189,7 @@ fn bad_tokens_are_refused_with_the_reason(
 ) -> Result<()> {
     let node = cluster.address(1)?;
     let brief = provider.token("ann", "shop:RS256:1")?;
-    wait_for("the token has expired", PATIENCE, || {
+    wait_for("the token has expired", WAIT_TIMEOUT, || {
         read(&node, &brief, "/keys/ann").is_ok_and(|answer| answer.status == 401)
     })?;
     let foreign = provider.token("ann", "bank:RS256:600")?;
@@ -206,7 +206,7 @@ fn bad_tokens_are_refused_with_the_reason(
         ensure!(challenge.is_some_and(|challenge| challenge.starts_with("Bearer")));
         let (_, answer) = hello(&node, token)?;
         ensure!(answer["error"]["code"] == "unauthenticated", "{answer}");
-        wait_for("the audit log has the reason", PATIENCE, || {
+        wait_for("the audit log has the reason", WAIT_TIMEOUT, || {
             audited().contains(reason)
         })?;
         let logs = audited() + &cluster.node(1)?.log_since_start();

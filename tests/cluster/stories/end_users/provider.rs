@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{PATIENCE, wait_for, workspace_root};
+use cluster_tests::{WAIT_TIMEOUT, wait_for, workspace_root};
 
 use crate::support::http::{ask, get};
 
@@ -52,7 +52,7 @@ impl Provider {
             .spawn()?;
         let address = address.to_string();
         let provider = Self { process, address };
-        wait_for("the provider answers", PATIENCE, || {
+        wait_for("the provider answers", WAIT_TIMEOUT, || {
             get(&provider.address, "/jwks").is_ok()
         })?;
         Ok(provider)

@@ -1,7 +1,7 @@
 //! `EventSource` in a real browser.
 
 use anyhow::{Result, ensure};
-use cluster_tests::{Cluster, PATIENCE, Tool, has};
+use cluster_tests::{Cluster, Tool, WAIT_TIMEOUT, has};
 use serde_json::json;
 
 use crate::live_plugins::{file_ok, fixture};
@@ -45,7 +45,7 @@ fn an_event_source_outlasts_a_lost_majority_and_a_restart() {
         cluster.hostctl().call(&["set", "a", "1"])?;
         browser.wait("kv.keys.a == '1'")?;
 
-        cluster.node(1)?.stop(PATIENCE)?;
+        cluster.node(1)?.stop(WAIT_TIMEOUT)?;
         browser.wait("kv.codes.includes('unreachable')")?;
         cluster.restart(1)?;
         cluster.wait_voters(2)?;

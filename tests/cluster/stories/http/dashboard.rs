@@ -1,7 +1,7 @@
 //! The dashboard in a real browser, and the routes that it reads.
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Cluster, Mock, MockReply, PATIENCE, Tool, has, wait_for};
+use cluster_tests::{Cluster, Mock, MockReply, Tool, WAIT_TIMEOUT, has, wait_for};
 use serde_json::json;
 
 use crate::support::browser::Browser;
@@ -63,7 +63,7 @@ fn cause_failures(cluster: &Cluster) -> Result<Mock> {
         hostctl.call(&["hostile.timer", timer, "0"])?;
         hostctl.call(&["notify", "crm", "{}"])?;
     }
-    wait_for("all have failed", PATIENCE, || {
+    wait_for("all have failed", WAIT_TIMEOUT, || {
         let lists = [&["timer", "list"][..], &["outbox", "list", "--failed"]];
         let has_two = |words| hostctl.json(words).is_ok_and(|list| list[1].is_object());
         lists.into_iter().all(has_two)

@@ -1,7 +1,7 @@
 //! Health checks and metrics, with and without a majority, and while a node stops.
 
 use anyhow::{Result, ensure};
-use cluster_tests::{PATIENCE, Signal, wait_for};
+use cluster_tests::{Signal, WAIT_TIMEOUT, wait_for};
 
 use crate::support::http::{ask, call, dial, get};
 use crate::support::{Resp, story};
@@ -57,7 +57,7 @@ fn without_a_leader_every_reply_is_an_error() {
         // The node still answers what it knows by itself.
         ensure!(get(&address, "/v1/call/kv/get?arg=k&read=stale")?.text() == "\"v\"");
         ensure!(get(&address, "/livez")?.status == 200);
-        wait_for("readyz says what is wrong", PATIENCE, || {
+        wait_for("readyz says what is wrong", WAIT_TIMEOUT, || {
             get(&address, "/readyz").is_ok_and(|answer| {
                 answer.status == 503 && answer.text().contains("[-]raft failed")
             })
@@ -71,7 +71,7 @@ fn without_a_leader_every_reply_is_an_error() {
         let info = resp.ask(&["CLUSTER", "INFO"])?;
         ensure!(info.contains("cluster_state:fail"), "{info}");
         cluster.restart(2)?;
-        wait_for("it is ready again", PATIENCE, || {
+        wait_for("it is ready again", WAIT_TIMEOUT, || {
             get(&address, "/readyz").is_ok_and(|answer| answer.status == 200)
         })?;
         ensure!(get(&address, "/keys/missing")?.status == 404);
@@ -94,7 +94,7 @@ fn a_node_that_stops_ends_idle_connections_without_a_reset() {
         ensure!(answer == *b"HTTP/1.1 200 OK\r\n");
         let node = cluster.node(1)?;
         node.signal(Signal::Term)?;
-        node.wait_stopped(PATIENCE)?;
+        node.wait_stopped(WAIT_TIMEOUT)?;
         let mut rest = Vec::new();
         // The connection of an idle client ends without a reset.
         idle.read_to_end(&mut rest)?;
@@ -217,7 +217,7 @@ fn metrics_count_calls_and_how_long_they_take() {
             .sum::<Result<f64>>()?;
         ensure!(leaders as u64 == 1);
         let rtt = "hostd_network_peer_round_trip_time_seconds_count{To=\"2\"}";
-        wait_for("the way to a peer is measured", PATIENCE, || {
+        wait_for("the way to a peer is measured", WAIT_TIMEOUT, || {
             metrics(&address).is_ok_and(|told| value(&told, rtt).is_ok_and(|count| count > 0.0))
         })?;
         Ok(())

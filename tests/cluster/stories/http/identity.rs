@@ -1,7 +1,7 @@
 //! Logging in over HTTP where a password is set.
 
 use anyhow::ensure;
-use cluster_tests::{PATIENCE, wait_for};
+use cluster_tests::{WAIT_TIMEOUT, wait_for};
 
 use crate::support::http::{ask, get};
 use crate::support::{Resp, command, story};
@@ -81,7 +81,7 @@ fn every_refused_login_is_recorded_once_and_without_its_secret() {
         ask(&address, "GET", "/last", &[("Host", "other.example")], b"")?;
         let file = cluster.data().join("node-1/refused.log");
         let read = || std::fs::read_to_string(&file).unwrap_or_default();
-        wait_for("the last one is recorded", PATIENCE, || {
+        wait_for("the last one is recorded", WAIT_TIMEOUT, || {
             read().contains("GET /last")
         })?;
         let log = read();

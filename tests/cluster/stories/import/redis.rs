@@ -4,7 +4,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{PATIENCE, free_address, wait_for};
+use cluster_tests::{WAIT_TIMEOUT, free_address, wait_for};
 use tempfile::TempDir;
 
 use crate::support::{Resp, command};
@@ -31,7 +31,7 @@ impl Redis {
             address,
             _directory: directory,
         };
-        wait_for("Redis listens", PATIENCE, || {
+        wait_for("Redis listens", WAIT_TIMEOUT, || {
             TcpStream::connect(address).is_ok()
         })?;
         Ok(redis)

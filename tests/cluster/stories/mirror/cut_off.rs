@@ -1,6 +1,6 @@
 //! A mirror does not settle at a node that gets no changes.
 
-use cluster_tests::{PATIENCE, wait_for};
+use cluster_tests::{WAIT_TIMEOUT, wait_for};
 
 use super::{Directories, Mirror, text, write};
 use crate::support::story_with;
@@ -17,8 +17,8 @@ fn a_mirror_says_that_no_node_serves_it_and_passes_over_a_removed_one() {
         directories.wait_mirrored()?;
         first.ok(["member", "remove", "2"])?;
         // Now only the removed node answers.
-        cluster.node(1)?.stop(PATIENCE)?;
-        wait_for("the mirror names the reason", PATIENCE, || {
+        cluster.node(1)?.stop(WAIT_TIMEOUT)?;
+        wait_for("the mirror names the reason", WAIT_TIMEOUT, || {
             mirror.says().contains("does not reach the leader")
         })?;
         cluster.restart(1)?;

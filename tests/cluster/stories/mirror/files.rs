@@ -6,7 +6,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 
 use anyhow::ensure;
-use cluster_tests::{PATIENCE, Signal, wait_for, wait_until_idle};
+use cluster_tests::{Signal, WAIT_TIMEOUT, wait_for, wait_until_idle};
 
 use super::{Directories, Mirror, read, text, write};
 use crate::support::story_with;
@@ -46,7 +46,7 @@ fn a_directory_is_mirrored_over_a_kill_and_only_changes_are_sent() {
             let mode = fs::metadata(&entry)?.permissions().mode();
             ensure!(mode & 0o777 == 0o600, "{} has {mode:o}", entry.display());
         }
-        wait_for("the mirror is done", PATIENCE, || {
+        wait_for("the mirror is done", WAIT_TIMEOUT, || {
             mirror.says().contains("written 9")
         })?;
         wait_until_idle(mirror.process.id(), IDLE_PERCENT_MAX)?;

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::process::Child;
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Hostctl, PATIENCE, Signal, wait_for};
+use cluster_tests::{Hostctl, Signal, WAIT_TIMEOUT, wait_for};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -123,7 +123,7 @@ impl Directories {
         let source = read(&self.source)?;
         // While files are being replaced, reading a directory may fail.
         let is_mirrored = || read(&self.target).is_ok_and(|target| target == source);
-        wait_for("the mirror has what was stored", PATIENCE, is_mirrored)?;
+        wait_for("the mirror has what was stored", WAIT_TIMEOUT, is_mirrored)?;
         Ok(())
     }
 }

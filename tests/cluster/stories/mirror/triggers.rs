@@ -5,7 +5,7 @@ use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 
 use anyhow::{Context as _, ensure};
-use cluster_tests::{PATIENCE, Signal, wait_for};
+use cluster_tests::{Signal, WAIT_TIMEOUT, wait_for};
 use serde_json::json;
 
 use super::{Directories, Mirror, text, write};
@@ -48,7 +48,7 @@ fn triggers_run_once_for_each_batch_of_their_path_until_they_succeed() {
         directories.store(&hostctl)?;
         let mirror = Mirror::start(&hostctl, &pull, &log)?;
         let mut expected = "/app/tls/cert /app/tls/key \n".to_owned();
-        wait_for("the first run", PATIENCE, || ran("tls") == expected)?;
+        wait_for("the first run", WAIT_TIMEOUT, || ran("tls") == expected)?;
 
         // The changes of one command are always one batch.
         hostctl.call(&["store", "/app/tls/key", "2"])?;
@@ -56,17 +56,19 @@ fn triggers_run_once_for_each_batch_of_their_path_until_they_succeed() {
         hostctl.call(&["store", "/app/tls/key", "3"])?;
         hostctl.call(&["remove", "/app/tls/cert"])?;
         expected += "/app/tls/key \n/app/tls/key \n/app/tls/cert \n";
-        wait_for("a run for each change", PATIENCE, || ran("tls") == expected)?;
+        wait_for("a run for each change", WAIT_TIMEOUT, || {
+            ran("tls") == expected
+        })?;
 
         // A failing trigger does not delay others. Later it gets all changes that came meanwhile.
         hostctl.call(&["store", "/app/db/password", "hunter2"])?;
-        wait_for("a run that fails", PATIENCE, || {
+        wait_for("a run that fails", WAIT_TIMEOUT, || {
             ran("flaky").starts_with("run\n")
         })?;
         hostctl.call(&["store", "/app/db/password", "hunter3"])?;
         hostctl.call(&["store", "/app/tls/key", "4"])?;
         expected += "/app/tls/key \n";
-        wait_for("others run", PATIENCE, || ran("tls") == expected)?;
+        wait_for("others run", WAIT_TIMEOUT, || ran("tls") == expected)?;
         let password = fs::read(directories.target.join("db/password"))?;
         ensure!(password == b"hunter3");
         let said = mirror.stop()?;
@@ -130,7 +132,7 @@ fn a_mirror_reports_ready_when_all_files_exist_and_runs_triggers_for_missed_chan
         write(target, &[("b", b"mine")])?;
         let socket = directories.other.join("notify");
         let systemd = UnixDatagram::bind(&socket)?;
-        systemd.set_read_timeout(Some(PATIENCE))?;
+        systemd.set_read_timeout(Some(WAIT_TIMEOUT))?;
         let mut expected = String::new();
         for round in [&b"1"[..], b"2"] {
             write(&directories.source, &[("a", round), ("b", round)])?;
@@ -154,7 +156,7 @@ fn a_mirror_reports_ready_when_all_files_exist_and_runs_triggers_for_missed_chan
             ensure!(fs::read(target.join("a"))? == round);
             ensure!(fs::read(target.join("b"))? == b"mine");
             expected += "/app/a\n";
-            wait_for("the trigger runs", PATIENCE, || {
+            wait_for("the trigger runs", WAIT_TIMEOUT, || {
                 fs::read_to_string(&ran).is_ok_and(|ran| ran == expected)
             })?;
             mirror.stop()?;
@@ -217,8 +219,12 @@ fn a_trigger_that_hangs_is_ended_with_its_children_and_run_again() {
         let target = text(&directories.target);
         let pull = ["/app", target, "--triggers-dir", text(&triggers)];
         let mirror = Mirror::start(&hostctl, &pull, &other.join("log"))?;
-        wait_for("it runs again", PATIENCE, || other.join("again").exists())?;
-        wait_for("the child ends", PATIENCE, || !runs(&other.join("child")))?;
+        wait_for("it runs again", WAIT_TIMEOUT, || {
+            other.join("again").exists()
+        })?;
+        wait_for("the child ends", WAIT_TIMEOUT, || {
+            !runs(&other.join("child"))
+        })?;
         let said = mirror.stop()?;
         let expected = "warning: trigger reload: its command was ended after 1s";
         ensure!(said.contains(expected), "{said}");
@@ -243,25 +249,25 @@ fn a_trigger_that_hangs_delays_nothing_and_ends_with_the_mirror() {
         let (target, child) = (text(&directories.target), other.join("child"));
         let pull = ["/app", target, "--triggers-dir", text(&triggers), "--once"];
         let wait_seen = |version: &str| {
-            wait_for("the other trigger runs", PATIENCE, || {
+            wait_for("the other trigger runs", WAIT_TIMEOUT, || {
                 fs::read_to_string(other.join("seen")).is_ok_and(|seen| seen == version)
             })
         };
         hostctl.call(&["store", "/app/key", "1"])?;
         let mut once = Mirror::start(&hostctl, &pull, &other.join("log"))?;
-        wait_for("the trigger hangs", PATIENCE, || runs(&child))?;
+        wait_for("the trigger hangs", WAIT_TIMEOUT, || runs(&child))?;
         wait_seen("1")?;
         Signal::Term.send(once.process.id())?;
         ensure!(once.process.wait()?.code() == Some(1), "{}", once.says());
-        wait_for("the child ends", PATIENCE, || !runs(&child))?;
+        wait_for("the child ends", WAIT_TIMEOUT, || !runs(&child))?;
 
         // It was interrupted, so it is still due.
         let mirror = Mirror::start(&hostctl, &pull[..4], &other.join("log"))?;
-        wait_for("the trigger hangs again", PATIENCE, || runs(&child))?;
+        wait_for("the trigger hangs again", WAIT_TIMEOUT, || runs(&child))?;
         hostctl.call(&["store", "/app/key", "2"])?;
         wait_seen("2")?;
         mirror.stop()?;
-        wait_for("the child ends", PATIENCE, || !runs(&child))?;
+        wait_for("the child ends", WAIT_TIMEOUT, || !runs(&child))?;
         Ok(())
     });
 }

@@ -6,7 +6,7 @@ use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 
 use anyhow::{Result, ensure};
-use cluster_tests::{PATIENCE, Signal, wait_for};
+use cluster_tests::{Signal, WAIT_TIMEOUT, wait_for};
 
 use super::{Directories, Mirror, text, write};
 use crate::support::story_with;
@@ -63,7 +63,7 @@ fn a_watch_whose_output_is_not_read_can_be_stopped() {
         let mut watch = command.stdout(writer).spawn()?;
         reader.read_exact(&mut [0])?;
         Signal::Term.send(watch.id())?;
-        let ended = wait_for("the watch ends", PATIENCE, || {
+        let ended = wait_for("the watch ends", WAIT_TIMEOUT, || {
             watch.try_wait().is_ok_and(|status| status.is_some())
         });
         // Does nothing if it has ended.

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use cluster_tests::{Cluster, Mock, MockReply, MockRequest, PATIENCE, wait_for};
+use cluster_tests::{Cluster, Mock, MockReply, MockRequest, WAIT_TIMEOUT, wait_for};
 
 use super::{add, delivered, notify, wait_backlog};
 use crate::support::story_with;
@@ -111,7 +111,7 @@ fn check_that_retries_log_nothing(cluster: &Cluster) -> Result<()> {
         Ok(cluster.status()?[0].last_log == before)
     };
     // A checkpoint may add an entry once.
-    wait_for("the log does not grow", PATIENCE, || {
+    wait_for("the log does not grow", WAIT_TIMEOUT, || {
         stays().unwrap_or(false)
     })?;
     Ok(())

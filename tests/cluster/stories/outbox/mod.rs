@@ -6,7 +6,7 @@ mod secrets;
 mod two_clusters;
 
 use anyhow::{Context as _, Result};
-use cluster_tests::{Cluster, Mock, PATIENCE, wait_for_value};
+use cluster_tests::{Cluster, Mock, WAIT_TIMEOUT, wait_for_value};
 use serde_json::Value;
 
 /// Adds an endpoint for `webhook`. Its name is the path of its requests.
@@ -38,7 +38,7 @@ fn delivered(cluster: &Cluster) -> Result<usize> {
 /// Waits until an endpoint's object in `endpoint list` satisfies `condition`.
 fn wait_endpoint(cluster: &Cluster, name: &str, condition: impl Fn(&Value) -> bool) -> Result<()> {
     let mut last = None;
-    let found = wait_for_value(&format!("the endpoint {name}"), PATIENCE, || {
+    let found = wait_for_value(&format!("the endpoint {name}"), WAIT_TIMEOUT, || {
         last = Some(json(cluster, &["endpoint", "list", name]));
         condition(&last.as_ref()?.as_ref().ok()?[0]).then_some(())
     });

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
 
 use anyhow::{Result, ensure};
-use cluster_tests::{Cluster, Mock, MockReply, PATIENCE, wait_for};
+use cluster_tests::{Cluster, Mock, MockReply, WAIT_TIMEOUT, wait_for};
 use hostd_protocol::outbox::REQUESTS_MAX;
 
 use super::{add, delivered, json, notify, run, wait_backlog};
@@ -12,7 +12,7 @@ use crate::support::story_with;
 
 /// The status leaves the outbox out if the leader is slow to answer.
 fn wait_until_status_says(cluster: &Cluster, text: &str) -> Result<()> {
-    wait_for(&format!("the status says: {text}"), PATIENCE, || {
+    wait_for(&format!("the status says: {text}"), WAIT_TIMEOUT, || {
         run(cluster, &["status"]).is_ok_and(|status| status.contains(text))
     })?;
     Ok(())

@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{PATIENCE, wait_for};
+use cluster_tests::{WAIT_TIMEOUT, wait_for};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -83,7 +83,7 @@ impl Browser {
     /// Waits until an expression is true in the page.
     pub(crate) fn wait(&mut self, condition: &str) -> Result<()> {
         let is_true = || self.run(condition).is_ok_and(|value| value == true);
-        wait_for(condition, PATIENCE, is_true).map(drop)
+        wait_for(condition, WAIT_TIMEOUT, is_true).map(drop)
     }
 
     /// Makes the page this many pixels wide.
@@ -103,7 +103,7 @@ impl Browser {
         let input = self.process.stdin.as_mut().context("its input")?;
         input.write_all(format!("{request}\0").as_bytes())?;
         loop {
-            let message = self.messages.recv_timeout(PATIENCE);
+            let message = self.messages.recv_timeout(WAIT_TIMEOUT);
             let mut message = message.with_context(|| format!("no answer to {method}"))?;
             if message["id"] == self.last_id {
                 ensure!(message["error"].is_null(), "{method}: {message}");
@@ -118,7 +118,7 @@ impl Drop for Browser {
         // It ends with all of its processes when its input is closed. Errors cannot be reported here.
         drop(self.process.stdin.take());
         let has_ended = || !matches!(self.process.try_wait(), Ok(None));
-        let _ = wait_for("the browser has ended", PATIENCE, has_ended);
+        let _ = wait_for("the browser has ended", WAIT_TIMEOUT, has_ended);
         let _ = self.process.kill();
         let _ = self.process.wait();
     }

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Cluster, PATIENCE};
+use cluster_tests::{Cluster, WAIT_TIMEOUT};
 use hostd_machine::{Engine, Input, Machine, Position};
 use hostd_protocol::{Batch, Command, Entry};
 
@@ -14,7 +14,7 @@ use super::Resp;
 /// does not have, and starts the node again.
 pub(crate) fn make_wrong(cluster: &mut Cluster, id: u64, command: Command) -> Result<()> {
     let node = cluster.node(id)?;
-    node.stop(PATIENCE)?;
+    node.stop(WAIT_TIMEOUT)?;
     let directory = node.launch.directory();
     // The node counts these entries as applied, and never sees them. The first two are replaced by its own ones, so
     // they must change nothing.

@@ -7,7 +7,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use cluster_tests::{Cluster, PATIENCE, Ticket, Tickets, wait_for};
+use cluster_tests::{Cluster, Ticket, Tickets, WAIT_TIMEOUT, wait_for};
 use hostd_client::{Client, Reply};
 use tokio::task::JoinSet;
 
@@ -93,7 +93,7 @@ impl Load {
         let goal = self.shared.acknowledged.load(Ordering::Relaxed) + more;
         wait_for(
             &format!("{more} more acknowledged writes"),
-            2 * PATIENCE,
+            2 * WAIT_TIMEOUT,
             || {
                 self.shared.acknowledged.load(Ordering::Relaxed) >= goal
                     || self.shared.failed.load(Ordering::Relaxed)

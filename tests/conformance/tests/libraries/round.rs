@@ -4,7 +4,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
-use cluster_tests::{Cluster, PATIENCE};
+use cluster_tests::{Cluster, WAIT_TIMEOUT};
 
 use crate::ledger::{Effect, Ledger};
 use crate::program::Program;
@@ -103,7 +103,7 @@ impl Round {
         }
         self.wait_until_open(0)?;
         self.program.close_input();
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         while let Some(line) = self.program.line(deadline)? {
             self.ledger.read(line)?;
         }
@@ -137,7 +137,7 @@ impl Round {
 
     /// Reads the output until at most this many attempts are open.
     fn wait_until_open(&mut self, attempts: usize) -> Result<()> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         while self.ledger.open().len() > attempts {
             let open = || format!("attempts {:?} are open", self.ledger.open());
             let line = self.program.line(deadline).with_context(open)?;

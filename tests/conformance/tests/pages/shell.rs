@@ -7,7 +7,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use cluster_tests::{Artifacts, PATIENCE, Signal, target_directory};
+use cluster_tests::{Artifacts, Signal, WAIT_TIMEOUT, target_directory};
 
 use super::script::{changed, matches};
 
@@ -137,7 +137,7 @@ impl Shell {
                 self.compared = background.len();
                 break;
             }
-            if begun.elapsed() > PATIENCE {
+            if begun.elapsed() > WAIT_TIMEOUT {
                 bail!(
                     "{command}\n\nThe page shows\n{}\n\nbut the command prints\n{}",
                     shown.join("\n"),

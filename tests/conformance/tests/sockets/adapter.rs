@@ -15,7 +15,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{PATIENCE, wait_for_value};
+use cluster_tests::{WAIT_TIMEOUT, wait_for_value};
 use serde_json::{Value, json};
 
 /// Where the lines of each request go. `None` once the adapter's output has ended.
@@ -103,7 +103,7 @@ impl Adapter {
     pub(crate) fn close(mut self) -> Result<()> {
         self.input.lock().unwrap().take();
         let ended = || self.process.try_wait().ok()?;
-        let status = wait_for_value("the adapter's end", PATIENCE, ended)?;
+        let status = wait_for_value("the adapter's end", WAIT_TIMEOUT, ended)?;
         ensure!(status.success(), "the adapter ended with {status}");
         Ok(())
     }
@@ -125,7 +125,7 @@ impl Drop for Adapter {
 
 impl Pending {
     pub(crate) fn next(&self) -> Result<Value> {
-        let line = self.lines.recv_timeout(PATIENCE);
+        let line = self.lines.recv_timeout(WAIT_TIMEOUT);
         line.with_context(|| format!("no answer to {}", self.request))
     }
 

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Cluster, Node, PATIENCE, Signal, free_address, wait_for, wait_for_value};
+use cluster_tests::{Cluster, Node, Signal, WAIT_TIMEOUT, free_address, wait_for, wait_for_value};
 use serde_json::{Value, json};
 
 use crate::adapter::{Adapter, Pending};
@@ -250,7 +250,7 @@ fn signal_others(cluster: &Cluster, except: u64, signal: Signal) -> Result<()> {
 fn freeze_all(cluster: &Cluster) -> Result<()> {
     signal_others(cluster, 0, Signal::Stop)?;
     for process in cluster.nodes().filter_map(Node::process_id) {
-        wait_for("a node is frozen", PATIENCE, || {
+        wait_for("a node is frozen", WAIT_TIMEOUT, || {
             let threads = std::fs::read_dir(format!("/proc/{process}/task"));
             let mut threads = threads.into_iter().flatten().flatten();
             threads.all(|thread| {
@@ -274,7 +274,7 @@ fn write_during_faults(cluster: &mut Cluster, client: &Adapter) -> Result<Vec<u6
     };
     let writes_go_on = || {
         let goal = counts.lock().unwrap().len() + 100;
-        wait_for("more writes", PATIENCE, || {
+        wait_for("more writes", WAIT_TIMEOUT, || {
             counts.lock().unwrap().len() >= goal
         })
     };
@@ -287,7 +287,7 @@ fn write_during_faults(cluster: &mut Cluster, client: &Adapter) -> Result<Vec<u6
         cluster.node(leader)?.signal(Signal::Continue)?;
         cluster.wait_voters(3)?;
         let leader = cluster.wait_leader()?;
-        cluster.node(leader)?.stop(PATIENCE)?;
+        cluster.node(leader)?.stop(WAIT_TIMEOUT)?;
         writes_go_on()?;
         cluster.restart(leader)
     };
@@ -357,7 +357,7 @@ fn only_stale_reads_work_without_a_majority(cluster: &mut Cluster, client: &Adap
         Ok(line) if line["result"] == "1" => None,
         other => Some(other),
     };
-    let error = wait_for_value("a read fails", PATIENCE, refusal)??["error"].take();
+    let error = wait_for_value("a read fails", WAIT_TIMEOUT, refusal)??["error"].take();
     ensure!(error["unknown"] == false, "a read has no outcome: {error}");
     Ok(())
 }

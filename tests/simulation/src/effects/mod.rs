@@ -29,7 +29,7 @@ const CALLERS: u64 = 6;
 /// The pause between two calls of a client.
 const PAUSE: Duration = Duration::from_millis(20);
 /// The longest time for a call.
-const PATIENCE: Duration = Duration::from_secs(30);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A call and its result.
 #[derive(Clone, Debug)]
@@ -103,7 +103,7 @@ impl Scene {
         self.world.clients.spawn(async move {
             let client = dialing.connect(number).await;
             let options = CallOptions {
-                timeout: Some(PATIENCE),
+                timeout: Some(WAIT_TIMEOUT),
                 ..CallOptions::default()
             };
             let key = format!("key-{number}");
@@ -154,7 +154,7 @@ impl Scene {
             client.close().await;
             *told.lock().unwrap() = Some(got);
         });
-        let within_ms = PATIENCE.as_millis() as u64;
+        let within_ms = WAIT_TIMEOUT.as_millis() as u64;
         let answered = |_: &mut World| answer.lock().unwrap().is_some();
         assert!(self.world.run_until(within_ms, answered).unwrap());
         answer.lock().unwrap().take().unwrap()

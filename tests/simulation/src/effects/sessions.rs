@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 
 use hostd_client::{Client, Reply};
 
-use super::{CALLERS, NODES, PATIENCE, scene};
+use super::{CALLERS, NODES, WAIT_TIMEOUT, scene};
 use crate::faults::partition;
 use crate::net::client_address;
 use crate::node::Death;
@@ -35,8 +35,8 @@ fn a_write_that_a_node_repeats_in_an_expired_session_takes_effect_once() {
                 .servers(dialing.servers)
                 .credentials(dialing.credentials)
                 .endpoint(hostd_quic::bind_abstract(Arc::new(socket), None).unwrap())
-                .patience(PATIENCE)
-                .timeout(PATIENCE);
+                .patience(WAIT_TIMEOUT)
+                .timeout(WAIT_TIMEOUT);
             let client = client.connect().await.unwrap();
             let first = client.call("kv.incr", ["count"]).await;
             told.lock().unwrap().push(first);

@@ -10,7 +10,7 @@ use crate::faults::Fault;
 use crate::world::{Violation, World};
 
 /// The longest time that the client waits for the snapshot.
-const PATIENCE: Duration = Duration::from_secs(20);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The number of bytes in each request. It is small, so that a file needs several answers.
 const PIECE_BYTES: u64 = 50_000;
@@ -37,7 +37,7 @@ impl Fault for Save {
         operator.act(world, "snapshot save", move |client| {
             Box::pin(async move {
                 let node = client.snapshots().await?;
-                let info = node.take(PATIENCE).await?;
+                let info = node.take(WAIT_TIMEOUT).await?;
                 let mut bytes = Vec::new();
                 while (bytes.len() as u64) < info.size_bytes {
                     let from = bytes.len() as u64;

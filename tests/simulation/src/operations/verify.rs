@@ -11,7 +11,7 @@ use crate::faults::Fault;
 use crate::world::{Violation, World};
 
 /// The longest time that the client waits.
-const PATIENCE: Duration = Duration::from_secs(20);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The result must agree with the nodes' digests.
 pub(crate) struct Verify;
@@ -25,7 +25,7 @@ impl Fault for Verify {
         let (operator, mailbox) = (world.operator.clone(), world.mailbox.clone());
         operator.act(world, "verify", move |client| {
             Box::pin(async move {
-                let verified = client.verify(PATIENCE).await?;
+                let verified = client.verify(WAIT_TIMEOUT).await?;
                 mailbox.put(move |world| {
                     let answered = verified.nodes.iter().filter(|row| !row.digest.is_empty());
                     world

@@ -17,7 +17,7 @@ use crate::net::Local;
 pub(crate) const PASSWORD: &str = "simulated";
 
 /// Time limit for answers. It is longer than the time in which a node gives up.
-const PATIENCE: Duration = Duration::from_secs(15);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A connection for each client.
 pub(super) struct Connections {
@@ -91,6 +91,6 @@ pub(super) async fn converse(
         Ok::<_, std::io::Error>(())
     };
     // The number of answers shows how it ended.
-    let _ = timeout(PATIENCE, conversation).await;
+    let _ = timeout(WAIT_TIMEOUT, conversation).await;
     answers
 }

@@ -41,7 +41,7 @@ const ECHO_BYTES: usize = 96 << 10;
 const BEGUN: usize = 8;
 
 /// The time in which the hoarder tries to send one of them.
-const PATIENCE: Duration = Duration::from_secs(1);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Whether the run of a seed has these clients.
 pub(super) fn are_in(seed: u64) -> bool {
@@ -87,7 +87,7 @@ impl Shares {
             };
             let mut begun = encode(&["SET", "hoarded", &"x".repeat(HOARDED_BYTES)]);
             begun.truncate(HOARDED_BYTES);
-            if let Ok(Ok(())) = timeout(PATIENCE, connection.write_all(&begun)).await {
+            if let Ok(Ok(())) = timeout(WAIT_TIMEOUT, connection.write_all(&begun)).await {
                 user.counters.add("commands begun and not finished", 1);
                 lock(&self.hoarded).push(connection);
             }

@@ -11,7 +11,7 @@ use anyhow::{Result, bail, ensure};
 use cluster_tests::wait_for_value;
 
 use super::Fault;
-use crate::field::{Excuse, Field, PATIENCE, names, reason};
+use crate::field::{Excuse, Field, WAIT_TIMEOUT, names, reason};
 use crate::random::Random;
 
 #[derive(Default)]
@@ -50,7 +50,7 @@ impl Fault for Corrupt {
         let file = node.launch.directory().join(name);
         apply(damage, &file, random)?;
         node.spawn()?;
-        let ended = wait_for_value("the damaged node ends or is ready", PATIENCE, || {
+        let ended = wait_for_value("the damaged node ends or is ready", WAIT_TIMEOUT, || {
             let ready = node.ready_line().map(|_| None);
             ready.or_else(|| node.exit_code().map(Some))
         })?;

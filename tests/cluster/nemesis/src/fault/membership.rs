@@ -4,7 +4,7 @@ use anyhow::{Context as _, Result};
 use cluster_tests::wait_for;
 
 use super::Fault;
-use crate::field::{Field, PATIENCE};
+use crate::field::{Field, WAIT_TIMEOUT};
 use crate::random::Random;
 
 #[derive(Default)]
@@ -51,7 +51,7 @@ impl Fault for Membership {
 /// Repeats a change until it is done, because it may be refused while the leader changes.
 fn change(field: &Field, verb: &str, id: u64) -> Result<()> {
     let mut last = None;
-    let done = wait_for(&format!("node {id}: {verb}"), PATIENCE, || {
+    let done = wait_for(&format!("node {id}: {verb}"), WAIT_TIMEOUT, || {
         let hostctl = field.cluster.hostctl().timeout("10s");
         let answer = hostctl.run(["member", verb, &id.to_string()]);
         let done = answer.as_ref().is_ok_and(|answer| answer.code == Some(0));

@@ -5,7 +5,7 @@ use anyhow::Result;
 use cluster_tests::Signal;
 
 use super::{Fault, list};
-use crate::field::{Field, PATIENCE};
+use crate::field::{Field, WAIT_TIMEOUT};
 use crate::random::Random;
 
 #[derive(Default)]
@@ -23,13 +23,13 @@ impl Fault for Restart {
                 field.cluster.node(*id)?.signal(Signal::Term)?;
             }
             for id in &nodes {
-                field.cluster.node(*id)?.wait_stopped(PATIENCE)?;
+                field.cluster.node(*id)?.wait_stopped(WAIT_TIMEOUT)?;
             }
             self.stopped.clone_from(&nodes);
             return Ok(format!("stopped {} at once", list(&nodes)));
         }
         for id in &nodes {
-            field.cluster.node(*id)?.stop(PATIENCE)?;
+            field.cluster.node(*id)?.stop(WAIT_TIMEOUT)?;
             field.start_node(*id)?;
             field.wait_healthy()?;
         }

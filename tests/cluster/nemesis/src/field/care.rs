@@ -12,7 +12,7 @@ use super::Field;
 /// How long a healed cluster may take to become healthy, and how long to wait for anything that a
 /// healthy cluster does within seconds. This is far more than needed, because the machine may be
 /// busy.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(90);
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Between two looks at the cluster's status.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
@@ -89,9 +89,9 @@ impl Field {
             }
             last = Some(status).or(last);
             ensure!(
-                begin.elapsed() < PATIENCE,
+                begin.elapsed() < WAIT_TIMEOUT,
                 "the cluster is not healthy {} s after everything was healed; its status: {last:#?}",
-                PATIENCE.as_secs()
+                WAIT_TIMEOUT.as_secs()
             );
             std::thread::sleep(LOOK_INTERVAL);
         }
@@ -119,7 +119,7 @@ impl Field {
     /// Removes a node from the membership. Its process continues.
     pub(crate) fn remove_member(&self, id: u64) -> Result<()> {
         let mut last = None;
-        let removed = wait_for(&format!("node {id} is no member"), PATIENCE, || {
+        let removed = wait_for(&format!("node {id} is no member"), WAIT_TIMEOUT, || {
             // If the outcome of the removal is unknown, the list of members shows it. Another node
             // is asked, because the removed one may not know yet.
             let others = self.cluster.ids().into_iter().filter(|other| *other != id);

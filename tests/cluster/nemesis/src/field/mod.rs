@@ -12,7 +12,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use cluster_tests::{Artifacts, Clocks, Cluster, Launch};
 
-pub(crate) use care::{Excuse, PATIENCE, names, reason};
+pub(crate) use care::{Excuse, WAIT_TIMEOUT, names, reason};
 pub(crate) use disks::Disks;
 pub(crate) use network::{Network, Weather};
 pub(crate) use relay::pass_on;
@@ -89,7 +89,7 @@ impl Field {
         self.next_id += 1;
         let launch = self.launch(id)?;
         let node = self.cluster.spawn(launch)?;
-        node.wait_ready(PATIENCE)?;
+        node.wait_ready(WAIT_TIMEOUT)?;
         Ok(id)
     }
 

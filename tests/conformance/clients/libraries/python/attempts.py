@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 URL = os.environ["REDIS_URL"]
 
 # Far longer than anything takes, because the machine may be busy.
-PATIENCE = 120
+WAIT_TIMEOUT = 120
 
 
 def say(*words):
@@ -26,7 +26,7 @@ def expect(found, expected, what):
 
 def wait_for(what, condition):
     """Returns the first true result of `condition`."""
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + WAIT_TIMEOUT
     while not (found := condition()):
         if time.monotonic() > deadline:
             raise AssertionError(f"waited without success for: {what}")
@@ -62,4 +62,4 @@ def workers(*commands, stop=signal.SIGTERM):
         for process in processes:
             process.send_signal(stop)
     for process in processes:
-        expect(process.wait(PATIENCE), 0, "the exit code of a worker")
+        expect(process.wait(WAIT_TIMEOUT), 0, "the exit code of a worker")

@@ -1,7 +1,7 @@
 """Celery with Redis as its broker and for its results. The worker imports this file for its tasks."""
 
 import redis
-from attempts import PATIENCE, URL, expect, say, serve, wait_for, workers
+from attempts import WAIT_TIMEOUT, URL, expect, say, serve, wait_for, workers
 from celery import Celery, chord
 
 app = Celery("check_celery", broker=URL, backend=f"{URL}/1")
@@ -18,9 +18,9 @@ def total(numbers):
 
 
 def check_tasks():
-    expect(total.apply_async([[1, 2]], countdown=0.2).get(PATIENCE), 3, "the result of a delayed task")
-    expect(chord([total.s([1, 2]), total.s([3, 4])])(total.s()).get(PATIENCE), 10, "the result of a chord")
-    expect(type(total.delay(None).get(PATIENCE, propagate=False)), TypeError, "the error of a task")
+    expect(total.apply_async([[1, 2]], countdown=0.2).get(WAIT_TIMEOUT), 3, "the result of a delayed task")
+    expect(chord([total.s([1, 2]), total.s([3, 4])])(total.s()).get(WAIT_TIMEOUT), 10, "the result of a chord")
+    expect(type(total.delay(None).get(WAIT_TIMEOUT, propagate=False)), TypeError, "the error of a task")
     wait_for("the worker answers a broadcast", lambda: app.control.ping(timeout=10, limit=1))
 
 

@@ -2,7 +2,7 @@
 
 import signal
 
-from attempts import PATIENCE, URL, expect, say, serve, workers
+from attempts import WAIT_TIMEOUT, URL, expect, say, serve, workers
 from huey import RedisHuey
 
 huey = RedisHuey(url=URL)
@@ -25,8 +25,8 @@ def main():
 
     consumer = ["-m", "huey.bin.huey_consumer", "check_huey.huey", "--workers", "2"]
     with workers(consumer, stop=signal.SIGINT):
-        expect(add(1, 2).get(blocking=True, timeout=PATIENCE), 3, "a result")
-        expect(add.schedule((3, 4), delay=0.2).get(blocking=True, timeout=PATIENCE), 7, "a scheduled task")
+        expect(add(1, 2).get(blocking=True, timeout=WAIT_TIMEOUT), 3, "a result")
+        expect(add.schedule((3, 4), delay=0.2).get(blocking=True, timeout=WAIT_TIMEOUT), 7, "a scheduled task")
         serve(record)
     expect((huey.pending_count(), huey.scheduled_count()), (0, 0), "waiting and scheduled tasks")
 

@@ -1,7 +1,7 @@
 """Locks of redis-py and redlock-py. Threads read and write a counter under each, so two holders at once lose a count."""
 
 import redis
-from attempts import PATIENCE, URL, expect, say, serve, wait_for
+from attempts import WAIT_TIMEOUT, URL, expect, say, serve, wait_for
 from redlock import Redlock
 
 client = redis.Redis.from_url(URL)
@@ -18,7 +18,7 @@ def check_redis_py():
     first.reacquire()
     expect(client.ttl("door") <= 1000, True, "a reacquired lock begins anew")
     first.extend(0.1, replace_ttl=True)
-    expect(second.acquire(blocking_timeout=PATIENCE), True, "an expired lock")
+    expect(second.acquire(blocking_timeout=WAIT_TIMEOUT), True, "an expired lock")
     try:
         first.release()
     except redis.exceptions.LockNotOwnedError:
@@ -40,9 +40,9 @@ def add_one(key):
 
 
 def attempt(_number):
-    with client.lock("lock", timeout=PATIENCE):
+    with client.lock("lock", timeout=WAIT_TIMEOUT):
         add_one("under-lock")
-    held = wait_for("the lock", lambda: redlock.lock("redlock", PATIENCE * 1000))
+    held = wait_for("the lock", lambda: redlock.lock("redlock", WAIT_TIMEOUT * 1000))
     try:
         add_one("under-redlock")
     finally:
