@@ -30,7 +30,7 @@ mod scenario;
 mod shape;
 mod system;
 mod systems;
-mod target;
+mod targets;
 mod tool;
 mod turns;
 

@@ -26,7 +26,7 @@ use crate::system::redis::Redis;
 use crate::system::redis_benchmark::Benchmark;
 use crate::system::{Rows, etcd, resp};
 use crate::systems::Systems;
-use crate::{fsync, notes, paths, rounds, target};
+use crate::{fsync, notes, paths, rounds, targets};
 
 /// Writes of a thorough measurement of the disk.
 const FSYNC_WRITES: usize = 1_000;
@@ -77,14 +77,14 @@ pub(crate) async fn run(options: &Options) -> Result<Report> {
     let transfer_loads = transfers.as_ref().map_or(&[][..], |it| &it.loads);
     notes.extend(notes::disturbances(&[transfer_loads, &loads].concat()));
 
-    let mut checks: Vec<_> = transfers.iter().flat_map(target::of_transfers).collect();
-    checks.extend(transfers.iter().flat_map(target::of_twins));
-    checks.extend(target::of_loads(&loads));
-    checks.extend(outbox.iter().flat_map(target::of_outbox));
-    checks.extend(live.iter().flat_map(target::of_live));
-    checks.extend(failover.iter().flat_map(target::of_failover));
-    checks.extend(idle.iter().flat_map(target::of_idle));
-    checks.extend(memory.iter().flat_map(target::of_memory));
+    let mut checks: Vec<_> = transfers.iter().flat_map(targets::of_transfers).collect();
+    checks.extend(transfers.iter().flat_map(targets::of_twins));
+    checks.extend(targets::of_loads(&loads));
+    checks.extend(outbox.iter().flat_map(targets::of_outbox));
+    checks.extend(live.iter().flat_map(targets::of_live));
+    checks.extend(failover.iter().flat_map(targets::of_failover));
+    checks.extend(idle.iter().flat_map(targets::of_idle));
+    checks.extend(memory.iter().flat_map(targets::of_memory));
     Ok(Report {
         command: command(),
         machine,

@@ -1,6 +1,6 @@
 //! Replies of plugins, printed as text or JSON.
 
-use std::io::{self, Write};
+use std::io::{self, IsTerminal as _, Write};
 
 use hostd_protocol::Reply;
 use hostd_protocol::json;
@@ -22,7 +22,13 @@ pub(crate) fn print(reply: &Reply, format: Format) -> io::Result<()> {
 
 /// Prints one of many replies as text. Each has at least one line, and an empty line ends an array or a map.
 pub(crate) fn print_among_others(reply: &Reply) -> io::Result<()> {
-    let mut text = Vec::new();
+    // For a person, an empty line would look like no reply at all.
+    let mut text = match reply {
+        _ if !io::stdout().is_terminal() => Vec::new(),
+        Reply::Nil => b"(nil)".to_vec(),
+        Reply::Array(items) if items.is_empty() => b"(empty array)\n".to_vec(),
+        _ => Vec::new(),
+    };
     write_lines(reply, 0, &mut text)?;
     if matches!(reply, Reply::Array(_) | Reply::Map(_)) {
         text.push(b'\n');

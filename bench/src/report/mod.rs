@@ -32,7 +32,7 @@ use crate::scenario::outbox::Outbox;
 use crate::scenario::transfer::Transfers;
 use crate::shape::Shape;
 use crate::system::{REDIS_CLIENTS, Work};
-use crate::target::Check;
+use crate::targets::Check;
 use crate::turns::Rounds;
 use format::{count, cpu, micros, seconds, times};
 use table::Table;

@@ -227,7 +227,7 @@ mod tests {
             | hostd, one node, Go plugin, RESP / hostd, one node, RESP | 0.50× |\n\
             | hostd, one node, TypeScript plugin, RESP / hostd, one node, RESP | 0.50× |\n";
         assert_eq!(Grid::new(&transfers).ratios().markdown(), expected);
-        let checks = crate::target::of_twins(&transfers);
+        let checks = crate::targets::of_twins(&transfers);
         let verdicts: Vec<bool> = checks.iter().map(|check| check.ok).collect();
         assert_eq!(verdicts, [false, true]);
     }

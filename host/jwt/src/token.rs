@@ -50,7 +50,7 @@ pub enum TokenError {
     TooLarge,
     /// It cannot be read, or is not signed with a public-key algorithm.
     #[error(
-        "the token is not a JWT that is signed with RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384 or EdDSA"
+        "the token is malformed, or is not signed with RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384 or EdDSA"
     )]
     Malformed,
     /// The issuer has no key with its `kid`.

@@ -1,15 +1,19 @@
-//! Live queries of the Rust library and of `hostctl call --live`.
+//! Live queries on real nodes, mostly with the Rust library.
 
 use std::io::{BufRead as _, BufReader};
 use std::process::Child;
 
 use anyhow::{Context as _, Result, ensure};
 use cluster_tests::{Cluster, Signal, WAIT_TIMEOUT, wait_for_value, workspace_root};
+use futures_util::{SinkExt as _, StreamExt as _};
 use hostd_client::{CallError, Client, Credentials, Live, Outcome, Reply};
-use serde_json::Value;
+use serde_json::{Value, json};
+use tokio::net::TcpStream;
 use tokio::time::timeout;
+use tokio_tungstenite::client_async;
 
 use crate::live_plugins::{file_ok, fixture};
+use crate::support::http::get;
 use crate::support::{connect, runtime, story_with};
 
 async fn next(live: &mut Live) -> Result<Result<Outcome, CallError>> {
@@ -156,6 +160,128 @@ fn access_rules_hold_for_each_subscriber_and_a_key_expires() {
 
             hostctl.call(&["pexpire", "/app/x", "300"])?;
             shows(&mut of_bob, Reply::Nil).await
+        })
+    });
+}
+
+fn metric(cluster: &Cluster, name: &str) -> Result<u64> {
+    let page = get(&cluster.address(1)?, "/metrics")?.text();
+    let mut lines = page.lines();
+    let value = lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+    Ok(value.context("no such metric")?.parse()?)
+}
+
+#[test]
+fn subscribers_share_a_run_unless_it_asks_who_calls() {
+    story_with(&["caller"], 1, |cluster| {
+        runtime()?.block_on(async {
+            let admin = connect(cluster).await?;
+            let mut subscribers = Vec::new();
+            for name in ["alice", "bob"] {
+                let client = connect_as(cluster, name).await?;
+                let shared = client.live("look", ["get", "a"]);
+                let own = client.live("look", ["get", "a", "who"]);
+                subscribers.push((name, shared, own, client));
+            }
+            let mut all_show = async |value: Reply| -> Result<()> {
+                for (name, shared, own, _) in &mut subscribers {
+                    shows(shared, Reply::Array(vec![value.clone()])).await?;
+                    let name = Reply::Text((*name).to_owned());
+                    shows(own, Reply::Array(vec![value.clone(), name])).await?;
+                }
+                Ok(())
+            };
+            all_show(Reply::Nil).await?;
+            admin.call("run", ["put", "a", "1"]).await?;
+            all_show(bytes("1")).await?;
+            ensure!(metric(cluster, "hostd_live_queries")? == 3);
+
+            // The write of a subscriber is answered when its queries are up to date.
+            let runs = metric(cluster, "hostd_live_runs_total")?;
+            subscribers[0].3.call("run", ["put", "b", "1"]).await?;
+            ensure!(metric(cluster, "hostd_live_runs_total")? == runs);
+            Ok(())
+        })
+    });
+}
+
+#[test]
+fn a_query_follows_the_time_of_an_idle_cluster() {
+    story_with(&["caller"], 1, |cluster| {
+        runtime()?.block_on(async {
+            let client = connect(cluster).await?;
+            let time_of = |reply| match reply {
+                Reply::Array(items) => match &items[..] {
+                    [Reply::Text(time)] => time.parse::<u64>().ok(),
+                    _ => None,
+                },
+                _ => None,
+            };
+            let mut clock = client.live("look", ["now"]);
+            let first = time_of(next(&mut clock).await???).context("no time")?;
+            let second = time_of(next(&mut clock).await???).context("no time")?;
+            ensure!(second > first);
+            drop(clock);
+
+            let deadline = (second + 1_500_000_000).to_string();
+            let mut passed = client.live("look", ["passed", &deadline]);
+            while next(&mut passed).await??? != Reply::Array(vec![Reply::Integer(1)]) {}
+            Ok(())
+        })
+    });
+}
+
+/// Each run takes longer than the answer to a write waits for it at first.
+#[test]
+fn a_slow_query_gets_replies_while_its_connection_writes_all_the_time() {
+    story_with(&["caller"], 1, |cluster| {
+        let address = cluster.address(1)?;
+        runtime()?.block_on(async {
+            let stream = TcpStream::connect(&address).await?;
+            let (mut socket, _) = client_async(format!("ws://{address}/v1/socket"), stream).await?;
+            let slow: Vec<_> = "get a repeat 3000 [ descend 5000 [ ] ]"
+                .split(' ')
+                .collect();
+            let put = |value: u64| {
+                let args = json!(["put", "a", value.to_string()]);
+                json!({"id": 3, "op": "call", "command": "run", "args": args})
+            };
+            let mut requests = vec![
+                json!({"id": 1, "op": "hello"}),
+                json!({"id": 2, "op": "subscribe", "command": "look", "args": slow}),
+            ];
+            let (mut written, mut replies) = (0, 0);
+            while replies < 3 {
+                ensure!(written < 200, "no reply comes while the writes go on");
+                for request in requests.drain(..) {
+                    socket.send(request.to_string().into()).await?;
+                }
+                let message = timeout(WAIT_TIMEOUT, socket.next()).await?;
+                let message = message.context("the socket has ended")??;
+                if !message.is_text() {
+                    continue;
+                }
+                let answers = match serde_json::from_slice(&message.into_data())? {
+                    Value::Array(answers) => answers,
+                    answer => vec![answer],
+                };
+                for answer in answers {
+                    ensure!(answer.get("error").is_none(), "{answer}");
+                    if answer["id"] == 2 {
+                        let value = answer["data"][0].as_str().map_or(Ok(0), str::parse)?;
+                        ensure!(
+                            answer["event"] == "reply" && value >= written,
+                            "{answer} after {written}"
+                        );
+                        replies += 1;
+                    }
+                    written += u64::from(answer["id"] == 3);
+                    if answer["id"] == 3 || (answer["id"] == 2 && replies == 1) {
+                        requests.push(put(written + 1));
+                    }
+                }
+            }
+            Ok(())
         })
     });
 }

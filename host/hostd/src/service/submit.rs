@@ -408,7 +408,7 @@ pub(super) fn check(
 }
 
 /// Whether a read may have failed because its plugin or the access rules have changed since it was admitted.
-fn may_be_outdated(error: &CallError) -> bool {
+pub(super) fn may_be_outdated(error: &CallError) -> bool {
     use RejectionCode::{PermissionDenied, ReadOnly, UnknownCommand};
     matches!(error, CallError::Rejected(rejection)
         if matches!(rejection.code, PermissionDenied | ReadOnly | UnknownCommand))

@@ -60,11 +60,15 @@ pub(super) fn grants<'a>(
     all.filter_map(filled).collect()
 }
 
-fn names_subject(grant: &Grant) -> bool {
+fn path_of(grant: &Grant) -> &str {
     match grant {
-        Grant::Read(path) | Grant::Write(path) | Grant::Call { path, .. } => path.contains(SUBJECT),
-        Grant::Admin | Grant::Observe | Grant::Peer => false,
+        Grant::Read(path) | Grant::Write(path) | Grant::Call { path, .. } => path,
+        Grant::Admin | Grant::Observe | Grant::Peer => "",
     }
+}
+
+fn names_subject(grant: &Grant) -> bool {
+    path_of(grant).contains(SUBJECT)
 }
 
 /// Whether an end user cannot have this grant, or not all of them at once.
@@ -87,6 +91,13 @@ pub(super) fn check(rule: &Rule) -> Result<(), String> {
         return Err(format!(
             "'{EVERY_END_USER}' names all end users, and '{JWT_PREFIX}SUBJECT' one of them; there are no other patterns"
         ));
+    }
+    // Other text in braces may be a part of keys, such as a hash tag of Redis.
+    let rest = path_of(&rule.grant)
+        .replace(SUBJECT, "")
+        .to_ascii_lowercase();
+    if rest.contains("{sub}") || rest.contains(SUBJECT) {
+        return Err(format!("the only placeholder is {SUBJECT}, in lowercase"));
     }
     match &rule.grant {
         grant if !is_too_much(grant, is_for_all) => Ok(()),
@@ -203,6 +214,8 @@ mod tests {
         for (line, why) in [
             ("alice read u/{subject}", "only end users have"),
             ("* call kv.get {subject}", "only end users have"),
+            ("jwt:* call kv.get {sub}", "the only placeholder"),
+            ("jwt:* read u/{Subject}", "the only placeholder"),
             ("jwt:* admin", "anybody with a token"),
             ("jwt:* peer", "cannot be a peer"),
             ("jwt:alice peer", "cannot be a peer"),

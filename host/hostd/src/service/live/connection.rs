@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 use tokio::time::{Duration, Instant, sleep_until, timeout};
 
 use super::super::query::{SLICE, crashed, off_thread};
-use super::super::submit::check;
+use super::super::submit::{check, may_be_outdated};
 use super::super::{Service, failure};
 use super::registry::{Id, Registry, Source, Task};
 use super::run::{Identity, QueryKey, Run, RunSender, revision_of};
@@ -23,6 +23,10 @@ use crate::audit;
 
 /// How long the answer to a write waits for the update that shows the write.
 const SYNC_WAIT: Duration = Duration::from_millis(250);
+
+/// The same after an update was dropped because an answer could not wait for it. Otherwise a client with a slow query that
+/// writes all the time would get no update at all.
+const SYNC_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// The replies of one update.
 const UPDATE_BYTES_MAX: usize = 32 << 20;
@@ -52,7 +56,13 @@ impl Subscriptions for Connection {
 
     fn sync(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            if timeout(SYNC_WAIT, self.catch_up()).await != Ok(Ok(())) {
+            let has_dropped = self.registry().has_dropped(self.id);
+            let wait = if has_dropped {
+                SYNC_WAIT_MAX
+            } else {
+                SYNC_WAIT
+            };
+            if timeout(wait, self.catch_up()).await != Ok(Ok(())) {
                 self.registry().fence(self.id);
             }
         })
@@ -140,6 +150,10 @@ impl Connection {
             let Some(mut result) = self.evaluate(task, &view, &mut fuel).await.transpose() else {
                 continue;
             };
+            if !prepared.1 && result.as_ref().is_err_and(may_be_outdated) {
+                // The command or the rule may be newer than this node's state, so it catches up before it refuses.
+                self.registry().fence(self.id);
+            }
             if let Ok(Run { summary, .. }) = &result {
                 let is_due = summary.due.is_some_and(|due| due <= replica.now());
                 needs_time |= task.needs_time && (summary.has_read_clock || is_due);
@@ -173,7 +187,7 @@ impl Connection {
         })
     }
 
-    /// The result of a subscription in a view; `None` if it was cancelled. Adds the cost to `fuel`.
+    /// The result of a subscription in a view; `None` if it was cancelled. Adds the cost of its own runs to `fuel`.
     async fn evaluate(
         &self,
         task: &Task,
@@ -209,7 +223,9 @@ impl Connection {
                     }
                 }
             };
-            *fuel += RUN_FUEL + run.summary.fuel;
+            if matches!(source, Source::Short | Source::Long { is_new: true, .. }) {
+                *fuel += RUN_FUEL + run.summary.fuel;
+            }
             is_long = matches!(source, Source::Short) && run.is_exhausted();
             if !is_long
                 && self

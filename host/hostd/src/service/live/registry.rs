@@ -42,6 +42,8 @@ struct Connection {
     refreshing: Option<u64>,
     /// A write was answered that this node may not have applied, so the next update needs a read barrier.
     is_fenced: bool,
+    /// Its last update was dropped for that reason.
+    has_dropped: bool,
     failure: Option<Failure>,
     wake: Arc<Notify>,
     /// The revision up to which the client has all updates.
@@ -134,6 +136,7 @@ impl Registry {
             floor: 0,
             refreshing: None,
             is_fenced: false,
+            has_dropped: false,
             failure: None,
             wake,
             sent: watch::Sender::new(0),
@@ -144,6 +147,7 @@ impl Registry {
 
     /// Removes a connection. Returns whether it was the last one.
     pub(super) fn close(&mut self, connection: Id) -> bool {
+        self.connection(connection).joining.clear();
         for client_id in self.connection(connection).ids.clone().into_keys() {
             self.cancel(connection, client_id);
         }
@@ -179,7 +183,9 @@ impl Registry {
             return;
         };
         connection.stale.remove(&id);
-        connection.joining.retain(|joining| *joining != id);
+        if let Ok(position) = connection.joining.binary_search(&id) {
+            connection.joining.remove(position);
+        }
         if let Some(subscription) = self.subscriptions.remove(&id) {
             self.detach(id, subscription.query);
         }
@@ -396,7 +402,9 @@ impl Registry {
         tasks: &[Task],
         results: Vec<(Id, Result<Run, CallError>)>,
     ) -> Vec<(u64, Result<Run, CallError>)> {
-        if self.connection(connection).is_fenced {
+        let open = self.connection(connection);
+        open.has_dropped = open.is_fenced;
+        if open.is_fenced {
             self.give_up(connection, tasks, None);
             return Vec::new();
         }
@@ -422,6 +430,10 @@ impl Registry {
             news.extend(is_news.then_some((client_id, result)));
         }
         news
+    }
+
+    pub(super) fn has_dropped(&self, connection: Id) -> bool {
+        self.connections[&connection].has_dropped
     }
 
     pub(super) fn has_subscriptions(&self, connection: Id) -> bool {
