@@ -2,18 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::ops::RangeBounds;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use hostd_planted::{self as planted, Bug};
 use parking_lot::Mutex;
-use redb::ReadOnlyTable;
+use redb::{AccessGuard, ReadOnlyTable};
 
 use super::changes::{Changes, change_bytes};
 use super::key::{KeyHashes, Sought};
 use super::row_cache::RowCache;
 use super::tracking::{ReadSet, WriteSet};
 use super::versions::Change;
-use super::{Key, Revision, Row, Value};
+use super::{Key, Revision, Row, Table, Value};
 use crate::Fault;
 
 /// What the running command has written so far; `None` for a removed row.
@@ -27,6 +27,8 @@ pub(crate) struct Base {
     row_cache: Arc<RowCache>,
     /// The checkpoint's number in `row_cache`.
     number: u32,
+    /// The first key of the plugins' rows, or the end of their table if there are none.
+    first_data: OnceLock<Key>,
 }
 
 impl Base {
@@ -35,6 +37,7 @@ impl Base {
             rows,
             row_cache: Arc::default(),
             number: 0,
+            first_data: OnceLock::new(),
         }
     }
 
@@ -50,6 +53,7 @@ impl Base {
             rows,
             row_cache: Arc::clone(&self.row_cache),
             number,
+            first_data: OnceLock::new(),
         }
     }
 
@@ -61,6 +65,29 @@ impl Base {
         Ok(self.rows.range::<&[u8]>(range)?)
     }
 
+    /// The row of a key as stored. Keys before the plugins' first row are not looked up: the search could end on the
+    /// page of a component, which has megabytes and does not stay in a full cache.
+    fn stored_at(&self, key: &[u8]) -> Result<Option<AccessGuard<'static, &'static [u8]>>, Fault> {
+        if key.first() == Some(&(Table::Data as u8)) && key < self.first_data()? {
+            return Ok(None);
+        }
+        Ok(self.rows.get(key)?)
+    }
+
+    fn first_data(&self) -> Result<&[u8], Fault> {
+        if let Some(first) = self.first_data.get() {
+            return Ok(first);
+        }
+        let (start, end) = Table::Data.bounds();
+        let first = match self.stored(&*start..&*end)?.next().transpose()? {
+            None => end,
+            Some((key, row)) if Row::decode(key.value(), row.value()).is_ok() => key.value().into(),
+            // A damaged key must not hide other rows.
+            Some(_) => start,
+        };
+        Ok(self.first_data.get_or_init(|| first))
+    }
+
     fn get(&self, key: Sought<'_>) -> Result<Option<Row>, Fault> {
         let copy = |revision, value: &[u8]| Row {
             revision,
@@ -69,7 +96,7 @@ impl Base {
         if let Some(row) = self.row_cache.get(key, self.number, copy) {
             return Ok(row);
         }
-        let row = match self.rows.get(key.key)? {
+        let row = match self.stored_at(key.key)? {
             Some(bytes) => Some(Row::decode(key.key, bytes.value())?.0),
             None => None,
         };
@@ -88,7 +115,7 @@ impl Base {
         if let Some(seen) = self.row_cache.get(key, self.number, read) {
             return Ok(seen);
         }
-        let Some(bytes) = self.rows.get(key.key)? else {
+        let Some(bytes) = self.stored_at(key.key)? else {
             self.row_cache.add(key, self.number, None);
             return Ok(None);
         };

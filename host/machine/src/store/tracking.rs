@@ -4,9 +4,8 @@
 //! results nor fuel.
 
 use std::collections::BTreeSet;
-use std::ops::Range;
 
-use interavl::IntervalTree;
+use rb_interval_map::{Interval, IntervalMap};
 
 use super::{Key, prefix_end};
 
@@ -32,7 +31,7 @@ type Edge = (Key, Side);
 #[derive(Clone, Debug, Default)]
 pub struct ReadSet {
     /// After [`Self::shrink`] they are sorted, and do not overlap.
-    ranges: Vec<Range<Edge>>,
+    ranges: Vec<Interval<Edge>>,
 }
 
 impl ReadSet {
@@ -52,7 +51,7 @@ impl ReadSet {
 
     fn add(&mut self, start: Edge, end: Edge) {
         if start < end {
-            self.ranges.push(start..end);
+            self.ranges.push(Interval::new(start, end));
         }
         if self.ranges.len() >= 8 * RANGES_MAX {
             self.shrink(RANGES_MAX);
@@ -68,18 +67,20 @@ impl ReadSet {
 
     /// Joins ranges that overlap, and then neighbours, until there are at most so many.
     pub fn shrink(&mut self, ranges_max: usize) {
-        self.ranges.sort_by(|a, b| a.start.cmp(&b.start));
+        self.ranges.sort_by(|a, b| a.low.cmp(&b.low));
         self.ranges.dedup_by(|next, joined| {
-            let overlaps = next.start <= joined.end;
-            if overlaps && next.end > joined.end {
-                joined.end = next.end.clone();
+            let overlaps = next.low <= joined.high;
+            if overlaps && next.high > joined.high {
+                joined.high = next.high.clone();
             }
             overlaps
         });
         if self.ranges.len() > ranges_max {
             let groups = self.ranges.chunks(self.ranges.len().div_ceil(ranges_max));
             self.ranges = groups
-                .map(|group| group[0].start.clone()..group[group.len() - 1].end.clone())
+                .map(|group| {
+                    Interval::new(group[0].low.clone(), group[group.len() - 1].high.clone())
+                })
                 .collect();
         }
     }
@@ -91,8 +92,8 @@ impl ReadSet {
         };
         keys.iter().any(|key| {
             let edge = (key.clone(), Side::Before);
-            let next = self.ranges.partition_point(|range| range.end <= edge);
-            self.ranges.get(next).is_some_and(|it| it.start <= edge)
+            let next = self.ranges.partition_point(|range| range.high <= edge);
+            self.ranges.get(next).is_some_and(|it| it.low <= edge)
         })
     }
 }
@@ -157,7 +158,7 @@ impl WriteSet {
 /// The read sets of many readers, each of which has a number. Finding those that a write touches takes logarithmic time.
 #[derive(Debug, Default)]
 pub struct ReadIndex {
-    readers: IntervalTree<Edge, BTreeSet<u64>>,
+    readers: IntervalMap<Edge, BTreeSet<u64>>,
     ranges: usize,
 }
 
@@ -195,8 +196,8 @@ impl ReadIndex {
     pub fn touched_by(&self, written: &WrittenKeys) -> BTreeSet<u64> {
         let mut touched = BTreeSet::new();
         for key in &written.0 {
-            let key = (key.clone(), Side::Before)..(key.clone(), Side::After);
-            for (_, readers) in self.readers.iter_overlaps(&key) {
+            let key = Interval::new((key.clone(), Side::Before), (key.clone(), Side::After));
+            for (_, readers) in self.readers.find_all_overlap(&key) {
                 touched.extend(readers);
             }
         }
@@ -206,6 +207,9 @@ impl ReadIndex {
 
 #[cfg(test)]
 mod tests {
+    use rand_core::{Rng as _, SeedableRng as _};
+    use rand_pcg::Pcg64;
+
     use super::*;
 
     /// Asks the read set and an index of it, which must agree.
@@ -249,12 +253,34 @@ mod tests {
             reads
                 .ranges
                 .iter()
-                .all(|it| it.end.0.len() <= KEY_BYTES_MAX)
+                .all(|it| it.high.0.len() <= KEY_BYTES_MAX)
         );
         for number in (1..5_000).step_by(13) {
             assert!(touches(&reads, &long(number * 7 % 5_003)), "{number}");
         }
         assert!(!touches(&reads, &long(6_000)));
+    }
+
+    #[test]
+    fn the_index_finds_exactly_the_touched_readers_while_they_come_and_go() {
+        let mut random = Pcg64::seed_from_u64(1);
+        let mut key = move || random.next_u32().to_be_bytes()[..2].to_vec();
+        let (mut index, mut all) = (ReadIndex::default(), vec![ReadSet::default(); 200]);
+        for turn in 0..3_000 {
+            let (reader, start) = (usize::from(key()[0]) % all.len(), key());
+            let mut reads = ReadSet::default();
+            reads.add_key(&start[..1]);
+            reads.add_range(&start, &[start[0].saturating_add(key()[0] % 9), 7]);
+            index.remove(reader as u64, &all[reader]);
+            all[reader] = reads.finish();
+            index.insert(reader as u64, &all[reader]);
+
+            let written = WrittenKeys(vec![key()[..=turn % 2].into()]);
+            let found = index.touched_by(&written);
+            let written = WriteSet::Keys(written);
+            let touched = (0..).zip(&all).filter(|(_, it)| it.is_touched_by(&written));
+            assert!(touched.map(|(reader, _)| reader).eq(found), "turn {turn}");
+        }
     }
 
     #[test]
