@@ -1,7 +1,7 @@
 """Celery with Redis as its broker and for its results. The worker imports this file for its tasks."""
 
 import redis
-from attempts import WAIT_TIMEOUT, URL, expect, say, serve, wait_for, workers
+from attempts import URL, WAIT_TIMEOUT, expect, say, serve, wait_for, workers
 from celery import Celery, chord
 
 app = Celery("check_celery", broker=URL, backend=f"{URL}/1")

@@ -2,7 +2,7 @@
 
 import signal
 
-from attempts import WAIT_TIMEOUT, URL, expect, say, serve, workers
+from attempts import URL, WAIT_TIMEOUT, expect, say, serve, workers
 from huey import RedisHuey
 
 huey = RedisHuey(url=URL)

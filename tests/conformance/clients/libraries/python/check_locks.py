@@ -1,7 +1,7 @@
 """Locks of redis-py and redlock-py. Threads read and write a counter under each, so two holders at once lose a count."""
 
 import redis
-from attempts import WAIT_TIMEOUT, URL, expect, say, serve, wait_for
+from attempts import URL, WAIT_TIMEOUT, expect, say, serve, wait_for
 from redlock import Redlock
 
 client = redis.Redis.from_url(URL)
