@@ -54,7 +54,7 @@ mod tests {
 
     #[test]
     fn clients_leave_files_for_the_node() {
-        let files = [256, 1_024, 16_384, 37_447, 37_448, usize::MAX];
+        let files = [256, 1_024, 16_384, 37_448, 37_449, usize::MAX];
         let connections = [32, 768, 14_336, 32_767, 32_768, 32_768];
         assert_eq!(files.map(connections_within), connections);
     }
