@@ -385,6 +385,13 @@ fn what_clients_may_take_is_as_the_table_says() {
                 gateway("call/live", "CALL_BYTES_MAX"),
             ],
         ),
+        (
+            "requests of an end user",
+            vec![
+                gateway("admission/end_users", "END_USER_CONNECTIONS_MAX"),
+                gateway("admission/end_users", "END_USER_CALLS_MAX"),
+            ],
+        ),
         ("a silent WebSocket", vec![ms(limits.stall_timeout); 2]),
         (
             "long queries",
