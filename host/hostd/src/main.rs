@@ -92,6 +92,8 @@ async fn serve(options: Options) -> ExitCode {
         Err(StartError::Config(error)) => return usage(&error),
         Err(error) => return fault(&error),
     };
+    // Only now, so that the reason for a refused start is the only line.
+    open_files::log_limit();
     stop_on_panic();
     tokio::select! {
         never = announce(&node) => match never {},

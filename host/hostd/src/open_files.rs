@@ -12,8 +12,7 @@ const CONNECTIONS_FEW: usize = 2_048;
 const FEWER: &str = "the limit of open files allows fewer TCP connections of clients than usual; for more, raise it to 65536: \
                      LimitNOFILE= in a systemd unit, --ulimit nofile= for a container, or ulimit -n";
 
-/// Raises the limit to what the system allows: the usual one, 1024, is made for programs that use `select`. Logs it if that
-/// is too few for all connections that clients may make.
+/// Raises the limit to what the system allows: the usual one, 1024, is made for programs that use `select`.
 pub fn raise_limit() {
     let mut limit = getrlimit(Resource::Nofile);
     let hard = limit.maximum;
@@ -23,6 +22,10 @@ pub fn raise_limit() {
             tracing::debug!(%error, "the limit of open files cannot be raised");
         }
     }
+}
+
+/// Logs the limit if it is too low for all connections that clients may make.
+pub fn log_limit() {
     let (open_files, connections) = (allowed(), connections_max());
     if connections < CONNECTIONS_FEW {
         tracing::warn!(open_files, connections, "{FEWER}");
