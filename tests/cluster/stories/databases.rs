@@ -40,6 +40,8 @@ fn each_database_has_its_own_keys_on_every_node_and_after_a_restart() {
         )?;
         let answers = client.answers(7)?.join(" ");
         ensure!(answers == "+OK +OK nil +OK +OK +OK +OK", "{answers}");
+        // INFO shows the node's own state. A read makes this follower catch up.
+        expect(&mut client, &[("DBSIZE", ":0")])?;
         let info = client.ask(&["INFO", "keyspace"])?;
         ensure!(
             info.contains("db0:keys=1,avg_ttl=0\\r\\ndb1:keys=1,") && !info.contains("db2"),
