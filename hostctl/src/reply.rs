@@ -1,6 +1,6 @@
 //! Replies of plugins, printed as text or JSON.
 
-use std::io::{self, IsTerminal as _, Write};
+use std::io::{self, Write};
 
 use hostd_protocol::Reply;
 use hostd_protocol::json;
@@ -24,7 +24,7 @@ pub(crate) fn print(reply: &Reply, format: Format) -> io::Result<()> {
 pub(crate) fn print_among_others(reply: &Reply) -> io::Result<()> {
     // For a person, an empty line would look like no reply at all.
     let mut text = match reply {
-        _ if !io::stdout().is_terminal() => Vec::new(),
+        _ if !output::values_are_seen() => Vec::new(),
         Reply::Nil => b"(nil)".to_vec(),
         Reply::Array(items) if items.is_empty() => b"(empty array)\n".to_vec(),
         _ => Vec::new(),

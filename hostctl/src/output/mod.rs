@@ -117,7 +117,7 @@ pub(crate) fn indented_json<T: Serialize + ?Sized>(value: &T) -> io::Result<()> 
 /// Prints values that already have their line breaks. Programs get their bytes unchanged; a terminal shows control
 /// characters instead of obeying them.
 pub(crate) fn values(bytes: &[u8]) -> io::Result<()> {
-    if io::stdout().is_terminal() {
+    if values_are_seen() {
         return write(text::terminal(&String::from_utf8_lossy(bytes)).as_bytes());
     }
     write(bytes)
@@ -203,6 +203,11 @@ pub(crate) fn notes(lines: &[&str]) {
 /// Standard error, for a program that hostctl starts.
 pub(crate) fn stdio() -> Stdio {
     io::stderr().into()
+}
+
+/// Whether standard output is a terminal.
+pub(crate) fn values_are_seen() -> bool {
+    io::stdout().is_terminal()
 }
 
 /// Whether standard error is a terminal.
