@@ -48,6 +48,7 @@ const WITHOUT_EFFECT: &[(&str, &str)] = &[
     ("set-max-intset-entries", "512"),
     ("stream-node-max-bytes", "4096"),
     ("stream-node-max-entries", "100"),
+    ("tracking-table-max-keys", "1000000"),
     ("zset-max-listpack-entries", "128"),
     ("zset-max-listpack-value", "64"),
     ("zset-max-ziplist-entries", "128"),
