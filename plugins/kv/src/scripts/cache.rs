@@ -7,6 +7,8 @@
 //! | `sl` name | a library |
 //! | `sf` name | the name of the library that has this function |
 
+use std::collections::BTreeSet;
+
 use hostd_sdk::prelude::*;
 use hostd_sdk::state::KeyRange;
 
@@ -61,18 +63,37 @@ pub(super) fn library(view: &View, name: &str) -> Option<Vec<u8>> {
     get(view, LIBRARY, name)
 }
 
-/// The name of the library that has a function.
-pub(super) fn library_of(view: &View, function: &str) -> Option<String> {
-    let name = get(view, FUNCTION, function)?;
-    String::from_utf8(name).ok()
+/// A function's name as it was registered, and the name of its library. `name` can have any letter case. If several
+/// functions differ only in that, the one with exactly this name is preferred.
+pub(super) fn function(view: &View, name: &str) -> Option<(String, String)> {
+    let (function, library) = match get(view, FUNCTION, name) {
+        Some(library) => (name.to_owned(), library),
+        None => named_rows(view, FUNCTION)
+            .into_iter()
+            .find(|(function, _)| function.eq_ignore_ascii_case(name))?,
+    };
+    Some((function, String::from_utf8(library).ok()?))
+}
+
+/// The first of these names that a function has already, in any letter case.
+pub(super) fn first_taken<'a>(view: &View, names: &'a [String]) -> Option<&'a String> {
+    let taken = named_rows(view, FUNCTION).into_iter();
+    let taken: BTreeSet<_> = taken.map(|(name, _)| name.to_ascii_lowercase()).collect();
+    names
+        .iter()
+        .find(|name| taken.contains(&name.to_ascii_lowercase()))
 }
 
 /// All libraries, by name.
 pub(super) fn libraries(view: &View) -> Vec<(String, Vec<u8>)> {
-    let rows = view.state().scan(KeyRange::prefix([SCRIPT, LIBRARY]));
+    named_rows(view, LIBRARY)
+}
+
+fn named_rows(view: &View, part: u8) -> Vec<(String, Vec<u8>)> {
+    let rows = view.state().scan(KeyRange::prefix([SCRIPT, part]));
     let name = |row: &[u8]| String::from_utf8_lossy(&row[2..]).into_owned();
     common(view, || {
-        rows.map(|(row, code)| (name(&row), code)).collect()
+        rows.map(|(row, value)| (name(&row), value)).collect()
     })
 }
 

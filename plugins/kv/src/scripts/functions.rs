@@ -24,7 +24,8 @@ impl Functions {
     /// The arguments are the number of keys, the keys and any others. The function gets them as two arrays. All else is
     /// as with EVAL. Variables of the library keep no values from one call to the next.
     ///
-    /// Cost grows with the length of the library and with what the function does.
+    /// Cost grows with the length of the library and with what the function does. The name can have any letter case; if
+    /// that is not the registered one, cost also grows with the number of functions.
     #[write(
         example = "fcall greet 1 visitors Ada",
         schema = r#"{"keys": [{"numkeys": 1}, "any"], "redis_reply": "status"}"#
@@ -54,14 +55,14 @@ impl Functions {
         let (subcommand, arguments) = arguments.split_first().expect("there is an argument");
         let name = subcommand.to_ascii_lowercase();
         match (name.as_slice(), arguments) {
-            (b"load", [code]) => load(ctx, code, false),
-            (b"load", [option, code]) if option.eq_ignore_ascii_case(b"replace") => {
-                load(ctx, code, true)
+            (b"load", [options @ .., code]) => {
+                let is_unknown = |option: &&Vec<u8>| !option.eq_ignore_ascii_case(b"replace");
+                if let Some(option) = options.iter().find(is_unknown) {
+                    let option = String::from_utf8_lossy(option);
+                    return Err(errors::function(&format!("Unknown option given: {option}")));
+                }
+                load(ctx, code, !options.is_empty())
             }
-            (b"load", [option, _]) => Err(errors::function(&format!(
-                "Unknown option given: {}",
-                String::from_utf8_lossy(option)
-            ))),
             (b"delete", [library]) => {
                 if !cache::remove_library(ctx, &String::from_utf8_lossy(library)) {
                     return Err(errors::function("Library not found"));
@@ -80,6 +81,10 @@ impl Functions {
                 cache::clear_libraries(ctx);
                 Ok(Reply::Ok)
             }
+            (b"flush", _) => Err(errors::function(&format!(
+                "unknown subcommand or wrong number of arguments for '{}'. Try FUNCTION HELP.",
+                String::from_utf8_lossy(subcommand)
+            ))),
             (b"list", options) => list(ctx, options),
             (b"kill", []) => Err(errors::no_script_runs()),
             (b"stats", []) => stats(ctx),
@@ -88,7 +93,7 @@ impl Functions {
                     .map(|line| Reply::Text((*line).into()))
                     .collect(),
             )),
-            (b"load" | b"delete" | b"flush" | b"kill" | b"stats" | b"help", _) => {
+            (b"load" | b"delete" | b"kill" | b"stats" | b"help", _) => {
                 Err(errors::wrong_arity_of_part("function", subcommand))
             }
             _ => Err(errors::unknown_subcommand("function", subcommand)),
@@ -113,43 +118,73 @@ const HELP: [&str; 14] = [
     "HELP",
 ];
 
-/// The name in a library's first line, and the code behind it.
-fn split(code: &[u8]) -> Result<(String, &[u8])> {
-    if !code.starts_with(b"#!") {
+/// A library's first line without `#!`, and the code behind it.
+fn split(library: &[u8]) -> Result<(&[u8], &[u8])> {
+    let Some(rest) = library.strip_prefix(b"#!") else {
         return Err(errors::function("Missing library metadata"));
-    }
-    let Some(end) = code.iter().position(|byte| *byte == b'\n') else {
-        return Err(errors::function("Invalid library metadata"));
     };
-    let (line, code) = code.split_at(end);
-    let line = String::from_utf8_lossy(&line[2..]);
-    let mut words = line.split_ascii_whitespace();
-    let engine = words.next().unwrap_or_default();
-    if !engine.eq_ignore_ascii_case("lua") {
-        return Err(errors::function(&format!("Engine '{engine}' not found")));
-    }
-    let mut name = None;
-    for word in words {
-        match word.strip_prefix("name=") {
-            Some(given) if name.is_none() => name = Some(given.to_owned()),
-            Some(_) => {
-                let message = "Invalid metadata value, name argument was given multiple times";
-                return Err(errors::function(message));
-            }
-            None => {
-                return Err(errors::function(&format!(
-                    "Invalid metadata value given: {word}"
-                )));
+    let end = rest.iter().position(|byte| *byte == b'\n');
+    Ok(rest.split_at(end.ok_or_else(invalid_metadata)?))
+}
+
+fn invalid_metadata() -> Rejection {
+    errors::function("Invalid library metadata")
+}
+
+/// The words of a first line. Each may end with a part in quotes. The first one is the engine, and may be empty.
+fn words(line: &str) -> Result<Vec<String>> {
+    let is_space = |letter: char| letter.is_ascii_whitespace();
+    let (mut words, mut rest) = (Vec::new(), line);
+    loop {
+        let end = rest.find(|letter| is_space(letter) || letter == '"' || letter == '\'');
+        let (plain, mut behind) = rest.split_at(end.unwrap_or(rest.len()));
+        let mut quoted = "";
+        if behind.starts_with(['"', '\'']) {
+            let (quote, inside) = behind.split_at(1);
+            (quoted, behind) = inside.split_once(quote).ok_or_else(invalid_metadata)?;
+            if behind.starts_with(|letter| !is_space(letter)) {
+                return Err(invalid_metadata());
             }
         }
+        words.push([plain, quoted].concat());
+        rest = behind.trim_ascii_start();
+        if rest.is_empty() {
+            return Ok(words);
+        }
     }
-    let Some(name) = name else {
-        return Err(errors::function("Library name was not given"));
-    };
-    if !is_name(&name) {
+}
+
+/// The library's name in its first line.
+fn library_name(line: &[u8]) -> Result<String> {
+    let words = words(&String::from_utf8_lossy(line))?;
+    // A space may stand in front of the engine.
+    let first = usize::from(words[0].is_empty() && words.get(1).is_some_and(|word| is_lua(word)));
+    let mut name = None;
+    for word in &words[first + 1..] {
+        let option = word.split_once('=');
+        let Some((_, given)) = option.filter(|(key, _)| key.eq_ignore_ascii_case("name")) else {
+            return Err(errors::function(&format!(
+                "Invalid metadata value given: {word}"
+            )));
+        };
+        if name.replace(given).is_some() {
+            let message = "Invalid metadata value, name argument was given multiple times";
+            return Err(errors::function(message));
+        }
+    }
+    let name = name.ok_or_else(|| errors::function("Library name was not given"))?;
+    if !is_name(name) {
         return Err(errors::function(NAMES));
     }
-    Ok((name, code))
+    let engine = &words[first];
+    if !is_lua(engine) {
+        return Err(errors::function(&format!("Engine '{engine}' not found")));
+    }
+    Ok(name.to_owned())
+}
+
+fn is_lua(engine: &str) -> bool {
+    engine.eq_ignore_ascii_case("lua")
 }
 
 /// Runs a library's code, which registers its functions.
@@ -175,7 +210,8 @@ fn functions(view: &View, code: &[u8]) -> Result<Vec<Function>> {
 }
 
 fn load(ctx: &Context, library: &[u8], replaces: bool) -> Result<Reply> {
-    let (name, code) = split(library)?;
+    let (line, code) = split(library)?;
+    let name = library_name(line)?;
     if !replaces && cache::library(ctx, &name).is_some() {
         return Err(errors::function(&format!(
             "Library '{name}' already exists"
@@ -189,21 +225,20 @@ fn load(ctx: &Context, library: &[u8], replaces: bool) -> Result<Reply> {
         .into_iter()
         .map(|function| function.name)
         .collect();
-    for function in &names {
-        if cache::library_of(ctx, function).is_some_and(|other| other != name) {
-            return Err(errors::function(&format!(
-                "Function {function} already exists"
-            )));
-        }
-    }
     cache::remove_library(ctx, &name);
+    if let Some(function) = cache::first_taken(ctx, &names) {
+        return Err(errors::function(&format!(
+            "Function {function} already exists"
+        )));
+    }
     cache::keep_library(ctx, &name, library, &names);
     Ok(Reply::Bytes(name.into_bytes()))
 }
 
 fn call(caller: Caller<'_>, view: &View, name: &str, arguments: Vec<Vec<u8>>) -> Result<Reply> {
-    let library = cache::library_of(view, name).and_then(|library| cache::library(view, &library));
-    let library = library.ok_or_else(|| errors::function("Function not found"))?;
+    let not_found = || errors::function("Function not found");
+    let (name, library) = cache::function(view, name).ok_or_else(not_found)?;
+    let library = cache::library(view, &library).ok_or_else(not_found)?;
     if i64::parse(arguments[0].clone()).is_err() {
         return Err(errors::function("Bad number of keys provided"));
     }
@@ -214,7 +249,7 @@ fn call(caller: Caller<'_>, view: &View, name: &str, arguments: Vec<Vec<u8>>) ->
     let mut lua = Lua::new(&LIBRARIES, &mut host);
     let functions = register(&mut lua, &registry, code)?;
     let function = functions.iter().find(|function| function.name == name);
-    let function = function.ok_or_else(|| errors::function("Function not found"))?;
+    let function = function.ok_or_else(not_found)?;
     if matches!(caller, Caller::Reader(_)) && !function.only_reads() {
         let message = "Can not execute a script with write flag using *_ro command.";
         return Err(errors::function(message));
@@ -226,7 +261,7 @@ fn call(caller: Caller<'_>, view: &View, name: &str, arguments: Vec<Vec<u8>>) ->
         &choices,
         function.callback,
         &input,
-        (name, "user_function"),
+        (&name, "user_function"),
     )
 }
 
@@ -234,9 +269,9 @@ fn list(ctx: &Context, options: &[Vec<u8>]) -> Result<Reply> {
     let (mut with_code, mut pattern) = (false, None);
     let mut options = options.iter();
     while let Some(option) = options.next() {
-        if option.eq_ignore_ascii_case(b"withcode") {
+        if !with_code && option.eq_ignore_ascii_case(b"withcode") {
             with_code = true;
-        } else if option.eq_ignore_ascii_case(b"libraryname") {
+        } else if pattern.is_none() && option.eq_ignore_ascii_case(b"libraryname") {
             let given = options.next();
             pattern =
                 Some(given.ok_or_else(|| errors::function("library name argument was not given"))?);
@@ -245,12 +280,12 @@ fn list(ctx: &Context, options: &[Vec<u8>]) -> Result<Reply> {
             return Err(errors::function(&format!("Unknown argument {option}")));
         }
     }
-    let pattern = pattern.map(|pattern| Pattern::new(pattern));
+    let pattern = pattern.map(|pattern| Pattern::new(&pattern.to_ascii_lowercase()));
     let mut libraries = Vec::new();
     for (name, library) in cache::libraries(ctx) {
         if pattern
             .as_ref()
-            .is_some_and(|pattern| !pattern.matches(name.as_bytes()))
+            .is_some_and(|pattern| !pattern.matches(name.to_ascii_lowercase().as_bytes()))
         {
             continue;
         }

@@ -5,6 +5,7 @@ use std::cell::{Cell, RefCell};
 use hostd_lua::{Heap, Value};
 
 use super::redis::{Outcome, raise};
+use super::shebang::FLAGS;
 
 /// What FCALL can call.
 #[derive(Clone)]
@@ -12,13 +13,13 @@ pub(super) struct Function {
     pub(super) name: String,
     pub(super) callback: Value,
     pub(super) description: Option<String>,
-    pub(super) flags: Vec<String>,
+    pub(super) flags: Vec<&'static str>,
 }
 
 impl Function {
     /// Whether it must not write.
     pub(super) fn only_reads(&self) -> bool {
-        self.flags.iter().any(|flag| flag == "no-writes")
+        self.flags.contains(&"no-writes")
     }
 }
 
@@ -110,6 +111,18 @@ fn text(heap: &Heap, value: Value) -> Option<String> {
     is_text.then(|| String::from_utf8_lossy(&text).into_owned())
 }
 
+/// Flags of any letter case, each once and in Redis's order.
+fn known_flags(given: impl Iterator<Item = Option<String>>) -> Outcome<Vec<&'static str>> {
+    let given: Vec<_> = given
+        .map(|flag| flag.unwrap_or_default().to_ascii_lowercase())
+        .collect();
+    if !given.iter().all(|flag| FLAGS.contains(&flag.as_str())) {
+        return raise("ERR unknown flag given");
+    }
+    let is_given = |known: &&str| given.iter().any(|flag| flag == known);
+    Ok(FLAGS.into_iter().filter(is_given).collect())
+}
+
 fn named(heap: &mut Heap, arguments: Value) -> Outcome<Function> {
     let Value::Table(arguments) = arguments else {
         unreachable!("the arguments are in a table");
@@ -117,7 +130,8 @@ fn named(heap: &mut Heap, arguments: Value) -> Outcome<Function> {
     let (mut name, mut callback, mut description, mut flags) = (None, None, None, Vec::new());
     let pairs: Vec<_> = heap.pairs(arguments).collect();
     for (key, value) in pairs {
-        match (text(heap, key).as_deref(), value) {
+        let key = text(heap, key).map(|key| key.to_ascii_lowercase());
+        match (key.as_deref(), value) {
             (Some("function_name"), value) => match text(heap, value) {
                 Some(text) => name = Some(text),
                 None => {
@@ -141,14 +155,8 @@ fn named(heap: &mut Heap, arguments: Value) -> Outcome<Function> {
                 );
             }
             (Some("flags"), Value::Table(given)) => {
-                for (_, flag) in heap.pairs(given) {
-                    match text(heap, flag) {
-                        Some(flag) if super::shebang::FLAGS.contains(&flag.as_str()) => {
-                            flags.push(flag);
-                        }
-                        _ => return raise("ERR unknown flag given"),
-                    }
-                }
+                let given = heap.pairs(given).map(|(_, flag)| text(heap, flag));
+                flags = known_flags(given)?;
             }
             (Some("flags"), _) => {
                 return raise(
