@@ -86,6 +86,8 @@ pub enum Kind {
     Optional,
     /// One or more times, by position.
     Repeated,
+    /// Any number of times, by position.
+    OptionalRepeated,
     /// After a keyword, at most once.
     Keyword(&'static str),
     /// A keyword alone, at most once.
@@ -137,7 +139,7 @@ impl ArgumentInfo {
             kind: match self.kind {
                 Kind::Required => types::ArgumentKind::Required,
                 Kind::Optional => types::ArgumentKind::Optional,
-                Kind::Repeated => types::ArgumentKind::Repeated,
+                Kind::Repeated | Kind::OptionalRepeated => types::ArgumentKind::Repeated,
                 Kind::Keyword(keyword) => types::ArgumentKind::Keyword(keyword.to_owned()),
                 Kind::Flag(keyword) => types::ArgumentKind::Flag(keyword.to_owned()),
             },

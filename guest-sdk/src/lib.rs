@@ -44,6 +44,7 @@
 //! | `#[names("key", "value")] pairs: Vec<(Key, Vec<u8>)>` | one or more pairs |
 //! | `status: Status`, an enum without values with [`#[derive(Record)]`](derive@Record) | a variant's name |
 //! | `address: Address`, another record; a tuple; a `BTreeMap` | one argument with JSON |
+//! | `#[optional] seats: Vec<String>` | all arguments that are left, which may be none (from cluster version 12) |
 //! | `#[list] seats: Vec<String>` | one argument with a JSON array, which may be empty |
 //! | `Vec<T>` in an `Option`, or before another parameter | the same |
 //! | `#[keyword("EX")] seconds: Option<i64>` | `EX seconds`, anywhere after the others |
@@ -186,7 +187,7 @@ pub use replies::{IntoReply, Map as ReplyMap, Reply, ReplyBuffer};
 pub use serde_json;
 pub use timer::Timer;
 pub use value::Value;
-pub use watched::{Tail, Watched};
+pub use watched::{Pieces, Tail, Watched};
 
 /// A command's result.
 pub type Result<T, E = Rejection> = core::result::Result<T, E>;

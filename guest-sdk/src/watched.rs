@@ -13,6 +13,24 @@ pub struct Watched {
     key_space: KeySpace,
     shown: &'static str,
     tails: &'static [Tail],
+    pub(crate) pieces: Option<Pieces>,
+}
+
+/// Says which watched values only refer to a larger one that is stored in pieces. Watchers get that one, if it has at
+/// most `value_bytes_max`.
+///
+/// A reference begins with `marker`, one byte, an ID and the length (each a `u64`, little-endian). If that byte is not 0,
+/// the write is reported without the pieces, as a change of a few bytes should be.
+#[derive(Clone, Copy, Debug)]
+pub struct Pieces {
+    /// The bytes with which a reference begins.
+    pub marker: &'static [u8],
+    /// The last byte of a reference is one of these.
+    pub last: &'static [u8],
+    /// The plain key of a piece is this prefix, the ID and the piece's offset (each a `u64`, big-endian).
+    pub prefix: &'static [u8],
+    /// Pieces begin at multiples of this, and are not longer. At least 1024. Bytes that no piece has are zero.
+    pub piece_bytes: u32,
 }
 
 /// Bytes at the end of stored values that watchers do not see. It applies to values with a certain last byte.
@@ -87,11 +105,21 @@ impl Watched {
         Self { tails, ..self }
     }
 
+    /// Shows values that are stored in pieces.
+    #[must_use]
+    pub const fn with_pieces(self, pieces: Pieces) -> Self {
+        Self {
+            pieces: Some(pieces),
+            ..self
+        }
+    }
+
     const fn at(key_space: KeySpace) -> Self {
         Self {
             key_space,
             shown: "",
             tails: &[],
+            pieces: None,
         }
     }
 

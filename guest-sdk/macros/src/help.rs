@@ -62,6 +62,7 @@ fn argument_usage(parameter: &Parameter) -> String {
     match &parameter.shape {
         Shape::Required => name.clone(),
         Shape::Optional => format!("[{name}]"),
+        Shape::Repeated if parameter.is_optional => format!("[{name} ...]"),
         Shape::Repeated => format!("{name} [{name} ...]"),
         Shape::Groups(parts) => {
             let names: Vec<&str> = parts.iter().map(|part| part.name.as_str()).collect();

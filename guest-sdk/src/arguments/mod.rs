@@ -169,6 +169,14 @@ impl Arguments {
         Ok(items)
     }
 
+    /// Takes all arguments that are left, which may be none.
+    pub fn rest<T: Argument>(&mut self, name: &'static str) -> Result<Vec<T>> {
+        if self.rest.len() == 0 {
+            return Ok(Vec::new());
+        }
+        self.repeated(name)
+    }
+
     /// Takes all arguments that are left as groups, at least one.
     #[inline(never)]
     pub fn groups<T: ArgumentGroup>(&mut self, names: T::Names) -> Result<Vec<T>> {

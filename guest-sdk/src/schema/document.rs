@@ -2,8 +2,9 @@
 
 use super::json::Json;
 use super::{JobInfo, Type, Types, stored};
+use crate::Watched;
 use crate::arguments::{ArgumentType, Errors};
-use crate::describe::{ArgumentInfo, CommandInfo, PluginInfo};
+use crate::describe::{ArgumentInfo, CommandInfo, Kind, PluginInfo};
 use crate::table::TableInfo;
 
 /// The schema as JSON.
@@ -54,6 +55,9 @@ pub(crate) fn document(plugin: &PluginInfo, errors: Errors) -> String {
     }
     if !plugin.migrates.is_empty() {
         conversions(&mut json, types, plugin);
+    }
+    if plugin.watched.iter().any(|part| part.pieces.is_some()) {
+        json.key("pieces").array(plugin.watched, pieces);
     }
     let stored: Vec<_> = stored::all(types).collect();
     if !stored.is_empty() {
@@ -111,6 +115,7 @@ fn argument(json: &mut Json, types: &mut Types, info: &ArgumentInfo, errors: Err
         .key("type")
         .ty(&ty)
         .flag("unchecked", unchecked)
+        .flag("optional", matches!(info.kind, Kind::OptionalRepeated))
         .append("}");
 }
 
@@ -122,6 +127,26 @@ fn table(json: &mut Json, types: &mut Types, table: &TableInfo) {
         json.flag("unique", index.unique).append("}");
     });
     json.flag("watchable", table.watchable).append("}");
+}
+
+fn pieces(json: &mut Json, part: &Watched) {
+    let Some(pieces) = part.pieces else {
+        return;
+    };
+    json.raw("{");
+    for (key, bytes) in [
+        ("part", &part.describe().prefix[..]),
+        ("marker", pieces.marker),
+        ("last", pieces.last),
+        ("prefix", pieces.prefix),
+    ] {
+        json.key(key).array(bytes, |json, byte| {
+            json.number((*byte).into());
+        });
+    }
+    json.key("piece_bytes")
+        .number(pieces.piece_bytes)
+        .append("}");
 }
 
 fn conversions(json: &mut Json, types: &mut Types, plugin: &PluginInfo) {

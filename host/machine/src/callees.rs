@@ -48,7 +48,7 @@ impl Directory for Callees {
                 let message = format!("{invalid}; usage: {}", description.usage());
                 Rejection::new(RejectionCode::InvalidArgument, message)
             })?;
-        target.check_arguments(&arguments)?;
+        target.check_arguments(&arguments, VERSION_CALLS)?;
         let identity = [policy::PLUGIN_PREFIX, caller.name].concat();
         policy::judge_call(
             &self.policy,

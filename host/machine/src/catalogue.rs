@@ -15,6 +15,7 @@ use hostd_schema::{CommandSpec, Dates, ResolvedCommand, Schema};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
+use crate::cluster_version::VERSION_SCHEMA;
 use crate::databases::Database;
 use crate::prefetch::KeyPatterns;
 use crate::sandbox::{Blueprint, CompileError, Engine, InstancePool, Plugin, UsageMetrics};
@@ -102,9 +103,19 @@ impl Target {
     }
 
     /// Checks arguments as far as possible without running the plugin.
-    pub(crate) fn check_arguments(&self, arguments: &[ByteBuf]) -> Result<(), Rejection> {
+    pub(crate) fn check_arguments(
+        &self,
+        arguments: &[ByteBuf],
+        cluster_version: u32,
+    ) -> Result<(), Rejection> {
         let bytes_max = self.installed.limits.arguments_bytes_max;
-        self.spec.check_sizes(arguments, bytes_max)
+        self.spec.check_sizes(arguments, bytes_max)?;
+        if cluster_version >= VERSION_SCHEMA {
+            return Ok(());
+        }
+        // An older node does not read which repeated arguments are optional.
+        let checked = self.description().check_arity(arguments.len());
+        checked.map_err(|reason| Rejection::new(RejectionCode::WrongArity, reason))
     }
 
     /// Checks the types of arguments whose number is right. Returns them as the plugin takes them, if they differ.

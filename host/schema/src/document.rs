@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::Pieces;
 use crate::redis::{Blocking, Keys, Options, RedisReply, ScanFallback};
 
 /// Everything that hostd knows about a plugin's commands and data.
@@ -43,6 +44,9 @@ pub struct Schema {
     /// Packed types that collections without a declaration may hold, by a name that stays the same from version to version.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub stored: BTreeMap<String, Type>,
+    /// Watched values that it stores in pieces.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub pieces: Vec<Pieces>,
     /// Named types, for [`Type::Ref`].
     pub types: BTreeMap<String, Type>,
 }
@@ -89,6 +93,10 @@ pub struct Command {
 /// An argument of a command.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "the properties of the document"
+)]
 pub struct Argument {
     /// As in the usage line.
     pub name: String,
@@ -97,6 +105,9 @@ pub struct Argument {
     pub ty: Type,
     /// How often and where it may stand.
     pub kind: Kind,
+    /// Whether a repeated argument may have no values. It must be the only repeated one, and the last.
+    #[serde(skip_serializing_if = "is_false")]
+    pub optional: bool,
     /// Whether it names a key, for access rules.
     #[serde(skip_serializing_if = "is_false")]
     pub key: bool,

@@ -19,6 +19,7 @@ mod lookup;
 mod merge;
 mod named;
 mod nested;
+mod pieces;
 mod redis;
 mod reply;
 mod scalar;
@@ -39,6 +40,7 @@ pub use document::{
 };
 pub use invalid::Invalid;
 pub use merge::SCHEMA_BYTES_MAX;
+pub use pieces::{Pieces, Reference};
 pub use redis::{
     BlockedCall, Blocking, CallKeys, KeyRange, Keys, Latest, Locator, Options, Queue, RedisReply,
     ReplyShape, ScanFallback, ScanItems, Source, Timeout, WaitQueue,

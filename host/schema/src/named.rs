@@ -57,6 +57,7 @@ impl Schema {
             let within = |error: Invalid| error.within(&argument.json_name());
             let word = |value| word_of(argument, value).map_err(within);
             let positional = match (&argument.kind, value) {
+                (Kind::Repeated, _) if argument.optional && value.is_none_or(is_empty) => continue,
                 (Kind::Repeated, _) => alternating(group, word_of)?,
                 (Kind::Required, None) => return Err(Invalid::missing(&argument.json_name())),
                 (Kind::Required, Some(value)) => vec![word(value)?],
@@ -126,6 +127,10 @@ impl Argument {
     pub fn json_name(&self) -> String {
         self.name.replace('-', "_")
     }
+}
+
+fn is_empty<V: Named>(value: &V) -> bool {
+    value.items().is_some_and(<[V]>::is_empty)
 }
 
 /// The items of repeated arguments, one of each in turn.

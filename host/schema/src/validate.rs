@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::value::{DEPTH_MAX, tag};
-use crate::{Argument, Command, Conversion, Field, Schema, Table, Type};
+use crate::{Argument, Command, Conversion, Field, Kind, Pieces, Schema, Table, Type};
 
 /// The longest name of a table, index, topic, field or variant.
 const NAME_BYTES_MAX: usize = 128;
@@ -15,6 +15,8 @@ const STORED_BYTES_MAX: usize = 4 << 20;
 const KEY_PARTS_MAX: usize = 64;
 /// The most commands that a plugin may call. They are searched for each call.
 const CALLS_MAX: usize = 256;
+/// The most declarations of pieces. They are searched for each watched write.
+const PIECES_MAX: usize = 64;
 
 type Checked = Result<(), String>;
 
@@ -72,6 +74,8 @@ impl Schema {
                     .map_err(at("job", &job.name))?;
             }
         }
+        at_most(PIECES_MAX, "pieces", self.pieces.len())?;
+        self.pieces.iter().try_for_each(Pieces::validate)?;
         at_most(CALLS_MAX, "calls", self.calls.len())?;
         distinct("calls", self.calls.iter())?;
         for call in &self.calls {
@@ -128,6 +132,16 @@ impl<'a> Validator<'a> {
         for argument in &command.arguments {
             self.argument(argument)
                 .map_err(at("argument", &argument.name))?;
+        }
+        let is_allowed = command
+            .arguments
+            .split_last()
+            .is_some_and(|(last, others)| {
+                let is_plain = |other: &Argument| other.kind == Kind::Required && !other.optional;
+                last.kind == Kind::Repeated && others.iter().all(is_plain)
+            });
+        if !is_allowed && command.arguments.iter().any(|argument| argument.optional) {
+            return Err("`optional` is for a repeated argument after required ones".into());
         }
         self.ty(&command.reply, Usage::Shown)
             .map_err(|problem| format!("reply: {problem}"))

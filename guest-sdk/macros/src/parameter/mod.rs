@@ -23,6 +23,8 @@ pub(crate) struct Parameter {
     by_reference: ByReference,
     /// `#[key]`.
     pub(crate) is_key: bool,
+    /// `#[optional]`: a repeated argument may have no values.
+    pub(crate) is_optional: bool,
     /// `#[secret]`.
     secret: bool,
     pub(crate) span: Span,
@@ -57,12 +59,13 @@ enum ByReference {
     Inside,
 }
 
-/// `#[key]`, `#[secret]`, `#[list]`, `#[keyword("EX")]`, `#[flag("NX")]`, `#[names("key", "value")]`.
+/// `#[key]`, `#[secret]`, `#[list]`, `#[optional]`, `#[keyword("EX")]`, `#[flag("NX")]`, `#[names("key", "value")]`.
 #[derive(Default)]
 struct Marks {
     key: Option<Span>,
     secret: Option<Span>,
     list: Option<Span>,
+    optional: Option<Span>,
     keyword: Option<LitStr>,
     flag: Option<LitStr>,
     names: Option<(Span, Vec<LitStr>)>,
@@ -93,6 +96,7 @@ impl Parameter {
             element: ty.as_ref().clone(),
             by_reference: ByReference::No,
             is_key: marks.key.is_some(),
+            is_optional: marks.optional.is_some(),
             secret: marks.secret.is_some(),
             span: ty.span(),
         };
@@ -267,6 +271,7 @@ impl Parameter {
         let kind = match &self.shape {
             Shape::Required => quote!(Required),
             Shape::Optional => quote!(Optional),
+            Shape::Repeated if self.is_optional => quote!(OptionalRepeated),
             Shape::Repeated => quote!(Repeated),
             Shape::Keyword(keyword) => quote!(Keyword(#keyword)),
             Shape::Flag(keyword) => {
@@ -316,6 +321,9 @@ impl Parameter {
             },
             Shape::Optional => quote_spanned! { self.span =>
                 let #variable = input.optional::<#element>(#name, &[#(#keywords),*])?;
+            },
+            Shape::Repeated if self.is_optional => quote_spanned! { self.span =>
+                let #variable = input.rest::<#element>(#name)?;
             },
             Shape::Repeated => quote_spanned! { self.span =>
                 let #variable = input.repeated::<#element>(#name)?;
@@ -380,6 +388,12 @@ pub(crate) fn arrange(parameters: &mut [Parameter]) -> Result<()> {
                 ));
             }
             _ => {}
+        }
+        if parameter.is_optional && !matches!(parameter.shape, Shape::Repeated) {
+            return Err(Error::new(
+                parameter.span,
+                "#[optional] is for a `Vec` that is the last parameter; make others an `Option`",
+            ));
         }
         if parameter.is_compound()
             && (parameter.is_key || mentions_key(parameter.element.to_token_stream()))
@@ -453,6 +467,9 @@ impl Marks {
             } else if path.is_ident("list") {
                 attribute.meta.require_path_only()?;
                 marks.list = Some(attribute.span());
+            } else if path.is_ident("optional") {
+                attribute.meta.require_path_only()?;
+                marks.optional = Some(attribute.span());
             } else if path.is_ident("keyword") {
                 marks.keyword = Some(attribute.parse_args()?);
             } else if path.is_ident("flag") {

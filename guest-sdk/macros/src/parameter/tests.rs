@@ -34,6 +34,11 @@ fn types_and_attributes_give_the_shape() {
 #[test]
 fn repeated_arguments() {
     assert_eq!(
+        usage(vec![parse_quote!(#[optional] keys: Vec<Key>)]).unwrap(),
+        "c [keys ...]"
+    );
+    assert!(error(vec![parse_quote!(#[optional] key: Key)]).contains("is for a `Vec`"));
+    assert_eq!(
         usage(vec![parse_quote!(keys: Vec<Key>)]).unwrap(),
         "c keys [keys ...]"
     );

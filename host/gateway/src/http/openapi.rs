@@ -167,6 +167,9 @@ fn request(command: &Command, types: &Types<'_>) -> Value {
         let value = argument_value(argument, types);
         let (schema, required) = match argument.kind {
             Kind::Required => (value, true),
+            Kind::Repeated if argument.optional => {
+                (json!({ "type": "array", "items": value }), false)
+            }
             Kind::Repeated => (
                 json!({ "type": "array", "items": value, "minItems": 1 }),
                 true,

@@ -333,7 +333,8 @@ fn admitted<'a>(
 ) -> Result<(&'a Target, u32), Rejection> {
     let (target, database) = catalogue.locate(call.plugin, call.command)?;
     let (description, installed) = (target.description(), &target.installed);
-    target.check_arguments(&call.arguments)?;
+    let version = state.system.engine().map_or(0, |engine| engine.rules);
+    target.check_arguments(&call.arguments, version)?;
     if !planted::active(Bug::PolicyOnlyInFrontend) {
         state.authorize(call.principal, &target.spec, &call.arguments)?;
     }

@@ -129,7 +129,7 @@ impl Machine {
                 part.replaced = Some(self.replace_databases(moment, part.installed, new));
             }
             // What a timer's handler removes has expired. What its callees remove has not.
-            self.note_changes(moment, part.installed(), &writes, step > 0 && number == 0);
+            self.note_changes(moment, part.installed(), &writes, step > 0 && number == 0)?;
         }
         if let Some(recorder) = &mut self.recorder {
             recorder.note(parts[0].installed(), &writes);
@@ -201,15 +201,17 @@ impl Machine {
         installed: &Installed,
         writes: &Writes,
         expired: bool,
-    ) {
+    ) -> Result<(), Fault> {
         let dates = self.schema_dates(moment);
-        self.collector.note(installed, writes, (expired, dates));
+        let rows = (&*self.state.layers, writes);
+        self.collector.note(installed, rows, (expired, dates))?;
         let is_shown = |row_key: &[u8]| {
             let own = installed.own_key(row_key);
             own.is_some_and(|(_, key)| installed.plugin.watched().of(key).is_some())
         };
         let removals = &mut self.state.system.removals;
         removals.note(writes, is_shown, moment.revision.index);
+        Ok(())
     }
 
     /// Gives a plugin the databases that its command has left, and returns the plugin as it is then.

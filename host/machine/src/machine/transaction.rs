@@ -149,11 +149,11 @@ fn may_run(state: &State, command: &Command) -> Result<(), Rejection> {
     };
     let target = state.catalogue.resolve(plugin.as_deref(), command)?;
     let description = target.description();
-    target.check_arguments(arguments)?;
+    let version = state.system.engine().map_or(0, |engine| engine.rules);
+    target.check_arguments(arguments, version)?;
     let (identity, _) = policy::caller_of(&state.policy, principal);
     state.authorize(identity, &target.spec, arguments)?;
     // Whether it calls a plugin that is migrated would show only when the calls before it have taken effect.
-    let version = state.system.engine().map_or(0, |engine| engine.rules);
     let waits = || match version {
         VERSION_CALLS.. => {
             can_reach_migration(&state.catalogue, &state.migrations, &target.installed)

@@ -7,7 +7,8 @@ use hostd_protocol::PresentKey;
 
 use super::View;
 use crate::Fault;
-use crate::store::{Span, prefix_end, space_prefix};
+use crate::store::{Span, Writes, prefix_end, space_prefix};
+use crate::watched::InPieces;
 
 /// Where the next page begins.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -85,7 +86,11 @@ impl View {
                 // Rows that are passed over count too, so that a page takes a bounded time.
                 bytes += key.as_ref().map_or(state_key.len(), |key| key.len());
                 if let Some(key) = key.filter(|key| key.starts_with(prefix)) {
-                    let value: Arc<[u8]> = match part.show_value(&row.value, self.schema_dates()) {
+                    let shown = match InPieces::of(installed, &part.prefix, &row.value) {
+                        Some(pieces) => pieces.join(database, &self.layers, &Writes::new())?.into(),
+                        None => part.show_value(&row.value, self.schema_dates()),
+                    };
+                    let value: Arc<[u8]> = match shown {
                         Cow::Borrowed(all) if all.len() == row.value.len() => {
                             row.value.clone().into()
                         }

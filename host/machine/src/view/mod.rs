@@ -306,7 +306,7 @@ impl View {
         arguments: &[ByteBuf],
     ) -> Result<(), Rejection> {
         if policy::is_unrestricted(&self.policy, identity)
-            || spec.description().check_arity(arguments.len()).is_err()
+            || spec.check_arity(arguments.len()).is_err()
         {
             return Ok(());
         }
@@ -361,7 +361,7 @@ impl View {
         arguments: &[ByteBuf],
     ) -> Result<&CommandDescription, Rejection> {
         let target = self.catalogue.resolve(plugin, command)?;
-        target.check_arguments(arguments)?;
+        target.check_arguments(arguments, self.cluster_version())?;
         Ok(target.description())
     }
 

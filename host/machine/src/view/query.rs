@@ -247,7 +247,7 @@ impl View {
         run: &Run,
     ) -> Result<Ran, Fault> {
         let refused = |rejection| Ok(Ran::refused(rejection));
-        if let Err(rejection) = target.check_arguments(query.arguments) {
+        if let Err(rejection) = target.check_arguments(query.arguments, self.cluster_version()) {
             return refused(rejection);
         }
         let description = target.description();

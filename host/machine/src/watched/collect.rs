@@ -8,9 +8,11 @@ use hostd_schema::Dates;
 use serde_bytes::Bytes;
 
 use super::lazy::{BLOCK_BYTES, Block, LazyChanged, Written};
+use super::pieces::InPieces;
+use crate::Fault;
 use crate::catalogue::{Catalogue, Installed};
 use crate::sandbox::Event;
-use crate::store::Writes;
+use crate::store::{Layers, Writes};
 
 /// If a command changes more than this, watchers are not sent each change, but are notified that the plugin's whole state
 /// is new. With its envelope, this much fits into a frame.
@@ -81,9 +83,9 @@ impl Collector {
     pub(crate) fn note(
         &mut self,
         installed: &Installed,
-        writes: &Writes,
+        (layers, writes): (&Layers, &Writes),
         (expired, dates): (bool, Dates),
-    ) {
+    ) -> Result<(), Fault> {
         let parts = installed.plugin.watched();
         if !parts.is_empty() {
             for (row_key, write) in writes {
@@ -97,7 +99,18 @@ impl Collector {
                     continue;
                 };
                 let key = Bytes::new(&key);
-                let value = write.as_ref().map(|value| part.show_value(value, dates));
+                let pieces = write
+                    .as_ref()
+                    .and_then(|value| InPieces::of(installed, &part.prefix, value));
+                let value = match pieces {
+                    // Beyond the limit no change is sent, so no more is read.
+                    Some(pieces)
+                        if !pieces.is_edited() && self.running.bytes <= COMMAND_BYTES_MAX =>
+                    {
+                        Some(pieces.join(database, layers, writes)?.into())
+                    }
+                    _ => write.as_ref().map(|value| part.show_value(value, dates)),
+                };
                 let written = match &value {
                     Some(value) => Written::Put {
                         key,
@@ -108,6 +121,7 @@ impl Collector {
                 self.running.push(&installed.names[database], written);
             }
         }
+        Ok(())
     }
 
     /// Adds what a command has published, after its changes.

@@ -5,8 +5,10 @@
 mod collect;
 mod lazy;
 mod past;
+mod pieces;
 
 pub(crate) use collect::Collector;
 pub use lazy::LazyChanged;
 pub use past::Past;
 pub(crate) use past::{forget, load};
+pub(crate) use pieces::InPieces;

@@ -101,6 +101,14 @@ impl CommandSpec {
         blocks.of(&declared.keys, options, &self.description, arguments)
     }
 
+    /// Checks the number of arguments. Unlike the description, it knows that a repeated one can be optional.
+    pub fn check_arity(&self, count: usize) -> Result<(), String> {
+        match self.declared().arguments.split_last() {
+            Some((last, required)) if last.optional && count == required.len() => Ok(()),
+            _ => self.description.check_arity(count),
+        }
+    }
+
     /// Checks the number and the size of arguments.
     pub fn check_sizes(&self, arguments: &[ByteBuf], bytes_max: u64) -> Result<(), Rejection> {
         let too_large = |message| Err(Rejection::new(RejectionCode::TooLarge, message));
@@ -110,8 +118,7 @@ impl CommandSpec {
         if arguments_bytes(arguments) > bytes_max {
             return too_large(format!("the arguments are larger than {bytes_max} bytes"));
         }
-        self.description
-            .check_arity(arguments.len())
+        self.check_arity(arguments.len())
             .map_err(|reason| Rejection::new(RejectionCode::WrongArity, reason))
     }
 }

@@ -70,7 +70,7 @@ impl Callers<'_> {
         for argument in &new.arguments {
             if old.arguments.iter().all(|one| one.name != argument.name) {
                 let place = format!("{place}, argument {}", argument.name);
-                if matches!(argument.kind, Kind::Required | Kind::Repeated) {
+                if matches!(argument.kind, Kind::Required | Kind::Repeated) && !argument.optional {
                     self.breaks(place, &Difference::RequiredFieldAdded.describe());
                 } else {
                     let change = Difference::OptionalFieldAdded.describe();
@@ -84,6 +84,9 @@ impl Callers<'_> {
     fn argument(&mut self, place: String, old: &Argument, new: &Argument) {
         if old.kind != new.kind && (&old.kind, &new.kind) != (&Kind::Required, &Kind::Optional) {
             return self.breaks(place, "is given in another way");
+        }
+        if old.optional && !new.optional {
+            return self.breaks(place, &Difference::NowRequired.describe());
         }
         let found = differences((self.old, &old.ty), (self.new, &new.ty), Encoding::Tagged);
         for (path, difference) in found {

@@ -120,7 +120,7 @@ impl<S: Service, T: Io> Connection<'_, S, T> {
             return self.refuse_within_transaction(&redirection);
         }
         if let Ok(command) = &lookup.command
-            && let Err(reason) = command.spec.description().check_arity(words.len() - 1)
+            && let Err(reason) = command.spec.check_arity(words.len() - 1)
         {
             let refusal = Value::Error(errors::wrong_arity(&reason));
             return self.refuse_within_transaction(&refusal);
