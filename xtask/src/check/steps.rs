@@ -32,6 +32,7 @@ pub(super) const LONG: &[&Step] = &[
     &DOCTESTS,
     &CLIPPY,
     &DOC,
+    &COSTS,
     &FUZZ,
     &TOOLS,
     &PLUGIN_CRATES,
@@ -205,6 +206,14 @@ const OUTSIDE: Step = Step {
     lane: Lane::Nodes,
     targets: &["--bin=hostd"],
     run: |build| passed(outside::check(build)),
+};
+
+const COSTS: Step = Step {
+    name: "costs",
+    what: "the fuel of kv's commands grows no faster than Redis documents",
+    lane: Lane::Computing,
+    targets: &["--test=costs"],
+    run: |build| tests(build, COSTS.targets, &[]),
 };
 
 const FUZZ: Step = Step {

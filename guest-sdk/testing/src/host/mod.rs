@@ -143,13 +143,21 @@ impl Host {
 
     /// As [`Host::call`], with arguments that need not be text.
     pub fn call_bytes(&mut self, command: &str, arguments: &[&[u8]]) -> Outcome {
+        self.measure(command, arguments).0
+    }
+
+    /// As [`Host::call`]. Also returns the fuel that the call used, whether it reads or writes.
+    pub fn measure(&mut self, command: &str, arguments: &[impl AsRef<[u8]>]) -> (Outcome, u64) {
         let arguments: Vec<ByteBuf> = arguments
             .iter()
-            .map(|bytes| ByteBuf::from(bytes.to_vec()))
+            .map(|bytes| ByteBuf::from(bytes.as_ref()))
             .collect();
         let plugin = self.has_command(command).then(|| self.plugin.clone());
         let view = self.view();
-        let access = view.resolve(plugin.as_deref(), command, &arguments)?.access;
+        let access = match view.resolve(plugin.as_deref(), command, &arguments) {
+            Ok(resolved) => resolved.access,
+            Err(rejection) => return (Err(rejection), 0),
+        };
         let mut answer = None;
         if access == Access::Read {
             let query = Query {
@@ -162,11 +170,11 @@ impl Host {
             let answered = view
                 .query_at(QueryTime::At(self.now()), query, Budget::Full)
                 .expect("a query on memory has no faults");
-            let (outcome, _) = answered.expect("the time is given");
+            let answered = answered.expect("the time is given");
             if !makes_calls(&view, query) {
-                return outcome;
+                return answered;
             }
-            answer = Some((outcome, self.fuel));
+            answer = Some((answered, self.fuel));
         }
         drop(view);
         let logged = self.apply(Command::Call {
@@ -177,9 +185,9 @@ impl Host {
             once: None,
         });
         // The machine records only what is in the log. So a read goes through the log as well, for `Host::calls`.
-        let outcome;
-        (outcome, self.fuel) = answer.unwrap_or((logged, self.fuel));
-        outcome
+        let measured;
+        (measured, self.fuel) = answer.unwrap_or(((logged, self.fuel), self.fuel));
+        measured
     }
 
     /// Lets time pass. Timers that become due fire in order. Returns their number.

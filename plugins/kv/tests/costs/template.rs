@@ -1,0 +1,88 @@
+//! Makes the words of a command for a size.
+//!
+//! | in a template | stands for |
+//! |---|---|
+//! | `"a b"` | one word |
+//! | `[ a b ]` | these words, as often as the size says |
+//! | `<<a b>>` | the same within a word |
+//! | `$n`, `$i` | the size; the number of the repetition, from 1 |
+//! | `$(i*7%n+1)` | a number that is computed from left to right |
+//! | `$x` | as many bytes as the size says |
+//! | `$p` | 100 bytes, as a common prefix or suffix |
+//! | `\n` | a line break |
+
+const PREFIX_BYTES: usize = 100;
+
+/// `index` is what `$i` stands for outside of repetitions.
+pub(crate) fn words(template: &str, size: u64, index: u64) -> Vec<String> {
+    let template = &template.replace("\\n", "\n");
+    let mut tokens = tokens(template).into_iter();
+    let mut words = Vec::new();
+    while let Some(token) = tokens.next() {
+        if token == "[" {
+            let repeated: Vec<_> = tokens.by_ref().take_while(|token| *token != "]").collect();
+            for index in 1..=size {
+                words.extend(repeated.iter().map(|token| fill(token, size, index)));
+            }
+        } else {
+            words.push(fill(token, size, index));
+        }
+    }
+    words
+}
+
+fn tokens(template: &str) -> Vec<&str> {
+    let mut tokens = Vec::new();
+    for (index, part) in template.split('"').enumerate() {
+        if index % 2 == 0 {
+            tokens.extend(part.split_whitespace());
+        } else {
+            tokens.push(part);
+        }
+    }
+    tokens
+}
+
+fn fill(token: &str, size: u64, index: u64) -> String {
+    if let Some((before, rest)) = token.split_once("<<") {
+        let (repeated, after) = rest.split_once(">>").expect(token);
+        let middle: String = (1..=size)
+            .map(|index| fill(repeated, size, index))
+            .collect();
+        return [fill(before, size, index), middle, fill(after, size, index)].concat();
+    }
+    let mut parts = token.split('$');
+    let mut word = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let (value, rest) = match part.split_at_checked(1) {
+            Some((name @ ("n" | "i"), rest)) => (compute(name, size, index).to_string(), rest),
+            Some(("x", rest)) => ("x".repeat(size as usize), rest),
+            Some(("p", rest)) => ("p".repeat(PREFIX_BYTES), rest),
+            Some(("(", rest)) => {
+                let (formula, rest) = rest.split_once(')').expect(token);
+                (compute(formula, size, index).to_string(), rest)
+            }
+            _ => ("$".into(), part),
+        };
+        word.extend([&value, rest]);
+    }
+    word
+}
+
+fn compute(formula: &str, size: u64, index: u64) -> u64 {
+    let Some(at) = formula.rfind(['+', '-', '*', '/', '%']) else {
+        return match formula {
+            "n" => size,
+            "i" => index,
+            number => number.parse().expect(formula),
+        };
+    };
+    let [left, right] = [&formula[..at], &formula[at + 1..]].map(|it| compute(it, size, index));
+    match &formula[at..=at] {
+        "+" => left + right,
+        "-" => left - right,
+        "*" => left * right,
+        "/" => left / right,
+        _ => left % right,
+    }
+}
