@@ -155,6 +155,16 @@ impl Keys {
         store::count(view)
     }
 
+    /// The number of keys that have a TTL, as `INFO keyspace` shows it.
+    ///
+    /// Keys that were created before state version 5 are not counted.
+    ///
+    /// The cost is small and does not depend on the amount of data.
+    #[read(example = "countexpiring")]
+    fn countexpiring(view: &View) -> u64 {
+        store::count_expiring(view)
+    }
+
     /// Removes every key of the database.
     ///
     /// ASYNC and SYNC are accepted as in Redis and make no difference.

@@ -31,9 +31,9 @@ pub(super) fn remove_all(ctx: &Context, last_number: u64) {
     }
     // Numbers are never reused, so that an iteration that began earlier stays correct.
     let cleared = Totals {
-        keys: 0,
         last_number,
         cleared: last_number,
+        ..Totals::default()
     };
     ctx.state().put(TOTALS, cleared.to_row());
     if sweep(ctx) {
@@ -237,6 +237,7 @@ impl<'ctx> Changes<'ctx> {
             }
             self.rows.push((row.to_vec(), None));
             notifications::notify(self.ctx, &row[9..], &[Event::EXPIRED]);
+            self.count_expiring(u64::from_le_bytes(*number), false);
             self.remove_rows(record_key(&row[9..]), u64::from_le_bytes(*number));
         }
     }
@@ -293,6 +294,11 @@ impl<'ctx> Changes<'ctx> {
         if noted(old) == noted(new) {
             return;
         }
+        if noted(old).is_some() != noted(new).is_some()
+            && let Some(marks) = new.or(old)
+        {
+            self.count_expiring(marks.number, noted(new).is_some());
+        }
         if let Some((old, _)) = noted(old) {
             self.rows.push((expiry_key(old, key), None));
         }
@@ -302,6 +308,16 @@ impl<'ctx> Changes<'ctx> {
             self.rows.push((expiry_key(expiry, key), Some(row)));
             let soonest = self.soonest.map_or(expiry, |other| other.min(expiry));
             self.soonest = Some(soonest);
+        }
+    }
+
+    /// Counts that the key with this number has got a row for its expiry, or has lost it.
+    fn count_expiring(&mut self, number: u64, expires: bool) {
+        let totals = self.totals();
+        match (number > totals.uncounted, expires) {
+            (true, true) => totals.expiring += 1,
+            (true, false) => totals.expiring -= 1,
+            (false, _) => {}
         }
     }
 
@@ -347,18 +363,28 @@ pub(super) struct Totals {
     pub(super) last_number: u64,
     /// Keys and collections with numbers up to this one were removed all at once. Some of their rows may be left.
     pub(super) cleared: u64,
+    /// How many records have a row for their expiry, among those with numbers above `uncounted`.
+    pub(super) expiring: u64,
+    /// The last number that was given before state version 5, which began to count `expiring`.
+    pub(super) uncounted: u64,
 }
 
 impl Totals {
     fn to_row(self) -> Vec<u8> {
-        [self.keys, self.last_number, self.cleared]
-            .map(u64::to_le_bytes)
-            .concat()
+        [
+            self.keys,
+            self.last_number,
+            self.cleared,
+            self.expiring,
+            self.uncounted,
+        ]
+        .map(u64::to_le_bytes)
+        .concat()
     }
 
     fn from_row(row: &[u8]) -> Self {
         let (numbers, _) = row.as_chunks();
-        // Rows of older versions have two numbers.
+        // Rows of older versions have two or three numbers.
         let number = |index| {
             numbers
                 .get(index)
@@ -368,6 +394,8 @@ impl Totals {
             keys: number(0),
             last_number: number(1),
             cleared: number(2),
+            expiring: number(3),
+            uncounted: number(if numbers.len() > 4 { 4 } else { 1 }),
         }
     }
 }

@@ -7,7 +7,7 @@
 //! | `n` number | the key, for `SCAN` |
 //! | `x` expiry, key | the number, and the ID of a collection: the keys that expire, soonest first |
 //! | `d` ID | a collection that was removed, but not all of its elements yet |
-//! | `t` | how many records there are, the last number given, and the last number when all keys were removed |
+//! | `t` | how many records there are and how many expire, the last number given, and the last number when all keys were removed |
 //! | `k` | the selected keyspace notifications, as `notifications` keeps them |
 //! | `s` … | scripts and functions, as `scripts` keeps them |
 //!
@@ -56,8 +56,8 @@ pub(crate) use long::{LongTexts, STAND_IN_BYTES, is_long};
 pub(crate) use members::{Member, unique};
 pub(crate) use order::{Entry, Found, Span, score_at, sort_key, sort_key_after, stored_score};
 pub(crate) use read::{
-    count, count_existing, draw, find, get, get_many, kinds, size_bytes, soonest_expiry,
-    visit_below, visit_prefix,
+    count, count_existing, count_expiring, draw, find, get, get_many, kinds, size_bytes,
+    soonest_expiry, visit_below, visit_prefix,
 };
 pub(crate) use record::{MEDIA_BYTES_MAX, Record, WATCHED};
 pub(crate) use rows::{EVENTS, SCRIPT};

@@ -97,6 +97,20 @@ pub(crate) fn count(view: &View) -> u64 {
     count
 }
 
+/// How many keys exist that have an expiry, without those that were created before state version 5.
+pub(crate) fn count_expiring(view: &View) -> u64 {
+    let totals = totals(view);
+    let mut count = totals.expiring;
+    if has_due_keys(view) {
+        let mut scan = view.state().scan(due_range(view));
+        while let Some((_, ids)) = scan.next_pair() {
+            let number = ids.first_chunk().expect("the row has a number");
+            count -= u64::from(u64::from_le_bytes(*number) > totals.uncounted);
+        }
+    }
+    count
+}
+
 /// Visits the keys that begin with `prefix`, in their order.
 pub(crate) fn visit_prefix(view: &View, prefix: &[u8], mut visit: impl FnMut(&[u8])) {
     let due = Due::at(view);

@@ -219,7 +219,8 @@ impl Groups {
     /// Cost grows with the number of consumers, or of entries that are looked at.
     #[read(
         example = "xpending orders billing",
-        example = "xpending orders billing IDLE 60000 - + 10 alice"
+        example = "xpending orders billing IDLE 60000 - + 10 alice",
+        schema = r#"{"redis_reply": "nullable_array"}"#
     )]
     fn xpending(view: &View, key: Key, arguments: Vec<Vec<u8>>) -> Result<info::PendingReply> {
         let (group, rest) = arguments.split_first().ok_or_else(syntax)?;

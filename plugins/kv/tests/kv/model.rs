@@ -48,7 +48,7 @@ const READS: [&str; 7] = [
 ];
 
 /// Commands that are compared after every step.
-const LOOKS: [&str; 7] = [
+const LOOKS: [&str; 8] = [
     "mget a b ab abc",
     "pttl a",
     "pttl b",
@@ -56,6 +56,7 @@ const LOOKS: [&str; 7] = [
     "pttl abc",
     "keys *",
     "dbsize",
+    "countexpiring",
 ];
 
 /// `-` stands for no word.
@@ -209,6 +210,10 @@ impl Model {
                 Reply::Array(keys.map(|key| bytes(Some(key))).collect())
             }
             ["dbsize"] => Reply::Integer(self.keys.len() as i64),
+            ["countexpiring"] => {
+                let expires = |key: &&String| self.millis_left(key, now) >= 0;
+                Reply::Integer(self.keys.keys().filter(expires).count() as i64)
+            }
             _ => unreachable!("{words:?} is not known"),
         }
     }

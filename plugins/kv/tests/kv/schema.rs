@@ -139,7 +139,7 @@ fn replies_have_the_types_of_redis() {
         ),
         (
             ReplyShape::NullableArray,
-            "lpop a 1, rpop a 1, blpop, brpop, lmpop, blmpop, xrange, xrevrange",
+            "lpop a 1, rpop a 1, blpop, brpop, lmpop, blmpop, xrange, xrevrange, xpending",
         ),
         (ReplyShape::Set, "spop a 1, smembers, sinter, sunion, sdiff"),
         (
