@@ -85,7 +85,7 @@ impl SetAlgebra {
 
     /// The members of the first set that none of the others has.
     ///
-    /// Cost grows with the number of sets, and of members in the first one.
+    /// Cost grows with the number of members in all sets. Those larger than the first count only as much as it.
     #[read(example = "sdiff tags:1 tags:2", schema = r#"{"redis_reply": "set"}"#)]
     fn sdiff(view: &View, keys: Vec<Key>) -> Result<Vec<Vec<u8>>> {
         let mut sets = find(view, &keys)?.into_iter();
@@ -93,7 +93,13 @@ impl SetAlgebra {
             return Ok(Vec::new());
         };
         let mut members = first.members().all(view);
-        for other in sets.flatten() {
+        // The small sets are taken away together, so that the first one is not gone through for each of them.
+        let (small, large): (Vec<_>, Vec<_>) = sets
+            .flatten()
+            .partition(|other| is_small(other, members.len()));
+        let known = small.iter().flat_map(|other| other.members().all(view));
+        retain(&mut members, &known.collect::<Vec<_>>(), false);
+        for other in large {
             members = select(view, members, &other, false);
         }
         Ok(members)
@@ -142,11 +148,8 @@ fn intersection(view: &View, sets: Vec<Option<Elements>>, limit: usize) -> Vec<V
 
 /// Those members that another set has, or those that it does not have.
 fn select(view: &View, mut members: Vec<Vec<u8>>, other: &Elements, has: bool) -> Vec<Vec<u8>> {
-    if other.head.count < members.len() as u64 / 4 {
-        // Reading all of a small set costs less.
-        let known = other.members().all(view);
-        let known: BTreeSet<_> = known.iter().map(|member| Sorted(&member[..])).collect();
-        members.retain(|member| known.contains(&Sorted(&member[..])) == has);
+    if is_small(other, members.len()) {
+        retain(&mut members, &other.members().all(view), has);
         return members;
     }
     let looked_up = members.chunks(LOOKED_UP_AT_ONCE);
@@ -155,6 +158,17 @@ fn select(view: &View, mut members: Vec<Vec<u8>>, other: &Elements, has: bool) -
     let mut found = found.into_iter();
     members.retain(|_| found.next() == Some(has));
     members
+}
+
+/// Whether reading all of a set costs less than looking up so many members in it.
+fn is_small(set: &Elements, looked_up: usize) -> bool {
+    set.head.count < looked_up as u64 / 4
+}
+
+/// Keeps the members that are among `known`, or those that are not.
+fn retain(members: &mut Vec<Vec<u8>>, known: &[Vec<u8>], are_known: bool) {
+    let known: BTreeSet<_> = known.iter().map(|member| Sorted(&member[..])).collect();
+    members.retain(|member| known.contains(&Sorted(&member[..])) == are_known);
 }
 
 /// Makes the members a set that takes the place of whatever the key has. Returns their number.

@@ -1,6 +1,7 @@
 //! The functions of a library, as its code registers them with `redis.register_function`.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 
 use hostd_lua::{Heap, Value};
 
@@ -27,6 +28,7 @@ impl Function {
 #[derive(Default)]
 pub(super) struct Registry {
     functions: RefCell<Vec<Function>>,
+    names: RefCell<BTreeSet<String>>,
     /// The function that was called, after the library has registered all.
     called: Cell<Option<bool>>,
 }
@@ -87,12 +89,11 @@ impl Registry {
         if !is_name(&function.name) {
             return raise(&format!("ERR {NAMES}"));
         }
-        let mut functions = self.functions.borrow_mut();
-        if functions.iter().any(|other| other.name == function.name) {
+        if !self.names.borrow_mut().insert(function.name.clone()) {
             return raise("ERR Function already exists in the library");
         }
         heap.keep(function.callback);
-        functions.push(function);
+        self.functions.borrow_mut().push(function);
         Ok(())
     }
 }

@@ -48,7 +48,7 @@ impl Combining {
     ///
     /// Arguments are as in ZUNION, without WEIGHTS and AGGREGATE.
     ///
-    /// Cost grows with the number of members of the first one, and with the number of keys.
+    /// Cost grows with the number of members of all keys. Those larger than the first count only as much as it.
     #[read(
         example = "zdiff 2 monday tuesday WITHSCORES",
         schema = r#"{"keys": [{"numkeys": 0}], "redis_reply": "scored_members"}"#
@@ -345,10 +345,20 @@ fn intersection(view: &View, mut sources: Vec<Source>, aggregate: Aggregate) -> 
     })
 }
 
-fn difference(view: &View, sources: Vec<Source>) -> Scored {
-    select(view, sources, |score, other| {
+fn difference(view: &View, mut sources: Vec<Source>) -> Scored {
+    // Reading all of a small source costs less than looking up the first one's members in it.
+    let small_max = sources[0].count() / 4;
+    let small = sources.extract_if(1.., |source| source.count() <= small_max);
+    let small: Vec<_> = small.collect();
+    let mut members = select(view, sources, |score, other| {
         other.is_none().then_some(score)
-    })
+    });
+    for source in small {
+        source.visit(view, |member, _| {
+            members.remove(&Sorted(member));
+        });
+    }
+    members
 }
 
 /// Members of the first source. For each other source, `keep` gets a member's score and the one that it has there, and

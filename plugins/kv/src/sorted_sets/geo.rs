@@ -440,29 +440,39 @@ impl Search {
 
     /// The points in the area, in the order of their scores.
     fn within(&self, view: &View, set: &Elements, center: Point) -> Vec<Found> {
+        let enough = self.count.filter(|_| self.any).unwrap_or(usize::MAX);
         let mut found = Vec::new();
         for (start, end) in self.shape.cover(center) {
             let span = Span {
                 start: sort_key(start as f64, b""),
                 end: sort_key(end as f64, b""),
             };
-            for entry in set.entries(view, &span, false, 0, u64::MAX) {
-                let point = point_at(entry.score);
-                if let Some(distance) = self.shape.distance(center, point) {
-                    found.push(Found {
-                        entry,
-                        point,
-                        distance,
-                    });
+            // ANY ends with the first points that are found. So a cell is read in steps, each twice as long as the last.
+            let (mut skipped, mut limit) = (0, enough as u64);
+            while found.len() < enough {
+                let entries = set.entries(view, &span, false, skipped, limit);
+                let is_last = (entries.len() as u64) < limit;
+                let entries = entries.into_iter();
+                found.extend(entries.filter_map(|entry| self.locate(center, entry)));
+                if is_last {
+                    break;
                 }
-            }
-            if let Some(count) = self.count.filter(|count| self.any && found.len() >= *count) {
-                // ANY sorts the first points that are found, not all of their cell.
-                found.truncate(count);
-                break;
+                (skipped, limit) = (skipped + limit, limit * 2);
             }
         }
+        found.truncate(enough);
         found
+    }
+
+    /// A member with its point and its distance, if it is in the area.
+    fn locate(&self, center: Point, entry: Entry) -> Option<Found> {
+        let point = point_at(entry.score);
+        let distance = self.shape.distance(center, point)?;
+        Some(Found {
+            entry,
+            point,
+            distance,
+        })
     }
 
     fn reply(&self, found: Found) -> Reply {

@@ -140,7 +140,7 @@ impl<'a> Claim<'a> {
     /// Claims the entries with these IDs.
     pub(super) fn claim(mut self, ids: &[Id]) -> Claimed {
         let mut pending = self.changes.pending.get_many(self.ctx, ids);
-        let entries = self.entries.get_many(self.ctx, ids);
+        let entries = self.fields(ids);
         for (id, fields) in ids.iter().zip(entries) {
             // An ID may come twice.
             let old = pending.remove(id);
@@ -172,7 +172,7 @@ impl<'a> Claim<'a> {
             attempts -= pending.len() as u64;
 
             let ids: Vec<_> = pending.iter().map(|(id, _)| *id).collect();
-            let entries = self.entries.get_many(self.ctx, &ids);
+            let entries = self.fields(&ids);
             let claimed_before = self.claimed.len();
             let deleted_before = deleted.len();
             for ((id, old), fields) in pending.into_iter().zip(entries) {
@@ -184,6 +184,15 @@ impl<'a> Claim<'a> {
             left -= (self.claimed.len() - claimed_before + deleted.len() - deleted_before) as u64;
         }
         (next.unwrap_or(Id::ZERO).to_text(), self.finish(), deleted)
+    }
+
+    /// The fields of entries, or empty ones if the reply has only IDs; `None` for entries that do not exist.
+    fn fields(&self, ids: &[Id]) -> Vec<Option<Fields>> {
+        if !self.terms.only_ids {
+            return self.entries.get_many(self.ctx, ids);
+        }
+        let empty = |id: &Id| self.entries.has(self.ctx, *id).then(Fields::new);
+        ids.iter().map(empty).collect()
     }
 
     /// Claims an entry if the terms allow it. Returns what is pending then.

@@ -62,7 +62,7 @@ pub(super) fn deliver_again(
     let mut ids = after.next().map_or_else(Vec::new, |start| {
         let ids = start..=Id::MAX;
         let limit = Some(budget.limit());
-        changes.pending.ids_of(ctx, consumer, ids, limit)
+        changes.pending.ids_of(ctx, consumer, ids, limit).collect()
     });
     let mut fields = Vec::with_capacity(ids.len());
     // One by one, because a few large entries fill the plugin's memory.

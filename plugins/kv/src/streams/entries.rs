@@ -114,6 +114,13 @@ impl Entries {
         entries
     }
 
+    /// Whether an entry exists. Its fields are not read.
+    pub(super) fn has(&self, view: &View, id: Id) -> bool {
+        let row = self.row_key(id);
+        let rows = KeyRange::within(row.clone()..=row).keys_only().limit(1);
+        view.state().scan(rows).next_pair().is_some()
+    }
+
     /// Adds an entry. Its ID is larger than all before.
     pub(super) fn append(&mut self, ctx: &Context, id: Id, fields: &[Vec<u8>]) {
         ctx.state().put(self.row_key(id), pack_all(fields));

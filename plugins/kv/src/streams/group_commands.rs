@@ -395,11 +395,11 @@ fn create_group(
         if Group::find(ctx, &stream, &stored).is_some() {
             return Err(errors::group_exists());
         }
-        new.write(ctx, &stream, &stored);
+        new.create(ctx, &stream, &stored);
         notifications::notify(ctx, &key, &[CREATED]);
     } else {
         let stream = Collection::open(ctx, key, Kind::Stream)?;
-        new.write(ctx, &stream, &Names::groups(&stream).keep(ctx, group));
+        new.create(ctx, &stream, &Names::groups(&stream).keep(ctx, group));
         stream.save(&[CREATED]);
     }
     Ok(Reply::Ok)

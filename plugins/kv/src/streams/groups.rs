@@ -12,6 +12,7 @@ use super::ids::Id;
 use super::names::Names;
 use super::pending::{Pending, PendingRows};
 use super::summary::Summary;
+use crate::comparing::Sorted;
 use crate::notifications::{self, Event};
 use crate::store::Elements;
 
@@ -27,7 +28,12 @@ pub(super) struct Group {
     /// The smallest ID of these; the largest possible one if there are none, and zero if it is not known. Reading from
     /// here on does not pass the rows of acknowledged entries.
     pub(super) first_pending: Id,
+    /// How many consumers it has. Groups that version 4 or an earlier one created do not know it.
+    pub(super) consumers: Option<u64>,
 }
+
+/// The part of a stream's rows that has the number of its groups.
+const GROUP_COUNT: u8 = b'k';
 
 /// The value for an unknown number of entries.
 const UNKNOWN: i64 = -1;
@@ -40,7 +46,30 @@ impl Group {
             read,
             pending: 0,
             first_pending: Id::MAX,
+            consumers: Some(0),
         }
+    }
+
+    /// How many groups a stream has.
+    pub(super) fn count(view: &View, stream: &Elements) -> u64 {
+        match view.state().get(stream.row_key(GROUP_COUNT, &[])) {
+            Some(row) => u64::from_le_bytes(row.try_into().expect("a count has eight bytes")),
+            None => Self::all(view, stream).len() as u64,
+        }
+    }
+
+    fn write_count(ctx: &Context, stream: &Elements, count: u64) {
+        let row = stream.row_key(GROUP_COUNT, &[]);
+        match count {
+            0 => ctx.state().delete(row),
+            count => ctx.state().put(row, count.to_le_bytes()),
+        }
+    }
+
+    /// How many consumers it has.
+    pub(super) fn count_consumers(&self, view: &View, stream: &Elements, name: &[u8]) -> u64 {
+        let count = || Consumer::all(view, stream, name).len() as u64;
+        self.consumers.unwrap_or_else(count)
     }
 
     pub(super) fn find(view: &View, stream: &Elements, name: &[u8]) -> Option<Self> {
@@ -55,6 +84,12 @@ impl Group {
         let rows = view.state().scan(KeyRange::prefix(prefix));
         rows.map(|(mut key, row)| (key.split_off(name), Self::from_row(&row)))
             .collect()
+    }
+
+    /// Writes a group that the stream does not have yet.
+    pub(super) fn create(self, ctx: &Context, stream: &Elements, name: &[u8]) {
+        Self::write_count(ctx, stream, Self::count(ctx, stream) + 1);
+        self.write(ctx, stream, name);
     }
 
     pub(super) fn write(self, ctx: &Context, stream: &Elements, name: &[u8]) {
@@ -83,9 +118,12 @@ impl Group {
 
     fn to_row(self) -> Vec<u8> {
         let read = self.read.unwrap_or(UNKNOWN);
-        let mut row = Vec::with_capacity(48);
+        let mut row = Vec::with_capacity(56);
         row.extend_from_slice(&read.to_le_bytes());
         row.extend_from_slice(&self.pending.to_le_bytes());
+        if let Some(consumers) = self.consumers {
+            row.extend_from_slice(&consumers.to_le_bytes());
+        }
         row.extend_from_slice(&self.first_pending.to_bytes());
         row.extend_from_slice(&self.last.to_bytes());
         row
@@ -99,12 +137,15 @@ impl Group {
         // Rows of version 3 have only the last ID.
         let first_pending = ids.split_last_chunk::<16>().map(|(first, _)| first);
         let first_pending = first_pending.filter(|first| !first.is_empty());
+        // Rows of version 4 have only the two IDs.
+        let consumers = ids.first_chunk().filter(|_| ids.len() > 32);
         let read = i64::from_le_bytes(*read);
         Self {
             last: Id::at_end(row),
             first_pending: first_pending.map_or(Id::ZERO, Id::at_end),
             read: (read != UNKNOWN).then_some(read),
             pending: u64::from_le_bytes(*pending),
+            consumers: consumers.map(|count| u64::from_le_bytes(*count)),
         }
     }
 }
@@ -157,6 +198,7 @@ impl Consumer {
 
 /// Removes a group with its consumers and pending entries.
 pub(super) fn destroy(ctx: &Context, stream: &Elements, group: &[u8]) {
+    Group::write_count(ctx, stream, Group::count(ctx, stream) - 1);
     Names::consumers(stream, group).clear(ctx);
     PendingRows::of(stream, group, Id::ZERO).clear(ctx);
     let names = Names::groups(stream);
@@ -175,7 +217,7 @@ pub(super) struct GroupChanges<'a> {
     pub(super) group: Group,
     pub(super) pending: PendingRows,
     /// The consumers that change.
-    consumers: BTreeMap<Vec<u8>, Consumer>,
+    consumers: BTreeMap<Sorted<Vec<u8>>, Consumer>,
     rows: Vec<(Vec<u8>, Option<Vec<u8>>)>,
     /// Whether the first pending entry may be gone.
     lost_first: bool,
@@ -272,6 +314,7 @@ impl<'a> GroupChanges<'a> {
             self.rows.push((self.pending.row_key(id), None));
         }
         self.group.pending -= old.pending;
+        self.group.consumers = self.group.consumers.map(|count| count - 1);
         self.lost_first |= old.pending > 0;
         let row = Consumer::row_key(self.stream, self.name, consumer);
         self.rows.push((row, None));
@@ -281,23 +324,23 @@ impl<'a> GroupChanges<'a> {
 
     /// A consumer, to change it. It is new if it does not exist.
     fn consumer(&mut self, name: &[u8]) -> &mut Consumer {
-        if !self.consumers.contains_key(name) {
+        let changed = self.consumers.entry(Sorted(name.to_vec()));
+        changed.or_insert_with(|| {
             let found = Consumer::find(self.ctx, self.stream, self.name, name);
             if found.is_none() {
+                self.group.consumers = self.group.consumers.map(|count| count + 1);
                 let created = Event::stream("xgroup-createconsumer");
                 notifications::notify(self.ctx, self.key, &[created]);
             }
-            let consumer = found.unwrap_or_else(|| Consumer {
+            found.unwrap_or_else(|| Consumer {
                 seen: self.ctx.now(),
                 pending: 0,
-            });
-            self.consumers.insert(name.to_vec(), consumer);
-        }
-        self.consumers.get_mut(name).expect("it was just added")
+            })
+        })
     }
 
     pub(super) fn write(mut self) {
-        for (name, consumer) in &self.consumers {
+        for (Sorted(name), consumer) in &self.consumers {
             let row = Consumer::row_key(self.stream, self.name, name);
             self.rows.push((row, Some(consumer.to_row())));
         }
@@ -337,9 +380,13 @@ mod tests {
             read: Some(5),
             pending: 2,
             first_pending: Id::ZERO,
+            consumers: None,
         };
         assert_eq!(Group::from_row(&row), group);
         group.first_pending = Id::new(8, 0);
-        assert_eq!(Group::from_row(&group.to_row()), group);
+        for consumers in [None, Some(3)] {
+            group.consumers = consumers;
+            assert_eq!(Group::from_row(&group.to_row()), group);
+        }
     }
 }

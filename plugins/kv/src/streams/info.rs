@@ -65,10 +65,7 @@ pub(super) fn stream(view: &View, stream: &Elements) -> Reply {
     };
     let mut fields = facts(&entries);
     fields.extend([
-        (
-            "groups",
-            integer_reply(Group::all(view, stream).len() as u64),
-        ),
+        ("groups", integer_reply(Group::count(view, stream))),
         ("first-entry", one(Order::OldestFirst)),
         ("last-entry", one(Order::NewestFirst)),
     ]);
@@ -128,8 +125,7 @@ fn full_group(
         .sorted(view, Consumer::all(view, stream, &name))
         .into_iter();
     let consumers = consumers.map(|(name, consumer)| {
-        let ids = rows.ids_of(view, &name, Id::ZERO..=Id::MAX, limit);
-        let pending = rows.get_many(view, &ids).into_iter();
+        let pending = rows.read_of(view, &name, Id::ZERO..=Id::MAX, limit);
         let pending = pending.map(|(id, pending)| {
             let [date, deliveries] = delivered(&pending);
             Reply::Array(vec![text(id.to_text()), date, deliveries])
@@ -161,7 +157,7 @@ pub(super) fn groups(view: &View, stream: &Elements) -> Reply {
         .sorted(view, Group::all(view, stream))
         .into_iter();
     let groups = groups.map(|(name, group)| {
-        let consumers = Consumer::all(view, stream, &name).len() as u64;
+        let consumers = group.count_consumers(view, stream, &name);
         map(vec![
             ("name", Reply::Bytes(Names::groups(stream).full(view, name))),
             ("consumers", integer_reply(consumers)),
@@ -293,8 +289,7 @@ impl PendingRange {
             })
         };
         PendingReply::Entries(if let Some(consumer) = &self.consumer {
-            let ids = rows.ids_of(view, &names.stored(view, consumer), self.ids, limit);
-            let pending = rows.get_many(view, &ids).into_iter();
+            let pending = rows.read_of(view, &names.stored(view, consumer), self.ids, limit);
             pending.filter_map(shown).take(self.count).collect()
         } else {
             let pending = rows.read(view, self.ids, limit);

@@ -3,7 +3,8 @@
 //! | row of a stream | holds |
 //! |---|---|
 //! | `s` ID | an entry: its fields and values |
-//! | `g` group | how far it has read, how many entries are pending, and the first of them |
+//! | `g` group | how far it has read, how many entries are pending, the first of them, and how many consumers it has |
+//! | `k` | how many groups there are. It is missing if there are none, or if all are from version 4 or before |
 //! | `c` group, consumer | when it was seen, and how many entries it has |
 //! | `p` group, ID | a pending entry: who has it, since when, how often it was delivered |
 //! | `o` group, consumer, ID | nothing: lists the pending entries of a consumer |

@@ -114,6 +114,18 @@ impl PendingRows {
             .collect()
     }
 
+    /// As [`PendingRows::read`], of one consumer.
+    pub(super) fn read_of<'a>(
+        &'a self,
+        view: &'a View,
+        consumer: &[u8],
+        ids: RangeInclusive<Id>,
+        limit: Option<u32>,
+    ) -> impl Iterator<Item = (Id, Pending)> + use<'a> {
+        let ids = self.ids_of(view, consumer, ids, limit);
+        ids.filter_map(|id| Some((id, Pending::from_row(&view.state().get(self.row_key(id))?))))
+    }
+
     /// The IDs of a consumer's entries in a range, oldest first, at most `limit` if there is one.
     pub(super) fn ids_of(
         &self,
@@ -121,16 +133,17 @@ impl PendingRows {
         consumer: &[u8],
         ids: RangeInclusive<Id>,
         limit: Option<u32>,
-    ) -> Vec<Id> {
+    ) -> impl Iterator<Item = Id> + use<> {
         let rows = self.within(&self.owner_prefix(consumer), ids, limit);
         let rows = rows.map(|rows| view.state().scan(rows.keys_only()));
         let rows = rows.into_iter().flatten();
-        rows.map(|(key, _)| Id::at_end(&key)).collect()
+        rows.map(|(key, _)| Id::at_end(&key))
     }
 
     /// Removes the list of a consumer's entries, and returns their IDs.
     pub(super) fn clear_owned(&self, ctx: &Context, consumer: &[u8]) -> Vec<Id> {
         let ids = self.ids_of(ctx, consumer, Id::ZERO..=Id::MAX, None);
+        let ids = ids.collect();
         let rows = KeyRange::prefix(self.owner_prefix(consumer));
         ctx.state().delete_range(rows);
         ids
