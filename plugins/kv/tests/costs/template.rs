@@ -3,11 +3,11 @@
 //! | in a template | stands for |
 //! |---|---|
 //! | `"a b"` | one word |
-//! | `[ a b ]` | these words, as often as the size says |
-//! | `<<a b>>` | the same within a word |
+//! | `[ a b ]`, `[500 a b ]` | these words, as often as the size says, or 500 times |
+//! | `<<a b>>` | this part of a word, as often as the size says |
 //! | `$n`, `$i` | the size; the number of the repetition, from 1 |
 //! | `$(i*7%n+1)` | a number that is computed from left to right |
-//! | `$x` | as many bytes as the size says |
+//! | `$x`, `$x(100-n)` | as many bytes as the size says, or the formula |
 //! | `$p` | 100 bytes, as a common prefix or suffix |
 //! | `\n` | a line break |
 
@@ -19,9 +19,9 @@ pub(crate) fn words(template: &str, size: u64, index: u64) -> Vec<String> {
     let mut tokens = tokens(template).into_iter();
     let mut words = Vec::new();
     while let Some(token) = tokens.next() {
-        if token == "[" {
+        if let Some(times) = repetitions(token, size) {
             let repeated: Vec<_> = tokens.by_ref().take_while(|token| *token != "]").collect();
-            for index in 1..=size {
+            for index in 1..=times {
                 words.extend(repeated.iter().map(|token| fill(token, size, index)));
             }
         } else {
@@ -29,6 +29,14 @@ pub(crate) fn words(template: &str, size: u64, index: u64) -> Vec<String> {
         }
     }
     words
+}
+
+/// How often the words after a token are repeated, if it begins a repetition.
+fn repetitions(token: &str, size: u64) -> Option<u64> {
+    match token.strip_prefix('[')? {
+        "" => Some(size),
+        times => times.parse().ok(),
+    }
 }
 
 fn tokens(template: &str) -> Vec<&str> {
@@ -56,7 +64,11 @@ fn fill(token: &str, size: u64, index: u64) -> String {
     for part in parts {
         let (value, rest) = match part.split_at_checked(1) {
             Some((name @ ("n" | "i"), rest)) => (compute(name, size, index).to_string(), rest),
-            Some(("x", rest)) => ("x".repeat(size as usize), rest),
+            Some(("x", rest)) => {
+                let given = rest.strip_prefix('(').and_then(|rest| rest.split_once(')'));
+                let (formula, rest) = given.unwrap_or(("n", rest));
+                ("x".repeat(compute(formula, size, index) as usize), rest)
+            }
             Some(("p", rest)) => ("p".repeat(PREFIX_BYTES), rest),
             Some(("(", rest)) => {
                 let (formula, rest) = rest.split_once(')').expect(token);
