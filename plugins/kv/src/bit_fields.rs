@@ -1,11 +1,13 @@
 //! Commands for numbers of a few bits in a string.
 
+use core::ops::Range;
+
 use hostd_sdk::{Argument as _, prelude::*};
 
 use crate::bits::{check_offset, parse_offset};
 use crate::errors;
 use crate::notifications::Event;
-use crate::store::{self, Changes, Record};
+use crate::store::{self, Editor, Record};
 
 pub(crate) struct BitFields;
 
@@ -20,52 +22,66 @@ impl BitFields {
     /// `OVERFLOW` says what the SETs and INCRBYs after it do with a number that does not fit: WRAP, the default, cuts off
     /// its highest bits; SAT takes the nearest number that fits; FAIL changes nothing, and the reply is nil.
     ///
-    /// Cost grows with the length of the whole value.
+    /// Cost grows with the number of operations.
     #[write(
         example = "bitfield players INCRBY u8 #3 1",
         example = "bitfield players OVERFLOW SAT SET i5 100 15 GET u4 0"
     )]
-    fn bitfield(ctx: &Context, key: Key, operations: Vec<Vec<u8>>) -> Result<Vec<Option<i64>>> {
+    fn bitfield(
+        ctx: &Context,
+        key: Key,
+        #[optional] operations: Vec<Vec<u8>>,
+    ) -> Result<Vec<Option<i64>>> {
         let operations = parse(operations)?;
-        let mut changes = Changes::new(ctx);
-        let (slot, old) = changes.open_string(key)?;
-        let mut record = old.unwrap_or_else(|| Record::new(Vec::new(), None));
-        let old_length = record.value.len();
+        let mut string = Editor::open(ctx, key)?;
         let written = operations.iter().filter(|operation| operation.writes());
-        if let Some(length) = written.map(|operation| operation.field.end_byte()).max() {
-            let length = length.max(record.value.len());
-            record.value.resize(length, 0);
+        let length = written.map(|operation| operation.field.bytes().end).max();
+        let mut has_changed = false;
+        if let Some(length) = length.filter(|length| *length > string.length()) {
+            string.grow(length);
+            has_changed = true;
         }
-        let mut has_changed = record.value.len() > old_length;
         let run = |operation: &Operation| {
-            let reply = operation.run(&mut record.value);
-            has_changed |= match operation.action {
+            let Range { start, end } = operation.field.bytes();
+            let mut window = string.bytes_at(start);
+            let reply = operation.run(&mut window);
+            let changes = match operation.action {
                 Action::Get => false,
                 // SET replies with the old number.
                 Action::Set(new) => reply.is_some_and(|old| old != new),
                 Action::Add(_) => reply.is_some(),
             };
+            if changes {
+                string.write(start, &window[..(end - start) as usize]);
+                has_changed = true;
+            }
             reply
         };
         let replies = operations.iter().map(run).collect();
         if has_changed {
-            changes.set(slot, record, &[Event::string("setbit")]);
-            changes.write();
+            string.save(Event::string("setbit"));
         }
         Ok(replies)
     }
 
     /// Reads numbers in a key's value: BITFIELD with nothing but GET.
     ///
-    /// Cost grows with the length of the whole value.
+    /// Cost grows with the number of operations.
     #[read(name = "bitfield_ro", example = "bitfield_ro players GET u8 #3")]
-    fn bitfield_ro(view: &View, key: Key, operations: Vec<Vec<u8>>) -> Result<Vec<Option<i64>>> {
+    fn bitfield_ro(
+        view: &View,
+        key: Key,
+        #[optional] operations: Vec<Vec<u8>>,
+    ) -> Result<Vec<Option<i64>>> {
         let operations = parse(operations)?;
         if operations.iter().any(Operation::writes) {
             return Err(errors::only_get());
         }
-        let mut value = store::get(view, &key)?.map_or_else(Vec::new, |record| record.value);
-        let run = |operation: &Operation| operation.run(&mut value);
+        let string = store::get(view, &key)?;
+        let run = |operation: &Operation| {
+            let read = |string: &Record| string.bytes_at(view, operation.field.bytes().start);
+            operation.run(&mut string.as_ref().map(read).unwrap_or_default())
+        };
         Ok(operations.iter().map(run).collect())
     }
 }
@@ -134,8 +150,8 @@ impl Operation {
         !matches!(self.action, Action::Get)
     }
 
-    /// Does it, and returns the reply. The value is long enough for all numbers that are written.
-    fn run(&self, value: &mut [u8]) -> Option<i64> {
+    /// Does it, and returns the reply.
+    fn run(&self, value: &mut Window) -> Option<i64> {
         let old = self.field.read(value);
         let wanted = match self.action {
             Action::Get => return Some(old as i64),
@@ -168,6 +184,9 @@ struct Field {
 
 /// A number lies in so many bytes at most.
 const FIELD_BYTES_MAX: usize = 9;
+
+/// The bytes of a string from the first one of a number on.
+type Window = [u8; FIELD_BYTES_MAX];
 
 impl Field {
     fn parse(kind: &[u8], offset: Vec<u8>) -> Result<Self> {
@@ -216,36 +235,30 @@ impl Field {
         }
     }
 
-    /// The length of a string that ends with this number.
-    fn end_byte(self) -> usize {
-        (self.offset + u64::from(self.bits)).div_ceil(8) as usize
+    /// The bytes of a string in which it lies.
+    fn bytes(self) -> Range<u64> {
+        self.offset / 8..(self.offset + u64::from(self.bits)).div_ceil(8)
     }
 
-    /// The bytes in which the number may lie, as one number; and how many bits follow it there.
-    fn surroundings(self, value: &[u8]) -> (i128, u32) {
-        let start = (self.offset / 8) as usize;
-        let bytes = (start..start + FIELD_BYTES_MAX).map(|position| value.get(position));
-        let number = bytes.fold(0, |number, byte| {
-            number << 8 | i128::from(*byte.unwrap_or(&0))
-        });
+    /// Its window as one number, and how many bits follow it there.
+    fn surroundings(self, window: &Window) -> (i128, u32) {
+        let bytes = window.iter();
+        let number = bytes.fold(0, |number, byte| number << 8 | i128::from(*byte));
         let before = (self.offset % 8) as u32;
         (number, 8 * FIELD_BYTES_MAX as u32 - before - self.bits)
     }
 
-    fn read(self, value: &[u8]) -> i128 {
-        let (number, after) = self.surroundings(value);
+    fn read(self, window: &Window) -> i128 {
+        let (number, after) = self.surroundings(window);
         self.wrap(number >> after)
     }
 
-    fn write(self, value: &mut [u8], new: i128) {
-        let (number, after) = self.surroundings(value);
+    fn write(self, window: &mut Window, new: i128) {
+        let (number, after) = self.surroundings(window);
         let mask = (1 << self.bits) - 1;
         let number = number & !(mask << after) | (new & mask) << after;
         let bytes = number.to_be_bytes();
-        let changed = value[(self.offset / 8) as usize..].iter_mut();
-        for (byte, new) in changed.zip(&bytes[bytes.len() - FIELD_BYTES_MAX..]) {
-            *byte = *new;
-        }
+        window.copy_from_slice(&bytes[bytes.len() - FIELD_BYTES_MAX..]);
     }
 }
 
@@ -263,11 +276,11 @@ mod tests {
                     offset,
                 };
                 for number in [field.min(), 0, field.max()] {
-                    let mut value = vec![0xa5; 12];
+                    let mut value = [0xa5; 9];
                     field.write(&mut value, number);
                     assert_eq!(field.read(&value), number);
-                    field.write(&mut value, Field::read(field, &[0xa5; 12]));
-                    assert_eq!(value, [0xa5; 12], "neighbours have changed");
+                    field.write(&mut value, Field::read(field, &[0xa5; 9]));
+                    assert_eq!(value, [0xa5; 9], "neighbours have changed");
                 }
             }
         }

@@ -1,15 +1,18 @@
 //! Commands for single bits of a string. The first bit is the highest of the first byte.
 
-use core::ops::Range;
+use core::ops::{ControlFlow, Range};
 
 use hostd_sdk::{Argument as _, prelude::*};
 
 use crate::errors;
 use crate::notifications::Event;
 use crate::parts::{STRING_BYTES_MAX, range_of};
-use crate::store::{self, Changes, Record};
+use crate::store::{self, Changes, Editor, Record};
 
 pub(crate) struct Bits;
+
+/// How many bytes of a string `BITOP` has in memory besides its result.
+const COMBINED_AT_ONCE: usize = 1 << 20;
 
 #[commands]
 impl Bits {
@@ -17,7 +20,7 @@ impl Bits {
     ///
     /// A value that is too short is filled up with zeros. The key keeps its deadline.
     ///
-    /// Cost grows with the length of the whole value.
+    /// The cost is small and does not depend on the amount of data.
     #[write(example = "setbit visitors 7 1")]
     fn setbit(ctx: &Context, key: Key, offset: Vec<u8>, value: Vec<u8>) -> Result<bool> {
         let offset = parse_offset(offset)?;
@@ -26,31 +29,25 @@ impl Bits {
             b"1" => true,
             _ => return Err(errors::not_a_bit()),
         };
-        let mut changes = Changes::new(ctx);
-        let (slot, old) = changes.open_string(key)?;
-        let mut record = old.unwrap_or_else(|| Record::new(Vec::new(), None));
-        let old = bit_at(&record.value, offset);
-        let byte = (offset / 8) as usize;
-        if old == new && byte < record.value.len() {
-            return Ok(old);
-        }
-        if byte >= record.value.len() {
-            record.value.resize(byte + 1, 0);
-        }
+        let mut string = Editor::open(ctx, key)?;
+        let [byte] = string.bytes_at(offset / 8);
         let mask = 1 << (7 - offset % 8);
-        record.value[byte] = record.value[byte] & !mask | if new { mask } else { 0 };
-        changes.set(slot, record, &[Event::string("setbit")]);
-        changes.write();
+        let old = byte & mask != 0;
+        if old != new || offset / 8 >= string.length() {
+            string.write(offset / 8, &[if new { byte | mask } else { byte & !mask }]);
+            string.save(Event::string("setbit"));
+        }
         Ok(old)
     }
 
     /// A bit of a key's value, or 0 if the value is shorter.
     ///
-    /// Cost grows with the length of the whole value.
+    /// The cost is small and does not depend on the amount of data.
     #[read(example = "getbit visitors 7")]
     fn getbit(view: &View, key: Key, offset: Vec<u8>) -> Result<bool> {
         let offset = parse_offset(offset)?;
-        Ok(bit_at(&string(view, &key)?, offset))
+        let byte: [u8; 1] = string(view, &key)?.bytes_at(view, offset / 8);
+        Ok(bit_at(&byte, offset % 8))
     }
 
     /// How many bits of a key's value are 1.
@@ -58,7 +55,7 @@ impl Bits {
     /// START and END select a range of bytes, or of bits with BIT. Both belong to it, and negative ones count from the
     /// end of the value.
     ///
-    /// Cost grows with the length of the whole value.
+    /// Cost grows with the length of the range.
     #[read(example = "bitcount visitors", example = "bitcount visitors 0 99 BIT")]
     fn bitcount(
         view: &View,
@@ -67,8 +64,8 @@ impl Bits {
         end: Option<i64>,
         #[flag("BYTE")] in_bytes: bool,
         #[flag("BIT")] in_bits: bool,
-    ) -> Result<u32> {
-        let value = string(view, &key)?;
+    ) -> Result<u64> {
+        let string = string(view, &key)?;
         let range = match (start, end) {
             (None, None) if !in_bytes && !in_bits => (0, -1),
             (Some(start), Some(end)) if !(in_bytes && in_bits) => (start, end),
@@ -77,7 +74,17 @@ impl Bits {
         if range.0 < 0 && range.1 < range.0 {
             return Ok(0);
         }
-        Ok(count_ones(&value, bits_of(&value, range, in_bits)))
+        let mut ones = 0;
+        visit_bits(
+            &string,
+            view,
+            bits_of(&string, range, in_bits),
+            |_, run, bits| {
+                ones += u64::from(count_ones(run, bits));
+                ControlFlow::Continue(())
+            },
+        );
+        Ok(ones)
     }
 
     /// The place of the first bit of a key's value that is 0 or 1; -1 if there is none.
@@ -85,7 +92,7 @@ impl Bits {
     /// START and END select a range of bytes, or of bits with BIT. Both belong to it, and negative ones count from the
     /// end of the value. Without END, zeros follow the value.
     ///
-    /// Cost grows with the length of the whole value.
+    /// Cost grows with the length of the range, up to that bit.
     #[read(example = "bitpos visitors 1", example = "bitpos visitors 0 8 -1 BIT")]
     fn bitpos(
         view: &View,
@@ -107,15 +114,14 @@ impl Bits {
         if end.is_none() && (in_bytes || in_bits) {
             return Err(errors::not_an_integer());
         }
-        let Some(record) = store::get(view, &key)? else {
+        let Some(string) = store::get(view, &key)? else {
             return Ok(if wanted { -1 } else { 0 });
         };
-        let value = record.value;
         let range = (start.unwrap_or(0), end.unwrap_or(-1));
-        let range = bits_of(&value, range, in_bits);
+        let range = bits_of(&string, range, in_bits);
         let after = range.end;
         let has_zeros_after = !wanted && end.is_none() && !range.is_empty();
-        Ok(match find_bit(&value, range, wanted) {
+        Ok(match first_bit(&string, view, range, wanted) {
             Some(position) => position as i64,
             None if has_zeros_after => after as i64,
             None => -1,
@@ -130,26 +136,31 @@ impl Bits {
     /// Cost grows with the length of all values.
     #[write(example = "bitop AND both monday tuesday")]
     fn bitop(ctx: &Context, operation: Vec<u8>, destkey: Key, keys: Vec<Key>) -> Result<usize> {
-        let combine: Option<fn(u64, u64) -> u64> = match operation.to_ascii_uppercase().as_slice() {
-            b"AND" => Some(|one, other| one & other),
-            b"OR" => Some(|one, other| one | other),
-            b"XOR" => Some(|one, other| one ^ other),
-            b"NOT" if keys.len() == 1 => None,
+        let combine: fn(&mut [u8], &[u8]) = match operation.to_ascii_uppercase().as_slice() {
+            b"AND" => |result, other| combine_words(result, other, |one, other| one & other),
+            b"OR" => |result, other| combine_words(result, other, |one, other| one | other),
+            b"XOR" => |result, other| combine_words(result, other, |one, other| one ^ other),
+            b"NOT" if keys.len() == 1 => {
+                |result, other| combine_words(result, other, |_, other| !other)
+            }
             b"NOT" => return Err(errors::not_needs_one_key()),
             _ => return Err(errors::syntax()),
         };
-        let mut result = string(ctx, &keys[0])?;
-        if let Some(combine) = combine {
-            for key in &keys[1..] {
-                let mut value = string(ctx, key)?;
-                let length = result.len().max(value.len());
-                result.resize(length, 0);
-                value.resize(length, 0);
-                combine_words(&mut result, &value, combine);
-            }
+        // NOT has no first operand.
+        let is_not = operation.eq_ignore_ascii_case(b"NOT");
+        let (mut result, others) = if is_not {
+            (Vec::new(), &keys[..])
         } else {
-            for byte in &mut result {
-                *byte = !*byte;
+            (string(ctx, &keys[0])?.into_value(ctx)?, &keys[1..])
+        };
+        for key in others {
+            let other = string(ctx, key)?;
+            let length = store::readable(other.length())?.max(result.len());
+            result.reserve_exact(length - result.len());
+            result.resize(length, 0);
+            let parts = result.chunks_mut(COMBINED_AT_ONCE);
+            for (start, part) in (0..).step_by(COMBINED_AT_ONCE).zip(parts) {
+                combine(part, &other.read(ctx, start..start + part.len() as u64)?);
             }
         }
         let mut changes = Changes::new(ctx);
@@ -166,8 +177,8 @@ impl Bits {
 }
 
 /// A key's string; an empty one if the key does not exist.
-fn string(view: &View, key: &[u8]) -> Result<Vec<u8>> {
-    Ok(store::get(view, key)?.map_or_else(Vec::new, |record| record.value))
+fn string(view: &View, key: &[u8]) -> Result<Record> {
+    Ok(store::get(view, key)?.unwrap_or_else(|| Record::new(Vec::new(), None)))
 }
 
 /// The position of a bit in a string.
@@ -188,13 +199,42 @@ fn bit_at(value: &[u8], offset: u64) -> bool {
 }
 
 /// The bits in a range of bytes or bits, as callers give it.
-fn bits_of(value: &[u8], (start, end): (i64, i64), in_bits: bool) -> Range<u64> {
-    let bytes = value.len() as u64;
+fn bits_of(string: &Record, (start, end): (i64, i64), in_bits: bool) -> Range<u64> {
+    let bytes = string.length();
     if in_bits {
         return range_of(start, end, 8 * bytes);
     }
     let range = range_of(start, end, bytes);
     8 * range.start..8 * range.end
+}
+
+/// Visits the stored runs of bytes that have some of these bits: the position of the run's first bit, the run, and
+/// which of its own bits are meant.
+fn visit_bits(
+    string: &Record,
+    view: &View,
+    bits: Range<u64>,
+    mut visit: impl FnMut(u64, &[u8], Range<u64>) -> ControlFlow<()>,
+) {
+    string.visit(view, bits.start / 8..bits.end.div_ceil(8), |offset, run| {
+        let first = 8 * offset;
+        let end = (bits.end - first).min(8 * run.len() as u64);
+        visit(first, run, bits.start.saturating_sub(first)..end)
+    });
+}
+
+fn first_bit(string: &Record, view: &View, bits: Range<u64>, wanted: bool) -> Option<u64> {
+    let (mut next, end, mut found) = (bits.start, bits.end, None);
+    visit_bits(string, view, bits, |first, run, bits| {
+        if !wanted && next < first {
+            return ControlFlow::Break(());
+        }
+        next = first + bits.end;
+        found = find_bit(run, bits, wanted).map(|position| first + position);
+        found.map_or(ControlFlow::Continue(()), |_| ControlFlow::Break(()))
+    });
+    // The bits that are not stored are zero.
+    found.or((!wanted && next < end).then_some(next))
 }
 
 fn count_ones(value: &[u8], bits: Range<u64>) -> u32 {
@@ -216,8 +256,9 @@ fn find_bit(value: &[u8], bits: Range<u64>, wanted: bool) -> Option<u64> {
     let without_it = if wanted { 0x00 } else { 0xff };
     let mut position = bits.start;
     while position < bits.end {
-        if value[(position / 8) as usize] == without_it {
-            position = (position + 1).next_multiple_of(8);
+        let skipped = store::leading(&value[(position / 8) as usize..], without_it);
+        if skipped > 0 {
+            position = 8 * (position / 8 + skipped as u64);
         } else if bit_at(value, position) == wanted {
             return Some(position);
         } else {
@@ -228,7 +269,7 @@ fn find_bit(value: &[u8], bits: Range<u64>, wanted: bool) -> Option<u64> {
 }
 
 /// Combines two strings of the same length, eight bytes at a time.
-fn combine_words(result: &mut [u8], other: &[u8], combine: fn(u64, u64) -> u64) {
+fn combine_words(result: &mut [u8], other: &[u8], combine: impl Fn(u64, u64) -> u64) {
     let (words, rest) = result.as_chunks_mut();
     let (other_words, other_rest) = other.as_chunks();
     for (word, other) in words.iter_mut().zip(other_words) {

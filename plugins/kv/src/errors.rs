@@ -109,6 +109,15 @@ pub(crate) fn string_too_long() -> Rejection {
     error("string exceeds maximum allowed size (proto-max-bulk-len)")
 }
 
+pub(crate) fn too_long_to_read(bytes: u64) -> Rejection {
+    Rejection::new(
+        "too_large",
+        format!(
+            "{bytes} bytes are more than a command can read at once; read parts of a large string with GETRANGE"
+        ),
+    )
+}
+
 pub(crate) fn lcs_needs_strings() -> Rejection {
     error("The specified keys must contain string values")
 }

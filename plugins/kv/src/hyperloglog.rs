@@ -21,11 +21,11 @@ const ADDED: Event = Event::string("pfadd");
 impl HyperLogLogs {
     /// Adds elements to a set that keeps only an estimate of its size.
     ///
-    /// Replies 1 if the estimate may have changed, else 0.
+    /// Replies 1 if the estimate may have changed, else 0. Without elements, it only creates the set if the key does not exist.
     ///
     /// Cost grows with the length of the elements, and not with their number in the set.
     #[write(example = "pfadd visitors alice bob")]
-    fn pfadd(ctx: &Context, key: Key, elements: Vec<Vec<u8>>) -> Result<bool> {
+    fn pfadd(ctx: &Context, key: Key, #[optional] elements: Vec<Vec<u8>>) -> Result<bool> {
         let mut changes = Changes::new(ctx);
         let (slot, old) = changes.open_string(key)?;
         let is_new = old.is_none();
@@ -58,9 +58,11 @@ impl HyperLogLogs {
 
     /// Adds all elements of other sets to a set, as if each were added with PFADD.
     ///
+    /// Without other sets, it only creates the set if the key does not exist.
+    ///
     /// Cost grows with the number of keys, and not with that of elements.
     #[write(example = "pfmerge week monday tuesday")]
-    fn pfmerge(ctx: &Context, destkey: Key, sourcekeys: Vec<Key>) -> Result<()> {
+    fn pfmerge(ctx: &Context, destkey: Key, #[optional] sourcekeys: Vec<Key>) -> Result<()> {
         let mut registers = union(ctx, &sourcekeys)?;
         let mut changes = Changes::new(ctx);
         let (slot, old) = changes.open_string(destkey)?;
@@ -128,7 +130,7 @@ impl Registers {
         has_changed
     }
 
-    /// Takes the larger one of each register and that in a value.
+    /// Takes the larger one of each register and that in a value. A string in pieces has none, and is too long anyway.
     fn merge(&mut self, value: &[u8]) -> Result<()> {
         let (header, value) = value
             .split_first_chunk::<HEADER_BYTES>()

@@ -13,7 +13,7 @@ pub(crate) struct Keys;
 impl Keys {
     /// Removes keys and replies with how many of them existed.
     ///
-    /// Cost grows with the number of keys and the length of their values.
+    /// Cost grows with the number of keys.
     #[write(example = "del one two")]
     fn del(ctx: &Context, mut keys: Vec<Key>) -> i64 {
         // A key that is given twice is removed and counted once.
@@ -39,7 +39,7 @@ impl Keys {
     ///
     /// A key that is given twice counts twice.
     ///
-    /// Cost grows with the number of keys and the length of their values.
+    /// Cost grows with the number of keys.
     #[read(example = "exists one two")]
     fn exists(view: &View, keys: Vec<Key>) -> usize {
         store::count_existing(view, &keys)
@@ -53,7 +53,7 @@ impl Keys {
 
     /// The type of a key's value: `string`, `hash`, `list`, `set`, `zset` or `stream`; `none` if the key does not exist.
     ///
-    /// Cost grows with the length of the value.
+    /// The cost is small and does not depend on the amount of data.
     #[read(example = "type greeting", schema = r#"{"redis_reply": "status"}"#)]
     fn r#type(view: &View, key: Key) -> &'static str {
         store::find(view, &key).map_or("none", |record| record.kind().name())
@@ -63,7 +63,7 @@ impl Keys {
     ///
     /// It keeps its value and deadline, and replaces a key that has the new name.
     ///
-    /// Cost grows with the length of both values, and not with the number of elements.
+    /// The cost does not depend on the size of the value.
     #[write(example = "rename old new")]
     fn rename(ctx: &Context, key: Key, newkey: Key) -> Result<()> {
         rename(ctx, key, newkey, false)?;
@@ -74,7 +74,7 @@ impl Keys {
     ///
     /// Replies 1 if it was renamed, else 0. It keeps its value and deadline.
     ///
-    /// Cost grows with the length of both values, and not with the number of elements.
+    /// The cost does not depend on the size of the value.
     #[write(example = "renamenx old new")]
     fn renamenx(ctx: &Context, key: Key, newkey: Key) -> Result<bool> {
         rename(ctx, key, newkey, true)

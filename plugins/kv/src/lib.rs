@@ -51,7 +51,8 @@ struct Kv;
 // come first.
 #[plugin(
     errors = "redis",
-    // 1 knew no media types, 2 only strings, 3 no ends, piles and order of fields, 4 no pieces and labels of long members.
+    // 1 knew no media types, 2 only strings, 3 no ends, piles and order of fields, 4 no pieces of strings and long
+    // members, and no labels of the latter.
     state_version = 5,
     reads = [1, 2, 3, 4],
     groups = [

@@ -85,7 +85,7 @@ fn add(ctx: &Context, key: Key, increment: i64) -> Result<i64> {
     let mut changes = Changes::new(ctx);
     let (slot, old) = changes.open_string(key)?;
     let old = old.unwrap_or_else(|| Record::new(b"0".to_vec(), None));
-    // A value counts as a number if it is valid as a numeric argument.
+    // A value counts as a number if it is valid as a numeric argument. That of a string in pieces is empty.
     let number = i64::parse(old.value);
     let number = number.map_err(|_| errors::not_an_integer())?;
     let sum = number.checked_add(increment).ok_or_else(errors::overflow)?;

@@ -72,10 +72,10 @@ impl Objects {
 
     /// `USAGE key`: about how many bytes a key takes in the state, or nil if it does not exist.
     ///
-    /// The size of a large collection is estimated from its first elements: 100, or as many as SAMPLES says if that is
+    /// The size of a large collection or string is estimated from its first rows: 100, or as many as SAMPLES says if that is
     /// more. SAMPLES 0 reads all of them.
     ///
-    /// Cost grows with the length of the value, or of the elements that are read.
+    /// Cost grows with the length of the rows that are read.
     #[read(example = "memory USAGE greeting")]
     fn memory(
         view: &View,
@@ -109,7 +109,7 @@ impl Objects {
     /// note when a key was read. `FREQ key` is refused, as by a Redis with default settings. HELP lists these subcommands.
     /// The reply is nil if the key does not exist.
     ///
-    /// Cost grows with the length of the value.
+    /// The cost is small and does not depend on the amount of data.
     #[read(example = "object ENCODING greeting")]
     fn object(view: &View, subcommand: Vec<u8>, key: Option<Key>) -> Result<Reply> {
         let name = subcommand.to_ascii_lowercase();

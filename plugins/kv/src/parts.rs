@@ -6,11 +6,11 @@ use hostd_sdk::prelude::*;
 
 use crate::errors;
 use crate::notifications::Event;
-use crate::store::{self, Changes, Record};
+use crate::store::{self, Editor, Record};
 
 pub(crate) struct Parts;
 
-/// The longest string in Redis. hostd's limit for values is lower by default.
+/// The longest string, as in Redis.
 pub(crate) const STRING_BYTES_MAX: u64 = 512 << 20;
 
 #[commands]
@@ -19,18 +19,16 @@ impl Parts {
     ///
     /// The bytes at START and at END belong to it. Negative ones count from the end: -1 is the last byte.
     ///
-    /// Cost grows with the length of the whole value.
+    /// Cost grows with the length of the part.
     #[read(example = "getrange greeting 0 4", example = "getrange greeting -5 -1")]
     fn getrange(view: &View, key: Key, start: i64, end: i64) -> Result<Vec<u8>> {
-        let Some(Record { mut value, .. }) = store::get(view, &key)? else {
+        let Some(string) = store::get(view, &key)? else {
             return Ok(Vec::new());
         };
         if start < 0 && end < start {
             return Ok(Vec::new());
         }
-        let range = range_of(start, end, value.len() as u64);
-        value.truncate(range.end as usize);
-        Ok(value.split_off(range.start as usize))
+        string.read(view, range_of(start, end, string.length()))
     }
 
     /// A part of a key's value, as GETRANGE.
@@ -43,26 +41,17 @@ impl Parts {
     ///
     /// A value that is too short is filled up with zero bytes. The key keeps its deadline.
     ///
-    /// Cost grows with the length of the whole value.
+    /// Cost grows with the length of the part.
     #[write(example = "setrange greeting 6 Redis")]
     fn setrange(ctx: &Context, key: Key, offset: i64, value: Vec<u8>) -> Result<usize> {
         let offset = u64::try_from(offset).map_err(|_| errors::offset_out_of_range())?;
-        let mut changes = Changes::new(ctx);
-        let (slot, old) = changes.open_string(key)?;
-        let mut record = old.unwrap_or_else(|| Record::new(Vec::new(), None));
+        let mut string = Editor::open(ctx, key)?;
         if value.is_empty() {
-            return Ok(record.value.len());
+            return Ok(string.length() as usize);
         }
-        let end = offset + value.len() as u64;
-        if end > STRING_BYTES_MAX {
-            return Err(errors::string_too_long());
-        }
-        let (start, end) = (offset as usize, end as usize);
-        let length = record.value.len().max(end);
-        record.value.resize(length, 0);
-        record.value[start..end].copy_from_slice(&value);
-        changes.set(slot, record, &[Event::string("setrange")]);
-        changes.write();
+        let length = check_length(offset + value.len() as u64)?.max(string.length() as usize);
+        string.write(offset, &value);
+        string.save(Event::string("setrange"));
         Ok(length)
     }
 
@@ -86,9 +75,8 @@ impl Parts {
         #[flag("WITHMATCHLEN")] with_lengths: bool,
     ) -> Result<Reply> {
         let string = |record: Option<Record>| match record.map(Record::string) {
-            Some(Ok(record)) => Ok(record.value),
-            Some(Err(_)) => Err(errors::lcs_needs_strings()),
-            None => Ok(Vec::new()),
+            Some(string) => string.map_err(|_| errors::lcs_needs_strings()),
+            None => Ok(Record::new(Vec::new(), None)),
         };
         let (one, other) = (
             string(store::find(view, &key1))?,
@@ -97,10 +85,11 @@ impl Parts {
         if only_length && places {
             return Err(errors::lcs_len_excludes_idx());
         }
-        let pairs = (one.len() as u64 + 1) * (other.len() as u64 + 1);
+        let pairs = (one.length() + 1) * (other.length() + 1);
         if 4 * pairs > STRING_BYTES_MAX {
             return Err(errors::too_long_for_lcs());
         }
+        let (one, other) = (one.into_value(view)?, other.into_value(view)?);
         let matches = common_parts(&one, &other);
         let length = matches.iter().map(|part| part.length).sum::<usize>();
         if only_length {
@@ -121,6 +110,14 @@ impl Parts {
             (Reply::Bytes(b"len".to_vec()), Reply::Integer(length as i64)),
         ]))
     }
+}
+
+/// The length, if a string can have it.
+pub(crate) fn check_length(length: u64) -> Result<usize> {
+    if length > STRING_BYTES_MAX {
+        return Err(errors::string_too_long());
+    }
+    Ok(length as usize)
 }
 
 /// The positions from `start` to `end`, as callers give them: both belong to the range, and negative ones count from

@@ -9,7 +9,7 @@ use hostd_sdk::prelude::*;
 
 use crate::errors;
 use crate::notifications::Event;
-use crate::store::{self, Collection, Elements, End, Kind};
+use crate::store::{self, Collection, Elements, End, Kind, Record};
 
 pub(crate) struct Sorting;
 
@@ -147,7 +147,7 @@ fn sorted(view: &View, key: &[u8], options: &Options) -> Result<Vec<Option<Vec<u
     }
     let mut columns = Vec::with_capacity(options.get.len());
     for pattern in &options.get {
-        columns.push(Pattern::parse(pattern).values(view, &elements).into_iter());
+        columns.push(Pattern::parse(pattern).values(view, &elements)?.into_iter());
     }
     let mut values = Vec::with_capacity(elements.len() * columns.len());
     for _ in &elements {
@@ -187,7 +187,7 @@ fn sorted_elements(view: &View, key: &[u8], options: &Options) -> Result<Vec<Vec
         Some(_) if keeps_order => options.order(length, |a, b| a.cmp(&b)),
         None if options.by_bytes => options.order(length, by_element),
         Some(by) if options.by_bytes => {
-            let weights = Pattern::parse(by).values(view, &elements);
+            let weights = Pattern::parse(by).values(view, &elements)?;
             options.order(length, |a, b| match (&weights[a], &weights[b]) {
                 (Some(a), Some(b)) => compare(a, b),
                 (a, b) => a.is_some().cmp(&b.is_some()),
@@ -196,7 +196,7 @@ fn sorted_elements(view: &View, key: &[u8], options: &Options) -> Result<Vec<Vec
         by => {
             let weights = match by {
                 Some(by) => {
-                    let values = Pattern::parse(by).values(view, &elements);
+                    let values = Pattern::parse(by).values(view, &elements)?;
                     numbers(values.iter().map(Option::as_deref))
                 }
                 None => numbers(elements.iter().map(|element| Some(element.as_slice()))),
@@ -319,10 +319,10 @@ impl<'pattern> Pattern<'pattern> {
     }
 
     /// What each element has, if anything.
-    fn values(&self, view: &View, elements: &[Vec<u8>]) -> Vec<Option<Vec<u8>>> {
+    fn values(&self, view: &View, elements: &[Vec<u8>]) -> Result<Vec<Option<Vec<u8>>>> {
         let (before, after, field) = match self {
-            Self::Element => return elements.iter().cloned().map(Some).collect(),
-            Self::Nothing => return vec![None; elements.len()],
+            Self::Element => return Ok(elements.iter().cloned().map(Some).collect()),
+            Self::Nothing => return Ok(vec![None; elements.len()]),
             Self::Value {
                 before,
                 after,
@@ -334,16 +334,21 @@ impl<'pattern> Pattern<'pattern> {
             let key = |element: &Vec<u8>| Key([before, element, after].concat());
             let keys: Vec<_> = elements.iter().map(key).collect();
             for record in store::get_many(view, &keys) {
-                values.push(record.and_then(|record| match (field, record.head) {
-                    (None, None) => Some(record.value),
-                    (Some(field), Some(head)) if head.kind == Kind::Hash => {
-                        Elements { head }.members().get(view, field)
+                values.push(match (field, record) {
+                    (None, Some(record)) if record.kind() == Kind::String => {
+                        Some(record.into_value(view)?)
                     }
+                    (
+                        Some(field),
+                        Some(Record {
+                            head: Some(head), ..
+                        }),
+                    ) if head.kind == Kind::Hash => Elements { head }.members().get(view, field),
                     _ => None,
-                }));
+                });
             }
         }
-        values
+        Ok(values)
     }
 }
 

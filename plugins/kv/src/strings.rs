@@ -6,7 +6,8 @@ use crate::comparing::equal;
 use crate::errors;
 use crate::expiry::{Expiry, Given};
 use crate::notifications::Event;
-use crate::store::{self, Changes, Record, Slot};
+use crate::parts::check_length;
+use crate::store::{self, Changes, Editor, Record, Slot};
 
 pub(crate) struct Strings;
 
@@ -18,7 +19,7 @@ impl Strings {
     /// milliseconds. KEEPTTL keeps the present deadline. NX sets the key only if it does not exist, XX only if it
     /// exists; the reply is nil if nothing was set. With GET the reply is the old value, or nil if there was none.
     ///
-    /// Cost grows with the length of the old and the new value.
+    /// Cost grows with the length of the new value, and with GET of the old one.
     #[write(example = "set greeting hello", example = "set lock me NX EX 30")]
     fn set(
         ctx: &Context,
@@ -53,9 +54,15 @@ impl Strings {
         } else {
             !only_existing
         };
+        let kept = old.as_ref().filter(|_| keep_deadline);
+        let kept = kept.and_then(|old| old.expiry);
+        // The old value is read first, because its pieces go when it is replaced.
+        let reply = match old {
+            Some(old) if get => Reply::Bytes(old.into_value(ctx)?),
+            _ if sets && !get => Reply::Ok,
+            _ => Reply::Nil,
+        };
         if sets {
-            let kept = old.as_ref().filter(|_| keep_deadline);
-            let kept = kept.and_then(|old| old.expiry);
             let events: &[Event] = match expiry {
                 Some(_) => &[Event::SET, Event::EXPIRE],
                 None => &[Event::SET],
@@ -63,11 +70,7 @@ impl Strings {
             changes.set(slot, Record::new(value, expiry.or(kept)), events);
         }
         changes.write();
-        Ok(match old {
-            Some(old) if get => Reply::Bytes(old.value),
-            _ if sets && !get => Reply::Ok,
-            _ => Reply::Nil,
-        })
+        Ok(reply)
     }
 
     /// A key's value, or nil if the key does not exist.
@@ -75,7 +78,7 @@ impl Strings {
     /// Cost grows with the length of the value.
     #[read(example = "get greeting")]
     fn get(view: &View, key: Key) -> Result<Option<Vec<u8>>> {
-        Ok(store::get(view, &key)?.map(|record| record.value))
+        value_of(view, store::get(view, &key)?)
     }
 
     /// Sets the values of several keys, and removes their deadlines.
@@ -110,12 +113,16 @@ impl Strings {
     ///
     /// Cost grows with the number of keys and the length of their values.
     #[read(example = "mget one two")]
-    fn mget(view: &View, keys: Vec<Key>) -> Vec<Option<Vec<u8>>> {
-        let records = store::get_many(view, &keys).into_iter();
-        let strings = records.map(|record| record?.string().ok());
-        strings
-            .map(|record| record.map(|record| record.value))
-            .collect()
+    fn mget(view: &View, keys: Vec<Key>) -> Result<Vec<Option<Vec<u8>>>> {
+        let mut values = Vec::with_capacity(keys.len());
+        let mut bytes = 0;
+        for record in store::get_many(view, &keys) {
+            let string = record.and_then(|record| record.string().ok());
+            bytes += string.as_ref().map_or(0, Record::length);
+            store::readable(bytes)?;
+            values.push(value_of(view, string)?);
+        }
+        Ok(values)
     }
 
     /// Sets a key if it does not exist.
@@ -162,9 +169,10 @@ impl Strings {
     fn getset(ctx: &Context, key: Key, value: Vec<u8>) -> Result<Option<Vec<u8>>> {
         let mut changes = Changes::new(ctx);
         let (slot, old) = changes.open_string(key)?;
+        let old = value_of(ctx, old)?;
         changes.set(slot, Record::new(value, None), &[Event::SET]);
         changes.write();
-        Ok(old.map(|old| old.value))
+        Ok(old)
     }
 
     /// Removes a key and replies with its value, or nil if the key does not exist.
@@ -174,10 +182,12 @@ impl Strings {
     fn getdel(ctx: &Context, key: Key) -> Result<Option<Vec<u8>>> {
         let mut changes = Changes::new(ctx);
         let (slot, old) = changes.open_string(key)?;
-        let Some(old) = old else { return Ok(None) };
+        let Some(old) = value_of(ctx, old)? else {
+            return Ok(None);
+        };
         changes.remove(slot, &[]);
         changes.write();
-        Ok(Some(old.value))
+        Ok(Some(old))
     }
 
     /// Replies with a key's value, and changes its deadline.
@@ -207,7 +217,7 @@ impl Strings {
         let (slot, old) = changes.open_string(key)?;
         let Some(old) = old else { return Ok(None) };
         if expiry.is_some() || (persist && old.expiry.is_some()) {
-            let value = old.value.clone();
+            let value = old.read(ctx, 0..old.length())?;
             let event = if persist {
                 Event::PERSIST
             } else {
@@ -217,23 +227,20 @@ impl Strings {
             changes.write();
             return Ok(Some(value));
         }
-        Ok(Some(old.value))
+        old.into_value(ctx).map(Some)
     }
 
     /// Adds to the end of a key's value, and replies with the new length.
     ///
     /// The key keeps its deadline. A key that does not exist counts as empty.
     ///
-    /// Cost grows with the length of the whole value. To append to long values, use streams of the plugin log.
+    /// Cost grows with the length of what is added.
     #[write(example = "append greeting ,")]
     fn append(ctx: &Context, key: Key, value: Vec<u8>) -> Result<usize> {
-        let mut changes = Changes::new(ctx);
-        let (slot, old) = changes.open_string(key)?;
-        let mut record = old.unwrap_or_else(|| Record::new(Vec::new(), None));
-        record.value.extend_from_slice(&value);
-        let length = record.value.len();
-        changes.set(slot, record, &[Event::string("append")]);
-        changes.write();
+        let mut string = Editor::open(ctx, key)?;
+        let length = check_length(string.length() + value.len() as u64)?;
+        string.write(string.length(), &value);
+        string.save(Event::string("append"));
         Ok(length)
     }
 
@@ -267,15 +274,18 @@ impl Strings {
     /// Cost grows with the length of the value.
     #[read(example = "getmedia logo")]
     fn getmedia(view: &View, key: Key) -> Result<Option<(Option<Vec<u8>>, Vec<u8>)>> {
-        Ok(store::get(view, &key)?.map(|record| (record.media, record.value)))
+        let Some(record) = store::get(view, &key)? else {
+            return Ok(None);
+        };
+        Ok(Some((record.media_type(view), record.into_value(view)?)))
     }
 
     /// The length of a key's value, or 0 if the key does not exist.
     ///
-    /// Cost grows with the length of the value.
+    /// The cost is small and does not depend on the amount of data.
     #[read(example = "strlen greeting")]
     fn strlen(view: &View, key: Key) -> Result<usize> {
-        Ok(store::get(view, &key)?.map_or(0, |record| record.value.len()))
+        Ok(store::get(view, &key)?.map_or(0, |record| record.length() as usize))
     }
 
     /// Compares and sets: gives a key a new value if it has the expected one.
@@ -287,13 +297,22 @@ impl Strings {
     fn cas(ctx: &Context, key: Key, expected: Vec<u8>, new: Vec<u8>) -> Result<bool> {
         let mut changes = Changes::new(ctx);
         let (slot, old) = changes.open_string(key)?;
-        let Some(old) = old.filter(|old| equal(&old.value, &expected)) else {
+        let Some(old) = old.filter(|old| old.length() == expected.len() as u64) else {
             return Ok(false);
         };
-        changes.set(slot, Record::new(new, old.expiry), &[Event::SET]);
+        let expiry = old.expiry;
+        if !equal(&old.into_value(ctx)?, &expected) {
+            return Ok(false);
+        }
+        changes.set(slot, Record::new(new, expiry), &[Event::SET]);
         changes.write();
         Ok(true)
     }
+}
+
+#[inline]
+fn value_of(view: &View, string: Option<Record>) -> Result<Option<Vec<u8>>> {
+    string.map(|string| string.into_value(view)).transpose()
 }
 
 fn set_until(ctx: &Context, key: Key, value: Vec<u8>, expiry: Expiry) {

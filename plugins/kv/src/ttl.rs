@@ -17,7 +17,7 @@ impl Ttl {
     /// deadline. XX: only if it has one. GT: only if the new deadline is later. LT: only if it is earlier. A key
     /// without a deadline counts as having the latest of all. A time in the past removes the key.
     ///
-    /// Cost grows with the length of the value.
+    /// The cost is small and does not depend on the amount of data.
     #[write(example = "expire session 3600")]
     fn expire(
         ctx: &Context,
@@ -34,7 +34,7 @@ impl Ttl {
     ///
     /// Otherwise as EXPIRE.
     ///
-    /// Cost grows with the length of the value.
+    /// The cost is small and does not depend on the amount of data.
     #[write(example = "pexpire session 1500")]
     fn pexpire(
         ctx: &Context,
@@ -51,7 +51,7 @@ impl Ttl {
     ///
     /// Otherwise as EXPIRE.
     ///
-    /// Cost grows with the length of the value.
+    /// The cost is small and does not depend on the amount of data.
     #[write(example = "expireat session 1900000000")]
     fn expireat(
         ctx: &Context,
@@ -74,7 +74,7 @@ impl Ttl {
     ///
     /// Otherwise as EXPIRE.
     ///
-    /// Cost grows with the length of the value.
+    /// The cost is small and does not depend on the amount of data.
     #[write(example = "pexpireat session 1900000000000")]
     fn pexpireat(
         ctx: &Context,
@@ -97,7 +97,7 @@ impl Ttl {
     ///
     /// Replies 1, or 0 if there was none.
     ///
-    /// Cost grows with the length of the value.
+    /// The cost is small and does not depend on the amount of data.
     #[write(example = "persist session")]
     fn persist(ctx: &Context, key: Key) -> bool {
         let mut changes = Changes::new(ctx);
@@ -116,7 +116,7 @@ impl Ttl {
 
     /// The seconds until a key's deadline; -1 if it has none, -2 if the key does not exist.
     ///
-    /// Cost grows with the length of the value.
+    /// The cost is small and does not depend on the amount of data.
     #[read(example = "ttl session")]
     fn ttl(view: &View, key: Key) -> i64 {
         ask(view, &key, |expiry| {
@@ -126,7 +126,7 @@ impl Ttl {
 
     /// The milliseconds until a key's deadline; -1 if it has none, -2 if the key does not exist.
     ///
-    /// Cost grows with the length of the value.
+    /// The cost is small and does not depend on the amount of data.
     #[read(example = "pttl session")]
     fn pttl(view: &View, key: Key) -> i64 {
         ask(view, &key, |expiry| expiry.millis_left(view))
@@ -134,7 +134,7 @@ impl Ttl {
 
     /// A key's deadline as a Unix time in seconds; -1 if it has none, -2 if the key does not exist.
     ///
-    /// Cost grows with the length of the value.
+    /// The cost is small and does not depend on the amount of data.
     #[read(example = "expiretime session")]
     fn expiretime(view: &View, key: Key) -> i64 {
         ask(view, &key, |expiry| {
@@ -144,7 +144,7 @@ impl Ttl {
 
     /// A key's deadline as a Unix time in milliseconds; -1 if it has none, -2 if the key does not exist.
     ///
-    /// Cost grows with the length of the value.
+    /// The cost is small and does not depend on the amount of data.
     #[read(example = "pexpiretime session")]
     fn pexpiretime(view: &View, key: Key) -> i64 {
         ask(view, &key, |expiry| expiry.unix_millis(view))

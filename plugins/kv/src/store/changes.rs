@@ -5,6 +5,7 @@ use hostd_sdk::state::KeyRange;
 
 use super::copies::copy_rows;
 use super::head::{Head, Kind};
+use super::pieces::{WHOLE_BYTES_MAX, split};
 use super::read::{READ_AT_ONCE, due_range, read_row, rows_at};
 use super::record::{Marks, Record, to_row};
 use super::rows::{
@@ -159,10 +160,13 @@ impl<'ctx> Changes<'ctx> {
     }
 
     /// Sets the key's record. An expiry in the past removes the key. `events` say what the command did.
-    pub(crate) fn set(&mut self, slot: Slot, record: Record, events: &[Event]) {
+    pub(crate) fn set(&mut self, slot: Slot, mut record: Record, events: &[Event]) {
         let expiry = record.expiry;
         if expiry.is_some_and(|expiry| expiry.is_past(self.ctx)) {
             return self.remove(slot, &[]);
+        }
+        if record.value.len() > WHOLE_BYTES_MAX {
+            split(self, &mut record);
         }
         if let Some(setting) = Setting::present(self.ctx) {
             slot.notify_written(self.ctx, setting, events);

@@ -1,4 +1,4 @@
-//! What a record holds of a collection besides its elements.
+//! What a record holds of a collection besides its elements, or of a large string besides its pieces.
 
 /// The types of values, numbered as the state has them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,17 +25,15 @@ impl Kind {
         }
     }
 
-    fn of_collection(code: u8) -> Self {
+    fn of(code: u8) -> Self {
         [
+            Kind::String,
             Kind::Hash,
             Kind::List,
             Kind::Set,
             Kind::SortedSet,
             Kind::Stream,
-        ]
-        .into_iter()
-        .find(|kind| *kind as u8 == code)
-        .expect("the state has only known types")
+        ][usize::from(code)]
     }
 }
 
@@ -48,7 +46,10 @@ pub(crate) struct Head {
     /// Whether Redis would have left its encoding for small collections. It does not go back, also if the collection gets
     /// smaller. `OBJECT ENCODING` tells.
     pub(crate) is_large: bool,
-    /// How many elements there are. A collection without any does not exist, unless it is a stream.
+    /// Whether this command has changed a part of a string. Watchers are then not sent the value, which would cost as much
+    /// as all of it. It is stored for the host, and not read back.
+    pub(super) is_edited: bool,
+    /// How many elements or bytes there are. A collection without any does not exist, unless it is a stream.
     pub(crate) count: u64,
     /// Whatever else the type needs, such as the position where a list begins.
     pub(crate) rest: Vec<u8>,
@@ -60,6 +61,7 @@ impl Head {
             kind,
             id,
             is_large: false,
+            is_edited: false,
             count: 0,
             rest: Vec::new(),
         }
@@ -80,7 +82,8 @@ impl Head {
 
     pub(super) fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(18 + self.rest.len());
-        bytes.extend_from_slice(&[self.kind as u8, u8::from(self.is_large)]);
+        let flags = u8::from(self.is_large) | u8::from(self.is_edited) << 1;
+        bytes.extend_from_slice(&[self.kind as u8, flags]);
         bytes.extend_from_slice(&self.id.to_le_bytes());
         bytes.extend_from_slice(&self.count.to_le_bytes());
         bytes.extend_from_slice(&self.rest);
@@ -88,13 +91,14 @@ impl Head {
     }
 
     pub(super) fn from_bytes(bytes: &[u8]) -> Self {
-        let ([kind, is_large], bytes) = bytes.split_first_chunk().expect("a head has a type");
+        let ([kind, flags], bytes) = bytes.split_first_chunk().expect("a head has a type");
         let (id, bytes) = bytes.split_first_chunk().expect("a head has an ID");
         let (count, rest) = bytes.split_first_chunk().expect("a head has a count");
         Self {
-            kind: Kind::of_collection(*kind),
+            kind: Kind::of(*kind),
             id: u64::from_le_bytes(*id),
-            is_large: *is_large != 0,
+            is_large: flags & 1 != 0,
+            is_edited: false,
             count: u64::from_le_bytes(*count),
             rest: rest.to_vec(),
         }

@@ -3,7 +3,7 @@
 //! | row | holds |
 //! |---|---|
 //! | `r` key | the record: a string with its media type, or what is known of a collection; number, expiry |
-//! | `e` ID, … | the elements of the collection with this ID |
+//! | `e` ID, … | the elements of the collection with this ID, or the pieces of a large string |
 //! | `n` number | the key, for `SCAN` |
 //! | `x` expiry, key | the number, and the ID of a collection: the keys that expire, soonest first |
 //! | `d` ID | a collection that was removed, but not all of its elements yet |
@@ -13,7 +13,7 @@
 //!
 //! Numbers and expiry times in keys are big-endian, so that rows sort by them.
 //!
-//! A record has everything that `GET` and a plain `SET` need. `GET` is one read. `SET` is one read, for the key's
+//! Up to 64 KiB, a record has everything that `GET` and a plain `SET` need. `GET` is one read. `SET` is one read, for the key's
 //! number and its old expiry, and one write. The other rows change only when a key is created or removed, or when its
 //! expiry changes.
 //!
@@ -22,6 +22,7 @@
 //! that exists the whole time exactly once. IDs of collections are such numbers, too.
 //!
 //! `rows` has the keys of these rows, `record` and `head` their values. `read` answers questions. `changes` changes keys.
+//! `pieces` reads strings and splits large ones, which are then handled like collections. `editor` changes parts of strings.
 //! `collection` is a key with elements: `members` keeps those of hashes and sets, `list` those of lists. `fields`
 //! keeps the order of small hashes. `order` and `ranks` sort the members of sorted sets.
 //! `long` stores members that do not fit into the key of a row, and `ties` sorts them.
@@ -33,6 +34,7 @@ mod collection;
 mod copies;
 mod databases;
 mod draws;
+mod editor;
 mod ends;
 mod fields;
 mod head;
@@ -40,6 +42,7 @@ mod list;
 mod long;
 mod members;
 mod order;
+mod pieces;
 mod pile;
 mod ranks;
 mod read;
@@ -50,11 +53,13 @@ mod ties;
 pub(crate) use changes::{Changes, Slot, sweep};
 pub(crate) use collection::{Collection, Elements};
 pub(crate) use databases::{DATABASES, clear, common, database, swap};
+pub(crate) use editor::Editor;
 pub(crate) use head::{Head, Kind};
 pub(crate) use list::End;
 pub(crate) use long::{LongTexts, STAND_IN_BYTES, is_long};
 pub(crate) use members::{Member, unique};
 pub(crate) use order::{Entry, Found, Span, score_at, sort_key, sort_key_after, stored_score};
+pub(crate) use pieces::{leading, readable};
 pub(crate) use read::{
     count, count_existing, count_expiring, draw, find, get, get_many, kinds, size_bytes,
     soonest_expiry, visit_below, visit_prefix,

@@ -7,6 +7,7 @@ use hostd_sdk::state::KeyRange;
 
 use super::changes::{Totals, totals};
 use super::head::Kind;
+use super::pieces::PIECE_BYTES;
 use super::record::{Marks, Record, from_row};
 use super::rows::{EXPIRY, element_key, expiry_key, key_in, number_from, number_key, record_key};
 
@@ -77,8 +78,12 @@ pub(crate) fn size_bytes(view: &View, key: &[u8], rows_max: u64) -> Option<u64> 
         bytes += (row.len() + value.len()) as u64;
     }
     if rows == rows_max {
-        // A member of a sorted set has a second row for its sort key in the order.
-        let all = head.count * if head.kind == Kind::SortedSet { 2 } else { 1 };
+        let all = match head.kind {
+            Kind::String => head.count.div_ceil(PIECE_BYTES as u64),
+            // A member has a second row for its sort key in the order.
+            Kind::SortedSet => 2 * head.count,
+            _ => head.count,
+        };
         bytes = bytes.max(bytes / rows * all);
     }
     Some(own + bytes)

@@ -3,17 +3,23 @@
 //! The value comes first, then what watchers do not see, so that the value remains when the end is cut off. The last
 //! byte says which fields there are.
 
-use hostd_sdk::Tail;
 use hostd_sdk::prelude::*;
+use hostd_sdk::{Pieces, Tail};
 
 use super::head::{Head, Kind};
-use super::rows::RECORD;
+use super::pieces::PIECE_BYTES;
+use super::rows::{ELEMENT, RECORD};
 use crate::errors;
 use crate::expiry::Expiry;
 
 /// The part of the state that clients may watch: keys with their values. The value of a collection is empty here; its
 /// record is written with each change of its elements, so watchers learn that it has changed.
-pub(crate) const WATCHED: Watched = Watched::plain(&[RECORD]).without_tails(&[
+pub(crate) const WATCHED: Watched = Watched::plain(&[RECORD])
+    .without_tails(TAILS)
+    .with_pieces(PIECES);
+
+/// An upgrade that changes these ends all watches.
+const TAILS: &[Tail] = &[
     Tail::fixed(0, 9),
     Tail::fixed(HAS_EXPIRY, 17),
     Tail::fixed(HAS_EXPIRY | IS_DATE, 17),
@@ -23,7 +29,19 @@ pub(crate) const WATCHED: Watched = Watched::plain(&[RECORD]).without_tails(&[
     Tail::counted(HAS_ELEMENTS | HAS_LABEL, 9),
     Tail::counted(HAS_ELEMENTS | HAS_EXPIRY | HAS_LABEL, 17),
     Tail::counted(HAS_ELEMENTS | HAS_EXPIRY | IS_DATE | HAS_LABEL, 17),
-]);
+];
+
+/// The row of a large string begins with its head, whose encoding is the reference that the host expects.
+const PIECES: Pieces = Pieces {
+    marker: &[Kind::String as u8],
+    last: &[
+        HAS_ELEMENTS | HAS_LABEL,
+        HAS_ELEMENTS | HAS_EXPIRY | HAS_LABEL,
+        HAS_ELEMENTS | HAS_EXPIRY | IS_DATE | HAS_LABEL,
+    ],
+    prefix: &[ELEMENT],
+    piece_bytes: PIECE_BYTES as u32,
+};
 
 /// Bits of a record's last byte.
 const HAS_EXPIRY: u8 = 1;
@@ -34,14 +52,14 @@ const IS_DATE: u8 = 8;
 
 /// A key's value and what belongs to it, as commands see them.
 pub(crate) struct Record {
-    /// The string; empty if the key has a collection.
+    /// The string; empty if the key has a collection or a string in pieces. [`Record::into_value`] reads any string.
     pub(crate) value: Vec<u8>,
     /// From this time on the key does not exist.
     pub(crate) expiry: Option<Expiry>,
     /// The media type of a string, such as `image/png`, if it is known; at most [`MEDIA_BYTES_MAX`] long. Commands that
-    /// change the value in place keep it.
+    /// change the value in place keep it. [`Record::media_type`] also reads that of a string in pieces.
     pub(crate) media: Option<Vec<u8>>,
-    /// What is known of a collection. Its elements have rows of their own.
+    /// What is known of a collection or a string in pieces. Elements and pieces have rows of their own.
     pub(crate) head: Option<Head>,
 }
 
@@ -65,9 +83,9 @@ impl Record {
 
     /// The record, if it is a string.
     pub(crate) fn string(self) -> Result<Self> {
-        match self.head {
-            None => Ok(self),
-            Some(_) => Err(errors::wrong_type()),
+        match self.kind() {
+            Kind::String => Ok(self),
+            _ => Err(errors::wrong_type()),
         }
     }
 }
@@ -77,7 +95,7 @@ impl Record {
 pub(super) struct Marks {
     pub(super) expiry: Option<Expiry>,
     pub(super) number: u64,
-    /// The ID of the collection, if the key has one.
+    /// The ID of the collection or of the pieces, if the key has any.
     pub(super) collection: Option<u64>,
 }
 

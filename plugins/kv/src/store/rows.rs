@@ -48,6 +48,19 @@ pub(super) fn element_row_key(collection: u64, part: u8, pieces: &[&[u8]]) -> Ve
     row
 }
 
+/// The key of the piece of a string that begins at an offset.
+pub(super) fn piece_key(string: u64, offset: u64) -> [u8; 17] {
+    let mut row = [ELEMENT; 17];
+    row[1..9].copy_from_slice(&string.to_be_bytes());
+    row[9..].copy_from_slice(&offset.to_be_bytes());
+    row
+}
+
+/// The offset in the key of a piece.
+pub(super) fn offset_in(row: &[u8]) -> u64 {
+    u64::from_be_bytes(*row.last_chunk().expect("the row ends with an offset"))
+}
+
 pub(super) fn discarded_key(collection: u64) -> Vec<u8> {
     numbered(DISCARDED, collection)
 }
