@@ -1,19 +1,15 @@
 //! Commands for a list's ends, ranges and elements.
 
-use core::ops::{ControlFlow, Range};
+use core::ops::Range;
 
 use hostd_sdk::prelude::*;
 use hostd_sdk::{Argument, ArgumentType};
 
-use crate::comparing::equal;
 use crate::errors;
 use crate::notifications::Event;
 use crate::store::{Collection, Elements, End, Kind};
 
 pub(crate) struct Lists;
-
-/// For how many elements of a reply memory is reserved before they are read.
-const RESERVED_MAX: u64 = 10_000;
 
 #[commands]
 impl Lists {
@@ -108,7 +104,7 @@ impl Lists {
     ///
     /// The first element has index 0. Negative indexes count from the right end: -1 is the last element.
     ///
-    /// Cost grows with the element, not with the list.
+    /// Cost grows with the element, and with the logarithm of the list's length.
     #[read(example = "lindex jobs 0", example = "lindex jobs -1")]
     fn lindex(view: &View, key: Key, index: Integer) -> Result<Option<Vec<u8>>> {
         let Some(list) = Elements::find(view, &key, Kind::List)? else {
@@ -122,11 +118,11 @@ impl Lists {
     ///
     /// Indexes are as in LINDEX. It is an error if there is no such element.
     ///
-    /// Cost grows with the new element, not with the list.
+    /// Cost grows with the new element, and with the logarithm of the list's length.
     #[write(example = "lset jobs 0 changed")]
     fn lset(ctx: &Context, key: Key, index: Integer, element: Vec<u8>) -> Result<()> {
         let list = Collection::open_existing(ctx, key, Kind::List)?;
-        let list = list.ok_or_else(errors::no_such_key)?;
+        let mut list = list.ok_or_else(errors::no_such_key)?;
         let index = existing_index(&list, index.get()?);
         let index = index.ok_or_else(errors::index_out_of_range)?;
         list.set_element(ctx, index, &element);
@@ -138,19 +134,13 @@ impl Lists {
     ///
     /// Indexes are as in LINDEX. Those outside of the list are no error.
     ///
-    /// Cost grows with the elements of the reply, not with the list.
+    /// Cost grows with the elements of the reply, and with the logarithm of the list's length.
     #[read(example = "lrange jobs 0 9", example = "lrange jobs 0 -1")]
     fn lrange(view: &View, key: Key, start: i64, stop: i64) -> Result<Vec<Vec<u8>>> {
-        let mut elements = Vec::new();
-        if let Some(list) = Elements::find(view, &key, Kind::List)? {
-            let indexes = existing_indexes(&list, start, stop);
-            elements.reserve((indexes.end - indexes.start).min(RESERVED_MAX) as usize);
-            list.visit_elements(view, indexes, End::Left, |_, element| {
-                elements.push(element.to_vec());
-                ControlFlow::Continue(())
-            });
-        }
-        Ok(elements)
+        let Some(list) = Elements::find(view, &key, Kind::List)? else {
+            return Ok(Vec::new());
+        };
+        Ok(list.elements_at(view, existing_indexes(&list, start, stop), End::Left))
     }
 
     /// Removes all elements of a list except those from index `start` to index `stop`.
@@ -172,8 +162,8 @@ impl Lists {
     ///
     /// A positive count removes the first ones, a negative one the last ones, and 0 removes all.
     ///
-    /// Cost grows with the length of the list up to the last removed element, and with the elements on the shorter side
-    /// of the removed ones.
+    /// Cost grows with the length of the list up to the last removed element. With a count of 0, or too few equal
+    /// elements, the whole list is searched.
     #[write(example = "lrem jobs 1 done", example = "lrem jobs 0 done")]
     fn lrem(ctx: &Context, key: Key, count: i64, element: &[u8]) -> Result<usize> {
         let Some(mut list) = Collection::open_existing(ctx, key, Kind::List)? else {
@@ -184,13 +174,12 @@ impl Lists {
             0 => u64::MAX,
             count => count,
         };
-        let mut found = indexes_of(ctx, &list, element, 0..list.head.count, from, limit);
-        if !found.is_empty() {
-            found.sort_unstable();
-            list.remove_elements(ctx, &found);
+        let matches = list.search(ctx, element, 0..list.head.count, from, limit);
+        if !matches.indexes.is_empty() {
+            list.remove_matches(ctx, &matches);
             list.save(&[Event::list("lrem")]);
         }
-        Ok(found.len())
+        Ok(matches.indexes.len())
     }
 
     /// Adds an element to a list before or after another one, the pivot.
@@ -198,7 +187,7 @@ impl Lists {
     /// `side` is BEFORE or AFTER. Of equal elements the first one is the pivot. Replies with the new length, with -1 if
     /// there is no pivot, and with 0 if the key does not exist.
     ///
-    /// Cost grows with the length of the list up to the pivot, and with the elements on the shorter side of it.
+    /// Cost grows with the length of the list up to the pivot.
     #[write(example = "linsert jobs BEFORE two one")]
     fn linsert(
         ctx: &Context,
@@ -207,19 +196,19 @@ impl Lists {
         pivot: &[u8],
         element: Vec<u8>,
     ) -> Result<i64> {
-        let after = match side.to_ascii_lowercase().as_slice() {
-            b"before" => 0,
-            b"after" => 1,
+        let side = match side.to_ascii_lowercase().as_slice() {
+            b"before" => End::Left,
+            b"after" => End::Right,
             _ => return Err(errors::syntax()),
         };
         let Some(mut list) = Collection::open_existing(ctx, key, Kind::List)? else {
             return Ok(0);
         };
-        let found = indexes_of(ctx, &list, pivot, 0..list.head.count, End::Left, 1);
-        let [pivot] = found[..] else {
+        let pivot = list.search(ctx, pivot, 0..list.head.count, End::Left, 1);
+        if pivot.indexes.is_empty() {
             return Ok(-1);
-        };
-        list.insert(ctx, pivot + after, &element);
+        }
+        list.insert(ctx, &pivot, side, &element);
         let length = list.head.count as i64;
         list.save(&[Event::list("linsert")]);
         Ok(length)
@@ -257,12 +246,12 @@ impl Lists {
         if let Some(list) = Elements::find(view, &key, Kind::List)? {
             let length = list.head.count;
             let compared = length.min(unlimited(maxlen.unwrap_or(0)));
-            found = if rank > 0 {
-                indexes_of(view, &list, element, 0..compared, End::Left, limit)
+            let (indexes, from) = if rank > 0 {
+                (0..compared, End::Left)
             } else {
-                let indexes = length - compared..length;
-                indexes_of(view, &list, element, indexes, End::Right, limit)
+                (length - compared..length, End::Right)
             };
+            found = list.search(view, element, indexes, from, limit).indexes;
         }
         let skipped = usize::try_from(skipped).unwrap_or(usize::MAX);
         let found = found.into_iter().skip(skipped);
@@ -364,26 +353,4 @@ fn from_left(list: &Elements, index: i64) -> Option<u64> {
     } else {
         Some(index.unsigned_abs())
     }
-}
-
-/// Which of the elements at `indexes` equal the given one, beginning at an end; at most `limit`.
-fn indexes_of(
-    view: &View,
-    list: &Elements,
-    element: &[u8],
-    indexes: Range<u64>,
-    from: End,
-    limit: u64,
-) -> Vec<u64> {
-    let mut found = Vec::new();
-    list.visit_elements(view, indexes, from, |index, other| {
-        if equal(other, element) {
-            found.push(index);
-            if found.len() as u64 == limit {
-                return ControlFlow::Break(());
-            }
-        }
-        ControlFlow::Continue(())
-    });
-    found
 }

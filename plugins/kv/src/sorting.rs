@@ -2,7 +2,7 @@
 
 use core::cmp::Ordering;
 use core::mem;
-use core::ops::{ControlFlow, Range};
+use core::ops::Range;
 
 use hostd_sdk::Argument as _;
 use hostd_sdk::prelude::*;
@@ -215,13 +215,7 @@ fn sorted_elements(view: &View, key: &[u8], options: &Options) -> Result<Vec<Vec
 }
 
 fn list_elements(view: &View, list: &Elements, indexes: Range<usize>, from: End) -> Vec<Vec<u8>> {
-    let mut elements = Vec::with_capacity(indexes.len());
-    let indexes = indexes.start as u64..indexes.end as u64;
-    list.visit_elements(view, indexes, from, |_, element| {
-        elements.push(element.to_vec());
-        ControlFlow::Continue(())
-    });
-    elements
+    list.elements_at(view, indexes.start as u64..indexes.end as u64, from)
 }
 
 fn set_members(view: &View, set: &Elements) -> Vec<Vec<u8>> {

@@ -1,4 +1,4 @@
-//! A key with elements, each in a row of its own, so that changing one costs the same however many there are.
+//! A key whose elements are in rows of their own, so that changing one costs the same however many there are.
 
 use core::ops::{Deref, DerefMut};
 

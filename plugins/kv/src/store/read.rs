@@ -7,6 +7,7 @@ use hostd_sdk::state::KeyRange;
 
 use super::changes::{Totals, totals};
 use super::head::Kind;
+use super::list::list_bytes;
 use super::pieces::PIECE_BYTES;
 use super::record::{Marks, Record, from_row};
 use super::rows::{EXPIRY, element_key, expiry_key, key_in, number_from, number_key, record_key};
@@ -68,6 +69,9 @@ pub(crate) fn size_bytes(view: &View, key: &[u8], rows_max: u64) -> Option<u64> 
     let Some(head) = read_row(view, row).1?.head else {
         return Some(own);
     };
+    if head.kind == Kind::List {
+        return Some(own + list_bytes(view, &head, rows_max));
+    }
     let limit = u32::try_from(rows_max).unwrap_or(u32::MAX);
     let mut scan = view
         .state()

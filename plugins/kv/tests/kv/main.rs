@@ -5,6 +5,7 @@ use std::time::Duration;
 use hostd_testing::{Host, Reply, host};
 
 mod consuming;
+mod lists;
 mod long_elements;
 mod members;
 mod model;
