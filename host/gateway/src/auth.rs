@@ -86,6 +86,8 @@ pub struct AnonymousAccess {
     pub identity: Option<Arc<str>>,
     /// Whether there are users with passwords or tokens.
     pub has_users: bool,
+    /// Whether there are access rules.
+    pub has_rules: bool,
 }
 
 /// Identifies clients. What they may do is checked with each request, by the [`Service`](crate::Service).

@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 
 use tokio::sync::{mpsc, watch};
 
@@ -49,6 +50,8 @@ pub(crate) struct Shared<S> {
     pub(crate) redis_plugin: Option<String>,
     pub(crate) cors: Arc<[Origin]>,
     pub(crate) wait_queues: WaitQueues,
+    /// Writes whose replies are held until woken clients are served.
+    pub(crate) held: AtomicUsize,
     pub(crate) peers: PeerHandler,
     /// Over QUIC.
     pub(crate) handshakes: Handshakes,

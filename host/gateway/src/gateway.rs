@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use hostd_pki::{Credentials, PkiError};
@@ -166,6 +167,7 @@ impl Gateway {
             redis_plugin: settings.redis_plugin,
             cors: settings.cors.into(),
             wait_queues: WaitQueues::default(),
+            held: AtomicUsize::new(0),
             peers,
             handshakes: Handshakes::default(),
             alive,

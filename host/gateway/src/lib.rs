@@ -46,7 +46,7 @@ pub use live::{Live, LiveReply, LiveUpdate, Subscriptions};
 pub use origin::{InvalidOrigin, Origin};
 pub use resp::KEY_EVENTS;
 pub use service::{
-    CallResult, Catalogue, Check, ClusterInfo, Mode, PeerHandler, Redirection, Service, Submission,
-    Submitted,
+    CallResult, Catalogue, Check, ClusterInfo, CommandStats, Mode, PeerHandler, Redirection,
+    Service, Submission, Submitted,
 };
 pub use tcp::{Connector, Require, TcpFrontend};

@@ -38,6 +38,8 @@ pub struct Limits {
     pub idle_timeout: Duration,
     /// An HTTP connection is closed if a request's header takes longer to arrive.
     pub header_timeout: Duration,
+    /// The reply to a write is held at most for this time, while the blocked clients that it has woken are served.
+    pub hold_timeout: Duration,
 }
 
 impl Default for Limits {
@@ -57,6 +59,7 @@ impl Default for Limits {
             line_bytes_max: 64 << 10,
             idle_timeout: Duration::from_mins(10),
             header_timeout: Duration::from_secs(10),
+            hold_timeout: Duration::from_millis(500),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! What frontends ask of the node. It must not know how a protocol encodes anything.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::stream::{self, BoxStream};
@@ -78,6 +79,11 @@ pub trait Service: Catalogue + Authenticator + Clone + Send + Sync + 'static {
         async { Ok(()) }
     }
 
+    /// Waits until this node has applied the writes that it has answered. The leader always has.
+    fn apply_answered(&self) -> impl Future<Output = Result<(), CallError>> + Send {
+        async { Ok(()) }
+    }
+
     /// Where a client must send a call of this kind instead; `None` if this node answers or forwards it.
     fn redirection(&self, _access: Access) -> Option<Redirection> {
         None
@@ -111,7 +117,8 @@ pub trait Service: Catalogue + Authenticator + Clone + Send + Sync + 'static {
     }
 
     /// The changes in all plugins and databases, from a revision on. They tell when a call is worth another attempt. No
-    /// client sees them, so they need no access rule, unlike those of [`Service::watch`].
+    /// client sees them, so they need no access rule, unlike those of [`Service::watch`]. The stream's waker is called
+    /// before a change counts as applied.
     ///
     /// # Errors
     /// `compacted` if this node does not have such old changes any more.
@@ -121,6 +128,11 @@ pub trait Service: Catalogue + Authenticator + Clone + Send + Sync + 'static {
         _from: Revision,
     ) -> Result<BoxStream<'static, Result<WatchItem, CallError>>, CallError> {
         Ok(stream::pending().boxed())
+    }
+
+    /// The calls of this node's clients since its start, by the lowercase name of their command. It checks no access rules.
+    fn command_stats(&self) -> BTreeMap<String, CommandStats> {
+        BTreeMap::new()
     }
 
     /// The checks of `/readyz`. Anybody who can connect may ask for them.
@@ -243,6 +255,19 @@ impl Submitted {
             .pop()
             .unwrap_or_else(|| Err(answer::unexpected()))
     }
+}
+
+/// The calls of one command.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CommandStats {
+    /// Calls that were answered.
+    pub calls: u64,
+    /// Their time until the answer, which includes replication.
+    pub duration_us: u64,
+    /// Those that did not run, because of an access rule or their number of arguments.
+    pub rejected: u64,
+    /// Those that ended with another error.
+    pub failed: u64,
 }
 
 /// One check of `/readyz`.

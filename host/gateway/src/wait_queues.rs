@@ -5,9 +5,12 @@
 //!
 //! This module must not know what the clients wait for, or how a queue learns that its key was written.
 
+mod wakeups;
+
 use std::collections::{BTreeMap, HashMap};
+use std::mem::take;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use futures_util::FutureExt;
 use hostd_protocol::CallError;
@@ -15,17 +18,24 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 
+pub(crate) use self::wakeups::Wakeups;
+use self::wakeups::{Wakeup, WatchWaker};
+
 /// All wait queues of a node. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct WaitQueues {
     state: Arc<Mutex<State>>,
     arrivals: Arc<AtomicU64>,
+    /// Outside of the lock, because every write reads it.
+    blocked: Arc<AtomicUsize>,
+    wakeups: Arc<Wakeups>,
 }
 
 #[derive(Debug, Default)]
 struct State {
     queues: HashMap<QueueId, Queue>,
-    blocked: usize,
+    /// The number of queues for each key, in all databases.
+    keys: HashMap<Vec<u8>, usize>,
     /// Those that are blocked over RESP, by the ids of their connections.
     connections: HashMap<u64, Arc<Client>>,
 }
@@ -62,6 +72,7 @@ struct Queue {
     clients: BTreeMap<u64, Arc<Client>>,
     /// The task that wakes the first client when the key is written. It lives as long as the queue.
     watch: AbortHandle,
+    waker: Arc<WatchWaker>,
 }
 
 #[derive(Debug)]
@@ -69,6 +80,8 @@ struct Client {
     identity: Arc<str>,
     /// Notified when it is woken or unblocked.
     woken: Notify,
+    /// The wake-up for which it has not begun an attempt yet.
+    wakeup: Mutex<Wakeup>,
     unblocked: Mutex<Option<Unblocked>>,
 }
 
@@ -82,6 +95,9 @@ pub(crate) struct Waiter {
     ids: Vec<QueueId>,
     /// It was woken, and has not found yet that there is nothing. If it leaves, the next client must look.
     is_trying: bool,
+    /// The wake-up for which it is trying.
+    wakeup: Wakeup,
+    is_served: bool,
     /// The key from which it took something. This write wakes the next client if anything is left.
     source: Option<Vec<u8>>,
 }
@@ -89,7 +105,17 @@ pub(crate) struct Waiter {
 impl WaitQueues {
     /// The number of blocked clients.
     pub(crate) fn count(&self) -> usize {
-        self.state.lock().blocked
+        self.blocked.load(Ordering::SeqCst)
+    }
+
+    /// Whether a client is blocked on one of these keys, in any database.
+    pub(crate) fn has_any(&self, keys: &[&[u8]]) -> bool {
+        let state = self.state.lock();
+        keys.iter().any(|key| state.keys.contains_key(*key))
+    }
+
+    pub(crate) fn wakeups(&self) -> &Wakeups {
+        &self.wakeups
     }
 
     /// Whether the client of a RESP connection is blocked.
@@ -102,28 +128,35 @@ impl WaitQueues {
         self.arrivals.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Puts a client into queues. `watch` starts the task of a new queue.
-    pub(crate) fn join(
+    /// Puts a client into queues. `watch` makes the task of a new queue.
+    pub(crate) fn join<F: Future<Output = ()> + Send + 'static>(
         &self,
         (connection, identity): (Option<u64>, Arc<str>),
         arrival: u64,
         ids: &[QueueId],
-        watch: impl Fn(&QueueId) -> AbortHandle,
+        watch: impl Fn(&QueueId) -> F,
     ) -> Waiter {
         let client = Arc::new(Client {
             identity,
             woken: Notify::new(),
+            wakeup: Mutex::default(),
             unblocked: Mutex::new(None),
         });
         let mut state = self.state.lock();
-        state.blocked += 1;
+        self.blocked.fetch_add(1, Ordering::SeqCst);
         state
             .connections
             .extend(connection.map(|id| (id, Arc::clone(&client))));
         for id in ids {
-            let queue = state.queues.entry(id.clone()).or_insert_with(|| Queue {
-                clients: BTreeMap::new(),
-                watch: watch(id),
+            let State { queues, keys, .. } = &mut *state;
+            let queue = queues.entry(id.clone()).or_insert_with(|| {
+                *keys.entry(id.key.clone()).or_default() += 1;
+                let waker = WatchWaker::new(&self.wakeups);
+                Queue {
+                    clients: BTreeMap::new(),
+                    watch: tokio::spawn(Arc::clone(&waker).run(watch(id))).abort_handle(),
+                    waker,
+                }
             });
             queue.clients.insert(arrival, Arc::clone(&client));
         }
@@ -135,14 +168,16 @@ impl WaitQueues {
             client,
             ids: ids.to_vec(),
             is_trying: false,
+            wakeup: Wakeup::default(),
+            is_served: false,
             source: None,
         }
     }
 
-    /// Wakes the first client of a queue.
+    /// Wakes the first client of a queue. The queue's task calls this.
     pub(crate) fn wake(&self, id: &QueueId) {
         if let Some(queue) = self.state.lock().queues.get(id) {
-            queue.wake();
+            queue.wake(queue.waker.wakeup());
         }
     }
 
@@ -164,9 +199,20 @@ impl WaitQueues {
     }
 }
 
+impl State {
+    fn remove_queue(&mut self, id: &QueueId) {
+        self.queues.remove(id);
+        match self.keys.get_mut(&id.key) {
+            Some(count @ 2..) => *count -= 1,
+            _ => drop(self.keys.remove(&id.key)),
+        }
+    }
+}
+
 impl Queue {
-    fn wake(&self) {
+    fn wake(&self, wakeup: Wakeup) {
         if let Some((_, first)) = self.clients.first_key_value() {
+            first.wakeup.lock().merge(wakeup);
             first.woken.notify_one();
         }
     }
@@ -191,26 +237,35 @@ impl Waiter {
         self.client.woken.notified().await;
         // Also if it is unblocked: it may have been woken at the same time.
         self.is_trying = true;
+        self.wakeup = take(&mut *self.client.wakeup.lock());
         self.client.unblocked.lock().take()
     }
 
     /// There was nothing for the client.
     pub(crate) fn found_nothing(&mut self) {
         self.is_trying = false;
+        self.wakeup = Wakeup::default();
     }
 
     /// The client has got something. `source` is the key from which it was taken, if that is known.
     pub(crate) fn found(mut self, source: Option<&[u8]>) {
+        self.is_served = true;
         self.source = source.map(<[u8]>::to_vec);
     }
 }
 
 impl Drop for Waiter {
     fn drop(&mut self) {
+        let mut state = self.queues.state.lock();
         // Since it began to try. This may be the wake-up for what it has left.
         let is_woken = self.client.woken.notified().now_or_never().is_some();
-        let mut state = self.queues.state.lock();
-        state.blocked -= 1;
+        let mut wakeup = take(&mut *self.client.wakeup.lock());
+        // A wake-up serves one client at most. Otherwise it would last as long as new elements and new clients come.
+        wakeup.merge(if self.is_served {
+            self.queues.wakeups.begin()
+        } else {
+            take(&mut self.wakeup)
+        });
         if let Some(connection) = self.connection {
             state.connections.remove(&connection);
         }
@@ -220,10 +275,15 @@ impl Drop for Waiter {
             };
             queue.clients.remove(&self.arrival);
             if queue.clients.is_empty() {
-                state.queues.remove(id);
+                state.remove_queue(id);
             } else if is_woken || (self.is_trying && self.source.as_ref() != Some(&id.key)) {
-                queue.wake();
+                queue.wake(wakeup.clone());
             }
+        }
+        self.queues.blocked.fetch_sub(1, Ordering::SeqCst);
+        // After the next wake-up has begun, and before its own one ends.
+        if self.is_served {
+            self.queues.wakeups.count_served();
         }
     }
 }
@@ -246,9 +306,7 @@ mod tests {
     fn join(queues: &WaitQueues, number: u64, keys: &[&str]) -> Waiter {
         let ids: Vec<QueueId> = keys.iter().map(|key| queue(key)).collect();
         let arrival = queues.arrive();
-        queues.join((Some(number), "ada".into()), arrival, &ids, |_| {
-            tokio::spawn(pending::<()>()).abort_handle()
-        })
+        queues.join((Some(number), "ada".into()), arrival, &ids, |_| pending())
     }
 
     fn is_woken(client: &mut Waiter) -> bool {
@@ -319,9 +377,11 @@ mod tests {
         let [one, two] = [1, 2].map(|number| join(&queues, number, &["a", "b"]));
         drop(one);
         assert_eq!(queues.state.lock().queues.len(), 2);
+        assert!(queues.has_any(&[b"c", b"b"]) && !queues.has_any(&[b"c"]));
         drop(two);
+        assert_eq!(queues.count(), 0);
         let state = queues.state.lock();
-        assert!(state.queues.is_empty() && state.connections.is_empty() && state.blocked == 0);
+        assert!(state.queues.is_empty() && state.connections.is_empty() && state.keys.is_empty());
     }
 
     #[tokio::test]

@@ -155,6 +155,11 @@ fn a_call_that_no_rule_allows_is_answered_noperm() {
         hostctl.ok(["policy", "allow", "default", "read", "/public"])?;
         let mut client = Resp::to(cluster, 1)?;
         ensure!(client.ask(&["get", "/public/x"])? == "nil");
+        ensure!(
+            client
+                .ask(&["AUTH", "default", "x"])?
+                .starts_with("-WRONGPASS ")
+        );
         for words in [
             &["set", "/public/x", "1"][..],
             &["get", "/private"],
@@ -382,7 +387,9 @@ fn info_has_the_fields_that_libraries_read() {
             "total_commands_processed:4",
             "role:master",
             "cluster_enabled:1",
-            "db0:keys=2,avg_ttl=0",
+            "total_net_output_bytes:16",
+            "aof_last_write_status:ok",
+            "db0:keys=2,expires=0,avg_ttl=0",
         ] {
             let line = format!("\\r\\n{line}\\r\\n");
             ensure!(info.contains(&line), "{line} is missing in {info}");
@@ -396,9 +403,15 @@ fn info_has_the_fields_that_libraries_read() {
             let begins = format!("\\r\\n{name}:");
             ensure!(info.contains(&begins), "{name} is missing in {info}");
         }
+        ensure!(client.ask(&["EXPIRE", "a", "3600"])? == ":1");
+        ensure!(client.ask(&["EXISTS", "a"])? == ":1");
+        let calls = client.ask(&["INFO", "commandstats"])?;
+        ensure!(calls.contains("\\ncmdstat_mset:calls=1,usec="), "{calls}");
+        ensure!(client.ask(&["CONFIG", "RESETSTAT"])? == "+OK");
+        ensure!(!client.ask(&["INFO", "all"])?.contains("cmdstat_mset"));
         let part = client.ask(&["INFO", "Keyspace"])?;
         ensure!(
-            part == "\"# Keyspace\\r\\ndb0:keys=2,avg_ttl=0\\r\\n\"",
+            part == "\"# Keyspace\\r\\ndb0:keys=2,expires=1,avg_ttl=0\\r\\n\"",
             "{part}"
         );
         Ok(())

@@ -11,6 +11,7 @@ use hostd_protocol::{CallError, Failure, FailureCode, Rejection, RejectionCode, 
 use hostd_schema::{Queue, ResolvedCall, Source, Timeout, WaitQueue};
 use tokio::time::{Instant, sleep_until};
 
+use super::hold::Hold;
 use super::wake::{self, Triggers};
 use super::{Client, Replied};
 use crate::admission::BUSY;
@@ -86,12 +87,16 @@ impl<S: Service> Client<'_, S> {
         let (mut waiter, mut revision) = (None::<Waiter>, 0);
         let mut recheck = has_id.then(|| Instant::now() + RECHECK_FIRST);
         loop {
+            let hold = Hold::of_attempt(self.shared, call);
             match self.attempt(call, block).await {
                 Ok((Reply::Nil, seen)) if !has_id => revision = seen,
                 Err(CallError::Rejected(rejection)) if has_id && rejection.is_would_block() => {}
                 Ok(found) => {
                     if let Some(waiter) = waiter {
                         waiter.found(plan.source(&found.0).filter(|_| !has_id));
+                    }
+                    if let Some(hold) = hold {
+                        Box::pin(hold.follow(self.shared)).await;
                     }
                     return Ok(found);
                 }
@@ -104,14 +109,13 @@ impl<S: Service> Client<'_, S> {
             let waiter = waiter.get_or_insert_with(|| {
                 let client = (block.connection, Arc::clone(&self.caller.identity));
                 queues.join(client, arrival, &plan.queues, |id| {
-                    let task = wake::watch(
+                    wake::watch(
                         service.clone(),
                         queues.clone(),
                         id.clone(),
                         plan.triggers.clone(),
                         from,
-                    );
-                    tokio::spawn(task).abort_handle()
+                    )
                 })
             });
             waiter.found_nothing();

@@ -2,6 +2,7 @@
 //! woken. It must not know the protocols, nor any plugin's commands.
 
 mod blocking;
+mod hold;
 pub(crate) mod live;
 pub(crate) mod named;
 mod wake;
@@ -160,11 +161,7 @@ impl<S: Service> Client<'_, S> {
             permit: Some(self.permit),
             ..Submission::new(self.caller)
         };
-        let submitted = self
-            .shared
-            .service
-            .submit(slice::from_mut(call), submission)
-            .await;
+        let submitted = self.shared.submit(slice::from_mut(call), submission).await;
         let revision = submitted.revision;
         Ok((submitted.into_single()?, revision))
     }

@@ -67,6 +67,13 @@ pub(crate) struct Frontend {
     tracked: tracking::Table,
 }
 
+impl Frontend {
+    /// Counts a connection that was refused because there were too many.
+    pub(crate) fn count_rejected(&self) {
+        self.statistics.count_rejected();
+    }
+}
+
 /// Serves a connection until it ends. `begun` are its first bytes, which have been read already.
 pub(crate) async fn serve<S: Service>(
     begun: BytesMut,
@@ -77,6 +84,7 @@ pub(crate) async fn serve<S: Service>(
 ) {
     let id = frontend.connections.fetch_add(1, Ordering::Relaxed) + 1;
     frontend.statistics.count_connection();
+    frontend.statistics.count_input(begun.len());
     let from = peer.from;
     debug!(%from, id, "RESP client connected");
     let listed = frontend.clients.add(id, from);

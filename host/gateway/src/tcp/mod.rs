@@ -341,6 +341,7 @@ async fn dispatch<S: Service>(
     match protocol {
         Protocol::Resp if peer.permit.is_over_limit() => {
             debug!(from = %peer.from, "connection refused: the limit of connections is reached");
+            server.resp.count_rejected();
             refuse(protocol, &mut stream, "max number of clients reached").await;
         }
         Protocol::Resp => {

@@ -11,8 +11,9 @@ use hostd_gateway::{
     AnonymousAccess, Authenticator, Caller, Catalogue, Gateway, Limits, Require, Service, Settings,
 };
 use hostd_protocol::{
-    Access, Call, CallError, Change, ChangeEvent, Changed, CommandDescription, PluginDescription,
-    Rejection, Reply, Request, Response, Revision, Watch, WatchItem,
+    Access, Argument, ArgumentKind, ArgumentType, Call, CallError, Change, ChangeEvent, Changed,
+    CommandDescription, PluginDescription, Rejection, Reply, Request, Response, Revision, Watch,
+    WatchItem,
 };
 use hostd_schema::{CommandSpec, ResolvedCommand, Schema};
 use serde_json::json;
@@ -25,8 +26,8 @@ use crate::support::live::{end_user, token};
 use crate::support::socket::Socket;
 use crate::support::{eventually, open};
 
-/// Commands: `push key element…`, `blpop key… timeout`, `xread BLOCK ms STREAMS key id`, and `xrevrange`, whose entries have
-/// their places in the list as IDs.
+/// Commands: `push key element…`, `blpop key… timeout`, `brpoplpush source destination timeout`, `xread BLOCK ms STREAMS key
+/// id`, and `xrevrange`, whose entries have their places in the list as IDs.
 #[derive(Clone, Default)]
 struct Lists(Arc<Mutex<State>>);
 
@@ -36,8 +37,10 @@ struct State {
     /// Every change of a key, with whether the key exists after it.
     changes: Vec<(Vec<u8>, bool)>,
     changed: watch::Sender<()>,
-    /// How many calls of BLPOP and XREAD there were.
+    /// How many calls of blocking commands there were.
     attempts: usize,
+    /// How long each of them takes.
+    attempt_time: Duration,
 }
 
 impl State {
@@ -58,14 +61,18 @@ impl State {
                 let Some(key) = keys.iter().find(|key| self.lists.contains_key(*key)) else {
                     return Reply::Nil;
                 };
-                let list = self.lists.get_mut(key).unwrap();
-                let element = list.remove(0);
-                let is_left = !list.is_empty();
-                if !is_left {
-                    self.lists.remove(key);
+                Reply::Array(vec![bytes(key), Reply::Bytes(self.pop(key))])
+            }
+            "brpoplpush" => {
+                self.attempts += 1;
+                if !self.lists.contains_key(&arguments[0]) {
+                    return Reply::Nil;
                 }
-                self.note(key, is_left);
-                Reply::Array(vec![bytes(key), Reply::Bytes(element)])
+                let element = self.pop(&arguments[0]);
+                let list = self.lists.entry(arguments[1].clone()).or_default();
+                list.push(element.clone());
+                self.note(&arguments[1], true);
+                Reply::Bytes(element)
             }
             "xread" => {
                 self.attempts += 1;
@@ -82,6 +89,17 @@ impl State {
             }
             other => panic!("unexpected command {other}"),
         }
+    }
+
+    fn pop(&mut self, key: &[u8]) -> Vec<u8> {
+        let list = self.lists.get_mut(key).unwrap();
+        let element = list.remove(0);
+        let is_left = !list.is_empty();
+        if !is_left {
+            self.lists.remove(key);
+        }
+        self.note(key, is_left);
+        element
     }
 
     fn note(&mut self, key: &[u8], exists: bool) {
@@ -104,6 +122,17 @@ impl Lists {
 
 impl Catalogue for Lists {
     fn resolve(&self, _: Option<&str>, name: &str) -> Result<ResolvedCommand, Rejection> {
+        let argument = |(name, is_key): (&str, bool)| Argument {
+            name: name.into(),
+            kind: ArgumentKind::Required,
+            value: ArgumentType::Bytes,
+            is_key,
+            secret: false,
+        };
+        let arguments: &[_] = match name {
+            "BRPOPLPUSH" => &[("source", true), ("destination", true), ("timeout", false)],
+            _ => &[],
+        };
         let command = CommandDescription {
             name: name.to_ascii_lowercase(),
             access: if name.starts_with(['x', 'X']) {
@@ -111,7 +140,7 @@ impl Catalogue for Lists {
             } else {
                 Access::Write
             },
-            arguments: Vec::new(),
+            arguments: arguments.iter().copied().map(argument).collect(),
             summary: String::new(),
             details: String::new(),
             examples: Vec::new(),
@@ -162,6 +191,10 @@ impl Service for Lists {
             Request::Members => return Ok(Response::Members(Vec::new())),
             _ => panic!("unexpected request {request:?}"),
         };
+        let attempt_time = self.state(|state| state.attempt_time);
+        if call.command != "push" && !attempt_time.is_zero() {
+            tokio::time::sleep(attempt_time).await;
+        }
         Ok(Response::Reply(self.state(|state| state.run(&call))))
     }
 
@@ -214,12 +247,20 @@ struct World {
 
 impl World {
     async fn new() -> Self {
+        Self::holding(Limits::default().hold_timeout).await
+    }
+
+    async fn holding(hold_timeout: Duration) -> Self {
+        let limits = Limits {
+            hold_timeout,
+            ..Limits::default()
+        };
         let (pki, cluster, listeners) = open(Require::Nothing).await;
         let address = listeners.quic.local_addr().unwrap();
         let lists = Lists::default();
         let gateway = Gateway::serve(
             listeners,
-            Settings::new(cluster, Limits::default()),
+            Settings::new(cluster, limits),
             lists.clone(),
             Arc::new(|_, _| {}),
         );
@@ -237,6 +278,26 @@ impl World {
         let mut client = Client(BufReader::new(stream));
         client.send(sent).await;
         client
+    }
+
+    /// A client for each of these commands, blocked in this order. Their further attempts take this time.
+    async fn blocked(&self, commands: &[&str], attempt_time: Duration) -> Vec<Client> {
+        let mut clients = Vec::new();
+        for command in commands {
+            clients.push(self.client(command).await);
+            self.lists.attempts(clients.len()).await;
+        }
+        self.lists.state(|state| state.attempt_time = attempt_time);
+        clients
+    }
+
+    /// The lists that have elements, with their lengths.
+    fn lengths(&self) -> Vec<String> {
+        self.lists.state(|state| {
+            let lists = state.lists.iter();
+            let each = lists.map(|(key, list)| format!("{} {}", key.escape_ascii(), list.len()));
+            each.collect()
+        })
     }
 
     async fn push(&self, list: &str) {
@@ -286,6 +347,44 @@ async fn clients_are_served_in_their_order_and_only_the_first_one_tries() {
     assert_eq!(clients[2].popped().await, "c");
     world.lists.attempts(6).await;
     assert_eq!(world.gateway.load().requests(), 0);
+}
+
+const SLOW: Duration = Duration::from_millis(10);
+const FOREVER: Duration = Duration::from_hours(1);
+
+#[tokio::test]
+async fn a_push_is_answered_after_a_chain_of_clients_is_served() {
+    let world = World::holding(FOREVER).await;
+    let commands = [
+        "BRPOPLPUSH a b 0",
+        "BLPOP a 0",
+        "BRPOPLPUSH b c 0",
+        "BRPOPLPUSH c a 0",
+    ];
+    let _clients = world.blocked(&commands, SLOW).await;
+    world.push("a x y").await;
+    assert_eq!(world.lengths(), ["a 1"]);
+    assert_eq!(world.lists.state(|state| state.attempts), 8);
+}
+
+#[tokio::test]
+async fn a_push_over_http_and_a_blocking_move_are_held_too() {
+    let world = World::holding(FOREVER).await;
+    let _clients = world.blocked(&["BLPOP a 0", "BLPOP b 0"], SLOW).await;
+    let post = "POST /v1/call/kv/push?arg=a&arg=x HTTP/1.0\r\n";
+    assert!(world.client(post).await.line().await.contains(" 200 "));
+    assert!(world.lengths().is_empty());
+    world.push("c x").await;
+    assert_eq!(world.client("BRPOPLPUSH c b 0").await.line().await, "$1");
+    assert!(world.lengths().is_empty());
+}
+
+#[tokio::test]
+async fn a_push_is_answered_although_an_attempt_never_ends() {
+    let world = World::new().await;
+    let _clients = world.blocked(&["BLPOP a 0"], FOREVER).await;
+    world.push("a x").await;
+    assert_eq!(world.lengths(), ["a 1"]);
 }
 
 #[tokio::test]

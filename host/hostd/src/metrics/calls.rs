@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use hostd_gateway::CallResult;
+use hostd_gateway::{CallResult, CommandStats};
 use hostd_protocol::CallError;
 use hostd_replica::Distribution;
 use hostd_schema::ResolvedCall;
@@ -76,6 +76,29 @@ impl Calls {
             let commands = table.entry(plugin.to_owned()).or_default();
             Arc::clone(commands.entry(command.to_owned()).or_default())
         })
+    }
+
+    /// The sums for each name of a command, in all plugins.
+    pub(crate) fn by_name(&self) -> BTreeMap<String, CommandStats> {
+        let mut all = BTreeMap::<_, CommandStats>::new();
+        for ((_, name), calls) in self.all() {
+            let stats = all.entry(name.to_ascii_lowercase()).or_default();
+            stats.calls += calls
+                .took
+                .buckets()
+                .iter()
+                .map(|(_, count)| count)
+                .sum::<u64>();
+            stats.duration_us += (calls.took.sum_seconds() * 1e6) as u64;
+            for (code, count) in calls.failed() {
+                match code.as_str() {
+                    "permission_denied" | "wrong_arity" => stats.rejected += count,
+                    _ => stats.failed += count,
+                }
+            }
+        }
+        all.remove("");
+        all
     }
 
     /// Every command that was called, sorted by plugin and name.

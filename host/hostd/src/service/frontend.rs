@@ -1,13 +1,14 @@
 //! The traits through which frontends use a node.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt, TryStreamExt};
 use hostd_gateway::{
-    AnonymousAccess, Authenticator, Caller, Catalogue, Check, ClusterInfo, Live, Redirection,
-    Submission, Submitted,
+    AnonymousAccess, Authenticator, Caller, Catalogue, Check, ClusterInfo, CommandStats, Live,
+    Redirection, Submission, Submitted,
 };
 use hostd_machine::VERSION_ATTEMPTS;
 use hostd_protocol::database::EVERY_DATABASE;
@@ -18,7 +19,7 @@ use hostd_protocol::{
 use hostd_schema::{ResolvedCall, ResolvedCommand, Schema};
 use tokio::time::Instant;
 
-use super::{Service, timeout_of};
+use super::{Service, TIMEOUT, timeout_of};
 use crate::access::permit_monitor;
 use crate::config::Redirect;
 use crate::watch::Watching;
@@ -68,6 +69,13 @@ impl hostd_gateway::Service for Service {
         self.until_open().await?;
         let deadline = Instant::now() + timeout_of(timeout_ms);
         Ok(self.replica.read_barrier(deadline).await?)
+    }
+
+    async fn apply_answered(&self) -> Result<(), CallError> {
+        if self.replica.is_leader() {
+            return Ok(());
+        }
+        Ok(self.replica.read_barrier(Instant::now() + TIMEOUT).await?)
     }
 
     fn redirection(&self, access: Access) -> Option<Redirection> {
@@ -126,6 +134,10 @@ impl hostd_gateway::Service for Service {
         Ok(self.replica.watch(watch)?.map_err(CallError::from).boxed())
     }
 
+    fn command_stats(&self) -> BTreeMap<String, CommandStats> {
+        self.calls.by_name()
+    }
+
     fn checks(&self) -> Vec<Check> {
         let mut checks = health::checks(&self.replica, &self.credentials);
         if let Err(closed) = self.refuse_while_unguarded() {
@@ -164,6 +176,7 @@ impl Authenticator for Service {
             closed: self.logins.closed(view.policy()),
             identity: self.logins.anonymous_identity(view.policy()),
             has_users: !view.policy().users.is_empty(),
+            has_rules: !view.policy().rules.is_empty(),
         }
     }
 

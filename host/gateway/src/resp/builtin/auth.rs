@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use super::client::plain;
 use super::{Invocation, Step};
-use crate::Service;
 use crate::auth::log_in;
 use crate::resp::wire::encode::{Value, Version};
+use crate::{AnonymousAccess, Caller, Service};
 
 /// Delay before a wrong password is answered, to slow down guessing. It grows with each try of a connection.
 const WRONG_PAUSE: Duration = Duration::from_millis(100);
@@ -103,11 +103,26 @@ fn authenticate<S: Service>(
     secret: &[u8],
 ) -> bool {
     let (service, from) = (&invocation.shared.service, invocation.session.peer.from);
+    let anonymous = service.anonymous();
+    if let Some(identity) = name.and_then(|name| without_password(anonymous, name)) {
+        // A client with a certificate keeps its identity, which can be revoked.
+        let caller = &mut invocation.session.caller;
+        caller.get_or_insert_with(|| Arc::new(Caller::new(identity, from)));
+        return true;
+    }
     let Some(caller) = log_in(service, from, name.map(Vec::as_slice), secret) else {
         return false;
     };
     invocation.session.caller = Some(Arc::new(caller));
     true
+}
+
+/// The identity of anonymous clients, if it has this name and takes any password, as Redis's user `default` does until it gets
+/// one. Where there are users or access rules, a client that sends a password expects more than anonymous clients get.
+fn without_password(anonymous: AnonymousAccess, name: &[u8]) -> Option<Arc<str>> {
+    let is_open = anonymous.closed.is_none() && !anonymous.has_users && !anonymous.has_rules;
+    let identity = anonymous.identity;
+    identity.filter(|identity| is_open && identity.as_bytes() == name)
 }
 
 /// Answers a wrong password after a delay.
@@ -121,4 +136,27 @@ fn wrong<'a, S: Service>(
         tokio::time::sleep(pause).await;
         Value::Error(message.into())
     }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_password_will_do_only_where_nothing_is_protected() {
+        let takes = |name: &str, change: fn(&mut AnonymousAccess)| {
+            let mut anonymous = AnonymousAccess {
+                identity: Some("default".into()),
+                ..AnonymousAccess::default()
+            };
+            change(&mut anonymous);
+            without_password(anonymous, name.as_bytes()).is_some()
+        };
+        assert!(takes("default", |_| {}));
+        assert!(!takes("admin", |_| {}) && !takes("Default", |_| {}));
+        assert!(!takes("default", |access| access.identity = None));
+        assert!(!takes("default", |access| access.has_users = true));
+        assert!(!takes("default", |access| access.has_rules = true));
+        assert!(!takes("default", |access| access.closed = Some("no".into())));
+    }
 }

@@ -88,7 +88,10 @@ pub(super) fn config<'a, S: Service>(
             }
         }
         ("resetstat", []) => {
-            invocation.frontend.statistics.reset();
+            invocation
+                .frontend
+                .statistics
+                .reset(invocation.shared.service.command_stats());
             Value::OK
         }
         ("rewrite", []) => Value::OK,

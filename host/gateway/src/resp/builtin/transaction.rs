@@ -110,7 +110,7 @@ pub(super) fn exec<'a, S: Service>(invocation: &mut Invocation<'_, 'a, S>) -> St
             mode: Mode::Transaction(seen),
             ..Submission::new(&caller)
         };
-        let mut answers = shared.service.submit(&mut calls, submission).await.results;
+        let mut answers = shared.submit(&mut calls, submission).await.results;
         match (!answers.is_empty()).then(|| answers.remove(0)) {
             Some(Ok(Reply::Ok)) => {}
             Some(Ok(_)) | None => return Err(Value::NoArray),

@@ -233,12 +233,7 @@ impl<'a, S: Service> Pipeline<'a, S> {
                 permit: Some(&self.permit),
                 ..Submission::new(&self.caller)
             };
-            let mut results = self
-                .shared
-                .service
-                .submit(&mut calls, submission)
-                .await
-                .results;
+            let mut results = self.shared.submit(&mut calls, submission).await.results;
             count_subscribers(&calls, &mut results, self.subscribers).await;
             let mut written = has_written && !(only_reads && results.iter().any(Result::is_ok));
             let mut finished = Vec::with_capacity(results.len());

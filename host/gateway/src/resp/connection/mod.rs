@@ -218,8 +218,10 @@ impl<'a, S: Service, T: Io> Connection<'a, S, T> {
             moved |= self.push_messages(context, &in_time);
             self.push_redirected();
             self.publish();
-            let room = self.socket.room();
+            let (room, pending) = (self.socket.room(), self.socket.pending());
             self.socket.poll_flush(context).map_err(ended)?;
+            let written = pending - self.socket.pending();
+            self.frontend.statistics.count_output(written);
             self.hold();
             if self.in_flight.is_blocked() && self.queued_bytes > BEHIND_BYTES_MAX {
                 return Poll::Ready(Err(Ended::Cut("it sends too much while a command waits")));
@@ -353,7 +355,10 @@ impl<'a, S: Service, T: Io> Connection<'a, S, T> {
                         self.socket.reading = false;
                         return Ok(true);
                     }
-                    Poll::Ready(Ok(_)) => read = true,
+                    Poll::Ready(Ok(bytes)) => {
+                        self.frontend.statistics.count_input(bytes);
+                        read = true;
+                    }
                     Poll::Ready(Err(broken)) => return Err(ended(broken)),
                 },
             }

@@ -37,6 +37,7 @@ pub(crate) fn value(shape: ReplyShape, reply: Reply, version: Version) -> Value 
         (Status, reply) => status(reply),
         (Coordinates, reply) => coordinates(reply),
         (NullableArray | NullableDoubles | NullableMap, Reply::Nil) => Value::NoArray,
+        (NullableArray | NullableMap, reply) if version == Version::Two => null_arrays(reply),
         (_, reply) if version == Version::Two => Value::Reply(reply),
         (Set, Reply::Array(members)) => Value::Set(each(members, Value::Reply)),
         (Doubles | NullableDoubles, reply) => doubles(reply),
@@ -60,6 +61,26 @@ pub(crate) fn value(shape: ReplyShape, reply: Reply, version: Version) -> Value 
 
 fn each(items: Vec<Reply>, convert: impl FnMut(Reply) -> Value) -> Vec<Value> {
     items.into_iter().map(convert).collect()
+}
+
+/// A nil at the end of an array stands for an array too: the consumers of XPENDING, or the fields of a deleted entry.
+fn null_arrays(reply: Reply) -> Value {
+    match reply {
+        Reply::Array(items) if has_null_array(&items) => {
+            let mut items = each(items, null_arrays);
+            if let Some(last @ Value::Reply(Reply::Nil)) = items.last_mut() {
+                *last = Value::NoArray;
+            }
+            Value::Array(items)
+        }
+        reply => Value::Reply(reply),
+    }
+}
+
+/// Most replies have none, and need not be taken apart.
+fn has_null_array(items: &[Reply]) -> bool {
+    let has_one = |item: &Reply| matches!(item, Reply::Array(items) if has_null_array(items));
+    matches!(items.last(), Some(Reply::Nil)) || items.iter().any(has_one)
 }
 
 fn status(reply: Reply) -> Value {
@@ -134,4 +155,31 @@ fn pair(reply: Reply) -> Option<(Value, Value)> {
     };
     let parts = <[Reply; 2]>::try_from(parts).ok()?;
     Some(parts.map(Value::Reply).into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::encode::encode;
+    use super::*;
+
+    fn sent(shape: ReplyShape, reply: Reply, version: Version) -> String {
+        let mut output = Vec::new();
+        encode(&value(shape, reply, version), version, &mut output);
+        String::from_utf8(output).unwrap()
+    }
+
+    #[test]
+    fn only_a_script_replies_with_an_error() {
+        let text = |text: &str| Reply::Text(text.into());
+        for version in [Version::Two, Version::Three] {
+            for line in ["ERR no", "MOVED 1 a:1", "NOSCRIPT x", "no code", "word", ""] {
+                let reply = Reply::Map(vec![(text("err"), text(line))]);
+                let as_script = sent(ReplyShape::Status, reply.clone(), version);
+                assert_eq!(as_script, format!("-{line}\r\n"));
+                for shape in [ReplyShape::Plain, ReplyShape::Pairs] {
+                    assert!(sent(shape, reply.clone(), version).starts_with(['*', '%']));
+                }
+            }
+        }
+    }
 }

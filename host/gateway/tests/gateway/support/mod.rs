@@ -249,7 +249,7 @@ impl Authenticator for TestService {
                 .anonymous
                 .load(Ordering::Relaxed)
                 .then(|| "anybody".into()),
-            has_users: false,
+            ..AnonymousAccess::default()
         }
     }
 
