@@ -89,8 +89,26 @@ fn add(ctx: &Context, key: Key, increment: i64) -> Result<i64> {
     let number = i64::parse(old.value);
     let number = number.map_err(|_| errors::not_an_integer())?;
     let sum = number.checked_add(increment).ok_or_else(errors::overflow)?;
-    let value = sum.to_string().into_bytes();
+    let value = digits(sum);
     changes.set(slot, Record { value, ..old }, &[Event::string("incrby")]);
     changes.write();
     Ok(sum)
+}
+
+/// A number as text, with room for the rest of its row. It takes less fuel than the standard formatting.
+fn digits(number: i64) -> Vec<u8> {
+    let mut text = Vec::with_capacity(40);
+    let mut rest = number.unsigned_abs();
+    loop {
+        text.push(b'0' + (rest % 10) as u8);
+        rest /= 10;
+        if rest == 0 {
+            break;
+        }
+    }
+    if number < 0 {
+        text.push(b'-');
+    }
+    text.reverse();
+    text
 }

@@ -44,25 +44,17 @@ impl Strings {
         };
 
         let mut changes = Changes::new(ctx);
-        let (slot, old) = if get {
-            changes.open_string(key)?
-        } else {
-            changes.open(key)
-        };
-        let sets = if old.is_some() {
-            !only_new
-        } else {
-            !only_existing
-        };
-        let kept = old.as_ref().filter(|_| keep_deadline);
-        let kept = kept.and_then(|old| old.expiry);
         // The old value is read first, because its pieces go when it is replaced.
-        let reply = match old {
-            Some(old) if get => Reply::Bytes(old.into_value(ctx)?),
-            _ if sets && !get => Reply::Ok,
-            _ => Reply::Nil,
+        let (slot, old) = if get {
+            let (slot, old) = changes.open_string(key)?;
+            (slot, value_of(ctx, old)?)
+        } else {
+            (changes.slot(&key), None)
         };
+        let exists = slot.exists(ctx);
+        let sets = if exists { !only_new } else { !only_existing };
         if sets {
+            let kept = slot.expiry().filter(|_| exists && keep_deadline);
             let events: &[Event] = match expiry {
                 Some(_) => &[Event::SET, Event::EXPIRE],
                 None => &[Event::SET],
@@ -70,7 +62,11 @@ impl Strings {
             changes.set(slot, Record::new(value, expiry.or(kept)), events);
         }
         changes.write();
-        Ok(reply)
+        Ok(match old {
+            Some(old) => Reply::Bytes(old),
+            None if sets && !get => Reply::Ok,
+            None => Reply::Nil,
+        })
     }
 
     /// A key's value, or nil if the key does not exist.
@@ -78,7 +74,7 @@ impl Strings {
     /// Cost grows with the length of the value.
     #[read(example = "get greeting")]
     fn get(view: &View, key: Key) -> Result<Option<Vec<u8>>> {
-        value_of(view, store::get(view, &key)?)
+        store::value(view, &key)
     }
 
     /// Sets the values of several keys, and removes their deadlines.
@@ -114,15 +110,7 @@ impl Strings {
     /// Cost grows with the number of keys and the length of their values.
     #[read(example = "mget one two")]
     fn mget(view: &View, keys: Vec<Key>) -> Result<Vec<Option<Vec<u8>>>> {
-        let mut values = Vec::with_capacity(keys.len());
-        let mut bytes = 0;
-        for record in store::get_many(view, &keys) {
-            let string = record.and_then(|record| record.string().ok());
-            bytes += string.as_ref().map_or(0, Record::length);
-            store::readable(bytes)?;
-            values.push(value_of(view, string)?);
-        }
-        Ok(values)
+        store::values(view, &keys)
     }
 
     /// Sets a key if it does not exist.
@@ -133,8 +121,8 @@ impl Strings {
     #[write(example = "setnx greeting hello")]
     fn setnx(ctx: &Context, key: Key, value: Vec<u8>) -> bool {
         let mut changes = Changes::new(ctx);
-        let (slot, old) = changes.open(key);
-        if old.is_some() {
+        let slot = changes.slot(&key);
+        if slot.exists(ctx) {
             return false;
         }
         changes.set(slot, Record::new(value, None), &[Event::SET]);
@@ -148,7 +136,7 @@ impl Strings {
     #[write(example = "setex session 3600 data")]
     fn setex(ctx: &Context, key: Key, seconds: i64, value: Vec<u8>) -> Result<()> {
         let expiry = Given::Seconds(seconds).positive_expiry(ctx, "setex")?;
-        set_until(ctx, key, value, expiry);
+        set_until(ctx, &key, value, expiry);
         Ok(())
     }
 
@@ -158,7 +146,7 @@ impl Strings {
     #[write(example = "psetex session 1500 data")]
     fn psetex(ctx: &Context, key: Key, milliseconds: i64, value: Vec<u8>) -> Result<()> {
         let expiry = Given::Millis(milliseconds).positive_expiry(ctx, "psetex")?;
-        set_until(ctx, key, value, expiry);
+        set_until(ctx, &key, value, expiry);
         Ok(())
     }
 
@@ -256,7 +244,7 @@ impl Strings {
             return Err(errors::media_too_long());
         }
         let mut changes = Changes::new(ctx);
-        let (slot, _) = changes.open(key);
+        let slot = changes.slot(&key);
         let media = Some(media).filter(|media| !media.is_empty());
         let record = Record {
             media,
@@ -310,14 +298,13 @@ impl Strings {
     }
 }
 
-#[inline]
 fn value_of(view: &View, string: Option<Record>) -> Result<Option<Vec<u8>>> {
     string.map(|string| string.into_value(view)).transpose()
 }
 
-fn set_until(ctx: &Context, key: Key, value: Vec<u8>, expiry: Expiry) {
+fn set_until(ctx: &Context, key: &[u8], value: Vec<u8>, expiry: Expiry) {
     let mut changes = Changes::new(ctx);
-    let (slot, _) = changes.open(key);
+    let slot = changes.slot(key);
     let record = Record::new(value, Some(expiry));
     changes.set(slot, record, &[Event::SET, Event::EXPIRE]);
     changes.write();

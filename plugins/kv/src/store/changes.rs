@@ -7,7 +7,7 @@ use super::copies::copy_rows;
 use super::head::{Head, Kind};
 use super::pieces::{WHOLE_BYTES_MAX, split};
 use super::read::{READ_AT_ONCE, due_range, read_row, rows_at};
-use super::record::{Marks, Record, to_row};
+use super::record::{Marks, Record, fields_of, to_row};
 use super::rows::{
     DISCARDED, EXPIRY, RECORD, TOTALS, discarded_key, element_key, expiry_key, key_in, number_from,
     number_key, record_key,
@@ -81,6 +81,11 @@ impl Slot {
         self.marks.is_some_and(|marks| !marks.is_due(view))
     }
 
+    /// The expiry of a key that exists.
+    pub(crate) fn expiry(&self) -> Option<Expiry> {
+        self.marks?.expiry
+    }
+
     #[cold]
     fn notify_written(&self, ctx: &Context, setting: Setting, events: &[Event]) {
         let before: &[Event] = match self.marks {
@@ -139,6 +144,15 @@ impl<'ctx> Changes<'ctx> {
         (Slot { row_key, marks }, record)
     }
 
+    /// As [`Changes::open`], for commands that do not need the old value.
+    #[inline]
+    pub(crate) fn slot(&self, key: &[u8]) -> Slot {
+        let row_key = record_key(key);
+        let row = self.ctx.state().get(&row_key);
+        let marks = row.map(|row| fields_of(&row).0);
+        Slot { row_key, marks }
+    }
+
     /// As [`Changes::open`], for commands that need a string.
     pub(crate) fn open_string(&self, key: Key) -> Result<(Slot, Option<Record>)> {
         let (slot, record) = self.open(key);
@@ -151,7 +165,7 @@ impl<'ctx> Changes<'ctx> {
         let mut marks = Vec::with_capacity(row_keys.len());
         for row_keys in row_keys.chunks(READ_AT_ONCE) {
             let rows = rows_at(self.ctx, row_keys).into_iter();
-            marks.extend(rows.map(|row| row.map(|row| read_row(self.ctx, row).0)));
+            marks.extend(rows.map(|row| row.map(|row| fields_of(&row).0)));
         }
         let slots = row_keys.into_iter().zip(marks);
         slots

@@ -34,6 +34,7 @@ struct Piece {
 
 impl<'ctx> Editor<'ctx> {
     /// The string at a key; an empty one if the key does not exist.
+    #[inline]
     pub(crate) fn open(ctx: &'ctx Context, key: Key) -> Result<Self> {
         let changes = Changes::new(ctx);
         let (slot, record) = changes.open_string(key)?;
@@ -52,7 +53,8 @@ impl<'ctx> Editor<'ctx> {
     /// As [`Record::bytes_at`], with the changes so far.
     pub(crate) fn bytes_at<const N: usize>(&mut self, offset: u64) -> [u8; N] {
         let Some(Head { id, .. }) = self.record.head else {
-            return self.record.bytes_at(self.changes.ctx, offset);
+            let byte = |index| self.record.value.get(offset as usize + index).copied();
+            return core::array::from_fn(|index| byte(index).unwrap_or(0));
         };
         let mut bytes = [0; N];
         for (piece, start, part) in parts(offset, N) {
@@ -97,6 +99,7 @@ impl<'ctx> Editor<'ctx> {
     }
 
     /// Writes the record, also if only pieces have changed, so that `WATCH` and subscribers notice.
+    #[inline]
     pub(crate) fn save(mut self, event: Event) {
         if let Some(head) = &mut self.record.head {
             head.is_edited = true;

@@ -90,6 +90,11 @@ impl Head {
         bytes
     }
 
+    /// The ID in an encoded head.
+    pub(super) fn id_in(bytes: &[u8]) -> u64 {
+        u64::from_le_bytes(*bytes[2..].first_chunk().expect("a head has an ID"))
+    }
+
     pub(super) fn from_bytes(bytes: &[u8]) -> Self {
         let ([kind, flags], bytes) = bytes.split_first_chunk().expect("a head has a type");
         let (id, bytes) = bytes.split_first_chunk().expect("a head has an ID");

@@ -62,7 +62,7 @@ pub(crate) use order::{Entry, Found, Span, score_at, sort_key, sort_key_after, s
 pub(crate) use pieces::{leading, readable};
 pub(crate) use read::{
     count, count_existing, count_expiring, draw, find, get, get_many, kinds, size_bytes,
-    soonest_expiry, visit_below, visit_prefix,
+    soonest_expiry, value, values, visit_below, visit_prefix,
 };
 pub(crate) use record::{MEDIA_BYTES_MAX, Record, WATCHED};
 pub(crate) use rows::{EVENTS, SCRIPT};

@@ -101,7 +101,6 @@ impl Record {
     }
 
     /// The whole string.
-    #[inline]
     pub(crate) fn into_value(self, view: &View) -> Result<Vec<u8>> {
         match &self.head {
             None => Ok(self.value),

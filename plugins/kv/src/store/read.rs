@@ -8,8 +8,8 @@ use hostd_sdk::state::KeyRange;
 use super::changes::{Totals, totals};
 use super::head::Kind;
 use super::list::list_bytes;
-use super::pieces::PIECE_BYTES;
-use super::record::{Marks, Record, from_row};
+use super::pieces::{PIECE_BYTES, readable};
+use super::record::{Marks, Record, fields_of, from_row};
 use super::rows::{EXPIRY, element_key, expiry_key, key_in, number_from, number_key, record_key};
 
 /// The record of a key, if the key exists.
@@ -21,6 +21,48 @@ pub(crate) fn find(view: &View, key: &[u8]) -> Option<Record> {
 /// A key's string, if the key exists.
 pub(crate) fn get(view: &View, key: &[u8]) -> Result<Option<Record>> {
     find(view, key).map(Record::string).transpose()
+}
+
+/// A key's whole string, if the key exists.
+#[inline]
+pub(crate) fn value(view: &View, key: &[u8]) -> Result<Option<Vec<u8>>> {
+    let Some(mut row) = view.state().get(record_key(key)) else {
+        return Ok(None);
+    };
+    let (marks, length, _) = fields_of(&row);
+    if marks.is_due(view) {
+        return Ok(None);
+    }
+    if marks.collection.is_some() {
+        return from_row(row).1.string()?.into_value(view).map(Some);
+    }
+    row.truncate(length);
+    Ok(Some(row))
+}
+
+/// The whole strings of several keys; `None` for those that have none.
+pub(crate) fn values(view: &View, keys: &[Key]) -> Result<Vec<Option<Vec<u8>>>> {
+    let row_keys: Vec<_> = keys.iter().map(|key| record_key(key)).collect();
+    let mut values = rows_at(view, &row_keys);
+    let mut bytes = 0;
+    for value in &mut values {
+        let Some(mut row) = value.take() else {
+            continue;
+        };
+        let (marks, length, _) = fields_of(&row);
+        if marks.is_due(view) {
+            continue;
+        }
+        if marks.collection.is_none() {
+            row.truncate(length);
+            *value = Some(row);
+        } else if let Ok(string) = from_row(row).1.string() {
+            bytes += string.length();
+            readable(bytes)?;
+            *value = Some(string.into_value(view)?);
+        }
+    }
+    Ok(values)
 }
 
 /// A row as a command sees it, and its marks.

@@ -132,30 +132,43 @@ pub(super) fn to_row(record: Record, number: u64) -> Vec<u8> {
     row
 }
 
-/// A row's record and its marks.
-pub(super) fn from_row(mut row: Vec<u8>) -> (Marks, Record) {
-    let has = row.pop().expect("a record has an end");
-    let expiry = (has & HAS_EXPIRY != 0).then(|| match cut_number(&mut row) {
+/// A row's marks, the length of the value in it, and its label.
+///
+/// Every byte that is moved costs fuel, and a [`Record`] has many. So the most frequent commands use only this.
+#[inline]
+pub(super) fn fields_of(row: &[u8]) -> (Marks, usize, Option<&[u8]>) {
+    let (&has, mut rest) = row.split_last().expect("a record has an end");
+    let expiry = (has & HAS_EXPIRY != 0).then(|| match cut_number(&mut rest) {
         unix_millis if has & IS_DATE != 0 => Expiry::Date { unix_millis },
         nanos => Expiry::Time(Time::from_nanos(nanos)),
     });
-    let number = cut_number(&mut row);
+    let number = cut_number(&mut rest);
     let label = (has & HAS_LABEL != 0).then(|| {
-        let length = row.pop().expect("a label has a length");
-        row.split_off(row.len() - usize::from(length))
+        let (length, before) = rest.split_last().expect("a label has a length");
+        let label;
+        (rest, label) = before.split_at(before.len() - usize::from(*length));
+        label
     });
-    let (media, head) = match label {
-        Some(label) if has & HAS_ELEMENTS != 0 => (None, Some(Head::from_bytes(&label))),
-        media => (media, None),
-    };
     let marks = Marks {
         expiry,
         number,
-        collection: head.as_ref().map(|head| head.id),
+        collection: label.filter(|_| has & HAS_ELEMENTS != 0).map(Head::id_in),
     };
+    (marks, rest.len(), label)
+}
+
+/// A row's record and its marks.
+#[inline]
+pub(super) fn from_row(mut row: Vec<u8>) -> (Marks, Record) {
+    let (marks, length, label) = fields_of(&row);
+    let (media, head) = match label {
+        Some(label) if marks.collection.is_some() => (None, Some(Head::from_bytes(label))),
+        media => (media.map(<[u8]>::to_vec), None),
+    };
+    row.truncate(length);
     let record = Record {
         value: row,
-        expiry,
+        expiry: marks.expiry,
         media,
         head,
     };
@@ -163,11 +176,11 @@ pub(super) fn from_row(mut row: Vec<u8>) -> (Marks, Record) {
 }
 
 /// Removes a number from the end of a row.
-fn cut_number(row: &mut Vec<u8>) -> u64 {
+#[inline]
+fn cut_number(row: &mut &[u8]) -> u64 {
     let (rest, bytes) = row.split_last_chunk().expect("the row has a number");
-    let (length, number) = (rest.len(), u64::from_le_bytes(*bytes));
-    row.truncate(length);
-    number
+    *row = rest;
+    u64::from_le_bytes(*bytes)
 }
 
 #[cfg(test)]

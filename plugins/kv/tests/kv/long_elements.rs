@@ -10,7 +10,7 @@ use proptest::test_runner::RngSeed;
 use super::integer;
 use super::members::texts;
 
-/// The most that a string can have by default.
+/// The most that an element can have by default.
 const VALUE_BYTES: usize = (8 << 20) - 9;
 
 fn list(host: &mut Host, command: &str, arguments: &[&str]) -> Vec<String> {

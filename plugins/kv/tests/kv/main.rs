@@ -5,6 +5,7 @@ use std::time::Duration;
 use hostd_testing::{Host, Reply, host};
 
 mod consuming;
+mod large_strings;
 mod lists;
 mod long_elements;
 mod members;
