@@ -132,6 +132,7 @@ impl<'ctx> Changes<'ctx> {
     }
 
     /// Reads a key in order to change it: its slot, and its record if it exists.
+    #[inline(always)]
     pub(crate) fn open(&self, key: Key) -> (Slot, Option<Record>) {
         let row_key = record_key(&key);
         let (marks, record) = match self.ctx.state().get(&row_key) {
@@ -154,6 +155,7 @@ impl<'ctx> Changes<'ctx> {
     }
 
     /// As [`Changes::open`], for commands that need a string.
+    #[inline(always)]
     pub(crate) fn open_string(&self, key: Key) -> Result<(Slot, Option<Record>)> {
         let (slot, record) = self.open(key);
         Ok((slot, record.map(Record::string).transpose()?))

@@ -34,7 +34,7 @@ struct Piece {
 
 impl<'ctx> Editor<'ctx> {
     /// The string at a key; an empty one if the key does not exist.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn open(ctx: &'ctx Context, key: Key) -> Result<Self> {
         let changes = Changes::new(ctx);
         let (slot, record) = changes.open_string(key)?;
@@ -99,7 +99,7 @@ impl<'ctx> Editor<'ctx> {
     }
 
     /// Writes the record, also if only pieces have changed, so that `WATCH` and subscribers notice.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn save(mut self, event: Event) {
         if let Some(head) = &mut self.record.head {
             head.is_edited = true;

@@ -66,6 +66,7 @@ pub(crate) fn values(view: &View, keys: &[Key]) -> Result<Vec<Option<Vec<u8>>>> 
 }
 
 /// A row as a command sees it, and its marks.
+#[inline(always)]
 pub(super) fn read_row(view: &View, row: Vec<u8>) -> (Marks, Option<Record>) {
     let (marks, record) = from_row(row);
     (marks, (!marks.is_due(view)).then_some(record))

@@ -82,6 +82,7 @@ impl Record {
     }
 
     /// The record, if it is a string.
+    #[inline(always)]
     pub(crate) fn string(self) -> Result<Self> {
         match self.kind() {
             Kind::String => Ok(self),
@@ -135,7 +136,7 @@ pub(super) fn to_row(record: Record, number: u64) -> Vec<u8> {
 /// A row's marks, the length of the value in it, and its label.
 ///
 /// Every byte that is moved costs fuel, and a [`Record`] has many. So the most frequent commands use only this.
-#[inline]
+#[inline(always)]
 pub(super) fn fields_of(row: &[u8]) -> (Marks, usize, Option<&[u8]>) {
     let (&has, mut rest) = row.split_last().expect("a record has an end");
     let expiry = (has & HAS_EXPIRY != 0).then(|| match cut_number(&mut rest) {
@@ -158,7 +159,7 @@ pub(super) fn fields_of(row: &[u8]) -> (Marks, usize, Option<&[u8]>) {
 }
 
 /// A row's record and its marks.
-#[inline]
+#[inline(always)]
 pub(super) fn from_row(mut row: Vec<u8>) -> (Marks, Record) {
     let (marks, length, label) = fields_of(&row);
     let (media, head) = match label {
@@ -176,7 +177,7 @@ pub(super) fn from_row(mut row: Vec<u8>) -> (Marks, Record) {
 }
 
 /// Removes a number from the end of a row.
-#[inline]
+#[inline(always)]
 fn cut_number(row: &mut &[u8]) -> u64 {
     let (rest, bytes) = row.split_last_chunk().expect("the row has a number");
     *row = rest;
