@@ -208,7 +208,7 @@ impl List {
     }
 
     fn assert_same(&mut self) {
-        assert!(self.model == texts(self.call("lrange", &["0", "-1"])));
+        assert!(texts(self.call("lrange", &["0", "-1"])) == self.model);
     }
 
     fn compare_with_model(mut self, element: Element) {
