@@ -281,13 +281,15 @@ fn a_list_of_state_version_4_is_packed_where_changes_search_it() {
 #[test]
 fn a_change_costs_little_more_than_the_search_for_its_place() {
     let mut list = List::new((0..40_000).map(short));
+    // The nodes at both ends are emptied, and others take their place.
+    list.repeat(150, "r('lrem', 'k', 1, r('lindex', 'k', 0)) r('rpop', 'k')");
     for (command, fuel_max) in [
+        ("lrem 1 job:150", 24_000),
+        ("lrem -1 job:39849", 24_000),
         ("lpush new", 16_000),
-        ("rpush new", 16_000),
-        ("lrem 1 job:0", 35_000),
-        ("lrem -1 job:39999", 35_000),
-        ("lindex 20000", 14_000),
-        ("lset 20000 new", 20_000),
+        ("rpop", 16_000),
+        ("lindex 19000", 15_000),
+        ("lset 19000 new", 25_000),
         ("lpos job:20001", 20_000 * 30),
         ("linsert before job:20001 new", 20_000 * 30),
         ("lrem 1 job:20001", 20_000 * 30),

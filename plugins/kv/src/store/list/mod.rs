@@ -37,7 +37,6 @@ pub(crate) enum End {
 
 impl End {
     /// The item at this end.
-    #[inline]
     fn next<T>(self, items: &mut impl DoubleEndedIterator<Item = T>) -> Option<T> {
         match self {
             End::Left => items.next(),
@@ -46,7 +45,6 @@ impl End {
     }
 
     /// Splits off `count` numbers at this end, and returns them.
-    #[inline]
     fn take(self, numbers: &mut Range<u64>, count: u64) -> Range<u64> {
         match self {
             End::Left => {
@@ -230,13 +228,11 @@ impl Tree {
 }
 
 /// The elements at `offsets` of a run, as a run.
-#[inline]
 fn piece(run: Child, offsets: Range<u64>) -> Child {
     Child::run(run.form, run.id + offsets.start..run.id + offsets.end)
 }
 
 /// The offsets of `indexes` in a leaf that has the indexes `own`.
-#[inline]
 fn within(own: &Range<u64>, indexes: &Range<u64>) -> Range<u64> {
     indexes.start.saturating_sub(own.start)..indexes.end.min(own.end) - own.start
 }

@@ -39,7 +39,6 @@ pub(super) struct Packed<'a> {
 }
 
 impl<'a> Packed<'a> {
-    #[inline]
     pub(super) fn of_row(row: &'a [u8], count: u64) -> Self {
         let (lengths, rest) = row.split_at(count as usize);
         let (tags, bytes) = rest.split_at(count as usize);
@@ -51,7 +50,6 @@ impl<'a> Packed<'a> {
     }
 
     /// A single element, if it is small.
-    #[inline]
     pub(super) fn of_element(element: &'a [u8]) -> Option<Self> {
         let byte = |value: usize| core::slice::from_ref(&BYTES[value]);
         is_small(element).then(|| Self {
@@ -65,7 +63,6 @@ impl<'a> Packed<'a> {
         self.lengths.len() as u64
     }
 
-    #[inline]
     pub(super) fn weight(&self) -> usize {
         self.bytes.len() + ELEMENT_WEIGHT * self.lengths.len()
     }
@@ -117,7 +114,6 @@ impl<'a> Packed<'a> {
     }
 
     /// Only the elements at `indexes`.
-    #[inline]
     pub(super) fn slice(mut self, indexes: Range<u64>) -> Self {
         if indexes.start > 0 {
             self.take(End::Left, indexes.start);
@@ -170,7 +166,6 @@ impl<'a> Packed<'a> {
 }
 
 /// The row of a node with these elements.
-#[inline]
 pub(super) fn to_row(pieces: &[Packed<'_>]) -> Vec<u8> {
     let size = |piece: &Packed<'_>| 2 * piece.lengths.len() + piece.bytes.len();
     let mut row = Vec::with_capacity(pieces.iter().map(size).sum());
@@ -223,7 +218,6 @@ fn tag(element: &[u8]) -> u8 {
 }
 
 /// Adds up lengths, eight at a time.
-#[inline]
 fn sum(lengths: &[u8]) -> usize {
     const EVEN_BYTES: u64 = 0x00ff_00ff_00ff_00ff;
     let (words, rest) = lengths.as_chunks();
@@ -237,7 +231,6 @@ fn sum(lengths: &[u8]) -> usize {
 }
 
 /// How many other tags come before the first such tag, from an end.
-#[inline]
 fn distance(tags: &[u8], tag: u8, from: End) -> Option<usize> {
     const ONES: u64 = 0x0101_0101_0101_0101;
     let pattern = ONES * u64::from(tag);

@@ -1,7 +1,7 @@
 //! The order of a list's leaves, as a B-tree that counts elements.
 //!
-//! The root is in the head. It has a few leaves and at most one page, below which all other leaves are. Pushes and pops
-//! keep the leaves at both ends in the root, so they touch pages only when a leaf is full or empty. Pages are split when
+//! The root is in the head. It has a few leaves and at most one page, below which all other leaves are. The leaves at both
+//! ends are in the root, so pushes and pops touch pages only when a leaf is full or empty. Pages are split when
 //! they are full and removed when they are empty, but not merged: the height stays logarithmic without that.
 
 use core::ops::{ControlFlow, Range};
@@ -24,8 +24,9 @@ pub(super) const KEY_BYTES: usize = 18;
 /// The first position that a new list uses.
 const MIDDLE: u64 = 1 << 63;
 
-/// How many children the root and a page can have.
-const ROOT_CHILDREN_MAX: usize = 4;
+/// How many children the root and a page can have. The root has a spare one at each end, so that pushes and pops in turns
+/// do not move the same leaf back and forth.
+const ROOT_CHILDREN_MAX: usize = 5;
 const PAGE_CHILDREN_MAX: usize = 48;
 
 /// What a child is, numbered as the state has it. All but pages are leaves.
@@ -72,13 +73,11 @@ impl Child {
         self.id..self.id + self.count
     }
 
-    #[inline]
     fn encode(self) -> Encoded {
         let rest = self.count << 2 | self.form as u64;
         (u128::from(rest) << 64 | u128::from(self.id)).to_le_bytes()
     }
 
-    #[inline]
     fn decode(child: &Encoded) -> Self {
         let forms = [Form::Page, Form::Node, Form::LargeRun, Form::MixedRun];
         Self {
@@ -89,14 +88,12 @@ impl Child {
     }
 }
 
-#[inline]
 fn count_of(child: &Encoded) -> u64 {
     (u128::from_le_bytes(*child) >> 66) as u64
 }
 
-#[inline]
 fn is_page(child: &Encoded) -> bool {
-    Child::decode(child).form == Form::Page
+    child[8] & 3 == Form::Page as u8
 }
 
 /// Is given the indexes of a leaf's elements, and the leaf.
@@ -115,7 +112,6 @@ pub(super) struct Tree {
 }
 
 impl Tree {
-    #[inline]
     pub(super) fn of(head: &Head) -> Self {
         let number = |index: usize| u64::from_le_bytes(head.rest.as_chunks().0[index]);
         let (root, positions, last_id) = match head.rest.len() {
@@ -139,9 +135,14 @@ impl Tree {
         }
     }
 
-    /// Puts the root into the head, after moving leaves that are too many into pages.
-    #[inline]
+    /// Puts the root into the head, with the leaves at both ends and without too many others.
     pub(super) fn save(mut self, ctx: &Context, head: &mut Head) {
+        if self.root.first().is_some_and(is_page) {
+            self.lift_end_leaf(ctx, End::Left);
+        }
+        if self.root.last().is_some_and(is_page) {
+            self.lift_end_leaf(ctx, End::Right);
+        }
         if self.root.len() > ROOT_CHILDREN_MAX {
             self.shorten_root(ctx);
         }
@@ -212,7 +213,6 @@ impl Tree {
     }
 
     /// The leaf at an end, if it is in the root.
-    #[inline]
     pub(super) fn end_leaf(&self, end: End) -> Option<Child> {
         let child = Child::decode(end.next(&mut self.root.iter())?);
         (child.form != Form::Page).then_some(child)
@@ -237,7 +237,6 @@ impl Tree {
     }
 
     /// Replaces the leaf that [`Tree::end_leaf`] has returned.
-    #[inline]
     pub(super) fn set_end_leaf(&mut self, end: End, leaf: Child) {
         let old = end.next(&mut self.root.iter_mut());
         let old = old.expect("the root has a leaf");
@@ -327,8 +326,8 @@ impl Tree {
 
     /// Moves the leaves of the root below its page, except those at the ends.
     fn shorten_root(&mut self, ctx: &Context) {
-        let last = self.root.pop_if(|last| !is_page(last));
-        let mut inner = self.root.split_off(usize::from(!is_page(&self.root[0])));
+        let last = self.root.pop();
+        let mut inner = self.root.split_off(1);
         let mut page;
         if let Some(at) = inner.iter().position(is_page) {
             let mut after = inner.split_off(at + 1);
@@ -403,7 +402,6 @@ impl Tree {
         KeyRange::within(key(run.id)..key(run.id + run.count))
     }
 
-    #[inline]
     fn key_of(&self, child: Child) -> [u8; KEY_BYTES] {
         let part = match child.form {
             Form::Page => PAGES,
@@ -414,7 +412,6 @@ impl Tree {
     }
 
     /// The key that `Elements::row_key` makes, without an allocation.
-    #[inline]
     fn key(&self, part: u8, number: u64) -> [u8; KEY_BYTES] {
         let mut key = [ELEMENT; KEY_BYTES];
         key[1..9].copy_from_slice(&self.list.to_be_bytes());
