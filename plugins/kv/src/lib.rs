@@ -52,7 +52,7 @@ struct Kv;
 #[plugin(
     errors = "redis",
     // 1 knew no media types, 2 only strings, 3 no ends, piles and order of fields, 4 no pieces of strings and long
-    // members, and no labels of the latter.
+    // members, no labels of the latter, and no nodes of lists.
     state_version = 5,
     reads = [1, 2, 3, 4],
     groups = [
