@@ -2,6 +2,7 @@
 //!
 //! - `tests/clients.rs` installs Redis clients below `target/conformance` and runs the small program that `clients/`
 //!   has for each.
+//! - `tests/differential.rs` sends the same random commands to Redis and to kv, and compares the replies.
 //! - `tests/exchanges.rs` runs the scripts of `scripts/` against a node and compares every byte of its answers.
 //! - `tests/generated.rs` generates a plugin's clients in four languages, and calls it with them.
 //! - `tests/languages.rs` makes plugins in other languages, as the manual says.

@@ -164,6 +164,7 @@ const CONFORMANCE: Step = Step {
     lane: Lane::Nodes,
     targets: &[
         "--test=clients",
+        "--test=differential",
         "--test=libraries",
         "--test=pages",
         "--test=redis_suite",
