@@ -208,7 +208,8 @@ impl List {
     }
 
     fn assert_same(&mut self) {
-        assert!(texts(self.call("lrange", &["0", "-1"])) == self.model);
+        let all = texts(self.call("lrange", &["0", "-1"]));
+        assert!(self.model.iter().eq(&all));
     }
 
     fn compare_with_model(mut self, element: Element) {
