@@ -195,8 +195,8 @@ fn parse_limit(options: Vec<Vec<u8>>) -> Result<usize> {
             .next()
             .filter(|_| option.eq_ignore_ascii_case(b"LIMIT"));
         let value = i64::parse(value.ok_or_else(errors::syntax)?);
-        let value = value.ok().and_then(|value| usize::try_from(value).ok());
-        limit = value.ok_or_else(errors::negative_limit)?;
+        let value = value.ok().filter(|value| *value >= 0);
+        limit = usize::try_from(value.ok_or_else(errors::negative_limit)?).unwrap_or(usize::MAX);
     }
     Ok(if limit == 0 { usize::MAX } else { limit })
 }

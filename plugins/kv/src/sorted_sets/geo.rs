@@ -299,7 +299,7 @@ impl Search {
                 b"DESC" => order = Some(Order::Farthest),
                 b"COUNT" => {
                     let given = i64::parse(next()?).map_err(|_| errors::not_an_integer())?;
-                    let given = usize::try_from(given).ok().filter(|count| *count > 0);
+                    let given = (given > 0).then(|| usize::try_from(given).unwrap_or(usize::MAX));
                     count = Some(given.ok_or_else(errors::search_count_not_positive)?);
                 }
                 b"FROMMEMBER" if center.is_none() => center = Some(Center::Member(next()?)),
