@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::{Invocation, Rest, Step, integer};
 use crate::Service;
+use crate::resp::clients::Client;
 use crate::resp::session::Session;
 use crate::resp::tracking::{Mode, Options, Prefixes, Subject, Tracking};
 use crate::resp::wire::encode::Value;
@@ -120,8 +121,10 @@ fn check(
     mode: Mode,
     mut names: Vec<Vec<u8>>,
 ) -> Result<Vec<Vec<u8>>, Value> {
+    // OPTIN and OPTOUT can be turned on and off, but one cannot replace the other.
     if let Some(before) = earlier.map(|earlier| earlier.options.mode)
         && before != mode
+        && ([before, mode].contains(&Mode::Broadcast) || ![before, mode].contains(&Mode::All))
     {
         let what = if [before, mode].contains(&Mode::Broadcast) {
             "BCAST mode on/off"
@@ -212,7 +215,7 @@ fn flags(tracking: &Tracking) -> Vec<Value> {
     } = &tracking.options;
     let is_gone = redirect
         .as_ref()
-        .is_some_and(|(_, target)| target.strong_count() == 0);
+        .is_some_and(|(_, target)| Client::reachable(target).is_none());
     let all = [
         ("on", true),
         ("bcast", *mode == Mode::Broadcast),

@@ -9,8 +9,8 @@ pub(super) mod statistics;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 use std::task::Context;
 
 use futures_util::task::AtomicWaker;
@@ -60,6 +60,8 @@ pub(crate) struct Facts {
     pub(crate) transaction: Option<(usize, usize)>,
     /// If it tracks keys, the connection that gets its invalidations; 0 for itself.
     pub(crate) redirect: Option<u64>,
+    /// It gets no more messages, although its socket may stay open until the client closes it.
+    pub(crate) ends: bool,
 }
 
 /// A connection is in the list until this is dropped.
@@ -110,10 +112,16 @@ impl Clients {
 impl Drop for Listed<'_> {
     fn drop(&mut self) {
         self.clients.0.lock().remove(&self.client.id);
+        self.client.facts.lock().ends = true;
     }
 }
 
 impl Client {
+    /// The connection, unless it has ended or is about to.
+    pub(crate) fn reachable(client: &Weak<Self>) -> Option<Arc<Self>> {
+        client.upgrade().filter(|client| !client.facts.lock().ends)
+    }
+
     /// Notes that a command begins.
     pub(crate) fn begins(&self, command: &[u8], now: Instant) {
         let (name, begun) = &mut *self.last.lock();

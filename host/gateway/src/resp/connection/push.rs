@@ -10,6 +10,7 @@ use tracing::info;
 use super::in_flight::InFlight;
 use super::{Connection, Ended, SMALL_BYTES};
 use crate::Service;
+use crate::resp::clients::Client;
 use crate::resp::clients::invalidations::Invalid;
 use crate::resp::pubsub::subscriptions;
 use crate::resp::wire::encode::{Value, Version};
@@ -79,7 +80,7 @@ impl<S: Service, T: Io> Connection<'_, S, T> {
     fn push_invalidation(&mut self, invalid: Invalid) {
         let tracking = self.session.tracking.as_ref();
         let redirect = tracking.and_then(|tracking| tracking.options.redirect.as_ref());
-        let message = match redirect.map(|(id, target)| (*id, target.upgrade())) {
+        let message = match redirect.map(|(id, target)| (*id, Client::reachable(target))) {
             None => invalid.message(Version::Three),
             Some((_, Some(target))) => {
                 target.redirected.add(invalid);

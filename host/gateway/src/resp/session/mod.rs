@@ -114,6 +114,7 @@ impl Session {
             is_monitor: self.mailbox.is_some(),
             transaction: transaction.map(|queued| (queued.count(), queued.bytes())),
             redirect: self.tracking.as_ref().map(Tracking::redirect),
+            ends: self.ends,
         };
         *self.client.facts.lock() = facts;
     }
