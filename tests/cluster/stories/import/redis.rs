@@ -1,40 +1,25 @@
 //! A real Redis as the source, and a way to compare its keys with kv's.
 
-use std::net::{SocketAddr, TcpStream};
-use std::process::{Child, Command, Stdio};
+use std::net::SocketAddr;
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{WAIT_TIMEOUT, free_address, wait_for};
-use tempfile::TempDir;
+use cluster_tests::RedisServer;
 
 use crate::support::{Resp, command};
 
 /// A running redis-server. Dropping it kills it.
 pub(super) struct Redis {
-    process: Child,
     pub(super) address: SocketAddr,
-    _directory: TempDir,
+    _server: RedisServer,
 }
 
 impl Redis {
     pub(super) fn start(options: &[&str]) -> Result<Self> {
-        let (directory, address) = (TempDir::new()?, free_address()?);
-        let process = Command::new("redis-server")
-            .args(["--bind", "127.0.0.1", "--port", &address.port().to_string()])
-            .args(["--save", ""])
-            .args(options)
-            .current_dir(directory.path())
-            .stdout(Stdio::null())
-            .spawn()?;
-        let redis = Self {
-            process,
-            address,
-            _directory: directory,
-        };
-        wait_for("Redis listens", WAIT_TIMEOUT, || {
-            TcpStream::connect(address).is_ok()
-        })?;
-        Ok(redis)
+        let server = RedisServer::start(options)?;
+        Ok(Self {
+            address: server.address,
+            _server: server,
+        })
     }
 
     pub(super) fn url(&self) -> String {
@@ -43,13 +28,6 @@ impl Redis {
 
     pub(super) fn connect(&self) -> Result<Resp> {
         Resp::connect(&self.address.to_string())
-    }
-}
-
-impl Drop for Redis {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }
 
