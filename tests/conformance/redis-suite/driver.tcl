@@ -7,7 +7,7 @@
 # and error, with tabs between them. The last line is `end`.
 #
 #   passed, failed
-#   excepted     it failed, and is in exceptions.txt
+#   excepted     it is in exceptions.txt, and failed or must not run
 #   unexpected   it passed, although it is in exceptions.txt
 #   slow         it did not run, because it is in slow.txt
 #   tagged       it did not run, because Redis's own tags say that it needs a redis-server process
@@ -31,17 +31,18 @@ expr {srand(7015)}
 
 # The lists of tests
 
-# The names that a list has for this file.
-proc read_list {file} {
+# The names that a list has for this file, in lines that begin with `mark`.
+proc read_list {file {mark {}}} {
     set channel [open [file join [file dirname [info script]] $file]]
     set names {}
     foreach line [split [read $channel] "\n"] {
-        if {[regexp {^(\S+): (.+)$} $line -> of name] && $of eq $::unit} { lappend names $name }
+        if {[regexp {^(\S+): (.+)$} $line -> of name] && $of eq "$mark$::unit"} { lappend names $name }
     }
     close $channel
     return $names
 }
 set ::exceptions [read_list exceptions.txt]
+set ::disturbing [read_list exceptions.txt !]
 set ::slow [read_list slow.txt]
 set ::used {}
 
@@ -122,6 +123,29 @@ proc ::redis::redis_read_reply {id channel} {
     ::redis::read_reply_at_once $id $channel
 }
 
+# Many tests send a blocking command, and at once a write on another connection. Redis's one thread takes them in this
+# order. A node serves its connections side by side, so the first one must be blocked or answered before the test goes on.
+rename ::redis::__dispatch__raw__ ::redis::dispatch_at_once
+proc ::redis::__dispatch__raw__ {id method argv} {
+    set result [uplevel 1 [list ::redis::dispatch_at_once $id $method $argv]]
+    if {[regexp -nocase {^(b[lrz]m?(pop|move)|xread)} $method] && $::redis::deferred($id)} { wait_until_taken $id }
+    return $result
+}
+
+proc wait_until_taken {id} {
+    set channel $::redis::fd($id)
+    set line "addr=$::host:[lindex [fconfigure $channel -sockname] 2] .* flags=\\S*b"
+    set observer [redis {*}$::redis::addr($id)]
+    # Tcl notices the answer while it waits for the observer's reply.
+    set ::is_answered 0
+    fileevent $channel readable {set ::is_answered 1}
+    wait_for_condition 1 1 {[regexp -line $line [$observer client list]] || $::is_answered} else {
+        fail "a command is neither blocked nor answered"
+    }
+    fileevent $channel readable {}
+    $observer close
+}
+
 # A busy machine may take much longer than Redis's tests wait for a condition.
 rename wait_for_condition wait_briefly
 proc wait_for_condition {tries delay_ms args} {
@@ -185,6 +209,7 @@ proc run_solo {name block} {
 
 proc test {name body {expected undefined} {tags {}}} {
     if {[is_tagged [concat $::tags $tags]]} { return [report tagged $name] }
+    if {[is_listed $::disturbing $name]} { return [report excepted $name] }
     set is_excepted [is_listed $::exceptions $name]
     if {[is_listed $::slow $name] && $::extent eq "quick"} { return [report slow $name] }
     set ::patience_ms [expr {$is_excepted ? 2000 : 60000}]
@@ -205,7 +230,7 @@ proc test {name body {expected undefined} {tags {}}} {
 }
 
 source tests/$unit.tcl
-foreach name [concat $::exceptions $::slow] {
+foreach name [concat $::exceptions $::disturbing $::slow] {
     if {$name ni $::used} { report failed $name 0 "a list has this name, but the file has no such test" }
 }
 puts end

@@ -22,7 +22,9 @@ use support::empty_directory;
 const FILES: &[&str] = &[
     "unit/type/zset",
     "unit/type/list",
+    "unit/type/stream",
     "unit/scripting",
+    "unit/type/stream-cgroups",
     "unit/type/set",
     "unit/type/hash",
     "unit/type/string",
@@ -34,17 +36,18 @@ const FILES: &[&str] = &[
     "unit/multi",
     "unit/keyspace",
     "unit/protocol",
+    "unit/geo",
+    "unit/functions",
+    "unit/tracking",
+    "unit/hyperloglog",
+    "unit/bitfield",
     "unit/pubsub",
     "unit/type/incr",
     "unit/auth",
 ];
 
 /// How many files run at the same time. They wait for their nodes much of the time.
-const AT_ONCE: usize = 3;
-
-/// How often a file runs until its failures count. Some tests expect replies within milliseconds, or an even spread of
-/// random ones.
-const ATTEMPTS: usize = 3;
+const AT_ONCE: usize = 4;
 
 /// What the driver says about a test.
 struct Outcome {
@@ -69,8 +72,8 @@ fn node(flags: &[&str]) -> Result<(Cluster, String)> {
     Ok((cluster, port))
 }
 
-/// Runs a file once, on new nodes.
-fn attempt(directory: &Path, file: &str, extent: &str) -> Result<Vec<Outcome>> {
+/// Runs a file on new nodes.
+fn outcomes(directory: &Path, file: &str, extent: &str) -> Result<Vec<Outcome>> {
     let (cluster, port) = node(&[])?;
     let guarded = (file == "unit/auth").then(|| node(&["--auth", "foobar"]));
     let guarded = guarded.transpose()?;
@@ -98,27 +101,6 @@ fn attempt(directory: &Path, file: &str, extent: &str) -> Result<Vec<Outcome>> {
         _ => None,
     };
     Ok(text.lines().filter_map(outcome).collect())
-}
-
-/// Runs a file. A test has failed if it did so in each attempt.
-fn outcomes(directory: &Path, file: &str, extent: &str) -> Result<Vec<Outcome>> {
-    let has_failed = |outcome: &Outcome| outcome.kind == "failed";
-    let mut outcomes = attempt(directory, file, extent)?;
-    for _ in 1..ATTEMPTS {
-        if !outcomes.iter().any(has_failed) {
-            break;
-        }
-        let again = attempt(directory, file, extent)?;
-        for outcome in outcomes.iter_mut().filter(|outcome| has_failed(outcome)) {
-            let same = || again.iter().filter(|other| other.name == outcome.name);
-            if same().next().is_some() && !same().any(has_failed) {
-                let Outcome { name, error, .. } = &outcome;
-                println!("{file}: {name}: passed in a later attempt, after: {error}");
-                outcome.kind = "passed".into();
-            }
-        }
-    }
-    Ok(outcomes)
 }
 
 #[test]
