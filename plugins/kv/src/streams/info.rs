@@ -244,6 +244,9 @@ pub(super) fn summarize_pending(
     ))
 }
 
+/// How many pending entries `XPENDING` reads together after its first step, so that they fit into memory.
+const PENDING_STEP_MAX: u32 = 4_096;
+
 /// Which pending entries `XPENDING` should show.
 pub(super) struct PendingRange {
     min_idle_millis: i64,
@@ -274,8 +277,6 @@ impl PendingRange {
     }
 
     pub(super) fn read(self, view: &View, names: Names<'_>, rows: &PendingRows) -> PendingReply {
-        // With a condition, it is not known how many have to be looked at.
-        let limit = (self.min_idle_millis <= 0).then(|| limit(self.count as i64));
         let now = view.now();
         let shown = |(id, pending): (Id, Pending)| {
             let idle = pending.idle_millis(now);
@@ -288,13 +289,22 @@ impl PendingRange {
                 )
             })
         };
-        PendingReply::Entries(if let Some(consumer) = &self.consumer {
-            let pending = rows.read_of(view, &names.stored(view, consumer), self.ids, limit);
-            pending.filter_map(shown).take(self.count).collect()
-        } else {
-            let pending = rows.read(view, self.ids, limit);
-            pending.filter_map(shown).take(self.count).collect()
-        })
+        let consumer = self.consumer.as_ref().map(|name| names.stored(view, name));
+        let (mut next, mut entries) = (Some(*self.ids.start()), Vec::new());
+        // With IDLE, it is not known how many have to be looked at. So each step reads twice as many as the last.
+        let mut step = limit(self.count as i64);
+        while let Some(start) = next.filter(|_| entries.len() < self.count) {
+            let ids = start..=*self.ids.end();
+            let pending: Vec<_> = match &consumer {
+                Some(consumer) => rows.read_of(view, consumer, ids, Some(step)).collect(),
+                None => rows.read(view, ids, Some(step)).collect(),
+            };
+            next = pending.get(step as usize - 1).and_then(|(id, _)| id.next());
+            let missing = self.count - entries.len();
+            entries.extend(pending.into_iter().filter_map(shown).take(missing));
+            step = step.saturating_mul(2).min(PENDING_STEP_MAX);
+        }
+        PendingReply::Entries(entries)
     }
 }
 

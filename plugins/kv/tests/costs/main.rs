@@ -118,8 +118,8 @@ fn new_host() -> Host {
 
 /// Runs a row at one size. Returns its fuel, or what is wrong with its reply.
 fn run(host: &mut Host, row: &Row, size: u64) -> Result<u64, String> {
-    let calls = if row.growth == "+" { size } else { 1 };
-    (1..=calls).map(|index| call(host, row, size, index)).sum()
+    let times = template::words(&row.times, size, 0)[0].parse().unwrap();
+    (1..=times).map(|index| call(host, row, size, index)).sum()
 }
 
 fn call(host: &mut Host, row: &Row, size: u64, index: u64) -> Result<u64, String> {

@@ -12,7 +12,7 @@
 //!
 //! | column of a row | |
 //! |---|---|
-//! | growth | the complexity that Redis documents, in what grows here; `-` if the row only prepares or checks something, and `+` if it does so for each `$i` |
+//! | growth | the complexity that Redis documents, in what grows here; `-` if the row only prepares or checks something. After `, 20 times` it runs so often, with `$i` counting, and its fuel is the sum: the cost of a random draw varies |
 //! | command | a [template](crate::template), or [`WAIT`] |
 //! | reply | a template of a pattern, as `KEYS` has them. A long string is `N bytes`; arrays and maps are `N values` |
 //! | note | only where kv grows faster by design, so that the first column has its own growth: that of Redis, and the reason |
@@ -30,6 +30,8 @@ pub(crate) struct Row {
     pub(crate) growth: String,
     /// How many times its fuel it may use at ten times the size; `None` if it is not measured.
     pub(crate) ratio_max: Option<f64>,
+    /// A template of how often it runs.
+    pub(crate) times: String,
     pub(crate) command: String,
     pub(crate) reply: String,
     pub(crate) note: String,
@@ -39,7 +41,7 @@ pub(crate) struct Row {
 /// memory.
 fn ratio_max(growth: &str) -> Option<f64> {
     match growth {
-        "-" | "+" => None,
+        "-" => None,
         "1" => Some(1.5),
         "log n" => Some(2.0),
         "n" => Some(15.0),
@@ -61,9 +63,11 @@ pub(crate) fn parse(text: &str) -> Vec<Section> {
                 rows: Vec::new(),
             }),
             [growth, command, reply, ref note @ ..] => {
+                let (growth, times) = growth.split_once(", ").unwrap_or((growth, "1 times"));
                 sections.last_mut().expect(line).rows.push(Row {
                     growth: growth.into(),
                     ratio_max: ratio_max(growth),
+                    times: times.strip_suffix(" times").expect(line).into(),
                     command: command.into(),
                     reply: reply.into(),
                     note: note.iter().flat_map(|note| [" | ", note]).collect(),
