@@ -212,6 +212,7 @@ pub mod __private {
     pub use crate::describe::{
         ArgumentInfo, CommandInfo, PluginInfo, is_plugin_name, names_are_unique,
     };
+    pub use crate::memory::memcmp;
     pub use crate::plugin::{
         Commands, Migrated, MigratedKey, Plugin, Tokens, exported, finish, wake_id,
     };

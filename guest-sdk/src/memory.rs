@@ -1,4 +1,4 @@
-//! An allocator for plugins: what a command allocates is usually free again when it ends.
+//! Cheaper allocation and comparison of memory, for plugins that do much of them.
 
 #![expect(
     unsafe_code,
@@ -6,22 +6,29 @@
 )]
 
 use core::alloc::{GlobalAlloc, Layout};
-use core::cell::{Cell, UnsafeCell};
+use core::cell::Cell;
+use core::ptr::null_mut;
 use std::alloc::System;
 
-/// Size of the region: more than most commands allocate, and a fraction of a plugin's memory.
-const REGION_BYTES: usize = 16 << 10;
+/// Sizes of blocks are multiples of this. It is also the alignment that the system's allocator has anyway.
+const STEP_BYTES: usize = 8;
 
-/// The strictest alignment in the region: its own.
-const ALIGN_MAX: usize = 16;
+/// How many sizes have a free list.
+const SIZES: usize = 128;
+
+/// How many blocks a free list keeps.
+const KEPT_MAX: usize = 64;
+
+/// Before so much is allocated, the free lists are emptied: their blocks may lie in the way.
+const LARGE_BYTES: usize = 256 << 10;
 
 /// Whether only one thread can use an allocator. WebAssembly has no others, and a test has its own allocator.
 const ONE_THREAD: bool = cfg!(any(test, target_arch = "wasm32"));
 
 /// An allocator that costs a command less fuel than the system's.
 ///
-/// It hands out a small region of memory piece by piece, and starts again at its beginning once every piece was given
-/// back, as at the end of a command. What does not fit comes from the system's allocator.
+/// It keeps some freed blocks of each size up to 1 KiB in free lists, and hands them out again. All else is left to the
+/// system's allocator.
 ///
 /// A plugin chooses it like any other allocator:
 ///
@@ -31,86 +38,90 @@ const ONE_THREAD: bool = cfg!(any(test, target_arch = "wasm32"));
 /// static MEMORY: hostd_sdk::CommandMemory = hostd_sdk::CommandMemory::new();
 /// # fn main() {}
 /// ```
-///
-/// It does not help a plugin that keeps allocated data in variables: the region is never empty again, and soon full.
 #[derive(Debug)]
-#[repr(C, align(16))]
 pub struct CommandMemory {
-    /// First, so that it is aligned as the whole.
-    region: UnsafeCell<[u8; REGION_BYTES]>,
-    taken: Cell<Taken>,
+    lists: [FreeList; SIZES],
 }
 
-/// What of the region is taken. All pieces lie before `end`.
-#[derive(Clone, Copy, Debug)]
-struct Taken {
-    pieces: usize,
-    end: usize,
+/// Free blocks of one size. Each begins with the address of the next.
+#[derive(Debug)]
+struct FreeList {
+    first: Cell<*mut u8>,
+    length: Cell<usize>,
 }
 
-impl Taken {
-    /// Takes a piece, if there is room for it. Returns where it begins.
-    fn take(&mut self, layout: Layout) -> Option<usize> {
-        if layout.align() > ALIGN_MAX {
-            return None;
+impl FreeList {
+    /// Takes a block; null if there is none.
+    #[inline]
+    fn pop(&self) -> *mut u8 {
+        let block = self.first.get();
+        if !block.is_null() {
+            // SAFETY: `push` has written an address there.
+            self.first
+                .set(unsafe { block.cast::<*mut u8>().read_unaligned() });
+            self.length.set(self.length.get() - 1);
         }
-        // No further than the region's end, which is a multiple of every alignment.
-        let start = (self.end + layout.align() - 1) & !(layout.align() - 1);
-        if layout.size() > REGION_BYTES - start {
-            return None;
-        }
-        self.pieces += 1;
-        self.end = start + layout.size();
-        Some(start)
+        block
     }
 
-    /// Gives back a piece.
-    fn give_back(&mut self, start: usize, bytes: usize) {
-        self.pieces -= 1;
-        if self.pieces == 0 {
-            self.end = 0;
-        } else if start + bytes == self.end {
-            self.end = start;
-        }
+    /// # Safety
+    /// The block has this list's size, and nobody uses it any more.
+    #[inline]
+    unsafe fn push(&self, block: *mut u8) {
+        // SAFETY: the smallest block has room for an address.
+        unsafe { block.cast::<*mut u8>().write_unaligned(self.first.get()) };
+        self.first.set(block);
+        self.length.set(self.length.get() + 1);
     }
+}
 
-    /// Changes the size of a piece, if it can stay where it is.
-    fn resize(&mut self, start: usize, bytes: usize, new_bytes: usize) -> bool {
-        if start + bytes != self.end {
-            return new_bytes <= bytes;
-        }
-        let fits = new_bytes <= REGION_BYTES - start;
-        if fits {
-            self.end = start + new_bytes;
-        }
-        fits
-    }
+/// The index of the free list for a layout, if it has one.
+#[inline]
+fn index(layout: Layout) -> Option<usize> {
+    let index = layout.size().wrapping_sub(1) / STEP_BYTES;
+    (ONE_THREAD && index < SIZES && layout.align() <= STEP_BYTES).then_some(index)
+}
+
+/// What the system's allocator knows of the blocks of a free list.
+#[inline]
+fn block_layout(index: usize) -> Layout {
+    // SAFETY: the alignment is a power of two, and the size is small.
+    unsafe { Layout::from_size_align_unchecked((index + 1) * STEP_BYTES, STEP_BYTES) }
 }
 
 impl CommandMemory {
-    /// An allocator whose region is empty.
+    /// An allocator whose free lists are empty.
     pub const fn new() -> Self {
         Self {
-            region: UnsafeCell::new([0; REGION_BYTES]),
-            taken: Cell::new(Taken { pieces: 0, end: 0 }),
+            lists: [const {
+                FreeList {
+                    first: Cell::new(null_mut()),
+                    length: Cell::new(0),
+                }
+            }; SIZES],
         }
     }
 
-    /// Takes a piece of the region, if there is room for it.
-    fn take(&self, layout: Layout) -> Option<*mut u8> {
-        if !ONE_THREAD {
-            return None;
+    /// Prepares for an allocation of so many bytes by the system's allocator.
+    fn make_room(&self, bytes: usize) {
+        if bytes < LARGE_BYTES {
+            return;
         }
-        let mut taken = self.taken.get();
-        let start = taken.take(layout)?;
-        self.taken.set(taken);
-        Some(self.region.get().cast::<u8>().wrapping_add(start))
+        for (index, list) in self.lists.iter().enumerate() {
+            while list.length.get() > 0 {
+                // SAFETY: the block was allocated with this layout.
+                unsafe { System.dealloc(list.pop(), block_layout(index)) };
+            }
+        }
     }
 
-    /// Where a piece of the region begins; `None` for memory of the system's allocator.
-    fn start(&self, piece: *mut u8) -> Option<usize> {
-        let start = piece.addr().wrapping_sub(self.region.get().addr());
-        (start < REGION_BYTES).then_some(start)
+    /// # Safety
+    /// As for [`GlobalAlloc::alloc`].
+    #[inline(never)]
+    unsafe fn alloc_new(&self, layout: Layout) -> *mut u8 {
+        self.make_room(layout.size());
+        // SAFETY: the caller's promise.
+        unsafe { System.alloc(index(layout).map_or(layout, block_layout)) }
     }
 }
 
@@ -120,62 +131,114 @@ impl Default for CommandMemory {
     }
 }
 
-// SAFETY: with several threads the region is not used, and nothing else is shared.
+// SAFETY: with several threads the free lists stay empty and are never written, and nothing else is shared.
 unsafe impl Sync for CommandMemory {}
 
-// SAFETY: a piece is aligned and lies in the region, and no two pieces overlap, because each begins behind all others.
-// A piece that is given back was taken from the region if its address is there. All else is the system allocator's.
+// SAFETY: the blocks belong to the allocator.
+unsafe impl Send for CommandMemory {}
+
+// SAFETY: every block is one of the system's allocator, which knows it by `block_layout` if its layout has a free list,
+// and otherwise by its own. A block is in a free list only between `dealloc` and the next `alloc` that returns it.
 unsafe impl GlobalAlloc for CommandMemory {
+    #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        match self.take(layout) {
-            Some(piece) => piece,
+        match index(layout).map(|index| self.lists[index].pop()) {
+            Some(block) if !block.is_null() => block,
             // SAFETY: the caller's promise.
-            None => unsafe { System.alloc(layout) },
+            _ => unsafe { self.alloc_new(layout) },
         }
     }
 
-    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        match self.take(layout) {
-            Some(piece) => {
-                // SAFETY: the piece has this size, and nobody else has it.
-                unsafe { piece.write_bytes(0, layout.size()) };
-                piece
+    #[inline]
+    unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
+        // SAFETY: the caller's promise.
+        unsafe {
+            match index(layout) {
+                Some(index) if self.lists[index].length.get() < KEPT_MAX => {
+                    self.lists[index].push(block);
+                }
+                index => System.dealloc(block, index.map_or(layout, block_layout)),
             }
-            // SAFETY: the caller's promise.
-            None => unsafe { System.alloc_zeroed(layout) },
         }
     }
 
-    unsafe fn dealloc(&self, piece: *mut u8, layout: Layout) {
-        let Some(start) = self.start(piece) else {
-            // SAFETY: the caller's promise, and the piece is not of the region.
-            return unsafe { System.dealloc(piece, layout) };
-        };
-        let mut taken = self.taken.get();
-        taken.give_back(start, layout.size());
-        self.taken.set(taken);
-    }
-
-    unsafe fn realloc(&self, piece: *mut u8, layout: Layout, new_bytes: usize) -> *mut u8 {
-        let Some(start) = self.start(piece) else {
-            // SAFETY: the caller's promise, and the piece is not of the region.
-            return unsafe { System.realloc(piece, layout, new_bytes) };
-        };
-        let mut taken = self.taken.get();
-        if taken.resize(start, layout.size(), new_bytes) {
-            self.taken.set(taken);
-            return piece;
-        }
-        // SAFETY: the caller promises that the new size is valid with this alignment. The old piece stays taken until
+    unsafe fn realloc(&self, block: *mut u8, layout: Layout, new_bytes: usize) -> *mut u8 {
+        // SAFETY: the caller promises that the new size is valid with this alignment. The old block stays allocated until
         // its content is copied, so the two do not overlap.
         unsafe {
             let new_layout = Layout::from_size_align_unchecked(new_bytes, layout.align());
+            match (index(layout), index(new_layout)) {
+                (None, None) => {
+                    self.make_room(new_bytes);
+                    return System.realloc(block, layout, new_bytes);
+                }
+                (old, new) if old == new => return block,
+                _ => {}
+            }
             let new = self.alloc(new_layout);
             if !new.is_null() {
-                new.copy_from_nonoverlapping(piece, layout.size().min(new_bytes));
-                self.dealloc(piece, layout);
+                new.copy_from_nonoverlapping(block, layout.size().min(new_bytes));
+                self.dealloc(block, layout);
             }
             new
+        }
+    }
+}
+
+/// Makes all comparisons of bytes and texts in a plugin take eight bytes at a time.
+///
+/// Rust's `memcmp` for WebAssembly takes one, for about 25 units of fuel. That matters if long keys with a common prefix
+/// are sorted or searched. Use the macro once, and not if C code in the plugin defines `memcmp`.
+///
+/// ```
+/// hostd_sdk::fast_memcmp!();
+/// # fn main() {}
+/// ```
+#[macro_export]
+macro_rules! fast_memcmp {
+    () => {
+        #[cfg(target_arch = "wasm32")]
+        const _: () = {
+            #[unsafe(no_mangle)]
+            unsafe extern "C" fn memcmp(one: *const u8, other: *const u8, length: usize) -> i32 {
+                // SAFETY: the caller's promise.
+                unsafe { $crate::__private::memcmp(one, other, length) }
+            }
+        };
+    };
+}
+
+/// C's `memcmp`. It must not compare slices, which would call itself.
+///
+/// # Safety
+/// Both addresses have so many readable bytes.
+#[inline]
+pub unsafe fn memcmp(one: *const u8, other: *const u8, length: usize) -> i32 {
+    // SAFETY: nothing is read at or behind `length`.
+    unsafe {
+        let word = |bytes: *const u8, at: usize| bytes.add(at).cast::<u64>().read_unaligned();
+        let differing = |at| u64::from_le(word(one, at) ^ word(other, at));
+        let order = |at: usize| i32::from(*one.add(at)) - i32::from(*other.add(at));
+        if length < 8 {
+            let mut orders = (0..length).map(order);
+            return orders.find(|order| *order != 0).unwrap_or(0);
+        }
+        let (mut at, last) = (0, length - 8);
+        // Written out, because a loop costs as much fuel as its body.
+        while last - at >= 32
+            && differing(at) | differing(at + 8) | differing(at + 16) | differing(at + 24) == 0
+        {
+            at += 32;
+        }
+        loop {
+            let bits = differing(at);
+            if bits != 0 {
+                return order(at + bits.trailing_zeros() as usize / 8);
+            }
+            if at == last {
+                return 0;
+            }
+            at = (at + 8).min(last);
         }
     }
 }
@@ -187,21 +250,21 @@ mod tests {
 
     use super::*;
 
-    /// A piece whose bytes are all `mark`.
-    struct Piece {
+    /// A block whose bytes are all `mark`.
+    struct Block {
         at: *mut u8,
         layout: Layout,
         mark: u8,
     }
 
-    impl Piece {
+    impl Block {
         fn fill(&self) {
-            // SAFETY: the piece has this size.
+            // SAFETY: the block has this size.
             unsafe { self.at.write_bytes(self.mark, self.layout.size()) };
         }
 
         fn assert_holds(&self, bytes: usize) {
-            // SAFETY: the piece has this size, and was filled.
+            // SAFETY: the block has this size, and was filled.
             let content = unsafe { core::slice::from_raw_parts(self.at, bytes) };
             assert!(content.iter().all(|byte| *byte == self.mark));
             assert!(self.at.addr().is_multiple_of(self.layout.align()));
@@ -213,66 +276,83 @@ mod tests {
     }
 
     #[test]
-    fn pieces_are_aligned_and_keep_their_content() {
+    fn blocks_are_aligned_and_keep_their_content() {
         let memory = CommandMemory::new();
-        let mut pieces: Vec<Piece> = Vec::new();
+        let mut blocks: Vec<Block> = Vec::new();
         let mut random = SplitMix64::seed_from_u64(7);
         let mut below = |limit: usize| random.next_u32() as usize % limit;
         for step in 0..20_000_u32 {
             match below(5) {
-                0 | 1 if pieces.len() < 30 => {
+                0 | 1 if blocks.len() < 30 => {
                     let layout = layout(1 + below(1_500), 1 << below(6));
                     // SAFETY: the size is not 0.
                     let at = unsafe { memory.alloc(layout) };
                     let mark = step as u8;
-                    let piece = Piece { at, layout, mark };
-                    piece.fill();
-                    pieces.push(piece);
+                    let block = Block { at, layout, mark };
+                    block.fill();
+                    blocks.push(block);
                 }
-                2 if !pieces.is_empty() => {
-                    let number = below(pieces.len());
-                    let piece = &mut pieces[number];
-                    let (old, new) = (piece.layout, 1 + below(3_000));
-                    // SAFETY: the piece was taken with this layout.
-                    piece.at = unsafe { memory.realloc(piece.at, old, new) };
-                    piece.layout = layout(new, old.align());
-                    piece.assert_holds(old.size().min(new));
-                    piece.fill();
+                2 if !blocks.is_empty() => {
+                    let number = below(blocks.len());
+                    let block = &mut blocks[number];
+                    let (old, new) = (block.layout, 1 + below(3_000));
+                    // SAFETY: the block was taken with this layout.
+                    block.at = unsafe { memory.realloc(block.at, old, new) };
+                    block.layout = layout(new, old.align());
+                    block.assert_holds(old.size().min(new));
+                    block.fill();
                 }
-                _ if !pieces.is_empty() => {
-                    let piece = pieces.swap_remove(below(pieces.len()));
-                    piece.assert_holds(piece.layout.size());
-                    // SAFETY: the piece was taken with this layout.
-                    unsafe { memory.dealloc(piece.at, piece.layout) };
+                _ if !blocks.is_empty() => {
+                    let block = blocks.swap_remove(below(blocks.len()));
+                    block.assert_holds(block.layout.size());
+                    // SAFETY: the block was taken with this layout.
+                    unsafe { memory.dealloc(block.at, block.layout) };
                 }
-                _ => assert_eq!(memory.taken.get().end, 0),
+                _ => {}
             }
         }
-        for piece in pieces {
-            piece.assert_holds(piece.layout.size());
-            // SAFETY: the piece was taken with this layout.
-            unsafe { memory.dealloc(piece.at, piece.layout) };
+        for block in blocks {
+            block.assert_holds(block.layout.size());
+            // SAFETY: the block was taken with this layout.
+            unsafe { memory.dealloc(block.at, block.layout) };
         }
-        assert_eq!(memory.taken.get().end, 0);
+        memory.make_room(LARGE_BYTES);
     }
 
     #[test]
-    fn the_last_piece_grows_in_place_and_what_is_too_large_moves_out() {
+    fn some_freed_blocks_are_kept_until_much_memory_is_needed() {
         let memory = CommandMemory::new();
-        let first = layout(100, 1);
-        // SAFETY: each piece is used with the layout that it has.
+        let (small, large) = (layout(100, 1), layout(LARGE_BYTES, 1));
+        let kept = || memory.lists[index(small).unwrap()].length.get();
+        // SAFETY: each block is used with the layout that it has.
         unsafe {
-            let one = memory.alloc(first);
-            assert_eq!(memory.realloc(one, first, 200), one);
-            let other = memory.alloc_zeroed(first);
-            assert_eq!(other, one.add(200));
-            let moved = memory.realloc(other, first, REGION_BYTES);
-            assert_eq!(memory.start(moved), None);
-            assert_eq!(memory.taken.get().end, 200);
-            memory.dealloc(moved, layout(REGION_BYTES, 1));
-            memory.dealloc(one, layout(200, 1));
-            assert_eq!(memory.alloc(first), one);
-            memory.dealloc(one, first);
+            let blocks: Vec<_> = (0..2 * KEPT_MAX).map(|_| memory.alloc(small)).collect();
+            for block in &blocks {
+                memory.dealloc(*block, small);
+            }
+            assert_eq!(kept(), KEPT_MAX);
+            let again = memory.alloc(layout(97, 1));
+            assert_eq!(again, blocks[KEPT_MAX - 1]);
+            assert_eq!(memory.realloc(again, layout(97, 1), 100), again);
+            memory.dealloc(again, small);
+            memory.dealloc(memory.alloc(large), large);
+        }
+        assert_eq!(kept(), 0);
+    }
+
+    #[test]
+    fn memcmp_finds_the_first_difference_at_every_position() {
+        // SAFETY: both slices have this length.
+        let order = |a: &[u8], b: &[u8]| unsafe { memcmp(a.as_ptr(), b.as_ptr(), a.len()) };
+        for length in 0..100 {
+            let one = vec![7; length];
+            assert_eq!(order(&one, &one.clone()), 0);
+            for at in 0..length {
+                let mut other = one.clone();
+                other[at] = 200;
+                other[at + 1..].fill(0);
+                assert!(order(&one, &other) < 0 && order(&other, &one) > 0);
+            }
         }
     }
 }

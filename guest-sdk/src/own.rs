@@ -50,17 +50,33 @@ pub struct OwnCommand<P> {
 }
 
 impl<P: Plugin> OwnCommand<P> {
-    /// The command with this name, which is in lowercase.
+    /// The command with this name, in any case.
     pub fn find(name: &str) -> Option<Self> {
-        let mut groups = P::INFO.commands.iter().zip(P::REDIS);
-        groups.find_map(|(commands, redis)| {
-            let index = commands.iter().position(|command| command.name == name)?;
-            Some(Self {
-                info: &commands[index],
-                redis: &redis[index],
-                plugin: core::marker::PhantomData,
-            })
-        })
+        Self::find_bytes(name.as_bytes())
+    }
+
+    /// As [`find`](Self::find), for a name that may not be text.
+    pub fn find_bytes(name: &[u8]) -> Option<Self> {
+        let table: &Table = const { &table(P::INFO.commands) };
+        let mut slot = hash(name);
+        loop {
+            let (group, index) = table[slot]?;
+            let (group, index) = (usize::from(group), usize::from(index));
+            let info = &P::INFO.commands[group][index];
+            if info.name.as_bytes().eq_ignore_ascii_case(name) {
+                return Some(Self {
+                    info,
+                    redis: &P::REDIS[group][index],
+                    plugin: core::marker::PhantomData,
+                });
+            }
+            slot = (slot + 1) % SLOTS;
+        }
+    }
+
+    /// Its name, in lowercase.
+    pub fn name(&self) -> &'static str {
+        self.info.name
     }
 
     /// Whether it may write.
@@ -103,6 +119,42 @@ impl<P: Plugin> OwnCommand<P> {
         let outcome = P::query(view, self.info.name, &mut arguments);
         outcome.expect("the command only reads").map(reply)
     }
+}
+
+/// More than the commands that hostd allows a plugin.
+const SLOTS: usize = 2048;
+
+/// A hash table with the group and the index of each command.
+type Table = [Option<(u16, u16)>; SLOTS];
+
+const fn table(groups: &[&[CommandInfo]]) -> Table {
+    let mut table: Table = [None; SLOTS];
+    let (mut group, mut index, mut count) = (0, 0, 0);
+    while group < groups.len() {
+        if index == groups[group].len() {
+            (group, index) = (group + 1, 0);
+            continue;
+        }
+        count += 1;
+        assert!(count < SLOTS, "the plugin has too many commands");
+        let mut slot = hash(groups[group][index].name.as_bytes());
+        while table[slot].is_some() {
+            slot = (slot + 1) % SLOTS;
+        }
+        table[slot] = Some((group as u16, index as u16));
+        index += 1;
+    }
+    table
+}
+
+/// The first slot for a name. It is the same for all cases of its letters.
+const fn hash(mut name: &[u8]) -> usize {
+    let mut hash = 0_usize;
+    while let [first, rest @ ..] = name {
+        hash = hash.wrapping_mul(31).wrapping_add((*first | 0x20) as usize);
+        name = rest;
+    }
+    hash % SLOTS
 }
 
 fn reply(tokens: Tokens) -> Reply {

@@ -40,7 +40,9 @@ mod ttl;
 
 use hostd_sdk::prelude::*;
 
-/// Commands allocate a dozen times each, and keep nothing.
+hostd_sdk::fast_memcmp!();
+
+/// Commands allocate a dozen times each.
 #[cfg(target_arch = "wasm32")]
 #[global_allocator]
 static MEMORY: hostd_sdk::CommandMemory = hostd_sdk::CommandMemory::new();

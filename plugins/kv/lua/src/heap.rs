@@ -1,15 +1,16 @@
-//! What values refer to. Everything is freed together with the heap, at the end of a script.
+//! What values refer to. One heap serves script after script: it keeps the libraries and the strings of compiled code, and
+//! frees all else at a reset.
 
 use std::rc::Rc;
 
-use crate::compile::Prototype;
+use crate::compile::{Prototype, chunk_name, compile};
 use crate::libraries::internal::INTERNAL;
 use crate::libraries::json::Settings;
 use crate::library::{Error, Item, Library, Native, Result};
 use crate::numbers;
 use crate::slots::Slots;
 use crate::strings::Strings;
-use crate::table::{Table, Unused};
+use crate::table::Table;
 use crate::value::{FunctionId, NativeId, StringId, TableId, Value};
 
 /// The strings, tables and functions of a script.
@@ -24,14 +25,30 @@ pub struct Heap {
     pub(crate) upvalues: Slots<Upvalue>,
     libraries: &'static [&'static Library],
     pub(crate) globals: TableId,
-    /// The metatable of strings, and the table with their methods, once they were used.
-    string_metatable: Option<TableId>,
-    string_methods: Option<Value>,
+    /// The metatable of strings, and the table with their methods.
+    string_metatable: TableId,
+    pub(crate) string_methods: Value,
+    /// How many tables stay at a reset. They have the first ids, and scripts cannot change them.
+    permanent_tables: usize,
     /// About how many bytes were allocated since the last collection of garbage.
     pub(crate) allocated: usize,
     pub(crate) json: Settings,
     /// Values that the program keeps.
     kept: Vec<Value>,
+}
+
+/// A compiled script. It is valid in the heap that has compiled it, also after resets.
+#[derive(Clone)]
+#[expect(missing_debug_implementations, reason = "it is as large as the script")]
+pub struct Compiled(Rc<Closure>);
+
+impl From<Prototype> for Compiled {
+    fn from(prototype: Prototype) -> Self {
+        Self(Rc::new(Closure {
+            prototype: Rc::new(prototype),
+            upvalues: Box::default(),
+        }))
+    }
 }
 
 #[derive(Default)]
@@ -83,26 +100,100 @@ metamethods! {
 }
 
 impl Heap {
-    pub(crate) fn new(libraries: &'static [&'static Library]) -> Self {
+    /// A heap with these libraries. The first one has the global functions. `undeclared` is called for global names that
+    /// do not exist.
+    pub fn new(libraries: &'static [&'static Library], undeclared: Option<NativeId>) -> Self {
         let mut strings = Strings::new();
         for name in METAMETHODS {
             strings.pin(name.as_bytes());
         }
         let mut tables = Slots::new();
-        let globals = TableId(tables.add(Table::of_library(Unused::Globals)));
-        Self {
+        let globals = TableId(tables.add(Table::default()));
+        let string_metatable = TableId(tables.add(Table::default()));
+        let mut heap = Self {
             strings,
             tables,
             functions: Slots::new(),
             upvalues: Slots::new(),
             libraries,
             globals,
-            string_metatable: None,
-            string_methods: None,
+            string_metatable,
+            string_methods: Value::Nil,
+            permanent_tables: 0,
             allocated: 0,
             json: Settings::default(),
             kept: Vec::new(),
+        };
+        for place in 0..libraries.len() {
+            heap.add_library(place);
         }
+        heap.string_methods = heap.field(globals, "string");
+        heap.set_field(string_metatable, "__index", heap.string_methods);
+        if let Some(undeclared) = undeclared {
+            let metatable = heap.table();
+            heap.set_field(metatable, "__index", Value::Native(undeclared));
+            heap.set_metatable(globals, Some(metatable));
+        }
+        heap.permanent_tables = heap.tables.len();
+        for table in 0..heap.permanent_tables {
+            heap.tables.at_mut(table as u32).readonly = true;
+        }
+        heap.strings.make_permanent();
+        heap.reset();
+        heap
+    }
+
+    /// A library without a name has functions that only the program uses.
+    #[cold]
+    fn add_library(&mut self, place: usize) {
+        let Library { name, items } = self.libraries[place];
+        if name.is_empty() {
+            return;
+        }
+        let table = if place == 0 { self.globals } else { self.table() };
+        for (number, (name, item)) in items.iter().enumerate() {
+            let value = match *item {
+                Item::Function(_) => Value::Native(NativeId::new(place as u8, number as u8)),
+                Item::Number(number) => Value::Number(number),
+                Item::Text(text) => self.string(text),
+                Item::Null => Value::Null,
+            };
+            self.set_field(table, name, value);
+        }
+        self.set_field(self.globals, name, Value::Table(table));
+    }
+
+    /// Frees everything that scripts have made, and undoes their settings. Nothing that the next script can see is left.
+    /// The program must set its own global variables again before that one runs.
+    pub fn reset(&mut self) {
+        self.strings.reset();
+        self.tables.truncate(self.permanent_tables);
+        self.functions.truncate(0);
+        self.upvalues.truncate(0);
+        self.kept.clear();
+        (self.allocated, self.json) = (0, Settings::default());
+    }
+
+    /// Compiles a script, or says what is wrong with it. `name` is what messages call the script: any text behind `=` or
+    /// `@`. It resets the heap.
+    pub fn compile(&mut self, text: &[u8], name: &[u8]) -> Result<Compiled, String> {
+        self.reset();
+        let prototype = compile(text, &chunk_name(name), &mut self.strings, 0)?;
+        self.strings.make_permanent();
+        Ok(prototype.into())
+    }
+
+    /// A string that is valid also after resets. It resets the heap.
+    pub fn permanent_string(&mut self, text: &str) -> Value {
+        self.reset();
+        let string = self.strings.intern(text.as_bytes());
+        self.strings.make_permanent();
+        Value::String(string)
+    }
+
+    /// The function that runs a script.
+    pub fn function(&mut self, script: Compiled) -> Value {
+        Value::Function(FunctionId(self.functions.add(Function::Lua(script.0))))
     }
 
     /// The string with these bytes.
@@ -141,13 +232,14 @@ impl Heap {
     }
 
     /// The value of a key, without metamethods.
-    pub fn get(&mut self, table: TableId, key: Value) -> Value {
-        let found = self.tables.at(table.0);
-        let value = found.get(key);
-        if value.is_nil() && found.unused != Unused::None {
-            return self.take_unused(table, key);
-        }
-        value
+    #[inline]
+    pub fn get(&self, table: TableId, key: Value) -> Value {
+        self.tables.at(table.0).get(key)
+    }
+
+    /// Whether a table may have other keys than 1, 2, 3 and so on.
+    pub fn has_fields(&self, table: TableId) -> bool {
+        self.tables.at(table.0).has_entries()
     }
 
     /// The value of a key that is a text.
@@ -178,7 +270,8 @@ impl Heap {
         self.put(table, name, value);
     }
 
-    fn put(&mut self, table: TableId, key: Value, value: Value) {
+    /// Sets the value of a key that is neither `nil` nor NaN, even if scripts may not change the table.
+    pub fn put(&mut self, table: TableId, key: Value, value: Value) {
         if self.tables.at_mut(table.0).set(key, value) {
             self.allocated += 24;
         }
@@ -199,20 +292,13 @@ impl Heap {
         self.globals
     }
 
-    /// Gives a table a metatable.
-    pub fn set_metatable(&mut self, table: TableId, metatable: Option<TableId>) {
+    pub(crate) fn set_metatable(&mut self, table: TableId, metatable: Option<TableId>) {
         self.tables.at_mut(table.0).metatable = metatable;
-    }
-
-    /// From now on scripts cannot change the table.
-    pub fn protect(&mut self, table: TableId) {
-        self.tables.at_mut(table.0).readonly = true;
     }
 
     /// What the heap itself refers to.
     pub(crate) fn roots(&self) -> Vec<Value> {
-        let tables = [Some(self.globals), self.string_metatable];
-        let tables = tables.into_iter().flatten().map(Value::Table);
+        let tables = (0..self.permanent_tables).map(|id| Value::Table(TableId(id as u32)));
         tables.chain(self.kept.iter().copied()).collect()
     }
 
@@ -248,95 +334,10 @@ impl Heap {
         }
     }
 
-    /// Makes an item of a library an entry of its table, if there is one with this name.
-    #[cold]
-    fn take_unused(&mut self, table: TableId, key: Value) -> Value {
-        let Value::String(name) = key else {
-            return Value::Nil;
-        };
-        let name = self.strings.get(name);
-        let unused = self.tables.at(table.0).unused;
-        let library = match unused {
-            Unused::Library(library) => library,
-            _ => 0,
-        };
-        let items = self.libraries[usize::from(library)].items;
-        let item = items.iter().position(|(other, _)| other.as_bytes() == name);
-        let value = if let Some(item) = item {
-            self.item(library, item)
-        } else if unused == Unused::Globals && !name.is_empty() {
-            let named = |library: &&Library| library.name.as_bytes() == name;
-            match self.libraries.iter().skip(1).position(named) {
-                Some(place) => self.library(place as u8 + 1),
-                None if name == b"_G" => Value::Table(self.globals),
-                None => return Value::Nil,
-            }
-        } else {
-            return Value::Nil;
-        };
-        self.put(table, key, value);
-        value
-    }
-
-    fn item(&mut self, library: u8, place: usize) -> Value {
-        match self.libraries[usize::from(library)].items[place].1 {
-            Item::Function(_) => Value::Native(NativeId::new(library, place as u8)),
-            Item::Number(number) => Value::Number(number),
-            Item::Text(text) => self.string(text),
-            Item::Null => Value::Null,
-        }
-    }
-
-    fn library(&mut self, place: u8) -> Value {
-        Value::Table(self.add_table(Table::of_library(Unused::Library(place))))
-    }
-
-    /// Makes all items of a library entries of its table, so that a script can list them.
-    pub(crate) fn use_all(&mut self, table: TableId) {
-        let unused = self.tables.at(table.0).unused;
-        let library = match unused {
-            Unused::None => return,
-            Unused::Globals => 0,
-            Unused::Library(library) => usize::from(library),
-        };
-        let mut names: Vec<&str> = self.libraries[library]
-            .items
-            .iter()
-            .map(|one| one.0)
-            .collect();
-        if unused == Unused::Globals {
-            names.extend(self.libraries.iter().skip(1).map(|library| library.name));
-            names.push("_G");
-            // A library without a name has functions that only the program uses.
-            names.retain(|name| !name.is_empty());
-        }
-        for name in names {
-            self.field(table, name);
-        }
-        self.tables.at_mut(table.0).unused = Unused::None;
-    }
-
-    /// The table `string`, where the methods of strings are.
-    pub(crate) fn string_methods(&mut self) -> Value {
-        if let Some(methods) = self.string_methods {
-            return methods;
-        }
-        let methods = self.field(self.globals, "string");
-        self.string_methods = Some(methods);
-        methods
-    }
-
-    pub(crate) fn metatable(&mut self, value: Value) -> Option<TableId> {
+    pub(crate) fn metatable(&self, value: Value) -> Option<TableId> {
         match value {
             Value::Table(table) => self.tables.at(table.0).metatable,
-            Value::String(_) => Some(self.string_metatable.unwrap_or_else(|| {
-                let methods = self.string_methods();
-                let metatable = self.table();
-                self.set_field(metatable, "__index", methods);
-                self.protect(metatable);
-                self.string_metatable = Some(metatable);
-                metatable
-            })),
+            Value::String(_) => Some(self.string_metatable),
             _ => None,
         }
     }

@@ -1,8 +1,8 @@
 //! Runs scripts in Lua 5.1 inside of a plugin.
 //!
-//! It is made for short scripts that start often: a new interpreter costs a few microseconds, libraries are filled in as
-//! a script uses them, and everything is freed at once. The same script does the same on every node: nothing depends on
-//! addresses, on hash seeds, on the time, or on what ran before. Tables keep the order in which keys were added.
+//! It is made for short scripts that start often: one [`Heap`] keeps the libraries and compiled scripts, and frees all that
+//! a script has made at once. The same script does the same on every node: nothing depends on addresses, on hash seeds, on
+//! the time, or on what ran before. Tables keep the order in which keys were added.
 //!
 //! It is the whole language, with coroutines and metatables, and with the libraries that Redis gives its scripts. There
 //! is no `io`, no `os` and no `require`. Calls nest on the heap, so that no script can overflow the stack.
@@ -20,7 +20,7 @@
 //!   Emscripten (<https://github.com/mlua-rs/mlua/issues/366>).
 //! - `piccolo` follows Lua 5.3 and 5.4, and `rust-lua` is Lua 5.5.
 //! - `rilua` and `omnilua` do run Lua 5.1 on this target. Both are before version 1.0, and neither has been measured
-//!   here. A replacement must be deterministic, start for little fuel, since every script gets a new interpreter, and
+//!   here. A replacement must be deterministic, start a script for little fuel, with nothing left of the one before, and
 //!   pass `tests/cases`, which includes Redis's `cjson`, `cmsgpack`, `struct` and `bit`.
 
 #![forbid(unsafe_code)]
@@ -51,7 +51,7 @@ mod strings;
 mod table;
 mod value;
 
-pub use heap::Heap;
+pub use heap::{Compiled, Heap};
 pub use interpreter::{Arguments, Failure, Lua};
 pub use library::{Error, Host, Item, Library, Native, Result, fail, wrong};
 pub use numbers::write_short;

@@ -9,15 +9,24 @@ pub(crate) fn write(number: f64, text: &mut Vec<u8>) {
 
 /// Adds a number with at most so many significant digits: `%.*g`.
 pub fn write_short(number: f64, precision: usize, text: &mut Vec<u8>) {
-    let whole = number as i64;
-    if whole as f64 == number && whole.unsigned_abs() < 100_000_000_000_000 && precision >= 14 {
-        if whole == 0 && number.is_sign_negative() {
-            text.push(b'-');
-        }
-        let _ = write!(text, "{whole}");
-    } else {
-        write_general(number, precision, false, text);
+    let whole = number.abs() as u64;
+    let limit = match precision {
+        17.. => 100_000_000_000_000_000,
+        14.. => 100_000_000_000_000,
+        _ => 0,
+    };
+    if whole as f64 != number.abs() || whole >= limit {
+        return write_general(number, precision, false, text);
     }
+    // `write!` costs several times as much.
+    let mut digits = [b'-'; 18];
+    let (mut start, mut rest) = (digits.len(), whole);
+    while rest > 0 || start == digits.len() {
+        start -= 1;
+        digits[start] = b'0' + (rest % 10) as u8;
+        rest /= 10;
+    }
+    text.extend_from_slice(&digits[start - usize::from(number.is_sign_negative())..]);
 }
 
 /// Adds what `inf` and `nan` look like, if the number is one of them. 0/0 has the minus sign of x86.
@@ -96,6 +105,14 @@ fn write_exponent(exponent: i32, text: &mut Vec<u8>) {
 
 /// Reads a number with spaces around it.
 pub(crate) fn parse(text: &[u8]) -> Option<f64> {
+    if (1..16).contains(&text.len())
+        && let Some(whole) = text.iter().try_fold(0_u64, |whole, byte| {
+            let digit = byte.wrapping_sub(b'0');
+            (digit < 10).then(|| whole * 10 + u64::from(digit))
+        })
+    {
+        return Some(whole as f64);
+    }
     let text = trim(text);
     let (number, length) = parse_start(text)?;
     (length == text.len()).then_some(number)

@@ -34,6 +34,14 @@ impl<T: Default> Slots<T> {
         self.items.len()
     }
 
+    /// Keeps only the first items, none of which was freed, and room for a few more.
+    pub(crate) fn truncate(&mut self, length: usize) {
+        const SPARE: usize = 256;
+        self.items.truncate(length);
+        self.items.shrink_to(length + SPARE);
+        self.free = Vec::new();
+    }
+
     /// Frees everything that is not marked. Returns the sum of the sizes of the rest.
     pub(crate) fn sweep(&mut self, marked: &[bool], size: impl Fn(&T) -> usize) -> usize {
         self.free.clear();

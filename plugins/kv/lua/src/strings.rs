@@ -8,6 +8,9 @@ use crate::value::StringId;
 /// The end of a chain.
 const NONE: u32 = u32::MAX;
 
+/// For how many strings there is room at first, and after a reset.
+const SPARE: usize = 512;
+
 /// Bytes of the longest string that costs less to copy than to share.
 const SHORT_MAX: usize = 64;
 
@@ -60,14 +63,43 @@ pub(crate) struct Strings {
     free: Vec<u32>,
     /// The first string of each chain. The length is a power of two.
     buckets: Vec<u32>,
+    /// How many strings stay at a [reset](Strings::reset). They have the first ids.
+    permanent: usize,
+    /// Whether ids may have been used again, so that chains are not in the order of their ids.
+    is_swept: bool,
 }
 
 impl Strings {
     pub(crate) fn new() -> Self {
         Self {
-            texts: Vec::with_capacity(64),
+            texts: Vec::with_capacity(SPARE),
             free: Vec::new(),
-            buckets: vec![NONE; 128],
+            buckets: vec![NONE; SPARE],
+            permanent: 0,
+            is_swept: false,
+        }
+    }
+
+    /// All present strings stay at a reset.
+    pub(crate) fn make_permanent(&mut self) {
+        self.permanent = self.texts.len();
+    }
+
+    /// Removes all strings that are not permanent.
+    pub(crate) fn reset(&mut self) {
+        if self.is_swept || self.texts.len() > 2 * self.permanent + SPARE {
+            self.texts.truncate(self.permanent);
+            self.texts.shrink_to(self.permanent + SPARE);
+            (self.free, self.is_swept) = (Vec::new(), false);
+            self.buckets = vec![NONE; (self.permanent + SPARE).next_power_of_two()];
+            self.link();
+        }
+        // The newest string is the first of its chain.
+        while self.texts.len() > self.permanent
+            && let Some(text) = self.texts.pop()
+        {
+            let bucket = text.hash as usize & (self.buckets.len() - 1);
+            self.buckets[bucket] = text.next;
         }
     }
 
@@ -113,7 +145,7 @@ impl Strings {
 
     fn add(&mut self, bytes: Bytes, hash: u32) -> StringId {
         if self.texts.len() - self.free.len() >= self.buckets.len() {
-            self.buckets = vec![NONE; self.buckets.len() * 2];
+            self.buckets = vec![NONE; self.buckets.len() * 4];
             self.link();
         }
         let bucket = hash as usize & (self.buckets.len() - 1);
@@ -142,8 +174,9 @@ impl Strings {
     /// Frees the strings that are not marked. Returns how many bytes are left.
     pub(crate) fn sweep(&mut self, marked: &[bool]) -> usize {
         self.free.clear();
+        self.is_swept = true;
         let mut bytes = 0;
-        for (id, text) in self.texts.iter_mut().enumerate() {
+        for (id, text) in self.texts.iter_mut().enumerate().skip(self.permanent) {
             if marked[id] || text.pinned {
                 bytes += text.bytes.len();
             } else {
@@ -171,16 +204,71 @@ impl Strings {
     }
 }
 
-/// Looks at 32 bytes of a long string, so that long strings cost little. Without a seed: the same on every node.
+/// A hash of all bytes, because strings such as jobs in JSON often differ in only a few. Without a seed, so that fuel is the
+/// same on every node.
 fn hash(bytes: &[u8]) -> u32 {
-    let add = |hash: u32, byte: &u8| {
-        let mixed = (hash << 5).wrapping_add(hash >> 2);
-        hash ^ mixed.wrapping_add(u32::from(*byte))
+    const FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
+    let add = |hash: u64, word: &[u8; 8]| {
+        (hash ^ u64::from_le_bytes(*word))
+            .wrapping_mul(FACTOR)
+            .rotate_left(29)
     };
-    let start = bytes.len() as u32 ^ 0x9e37_79b9;
-    if bytes.len() <= 32 {
-        return bytes.iter().fold(start, add);
+    let mut hash = bytes.len() as u64;
+    if let Some(last) = bytes.last_chunk() {
+        let (blocks, words) = bytes.as_chunks().0.as_chunks::<8>();
+        for block in blocks {
+            // Written out, because a loop costs as much fuel as its body.
+            macro_rules! add {
+                ($($word:literal)*) => { $(hash = add(hash, &block[$word]);)* };
+            }
+            add!(0 1 2 3 4 5 6 7);
+        }
+        hash = add(words.iter().fold(hash, add), last);
+    } else {
+        hash = (bytes.iter()).fold(hash, |hash, byte| hash << 8 | u64::from(*byte));
     }
-    let step = bytes.len() / 32;
-    bytes.iter().rev().step_by(step).fold(start, add)
+    ((hash ^ hash >> 32).wrapping_mul(FACTOR) >> 32) as u32
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn strings_that_differ_at_any_position_spread_over_the_buckets() {
+        for length in [4, 7, 8, 13, 64, 200] {
+            for at in 0..=length - 4 {
+                let bucket = |number: u32| {
+                    let mut text = vec![b'x'; length];
+                    text[at..at + 4].copy_from_slice(format!("{number:04}").as_bytes());
+                    hash(&text) % 1024
+                };
+                // Random numbers fill about 640.
+                let used: BTreeSet<_> = (0..1_000).map(bucket).collect();
+                assert!(used.len() > 500, "{} at {at} of {length}", used.len());
+            }
+        }
+    }
+
+    #[test]
+    fn a_reset_keeps_only_permanent_strings() {
+        for (added, is_swept) in [(10, false), (600, false), (5_000, false), (10, true)] {
+            let mut strings = Strings::new();
+            let name = |number: u32| number.to_string().into_bytes();
+            let kept: Vec<_> = (0..300).map(|n| strings.intern(&name(n))).collect();
+            strings.make_permanent();
+            for number in 300..300 + added {
+                strings.intern(&name(number));
+                if is_swept {
+                    strings.sweep(&vec![false; strings.len()]);
+                }
+            }
+            strings.reset();
+            let again: Vec<_> = (0..300).map(|n| strings.intern(&name(n))).collect();
+            assert_eq!((again, strings.len()), (kept, 300));
+            assert_eq!(strings.intern(&name(305)), StringId(300));
+        }
+    }
 }

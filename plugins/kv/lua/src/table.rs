@@ -1,6 +1,6 @@
 //! Tables: an array for the keys from 1 on, and entries in the order in which they were added for all others.
 
-use crate::value::{TableId, Value};
+use crate::value::{StringId, TableId, Value};
 
 /// Tables with more entries than this find them through an index.
 const SCANNED_MAX: usize = 8;
@@ -16,55 +16,38 @@ pub(crate) struct Table {
     index: Vec<u32>,
     pub(crate) metatable: Option<TableId>,
     pub(crate) readonly: bool,
-    /// Built-in functions that this table has, but that were not used so far.
-    pub(crate) unused: Unused,
-}
-
-/// Built-in functions of a library become entries of its table when a script asks for them: most scripts use two or
-/// three of 150.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum Unused {
-    #[default]
-    None,
-    Globals,
-    Library(u8),
 }
 
 impl Table {
-    /// A table of built-in functions, which scripts cannot change.
-    pub(crate) fn of_library(unused: Unused) -> Self {
-        Self {
-            readonly: true,
-            unused,
-            ..Self::default()
-        }
+    /// Whether it has, or has had, keys outside of its array.
+    pub(crate) fn has_entries(&self) -> bool {
+        !self.entries.is_empty()
     }
 
+    #[inline]
     pub(crate) fn get(&self, key: Value) -> Value {
-        if let Value::Number(number) = key {
-            let place = number as usize;
-            if place as f64 == number && place.wrapping_sub(1) < self.array.len() {
-                return self.array[place - 1];
-            }
+        if let Some(item) = self.array.get(array_place(key)) {
+            return *item;
         }
         self.find(key)
             .map_or(Value::Nil, |place| self.entries[place].1)
     }
 
+    /// The value of a key that is in the array. Tables that scripts may not change have none.
+    #[inline]
+    pub(crate) fn item_mut(&mut self, key: Value) -> Option<&mut Value> {
+        self.array.get_mut(array_place(key))
+    }
+
     /// Sets a value. The key is neither `nil` nor NaN. Returns whether the table has grown.
     pub(crate) fn set(&mut self, key: Value, value: Value) -> bool {
-        if let Value::Number(number) = key {
-            let place = number as usize;
-            if place as f64 == number && place > 0 {
-                if place <= self.array.len() {
-                    self.array[place - 1] = value;
-                    return false;
-                }
-                if place == self.array.len() + 1 && !value.is_nil() {
-                    self.push(value);
-                    return true;
-                }
-            }
+        if let Some(item) = self.item_mut(key) {
+            *item = value;
+            return false;
+        }
+        if array_place(key) == self.array.len() && !value.is_nil() {
+            self.push(value);
+            return true;
         }
         if let Some(place) = self.find(key) {
             self.entries[place].1 = value;
@@ -134,21 +117,36 @@ impl Table {
         self.index[slot] = place as u32 + 1;
     }
 
+    #[inline]
     fn find(&self, key: Value) -> Option<usize> {
-        if self.index.is_empty() {
-            let mut entries = self.entries.iter();
+        match key {
             // Most keys are strings, which are compared faster alone.
-            return match key {
-                Value::String(id) => entries
-                    .position(|(other, _)| matches!(other, Value::String(other) if *other == id)),
-                _ => entries.position(|(other, _)| *other == key),
-            };
+            Value::String(id) => self.find_string(id),
+            _ => self.find_other(key),
+        }
+    }
+
+    #[inline(never)]
+    fn find_string(&self, id: StringId) -> Option<usize> {
+        let is_key = |other: &Value| matches!(other, Value::String(other) if *other == id);
+        self.search(Value::String(id), is_key)
+    }
+
+    #[inline(never)]
+    fn find_other(&self, key: Value) -> Option<usize> {
+        self.search(without_sign(key), |other| *other == key)
+    }
+
+    #[inline]
+    fn search(&self, key: Value, is_key: impl Fn(&Value) -> bool) -> Option<usize> {
+        if self.index.is_empty() {
+            return self.entries.iter().position(|(other, _)| is_key(other));
         }
         let mask = self.index.len() - 1;
-        let mut slot = hash(without_sign(key)) & mask;
+        let mut slot = hash(key) & mask;
         loop {
             let place = (self.index[slot] as usize).checked_sub(1)?;
-            if self.entries[place].0 == key {
+            if is_key(&self.entries[place].0) {
                 return Some(place);
             }
             slot = (slot + 1) & mask;
@@ -232,6 +230,17 @@ impl Table {
     }
 }
 
+/// Where a key is in an array that is long enough; behind every array if it is no whole number from 1 on.
+#[inline]
+fn array_place(key: Value) -> usize {
+    match key {
+        Value::Number(number) if f64::from(number as u32) == number => {
+            (number as u32 as usize).wrapping_sub(1)
+        }
+        _ => usize::MAX,
+    }
+}
+
 /// 0 and -0 are the same key.
 fn without_sign(key: Value) -> Value {
     match key {
@@ -240,11 +249,13 @@ fn without_sign(key: Value) -> Value {
     }
 }
 
+#[inline]
 fn hash(key: Value) -> usize {
     let bits = match key {
         Value::Number(number) => {
+            // Whole numbers differ only in their high bits.
             let bits = number.to_bits();
-            (bits ^ (bits >> 32)) as u32
+            ((bits ^ (bits >> 32)).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32) as u32
         }
         Value::String(id) => id.0,
         Value::Table(id) => id.0 ^ 0x5555_0000,

@@ -4,6 +4,8 @@
 
 #![expect(clippy::float_cmp, reason = "places of a table are whole numbers")]
 
+use std::cell::Cell;
+
 use hostd_lua::{Heap, Host, Library, Lua, Result, Value, fail, libraries as lua};
 
 static LIBRARIES: [&Library; 9] = [
@@ -48,19 +50,47 @@ fn show(heap: &Heap, value: Value) -> String {
     }
 }
 
+/// Runs a script twice, on a heap that all scripts of the thread share.
 fn outcome(script: &str) -> String {
-    let mut host = NoHost;
-    let mut lua = Lua::new(&LIBRARIES, &mut host);
-    let function = match lua.load(script.as_bytes(), b"@script") {
-        Ok(function) => function,
+    thread_local!(static HEAP: Cell<Option<Heap>> = const { Cell::new(None) });
+    let mut heap = HEAP.take().unwrap_or_else(|| Heap::new(&LIBRARIES, None));
+    let compiled = match heap.compile(script.as_bytes(), b"@script") {
+        Ok(compiled) => compiled,
         Err(message) => return format!("refused: {message}"),
     };
-    // As programs do that keep what was compiled.
-    let bytes = lua.compiled(function);
-    let function = lua.load_compiled(&bytes, b"@script").unwrap();
-    match lua.run(function, &[]) {
-        Ok(value) => show(&lua.heap, value),
-        Err(failure) => format!("error: {}", show(&lua.heap, failure.error)),
+    HEAP.set(Some(heap));
+    let [first, second] = [compiled.clone(), compiled].map(|compiled| {
+        let mut host = NoHost;
+        let mut lua = Lua::new(HEAP.take().unwrap(), &mut host);
+        let function = lua.heap.function(compiled);
+        let outcome = match lua.run(function, &[]) {
+            Ok(value) => show(&lua.heap, value),
+            Err(failure) => format!("error: {}", show(&lua.heap, failure.error)),
+        };
+        lua.heap.reset();
+        HEAP.set(Some(lua.heap));
+        outcome
+    });
+    assert_eq!(first, second, "{script}");
+    first
+}
+
+#[test]
+fn a_script_sees_nothing_of_those_before() {
+    let look = "local names = {} for name in pairs(_G) do names[#names + 1] = name end
+        return { names, tostring({}), tostring(function() end), cjson.encode(1 / 3), math.random(1000), gcinfo() }";
+    let before = outcome(look);
+    outcome("cjson.encode_number_precision(2) math.randomseed(5) return { struct.size('i'), {}, ('x'):rep(9999) }");
+    assert_eq!(outcome(look), before);
+    for change in [
+        "string.x = 1",
+        "rawset(_G, 'x', 1)",
+        "table.insert(math, 1)",
+        "table.insert(math, 1, 1)",
+        "setmetatable(bit, {})",
+        "getmetatable('').__index = {}",
+    ] {
+        assert!(outcome(change).contains("readonly"), "{change}");
     }
 }
 

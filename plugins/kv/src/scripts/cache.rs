@@ -3,7 +3,7 @@
 //! | row | holds |
 //! |---|---|
 //! | `ss` SHA-1 | a script |
-//! | `sc` SHA-1 | whether it must not write (0 or 1), and the script as it was compiled |
+//! | `sc` SHA-1 | compiled code of state version 4, which is only removed |
 //! | `sl` name | a library |
 //! | `sf` name | the name of the library that has this function |
 
@@ -36,21 +36,26 @@ fn remove_parts(ctx: &Context, parts: [u8; 2]) {
     }
 }
 
-/// Keeps a script.
-pub(super) fn keep(ctx: &Context, sha1: &str, script: &[u8], compiled: &[u8]) {
-    let (text, code) = (row(TEXT, sha1), row(COMPILED, sha1));
-    let rows = [(text.as_slice(), Some(script)), (&code, Some(compiled))];
-    common(ctx, || ctx.state().write_batch(&rows));
+/// Keeps a script, unless it is there.
+pub(super) fn keep(ctx: &Context, sha1: &str, script: &[u8]) {
+    let row = row(TEXT, sha1);
+    common(ctx, || {
+        if !ctx.state().contains(&row) {
+            ctx.state().put(&row, script);
+        }
+    });
 }
 
-/// A script as it was compiled.
-pub(super) fn compiled(view: &View, sha1: &str) -> Option<Vec<u8>> {
-    get(view, COMPILED, sha1)
-}
-
-/// The text of a script.
-pub(super) fn text(view: &View, sha1: &str) -> Result<Vec<u8>> {
-    get(view, TEXT, sha1).ok_or_else(errors::no_such_script)
+/// The text of a script, by its SHA-1 in any case.
+pub(super) fn text(view: &View, sha1: &[u8]) -> Result<Vec<u8>> {
+    let mut row = [&[SCRIPT, TEXT], sha1].concat();
+    let get = |row: &[u8]| common(view, || view.state().get(row));
+    // Nearly all clients send lowercase.
+    let text = get(&row).or_else(|| {
+        row.make_ascii_lowercase();
+        get(&row)
+    });
+    text.ok_or_else(errors::no_such_script)
 }
 
 /// Removes all scripts.

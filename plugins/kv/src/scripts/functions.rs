@@ -3,17 +3,16 @@
 //! A library is a script that registers functions. Each call runs the whole library, because nothing but its code is kept.
 
 use hostd_glob::Pattern;
-use hostd_lua::{Library, Lua};
+use hostd_lua::Lua;
 use hostd_sdk::Argument;
 use hostd_sdk::prelude::*;
 
-use super::redis::{Choices, REDIS_IN_LIBRARIES, Redis};
+use super::compiled::FUNCTIONS;
+use super::redis::{Choices, Redis};
 use super::registry::{Function, NAMES, Registry, is_name};
-use super::run::{Caller, Input, finish, libraries, refuse_undeclared};
+use super::run::{Caller, Input, finish};
 use super::{cache, replies};
 use crate::errors;
-
-static LIBRARIES: [&Library; 11] = libraries(&REDIS_IN_LIBRARIES);
 
 pub(crate) struct Functions;
 
@@ -187,26 +186,31 @@ fn is_lua(engine: &str) -> bool {
     engine.eq_ignore_ascii_case("lua")
 }
 
-/// Runs a library's code, which registers its functions.
-fn register(lua: &mut Lua<'_>, registry: &Registry, code: &[u8]) -> Result<Vec<Function>> {
-    let library = lua
-        .load(code, b"@user_function")
-        .map_err(|message| errors::function(&format!("Error compiling function: {message}")))?;
-    refuse_undeclared(&mut lua.heap);
-    if let Err(failure) = lua.run(library, &[]) {
-        let text = replies::error_text(&mut lua.heap, failure.error);
-        return Err(errors::function(&format!(
-            "Error registering functions: {text}"
-        )));
-    }
-    Ok(registry.functions())
+/// Runs a library's code, which registers its functions, and then `work`.
+fn with_functions<T>(
+    caller: Caller<'_>,
+    code: &[u8],
+    work: impl FnOnce(&mut Lua<'_>, &Registry, &Choices) -> Result<T>,
+) -> Result<T> {
+    let (registry, choices) = (Registry::default(), Choices::default());
+    let mut host = Redis::new(caller, &choices).with_registry(&registry);
+    let invalid = |why: &str| errors::function(&format!("Error compiling function: {why}"));
+    FUNCTIONS.with(&mut host, (code, code), invalid, |lua, library| {
+        if let Err(failure) = lua.run(library.function, &[]) {
+            let text = replies::error_text(&mut lua.heap, failure.error);
+            return Err(errors::function(&format!(
+                "Error registering functions: {text}"
+            )));
+        }
+        work(lua, &registry, &choices)
+    })
 }
 
 /// The functions of a library's code.
 fn functions(view: &View, code: &[u8]) -> Result<Vec<Function>> {
-    let (registry, choices) = (Registry::default(), Choices::default());
-    let mut host = Redis::new(Caller::Reader(view), &choices).with_registry(&registry);
-    register(&mut Lua::new(&LIBRARIES, &mut host), &registry, code)
+    with_functions(Caller::Reader(view), code, |_, registry, _| {
+        Ok(registry.functions())
+    })
 }
 
 fn load(ctx: &Context, library: &[u8], replaces: bool) -> Result<Reply> {
@@ -244,10 +248,8 @@ fn call(caller: Caller<'_>, view: &View, name: &str, arguments: Vec<Vec<u8>>) ->
     }
     let input = Input::new(arguments)?;
     let (_, code) = split(&library)?;
-    let (registry, choices) = (Registry::default(), Choices::default());
-    let mut host = Redis::new(caller, &choices).with_registry(&registry);
-    let mut lua = Lua::new(&LIBRARIES, &mut host);
-    let functions = register(&mut lua, &registry, code)?;
+    with_functions(caller, code, |lua, registry, choices| {
+    let functions = registry.functions();
     let function = functions.iter().find(|function| function.name == name);
     let function = function.ok_or_else(not_found)?;
     if matches!(caller, Caller::Reader(_)) && !function.only_reads() {
@@ -256,13 +258,8 @@ fn call(caller: Caller<'_>, view: &View, name: &str, arguments: Vec<Vec<u8>>) ->
     }
     registry.begin(function);
     let input = input.into_lua(&mut lua.heap);
-    finish(
-        &mut lua,
-        &choices,
-        function.callback,
-        &input,
-        (&name, "user_function"),
-    )
+    finish(lua, choices, function.callback, &input, (&name, "user_function"))
+    })
 }
 
 fn list(ctx: &Context, options: &[Vec<u8>]) -> Result<Reply> {

@@ -2,10 +2,12 @@
 //!
 //! `run` runs a script with its keys and arguments. `redis` has the functions of the table `redis`, by which scripts call
 //! the commands of this plugin, and `replies` converts replies in both directions, with `resp3` after
-//! `redis.setresp(3)`. `cache` stores scripts for EVALSHA, and `shebang` reads the flags in a script's first line.
+//! `redis.setresp(3)`. `cache` stores scripts for EVALSHA, and `compiled` keeps their code in memory. `shebang` reads the
+//! flags in a script's first line.
 //! `functions` has the commands for libraries of functions, and `registry` collects these.
 
 mod cache;
+mod compiled;
 mod functions;
 mod redis;
 mod registry;
@@ -18,7 +20,7 @@ use hostd_sdk::prelude::*;
 
 use crate::errors;
 pub(crate) use functions::Functions;
-use run::{Caller, Input, Script, run};
+use run::{Caller, Input, run};
 
 pub(crate) struct Scripts;
 
@@ -30,8 +32,9 @@ impl Scripts {
     /// commands of this plugin with redis.call and redis.pcall. It has the libraries string, table, math, coroutine,
     /// cjson, cmsgpack, struct and bit. It is kept, so that EVALSHA can run it again by its SHA-1.
     ///
-    /// If the script ends with an error, nothing that it has changed takes effect, and it is not kept. Because it can
-    /// name any key, the caller needs the right to all keys.
+    /// If the script raises an error, nothing that it has changed takes effect, and it is not kept. If it returns an error,
+    /// as with `redis.error_reply`, its changes stay: the reply is the map {err: TEXT}, which Redis clients see as an error.
+    /// Because it can name any key, the caller needs the right to all keys.
     ///
     /// Cost grows with the length of the script and with what it does.
     #[write(
@@ -40,12 +43,7 @@ impl Scripts {
         schema = r#"{"keys": [{"numkeys": 1}, "any"], "redis_reply": "status"}"#
     )]
     fn eval(ctx: &Context, script: Vec<u8>, arguments: Vec<Vec<u8>>) -> Result<Reply> {
-        let input = Input::new(arguments)?;
-        let script = Script {
-            sha1: &sha1_hex(&script),
-            text: Some(&script),
-        };
-        run(Caller::Writer(ctx), &script, input)
+        run(Caller::Writer(ctx), &script, true, Input::new(arguments)?)
     }
 
     /// Runs a script that only reads, as EVAL does. The script is not kept.
@@ -55,12 +53,7 @@ impl Scripts {
         schema = r#"{"keys": [{"numkeys": 1}, "any"], "redis_reply": "status"}"#
     )]
     fn eval_ro(view: &View, script: Vec<u8>, arguments: Vec<Vec<u8>>) -> Result<Reply> {
-        let input = Input::new(arguments)?;
-        let script = Script {
-            sha1: &sha1_hex(&script),
-            text: Some(&script),
-        };
-        run(Caller::Reader(view), &script, input)
+        run(Caller::Reader(view), &script, false, Input::new(arguments)?)
     }
 
     /// Runs a kept script by the SHA-1 of its text, as EVAL does.
@@ -72,11 +65,7 @@ impl Scripts {
     )]
     fn evalsha(ctx: &Context, sha1: Vec<u8>, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         let input = Input::new(arguments)?;
-        run(
-            Caller::Writer(ctx),
-            &Script::named(&lowercase(&sha1)),
-            input,
-        )
+        run(Caller::Writer(ctx), &cache::text(ctx, &sha1)?, false, input)
     }
 
     /// Runs a kept script that only reads, as EVAL_RO does.
@@ -87,11 +76,7 @@ impl Scripts {
     )]
     fn evalsha_ro(view: &View, sha1: Vec<u8>, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         let input = Input::new(arguments)?;
-        run(
-            Caller::Reader(view),
-            &Script::named(&lowercase(&sha1)),
-            input,
-        )
+        run(Caller::Reader(view), &cache::text(view, &sha1)?, false, input)
     }
 
     /// Keeps, finds and removes scripts: SCRIPT LOAD, EXISTS, FLUSH and HELP.
@@ -106,15 +91,11 @@ impl Scripts {
         let (subcommand, arguments) = arguments.split_first().expect("there is an argument");
         let name = subcommand.to_ascii_lowercase();
         match (name.as_slice(), arguments) {
-            (b"load", [script]) => {
-                let sha1 = sha1_hex(script);
-                run::keep(ctx, &sha1, script)?;
-                Ok(Reply::Bytes(sha1.into_bytes()))
-            }
+            (b"load", [script]) => Ok(Reply::Bytes(run::keep(ctx, script)?.into_bytes())),
             (b"exists", [_, ..]) => {
                 let exist = arguments
                     .iter()
-                    .map(|sha1| cache::text(ctx, &lowercase(sha1)).is_ok());
+                    .map(|sha1| cache::text(ctx, sha1).is_ok());
                 Ok(Reply::Array(
                     exist.map(|exists| Reply::Integer(exists.into())).collect(),
                 ))
@@ -148,11 +129,6 @@ impl Scripts {
 /// The SHA-1 by which Redis names a script, as 40 hexadecimal digits. It protects nothing here.
 fn sha1_hex(text: &[u8]) -> String {
     sha1_smol::Sha1::from(text).digest().to_string()
-}
-
-/// The SHA-1 of a script as it is kept.
-fn lowercase(sha1: &[u8]) -> String {
-    String::from_utf8_lossy(sha1).to_ascii_lowercase()
 }
 
 const HELP: [&str; 11] = [

@@ -175,27 +175,37 @@ impl<'ctx> Redis<'ctx> {
         if arguments.is_empty() {
             return Err("ERR Please specify at least one argument for this redis lib call".into());
         }
-        let words = arguments.iter().map(|value| word(heap, *value));
-        let Some(mut words) = words.collect::<Option<Vec<_>>>() else {
-            return Err("ERR Lua redis lib command arguments must be strings or integers".into());
-        };
-        let name = String::from_utf8_lossy(&words.remove(0)).to_ascii_lowercase();
-        if let Some(value) = self.door_command(heap, &name, &words) {
-            return value;
+        let no_word = || "ERR Lua redis lib command arguments must be strings or integers".into();
+        let mut words = Vec::with_capacity(arguments.len() - 1);
+        for value in &arguments[1..] {
+            let Some(word) = word(heap, *value) else {
+                return Err(no_word());
+            };
+            words.push(word);
         }
-        if REFUSED.binary_search(&name.as_str()).is_ok() {
-            return Err(NOT_ALLOWED.into());
-        }
-        let Some(command) = OwnCommand::<crate::Kv>::find(&name) else {
-            return Err("ERR Unknown Redis command called from script".into());
+        let found = match arguments[0] {
+            Value::String(name) => OwnCommand::<crate::Kv>::find_bytes(heap.bytes(name)),
+            _ => None,
         };
+        let Some(command) = found.filter(|command| !runs_scripts(command.name())) else {
+            let name = word(heap, arguments[0]).ok_or_else(no_word)?;
+            let name = String::from_utf8_lossy(&name).to_ascii_lowercase();
+            return self.built_in(heap, &name, &words).unwrap_or_else(|| {
+                Err(match REFUSED.binary_search(&name.as_str()) {
+                    Ok(_) => NOT_ALLOWED.into(),
+                    Err(_) => "ERR Unknown Redis command called from script".into(),
+                })
+            });
+        };
+        let name = command.name();
         if command.blocking() == Blocking::Always {
             return Err(NOT_ALLOWED.into());
         }
         // These write nothing: they go through the log for their random numbers.
-        let draws = matches!(self.caller, Caller::Writer(_))
-            && matches!(name.as_str(), "srandmember" | "hrandfield");
-        if command.writes() && !draws && !self.may_write() {
+        let draws = || {
+            matches!(self.caller, Caller::Writer(_)) && matches!(name, "srandmember" | "hrandfield")
+        };
+        if command.writes() && !self.may_write() && !draws() {
             return Err("ERR Write commands are not allowed from read-only scripts.".into());
         }
         if let Blocking::WithOption(keyword) = command.blocking()
@@ -206,7 +216,7 @@ impl<'ctx> Redis<'ctx> {
             ));
         }
         let shape = command.reply_shape(words.len());
-        let has_pairs = name.starts_with("mset") && words.len() > 1;
+        let has_several = words.len() > 1;
         let reply = match self.caller {
             Caller::Writer(ctx) => command.write(ctx, words),
             Caller::Reader(view) => command.read(view, words),
@@ -218,13 +228,14 @@ impl<'ctx> Redis<'ctx> {
             Ok(reply) if self.choices.protocol.get() == 2 => Ok(replies::to_lua(heap, reply, 2)),
             Ok(reply) => Ok(resp3::to_lua_3(heap, shape, reply)),
             // MSET itself finds out that a value is missing.
-            Err(Rejection::WrongArity(_)) if !has_pairs => Err(WRONG_ARITY.into()),
+            Err(Rejection::WrongArity(_)) if !(has_several && name.starts_with("mset")) => Err(WRONG_ARITY.into()),
             Err(rejection) => Err(errors::to_line(&rejection)),
         }
     }
 
     /// Commands that clients get from hostd and not from this plugin.
-    fn door_command(
+    #[cold]
+    fn built_in(
         &self,
         heap: &mut Heap,
         name: &str,
@@ -292,15 +303,26 @@ impl<'ctx> Redis<'ctx> {
 const NOT_ALLOWED: &str = "ERR This Redis command is not allowed from script";
 const WRONG_ARITY: &str = "ERR Wrong number of args calling Redis command from script";
 
+/// Whether a command of this plugin is among [`REFUSED`].
+fn runs_scripts(name: &str) -> bool {
+    matches!(
+        name,
+        "eval" | "eval_ro" | "evalsha" | "evalsha_ro" | "fcall" | "fcall_ro" | "function" | "script"
+    )
+}
+
 /// An argument of a command: the text of a string or a number.
 fn word(heap: &Heap, value: Value) -> Option<Vec<u8>> {
-    let mut text = Vec::new();
-    if let Value::Number(number) = value {
-        // With all digits, unlike `tostring`.
-        hostd_lua::write_short(number, 17, &mut text);
-        return Some(text);
+    match value {
+        Value::String(text) => Some(heap.bytes(text).to_vec()),
+        Value::Number(number) => {
+            let mut text = Vec::new();
+            // With all digits, unlike `tostring`.
+            hostd_lua::write_short(number, 17, &mut text);
+            Some(text)
+        }
+        _ => None,
     }
-    heap.write(value, &mut text).then_some(text)
 }
 
 /// An error whose text has its code already. `Redis::call` makes it a table.
@@ -437,9 +459,8 @@ impl Redis<'_> {
                         "ERR Please specify at least one argument for this redis lib call",
                     );
                 };
-                let name = word(heap, *name).unwrap_or_default().to_ascii_lowercase();
-                let name = String::from_utf8_lossy(&name);
-                if OwnCommand::<crate::Kv>::find(&name).is_none() {
+                let name = word(heap, *name).unwrap_or_default();
+                if OwnCommand::<crate::Kv>::find_bytes(&name).is_none() {
                     return raise("ERR Invalid command passed to redis.acl_check_cmd()");
                 }
                 Value::Boolean(true)
@@ -451,7 +472,11 @@ impl Redis<'_> {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn refused_commands_are_sorted() {
+    fn refused_commands_are_sorted_and_none_of_them_runs() {
         assert!(super::REFUSED.is_sorted());
+        for name in super::REFUSED {
+            let is_own = hostd_sdk::OwnCommand::<crate::Kv>::find(name).is_some();
+            assert_eq!(is_own, super::runs_scripts(name), "{name}");
+        }
     }
 }

@@ -1,6 +1,6 @@
 //! Converts replies of commands to values in Lua, and results of scripts to replies.
 //!
-//! Replies have no sets, booleans, big numbers, verbatim strings, or errors within arrays. Such a result becomes a map whose
+//! Replies have no sets, booleans, big numbers, verbatim strings, or errors that leave the writes in place. Such a result becomes a map whose
 //! only key is a text that names the type, and the Redis frontend sends it as that type.
 
 use hostd_lua::{Heap, TableId, Value, write_short};
@@ -10,9 +10,6 @@ use crate::errors;
 
 /// How deep the tables of a result can be nested: hostd takes replies with 32 levels.
 const DEPTH_MAX: usize = 31;
-
-/// How much hostd keeps of an error's first word.
-const CODE_BYTES_MAX: usize = 64;
 
 /// The value of a reply. The protocol is 2 or 3, as `redis.setresp` has chosen it.
 pub(super) fn to_lua(heap: &mut Heap, reply: Reply, protocol: u8) -> Value {
@@ -83,15 +80,6 @@ pub(super) fn error_text(heap: &mut Heap, error: Value) -> String {
 
 /// The reply for a script's result. The protocol is the one that the script has chosen last.
 pub(super) fn from_lua(heap: &mut Heap, value: Value, protocol: u8) -> Result<Reply> {
-    if let Value::Table(table) = value
-        && let Some(text) = text(heap, table, "err")
-    {
-        let line = String::from_utf8_lossy(&text);
-        if (1..=CODE_BYTES_MAX).contains(&line.len()) && !line.contains(' ') {
-            return Err(Rejection::new(line, ""));
-        }
-        return Err(errors::from_line(&line));
-    }
     convert(heap, value, protocol, 0)
 }
 
@@ -131,6 +119,9 @@ fn whole(number: f64) -> i64 {
 }
 
 fn convert_table(heap: &mut Heap, table: TableId, protocol: u8, depth: usize) -> Result<Reply> {
+    if !heap.has_fields(table) {
+        return convert_array(heap, table, protocol, depth);
+    }
     if let Some(text) = text(heap, table, "err") {
         return Ok(tagged("err", line(&text)));
     }
@@ -171,8 +162,12 @@ fn convert_table(heap: &mut Heap, table: TableId, protocol: u8, depth: usize) ->
         let all = [&format[..], b":", &text].concat();
         return Ok(tagged("verbatim_string", Reply::Bytes(all)));
     }
-    // An array ends before its first nil.
-    let mut items = Vec::new();
+    convert_array(heap, table, protocol, depth)
+}
+
+/// An array ends before its first nil.
+fn convert_array(heap: &mut Heap, table: TableId, protocol: u8, depth: usize) -> Result<Reply> {
+    let mut items = Vec::with_capacity(heap.length(table));
     loop {
         let value = heap.get(table, Value::Number(items.len() as f64 + 1.0));
         if let Value::Nil = value {

@@ -5,7 +5,6 @@
 
 use std::rc::Rc;
 
-use super::stored::{Field, Reader};
 use crate::value::{StringId, Value};
 
 /// A register, or a constant if the highest bit is set.
@@ -33,110 +32,64 @@ impl Operand {
     }
 }
 
-/// Defines the instructions, and how they are written as bytes and read again.
-macro_rules! instructions {
-    ($($(#[$doc:meta])* $name:ident { $($field:ident: $kind:ty),* })*) => {
-        /// An instruction. Targets of jumps are places in the code. An instruction that compares stands before a jump,
-        /// which is taken if the comparison has the `expected` outcome.
-        #[derive(Clone, Copy, Debug)]
-        pub(crate) enum Op {
-            $($(#[$doc])* $name { $($field: $kind),* },)*
-        }
-
-        #[derive(Clone, Copy)]
-        #[repr(u8)]
-        enum Name { $($name),* }
-
-        const NAMES: &[Name] = &[$(Name::$name),*];
-
-        /// What the bytes of compiled functions mean. It changes with the instructions by itself. Raise the number when
-        /// an instruction does something else, or when `stored` writes something else.
-        pub(super) const FORMAT: u32 =
-            hash(concat!("2", stringify!($($name { $($field: $kind),* })*)));
-
-        impl Op {
-            pub(super) fn write(self, bytes: &mut Vec<u8>) {
-                match self {
-                    $(Self::$name { $($field),* } => {
-                        bytes.push(Name::$name as u8);
-                        $($field.write(bytes);)*
-                    })*
-                }
-            }
-
-            pub(super) fn read(reader: &mut Reader<'_>) -> Option<Self> {
-                let name = NAMES.get(usize::from(u8::read(reader)?))?;
-                Some(match name {
-                    $(Name::$name => Self::$name { $($field: <$kind>::read(reader)?),* },)*
-                })
-            }
-        }
-    };
-}
-
-/// FNV-1a.
-const fn hash(text: &str) -> u32 {
-    let mut hash = 0x811c_9dc5_u32;
-    let mut place = 0;
-    while place < text.len() {
-        hash = (hash ^ text.as_bytes()[place] as u32).wrapping_mul(0x0100_0193);
-        place += 1;
-    }
-    hash
-}
-
-instructions! {
-    Move { to: u8, from: u8 }
-    Constant { to: u8, constant: u16 }
-    Nil { first: u8, last: u8 }
+/// An instruction. Targets of jumps are places in the code. An instruction that compares stands before a jump, which is
+/// taken if the comparison has the `expected` outcome.
+#[derive(Clone, Copy, Debug)]
+#[rustfmt::skip]
+pub(crate) enum Op {
+    Move { to: u8, from: u8 },
+    Constant { to: u8, constant: u16 },
+    Nil { first: u8, last: u8 },
     /// `skip` leaves out the next instruction.
-    Boolean { to: u8, value: bool, skip: bool }
-    GetUpvalue { to: u8, upvalue: u8 }
-    SetUpvalue { from: u8, upvalue: u8 }
-    GetGlobal { to: u8, name: u16 }
-    SetGlobal { from: u8, name: u16 }
-    Get { to: u8, table: u8, key: Operand }
-    Set { table: u8, key: Operand, value: Operand }
-    Table { to: u8 }
+    Boolean { to: u8, value: bool, skip: bool },
+    GetUpvalue { to: u8, upvalue: u8 },
+    SetUpvalue { from: u8, upvalue: u8 },
+    GetGlobal { to: u8, name: u16 },
+    SetGlobal { from: u8, name: u16 },
+    Get { to: u8, table: u8, key: Operand },
+    Set { table: u8, key: Operand, value: Operand },
+    Table { to: u8 },
     /// Gets a method, and puts the object behind it as its first argument.
-    Method { to: u8, object: u8, name: Operand }
-    Add { to: u8, left: Operand, right: Operand }
-    Subtract { to: u8, left: Operand, right: Operand }
-    Multiply { to: u8, left: Operand, right: Operand }
-    Divide { to: u8, left: Operand, right: Operand }
-    Modulo { to: u8, left: Operand, right: Operand }
-    Power { to: u8, left: Operand, right: Operand }
-    Negate { to: u8, from: u8 }
-    Not { to: u8, from: u8 }
-    Length { to: u8, from: u8 }
+    Method { to: u8, object: u8, name: Operand },
+    Add { to: u8, left: Operand, right: Operand },
+    Subtract { to: u8, left: Operand, right: Operand },
+    Multiply { to: u8, left: Operand, right: Operand },
+    Divide { to: u8, left: Operand, right: Operand },
+    Modulo { to: u8, left: Operand, right: Operand },
+    Power { to: u8, left: Operand, right: Operand },
+    Negate { to: u8, from: u8 },
+    Not { to: u8, from: u8 },
+    Length { to: u8, from: u8 },
     /// Joins the values of neighbouring registers.
-    Concatenate { to: u8, first: u8, last: u8 }
-    Jump { to: u32 }
-    Equal { expected: bool, left: Operand, right: Operand }
-    Less { expected: bool, left: Operand, right: Operand }
-    LessOrEqual { expected: bool, left: Operand, right: Operand }
-    Test { expected: bool, from: u8 }
+    Concatenate { to: u8, first: u8, last: u8 },
+    Jump { to: u32 },
+    Equal { expected: bool, left: Operand, right: Operand },
+    Less { expected: bool, left: Operand, right: Operand },
+    LessOrEqual { expected: bool, left: Operand, right: Operand },
+    Test { expected: bool, from: u8 },
     /// As `Test`, and copies the value before it jumps.
-    TestCopy { expected: bool, to: u8, from: u8 }
+    TestCopy { expected: bool, to: u8, from: u8 },
     /// Calls a function with the arguments in the registers behind it. The results take the place of both. `ALL`
     /// arguments or results reach to the end of those of the instruction before, or for the one behind.
-    Call { function: u8, arguments: u16, results: u16 }
+    Call { function: u8, arguments: u16, results: u16 },
     /// A call whose results are returned. A return of all results is behind it.
-    TailCall { function: u8, arguments: u16 }
-    Return { first: u8, count: u16 }
+    TailCall { function: u8, arguments: u16 },
+    Return { first: u8, count: u16 },
     /// Prepares a numeric loop with its start, limit and step in three registers, and jumps to its end.
-    PrepareFor { first: u8, to: u32 }
-    For { first: u8, to: u32 }
+    PrepareFor { first: u8, to: u32 },
+    For { first: u8, to: u32 },
     /// Calls the iterator of a loop.
-    CallIterator { first: u8, results: u8 }
+    CallIterator { first: u8, results: u8 },
     /// Ends the loop if the iterator's first result is `nil`.
-    ForEach { first: u8, to: u32 }
+    ForEach { first: u8, to: u32 },
     /// Sets the items of a table from `from` on. The values are behind the table.
-    SetItems { table: u8, count: u16, from: u32 }
+    SetItems { table: u8, count: u16, from: u32 },
     /// Ends the local variables from a register on. Functions that use them get their own copies.
-    Close { first: u8 }
-    Function { to: u8, prototype: u16 }
-    Varargs { first: u8, count: u16 }
+    Close { first: u8 },
+    Function { to: u8, prototype: u16 },
+    Varargs { first: u8, count: u16 },
+    /// Makes the table `arg` of a function that has `...` as a parameter, and does not use it.
+    VarargTable { to: u8 },
 }
 
 /// As many values as there are.

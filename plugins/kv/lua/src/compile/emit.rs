@@ -149,6 +149,18 @@ impl Emitter {
         }
     }
 
+    /// In a function that uses `...`, the variable `arg` is `nil`.
+    pub(super) fn omit_vararg_table(&mut self) {
+        if let Some(op) = self.code.first_mut()
+            && let Op::VarargTable { to } = *op
+        {
+            *op = Op::Nil {
+                first: to,
+                last: to,
+            };
+        }
+    }
+
     pub(super) fn finish(self, parameters: u8, chunk: Rc<str>) -> Prototype {
         Prototype {
             code: self.code,

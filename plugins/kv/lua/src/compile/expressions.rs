@@ -100,6 +100,7 @@ impl Parser<'_> {
                     let message = "cannot use '...' outside a vararg function";
                     return Err(self.lexer.error(message));
                 }
+                self.emitter().omit_vararg_table();
                 ExpressionKind::Varargs(self.emitter().emit(Op::Varargs { first: 0, count: 1 }))
             }
             Token::Sign(b'{') => return self.table(),
@@ -334,6 +335,14 @@ impl Parser<'_> {
         let parameters = self.emitter().locals.len();
         self.activate(parameters);
         self.emitter().reserve(parameters);
+        if self.emitter().takes_varargs {
+            let name = self.lexer.strings.pin(b"arg");
+            self.declare(name)?;
+            self.activate(1);
+            self.emitter().reserve(1);
+            let to = parameters as u8;
+            self.emitter().emit(Op::VarargTable { to });
+        }
         self.expect(Token::Sign(b')'))?;
         self.block_until_end()?;
         self.expect_closing(Token::EndBlock, Token::Function, line)?;

@@ -1,14 +1,13 @@
 //! Makes instructions of a script's text, in one pass.
 //!
 //! `lexer` finds the words, `parser` the statements and `expressions` what stands in them. `emit` chooses registers and
-//! instructions, which are defined in `code`. `stored` makes bytes of compiled functions.
+//! instructions, which are defined in `code`.
 
 mod code;
 mod emit;
 mod expressions;
 mod lexer;
 mod parser;
-pub(crate) mod stored;
 
 pub(crate) use code::{ALL, Op, Operand, Prototype};
 pub(crate) use emit::modulo;

@@ -50,11 +50,17 @@ impl Lua<'_> {
     }
 
     /// Makes the stack so long.
+    #[inline]
     pub(super) fn need(&mut self, length: usize) {
         if self.thread.stack.len() < length {
-            let length = length.max(self.thread.stack.len() * 2).max(64);
-            self.thread.stack.resize(length, Value::Nil);
+            self.grow(length);
         }
+    }
+
+    #[cold]
+    fn grow(&mut self, length: usize) {
+        let length = length.max(self.thread.stack.len() * 2).max(24);
+        self.thread.stack.resize(length, Value::Nil);
     }
 
     /// Calls the function at a place with the arguments behind it. Returns whether it has instructions that have to run;
@@ -279,6 +285,11 @@ impl Lua<'_> {
     }
 
     pub(super) fn put_results(&mut self, place: usize, results: &[Value], wanted: usize) {
+        // Most functions have one result, and copying a slice takes a call to the engine.
+        if let [result] = results {
+            self.thread.stack[place] = *result;
+            return self.finish(place, 1, wanted);
+        }
         self.need(place + results.len());
         self.thread.stack[place..place + results.len()].copy_from_slice(results);
         self.finish(place, results.len(), wanted);
@@ -299,7 +310,10 @@ impl Lua<'_> {
         let frame = self.thread.frames.pop().expect("a function returns");
         self.close(frame.base);
         let place = frame.function;
-        self.thread.stack.copy_within(from..from + count, place);
+        let stack = &mut self.thread.stack;
+        for offset in 0..count {
+            stack[place + offset] = stack[from + offset];
+        }
         if let Guard::None = frame.guard {
             self.finish(place, count, frame.wanted);
         } else {

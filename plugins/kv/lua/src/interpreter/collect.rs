@@ -87,6 +87,7 @@ impl Marks {
 }
 
 impl Lua<'_> {
+    #[inline]
     pub(super) fn collect_if_needed(&mut self) {
         if self.heap.allocated > self.garbage_max && self.depth <= 1 && self.current == 0 {
             self.collect();

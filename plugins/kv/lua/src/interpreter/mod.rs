@@ -11,12 +11,10 @@ mod explain;
 mod operations;
 mod run;
 
-use std::rc::Rc;
-
-use crate::compile::{Prototype, chunk_name, compile, stored};
-use crate::heap::{Closure, Function, Heap};
-use crate::library::{Error, Host, Library, Result};
-use crate::value::{FunctionId, Value};
+use crate::compile::{chunk_name, compile};
+use crate::heap::Heap;
+use crate::library::{Error, Host, Result};
+use crate::value::Value;
 use calls::{Frame, Guard};
 pub(crate) use coroutines::Status;
 
@@ -84,10 +82,10 @@ pub struct Failure {
 }
 
 impl<'host> Lua<'host> {
-    /// An interpreter with these libraries. The first one has the global functions.
-    pub fn new(libraries: &'static [&'static Library], host: &'host mut dyn Host) -> Self {
+    /// An interpreter that works on this heap.
+    pub fn new(heap: Heap, host: &'host mut dyn Host) -> Self {
         Self {
-            heap: Heap::new(libraries),
+            heap,
             host,
             thread: Thread::default(),
             current: 0,
@@ -101,42 +99,12 @@ impl<'host> Lua<'host> {
         }
     }
 
-    /// Makes a function of a script's text, or says what is wrong with it. `name` is what messages call the script: any
-    /// text behind `=` or `@`, or the script itself.
-    pub fn load(&mut self, text: &[u8], name: &[u8]) -> Result<Value, String> {
+    /// Makes a function of a text that a script has given, or says what is wrong with it.
+    pub(crate) fn load(&mut self, text: &[u8], name: &[u8]) -> Result<Value, String> {
         let name = chunk_name(name);
         let levels = 2 * self.depth as u32;
         let prototype = compile(text, &name, &mut self.heap.strings, levels)?;
-        Ok(self.add_function(prototype))
-    }
-
-    /// What [`Lua::load`] has made, as bytes that [`Lua::load_compiled`] reads much faster than that compiles the text.
-    ///
-    /// # Panics
-    /// When the value is no function that was loaded.
-    pub fn compiled(&self, function: Value) -> Vec<u8> {
-        if let Value::Function(id) = function
-            && let Function::Lua(closure) = self.heap.functions.at(id.0)
-        {
-            return stored::write(&closure.prototype, &self.heap.strings);
-        }
-        panic!("the function was not loaded");
-    }
-
-    /// The function of which [`Lua::compiled`] has made these bytes; `None` if that was a version of this crate with
-    /// other instructions. Give it no bytes from elsewhere: they are not checked, and calls may panic.
-    pub fn load_compiled(&mut self, bytes: &[u8], name: &[u8]) -> Option<Value> {
-        let prototype = stored::read(bytes, &chunk_name(name), &mut self.heap.strings)?;
-        Some(self.add_function(prototype))
-    }
-
-    fn add_function(&mut self, prototype: Prototype) -> Value {
-        let closure = Closure {
-            prototype: Rc::new(prototype),
-            upvalues: Box::default(),
-        };
-        let function = self.heap.functions.add(Function::Lua(Rc::new(closure)));
-        Value::Function(FunctionId(function))
+        Ok(self.heap.function(prototype.into()))
     }
 
     /// Calls a function, and returns its first result.

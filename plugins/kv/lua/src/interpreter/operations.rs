@@ -31,7 +31,7 @@ impl Lua<'_> {
                     }
                     handler
                 }
-                Value::String(_) => self.heap.string_methods(),
+                Value::String(_) => self.heap.string_methods,
                 _ => return Err(self.type_error("index", object, register.map(Operand::register))),
             };
             if let Value::Function(_) | Value::Native(_) = handler {
@@ -122,7 +122,12 @@ impl Lua<'_> {
     /// Joins the values in registers, from the last to the first.
     pub(super) fn concatenate(&mut self, base: usize, first: u8, last: u8) -> Result<Value> {
         let values = base + usize::from(first)..=base + usize::from(last);
-        let mut text = Vec::new();
+        let length = |value: &Value| match value {
+            Value::String(id) => self.heap.bytes(*id).len(),
+            _ => 8,
+        };
+        let lengths = self.thread.stack[values.clone()].iter().map(length);
+        let mut text = Vec::with_capacity(lengths.sum());
         let mut all = self.thread.stack[values.clone()].iter();
         if all.all(|value| self.heap.write(*value, &mut text)) {
             return Ok(self.heap.string_owned(text));

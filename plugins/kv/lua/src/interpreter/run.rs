@@ -5,6 +5,7 @@ use std::rc::Rc;
 use super::{ALL, Lua};
 use crate::compile::{self, Op, Operand, modulo};
 use crate::heap::{Closure, Function, Upvalue};
+use crate::libraries::internal::NEXT_ITEM;
 use crate::library::Result;
 use crate::value::{FunctionId, TableId, Value};
 
@@ -133,9 +134,17 @@ impl Lua<'_> {
                     register!(to) = self.index(object, key, Some(table))?;
                 }
                 Op::Set { table, key, value } => {
+                    let (object, key, value) = (register!(table), value!(key), value!(value));
+                    if let Value::Table(id) = object
+                        && let found = self.heap.tables.at_mut(id.0)
+                        && found.metatable.is_none()
+                        && let Some(item) = found.item_mut(key)
+                    {
+                        *item = value;
+                        continue;
+                    }
                     stop!();
-                    let (key, value) = (value!(key), value!(value));
-                    self.set_index(register!(table), key, value, Some(table))?;
+                    self.set_index(object, key, value, Some(table))?;
                 }
                 Op::Table { to } => {
                     stop!();
@@ -289,9 +298,12 @@ impl Lua<'_> {
                     }
                 }
                 Op::CallIterator { first, results } => {
+                    let place = base + usize::from(first);
+                    if results <= 2 && self.step_ipairs(place) {
+                        continue;
+                    }
                     stop!();
                     self.collect_if_needed();
-                    let place = base + usize::from(first);
                     self.thread.stack.copy_within(place..place + 3, place + 3);
                     if self.begin(place + 3, 2, usize::from(results))? {
                         return Ok(());
@@ -336,8 +348,25 @@ impl Lua<'_> {
                 } => {
                     self.varargs(base, base + usize::from(first), count(wanted));
                 }
+                Op::VarargTable { to } => register!(to) = self.vararg_table(base),
             }
         }
+    }
+
+    /// Does what the iterator of `ipairs` does, without a call. Returns whether the loop at this place has that iterator,
+    /// and an item that is in the table's array.
+    #[inline]
+    fn step_ipairs(&mut self, place: usize) -> bool {
+        if let Some(registers) = self.thread.stack.get_mut(place..place + 5)
+            && let [Value::Native(NEXT_ITEM), Value::Table(table), Value::Number(done), ..] = *registers
+            && done == f64::from(done as u32)
+            && let Some(item) = self.heap.tables.at(table.0).array.get(done as usize)
+            && !item.is_nil()
+        {
+            (registers[3], registers[4]) = (Value::Number(done + 1.0), *item);
+            return true;
+        }
+        false
     }
 
     /// How many values there are from a place on.
@@ -395,6 +424,14 @@ impl Lua<'_> {
         if wanted == ALL {
             self.thread.top = place + count;
         }
+    }
+
+    #[cold]
+    fn vararg_table(&mut self, base: usize) -> Value {
+        let given = self.thread.frames.last().map_or(0, |frame| frame.varargs);
+        let table = self.heap.array(self.thread.stack[base - given..base].to_vec());
+        self.heap.set_field(table, "n", Value::Number(given as f64));
+        Value::Table(table)
     }
 
     fn set_items(&mut self, table: TableId, from: usize, first: usize, count: usize) {

@@ -7,7 +7,7 @@ use crate::library::{Error, Item, Library, Native, Result};
 use crate::value::{NativeId, Value};
 
 pub(crate) const NEXT: NativeId = NativeId::new(u8::MAX, 0);
-pub(super) const NEXT_ITEM: NativeId = NativeId::new(u8::MAX, 1);
+pub(crate) const NEXT_ITEM: NativeId = NativeId::new(u8::MAX, 1);
 pub(super) const NEXT_MATCH: NativeId = NativeId::new(u8::MAX, 2);
 pub(super) const RESUME: NativeId = NativeId::new(u8::MAX, 3);
 
@@ -26,7 +26,6 @@ pub(crate) static INTERNAL: Library = Library {
 
 pub(super) fn next(heap: &mut Heap, arguments: &[Value], results: &mut Vec<Value>) -> Result<()> {
     let table = table(arguments, 0)?;
-    heap.use_all(table);
     let key = arguments.get(1).copied().unwrap_or_default();
     match heap.tables.at(table.0).next(key) {
         Ok(Some((key, value))) => results.extend([key, value]),

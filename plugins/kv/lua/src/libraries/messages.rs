@@ -120,7 +120,6 @@ fn write_number(number: f64, packed: &mut Vec<u8>) {
 }
 
 fn write_table(heap: &mut Heap, table: TableId, depth: usize, packed: &mut Vec<u8>) {
-    heap.use_all(table);
     let pairs: Vec<_> = heap.pairs(table).collect();
     let length = pairs.len();
     // An array has the keys from 1 to its length.

@@ -18,12 +18,7 @@ pub static STRING: Library = Library {
         ),
         ("find", Item::Function(Native::Many(patterns::find))),
         ("format", Item::Function(Native::One(format::format))),
-        (
-            "gfind",
-            Item::Function(Native::One(|_, _| {
-                fail("'string.gfind' was renamed to 'string.gmatch'")
-            })),
-        ),
+        ("gfind", Item::Function(Native::One(patterns::all_matches))),
         ("gmatch", Item::Function(Native::One(patterns::all_matches))),
         ("gsub", Item::Function(Native::Calling(patterns::replace))),
         (

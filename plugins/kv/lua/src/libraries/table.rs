@@ -114,7 +114,6 @@ fn largest_number(heap: &mut Heap, arguments: &[Value]) -> Result<Value> {
 
 fn for_each(lua: &mut Lua<'_>, arguments: Arguments, results: &mut Vec<Value>) -> Result<()> {
     let table = table(lua.arguments(arguments), 0)?;
-    lua.heap.use_all(table);
     let pairs: Vec<_> = lua.heap.pairs(table).collect();
     for_pairs(lua, arguments, pairs, results)
 }

@@ -77,7 +77,6 @@ fn write(heap: &mut Heap, value: Value, json: &mut Vec<u8>, open: &mut Vec<Open>
             if depth > heap.json.encode_depth {
                 return fail(format!("Cannot serialise, excessive depth ({depth})"));
             }
-            heap.use_all(table);
             open.push(if let Some(length) = array_length(heap, table)? {
                 json.push(b'[');
                 Open::Array {
