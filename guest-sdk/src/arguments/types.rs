@@ -206,12 +206,11 @@ fn parse_digits(digits: &[u8]) -> Option<u64> {
     }
     let mut number = 0u64;
     for digit in digits {
-        if !digit.is_ascii_digit() {
+        // `checked_mul` would be a multiplication with 128 bits in WebAssembly.
+        if !digit.is_ascii_digit() || number > u64::MAX / 10 {
             return None;
         }
-        number = number
-            .checked_mul(10)?
-            .checked_add(u64::from(digit - b'0'))?;
+        number = (number * 10).checked_add(u64::from(digit - b'0'))?;
     }
     Some(number)
 }

@@ -161,7 +161,7 @@ fn sorted_elements(view: &View, key: &[u8], options: &Options) -> Result<Vec<Vec
         return Ok(Vec::new());
     };
     let head = record.head.ok_or_else(errors::wrong_type)?;
-    let collection = Elements { head };
+    let collection = Elements::new(head);
     let length = collection.head.count as usize;
     let selected = options.selected(length);
     let keeps_order = options.by.as_ref().is_some_and(|by| !by.contains(&b'*'));
@@ -337,7 +337,7 @@ impl<'pattern> Pattern<'pattern> {
                         Some(Record {
                             head: Some(head), ..
                         }),
-                    ) if head.kind == Kind::Hash => Elements { head }.members().get(view, field),
+                    ) if head.kind == Kind::Hash => Elements::new(head).members().get(view, field),
                     _ => None,
                 });
             }

@@ -310,7 +310,7 @@ fn sources(
             None => None,
             Some(record) => match record.head {
                 Some(head) if matches!(head.kind, Kind::Set | Kind::SortedSet) => {
-                    Some(Elements { head })
+                    Some(Elements::new(head))
                 }
                 _ => return Err(errors::wrong_type()),
             },

@@ -1,10 +1,12 @@
 //! A key whose elements are in rows of their own, so that changing one costs the same however many there are.
 
+use core::cell::RefCell;
 use core::ops::{Deref, DerefMut};
 
 use hostd_sdk::prelude::*;
 
 use super::changes::{Changes, Slot};
+use super::counts::Counts;
 use super::head::{Head, Kind};
 use super::read::find;
 use super::record::Record;
@@ -17,9 +19,16 @@ use crate::notifications::Event;
 #[derive(Debug)]
 pub(crate) struct Elements {
     pub(crate) head: Head,
+    /// The counts of a sorted set, as far as the command has used them.
+    pub(super) counts: RefCell<Option<Counts>>,
 }
 
 impl Elements {
+    pub(crate) fn new(head: Head) -> Self {
+        let counts = RefCell::default();
+        Self { head, counts }
+    }
+
     /// The collection at a key, if the key exists.
     pub(crate) fn find(view: &View, key: &[u8], kind: Kind) -> Result<Option<Self>> {
         find(view, key)
@@ -29,7 +38,7 @@ impl Elements {
 
     fn of(record: Record, kind: Kind) -> Result<Self> {
         match record.head {
-            Some(head) if head.kind == kind => Ok(Self { head }),
+            Some(head) if head.kind == kind => Ok(Self::new(head)),
             _ => Err(errors::wrong_type()),
         }
     }
@@ -58,9 +67,7 @@ impl<'ctx> Collection<'ctx> {
         let expiry = record.as_ref().and_then(|record| record.expiry);
         let elements = match record {
             Some(record) => Elements::of(record, kind)?,
-            None => Elements {
-                head: changes.new_head(kind),
-            },
+            None => Elements::new(changes.new_head(kind)),
         };
         Ok(Self {
             elements,
@@ -91,7 +98,7 @@ impl<'ctx> Collection<'ctx> {
         let (slot, _) = changes.open(key);
         let head = changes.new_head(kind);
         Self {
-            elements: Elements { head },
+            elements: Elements::new(head),
             slot,
             expiry: None,
             changes,
@@ -104,9 +111,12 @@ impl<'ctx> Collection<'ctx> {
 
     /// Writes the record, also if only elements have changed, so that `WATCH` and subscribers notice. A collection
     /// without elements goes, unless it is a stream. `events` say what the command did.
-    pub(crate) fn save(self, events: &[Event]) {
+    pub(crate) fn save(mut self, events: &[Event]) {
+        if self.head.count > 0 {
+            self.elements.save_counts(self.changes.ctx);
+        }
         let Self {
-            elements: Elements { head },
+            elements: Elements { head, .. },
             slot,
             expiry,
             mut changes,

@@ -18,7 +18,7 @@ const KEPT_BYTES: usize = 56;
 /// A new gap replaces the present one if so many members were taken from it.
 const GAP_WORTH: u8 = 64;
 
-/// Where the ends begin in the rest of a head, after the number of levels.
+/// Where the ends begin in the rest of a head, after the format of the counts.
 const ENDS_AT: usize = 1;
 
 /// Sort keys from the first up to, but not including, the second.
@@ -63,8 +63,8 @@ impl<'a> Ends<'a> {
         let is_inside = self.gap.0.max(self.start) < self.gap.1.min(self.end);
         let gap = if is_inside { self.gap } else { NO_GAP };
         let mut rest = Vec::with_capacity(ENDS_AT + 2 + 4 * (1 + KEPT_BYTES));
-        let levels = old.first().copied().unwrap_or(0);
-        rest.extend_from_slice(&[levels, u8::from(self.is_high), self.taken]);
+        let format = old.first().copied().unwrap_or(0);
+        rest.extend_from_slice(&[format, u8::from(self.is_high), self.taken]);
         for sort_key in [self.start, self.end, gap.0, gap.1] {
             rest.push(sort_key.len() as u8);
             rest.extend_from_slice(sort_key);
@@ -95,10 +95,6 @@ impl<'a> Ends<'a> {
 }
 
 impl Elements {
-    pub(super) fn has_ends(&self) -> bool {
-        self.head.rest.len() > ENDS_AT
-    }
-
     /// The parts of a range that can have members, in their order or from the last to the first.
     pub(super) fn parts<'a>(
         &'a self,

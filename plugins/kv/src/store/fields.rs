@@ -139,6 +139,6 @@ mod tests {
         let head = [&[1, 0][..], &7u64.to_le_bytes(), &2u64.to_le_bytes()].concat();
         let head = Head::from_bytes(&head);
         assert_eq!((head.kind, head.is_large), (Kind::Hash, false));
-        assert_eq!(Elements { head }.number_bytes(), 0);
+        assert_eq!(Elements::new(head).number_bytes(), 0);
     }
 }

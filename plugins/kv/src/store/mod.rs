@@ -24,7 +24,7 @@
 //! `rows` has the keys of these rows, `record` and `head` their values. `read` answers questions. `changes` changes keys.
 //! `pieces` reads strings and splits large ones, which are then handled like collections. `editor` changes parts of strings.
 //! `collection` is a key with elements: `members` keeps those of hashes and sets, `list` those of lists. `fields`
-//! keeps the order of small hashes. `order` and `ranks` sort the members of sorted sets.
+//! keeps the order of small hashes. `order` sorts the members of sorted sets, and `ranks` counts them with `counts`.
 //! `long` stores members that do not fit into the key of a row, and `ties` sorts them.
 //! `ends` and `pile` keep the cost even while a sorted set or a set is emptied.
 //! Each of the `databases` has such rows of its own, except for `k` and `s`.
@@ -37,6 +37,8 @@
 mod changes;
 mod collection;
 mod copies;
+mod count_node;
+mod counts;
 mod databases;
 mod draws;
 mod editor;

@@ -13,7 +13,7 @@ use super::collection::Elements;
 use super::ends::Part;
 use super::long::{self, is_long};
 use super::members::Members;
-use super::ranks::{self, NEAR};
+use super::ranks::NEAR;
 use super::read::rows_at;
 use super::rows::element_row_key;
 use super::ties::{LABEL_AT, label_by_rank, labelled};
@@ -34,7 +34,7 @@ const SMALL_COUNT_MAX: u64 = 128;
 const SMALL_MEMBER_MAX: usize = 64;
 
 /// Rows to write, or to remove where there is no value.
-pub(super) type Rows = Vec<(Vec<u8>, Option<Vec<u8>>)>;
+type Rows = Vec<(Vec<u8>, Option<Vec<u8>>)>;
 
 /// A member of a sorted set with its score.
 #[derive(Clone, Debug, PartialEq)]
@@ -276,22 +276,10 @@ impl Elements {
         } else {
             sort_key(score, member)
         };
-        let level = ranks::level(members.hash_in(&key));
-        let mut rows = Rows::with_capacity(8);
+        let mut rows = Rows::with_capacity(3);
         match &old {
-            Some(old) if level == 0 => {
-                rows.push((self.row_key(ORDER, old), None));
-                self.count_moved(ctx, old, &new, &mut rows);
-            }
-            Some(old) => {
-                self.remove_marker(ctx, old, level);
-                self.count_added(ctx, &new, level, &mut rows);
-                self.head.count += 1;
-            }
-            None => {
-                self.count_added(ctx, &new, level, &mut rows);
-                self.head.count += 1;
-            }
+            Some(old) => rows.push((self.row_key(ORDER, old), None)),
+            None => self.head.count += 1,
         }
         push_member(key, self.row_key(ORDER, &new), &mut rows);
         self.head.is_large |= self.head.count > SMALL_COUNT_MAX || member.len() > SMALL_MEMBER_MAX;
@@ -299,23 +287,17 @@ impl Elements {
         self.widen_ends(&new);
         if let Some(old) = &old {
             self.narrow_ends(ctx, old, old, 1);
+            self.count_removed(ctx, core::slice::from_ref(old));
         }
-    }
-
-    /// Removes a member that is a marker from the order, but not its score.
-    fn remove_marker(&mut self, ctx: &Context, sort_key: &[u8], level: u8) {
-        let mut rows = vec![(self.row_key(ORDER, sort_key), None)];
-        self.count_removed(ctx, sort_key, sort_key, 1, level, &mut rows);
-        self.head.count -= 1;
-        write(ctx, &rows);
+        self.count_added(ctx, &new);
     }
 
     /// Gives neighbours other sort keys, in the same order. Old and new ones differ only in their labels, so the ends
     /// stay.
     pub(super) fn move_neighbours(&mut self, ctx: &Context, old: &[Vec<u8>], new: &[Vec<u8>]) {
-        let (Some(first), Some(last)) = (old.first(), old.last()) else {
+        if old.is_empty() {
             return;
-        };
+        }
         let members = self.members();
         let keys = old
             .iter()
@@ -325,20 +307,15 @@ impl Elements {
             .iter()
             .map(|sort_key| (self.row_key(ORDER, sort_key), None));
         let mut rows: Rows = rows.collect();
-        self.count_removed(ctx, first, last, old.len() as u64, u8::MAX, &mut rows);
-        self.head.count -= old.len() as u64;
         write(ctx, &rows);
+        self.count_removed(ctx, old);
+        self.head.count -= old.len() as u64;
         for (key, sort_key) in keys.into_iter().zip(new) {
             rows.clear();
-            self.count_added(
-                ctx,
-                sort_key,
-                ranks::level(members.hash_in(&key)),
-                &mut rows,
-            );
-            self.head.count += 1;
             push_member(key, self.row_key(ORDER, sort_key), &mut rows);
             write(ctx, &rows);
+            self.head.count += 1;
+            self.count_added(ctx, sort_key);
         }
     }
 
@@ -354,30 +331,30 @@ impl Elements {
         if self.head.count == 0 {
             return;
         }
-        let mut rows = Vec::with_capacity(2 * sort_keys.len() + 4);
-        let mut level = 0;
         let members = self.members();
-        for sort_key in sort_keys {
-            let key = self.member_key(ctx, &members, sort_key);
-            members.remove_text(ctx, &key);
-            level = level.max(ranks::level(members.hash_in(&key)));
-            rows.push((key, None));
-            rows.push((self.row_key(ORDER, sort_key), None));
+        // In steps, so that large removals need little memory.
+        for sort_keys in sort_keys.chunks(WRITTEN_AT_ONCE / 2) {
+            let mut rows = Vec::with_capacity(2 * sort_keys.len());
+            for sort_key in sort_keys {
+                let key = self.member_key(ctx, &members, sort_key);
+                members.remove_text(ctx, &key);
+                rows.push((key, None));
+                rows.push((self.row_key(ORDER, sort_key), None));
+            }
+            write(ctx, &rows);
         }
         let (first, last) = if removed > 1 && other < one {
             (other, one)
         } else {
             (one, other)
         };
-        self.count_removed(ctx, first, last, removed, level, &mut rows);
-        write(ctx, &rows);
+        self.count_removed(ctx, sort_keys);
         self.narrow_ends(ctx, first, last, removed);
     }
 
     /// Gives a new collection its members, which are different and in their order.
     pub(crate) fn fill(&mut self, ctx: &Context, entries: &[Entry]) {
         let mut rows = Vec::with_capacity(2 * entries.len());
-        let mut markers = Vec::new();
         let members = self.members();
         for (rank, Entry { score, member }) in entries.iter().enumerate() {
             let mut key = members.row_key(ctx, member);
@@ -387,14 +364,12 @@ impl Elements {
             } else {
                 element_row_key(self.head.id, ORDER, &[&score_bytes(*score), member])
             };
-            let level = ranks::level(members.hash_in(&key));
-            if level > 0 {
-                markers.push((rank as u64, level, order_key[SORT_KEY_AT..].to_vec()));
-            }
             push_member(key, order_key, &mut rows);
         }
         self.head.count = entries.len() as u64;
-        self.count_all(&markers, &mut rows);
+        let order = rows.iter().skip(1).step_by(2);
+        let sort_keys: Vec<_> = order.map(|(row, _)| &row[SORT_KEY_AT..]).collect();
+        *self.counts.get_mut() = self.new_counts(&sort_keys);
         self.head.is_large = self.head.count > SMALL_COUNT_MAX
             || entries
                 .iter()

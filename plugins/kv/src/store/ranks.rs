@@ -1,273 +1,149 @@
-//! Counts of the members of a sorted set, from which ranks follow in logarithmic time.
+//! The ranks of the members of a sorted set. A large one has `counts`, and the members of a bucket are counted one by one.
 //!
-//! They are a skip list without pointers. About one member of 64 is a *marker* of level 1, one of these 64 is also a
-//! marker of level 2, and so on: the member's hash decides, so that markers depend on nothing else. Each marker has a row
-//! `k` level, sort key, with the number of members from this one up to the next marker of the same level. A row without
-//! a sort key counts those before the first marker.
-//!
-//! A level has rows only once it has had a marker, so small sets need no counts. The collection's head says how many
-//! levels there are.
+//! The first byte of the rest of its head is 0 without counts, and [`TREE`] with them. Up to state version 4, it was the
+//! number of levels of a skip list, with rows `k` level, sort key. Each row of level 1 has the count of a bucket. Reads make
+//! the tree of these in memory, and the first change stores it.
 
-use core::ops::ControlFlow;
+use core::cell::RefMut;
 
 use hostd_sdk::prelude::*;
 use hostd_sdk::state::KeyRange;
 
 use super::collection::Elements;
-use super::ends::Part;
-use super::order::{Rows, Span};
-use super::rows::element_row_key;
+use super::count_node::Child;
+use super::counts::Counts;
+use super::order::Span;
+use crate::comparing::first_difference;
 
-/// The part of a collection's rows that has the counts.
-const COUNTS: u8 = b'k';
+const TREE: u8 = u8::MAX;
 
-/// Where the sort key begins in the key of a marker's row, after the collection, the part and the level.
-pub(super) const SORT_KEY_AT: usize = 11;
+/// The part of a collection's rows that has the skip list.
+const SKIP_LIST: u8 = b'k';
 
-/// A member is a marker of a level if this many more bits of its hash are 0.
-const BITS_PER_LEVEL: u32 = 6;
-
-const LEVELS_MAX: u8 = 4;
+/// A bucket with more members is split.
+const BUCKET_MAX: u64 = 128;
 
 /// Members that are as near to an end of the order are found by passing the others.
-pub(super) const NEAR: u64 = 1 << BITS_PER_LEVEL;
-
-/// The highest level of which a member with this hash is a marker; 0 if it is none.
-pub(super) fn level(hash: u64) -> u8 {
-    // Rows of members sort by the first bits of the same hash, so these are the last ones.
-    let levels = hash.trailing_zeros() / BITS_PER_LEVEL;
-    levels.min(u32::from(LEVELS_MAX)) as u8
-}
+pub(super) const NEAR: u64 = 64;
 
 impl Elements {
     pub(super) fn has_counts(&self) -> bool {
-        self.levels() > 0
+        self.counts_format() != 0 || self.counts.borrow().is_some()
     }
 
     /// How many members are before a sort key.
     pub(crate) fn rank(&self, view: &View, sort_key: &[u8]) -> u64 {
-        let mut rank = 0;
-        let mut start = Vec::new();
-        for level in (1..=self.levels()).rev() {
-            // The last marker's count also has members after the sort key. The next level is more exact.
-            let mut last = 0;
-            self.visit_markers(view, level, (&start.clone(), sort_key), |marker, count| {
-                rank += last;
-                last = count;
-                marker.clone_into(&mut start);
-                ControlFlow::Continue(())
-            });
-        }
-        rank + self.count_rows(view, &start, sort_key)
+        let bucket = self.counts(view).map(|mut it| it.bucket_of(view, sort_key));
+        let (start, before) = bucket.map_or((Vec::new(), 0), |it| (it.start, it.before));
+        before + self.count_rows(view, &start, sort_key)
     }
 
     /// A sort key from which the member with this rank follows after a few others, and how many these are.
     pub(super) fn find_rank(&self, view: &View, rank: u64) -> (Vec<u8>, u64) {
-        let Span { mut start, mut end } = Span::all();
-        let mut left = rank;
-        if rank < NEAR {
-            return (start, left);
-        }
-        for level in (1..=self.levels()).rev() {
-            let mut is_found = false;
-            let (from, to) = (start.clone(), end.clone());
-            self.visit_markers(view, level, (&from, &to), |marker, count| {
-                if is_found {
-                    marker.clone_into(&mut end);
-                    return ControlFlow::Break(());
-                }
-                marker.clone_into(&mut start);
-                is_found = left < count;
-                if !is_found {
-                    left -= count;
-                }
-                ControlFlow::Continue(())
-            });
-        }
-        (start, left)
+        let counts = (rank >= NEAR).then(|| self.counts(view)).flatten();
+        let bucket = counts.map(|mut counts| counts.bucket_at(view, rank));
+        bucket.map_or((Vec::new(), rank), |it| (it.start, rank - it.before))
     }
 
-    /// Counts a member of the level `own` that is about to be added.
-    pub(super) fn count_added(&mut self, ctx: &Context, sort_key: &[u8], own: u8, rows: &mut Rows) {
-        for level in 1..=own {
-            // The new marker takes the members after it from the one before it.
-            let (before, count) = if level > self.levels() {
-                (self.marker_key(level, &[]), self.head.count)
-            } else {
-                self.marker_before(ctx, level, sort_key)
-            };
-            let kept = self.count_below(ctx, level, &before[SORT_KEY_AT..], sort_key);
-            let state = ctx.state();
-            state.put(before, kept.to_le_bytes());
-            let taken = count + 1 - kept;
-            state.put(self.marker_key(level, sort_key), taken.to_le_bytes());
-        }
-        for level in own + 1..=self.levels() {
-            let (before, count) = self.marker_before(ctx, level, sort_key);
-            rows.push((before, Some(count_row(count + 1))));
-        }
-        if own > self.levels() {
-            self.set_levels(own);
-        }
-    }
-
-    /// Counts a member that is no marker at its new sort key, and not at its old one.
-    pub(super) fn count_moved(&self, view: &View, old: &[u8], new: &[u8], rows: &mut Rows) {
-        for level in 1..=self.levels() {
-            let (later, count) = self.marker_before(view, level, old.max(new));
-            if &later[SORT_KEY_AT..] < old.min(new) {
-                // One marker counts both sort keys. So it is on the higher levels.
-                return;
+    /// Counts a member. Its rows are written, and the head has it.
+    pub(super) fn count_added(&mut self, view: &View, sort_key: &[u8]) {
+        let Some(mut counts) = self.counts(view) else {
+            if self.head.count > BUCKET_MAX {
+                let all = self.sort_keys_in(view, &Span::all(), false, 0, u64::MAX);
+                *self.counts.borrow_mut() = self.new_counts(&all);
             }
-            let (later, earlier) = (
-                (later, count),
-                self.marker_before(view, level, old.min(new)),
-            );
-            let (from, to) = if old < new {
-                (earlier, later)
-            } else {
-                (later, earlier)
+            return;
+        };
+        if counts.add(view, sort_key) > BUCKET_MAX {
+            let bucket = counts.bucket_of(view, sort_key);
+            let span = Span {
+                start: bucket.start,
+                end: bucket.end.unwrap_or(Span::all().end),
             };
-            rows.push((from.0, Some(count_row(from.1 - 1))));
-            rows.push((to.0, Some(count_row(to.1 + 1))));
+            let all = self.sort_keys_in(view, &span, false, 0, u64::MAX);
+            counts.split(view, bucket_from(&all, all.len() / 2, all.len()));
         }
     }
 
-    /// Subtracts the members from the sort key `first` to the sort key `last`, which are about to be removed. `highest`
-    /// is the highest of their levels.
-    pub(super) fn count_removed(
-        &self,
-        view: &View,
-        first: &[u8],
-        last: &[u8],
-        removed: u64,
-        highest: u8,
-        rows: &mut Rows,
-    ) {
-        for level in 1..=self.levels() {
-            // The marker before them gets what the removed markers have counted.
-            let (before, mut count) = self.marker_before(view, level, first);
-            if level <= highest {
-                let end = [last, &[0]].concat();
-                self.visit_markers(view, level, (first, &end), |marker, inside| {
-                    count += inside;
-                    rows.push((self.marker_key(level, marker), None));
-                    ControlFlow::Continue(())
+    /// Subtracts members that were neighbours, given in any direction.
+    pub(super) fn count_removed(&mut self, view: &View, mut sort_keys: &[Vec<u8>]) {
+        let Some(mut counts) = self.counts(view) else {
+            return;
+        };
+        while let [first, others @ ..] = sort_keys {
+            let mut removed = 1;
+            if !others.is_empty() {
+                let bucket = counts.bucket_of(view, first);
+                removed += others.partition_point(|other| {
+                    bucket.start <= *other && bucket.end.as_ref().is_none_or(|end| other < end)
                 });
             }
-            rows.push((before, Some(count_row(count - removed))));
+            counts.remove(view, first, removed as u64);
+            sort_keys = &sort_keys[removed..];
         }
     }
 
-    /// Counts the members of a new collection. Its markers are given in their order, with rank, level and sort key.
-    pub(super) fn count_all(&mut self, markers: &[(u64, u8, Vec<u8>)], rows: &mut Rows) {
-        let highest = markers.iter().map(|(_, own, _)| *own).max().unwrap_or(0);
-        for level in 1..=highest {
-            let (mut marker, mut first) = (&[][..], 0);
-            for (rank, _, sort_key) in markers.iter().filter(|(_, own, _)| *own >= level) {
-                let count = count_row(rank - first);
-                rows.push((self.marker_key(level, marker), Some(count)));
-                (marker, first) = (sort_key, *rank);
-            }
-            let count = count_row(self.head.count - first);
-            rows.push((self.marker_key(level, marker), Some(count)));
-        }
-        if highest > 0 {
-            self.set_levels(highest);
-        }
+    /// The counts of a collection that has none yet, if it needs them. These are all of its sort keys, in their order.
+    pub(super) fn new_counts(&self, all: &[impl AsRef<[u8]>]) -> Option<Counts> {
+        const FILLED: usize = BUCKET_MAX as usize * 3 / 4;
+        (all.len() as u64 > BUCKET_MAX).then(|| {
+            let firsts = (0..all.len()).step_by(FILLED);
+            let buckets = firsts.map(|first| bucket_from(all, first, all.len().min(first + FILLED)));
+            Counts::of_buckets(self.head.id, buckets.collect())
+        })
     }
 
-    /// How many members there are from a marker of a level up to a sort key that gets one, from the counts of the level
-    /// below.
-    fn count_below(&self, view: &View, level: u8, marker: &[u8], sort_key: &[u8]) -> u64 {
-        if level == 1 {
-            return self.count_rows(view, marker, sort_key);
-        }
-        let mut sum = 0;
-        self.visit_markers(view, level - 1, (marker, sort_key), |_, count| {
-            sum += count;
-            ControlFlow::Continue(())
-        });
-        sum
-    }
-
-    /// The sort keys of a level's markers in a span, in their order.
-    pub(super) fn marker_sort_keys(&self, view: &View, level: u8, span: &Span) -> Vec<Vec<u8>> {
-        let mut sort_keys = Vec::new();
-        self.visit_markers(view, level, (&span.start, &span.end), |sort_key, _| {
-            sort_keys.push(sort_key.to_vec());
-            ControlFlow::Continue(())
-        });
-        sort_keys
-    }
-
-    /// Visits the sort keys and counts of a level's markers in a range, in their order, until `visit` breaks.
-    fn visit_markers(
-        &self,
-        view: &View,
-        level: u8,
-        range: Part<'_>,
-        mut visit: impl FnMut(&[u8], u64) -> ControlFlow<()>,
-    ) {
-        // The row without a sort key is outside of the ends.
-        let has_first = self.has_ends() && range.0.is_empty() && !range.1.is_empty();
-        if has_first && visit(&[], self.first_marker(view, level).1).is_break() {
+    /// Writes the counts that a command has changed.
+    pub(super) fn save_counts(&mut self, ctx: &Context) {
+        let Some(counts) = self.counts.take() else {
             return;
+        };
+        counts.save(ctx);
+        if !matches!(self.counts_format(), 0 | TREE) {
+            let skip_list = KeyRange::prefix(self.row_key(SKIP_LIST, &[]));
+            ctx.state().delete_range(skip_list);
         }
-        for part in self.parts(range, false) {
-            let mut scan = view.state().scan(self.markers(level, part));
-            while let Some((row, count)) = scan.next_pair() {
-                if visit(&row[SORT_KEY_AT..], count_from(count)).is_break() {
-                    return;
-                }
+        match self.head.rest.first_mut() {
+            Some(format) => *format = TREE,
+            None => self.head.rest.push(TREE),
+        }
+    }
+
+    pub(super) fn counts(&self, view: &View) -> Option<RefMut<'_, Counts>> {
+        let mut counts = self.counts.borrow_mut();
+        if counts.is_none() {
+            *counts = Some(match self.counts_format() {
+                0 => return None,
+                TREE => Counts::stored(self.head.id),
+                _ => self.counts_of_skip_list(view),
+            });
+        }
+        RefMut::filter_map(counts, Option::as_mut).ok()
+    }
+
+    #[cold]
+    fn counts_of_skip_list(&self, view: &View) -> Counts {
+        let prefix = self.row_key(SKIP_LIST, &[1]);
+        let mut scan = view.state().scan(KeyRange::prefix(&prefix[..]));
+        let mut buckets = Vec::new();
+        while let Some((row, count)) = scan.next_pair() {
+            let count = u64::from_le_bytes(count.try_into().expect("a count has eight bytes"));
+            if count > 0 {
+                buckets.push(Child::bucket(&row[prefix.len()..], count));
             }
         }
+        Counts::of_buckets(self.head.id, buckets)
     }
 
-    /// The row of the last marker before a sort key, and its count.
-    fn marker_before(&self, view: &View, level: u8, sort_key: &[u8]) -> (Vec<u8>, u64) {
-        for part in self.parts((&[], sort_key), true) {
-            let mut scan = view
-                .state()
-                .scan(self.markers(level, part).reverse().limit(1));
-            if let Some((row, count)) = scan.next_pair() {
-                return (row.to_vec(), count_from(count));
-            }
-        }
-        self.first_marker(view, level)
-    }
-
-    /// The row without a sort key, and its count.
-    fn first_marker(&self, view: &View, level: u8) -> (Vec<u8>, u64) {
-        let row = self.marker_key(level, &[]);
-        let count = view.state().get(&row).expect("each level has a first row");
-        (row, count_from(&count))
-    }
-
-    pub(super) fn levels(&self) -> u8 {
+    fn counts_format(&self) -> u8 {
         self.head.rest.first().copied().unwrap_or(0)
     }
-
-    fn set_levels(&mut self, levels: u8) {
-        match self.head.rest.first_mut() {
-            Some(first) => *first = levels,
-            None => self.head.rest.push(levels),
-        }
-    }
-
-    fn markers(&self, level: u8, (start, end): Part<'_>) -> KeyRange {
-        KeyRange::within(self.marker_key(level, start)..self.marker_key(level, end))
-    }
-
-    fn marker_key(&self, level: u8, sort_key: &[u8]) -> Vec<u8> {
-        element_row_key(self.head.id, COUNTS, &[&[level], sort_key])
-    }
 }
 
-fn count_row(count: u64) -> Vec<u8> {
-    count.to_le_bytes().to_vec()
-}
-
-fn count_from(row: &[u8]) -> u64 {
-    u64::from_le_bytes(row.try_into().expect("a count has eight bytes"))
+/// The bucket of the sort keys from one index up to another. It begins at the shortest prefix that is after the one before.
+fn bucket_from(sort_keys: &[impl AsRef<[u8]>], first: usize, end: usize) -> Child {
+    let own = sort_keys[first].as_ref();
+    let before = sort_keys[..first].last();
+    let length = before.map_or(0, |before| first_difference(before.as_ref(), own).1 + 1);
+    Child::bucket(&own[..length], (end - first) as u64)
 }

@@ -18,8 +18,8 @@ use crate::comparing::first_difference;
 /// Where the label begins in a sort key.
 pub(super) const LABEL_AT: usize = SCORE_BYTES + SHORT_BYTES_MAX;
 
-/// With such a label, the key of a marker's row has the 4 KiB that a key may have by default.
-const LABEL_BYTES_MAX: usize = 4096 - super::ranks::SORT_KEY_AT - LABEL_AT;
+/// With such a label, the key of a row has just under the 4 KiB that a key may have by default.
+const LABEL_BYTES_MAX: usize = 4096 - 11 - LABEL_AT;
 
 /// A label is a fraction with digits of this size.
 const DIGIT_BYTES: usize = 8;
@@ -97,9 +97,22 @@ impl Elements {
             }
             search.narrow(view, self, &outermost);
         }
-        for level in (1..=self.levels()).rev() {
-            let markers = self.marker_sort_keys(view, level, &search.open);
-            search.narrow(view, self, &markers);
+        if let Some(mut counts) = self.counts(view) {
+            // The ranks at which the first and the last open bucket begin.
+            let mut low = counts.bucket_of(view, &search.open.start).before;
+            let mut high = counts.bucket_of(view, &search.open.end).before;
+            while let middle = counts.bucket_at(view, low.midpoint(high))
+                && middle.before > low
+            {
+                let (start, end) = (middle.start, search.open.end.clone());
+                let from_middle = Span { start, end };
+                search.narrow(view, self, &self.sort_keys_in(view, &from_middle, false, 0, 1));
+                if search.open.start > from_middle.start {
+                    low = middle.before;
+                } else {
+                    high = middle.before;
+                }
+            }
         }
         let others = self.sort_keys_in(view, &search.open, false, 0, u64::MAX);
         search.narrow(view, self, &others);
