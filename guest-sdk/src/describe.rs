@@ -25,6 +25,8 @@ pub struct PluginInfo {
     pub watched: &'static [crate::Watched],
     /// How many databases it has.
     pub databases: u32,
+    /// Limits of which it needs more than the default.
+    pub limits: &'static [(&'static str, u64)],
     /// Its commands, a table for each group.
     pub commands: &'static [&'static [CommandInfo]],
     /// What it stores, publishes and calls.

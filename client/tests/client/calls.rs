@@ -109,9 +109,9 @@ async fn calls_that_are_too_large_are_refused_and_harm_nothing() {
         assert!(error.message().contains("16"), "{}", error.message());
     }
     // The client does not send more arguments than a node decodes.
-    let error = client.call("echo", vec![""; 65_537]).await.unwrap_err();
+    let error = client.call("echo", vec![""; 262_145]).await.unwrap_err();
     assert_eq!(error.code(), "too_large");
-    assert!(error.message().ends_with("a call may have 65536"));
+    assert!(error.message().ends_with("a call may have 262144"));
     assert_eq!(world.seen("echo"), 0);
     let large = vec![b'x'; 10 << 20];
     let reply = client.call("echo", [&large]).await.unwrap();

@@ -49,6 +49,10 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
     let watched = &arguments.watched;
     let databases = arguments.databases.as_ref();
     let databases = databases.map_or_else(|| quote!(1), |count| quote!(#count));
+    let limits = arguments.limits.iter().map(|limit| {
+        let (name, value) = (limit.name.to_string(), &limit.value);
+        quote!((#name, #value))
+    });
     let groups = &arguments.groups;
     let data = schema::data(&arguments, &methods);
     let declarations = schema::declarations(&arguments, owner);
@@ -82,6 +86,7 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
                     migrates_by_key: #by_key,
                     watched: &[#(#watched),*],
                     databases: #databases,
+                    limits: &[#(#limits),*],
                     data: #data,
                     commands: &[
                         <#owner as Commands>::COMMANDS,

@@ -71,6 +71,7 @@ use syn::Error;
 /// - `migrates = [N, …]`: layouts from which [`macro@migrate_key`] or [`macro@migrate`] makes this
 ///   one;
 /// - `databases = 16`: how many states it has for clients to choose from, 1 by default and 64 at most.
+/// - `limits = [fuel_per_command = 500_000_000, …]`: limits of which it needs more than the default. An admin can overrule them.
 /// - `errors = "redis"`: use Redis's wording for errors about arguments.
 ///
 /// Methods with [`macro@write`] and [`macro@read`] are commands; at most one each has [`macro@wake`]

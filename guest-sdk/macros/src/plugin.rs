@@ -22,6 +22,7 @@ pub(crate) struct Arguments {
     pub(crate) migrates: Vec<Expr>,
     pub(crate) watched: Vec<Expr>,
     pub(crate) databases: Option<Expr>,
+    pub(crate) limits: Vec<Limit>,
     pub(crate) redis_errors: bool,
     pub(crate) tables: Vec<Type>,
     pub(crate) topics: Vec<Topic>,
@@ -43,6 +44,21 @@ impl Parse for Topic {
         }
         let payload = input.parse()?;
         Ok(Self { name, payload })
+    }
+}
+
+/// `fuel_per_command = 500_000_000`.
+pub(crate) struct Limit {
+    pub(crate) name: Ident,
+    pub(crate) value: Expr,
+}
+
+impl Parse for Limit {
+    fn parse(input: ParseStream<'_>) -> Result<Self> {
+        let name = input.parse()?;
+        input.parse::<Token![=]>()?;
+        let value = input.parse()?;
+        Ok(Self { name, value })
     }
 }
 
@@ -132,6 +148,8 @@ impl Arguments {
             self.watched = list.elems.into_iter().collect();
         } else if path.is_ident("databases") {
             self.databases = Some(meta.value()?.parse()?);
+        } else if path.is_ident("limits") {
+            self.limits = list(meta)?;
         } else if path.is_ident("errors") {
             let wording: LitStr = meta.value()?.parse()?;
             self.redis_errors = match wording.value().as_str() {
@@ -146,7 +164,7 @@ impl Arguments {
             };
         } else {
             return Err(meta.error(
-                "expected name, version, summary, groups, tables, topics, calls, state_version, reads, migrates, watched, databases or errors",
+                "expected name, version, summary, groups, tables, topics, calls, state_version, reads, migrates, watched, databases, limits or errors",
             ));
         }
         Ok(())

@@ -59,6 +59,13 @@ pub(crate) fn document(plugin: &PluginInfo, errors: Errors) -> String {
     if plugin.watched.iter().any(|part| part.pieces.is_some()) {
         json.key("pieces").array(plugin.watched, pieces);
     }
+    if !plugin.limits.is_empty() {
+        json.key("limits").raw("{");
+        for (name, value) in plugin.limits {
+            json.key(name).raw(&value.to_string());
+        }
+        json.append("}");
+    }
     let stored: Vec<_> = stored::all(types).collect();
     if !stored.is_empty() {
         json.key("stored").raw("{");

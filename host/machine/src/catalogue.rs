@@ -73,11 +73,18 @@ pub(crate) struct Installed {
     pub(crate) plugin: Arc<Plugin>,
     /// The cluster's limits with the plugin's own.
     pub(crate) limits: Arc<Limits>,
+    /// Its own limits: those of its record, and those of its schema that are in force.
+    pub(crate) own_limits: Vec<(String, u64)>,
+    /// The fuel of a query. What the schema asks for is not multiplied.
+    pub(crate) query_fuel: u64,
     /// Idle instances for queries.
     pub(crate) instance_pool: Arc<InstancePool>,
     /// All versions of the plugin count together.
     pub(crate) usage_metrics: Arc<UsageMetrics>,
 }
+
+/// A query may use this many times the fuel of a command. The log waits for commands, but not for queries.
+pub(crate) const QUERY_FUEL_TIMES: u64 = 10;
 
 /// All plugins. Shared by the machine and every view; replaced when it changes.
 #[derive(Clone, Default)]
@@ -87,6 +94,8 @@ pub struct Catalogue {
     removed: BTreeMap<String, Record>,
     /// By name in lower case and in upper case. Looked up for each call, hence the faster hash.
     commands: HashMap<Arc<str>, Vec<Target>, DefaultHashBuilder>,
+    /// Whether the cluster version lets schemas raise limits.
+    pub(crate) has_declared_limits: bool,
 }
 
 /// A command of a plugin.
@@ -260,19 +269,18 @@ impl Record {
         sum
     }
 
-    /// The limits in force for it.
-    pub(crate) fn limits(&self, cluster: &Limits) -> Limits {
-        let mut limits = cluster.clone();
-        for (name, value) in &self.limits {
-            // They were checked when they were set.
-            let _ = limits.set(name, *value);
-        }
-        limits
-    }
-
     pub(crate) fn keeps(&self, digest: &[u8; 32]) -> bool {
         self.kept.iter().any(|kept| kept.digest == *digest)
     }
+}
+
+fn limits_with(cluster: &Limits, own: &[(String, u64)]) -> Limits {
+    let mut limits = cluster.clone();
+    for (name, value) in own {
+        // They were checked when they were set.
+        let _ = limits.set(name, *value);
+    }
+    limits
 }
 
 /// The component with this digest, compiled.
@@ -315,7 +323,10 @@ impl Catalogue {
         let before = self.plugins.get(&name);
         let usage_metrics =
             before.map_or_else(Arc::default, |before| Arc::clone(&before.usage_metrics));
-        let limits = record.limits(limits);
+        let own_limits = self.own_limits(&record, &plugin, limits);
+        let granted_fuel = limits_with(limits, &record.limits).fuel_per_command;
+        let limits = limits_with(limits, &own_limits);
+        let query_fuel = (granted_fuel * QUERY_FUEL_TIMES).max(limits.fuel_per_command);
         // Each exchange of databases comes here, and there are few instances for all views together.
         let is_same = |before: &&Arc<Installed>| {
             Arc::ptr_eq(&before.plugin, &plugin) && *before.limits == limits
@@ -332,6 +343,8 @@ impl Catalogue {
             id: record.id,
             name: Arc::clone(&name),
             limits: Arc::new(limits),
+            own_limits,
+            query_fuel,
             record,
             plugin,
             instance_pool: idle.unwrap_or_default(),
@@ -349,6 +362,21 @@ impl Catalogue {
             self.commands.entry(command).or_default().push(target);
         }
         self.plugins.insert(name, installed);
+    }
+
+    /// What an admin has set for a plugin, and what its schema asks for beyond the cluster's limits. An admin has the last
+    /// word: a limit that is set for the plugin, or lowered for the cluster, is not raised.
+    fn own_limits(&self, record: &Record, plugin: &Plugin, cluster: &Limits) -> Vec<(String, u64)> {
+        let defaults = Limits::default();
+        let declared = plugin.schema().limits.iter().filter(|(name, value)| {
+            self.has_declared_limits
+                && record.limits.iter().all(|(set, _)| set != *name)
+                && (defaults.get(name)..Some(**value)).contains(&cluster.get(name))
+        });
+        let declared = declared.map(|(name, value)| (name.clone(), *value));
+        let mut own: Vec<_> = record.limits.iter().cloned().chain(declared).collect();
+        own.sort_unstable();
+        own
     }
 
     /// Removes a plugin, whether it runs or not, and returns its record.

@@ -2,7 +2,7 @@
 //!
 //! It must not know: what a version changes. Code that depends on it compares the version in force with a constant here.
 
-use hostd_protocol::EngineIdentity;
+use hostd_protocol::{ARGUMENTS_MAX, EngineIdentity};
 
 /// The supported cluster versions, oldest first. A cluster version fixes everything on which results, fuel and the
 /// state depend: the fuel of host calls, the random generator, the format of the state, the cost of a component, texts
@@ -59,6 +59,11 @@ pub const VERSION_CALLS: u32 = 12;
 
 /// From this version on, identities that begin with `jwt:` are end users, and their calls can have claims.
 pub const VERSION_END_USERS: u32 = 12;
+
+/// The most arguments of a call that all nodes of a cluster with this version can decode.
+pub fn arguments_max(version: u32) -> usize {
+    if version >= 12 { ARGUMENTS_MAX } else { 65_536 }
+}
 
 /// From this version on, there is an outbox.
 pub const VERSION_OUTBOX: u32 = hostd_protocol::outbox::CLUSTER_VERSION;

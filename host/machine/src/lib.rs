@@ -59,7 +59,7 @@ mod writers;
 pub use catalogue::Catalogue;
 pub use cluster_version::{
     VERSION_ATTEMPTS, VERSION_CALLS, VERSION_CERTIFICATES, VERSION_DATABASES, VERSION_DATES,
-    VERSION_END_USERS, VERSION_FAILED_TIMERS, VERSION_OUTBOX, VERSION_SCHEMA,
+    VERSION_END_USERS, VERSION_FAILED_TIMERS, VERSION_OUTBOX, VERSION_SCHEMA, arguments_max,
 };
 pub use dates::{CORRECTION_NS, Dates};
 pub use fault::{Fault, OpenError};

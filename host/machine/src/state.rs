@@ -144,7 +144,7 @@ impl State {
         Ok(state)
     }
 
-    /// Tells the access rules and the sessions whether the cluster version in force has end users.
+    /// Tells the access rules, the sessions and the catalogue what the cluster version in force has.
     pub(crate) fn follow_cluster_version(&mut self) {
         let version = self.system.engine().map_or(0, |engine| engine.rules);
         let has_end_users = version >= crate::VERSION_END_USERS;
@@ -152,6 +152,11 @@ impl State {
             Arc::make_mut(&mut self.policy).has_end_users = has_end_users;
         }
         self.sessions.has_end_users = has_end_users;
+        let has_declared_limits = version >= crate::VERSION_SCHEMA;
+        if self.catalogue.has_declared_limits != has_declared_limits {
+            Arc::make_mut(&mut self.catalogue).has_declared_limits = has_declared_limits;
+            self.catalogue = Arc::new(self.catalogue.with_limits(&self.limits));
+        }
     }
 
     /// How many versions of plugins can have an instance for the log.

@@ -10,7 +10,7 @@ use serde_bytes::ByteBuf;
 use crate::Once;
 
 /// Arguments that a call may have.
-pub const ARGUMENTS_MAX: usize = 65_536;
+pub const ARGUMENTS_MAX: usize = 262_144;
 
 /// A call of a plugin's command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

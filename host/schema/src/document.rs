@@ -47,6 +47,9 @@ pub struct Schema {
     /// Watched values that it stores in pieces.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub pieces: Vec<Pieces>,
+    /// Limits of which the plugin needs more than the default, by their names in [`hostd_protocol::Limits`].
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub limits: BTreeMap<String, u64>,
     /// Named types, for [`Type::Ref`].
     pub types: BTreeMap<String, Type>,
 }

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hostd_protocol::Limits;
+
 use crate::value::{DEPTH_MAX, tag};
 use crate::{Argument, Command, Conversion, Field, Kind, Pieces, Schema, Table, Type};
 
@@ -73,6 +75,14 @@ impl Schema {
                     .ty(ty, Usage::Opaque)
                     .map_err(at("job", &job.name))?;
             }
+        }
+        for (name, value) in &self.limits {
+            if !Limits::info(name).is_some_and(|info| info.per_plugin) {
+                return Err(
+                    "`limits` may name only those that `hostctl plugin limits -p` shows".into(),
+                );
+            }
+            Limits::default().set(name, *value)?;
         }
         at_most(PIECES_MAX, "pieces", self.pieces.len())?;
         self.pieces.iter().try_for_each(Pieces::validate)?;

@@ -86,6 +86,15 @@ struct Kv;
         notifications::Settings
     ],
     databases = store::DATABASES,
+    // Libraries move tens of thousands of jobs with one script. Other writes wait for this fuel about as long as Redis lets
+    // them before it answers `BUSY`, five seconds, at most. docs/redis.md has the measurements.
+    limits = [
+        fuel_per_command = 4_000_000_000,
+        memory_bytes_max = 256 << 20,
+        reply_bytes_max = 32 << 20,
+        events_max = 100_000,
+        event_bytes_max = 16 << 20
+    ],
     watched = [store::WATCHED]
 )]
 impl Kv {

@@ -44,7 +44,8 @@ fn each_database_has_its_own_keys_on_every_node_and_after_a_restart() {
         expect(&mut client, &[("DBSIZE", ":0")])?;
         let info = client.ask(&["INFO", "keyspace"])?;
         ensure!(
-            info.contains("db0:keys=1,expires=0,avg_ttl=0\\r\\ndb1:keys=1,") && !info.contains("db2"),
+            info.contains("db0:keys=1,expires=0,avg_ttl=0\\r\\ndb1:keys=1,")
+                && !info.contains("db2"),
             "{info}"
         );
         ensure!(client.ask(&["CLIENT", "INFO"])?.contains(" db=2 "));

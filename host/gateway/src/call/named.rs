@@ -14,7 +14,7 @@ use crate::refused::Refused;
 use crate::{Mode, Service};
 
 /// Values of one call, at any depth. This bounds the time that parsing takes from the connection's task.
-const VALUES_MAX: usize = 4 * ARGUMENTS_MAX;
+const VALUES_MAX: usize = ARGUMENTS_MAX;
 
 /// Memory of a parsed value besides its text, with the spare capacity of its container.
 const VALUE_BYTES: usize = 64;

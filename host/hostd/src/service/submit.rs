@@ -397,6 +397,11 @@ pub(super) fn check(
     command
         .spec
         .check_sizes(arguments, command.arguments_bytes_max)?;
+    let most = hostd_machine::arguments_max(view.cluster_version());
+    if arguments.len() > most {
+        let message = format!("there are more than {most} arguments; upgrade all nodes for more");
+        return Err(Rejection::new(RejectionCode::TooLarge, message).into());
+    }
     if call.call.once.as_ref().is_some_and(Once::is_attempt) {
         let message = "a client cannot send the request id of an attempt";
         return Err(failure(FailureCode::InvalidArgument, message));

@@ -101,7 +101,7 @@ pub(super) fn describe(view: &View) -> Vec<PluginInfo> {
                         active: record.active == Some(kept.digest),
                     })
                     .collect(),
-                limits: record.limits.clone(),
+                limits: running.map_or(&record.limits, |it| &it.own_limits).clone(),
                 migration: moving.map(|moving| MigrationInfo {
                     to: hex(&moving.row.to),
                     version: moving.plugin.description().version.clone(),

@@ -10,7 +10,7 @@ use serde_bytes::ByteBuf;
 use super::View;
 use crate::Fault;
 use crate::callees::Callees;
-use crate::catalogue::Target;
+use crate::catalogue::{QUERY_FUEL_TIMES, Target};
 use crate::databases::Selection;
 use crate::policy::{self, Action};
 use crate::sandbox::{
@@ -18,9 +18,6 @@ use crate::sandbox::{
     ReplyBudget, Task, TimeUse,
 };
 use crate::store::ReadSet;
-
-/// A query may use this many times the fuel of a command. The log waits for commands, but not for queries.
-const FULL_TIMES: u64 = 10;
 
 /// Fuel of a query that must not block its thread: about a millisecond.
 const SHORT_FUEL: u64 = 1_000_000;
@@ -319,7 +316,7 @@ impl View {
             limits: Arc::clone(limits),
             fuel_max: match budget {
                 Budget::Short => limits.fuel_per_command.min(SHORT_FUEL),
-                Budget::Full => limits.fuel_per_command.saturating_mul(FULL_TIMES),
+                Budget::Full => target.installed.query_fuel,
             },
             // No other node runs this query, so it need not follow the cluster version in force.
             cluster_version: u32::MAX,
@@ -363,7 +360,7 @@ impl View {
         Box::new(Nesting::new(
             callees,
             Instances::Query(instances),
-            FULL_TIMES,
+            QUERY_FUEL_TIMES,
         ))
     }
 }

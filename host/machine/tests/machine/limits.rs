@@ -3,9 +3,9 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 
-use crate::common::{Disk, Log, Rig, call, code, hostile, hostile_named, rig_with};
+use crate::common::{Disk, Log, Rig, call, code, component, hostile, hostile_named, rig_with};
 use hostd_machine::{Engine, Fault, Input, Position};
-use hostd_protocol::{Batch, Command, Entry, Limits, RejectionCode, Reply};
+use hostd_protocol::{Batch, Command, Entry, Limits, PluginChange, RejectionCode, Reply};
 use wasm_encoder::reencode::{self, Reencode, ReencodeComponent};
 
 fn install(component: Vec<u8>) -> Command {
@@ -210,6 +210,40 @@ fn rows_that_earlier_commands_have_removed_cost_fuel_only_before_version_12() {
         }
         rig.checkpoint(8);
         assert_eq!(fuel(&mut rig, 9, "walk"), nothing);
+    }
+}
+
+#[test]
+fn declared_limits_hold_from_version_12_on_unless_an_admin_decides_otherwise() {
+    let fuel = |rig: &Rig| {
+        let view = rig.machine.view();
+        view.catalogue().limits("kv").unwrap().fuel_per_command
+    };
+    let mut rig = Rig::new();
+    rig.follow(&Log::bootstrapped(vec![component("plugins/kv")]).with_cluster_version(11));
+    assert_eq!(fuel(&rig), 100_000_000);
+    let engine = Engine::identity();
+    rig.command(1, Command::Engine { engine }).unwrap();
+    assert_eq!(fuel(&rig), 4_000_000_000);
+    rig.checkpoint(2);
+    let mut rig = rig.restart();
+    assert_eq!(fuel(&rig), 4_000_000_000);
+    for (plugin, value, expected) in [
+        (None, Some(1_000_000), 1_000_000),
+        (None, Some(200_000_000), 4_000_000_000),
+        (None, Some(5_000_000_000), 5_000_000_000),
+        (None, None, 4_000_000_000),
+        (Some("kv"), Some(200_000_000), 200_000_000),
+        (Some("kv"), None, 4_000_000_000),
+    ] {
+        let change = PluginChange::Limit {
+            plugin: plugin.map(Into::into),
+            values: vec![("fuel_per_command".into(), value)],
+        };
+        let principal = "test".into();
+        rig.command(3, Command::Plugin { principal, change })
+            .unwrap();
+        assert_eq!(fuel(&rig), expected, "{plugin:?}, {value:?}");
     }
 }
 

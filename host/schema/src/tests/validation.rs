@@ -110,6 +110,22 @@ fn errors_name_the_place() {
 }
 
 #[test]
+fn declared_limits_are_those_of_a_plugin_and_within_their_range() {
+    load(json!({"limits": {"fuel_per_command": 5_000_000_000_u64}})).unwrap();
+    for (limits, start) in [
+        (json!({"fuel": 1}), "`limits` may name only"),
+        (json!({"plugins_max": 1}), "`limits` may name only"),
+        (
+            json!({"memory_bytes_max": 1_u64 << 40}),
+            "memory_bytes_max must be between",
+        ),
+    ] {
+        let error = load(json!({"limits": limits})).unwrap_err();
+        assert!(error.starts_with(start), "{error}");
+    }
+}
+
+#[test]
 fn fields_with_the_same_tag_are_refused() {
     let mut seen = BTreeMap::new();
     let mut names = (0..1 << 25).map(|n| format!("f{n}"));

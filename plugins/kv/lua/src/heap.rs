@@ -150,7 +150,11 @@ impl Heap {
         if name.is_empty() {
             return;
         }
-        let table = if place == 0 { self.globals } else { self.table() };
+        let table = if place == 0 {
+            self.globals
+        } else {
+            self.table()
+        };
         for (number, (name, item)) in items.iter().enumerate() {
             let value = match *item {
                 Item::Function(_) => Value::Native(NativeId::new(place as u8, number as u8)),

@@ -80,7 +80,9 @@ fn a_script_sees_nothing_of_those_before() {
     let look = "local names = {} for name in pairs(_G) do names[#names + 1] = name end
         return { names, tostring({}), tostring(function() end), cjson.encode(1 / 3), math.random(1000), gcinfo() }";
     let before = outcome(look);
-    outcome("cjson.encode_number_precision(2) math.randomseed(5) return { struct.size('i'), {}, ('x'):rep(9999) }");
+    outcome(
+        "cjson.encode_number_precision(2) math.randomseed(5) return { struct.size('i'), {}, ('x'):rep(9999) }",
+    );
     assert_eq!(outcome(look), before);
     for change in [
         "string.x = 1",

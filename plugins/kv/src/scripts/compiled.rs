@@ -133,7 +133,9 @@ impl Engine {
         code: &[u8],
     ) -> Result<Rc<(Compiled, String)>, String> {
         let heap = kept.heap.as_mut().expect("no script runs");
-        let compiled = heap.compile(code, self.chunk).inspect_err(|_| heap.reset())?;
+        let compiled = heap
+            .compile(code, self.chunk)
+            .inspect_err(|_| heap.reset())?;
         let script = Rc::new((compiled, sha1_hex(text)));
         kept.text_bytes += SCRIPT_BYTES + text.len();
         kept.scripts.insert(text.into(), Rc::clone(&script));

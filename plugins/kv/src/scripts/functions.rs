@@ -249,16 +249,22 @@ fn call(caller: Caller<'_>, view: &View, name: &str, arguments: Vec<Vec<u8>>) ->
     let input = Input::new(arguments)?;
     let (_, code) = split(&library)?;
     with_functions(caller, code, |lua, registry, choices| {
-    let functions = registry.functions();
-    let function = functions.iter().find(|function| function.name == name);
-    let function = function.ok_or_else(not_found)?;
-    if matches!(caller, Caller::Reader(_)) && !function.only_reads() {
-        let message = "Can not execute a script with write flag using *_ro command.";
-        return Err(errors::function(message));
-    }
-    registry.begin(function);
-    let input = input.into_lua(&mut lua.heap);
-    finish(lua, choices, function.callback, &input, (&name, "user_function"))
+        let functions = registry.functions();
+        let function = functions.iter().find(|function| function.name == name);
+        let function = function.ok_or_else(not_found)?;
+        if matches!(caller, Caller::Reader(_)) && !function.only_reads() {
+            let message = "Can not execute a script with write flag using *_ro command.";
+            return Err(errors::function(message));
+        }
+        registry.begin(function);
+        let input = input.into_lua(&mut lua.heap);
+        finish(
+            lua,
+            choices,
+            function.callback,
+            &input,
+            (&name, "user_function"),
+        )
     })
 }
 

@@ -76,7 +76,12 @@ impl Scripts {
     )]
     fn evalsha_ro(view: &View, sha1: Vec<u8>, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         let input = Input::new(arguments)?;
-        run(Caller::Reader(view), &cache::text(view, &sha1)?, false, input)
+        run(
+            Caller::Reader(view),
+            &cache::text(view, &sha1)?,
+            false,
+            input,
+        )
     }
 
     /// Keeps, finds and removes scripts: SCRIPT LOAD, EXISTS, FLUSH and HELP.
@@ -93,9 +98,7 @@ impl Scripts {
         match (name.as_slice(), arguments) {
             (b"load", [script]) => Ok(Reply::Bytes(run::keep(ctx, script)?.into_bytes())),
             (b"exists", [_, ..]) => {
-                let exist = arguments
-                    .iter()
-                    .map(|sha1| cache::text(ctx, sha1).is_ok());
+                let exist = arguments.iter().map(|sha1| cache::text(ctx, sha1).is_ok());
                 Ok(Reply::Array(
                     exist.map(|exists| Reply::Integer(exists.into())).collect(),
                 ))

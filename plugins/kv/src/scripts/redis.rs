@@ -228,7 +228,9 @@ impl<'ctx> Redis<'ctx> {
             Ok(reply) if self.choices.protocol.get() == 2 => Ok(replies::to_lua(heap, reply, 2)),
             Ok(reply) => Ok(resp3::to_lua_3(heap, shape, reply)),
             // MSET itself finds out that a value is missing.
-            Err(Rejection::WrongArity(_)) if !(has_several && name.starts_with("mset")) => Err(WRONG_ARITY.into()),
+            Err(Rejection::WrongArity(_)) if !(has_several && name.starts_with("mset")) => {
+                Err(WRONG_ARITY.into())
+            }
             Err(rejection) => Err(errors::to_line(&rejection)),
         }
     }
@@ -307,7 +309,14 @@ const WRONG_ARITY: &str = "ERR Wrong number of args calling Redis command from s
 fn runs_scripts(name: &str) -> bool {
     matches!(
         name,
-        "eval" | "eval_ro" | "evalsha" | "evalsha_ro" | "fcall" | "fcall_ro" | "function" | "script"
+        "eval"
+            | "eval_ro"
+            | "evalsha"
+            | "evalsha_ro"
+            | "fcall"
+            | "fcall_ro"
+            | "function"
+            | "script"
     )
 }
 

@@ -76,15 +76,26 @@ pub(super) fn run(caller: Caller<'_>, text: &[u8], keeps: bool, input: Input) ->
     let choices = Choices::default();
     choices.only_reads.set(only_reads);
     let mut host = Redis::new(caller, &choices);
-    SCRIPTS.with(&mut host, (text, code), errors::bad_script, |lua, script| {
-        if keeps && let Caller::Writer(ctx) = caller {
-            cache::keep(ctx, script.sha1, text);
-        }
-        for (name, value) in script.names.into_iter().zip(input.into_lua(&mut lua.heap)) {
-            lua.heap.put(lua.heap.globals(), name, value);
-        }
-        finish(lua, &choices, script.function, &[], (script.sha1, "user_script"))
-    })
+    SCRIPTS.with(
+        &mut host,
+        (text, code),
+        errors::bad_script,
+        |lua, script| {
+            if keeps && let Caller::Writer(ctx) = caller {
+                cache::keep(ctx, script.sha1, text);
+            }
+            for (name, value) in script.names.into_iter().zip(input.into_lua(&mut lua.heap)) {
+                lua.heap.put(lua.heap.globals(), name, value);
+            }
+            finish(
+                lua,
+                &choices,
+                script.function,
+                &[],
+                (script.sha1, "user_script"),
+            )
+        },
+    )
 }
 
 /// Calls the script's function. Its name, and that of its text, are in error messages.

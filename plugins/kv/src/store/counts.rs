@@ -215,7 +215,10 @@ impl Counts {
     /// An ID above those of all nodes.
     fn unused_id(&self, view: &View) -> u32 {
         let rows = KeyRange::prefix(element_row_key(self.collection, NODES, &[]));
-        let last = view.state().scan(rows.keys_only().reverse().limit(1)).next();
+        let last = view
+            .state()
+            .scan(rows.keys_only().reverse().limit(1))
+            .next();
         let stored = last.and_then(|(row, _)| Some(u32::from_be_bytes(*row.last_chunk()?)));
         let cached = self.nodes.last_key_value().map(|(id, _)| *id);
         stored.max(cached).unwrap_or(ROOT) + 1

@@ -88,7 +88,8 @@ impl Elements {
         const FILLED: usize = BUCKET_MAX as usize * 3 / 4;
         (all.len() as u64 > BUCKET_MAX).then(|| {
             let firsts = (0..all.len()).step_by(FILLED);
-            let buckets = firsts.map(|first| bucket_from(all, first, all.len().min(first + FILLED)));
+            let buckets =
+                firsts.map(|first| bucket_from(all, first, all.len().min(first + FILLED)));
             Counts::of_buckets(self.head.id, buckets.collect())
         })
     }

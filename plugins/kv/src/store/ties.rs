@@ -106,7 +106,11 @@ impl Elements {
             {
                 let (start, end) = (middle.start, search.open.end.clone());
                 let from_middle = Span { start, end };
-                search.narrow(view, self, &self.sort_keys_in(view, &from_middle, false, 0, 1));
+                search.narrow(
+                    view,
+                    self,
+                    &self.sort_keys_in(view, &from_middle, false, 0, 1),
+                );
                 if search.open.start > from_middle.start {
                     low = middle.before;
                 } else {

@@ -11,6 +11,7 @@ mod long_elements;
 mod members;
 mod model;
 mod queues;
+mod ranks;
 mod schema;
 
 #[test]

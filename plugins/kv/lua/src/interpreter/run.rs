@@ -358,7 +358,12 @@ impl Lua<'_> {
     #[inline]
     fn step_ipairs(&mut self, place: usize) -> bool {
         if let Some(registers) = self.thread.stack.get_mut(place..place + 5)
-            && let [Value::Native(NEXT_ITEM), Value::Table(table), Value::Number(done), ..] = *registers
+            && let [
+                Value::Native(NEXT_ITEM),
+                Value::Table(table),
+                Value::Number(done),
+                ..,
+            ] = *registers
             && done == f64::from(done as u32)
             && let Some(item) = self.heap.tables.at(table.0).array.get(done as usize)
             && !item.is_nil()
@@ -429,7 +434,9 @@ impl Lua<'_> {
     #[cold]
     fn vararg_table(&mut self, base: usize) -> Value {
         let given = self.thread.frames.last().map_or(0, |frame| frame.varargs);
-        let table = self.heap.array(self.thread.stack[base - given..base].to_vec());
+        let table = self
+            .heap
+            .array(self.thread.stack[base - given..base].to_vec());
         self.heap.set_field(table, "n", Value::Number(given as f64));
         Value::Table(table)
     }
