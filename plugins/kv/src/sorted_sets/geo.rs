@@ -51,7 +51,7 @@ impl Geo {
         example = "geopos towns Palermo Catania",
         schema = r#"{"redis_reply": "coordinates"}"#
     )]
-    fn geopos(view: &View, key: Key, members: Vec<Vec<u8>>) -> Result<Vec<Reply>> {
+    fn geopos(view: &View, key: Key, #[optional] members: Vec<Vec<u8>>) -> Result<Vec<Reply>> {
         let points = points(view, &key, &members)?.into_iter();
         Ok(points
             .map(|point| point.map_or(Reply::Nil, reply_point))
@@ -85,7 +85,11 @@ impl Geo {
     ///
     /// Cost grows with the number of places given.
     #[read(example = "geohash towns Palermo Catania")]
-    fn geohash(view: &View, key: Key, members: Vec<Vec<u8>>) -> Result<Vec<Option<String>>> {
+    fn geohash(
+        view: &View,
+        key: Key,
+        #[optional] members: Vec<Vec<u8>>,
+    ) -> Result<Vec<Option<String>>> {
         let points = points(view, &key, &members)?.into_iter();
         Ok(points.map(|point| point.map(Point::to_text)).collect())
     }
