@@ -16,6 +16,7 @@ mod templates;
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Display, Formatter};
+use std::time::Instant;
 
 use anyhow::{Context as _, Result, ensure};
 use cluster_tests::{Tool, has, skip, workspace_root};
@@ -159,8 +160,9 @@ fn kv_replies_and_stores_what_redis_does() -> Result<()> {
     let (table, mut commands) = (table()?, 0);
     let (mut failed, mut shown) = (Vec::new(), BTreeSet::new());
     for mut run in Run::selected(&table)? {
-        let seed = run.seed;
+        let (seed, begun) = (run.seed, Instant::now());
         let difference = run.compare(&servers);
+        println!("seed {seed}: {:.1?}", begun.elapsed());
         commands += run.steps.iter().map(Vec::len).sum::<usize>();
         if let Some(difference) = difference.with_context(|| format!("seed {seed}"))? {
             failed.push(seed);

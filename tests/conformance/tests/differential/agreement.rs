@@ -112,10 +112,13 @@ fn normalise(command: &Command, redis: &mut Reply, kv: &mut Reply) {
     match &*name {
         // Order.
         "keys" | "sunion" | "sinter" | "sdiff" => sort(1, [redis, kv]),
-        "smembers" if is_large || !is_rising(redis) => sort(1, [redis, kv]),
+        "smembers" if command.word(1) != "integers" => sort(1, [redis, kv]),
         "hkeys" | "hvals" if is_large => sort(1, [redis, kv]),
         "hgetall" if is_large => sort(2, [redis, kv]),
-        "function" if command.word(1) == "list" => sort(1, [redis, kv]),
+        "function" if command.word(1) == "list" => {
+            sort(1, [redis, kv]);
+            each(redis, kv, &function_flags);
+        }
         "geosearch"
         | "georadius"
         | "georadius_ro"
@@ -173,7 +176,8 @@ fn may_be_refused_so(command: &Command, redis: &Reply, kv: &Reply) -> bool {
         return begins(kv, "ERR unknown command");
     }
     if redis.is_error() && command.mistakes > 1 {
-        return !begins(redis, "ERR wrong number of arguments");
+        let is_of_subcommand = redis.bytes().contains(&b'|');
+        return is_of_subcommand || !begins(redis, "ERR wrong number of arguments");
     }
     let says_no_key = match redis {
         Reply::Line(b'-', _) => begins(redis, "WRONGTYPE") || begins(redis, "ERR could not decode"),
@@ -184,6 +188,15 @@ fn may_be_refused_so(command: &Command, redis: &Reply, kv: &Reply) -> bool {
         Reply::Bulk(..) => false,
     };
     says_no_key && begins(kv, "ERR ") && KEY_FIRST.contains(&&*command.name())
+}
+
+/// kv lists the flags of a function as an array of strings. Only they are sets and simple strings in Redis's list.
+fn function_flags(redis: &mut Reply, _: &mut Reply) {
+    match redis {
+        Reply::Line(b'+', flag) => *redis = Reply::Bulk(b'$', std::mem::take(flag)),
+        Reply::Items(kind @ b'~', _) => *kind = b'*',
+        _ => {}
+    }
 }
 
 /// kv has no score -0.
@@ -211,17 +224,6 @@ fn cached_count(redis: &mut Reply, kv: &mut Reply) {
             count.fill(0);
         }
     }
-}
-
-/// Whether these are whole numbers in rising order, as Redis keeps them in a small set.
-fn is_rising(reply: &Reply) -> bool {
-    let numbers = reply.items().iter().map(|item| {
-        let number = item.number();
-        number.filter(|number| number.to_string().as_bytes() == item.bytes())
-    });
-    numbers
-        .collect::<Option<Vec<_>>>()
-        .is_some_and(|numbers| numbers.is_sorted())
 }
 
 /// Sorts elements of `width` items each.

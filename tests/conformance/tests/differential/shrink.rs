@@ -5,18 +5,32 @@ use anyhow::Result;
 use crate::resp::Command;
 use crate::templates::Step;
 
-/// How many sequences are tried at most. A difference that needs hundreds of elements would take thousands.
-const TRIES_MAX: usize = 600;
+/// Shrinking ends when it has tried so many words. A difference that needs hundreds of elements would take very long.
+const WORDS_MAX: usize = 400_000;
+
+/// What it costs to empty the servers before a try, in words.
+const WORDS_PER_TRY: usize = 500;
 
 /// Removes steps, then commands, arguments and the ends of long arguments, as long as `fails` holds for the rest.
 pub(crate) fn shrink(
     steps: Vec<Step>,
     mut fails: impl FnMut(&[Command]) -> Result<bool>,
 ) -> Result<Vec<Command>> {
-    let mut tries = 0;
+    let mut words = 0;
     let mut fails = |commands: &[Command]| {
-        tries += 1;
-        Ok(tries <= TRIES_MAX && fails(commands)?)
+        words += WORDS_PER_TRY + commands.iter().map(|it| it.words.len()).sum::<usize>();
+        Ok(words <= WORDS_MAX && fails(commands)?)
+    };
+    // Most differences need only the steps that name the same key, and those are cheap to try.
+    let last = steps.last().into_iter().flatten();
+    let keys: Vec<_> = last.filter_map(|it| it.words.get(1)).collect();
+    let is_related =
+        |step: &&Step| (step.iter()).any(|it| keys.iter().any(|key| it.words.contains(key)));
+    let related: Vec<_> = steps.iter().filter(is_related).cloned().collect();
+    let steps = if fails(&related.concat())? {
+        related
+    } else {
+        steps
     };
     let steps = fewest(steps, |steps| fails(&steps.concat()))?;
     let mut commands = fewest(steps.concat(), &mut fails)?;
