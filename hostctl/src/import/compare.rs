@@ -6,7 +6,7 @@ use super::kv::Kv;
 use super::replies;
 use super::report::Trouble;
 use super::streams::{self, Group, Stream};
-use super::value::{Element, Kind, Life, Weight, pieces};
+use super::value::{Element, Kind, Life, STRING_PART_BYTES, Weight, pieces};
 
 /// Deadlines count as equal within this time: an imported one is later by as long as its write took.
 const DEADLINE_TOLERANCE_MILLIS: u128 = 60_000;
@@ -34,7 +34,7 @@ impl Existing<'_> {
             let range = [start, start + piece.len() - 1].map(|it| it.to_string().into_bytes());
             let count = piece.len().to_string().into_bytes();
             let reply = match self.kind {
-                Kind::String => self.read("get", &[]).await,
+                Kind::String => self.string(firsts[0].len()).await,
                 Kind::Hash => self.read("hmget", &firsts).await,
                 Kind::Set => self.read("smismember", &firsts).await,
                 Kind::SortedSet => self.read("zmscore", &firsts).await,
@@ -81,6 +81,22 @@ impl Existing<'_> {
         same(streams::last_id(&info) == Some(&stream.last_id[..]))?;
         let groups = self.call("xinfo", &[b"GROUPS", self.name]).await?;
         same(Group::all(&groups).as_ref() == Some(&stream.groups))
+    }
+
+    /// The key's string, if it has this length.
+    async fn string(self, length: usize) -> Result<Reply, Trouble> {
+        if length <= STRING_PART_BYTES {
+            return self.read("get", &[]).await;
+        }
+        same(self.read("strlen", &[]).await? == Reply::Integer(length as i64))?;
+        let mut value = Vec::with_capacity(length);
+        for start in (0..length).step_by(STRING_PART_BYTES) {
+            let range =
+                [start, start + STRING_PART_BYTES - 1].map(|it| it.to_string().into_bytes());
+            let part = self.read("getrange", &[&range[0], &range[1]]).await?;
+            value.extend_from_slice(replies::bytes(&part).ok_or_else(Trouble::unexpected)?);
+        }
+        Ok(Reply::Bytes(value))
     }
 
     async fn read(self, command: &str, arguments: &[&[u8]]) -> Result<Reply, Trouble> {

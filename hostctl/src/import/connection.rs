@@ -21,7 +21,7 @@ use super::address::Address;
 use crate::exit::Exit;
 
 /// Memory for the replies of one pipeline.
-const REPLIES_BYTES_MAX: usize = 64 << 20;
+pub(super) const REPLIES_BYTES_MAX: usize = 64 << 20;
 
 const LINE_BYTES_MAX: u64 = 64 << 10;
 const DEPTH_MAX: usize = 16;

@@ -213,19 +213,16 @@ impl Kv {
         )
     }
 
-    /// Refuses a value that is too large for kv.
-    pub(super) fn check_size(&self, bytes: usize) -> Result<(), Trouble> {
-        check("a value", bytes, "value_bytes_max", self.value_bytes_max)
-    }
-
     /// Refuses elements of which one is too large for kv.
     pub(super) fn check_elements(&self, kind: Kind, elements: &[Element]) -> Result<(), Trouble> {
-        // An entry of a stream is one value, and a field and its value are two.
+        // An entry of a stream is one value, and a field and its value are two. kv splits a large string.
         let size = |element: &Element| match kind {
+            Kind::String => 0,
             Kind::Stream => Weight::of(element).bytes,
             _ => element.iter().map(Vec::len).max().unwrap_or(0),
         };
-        self.check_size(elements.iter().map(size).max().unwrap_or(0))
+        let bytes = elements.iter().map(size).max().unwrap_or(0);
+        check("a value", bytes, "value_bytes_max", self.value_bytes_max)
     }
 
     /// A name that no other key has, not even one of another import. The key is removed at the end, unless it is

@@ -1,7 +1,7 @@
 //! Copies or compares one key page by page.
 
 use super::compare::Existing;
-use super::connection::Connection;
+use super::connection::{Connection, REPLIES_BYTES_MAX, Refusal};
 use super::kv::{Kv, Mode};
 use super::report::{Outcome, Report, Trouble};
 use super::source::{self, Key, Pages};
@@ -45,8 +45,9 @@ impl<'a> Large<'a> {
             return Ok(Outcome::Gone);
         };
         self.kv.check_name(&self.name, life)?;
-        if self.key.kind == Kind::String {
-            self.kv.check_size(self.key.bytes)?;
+        // A string is read with one command, so that it cannot change meanwhile.
+        if self.key.kind == Kind::String && self.key.bytes > REPLIES_BYTES_MAX {
+            return Err(Trouble::because(Refusal::TooLarge));
         }
         let exists = self.kv.existing(&[&self.name]).await? == [true];
         let Some(expected) = mode.outcome(exists) else {

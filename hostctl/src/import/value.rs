@@ -17,6 +17,9 @@ pub(super) type Element = Vec<Word>;
 const SHORT_MEMBER_BYTES_MAX: usize = 1024;
 const LONG_MEMBER_WORDS: usize = 30;
 
+/// A longer string is written and compared in parts of this length, because kv's can be longer than a call or a reply.
+pub(super) const STRING_PART_BYTES: usize = 4 << 20;
+
 /// The types that kv has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -84,7 +87,10 @@ impl Kind {
     /// The commands that add elements to a key. Each fits into a write, unless one element alone does not.
     pub(super) fn commands(self, elements: Vec<Element>) -> Vec<Command> {
         let name: &[&str] = match self {
-            Self::String => &["set"],
+            Self::String => {
+                let values = elements.iter().flatten();
+                return values.flat_map(|value| string_commands(value)).collect();
+            }
             Self::Hash => &["hset"],
             Self::List => &["rpush"],
             Self::Set => &["sadd"],
@@ -111,6 +117,13 @@ impl Kind {
         };
         pieces(elements, weight).into_iter().map(command).collect()
     }
+}
+
+fn string_commands(value: &[u8]) -> Vec<Command> {
+    let mut parts = value.chunks(STRING_PART_BYTES).map(<[u8]>::to_vec);
+    let set = Command::new(&["set"], vec![parts.next().unwrap_or_default()]);
+    let appends = parts.map(|part| Command::new(&["append"], vec![part]));
+    std::iter::once(set).chain(appends).collect()
 }
 
 fn entry(reply: Reply) -> Option<Element> {

@@ -298,14 +298,15 @@ fn what_kv_cannot_take_is_listed_and_the_rest_is_imported() {
         let script = "
             redis.call('set', 'good', 1)
             redis.call('set', string.rep('k', 5000), 1)
-            redis.call('set', 'huge', string.rep('v', 1000000))
+            redis.call('setrange', 'huge', 70000000, 'v')
             redis.call('set', 'refused by kv', string.rep('v', 65536))
             for n = 1, 3000 do redis.call('rpush', 'list', n) end
             redis.call('rpush', 'list', string.rep('v', 70000))";
         redis.ask(&["EVAL", script, "0"])?;
         run(
             &mut redis,
-            "SELECT 30\nMSET user:1 a user:2 b other c\nSELECT 5\nRPUSH fifth a b\nSELECT 0",
+            "SELECT 30\nMSET user:1 a user:2 b other c\nSELECT 5\nRPUSH fifth a b\n\
+             SETBIT bitmap 7 1\nSETBIT bitmap 140000000 1\nSELECT 0",
         )?;
 
         let report = import(cluster, 4, &[&server.url()])?;
@@ -316,7 +317,7 @@ fn what_kv_cannot_take_is_listed_and_the_rest_is_imported() {
         listed.sort_unstable();
         let expected = [
             ("30", "no database 30"),
-            ("huge", "value_bytes_max"),
+            ("huge", "more than 64 MiB"),
             ("kkkk", "key_bytes_max"),
             ("list", "value_bytes_max"),
             ("refused by kv", "kv answered"),
@@ -335,6 +336,12 @@ fn what_kv_cannot_take_is_listed_and_the_rest_is_imported() {
             kv.ask(&["kv@5.LRANGE", "fifth", "0", "-1"])?,
             "[\"a\" \"b\"]"
         );
+
+        // A string can be longer than a call and a reply.
+        assert_eq!(kv.ask(&["kv@5.BITPOS", "bitmap", "1", "1"])?, ":140000000");
+        let fifth = format!("{}/5", server.url());
+        let report = import(cluster, 0, &[&fifth, "--into", "5"])?;
+        assert_eq!(sum(&report, "same"), 2, "{report}");
 
         let last = format!("{}/30", server.url());
         let some = ["--match", "user:*", "--exclude", "*2", "--prefix", "db3:"];

@@ -609,3 +609,14 @@ fn a_blocking_call_is_decided_by_the_first_attempt_that_finds_something_or_is_th
     assert_eq!(run("get k", attempt("found")), first);
     assert_eq!(run("get k", last("found")), first);
 }
+
+#[test]
+fn a_repeated_argument_is_optional_only_once_all_nodes_read_schemas() {
+    for (version, refusal) in [(11, Some(RejectionCode::WrongArity)), (12, None)] {
+        let log = Log::bootstrapped(vec![crate::common::component("plugins/kv")]);
+        let mut rig = Rig::new();
+        rig.follow(&log.with_cluster_version(version));
+        let outcome = rig.call(2_000_000, "pfadd visitors");
+        assert_eq!(outcome.err().map(|rejection| rejection.code), refusal);
+    }
+}

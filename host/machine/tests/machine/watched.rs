@@ -105,6 +105,56 @@ fn each_change_has_the_key_as_users_know_it() {
 }
 
 #[test]
+fn a_string_in_pieces_is_sent_whole_unless_only_a_part_has_changed() {
+    let (mut rig, _) = rig();
+    // The values of `put`, and those of the initial snapshot.
+    let sent = |rig: &mut Rig, line: &str| {
+        let batch = Batch {
+            time: 2_000_000,
+            seed: [9; 16],
+            commands: vec![call(line)],
+        };
+        let changed = rig.apply(&Entry::Batch(batch)).changed[0].read();
+        let put = changed
+            .changes
+            .iter()
+            .find_map(|change| match &change.event {
+                ChangeEvent::Put { value, .. } => Some(value.to_vec()),
+                _ => None,
+            });
+        let view = rig.machine.views().latest();
+        let cursor = InitialSnapshotCursor::default();
+        let page = view.initial_snapshot((Some("kv"), None), b"", &cursor, 1);
+        (put.unwrap(), page.unwrap().keys[0].value.to_vec())
+    };
+    let mut value: Vec<u8> = (b'a'..=b'w').cycle().take(100_000).collect();
+    let set = format!(
+        "kv.setmedia k text/plain {}",
+        str::from_utf8(&value).unwrap()
+    );
+    assert!(sent(&mut rig, &set) == (value.clone(), value.clone()));
+    value.resize(200_000, 0);
+    value.push(b'!');
+    assert!(sent(&mut rig, "kv.setrange k 200000 !") == (Vec::new(), value.clone()));
+    rig.checkpoint(2_000_000);
+    for line in [
+        "kv.expire k 100",
+        "kv.rename k l",
+        "kv.move l 3",
+        "kv@3.persist l",
+    ] {
+        assert!(
+            sent(&mut rig, line) == (value.clone(), value.clone()),
+            "{line}"
+        );
+    }
+    // Beyond `value_bytes_max` nothing is joined.
+    for line in ["kv@3.setrange l 9000000 !", "kv@3.expire l 100"] {
+        assert!(sent(&mut rig, line) == (Vec::new(), Vec::new()), "{line}");
+    }
+}
+
+#[test]
 fn an_expired_key_is_reported_as_expired() {
     let (mut rig, _) = rig();
     calls(&mut rig, 2_000_000, &["kv.set a 1 PX 5", "kv.set b 2 PX 5"]);
