@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hostd_testing::{Host, Reply, host};
+use hostd_testing::{Host, RejectionCode, Reply, host};
 use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::RngSeed;
@@ -56,7 +56,7 @@ fn step() -> impl Strategy<Value = Step> {
         (length, fill).prop_map(|(length, fill)| Data { length, fill })
     };
     let rebuild = select(vec![
-        "copy k other, del k, rename other k",
+        "copy k other REPLACE, del k, rename other k",
         "move k 1, swapdb 0 1",
         "expire k 1000, persist k",
         "bitop NOT other k, bitop NOT k other",
@@ -268,9 +268,10 @@ fn pfadd_pfmerge_and_bitfield_take_a_key_alone() {
     }
     assert_eq!(integer(&mut host, "exists", &["p", "m", "b"]), 2);
     for command in ["pfadd", "pfmerge", "bitfield", "bitfield_ro"] {
-        let code = |outcome: hostd_testing::Outcome| outcome.unwrap_err().code.as_str().to_owned();
-        assert_eq!(code(host.call(command, &["list"])), "WRONGTYPE");
-        assert_eq!(code(host.call(command, &[])), "wrong_arity");
+        let code = |outcome: hostd_testing::Outcome| outcome.unwrap_err().code;
+        let wrong_type = RejectionCode::Rejected("WRONGTYPE".into());
+        assert_eq!(code(host.call(command, &["list"])), wrong_type);
+        assert_eq!(code(host.call(command, &[])), RejectionCode::WrongArity);
     }
 }
 
@@ -286,6 +287,9 @@ fn a_whole_string_of_a_released_kv_is_split_at_its_first_write() {
     call_with(&mut host, "set k", Some(&model.0));
     host.upgrade(&hostd_testing::component(env!("CARGO_MANIFEST_DIR")))
         .unwrap();
+    // Only the first script pays for starting the interpreter.
+    host.set_checkpoints(false);
+    fuel(&mut host, "exists other");
     compare_reads(&mut host, &model, 800_000, 900_000);
     assert!(fuel(&mut host, "strlen k") > 500_000);
     apply(&mut host, &mut model, &Step::Field(70_001, 12_345));
