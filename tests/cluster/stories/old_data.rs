@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use cluster_tests::{Cluster, WAIT_TIMEOUT, wait_for};
@@ -196,12 +197,179 @@ impl LongElements {
         for (rank, member) in self.members.iter().enumerate() {
             is(kv, &["ZRANK", "ties", member], &format!(":{rank}"))?;
         }
-        let all = format!("[\"{}\"]", self.members.join("\" \""));
-        is(kv, &["ZRANGE", "ties", "0", "-1"], &all)?;
+        is(kv, &["ZRANGE", "ties", "0", "-1"], &array(&self.members))?;
         kv.ask(&["ZREMRANGEBYRANK", "ties", "1", "-1"])?;
         let size = kv.ask(&["MEMORY", "USAGE", "ties", "SAMPLES", "0"])?;
         ensure!(size[1..].parse::<u64>()? < 15_000, "{size} bytes are left");
         Ok(())
+    }
+}
+
+/// As [`is`], for a command whose words are separated by spaces.
+fn line_is(kv: &mut Resp, line: &str, expected: &str) -> Result<()> {
+    is(kv, &line.split(' ').collect::<Vec<_>>(), expected)
+}
+
+/// Strings as [`Resp`] shows an array of them.
+fn array(items: &[String]) -> String {
+    format!("[\"{}\"]", items.join("\" \""))
+}
+
+/// Values that today's kv stores in another way, or that it counts: a string of 3 MB, and collections of thousands.
+struct LargeValues {
+    text: String,
+    elements: Vec<String>,
+    /// The reply to `PFCOUNT`.
+    estimate: String,
+}
+
+impl LargeValues {
+    fn write(kv: &mut Resp) -> Result<Self> {
+        let text: String = (100_000..600_000).map(|n: u32| n.to_string()).collect();
+        is(kv, &["SET", "text", &text, "EXAT", "4102444800"], "+OK")?;
+        line_is(kv, "SETBIT bitmap 8000000 1", ":0")?;
+        let elements: Vec<_> = (0..3_000).map(|n| format!("e{n:04}")).collect();
+        for (step, some) in elements.chunks(500).enumerate() {
+            let all = some.join(" ");
+            let pairs = some.iter().map(|name| format!("{} {name}", &name[1..]));
+            let pairs = pairs.collect::<Vec<_>>().join(" ");
+            let length = format!(":{}", 500 * (step + 1));
+            line_is(kv, &format!("RPUSH list {all}"), &length)?;
+            line_is(kv, &format!("SADD set {all}"), ":500")?;
+            line_is(kv, &format!("PFADD estimate {all}"), ":1")?;
+            line_is(kv, &format!("HSET hash {pairs}"), ":500")?;
+            line_is(kv, &format!("ZADD ranking {pairs}"), ":500")?;
+        }
+        let estimate = kv.ask(&["PFCOUNT", "estimate"])?;
+        Ok(Self {
+            text,
+            elements,
+            estimate,
+        })
+    }
+
+    fn check(&self, kv: &mut Resp) -> Result<()> {
+        line_is(kv, "GET text", &format!("\"{}\"", self.text))?;
+        line_is(kv, "EXPIRETIME text", ":4102444800")?;
+        line_is(kv, "LRANGE list 0 -1", &array(&self.elements))?;
+        line_is(kv, "ZRANGE ranking 0 -1", &array(&self.elements))?;
+        line_is(kv, "SORT set ALPHA", &array(&self.elements))?;
+        let fields: Vec<_> = self.elements.iter().map(|name| &name[1..]).collect();
+        let all_fields = format!("HMGET hash {}", fields.join(" "));
+        line_is(kv, &all_fields, &array(&self.elements))?;
+        line_is(kv, "PFCOUNT estimate", &self.estimate)?;
+        line_is(kv, "BITPOS bitmap 1", ":8000000")
+    }
+
+    fn change(mut self, kv: &mut Resp) -> Result<()> {
+        line_is(kv, "SETRANGE text 1500000 changed", ":3000000")?;
+        line_is(kv, "kv.APPEND text end", ":3000003")?;
+        self.text.replace_range(1_500_000..1_500_007, "changed");
+        line_is(kv, "GET text", &format!("\"{}end\"", self.text))?;
+
+        let mut list = self.elements.clone();
+        line_is(kv, "LINSERT list BEFORE e1500 inserted", ":3001")?;
+        list.insert(1_500, "inserted".into());
+        line_is(kv, "LREM list 0 e1000", ":1")?;
+        list.remove(1_000);
+        line_is(kv, "LSET list 2000 set", "+OK")?;
+        list[2_000] = "set".into();
+        line_is(kv, "LTRIM list 10 -11", "+OK")?;
+        line_is(kv, "LRANGE list 0 -1", &array(&list[10..2_990]))?;
+
+        line_is(kv, "ZADD ranking 2500.5 e0100", ":0")?;
+        line_is(kv, "ZREMRANGEBYSCORE ranking 1000 1099", ":100")?;
+        self.elements[100..=2_500].rotate_left(1);
+        self.elements.drain(999..1_099);
+        line_is(kv, "ZRANGE ranking 0 -1", &array(&self.elements))?;
+
+        let changes = [
+            ("EXPIRETIME text", ":4102444800"),
+            ("SETBIT bitmap 4000000 1", ":0"),
+            ("BITCOUNT bitmap", ":2"),
+            ("LINDEX list 1489", "\"inserted\""),
+            ("ZRANK ranking e0100", ":2400"),
+            ("HINCRBY hash counted 5", ":5"),
+            ("HDEL hash 1500", ":1"),
+            ("HLEN hash", ":3000"),
+            ("SMOVE set tags e1500", ":1"),
+            ("SCARD set", ":2999"),
+            ("PFADD estimate e1500", ":0"),
+            ("XGROUP CREATE events others 0", "+OK"),
+            ("XGROUP CREATECONSUMER events workers w2", ":1"),
+            ("XCLAIM events workers w2 0 1-1 JUSTID", "[\"1-1\"]"),
+        ];
+        for (line, expected) in changes {
+            line_is(kv, line, expected)?;
+        }
+        let counts = "return {redis.call('xinfo', 'stream', 'events')[16], \
+                      redis.call('xinfo', 'groups', 'events')[2][4]}";
+        is(kv, &["EVAL", counts, "0"], "[:2 :2]")?;
+        line_is(kv, "DEL text bitmap list ranking hash set", ":6")
+    }
+}
+
+/// A client at each node. They write in turns, also with a script and a function that the old kv has loaded.
+struct Writers {
+    clients: Vec<Resp>,
+    sha1: String,
+    /// What each round has written.
+    written: Vec<String>,
+}
+
+impl Writers {
+    /// The string that they append to begins with so many zeros, so that it is a large one.
+    const ZEROS: usize = 200_000;
+
+    fn begin(cluster: &Cluster) -> Result<Self> {
+        let clients = (1..=3).map(|node| Resp::to(cluster, node));
+        let mut clients = clients.collect::<Result<Vec<_>>>()?;
+        let kv = &mut clients[0];
+        let script = "return redis.call('rpush', KEYS[1], ARGV[1])";
+        let sha1 = kv.ask(&["SCRIPT", "LOAD", script])?.replace('"', "");
+        let library = "#!lua name=rounds\n\
+            redis.register_function('count', function(keys) return redis.call('incr', keys[1]) end)";
+        is(kv, &["FUNCTION", "LOAD", library], "\"rounds\"")?;
+        is(kv, &["SET", "appended", &"0".repeat(Self::ZEROS)], "+OK")?;
+        Ok(Self {
+            clients,
+            sha1,
+            written: Vec::new(),
+        })
+    }
+
+    fn write(&mut self) -> Result<()> {
+        let round = self.written.len() + 1;
+        let (kv, word) = (&mut self.clients[round % 3], format!("{round:06}"));
+        let (count, length) = (format!(":{round}"), format!(":{}", Self::ZEROS + 6 * round));
+        is(kv, &["EVALSHA", &self.sha1, "1", "pushed", &word], &count)?;
+        is(kv, &["FCALL", "count", "1", "counted"], &count)?;
+        is(kv, &["kv.APPEND", "appended", &word], &length)?;
+        is(kv, &["ZADD", "ranked", &word, &word], ":1")?;
+        self.written.push(word);
+        Ok(())
+    }
+
+    /// Writes before, during and after some work. No write may be refused.
+    fn write_around(&mut self, work: impl FnOnce() -> Result<()> + Send) -> Result<()> {
+        self.write()?;
+        std::thread::scope(|scope| {
+            let work = scope.spawn(work);
+            while !work.is_finished() {
+                self.write()?;
+                // The nodes need the processors to compile the plugin.
+                std::thread::sleep(Duration::from_millis(50));
+            }
+            work.join().unwrap()
+        })?;
+        (0..self.clients.len()).try_for_each(|_| self.write())
+    }
+
+    fn check(&self, kv: &mut Resp) -> Result<()> {
+        line_is(kv, "LRANGE pushed 0 -1", &array(&self.written))?;
+        line_is(kv, "ZRANGE ranked 0 -1", &array(&self.written))?;
+        let appended = "0".repeat(Self::ZEROS) + &self.written.concat();
+        line_is(kv, "GET appended", &format!("\"{appended}\""))
     }
 }
 
@@ -212,10 +380,15 @@ fn data_of_831100d_is_whole_before_and_after_an_upgrade_of_kv() {
         let mut kv = Resp::to(cluster, 1)?;
         check_values_of_831100d(cluster, &mut kv)?;
         let long = LongElements::write(&mut kv)?;
-        upgrade_kv(cluster)?;
-        let mut kv = Resp::to(cluster, 1)?;
+        let large = LargeValues::write(&mut kv)?;
+        large.check(&mut kv)?;
+        let mut writers = Writers::begin(cluster)?;
+        writers.write_around(|| upgrade_kv(cluster))?;
+        writers.check(&mut kv)?;
         check_values_of_831100d(cluster, &mut kv)?;
         long.check(&mut kv)?;
+        large.check(&mut kv)?;
+        large.change(&mut kv)?;
         // The old kv would take labels for parts of members.
         let rollback = cluster.hostctl().run(["plugin", "rollback", "kv"])?;
         ensure!(rollback.stderr.contains("state_version"), "{rollback:?}");
