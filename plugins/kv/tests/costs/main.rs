@@ -14,6 +14,7 @@ use hostd_testing::{Host, Limits, Reply, component, engine, plugin, show};
 
 use crate::table::{Row, Section};
 
+mod libraries;
 mod table;
 mod template;
 
