@@ -14,7 +14,8 @@ use super::{ConnectionPermit, FREE_BYTES, Usage};
 /// A client must read or send at least this many bytes a second.
 const RATE_MIN: u64 = 1 << 10;
 
-/// A backlog must be this old before its client is disconnected in favour of others.
+/// A backlog must be this old before its client is disconnected in favour of others, or a thirtieth of the time limit if that
+/// is more.
 const IN_THE_WAY: Duration = Duration::from_secs(1);
 
 /// The value of [`Backlogs::refused`] while no request was refused.
@@ -209,13 +210,13 @@ impl Backlogs {
         }
         let refused = self.refused.swap(NONE_REFUSED, Ordering::Relaxed);
         if refused != NONE_REFUSED {
+            let age_min = IN_THE_WAY.clamp(time_limit / 30, time_limit);
             let in_the_way = entries.values().filter_map(|watched| {
                 let seen = watched.seen?;
                 let age = now.saturating_duration_since(seen.oldest);
                 let bytes = watched.entry.bytes.load(Ordering::Relaxed);
                 let address = watched.entry.address.bytes.load(Ordering::Relaxed);
-                let is_in_the_way =
-                    address >= refused && bytes > FREE_BYTES && age >= IN_THE_WAY.min(time_limit);
+                let is_in_the_way = address >= refused && bytes > FREE_BYTES && age >= age_min;
                 let cost = bytes as u128 * age.as_millis();
                 is_in_the_way.then_some((address, cost, watched))
             });

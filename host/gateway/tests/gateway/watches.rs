@@ -60,16 +60,17 @@ async fn only_the_watcher_that_reads_nothing_is_disconnected() {
     };
     let world = World::new(limits).await;
     let mut client = world.client().await;
-    let mut slow = watching(&client, "flood").await;
     let silent = watching(&client, "silent").await;
     crate::support::eventually(|| world.gateway.load().watches() == 1).await;
+    let mut slow = watching(&client, "flood").await;
+    // The flood has begun, so the count can fall to 1 only by its end. Reading it before that would never end.
+    let mut read = slow.recv.read(&mut [0]).await;
+    crate::support::eventually(|| world.gateway.load().watches() == 1).await;
     let mut bytes = vec![0; 1 << 20];
-    let cut = loop {
-        match slow.recv.read(&mut bytes).await {
-            Ok(_) => {}
-            Err(error) => break error,
-        }
-    };
+    while let Ok(Some(_)) = read {
+        read = slow.recv.read(&mut bytes).await;
+    }
+    let cut = read.unwrap_err();
     assert!(
         matches!(&cut, ReadError::Reset(code) if *code == Close::Stalled.code()),
         "{cut:?}"

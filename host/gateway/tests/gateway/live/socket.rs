@@ -130,7 +130,7 @@ async fn an_error_ends_one_query_or_all_and_the_connection_can_subscribe_again()
 }
 
 #[tokio::test]
-async fn a_query_that_is_cancelled_before_it_has_begun_never_begins() {
+async fn a_query_that_is_cancelled_at_once_does_not_replace_the_next_with_its_id() {
     let world = World::new(Limits::default()).await;
     let (mut socket, mut engine) = subscriber(&world, &[1]).await;
     let again = json!([
@@ -139,7 +139,15 @@ async fn a_query_that_is_cancelled_before_it_has_begun_never_begins() {
         subscribe(2, &json!({ "show": 8 })),
     ]);
     socket.send(again).await;
-    assert_eq!(engine.subscribed().await.1.arguments, [&b"8"[..]]);
+    let (id, mut call) = engine.subscribed().await;
+    // The connection's time slice may end after the first request.
+    if call.arguments == [&b"7"[..]] {
+        assert_eq!(engine.cancelled().await, id);
+        call = engine.subscribed().await.1;
+    }
+    assert_eq!(call.arguments, [&b"8"[..]]);
+    socket.settle().await;
+    assert!(engine.asked.is_empty());
 }
 
 #[tokio::test]
