@@ -29,9 +29,6 @@ use templates::{Step, Table};
 const SEEDS: &str = "1-40";
 const STEPS: &str = "500";
 
-/// Commands of kv and Redis that the table does not have, and why.
-const EXCLUDED: &[(&str, &str)] = &[];
-
 fn setting(name: &str) -> Option<String> {
     std::env::var(format!("HOSTD_DIFFERENTIAL_{name}")).ok()
 }
@@ -198,8 +195,7 @@ fn the_table_has_every_command_of_kv_that_redis_has() -> Result<()> {
             missing.remove(&command.name());
         }
     }
-    let excluded = EXCLUDED.iter().map(|(name, _)| (*name).to_owned());
-    assert_eq!(missing, excluded.collect());
+    ensure!(missing.is_empty(), "the table lacks {missing:?}");
     Ok(())
 }
 

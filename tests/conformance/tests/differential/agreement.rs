@@ -93,9 +93,7 @@ fn unwrapped(command: &Command) -> Command {
 
 /// Makes the replies equal where they may differ.
 fn normalise(command: &Command, redis: &mut Reply, kv: &mut Reply) {
-    if command.name() == "eval" && command.word(1).contains("setresp(3)") {
-        each(redis, kv, &same_double);
-    }
+    let returns_doubles = command.name() == "eval" && command.word(1).contains("setresp(3)");
     let command = unwrapped(command);
     if kv.is_error() {
         if may_be_refused_so(&command, redis, kv) {
@@ -104,9 +102,6 @@ fn normalise(command: &Command, redis: &mut Reply, kv: &mut Reply) {
         return;
     }
     let name = command.name();
-    if name.starts_with('z') || name.starts_with("bz") {
-        each(redis, kv, &one_zero);
-    }
     // Only keys with such names ever get so many or so long elements that Redis forgets their order.
     let is_large = command.word(1).starts_with("big") || command.word(1) == "junk";
     match &*name {
@@ -154,6 +149,12 @@ fn normalise(command: &Command, redis: &mut Reply, kv: &mut Reply) {
         "memory" => any_value(redis, kv),
         "get" => cached_count(redis, kv),
         _ => {}
+    }
+    if name.starts_with('z') || name.starts_with("bz") {
+        each(redis, kv, &one_zero);
+    }
+    if returns_doubles {
+        each(redis, kv, &same_double);
     }
 }
 
