@@ -11,7 +11,7 @@ pub enum ReplyShape {
     Plain,
     /// Texts are simple strings.
     Status,
-    /// Nil is the null array.
+    /// Nil is the null array, also as the last item of an array.
     NullableArray,
     /// The array is a set.
     Set,

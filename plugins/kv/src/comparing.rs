@@ -1,26 +1,9 @@
-//! Compares elements of any size.
-//!
-//! The standard comparison takes one byte at a time in WebAssembly. For two elements of several megabytes, that is more
-//! fuel than a command has.
+//! Finds where two elements of any size begin to differ.
 
 use core::cmp::Ordering;
 
 /// How many bytes are compared together.
 const BLOCK_BYTES: usize = 128;
-
-/// The order of two byte strings.
-#[inline]
-pub(crate) fn compare(one: &[u8], other: &[u8]) -> Ordering {
-    if one.len() < BLOCK_BYTES {
-        return one.cmp(other);
-    }
-    first_difference(one, other).0
-}
-
-#[inline]
-pub(crate) fn equal(one: &[u8], other: &[u8]) -> bool {
-    one.len() == other.len() && compare(one, other).is_eq()
-}
 
 /// The order of two byte strings, and the length of their common prefix.
 pub(crate) fn first_difference(one: &[u8], other: &[u8]) -> (Ordering, usize) {
@@ -44,30 +27,6 @@ fn differ(one: &[u8; BLOCK_BYTES], other: &[u8; BLOCK_BYTES]) -> bool {
     bits!(0 1 2 3 4 5 6 7) != 0
 }
 
-/// Bytes that are sorted by [`compare`], as keys of maps.
-pub(crate) struct Sorted<T>(pub(crate) T);
-
-impl<T: AsRef<[u8]>> Ord for Sorted<T> {
-    #[inline]
-    fn cmp(&self, other: &Self) -> Ordering {
-        compare(self.0.as_ref(), other.0.as_ref())
-    }
-}
-
-impl<T: AsRef<[u8]>> PartialOrd for Sorted<T> {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl<T: AsRef<[u8]>> PartialEq for Sorted<T> {
-    fn eq(&self, other: &Self) -> bool {
-        equal(self.0.as_ref(), other.0.as_ref())
-    }
-}
-
-impl<T: AsRef<[u8]>> Eq for Sorted<T> {}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -79,9 +38,7 @@ mod tests {
             let mut other = text;
             other[at] = 8;
             assert_eq!(first_difference(&text, &other), (Ordering::Less, at));
-            assert_eq!(compare(&other, &text), Ordering::Greater);
             assert_eq!(first_difference(&text[..at], &text), (Ordering::Less, at));
-            assert!(equal(&text[..at], &other[..at]) && !equal(&text, &other));
         }
     }
 }

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use hostd_sdk::{Argument as _, ReplyMap as Map, prelude::*};
 
-use crate::comparing::Sorted;
 use crate::errors;
 use crate::floats::Float;
 use crate::notifications::Event;
@@ -310,8 +309,7 @@ fn without_repetitions(mut fields: Vec<Member>) -> Vec<Member> {
     }
     let mut positions = BTreeMap::new();
     let firsts = fields.iter().enumerate();
-    let firsts =
-        firsts.map(|(position, (field, _))| *positions.entry(Sorted(field)).or_insert(position));
+    let firsts = firsts.map(|(position, (field, _))| *positions.entry(field).or_insert(position));
     let firsts: Vec<usize> = firsts.collect();
     for (position, first) in firsts.iter().enumerate() {
         fields.swap(*first, position);

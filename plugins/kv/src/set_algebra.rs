@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use hostd_sdk::{Argument as _, prelude::*};
 
-use crate::comparing::Sorted;
 use crate::errors;
 use crate::notifications::Event;
 use crate::sets;
@@ -69,7 +68,7 @@ impl SetAlgebra {
         // Each set comes in this order, so that they are only merged.
         members.sort();
         members.dedup();
-        Ok(members.into_iter().map(|(_, member)| member.0).collect())
+        Ok(members.into_iter().map(|(_, member)| member).collect())
     }
 
     /// Stores the members that any of the sets has in another set, and replies with how many there are.
@@ -167,8 +166,8 @@ fn is_small(set: &Elements, looked_up: usize) -> bool {
 
 /// Keeps the members that are among `known`, or those that are not.
 fn retain(members: &mut Vec<Vec<u8>>, known: &[Vec<u8>], are_known: bool) {
-    let known: BTreeSet<_> = known.iter().map(|member| Sorted(&member[..])).collect();
-    members.retain(|member| known.contains(&Sorted(&member[..])) == are_known);
+    let known: BTreeSet<_> = known.iter().map(|member| &member[..]).collect();
+    members.retain(|member| known.contains(&&member[..]) == are_known);
 }
 
 /// Makes the members a set that takes the place of whatever the key has. Returns their number.

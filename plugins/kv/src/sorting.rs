@@ -178,7 +178,7 @@ fn sorted_elements(view: &View, key: &[u8], options: &Options) -> Result<Vec<Vec
         Kind::SortedSet => sorted_set_members(view, &collection),
         _ => return Err(errors::wrong_type()),
     };
-    let by_element = |a: usize, b: usize| compare(&elements[a], &elements[b]);
+    let by_element = |a: usize, b: usize| elements[a].cmp(&elements[b]);
     let order = match &options.by {
         // A set has no order that could be kept, so its members are sorted as bytes.
         Some(_) if keeps_order && collection.head.kind == Kind::Set => {
@@ -189,7 +189,7 @@ fn sorted_elements(view: &View, key: &[u8], options: &Options) -> Result<Vec<Vec
         Some(by) if options.by_bytes => {
             let weights = Pattern::parse(by).values(view, &elements)?;
             options.order(length, |a, b| match (&weights[a], &weights[b]) {
-                (Some(a), Some(b)) => compare(a, b),
+                (Some(a), Some(b)) => a.cmp(b),
                 (a, b) => a.is_some().cmp(&b.is_some()),
             })
         }
@@ -253,23 +253,6 @@ fn number(text: &[u8]) -> Option<f64> {
     // Digits that make an infinite number are out of range; `inf` is not.
     let is_out_of_range = number.is_infinite() && text.iter().any(u8::is_ascii_digit);
     (!number.is_nan() && !is_out_of_range).then_some(number)
-}
-
-/// Compares as `a.cmp(b)` does, but eight bytes at a time. WebAssembly has no fast comparison of memory.
-fn compare(a: &[u8], b: &[u8]) -> Ordering {
-    let shared = a.len().min(b.len());
-    // The last eight shared bytes may overlap with those before, which are equal by then.
-    let (Some(last_a), Some(last_b)) = (a[..shared].last_chunk(), b[..shared].last_chunk()) else {
-        return a.cmp(b);
-    };
-    let chunks = a.as_chunks::<8>().0.iter().zip(b.as_chunks().0);
-    for (a, b) in chunks.chain([(last_a, last_b)]) {
-        let (a, b) = (u64::from_be_bytes(*a), u64::from_be_bytes(*b));
-        if a != b {
-            return a.cmp(&b);
-        }
-    }
-    a.len().cmp(&b.len())
 }
 
 /// What BY and GET want to know of an element.

@@ -2,7 +2,6 @@
 
 use hostd_sdk::prelude::*;
 
-use crate::comparing::equal;
 use crate::errors;
 use crate::expiry::{Expiry, Given};
 use crate::notifications::Event;
@@ -289,7 +288,7 @@ impl Strings {
             return Ok(false);
         };
         let expiry = old.expiry;
-        if !equal(&old.into_value(ctx)?, &expected) {
+        if old.into_value(ctx)? != expected {
             return Ok(false);
         }
         changes.set(slot, Record::new(new, expiry), &[Event::SET]);

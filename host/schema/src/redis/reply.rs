@@ -32,7 +32,7 @@ pub enum ReplyShape {
     /// Texts are simple strings, and a map of one pair may name another type as a Lua script does. Errors with the
     /// plugin's own codes are sent as they are.
     Status,
-    /// Nil is the null array.
+    /// Nil is the null array, also as the last item of an array.
     NullableArray,
     /// An array is a set.
     Set,

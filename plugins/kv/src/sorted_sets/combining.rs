@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use hostd_sdk::{Argument as _, prelude::*};
 
 use super::{in_order, replace, reply, score, split_keys};
-use crate::comparing::Sorted;
 use crate::errors;
 use crate::store::{self, Elements, Entry, Kind, stored_score};
 
@@ -289,7 +288,6 @@ fn combine(
         Operation::Intersection => intersection(view, sources, aggregate),
         Operation::Difference => difference(view, sources),
     };
-    let members = members.into_iter().map(|(name, score)| (name.0, score));
     Ok((in_order(members), with_scores))
 }
 
@@ -322,7 +320,7 @@ fn sources(
 }
 
 /// Members by name, with their scores.
-type Scored = BTreeMap<Sorted<Vec<u8>>, f64>;
+type Scored = BTreeMap<Vec<u8>, f64>;
 
 fn union(view: &View, mut sources: Vec<Source>, aggregate: Aggregate) -> Scored {
     // Scores are added in the same order as in Redis, because sums of doubles depend on it.
@@ -330,7 +328,7 @@ fn union(view: &View, mut sources: Vec<Source>, aggregate: Aggregate) -> Scored 
     let mut union = Scored::new();
     for source in sources {
         source.visit(view, |member, score| {
-            let sum = union.entry(Sorted(member));
+            let sum = union.entry(member);
             sum.and_modify(|sum| *sum = aggregate.of(*sum, score))
                 .or_insert(score);
         });
@@ -355,7 +353,7 @@ fn difference(view: &View, mut sources: Vec<Source>) -> Scored {
     });
     for source in small {
         source.visit(view, |member, _| {
-            members.remove(&Sorted(member));
+            members.remove(&member);
         });
     }
     members
@@ -386,7 +384,7 @@ fn select(
             .filter_map(|((name, score), other)| Some((name, keep(score, other)?)))
             .unzip();
     }
-    names.into_iter().map(Sorted).zip(scores).collect()
+    names.into_iter().zip(scores).collect()
 }
 
 /// 0 in place of what is no number, such as the product of 0 and infinity, and in place of -0.

@@ -5,7 +5,6 @@ use hostd_sdk::{Argument as _, prelude::*};
 use super::geohash::{LATITUDES, LONGITUDES, Point, Shape};
 use super::scores::{AddOptions, add};
 use super::{find, in_order, replace, score};
-use crate::comparing::compare;
 use crate::errors;
 use crate::store::{Elements, Entry, Span, sort_key};
 
@@ -416,7 +415,7 @@ impl Search {
             };
             members.push((found.entry.member, score));
         }
-        members.sort_by(|one, other| compare(&one.0, &other.0));
+        members.sort_by(|one, other| one.0.cmp(&other.0));
         Ok(replace(ctx, destination, &in_order(members), event))
     }
 

@@ -6,7 +6,6 @@ use hostd_glob::Pattern;
 use hostd_sdk::prelude::*;
 
 use super::{find, in_order, open, reply, score};
-use crate::comparing::Sorted;
 use crate::errors;
 use crate::notifications::Event;
 use crate::store::{Collection, Elements, Entry, Found, Kind, Member, Span, stored_score};
@@ -323,7 +322,7 @@ impl Added {
 }
 
 /// The new scores of members, each after the index of its first entry in the command.
-type NewScores = BTreeMap<Sorted<Vec<u8>>, (usize, Option<f64>)>;
+type NewScores = BTreeMap<Vec<u8>, (usize, Option<f64>)>;
 
 pub(super) fn add(
     ctx: &Context,
@@ -357,7 +356,7 @@ pub(super) fn add(
         for (index, Entry { score, member }) in entries.into_iter().enumerate() {
             let old = found.get(index).and_then(|found| found.score);
             // A member that is given again already has its new score.
-            let (_, new) = scores.entry(Sorted(member)).or_insert((index, old));
+            let (_, new) = scores.entry(member).or_insert((index, old));
             added.note(options, new, score)?;
         }
         apply(ctx, &mut set, found, scores);
@@ -371,7 +370,7 @@ pub(super) fn add(
 
 fn apply(ctx: &Context, set: &mut Elements, mut found: Vec<Found>, scores: NewScores) {
     let scores = scores.into_iter();
-    let scores = scores.filter_map(|(member, (index, new))| Some((member.0, index, new?)));
+    let scores = scores.filter_map(|(member, (index, new))| Some((member, index, new?)));
     if set.head.count == 0 {
         // Filling a new sorted set costs less than adding one member after another.
         let members = scores.map(|(member, _, score)| (member, score));

@@ -6,7 +6,6 @@ use hostd_sdk::prelude::*;
 use hostd_sdk::state::KeyRange;
 
 use super::members::{HASHES, Member, Members};
-use crate::comparing::Sorted;
 
 /// How many members are in a range of hashes on average.
 const RANGE_MEMBERS: u64 = 32;
@@ -47,9 +46,9 @@ impl Members {
             let mut drawn = BTreeSet::new();
             // More are needed only if somebody has chosen members with similar hashes.
             for _ in 0..2 * wanted {
-                drawn.insert(Sorted(self.draw_one(view, count)));
+                drawn.insert(self.draw_one(view, count));
                 if drawn.len() as u64 == wanted {
-                    return drawn.into_iter().map(|member| member.0).collect();
+                    return drawn.into_iter().collect();
                 }
             }
         }

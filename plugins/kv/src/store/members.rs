@@ -13,7 +13,6 @@ use hostd_sdk::state::KeyRange;
 use super::collection::Elements;
 use super::long::{self, LongTexts, SHORT_BYTES_MAX, is_long};
 use super::read::rows_at;
-use crate::comparing::Sorted;
 
 /// The part of a collection's rows that has members.
 const MEMBER: u8 = b'm';
@@ -129,16 +128,16 @@ impl Members {
     /// All members without their values.
     pub(crate) fn all(&self, view: &View) -> Vec<Vec<u8>> {
         let hashed = self.all_hashed(view).into_iter();
-        hashed.map(|(_, member)| member.0).collect()
+        hashed.map(|(_, member)| member).collect()
     }
 
     /// All members with their hashes, sorted by these.
-    pub(crate) fn all_hashed(&self, view: &View) -> Vec<(u64, Sorted<Vec<u8>>)> {
+    pub(crate) fn all_hashed(&self, view: &View) -> Vec<(u64, Vec<u8>)> {
         let mut all = Vec::new();
         let mut scan = view.state().scan(self.hashed(0, HASHES).keys_only());
         while let Some((row, _)) = scan.next_pair() {
             let member = self.member_in(view, row).into_owned();
-            all.push((self.hash_in(row), Sorted(member)));
+            all.push((self.hash_in(row), member));
         }
         all
     }
@@ -272,13 +271,11 @@ pub(crate) fn unique(members: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
     if members.len() == 1 {
         return members;
     }
-    let hashed = members
-        .into_iter()
-        .map(|member| (hash(&member), Sorted(member)));
+    let hashed = members.into_iter().map(|member| (hash(&member), member));
     let mut hashed: Vec<_> = hashed.collect();
     hashed.sort_unstable();
     hashed.dedup();
-    hashed.into_iter().map(|(_, member)| member.0).collect()
+    hashed.into_iter().map(|(_, member)| member).collect()
 }
 
 /// The hash with which these bytes begin.

@@ -12,7 +12,6 @@ use super::ids::Id;
 use super::names::Names;
 use super::pending::{Pending, PendingRows};
 use super::summary::Summary;
-use crate::comparing::Sorted;
 use crate::notifications::{self, Event};
 use crate::store::Elements;
 
@@ -217,7 +216,7 @@ pub(super) struct GroupChanges<'a> {
     pub(super) group: Group,
     pub(super) pending: PendingRows,
     /// The consumers that change.
-    consumers: BTreeMap<Sorted<Vec<u8>>, Consumer>,
+    consumers: BTreeMap<Vec<u8>, Consumer>,
     rows: Vec<(Vec<u8>, Option<Vec<u8>>)>,
     /// Whether the first pending entry may be gone.
     lost_first: bool,
@@ -324,7 +323,7 @@ impl<'a> GroupChanges<'a> {
 
     /// A consumer, to change it. It is new if it does not exist.
     fn consumer(&mut self, name: &[u8]) -> &mut Consumer {
-        let changed = self.consumers.entry(Sorted(name.to_vec()));
+        let changed = self.consumers.entry(name.to_vec());
         changed.or_insert_with(|| {
             let found = Consumer::find(self.ctx, self.stream, self.name, name);
             if found.is_none() {
@@ -340,7 +339,7 @@ impl<'a> GroupChanges<'a> {
     }
 
     pub(super) fn write(mut self) {
-        for (Sorted(name), consumer) in &self.consumers {
+        for (name, consumer) in &self.consumers {
             let row = Consumer::row_key(self.stream, self.name, name);
             self.rows.push((row, Some(consumer.to_row())));
         }

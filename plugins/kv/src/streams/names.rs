@@ -9,7 +9,6 @@ use hostd_sdk::prelude::*;
 use hostd_sdk::state::KeyRange;
 
 use super::packing::pack;
-use crate::comparing::Sorted;
 use crate::store::{Elements, LongTexts, STAND_IN_BYTES, is_long};
 
 /// The parts of a stream's rows that have groups and consumers, and those that have their long names.
@@ -80,7 +79,7 @@ impl<'a> Names<'a> {
     /// Brings rows with stored names from the order of their keys into that of the full names.
     pub(super) fn sorted<T>(self, view: &View, mut rows: Vec<(Vec<u8>, T)>) -> Vec<(Vec<u8>, T)> {
         if rows.iter().any(|(stored, _)| is_long(stored)) {
-            rows.sort_by_cached_key(|(stored, _)| Sorted(self.full(view, stored.clone())));
+            rows.sort_by_cached_key(|(stored, _)| self.full(view, stored.clone()));
         }
         rows
     }

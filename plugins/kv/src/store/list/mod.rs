@@ -19,7 +19,6 @@ use self::node::Packed;
 use self::tree::{Child, Form, KEY_BYTES, Tree};
 use super::collection::Elements;
 use super::head::Head;
-use crate::comparing::equal;
 
 /// How many rows of a run a search reads first. It reads more each time, so that it pays little for rows behind its match.
 const SEARCHED_FIRST: u64 = 4;
@@ -118,7 +117,7 @@ impl Elements {
                     let mut count = 0;
                     let flow = tree.search_run(view, leaf, offsets, from, &mut |offset, other| {
                         count += 1;
-                        if equal(other, element) {
+                        if other == element {
                             found(own.start + offset)?;
                         }
                         ControlFlow::Continue(())

@@ -6,7 +6,6 @@
 use core::ops::{ControlFlow, Range};
 
 use super::End;
-use crate::comparing::equal;
 
 /// The weight of a full node. A push or a pop reads and writes a whole node, and a search pays for each node.
 pub(super) const NODE_WEIGHT: usize = 1_536;
@@ -157,7 +156,7 @@ impl<'a> Packed<'a> {
                 End::Left => (index.end - 1, passed.take(End::Right, 1)),
                 End::Right => (index.start, passed.take(End::Left, 1)),
             };
-            if equal(candidate.bytes, wanted.bytes) {
+            if candidate.bytes == wanted.bytes {
                 found(index)?;
             }
         }
