@@ -216,7 +216,7 @@ fn rows_that_earlier_commands_have_removed_cost_fuel_only_before_version_12() {
 #[test]
 fn declared_limits_hold_from_version_12_on_unless_an_admin_decides_otherwise() {
     let fuel = |rig: &Rig| {
-        let view = rig.machine.view();
+        let view = rig.machine.views().latest();
         view.catalogue().limits("kv").unwrap().fuel_per_command
     };
     let mut rig = Rig::new();
