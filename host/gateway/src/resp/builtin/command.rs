@@ -84,6 +84,7 @@ enum What {
         plugin: String,
         command: CommandDescription,
         keys: Keys,
+        arity: i64,
     },
 }
 
@@ -102,6 +103,9 @@ impl Commands {
                     .as_ref()
                     .and_then(|schema| schema.command(&command.name));
                 let keys = Keys::of(&command, declared.map_or(&[], |declared| &declared.keys));
+                let arguments = declared.map_or(&[][..], |declared| &declared.arguments);
+                let optional = arguments.iter().filter(|argument| argument.optional);
+                let arity = arity(&command, optional.count());
                 let is_shared = counts.get(&command.name).is_some_and(|count| *count > 1);
                 let name = if is_shared && chosen != Some(&*plugin.name) {
                     format!("{}.{}", plugin.name, command.name)
@@ -115,6 +119,7 @@ impl Commands {
                         plugin,
                         command,
                         keys,
+                        arity,
                     },
                 );
             }
@@ -147,12 +152,17 @@ fn info(name: &str, what: &What) -> Value {
             simple(&["@connection"]),
             Keys::of_builtin(name),
         ),
-        What::Plugin { command, keys, .. } => {
+        What::Plugin {
+            command,
+            keys,
+            arity,
+            ..
+        } => {
             let (flag, category) = match command.access {
                 Access::Read => ("readonly", "@read"),
                 Access::Write => ("write", "@write"),
             };
-            (arity(command), simple(&[flag]), simple(&[category]), *keys)
+            (*arity, simple(&[flag]), simple(&[category]), *keys)
         }
     };
     Value::Array(vec![
@@ -169,8 +179,9 @@ fn info(name: &str, what: &What) -> Value {
     ])
 }
 
-/// The number of words of a call, with the command's name. A negative number is a minimum.
-fn arity(command: &CommandDescription) -> i64 {
+/// The number of words of a call, with the command's name. A negative number is a minimum. So many repeated arguments are
+/// `optional`.
+fn arity(command: &CommandDescription, optional: usize) -> i64 {
     let always = command.arguments.iter();
     let always = always.filter(|argument| {
         matches!(
@@ -178,7 +189,7 @@ fn arity(command: &CommandDescription) -> i64 {
             ArgumentKind::Required | ArgumentKind::Repeated
         )
     });
-    let least = 1 + always.count() as i64;
+    let least = 1 + (always.count() - optional) as i64;
     let exact = command
         .arguments
         .iter()
@@ -351,7 +362,7 @@ mod tests {
             let found: Vec<String> = found.map(|key| String::from_utf8(key).unwrap()).collect();
             (
                 (keys.first, keys.last, keys.step),
-                arity(&command),
+                arity(&command, 0),
                 found.join(" "),
             )
         };
