@@ -148,6 +148,10 @@ impl Elements {
             return;
         }
         let old = Ends::from_rest(&self.head.rest);
+        // All members have the same kept bytes.
+        if old.is_some_and(|ends| ends.start.len() == KEPT_BYTES && after(ends.start) == ends.end) {
+            return;
+        }
         let is_first = old.is_none_or(|ends| not_after(first) <= ends.start);
         let is_last = old.is_none_or(|ends| after(last).as_slice() >= ends.end);
         if !is_first && !is_last {
