@@ -228,7 +228,7 @@ pub mod __private {
         pub use crate::arguments::Compound;
         pub use crate::describe::Kind;
         pub use crate::from_reply::{Fields, items, unknown_variant, variant};
-        pub use crate::plugin::Unit;
+        pub use crate::plugin::{Runner, Unit};
         pub use crate::redis::RedisInfo;
     }
 }

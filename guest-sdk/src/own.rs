@@ -3,7 +3,7 @@
 use crate::arguments::Arguments;
 use crate::bindings::hostd::plugin::types::Token;
 use crate::describe::CommandInfo;
-use crate::plugin::{Plugin, Tokens};
+use crate::plugin::{Plugin, Runner, Tokens};
 use crate::redis::{Blocking, RedisInfo, ReplyShape};
 use crate::{Context, Reply, Result, View};
 
@@ -46,6 +46,7 @@ use crate::{Context, Reply, Result, View};
 pub struct OwnCommand<P> {
     info: &'static CommandInfo,
     redis: &'static RedisInfo,
+    runner: Runner,
     plugin: core::marker::PhantomData<P>,
 }
 
@@ -67,6 +68,7 @@ impl<P: Plugin> OwnCommand<P> {
                 return Some(Self {
                     info,
                     redis: &P::REDIS[group][index],
+                    runner: P::RUNNERS[group][index],
                     plugin: core::marker::PhantomData,
                 });
             }
@@ -102,12 +104,11 @@ impl<P: Plugin> OwnCommand<P> {
 
     /// Runs the command, whether it writes or only reads.
     pub fn write(&self, ctx: &Context, arguments: Vec<Vec<u8>>) -> Result<Reply> {
-        if !self.writes() {
+        let Runner::Write(run) = self.runner else {
             return self.read(ctx, arguments);
-        }
+        };
         let mut arguments = Arguments::new(arguments, P::ERRORS);
-        let outcome = P::apply(&mut Context::new(), self.info.name, &mut arguments);
-        outcome.expect("the plugin has the command").map(reply)
+        run(&mut Context::new(), &mut arguments).map(reply)
     }
 
     /// Runs a command that only reads.
@@ -115,9 +116,10 @@ impl<P: Plugin> OwnCommand<P> {
     /// # Panics
     /// When it may write.
     pub fn read(&self, view: &View, arguments: Vec<Vec<u8>>) -> Result<Reply> {
-        let mut arguments = Arguments::new(arguments, P::ERRORS);
-        let outcome = P::query(view, self.info.name, &mut arguments);
-        outcome.expect("the command only reads").map(reply)
+        let Runner::Read(run) = self.runner else {
+            panic!("the command writes");
+        };
+        run(view, &mut Arguments::new(arguments, P::ERRORS)).map(reply)
     }
 }
 

@@ -13,12 +13,23 @@ use crate::{Context, IntoReply, Rejection, Result, View, Watched};
 /// A reply in prefix order.
 pub type Tokens = Vec<Token>;
 
+/// The function that runs a command.
+#[derive(Clone, Copy, Debug)]
+pub enum Runner {
+    /// Of a write command.
+    Write(fn(&mut Context, &mut Arguments) -> Result<Tokens>),
+    /// Of a read command.
+    Read(fn(&View, &mut Arguments) -> Result<Tokens>),
+}
+
 /// A table of commands: what `#[plugin]` and `#[commands]` make of an `impl` block.
 pub trait Commands {
     /// The commands' constants.
     const COMMANDS: &'static [CommandInfo];
     /// What they declare for Redis, in the same order.
     const REDIS: &'static [RedisInfo];
+    /// Their functions, in the same order.
+    const RUNNERS: &'static [Runner];
 
     /// Runs a write command; `None` when this table has none of that name.
     fn apply(ctx: &mut Context, command: &str, arguments: &mut Arguments)
@@ -36,6 +47,8 @@ pub trait Plugin {
     const ERRORS: Errors;
     /// What its commands declare for Redis, in the order of `INFO.commands`. Not in `INFO`, which every plugin contains.
     const REDIS: &'static [&'static [RedisInfo]];
+    /// The functions of its commands, in the same order. Only a plugin that calls its own commands contains this.
+    const RUNNERS: &'static [&'static [Runner]];
 
     /// Runs a write command of any of its tables.
     fn apply(ctx: &mut Context, command: &str, arguments: &mut Arguments)

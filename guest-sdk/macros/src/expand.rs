@@ -98,6 +98,10 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
                     <#owner as Commands>::REDIS,
                     #(<#groups as Commands>::REDIS),*
                 ];
+                const RUNNERS: &'static [&'static [__sdk::Runner]] = &[
+                    <#owner as Commands>::RUNNERS,
+                    #(<#groups as Commands>::RUNNERS),*
+                ];
 
                 fn apply(
                     ctx: &mut ::hostd_sdk::Context,
@@ -220,6 +224,14 @@ fn table(methods: &Methods) -> TokenStream {
         .iter()
         .enumerate()
         .map(|(index, command)| runner(owner, index, command));
+    let pointers = commands.iter().enumerate().map(|(index, command)| {
+        let run = runner_name(index);
+        if command.is_write {
+            quote!(__sdk::Runner::Write(#run))
+        } else {
+            quote!(__sdk::Runner::Read(#run))
+        }
+    });
     let arms = |is_write: bool| {
         commands
             .iter()
@@ -238,6 +250,7 @@ fn table(methods: &Methods) -> TokenStream {
         impl Commands for #owner {
             const COMMANDS: &'static [CommandInfo] = &[#(#infos),*];
             const REDIS: &'static [__sdk::RedisInfo] = &[#(#redis),*];
+            const RUNNERS: &'static [__sdk::Runner] = &[#(#pointers),*];
 
             #[allow(unused_variables, reason = "a table may have no such commands")]
             fn apply(
