@@ -86,8 +86,8 @@ struct Kv;
         notifications::Settings
     ],
     databases = store::DATABASES,
-    // Libraries move tens of thousands of jobs with one script. Other writes wait for this fuel about as long as Redis lets
-    // them before it answers `BUSY`, five seconds, at most. docs/redis.md has the measurements.
+    // Libraries move tens of thousands of jobs with one script. This fuel lasts for less than the five seconds after
+    // which Redis answers `BUSY` to other clients: see bench/RESULTS.md.
     limits = [
         fuel_per_command = 4_000_000_000,
         memory_bytes_max = 256 << 20,
