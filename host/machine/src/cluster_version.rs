@@ -71,7 +71,8 @@ pub const VERSION_OUTBOX: u32 = hostd_protocol::outbox::CLUSTER_VERSION;
 /// The first version in which a trap costs all fuel if the engine does not know how much was used.
 pub(crate) const VERSION_TRAP_FUEL: u32 = 10;
 
-/// From this version on, a transaction begins only if its session lets all of its calls run.
+/// From this version on, a transaction begins only if its session lets all of its calls run, and has at least the fuel of any
+/// plugin's command.
 pub(crate) const VERSION_WHOLE_TRANSACTIONS: u32 = 12;
 
 /// From this version on, scans pay no fuel for rows that earlier commands have removed.

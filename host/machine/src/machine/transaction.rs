@@ -80,8 +80,17 @@ impl Machine {
                 return Ok(Ok(Reply::Nil));
             }
         }
-        let fuel = self.state.limits.fuel_per_command;
-        self.transaction_fuel = Some(fuel.saturating_mul(FUEL_TIMES));
+        let mut fuel = self
+            .state
+            .limits
+            .fuel_per_command
+            .saturating_mul(FUEL_TIMES);
+        if self.cluster_version() >= VERSION_WHOLE_TRANSACTIONS {
+            // What a command can do alone, it can do in a transaction.
+            let plugins = self.state.catalogue.installed();
+            fuel = plugins.fold(fuel, |fuel, it| fuel.max(it.limits.fuel_per_command));
+        }
+        self.transaction_fuel = Some(fuel);
         Ok(Ok(Reply::Ok))
     }
 

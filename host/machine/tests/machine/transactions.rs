@@ -190,6 +190,15 @@ fn the_fuel_of_a_transaction_is_bounded() {
     assert_eq!(code(&outcomes[60]), &RejectionCode::FuelExhausted);
     // A single call may use as much fuel as before.
     rig.call(5_000_000, "spin 40000").unwrap();
+    let change = PluginChange::Limit {
+        plugin: Some("hostile".into()),
+        values: vec![("fuel_per_command".into(), Some(100_000_000))],
+    };
+    let principal = "test".into();
+    rig.command(6_000_000, Command::Plugin { principal, change })
+        .unwrap();
+    let outcomes = together_as_is(&mut rig, &["spin 40000"; 60]);
+    assert!(outcomes[60].is_ok(), "{outcomes:?}");
 }
 
 #[test]
