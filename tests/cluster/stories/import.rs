@@ -220,7 +220,7 @@ fn an_interrupted_import_leaves_no_half_key_and_can_run_again() {
                 .ok(["plugin", "limits", "-p", "kv", value])
         };
 
-        limit("keys_max=5000")?;
+        limit("keys_max=100")?;
         assert_eq!(import(cluster, 7, &[&server.url()])?["finished"], false);
         assert_eq!(kv.ask(&["EXISTS", "list"])?, ":0");
         limit("keys_max=default")?;
