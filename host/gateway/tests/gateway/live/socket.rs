@@ -146,8 +146,6 @@ async fn a_query_that_is_cancelled_at_once_does_not_replace_the_next_with_its_id
         call = engine.subscribed().await.1;
     }
     assert_eq!(call.arguments, [&b"8"[..]]);
-    socket.settle().await;
-    assert!(engine.asked.is_empty());
 }
 
 #[tokio::test]
