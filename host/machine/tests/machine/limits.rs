@@ -164,7 +164,7 @@ fn each_argument_counts_some_bytes_more() {
     rig.command(1, echo(31)).unwrap();
     assert_eq!(code(&rig.command(2, echo(32))), &RejectionCode::TooLarge);
     let mut rig = rig_with(Limits::default());
-    let many = rig.command(1, echo(65_537));
+    let many = rig.command(1, echo(hostd_protocol::ARGUMENTS_MAX + 1));
     assert_eq!(code(&many), &RejectionCode::TooLarge);
 }
 

@@ -43,11 +43,11 @@ fn a_read_waits_for_the_log_only_if_its_reply_depends_on_the_time() {
     let value = || Ok(Reply::Bytes(b"v".to_vec()));
     let rig = &cluster.rig;
 
-    // The first call also starts an instance, which costs fuel.
-    assert!(ask(rig, QueryTime::OfView, "get stays").is_some());
     // Reading a key that has not expired costs the same on an old view as on a new one.
     for key in ["lasts", "stays"] {
         let line = format!("get {key}");
+        // The first call of a kind costs more: it starts an instance, or fills the allocator's free lists.
+        assert!(ask(rig, QueryTime::OfView, &line).is_some());
         let (fresh, fuel) = ask(rig, QueryTime::OfView, &line).unwrap();
         assert_eq!(fresh, value());
         assert_eq!(ask(rig, upto(90), &line), Some((value(), fuel)));
