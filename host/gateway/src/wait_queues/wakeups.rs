@@ -92,7 +92,7 @@ impl Wakeups {
 }
 
 impl Wakeup {
-    /// One attempt serves for both. The older one stays, because whoever waits for the newer one also waits for that.
+    /// One attempt serves for both. The older one stays, because a write that waits for the newer one also waits for that.
     pub(super) fn merge(&mut self, other: Self) {
         let both = self.0.take().into_iter().chain(other.0);
         self.0 = both.min_by_key(|entry| entry.number);

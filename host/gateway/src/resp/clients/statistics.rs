@@ -103,7 +103,7 @@ impl Statistics {
             .map(|total| total.load(Ordering::Relaxed))
     }
 
-    /// The [totals](Self::totals) for each second since somebody last asked. So a node that nobody asks needs no timer.
+    /// The [totals](Self::totals) for each second since the last call. So they need no timer.
     pub(crate) fn rates(&self, now: Instant) -> [f64; 3] {
         let mut sample = self.sample.lock();
         let interval = now.saturating_duration_since(sample.taken);
