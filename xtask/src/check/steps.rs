@@ -210,7 +210,7 @@ const OUTSIDE: Step = Step {
 };
 
 const COSTS: Step = Step {
-    name: "costs",
+    name: "fuel-costs",
     what: "the fuel of kv's commands grows no faster than Redis documents",
     lane: Lane::Computing,
     targets: &["--test=costs"],
