@@ -145,6 +145,7 @@ mod clock;
 mod context;
 mod databases;
 mod describe;
+mod dispatch;
 mod events;
 mod from_reply;
 pub mod log;
@@ -165,7 +166,7 @@ mod value;
 mod watched;
 
 pub use access::{Access, ReadOnly, ReadWrite};
-pub use arguments::{Argument, ArgumentType, Key};
+pub use arguments::{Argument, ArgumentType, Key, parse_integer};
 pub use clock::Time;
 pub use context::{Context, View};
 pub use databases::Databases;
@@ -212,10 +213,9 @@ pub mod __private {
     pub use crate::describe::{
         ArgumentInfo, CommandInfo, PluginInfo, is_plugin_name, names_are_unique,
     };
+    pub use crate::dispatch::Tokens;
     pub use crate::memory::memcmp;
-    pub use crate::plugin::{
-        Commands, Migrated, MigratedKey, Plugin, Tokens, exported, finish, wake_id,
-    };
+    pub use crate::plugin::{Commands, Migrated, MigratedKey, Plugin, exported, finish, wake_id};
     pub use crate::replies::{IntoReply, RawReply, ReplyBuffer};
     pub use crate::state::{ConversionInfo, ConversionName};
     pub use crate::state::{EncodeValue, StateValue};
@@ -227,8 +227,9 @@ pub mod __private {
     pub mod __sdk {
         pub use crate::arguments::Compound;
         pub use crate::describe::Kind;
+        pub use crate::dispatch::{Runner, Slot, slot_count, slots};
         pub use crate::from_reply::{Fields, items, unknown_variant, variant};
-        pub use crate::plugin::{Runner, Unit};
+        pub use crate::plugin::Unit;
         pub use crate::redis::RedisInfo;
     }
 }

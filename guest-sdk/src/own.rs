@@ -1,10 +1,10 @@
 //! Lets a command call other commands of its plugin: for scripts, and for commands that do several things at once.
 
 use crate::arguments::Arguments;
-use crate::bindings::hostd::plugin::types::Token;
-use crate::describe::CommandInfo;
-use crate::plugin::{Plugin, Runner, Tokens};
+use crate::dispatch::{self, Entry, Runner, Tokens};
+use crate::plugin::Plugin;
 use crate::redis::{Blocking, RedisInfo, ReplyShape};
+use crate::state::row_cache;
 use crate::{Context, Reply, Result, View};
 
 /// A command of the plugin `P`, which is the type with [`#[plugin]`](macro@crate::plugin).
@@ -44,9 +44,8 @@ use crate::{Context, Reply, Result, View};
 /// ```
 #[derive(Debug)]
 pub struct OwnCommand<P> {
-    info: &'static CommandInfo,
+    entry: &'static Entry,
     redis: &'static RedisInfo,
-    runner: Runner,
     plugin: core::marker::PhantomData<P>,
 }
 
@@ -57,33 +56,25 @@ impl<P: Plugin> OwnCommand<P> {
     }
 
     /// As [`find`](Self::find), for a name that may not be text.
+    #[inline]
     pub fn find_bytes(name: &[u8]) -> Option<Self> {
-        let table: &Table = const { &table(P::INFO.commands) };
-        let mut slot = hash(name);
-        loop {
-            let (group, index) = table[slot]?;
-            let (group, index) = (usize::from(group), usize::from(index));
-            let info = &P::INFO.commands[group][index];
-            if info.name.as_bytes().eq_ignore_ascii_case(name) {
-                return Some(Self {
-                    info,
-                    redis: &P::REDIS[group][index],
-                    runner: P::RUNNERS[group][index],
-                    plugin: core::marker::PhantomData,
-                });
-            }
-            slot = (slot + 1) % SLOTS;
-        }
+        let entry = dispatch::find(P::SLOTS, name)?;
+        let (group, index) = entry.position;
+        Some(Self {
+            entry,
+            redis: &P::REDIS[usize::from(group)][usize::from(index)],
+            plugin: core::marker::PhantomData,
+        })
     }
 
     /// Its name, in lowercase.
     pub fn name(&self) -> &'static str {
-        self.info.name
+        self.entry.name
     }
 
     /// Whether it may write.
     pub fn writes(&self) -> bool {
-        self.info.is_write
+        matches!(self.entry.runner, Runner::Write(_))
     }
 
     /// The shape that its `redis_reply` declares for a call with so many arguments.
@@ -103,12 +94,15 @@ impl<P: Plugin> OwnCommand<P> {
     }
 
     /// Runs the command, whether it writes or only reads.
+    #[inline(always)]
     pub fn write(&self, ctx: &Context, arguments: Vec<Vec<u8>>) -> Result<Reply> {
-        let Runner::Write(run) = self.runner else {
-            return self.read(ctx, arguments);
+        row_cache::turn_on();
+        let arguments = &mut Arguments::new(arguments, P::ERRORS);
+        let tokens = match self.entry.runner {
+            Runner::Write(run) => run(&mut Context::new(), arguments),
+            Runner::Read(run) => run(ctx, arguments),
         };
-        let mut arguments = Arguments::new(arguments, P::ERRORS);
-        run(&mut Context::new(), &mut arguments).map(reply)
+        tokens.map(reply)
     }
 
     /// Runs a command that only reads.
@@ -116,68 +110,17 @@ impl<P: Plugin> OwnCommand<P> {
     /// # Panics
     /// When it may write.
     pub fn read(&self, view: &View, arguments: Vec<Vec<u8>>) -> Result<Reply> {
-        let Runner::Read(run) = self.runner else {
+        let Runner::Read(run) = self.entry.runner else {
             panic!("the command writes");
         };
+        row_cache::turn_on();
         run(view, &mut Arguments::new(arguments, P::ERRORS)).map(reply)
     }
 }
 
-/// More than the commands that hostd allows a plugin.
-const SLOTS: usize = 2048;
-
-/// A hash table with the group and the index of each command.
-type Table = [Option<(u16, u16)>; SLOTS];
-
-const fn table(groups: &[&[CommandInfo]]) -> Table {
-    let mut table: Table = [None; SLOTS];
-    let (mut group, mut index, mut count) = (0, 0, 0);
-    while group < groups.len() {
-        if index == groups[group].len() {
-            (group, index) = (group + 1, 0);
-            continue;
-        }
-        count += 1;
-        assert!(count < SLOTS, "the plugin has too many commands");
-        let mut slot = hash(groups[group][index].name.as_bytes());
-        while table[slot].is_some() {
-            slot = (slot + 1) % SLOTS;
-        }
-        table[slot] = Some((group as u16, index as u16));
-        index += 1;
-    }
-    table
-}
-
-/// The first slot for a name. It is the same for all cases of its letters.
-const fn hash(mut name: &[u8]) -> usize {
-    let mut hash = 0_usize;
-    while let [first, rest @ ..] = name {
-        hash = hash.wrapping_mul(31).wrapping_add((*first | 0x20) as usize);
-        name = rest;
-    }
-    hash % SLOTS
-}
-
+#[inline(always)]
 fn reply(tokens: Tokens) -> Reply {
-    next(&mut tokens.into_iter())
-}
-
-/// The next value of a reply in prefix order.
-fn next(tokens: &mut impl Iterator<Item = Token>) -> Reply {
-    match tokens.next() {
-        None | Some(Token::Nil) => Reply::Nil,
-        Some(Token::Ok) => Reply::Ok,
-        Some(Token::Integer(number)) => Reply::Integer(number),
-        Some(Token::Double(number)) => Reply::Double(number),
-        Some(Token::Text(text)) => Reply::Text(text),
-        Some(Token::Bytes(bytes)) => Reply::Bytes(bytes),
-        Some(Token::Array(length)) => Reply::Array((0..length).map(|_| next(tokens)).collect()),
-        Some(Token::Map(length)) => {
-            let pairs = (0..length).map(|_| (next(tokens), next(tokens)));
-            Reply::Map(pairs.collect())
-        }
-    }
+    Reply::take(&mut tokens.into_iter())
 }
 
 #[cfg(test)]

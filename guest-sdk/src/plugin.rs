@@ -1,26 +1,18 @@
 //! Connects the exports of the plugin world with the code that the macros write.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use crate::arguments::{Argument, Arguments, Errors};
 use crate::bindings::hostd::plugin::typed;
-use crate::bindings::hostd::plugin::types::{Description, Token, WatchedPart};
+use crate::bindings::hostd::plugin::types::{Description, WatchedPart};
 use crate::bindings::{Guest, Response, Undelivered};
 use crate::describe::{CommandInfo, PluginInfo};
+use crate::dispatch::{self, Runner, Slot, Tokens};
 use crate::outbox::Ended;
 use crate::redis::RedisInfo;
 use crate::replies::ReplyBuffer;
+use crate::state::row_cache;
 use crate::{Context, IntoReply, Rejection, Result, View, Watched};
-
-/// A reply in prefix order.
-pub type Tokens = Vec<Token>;
-
-/// The function that runs a command.
-#[derive(Clone, Copy, Debug)]
-pub enum Runner {
-    /// Of a write command.
-    Write(fn(&mut Context, &mut Arguments) -> Result<Tokens>),
-    /// Of a read command.
-    Read(fn(&View, &mut Arguments) -> Result<Tokens>),
-}
 
 /// A table of commands: what `#[plugin]` and `#[commands]` make of an `impl` block.
 pub trait Commands {
@@ -30,13 +22,6 @@ pub trait Commands {
     const REDIS: &'static [RedisInfo];
     /// Their functions, in the same order.
     const RUNNERS: &'static [Runner];
-
-    /// Runs a write command; `None` when this table has none of that name.
-    fn apply(ctx: &mut Context, command: &str, arguments: &mut Arguments)
-    -> Option<Result<Tokens>>;
-
-    /// Runs a read command; `None` when this table has none of that name.
-    fn query(view: &View, command: &str, arguments: &mut Arguments) -> Option<Result<Tokens>>;
 }
 
 /// A whole plugin: what `#[plugin]` makes of an `impl` block.
@@ -47,15 +32,8 @@ pub trait Plugin {
     const ERRORS: Errors;
     /// What its commands declare for Redis, in the order of `INFO.commands`. Not in `INFO`, which every plugin contains.
     const REDIS: &'static [&'static [RedisInfo]];
-    /// The functions of its commands, in the same order. Only a plugin that calls its own commands contains this.
-    const RUNNERS: &'static [&'static [Runner]];
-
-    /// Runs a write command of any of its tables.
-    fn apply(ctx: &mut Context, command: &str, arguments: &mut Arguments)
-    -> Option<Result<Tokens>>;
-
-    /// Runs a read command of any of its tables.
-    fn query(view: &View, command: &str, arguments: &mut Arguments) -> Option<Result<Tokens>>;
+    /// Its commands by their names.
+    const SLOTS: &'static [Slot];
 
     /// A timer is due.
     fn wake(ctx: &mut Context, id: Vec<u8>) -> Result<()> {
@@ -144,11 +122,11 @@ impl<P: Plugin> Guest for P {
     }
 
     fn apply(command: String, arguments: Vec<Vec<u8>>) -> Result<Tokens> {
-        call::<P>(true, &command, arguments)
+        call::<P>(true, command.as_bytes(), arguments)
     }
 
     fn query(command: String, arguments: Vec<Vec<u8>>) -> Result<Tokens> {
-        call::<P>(false, &command, arguments)
+        call::<P>(false, command.as_bytes(), arguments)
     }
 
     fn call_packed(writes: bool, packed: Vec<u8>) -> Result<Tokens> {
@@ -159,9 +137,13 @@ impl<P: Plugin> Guest for P {
             (word, rest) = after.split_at_checked(u32::from_le_bytes(*length) as usize)?;
             Some(word)
         });
-        let command = words.next().and_then(|name| str::from_utf8(name).ok());
-        let arguments = words.map(<[u8]>::to_vec).collect();
-        call::<P>(writes, command.unwrap_or_default(), arguments)
+        let command = words.next().unwrap_or_default();
+        // Enough for most calls. Growing costs more than the room.
+        let mut arguments = Vec::with_capacity(8);
+        for word in words {
+            arguments.push(word.to_vec());
+        }
+        call::<P>(writes, command, arguments)
     }
 
     fn wake(id: Vec<u8>) -> Result<()> {
@@ -200,41 +182,45 @@ pub(crate) fn import_typed() {
     core::hint::black_box::<fn()>(typed::require);
 }
 
-/// Runs a write command or a read command. Not inlined, so that a plugin has its commands' code once.
-#[inline(never)]
-fn call<P: Plugin>(writes: bool, command: &str, arguments: Vec<Vec<u8>>) -> Result<Tokens> {
+/// Runs a write command or a read command.
+#[inline]
+fn call<P: Plugin>(writes: bool, command: &[u8], arguments: Vec<Vec<u8>>) -> Result<Tokens> {
     start();
     let arguments = &mut Arguments::new(arguments, P::ERRORS);
-    let outcome = if writes {
-        P::apply(&mut Context::new(), command, arguments)
-    } else {
-        P::query(&View::new(), command, arguments)
-    };
-    outcome.unwrap_or_else(|| Err(unknown(command)))
+    match dispatch::find(P::SLOTS, command).map(|entry| entry.runner) {
+        Some(Runner::Write(run)) if writes => run(&mut Context::new(), arguments),
+        Some(Runner::Read(run)) if !writes => run(&View::new(), arguments),
+        _ => Err(unknown(command)),
+    }
 }
 
 /// The host calls only commands that `describe` has returned.
 #[cold]
-fn unknown(command: &str) -> Rejection {
-    Rejection::invalid_argument(format!("unknown command '{command}'"))
+fn unknown(command: &[u8]) -> Rejection {
+    Rejection::invalid_argument(format!("unknown command '{}'", command.escape_ascii()))
+}
+
+/// Prepares for a call by the host.
+#[inline]
+fn start() {
+    row_cache::turn_off();
+    // On other targets there is no host, and panics stay as they are.
+    if cfg!(target_arch = "wasm32") {
+        log_panics();
+    }
 }
 
 /// Writes the text of panics to the node's log: the trap that follows has none. Set once in each instance.
-#[cfg(target_arch = "wasm32")]
-fn start() {
-    use std::sync::atomic::{AtomicBool, Ordering};
-
-    static STARTED: AtomicBool = AtomicBool::new(false);
-    if !STARTED.swap(true, Ordering::Relaxed) {
+#[inline]
+fn log_panics() {
+    static IS_SET: AtomicBool = AtomicBool::new(false);
+    if !IS_SET.swap(true, Ordering::Relaxed) {
         std::panic::set_hook(Box::new(|info| crate::error!("{info}")));
     }
 }
 
-/// On other targets there is no host, and panics stay as they are.
-#[cfg(not(target_arch = "wasm32"))]
-fn start() {}
-
 /// Makes a reply of what a command returned.
+#[inline]
 pub fn finish(value: impl IntoReply) -> Result<Tokens> {
     let mut out = ReplyBuffer::new();
     value.into_reply(&mut out)?;

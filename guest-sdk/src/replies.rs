@@ -32,6 +32,7 @@ pub enum Reply {
 
 impl Reply {
     /// Takes one value off the front of tokens. hostd has checked that they are complete, and not nested too deep.
+    #[inline(always)]
     pub(crate) fn take(tokens: &mut vec::IntoIter<Token>) -> Self {
         match tokens.next() {
             None | Some(Token::Nil) => Reply::Nil,
@@ -40,14 +41,20 @@ impl Reply {
             Some(Token::Double(number)) => Reply::Double(number),
             Some(Token::Text(text)) => Reply::Text(text),
             Some(Token::Bytes(bytes)) => Reply::Bytes(bytes),
-            Some(Token::Array(length)) => {
-                Reply::Array((0..length).map(|_| Self::take(tokens)).collect())
-            }
-            Some(Token::Map(length)) => {
-                let pair = |_| (Self::take(tokens), Self::take(tokens));
-                Reply::Map((0..length).map(pair).collect())
-            }
+            Some(Token::Array(length)) => Reply::Array(Self::take_items(tokens, length)),
+            Some(Token::Map(length)) => Reply::Map(Self::take_pairs(tokens, length)),
         }
+    }
+
+    #[inline(never)]
+    fn take_items(tokens: &mut vec::IntoIter<Token>, length: u32) -> Vec<Self> {
+        (0..length).map(|_| Self::take(tokens)).collect()
+    }
+
+    #[inline(never)]
+    fn take_pairs(tokens: &mut vec::IntoIter<Token>, length: u32) -> Vec<(Self, Self)> {
+        let pair = |_| (Self::take(tokens), Self::take(tokens));
+        (0..length).map(pair).collect()
     }
 }
 
@@ -112,6 +119,7 @@ pub struct ReplyBuffer(Vec<Token>);
 
 impl ReplyBuffer {
     /// Room for one value, which is what most replies are.
+    #[inline]
     pub(crate) fn new() -> Self {
         Self(Vec::with_capacity(1))
     }

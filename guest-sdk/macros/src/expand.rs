@@ -1,5 +1,4 @@
-//! Writes the code for `#[plugin]` and `#[commands]`: the table of commands, the function that finds them by name,
-//! and the exports.
+//! Writes the code for `#[plugin]` and `#[commands]`: the table of commands, and the exports.
 
 use proc_macro2::TokenStream;
 use quote::{format_ident, quote, quote_spanned};
@@ -98,40 +97,12 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
                     <#owner as Commands>::REDIS,
                     #(<#groups as Commands>::REDIS),*
                 ];
-                const RUNNERS: &'static [&'static [__sdk::Runner]] = &[
-                    <#owner as Commands>::RUNNERS,
-                    #(<#groups as Commands>::RUNNERS),*
-                ];
-
-                fn apply(
-                    ctx: &mut ::hostd_sdk::Context,
-                    command: &str,
-                    arguments: &mut Arguments,
-                ) -> ::core::option::Option<::hostd_sdk::Result<Tokens>> {
-                    let result = <#owner as Commands>::apply(ctx, command, arguments);
-                    #(let result = match result {
-                        ::core::option::Option::None => {
-                            <#groups as Commands>::apply(ctx, command, arguments)
-                        }
-                        found => found,
-                    };)*
-                    result
-                }
-
-                fn query(
-                    view: &::hostd_sdk::View,
-                    command: &str,
-                    arguments: &mut Arguments,
-                ) -> ::core::option::Option<::hostd_sdk::Result<Tokens>> {
-                    let result = <#owner as Commands>::query(view, command, arguments);
-                    #(let result = match result {
-                        ::core::option::Option::None => {
-                            <#groups as Commands>::query(view, command, arguments)
-                        }
-                        found => found,
-                    };)*
-                    result
-                }
+                const SLOTS: &'static [__sdk::Slot] = &__sdk::slots::<
+                    { __sdk::slot_count(<#owner as Plugin>::INFO.commands) },
+                >(
+                    <#owner as Plugin>::INFO.commands,
+                    &[<#owner as Commands>::RUNNERS, #(<#groups as Commands>::RUNNERS),*],
+                );
 
                 #wake
                 #step
@@ -214,7 +185,7 @@ fn parse_block(item: TokenStream) -> Result<ItemImpl> {
     })
 }
 
-/// The code for a block's commands: their constants, and finding a method by name.
+/// The code for a block's commands: their constants and their functions.
 fn table(methods: &Methods) -> TokenStream {
     let owner = &methods.owner;
     let commands = &methods.commands;
@@ -232,18 +203,6 @@ fn table(methods: &Methods) -> TokenStream {
             quote!(__sdk::Runner::Read(#run))
         }
     });
-    let arms = |is_write: bool| {
-        commands
-            .iter()
-            .enumerate()
-            .filter(move |(_, command)| command.is_write == is_write)
-            .map(|(index, command)| {
-                let name = &command.name;
-                let run = runner_name(index);
-                quote!(#name => ::core::option::Option::Some(#run(ctx, arguments)),)
-            })
-    };
-    let (write_arms, read_arms) = (arms(true), arms(false));
     quote! {
         #(#runners)*
 
@@ -251,30 +210,6 @@ fn table(methods: &Methods) -> TokenStream {
             const COMMANDS: &'static [CommandInfo] = &[#(#infos),*];
             const REDIS: &'static [__sdk::RedisInfo] = &[#(#redis),*];
             const RUNNERS: &'static [__sdk::Runner] = &[#(#pointers),*];
-
-            #[allow(unused_variables, reason = "a table may have no such commands")]
-            fn apply(
-                ctx: &mut ::hostd_sdk::Context,
-                command: &str,
-                arguments: &mut Arguments,
-            ) -> ::core::option::Option<::hostd_sdk::Result<Tokens>> {
-                match command {
-                    #(#write_arms)*
-                    _ => ::core::option::Option::None,
-                }
-            }
-
-            #[allow(unused_variables, reason = "a table may have no such commands")]
-            fn query(
-                ctx: &::hostd_sdk::View,
-                command: &str,
-                arguments: &mut Arguments,
-            ) -> ::core::option::Option<::hostd_sdk::Result<Tokens>> {
-                match command {
-                    #(#read_arms)*
-                    _ => ::core::option::Option::None,
-                }
-            }
         }
     }
 }

@@ -14,7 +14,7 @@ use crate::describe::CommandInfo;
 use crate::schema::{Type, Types};
 use crate::{Rejection, Result};
 pub use types::Compound;
-pub(crate) use types::parse_integer;
+pub use types::parse_integer;
 
 /// Stands in the place of an optional argument that is left out, so that a later one can be given.
 const ABSENT: &[u8] = b"\xffhostd:absent\xff";

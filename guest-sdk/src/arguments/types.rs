@@ -192,7 +192,8 @@ fn parse_time(bytes: &[u8]) -> Option<Time> {
 
 /// Reads a decimal number in its only form: no plus sign, no spaces, no leading zeros. Redis's
 /// `string2ll` takes the same.
-pub(crate) fn parse_integer(bytes: &[u8]) -> Option<i64> {
+#[inline]
+pub fn parse_integer(bytes: &[u8]) -> Option<i64> {
     match bytes {
         b"-0" => None,
         [b'-', digits @ ..] => 0i64.checked_sub_unsigned(parse_digits(digits)?),

@@ -15,6 +15,7 @@ mod key;
 mod list;
 mod map;
 mod plain;
+pub(crate) mod row_cache;
 mod scan;
 #[cfg(any(feature = "serde", test))]
 mod serde;
