@@ -49,8 +49,6 @@ static MEMORY: hostd_sdk::CommandMemory = hostd_sdk::CommandMemory::new();
 
 struct Kv;
 
-// A command is searched for in the groups in this order, so those with the most frequent commands
-// come first.
 #[plugin(
     errors = "redis",
     // 1 knew no media types, 2 only strings, 3 no ends, piles and order of fields, 4 no pieces of strings and long

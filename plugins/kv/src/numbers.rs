@@ -1,11 +1,11 @@
 //! Commands for values that are numbers.
 
-use hostd_sdk::{Argument as _, prelude::*};
+use hostd_sdk::prelude::*;
 
 use crate::errors;
 use crate::floats::Float;
 use crate::notifications::Event;
-use crate::store::{Changes, Record};
+use crate::store;
 
 pub(crate) struct Numbers;
 
@@ -59,56 +59,60 @@ impl Numbers {
     /// The cost is small and does not depend on the amount of data.
     #[write(example = "incrbyfloat balance 0.25")]
     fn incrbyfloat(ctx: &Context, key: Key, increment: Vec<u8>) -> Result<Vec<u8>> {
-        let mut changes = Changes::new(ctx);
-        let (slot, old) = changes.open_string(key)?;
-        let old = old.unwrap_or_else(|| Record::new(b"0".to_vec(), None));
-        let number = Float::parse(&old.value).ok_or_else(errors::not_a_float)?;
-        let increment = Float::parse(&increment).ok_or_else(errors::not_a_float)?;
-        if number.is_infinite() || increment.is_infinite() {
-            return Err(errors::sum_is_infinite());
-        }
-        let sum = number.plus(increment);
-        if sum.is_infinite() {
-            return Err(errors::sum_is_infinite());
-        }
-        let value = sum.to_string().into_bytes();
-        let reply = value.clone();
-        let event = Event::string("incrbyfloat");
-        changes.set(slot, Record { value, ..old }, &[event]);
-        changes.write();
+        let mut reply = Vec::new();
+        store::update_string(ctx, &key, Event::string("incrbyfloat"), |old| {
+            let number = Float::parse(old.unwrap_or(b"0")).ok_or_else(errors::not_a_float)?;
+            let increment = Float::parse(&increment).ok_or_else(errors::not_a_float)?;
+            if number.is_infinite() || increment.is_infinite() {
+                return Err(errors::sum_is_infinite());
+            }
+            let sum = number.plus(increment);
+            if sum.is_infinite() {
+                return Err(errors::sum_is_infinite());
+            }
+            reply = sum.to_string().into_bytes();
+            Ok(reply.clone())
+        })?;
         Ok(reply)
     }
 }
 
 /// Adds to a key's number, and keeps its expiry.
 fn add(ctx: &Context, key: Key, increment: i64) -> Result<i64> {
-    let mut changes = Changes::new(ctx);
-    let (slot, old) = changes.open_string(key)?;
-    let old = old.unwrap_or_else(|| Record::new(b"0".to_vec(), None));
-    // A value counts as a number if it is valid as a numeric argument. That of a string in pieces is empty.
-    let number = i64::parse(old.value);
-    let number = number.map_err(|_| errors::not_an_integer())?;
-    let sum = number.checked_add(increment).ok_or_else(errors::overflow)?;
-    let value = digits(sum);
-    changes.set(slot, Record { value, ..old }, &[Event::string("incrby")]);
-    changes.write();
+    let mut sum = 0;
+    store::update_string(ctx, &key, Event::string("incrby"), |old| {
+        // A value counts as a number if it is valid as a numeric argument.
+        let number = old.map_or(Some(0), hostd_sdk::parse_integer);
+        let number = number.ok_or_else(errors::not_an_integer)?;
+        sum = number.checked_add(increment).ok_or_else(errors::overflow)?;
+        Ok(Digits::of(sum))
+    })?;
     Ok(sum)
 }
 
-/// A number as text, with room for the rest of its row. It takes less fuel than the standard formatting.
-fn digits(number: i64) -> Vec<u8> {
-    let mut text = Vec::with_capacity(40);
-    let mut rest = number.unsigned_abs();
-    loop {
-        text.push(b'0' + (rest % 10) as u8);
-        rest /= 10;
-        if rest == 0 {
-            break;
+/// A number as text. It takes less fuel than the standard formatting.
+struct Digits {
+    bytes: [u8; 20],
+    start: usize,
+}
+
+impl Digits {
+    #[inline]
+    fn of(number: i64) -> Self {
+        let mut bytes = [b'-'; 20];
+        let (mut start, mut rest) = (bytes.len(), number.unsigned_abs());
+        while rest > 0 || start == bytes.len() {
+            start -= 1;
+            bytes[start] = b'0' + (rest % 10) as u8;
+            rest /= 10;
         }
+        start -= usize::from(number < 0);
+        Self { bytes, start }
     }
-    if number < 0 {
-        text.push(b'-');
+}
+
+impl AsRef<[u8]> for Digits {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes[self.start..]
     }
-    text.reverse();
-    text
 }

@@ -28,7 +28,9 @@ pub struct Heap {
     /// The metatable of strings, and the table with their methods.
     string_metatable: TableId,
     pub(crate) string_methods: Value,
-    /// How many tables stay at a reset. They have the first ids, and scripts cannot change them.
+    /// How many tables scripts cannot change. They have the first ids.
+    readonly_tables: usize,
+    /// How many tables stay at a reset: those, and then the [global tables](Heap::add_global_table).
     permanent_tables: usize,
     /// About how many bytes were allocated since the last collection of garbage.
     pub(crate) allocated: usize,
@@ -42,15 +44,6 @@ pub struct Heap {
 #[expect(missing_debug_implementations, reason = "it is as large as the script")]
 pub struct Compiled(Rc<Closure>);
 
-impl From<Prototype> for Compiled {
-    fn from(prototype: Prototype) -> Self {
-        Self(Rc::new(Closure {
-            prototype: Rc::new(prototype),
-            upvalues: Box::default(),
-        }))
-    }
-}
-
 #[derive(Default)]
 pub(crate) enum Function {
     #[default]
@@ -63,7 +56,7 @@ pub(crate) enum Function {
 pub(crate) struct Closure {
     pub(crate) prototype: Rc<Prototype>,
     /// Places of the upvalues in the heap.
-    pub(crate) upvalues: Box<[u32]>,
+    pub(crate) upvalues: Box<[u64]>,
 }
 
 /// A local variable that functions inside of its own function use.
@@ -71,7 +64,7 @@ pub(crate) struct Closure {
 pub(crate) enum Upvalue {
     /// Its function still runs: it is in a coroutine's stack.
     Open {
-        thread: u32,
+        thread: u64,
         place: u32,
     },
     Closed(Value),
@@ -119,6 +112,7 @@ impl Heap {
             globals,
             string_metatable,
             string_methods: Value::Nil,
+            readonly_tables: 0,
             permanent_tables: 0,
             allocated: 0,
             json: Settings::default(),
@@ -134,9 +128,10 @@ impl Heap {
             heap.set_field(metatable, "__index", Value::Native(undeclared));
             heap.set_metatable(globals, Some(metatable));
         }
-        heap.permanent_tables = heap.tables.len();
-        for table in 0..heap.permanent_tables {
-            heap.tables.at_mut(table as u32).readonly = true;
+        heap.readonly_tables = heap.tables.len();
+        heap.permanent_tables = heap.readonly_tables;
+        for table in 0..heap.readonly_tables {
+            heap.tables.at_mut(table as u64).readonly = true;
         }
         heap.strings.make_permanent();
         heap.reset();
@@ -168,10 +163,12 @@ impl Heap {
     }
 
     /// Frees everything that scripts have made, and undoes their settings. Nothing that the next script can see is left.
-    /// The program must set its own global variables again before that one runs.
     pub fn reset(&mut self) {
         self.strings.reset();
         self.tables.truncate(self.permanent_tables);
+        for table in self.readonly_tables..self.permanent_tables {
+            self.tables.at_mut(table as u64).clear();
+        }
         self.functions.truncate(0);
         self.upvalues.truncate(0);
         self.kept.clear();
@@ -182,17 +179,46 @@ impl Heap {
     /// `@`. It resets the heap.
     pub fn compile(&mut self, text: &[u8], name: &[u8]) -> Result<Compiled, String> {
         self.reset();
-        let prototype = compile(text, &chunk_name(name), &mut self.strings, 0)?;
+        let script = self.compile_nested(text, name, 0)?;
         self.strings.make_permanent();
-        Ok(prototype.into())
+        Ok(script)
     }
 
-    /// A string that is valid also after resets. It resets the heap.
-    pub fn permanent_string(&mut self, text: &str) -> Value {
+    /// Compiles a script that is valid until the next reset. `levels` of nesting are in use already.
+    pub(crate) fn compile_nested(
+        &mut self,
+        text: &[u8],
+        name: &[u8],
+        levels: u32,
+    ) -> Result<Compiled, String> {
+        let mut prototype = compile(text, &chunk_name(name), &mut self.strings, levels)?;
+        prototype.link(&self.tables, self.globals);
+        Ok(Compiled(Rc::new(Closure {
+            prototype: Rc::new(prototype),
+            upvalues: Box::default(),
+        })))
+    }
+
+    /// Adds a global variable with a table that scripts can change, and that is empty after each reset. It resets the heap.
+    /// Only scripts that are compiled later may use it.
+    pub fn add_global_table(&mut self, name: &str) -> TableId {
         self.reset();
-        let string = self.strings.intern(text.as_bytes());
+        let table = self.table();
+        self.set_field(self.globals, name, Value::Table(table));
+        self.permanent_tables += 1;
         self.strings.make_permanent();
-        Value::String(string)
+        table
+    }
+
+    /// Gives an empty table the keys 1, 2, 3 and so on, with these strings.
+    pub fn fill(&mut self, table: TableId, strings: impl ExactSizeIterator<Item = Vec<u8>>) {
+        let mut array = std::mem::take(&mut self.tables.at_mut(table.0).array);
+        array.reserve(strings.len());
+        self.allocated += strings.len() * size_of::<Value>();
+        for string in strings {
+            array.push(self.string_owned(string));
+        }
+        self.tables.at_mut(table.0).array = array;
     }
 
     /// The function that runs a script.
@@ -208,12 +234,14 @@ impl Heap {
     }
 
     /// As [`Heap::string`], without copying the bytes.
+    #[inline]
     pub fn string_owned(&mut self, bytes: Vec<u8>) -> Value {
         self.allocated += bytes.len() + 32;
         Value::String(self.strings.intern_owned(bytes))
     }
 
     /// The bytes of a string.
+    #[inline]
     pub fn bytes(&self, id: StringId) -> &[u8] {
         self.strings.get(id)
     }
@@ -268,13 +296,13 @@ impl Heap {
         Ok(())
     }
 
-    /// Sets the value of a key that is a text, even if scripts may not change the table.
+    /// Sets the value of a key that is a text, in a table that scripts may change.
     pub fn set_field(&mut self, table: TableId, name: &str, value: Value) {
         let name = self.string(name);
         self.put(table, name, value);
     }
 
-    /// Sets the value of a key that is neither `nil` nor NaN, even if scripts may not change the table.
+    /// Sets the value of a key that is neither `nil` nor NaN, in a table that scripts may change.
     pub fn put(&mut self, table: TableId, key: Value, value: Value) {
         if self.tables.at_mut(table.0).set(key, value) {
             self.allocated += 24;
@@ -292,7 +320,7 @@ impl Heap {
     }
 
     /// The table with the global variables. Scripts cannot change it.
-    pub fn globals(&self) -> TableId {
+    pub(crate) fn globals(&self) -> TableId {
         self.globals
     }
 
@@ -302,7 +330,7 @@ impl Heap {
 
     /// What the heap itself refers to.
     pub(crate) fn roots(&self) -> Vec<Value> {
-        let tables = (0..self.permanent_tables).map(|id| Value::Table(TableId(id as u32)));
+        let tables = (0..self.permanent_tables).map(|id| Value::Table(TableId(id as u64)));
         tables.chain(self.kept.iter().copied()).collect()
     }
 
@@ -330,9 +358,10 @@ impl Heap {
     }
 
     /// The code of a built-in function.
-    pub(crate) fn native(&self, id: NativeId) -> Native {
-        let library = self.libraries.get(usize::from(id.library));
-        match library.unwrap_or(&&INTERNAL).items[usize::from(id.item)].1 {
+    #[inline]
+    pub(crate) fn native(&self, id: NativeId) -> &'static Native {
+        let (library, item) = id.places();
+        match &self.libraries.get(library).unwrap_or(&&INTERNAL).items[item].1 {
             Item::Function(native) => native,
             _ => unreachable!("only functions have ids"),
         }
@@ -353,7 +382,7 @@ impl Heap {
         };
         match self.tables.at(table.0).metatable {
             Some(metatable) => {
-                let name = Value::String(StringId(which as u32));
+                let name = Value::String(StringId(which as u64));
                 self.tables.at(metatable.0).get(name)
             }
             None => Value::Nil,
@@ -371,6 +400,7 @@ impl Heap {
     }
 
     /// A value as a number, if it is one or the text of one.
+    #[inline]
     pub fn number(&self, value: Value) -> Option<f64> {
         match value {
             Value::Number(number) => Some(number),

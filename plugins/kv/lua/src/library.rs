@@ -45,14 +45,13 @@ pub enum Native {
 
 /// The program that runs a script.
 pub trait Host {
-    /// Runs the function that a library has as [`Native::Host`].
+    /// Runs the function that a library has as [`Native::Host`]. It returns one value or none.
     fn call(
         &mut self,
         function: u16,
         heap: &mut Heap,
         arguments: &[Value],
-        results: &mut Vec<Value>,
-    ) -> Result<()>;
+    ) -> Result<Option<Value>>;
 
     /// The first seed of `math.random`.
     fn seed(&mut self) -> u32;

@@ -104,6 +104,7 @@ fn write_exponent(exponent: i32, text: &mut Vec<u8>) {
 }
 
 /// Reads a number with spaces around it.
+#[inline]
 pub(crate) fn parse(text: &[u8]) -> Option<f64> {
     if (1..16).contains(&text.len())
         && let Some(whole) = text.iter().try_fold(0_u64, |whole, byte| {
@@ -111,8 +112,14 @@ pub(crate) fn parse(text: &[u8]) -> Option<f64> {
             (digit < 10).then(|| whole * 10 + u64::from(digit))
         })
     {
-        return Some(whole as f64);
+        // The processor converts signed numbers with one instruction.
+        return Some(whole as i64 as f64);
     }
+    parse_any(text)
+}
+
+#[inline(never)]
+fn parse_any(text: &[u8]) -> Option<f64> {
     let text = trim(text);
     let (number, length) = parse_start(text)?;
     (length == text.len()).then_some(number)

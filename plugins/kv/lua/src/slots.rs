@@ -2,7 +2,7 @@
 
 pub(crate) struct Slots<T> {
     items: Vec<T>,
-    free: Vec<u32>,
+    free: Vec<u64>,
 }
 
 impl<T: Default> Slots<T> {
@@ -13,20 +13,20 @@ impl<T: Default> Slots<T> {
         }
     }
 
-    pub(crate) fn add(&mut self, item: T) -> u32 {
+    pub(crate) fn add(&mut self, item: T) -> u64 {
         if let Some(id) = self.free.pop() {
             self.items[id as usize] = item;
             return id;
         }
         self.items.push(item);
-        self.items.len() as u32 - 1
+        self.items.len() as u64 - 1
     }
 
-    pub(crate) fn at(&self, id: u32) -> &T {
+    pub(crate) fn at(&self, id: u64) -> &T {
         &self.items[id as usize]
     }
 
-    pub(crate) fn at_mut(&mut self, id: u32) -> &mut T {
+    pub(crate) fn at_mut(&mut self, id: u64) -> &mut T {
         &mut self.items[id as usize]
     }
 
@@ -35,8 +35,12 @@ impl<T: Default> Slots<T> {
     }
 
     /// Keeps only the first items, none of which was freed, and room for a few more.
+    #[inline]
     pub(crate) fn truncate(&mut self, length: usize) {
         const SPARE: usize = 256;
+        if self.items.len() == length {
+            return;
+        }
         self.items.truncate(length);
         self.items.shrink_to(length + SPARE);
         self.free = Vec::new();
@@ -51,7 +55,7 @@ impl<T: Default> Slots<T> {
                 bytes += size(item);
             } else {
                 *item = T::default();
-                self.free.push(id as u32);
+                self.free.push(id as u64);
             }
         }
         bytes

@@ -17,21 +17,22 @@ const SHORT_MAX: usize = 64;
 /// The bytes of a string. A clone costs little however long it is, so a function can keep one while it makes other strings.
 #[derive(Clone)]
 pub(crate) enum Bytes {
-    Short(Box<[u8]>),
+    Short(Vec<u8>),
     /// With a vector, because `Rc<[u8]>` would copy it.
     Long(Rc<Vec<u8>>),
 }
 
 impl Default for Bytes {
     fn default() -> Self {
-        Self::Short(Box::default())
+        Self::Short(Vec::new())
     }
 }
 
 impl From<Vec<u8>> for Bytes {
+    #[inline]
     fn from(mut bytes: Vec<u8>) -> Self {
-        if bytes.len() <= SHORT_MAX {
-            return Self::Short(bytes.into());
+        if bytes.capacity() <= SHORT_MAX {
+            return Self::Short(bytes);
         }
         bytes.shrink_to_fit();
         Self::Long(Rc::new(bytes))
@@ -91,8 +92,7 @@ impl Strings {
             self.texts.truncate(self.permanent);
             self.texts.shrink_to(self.permanent + SPARE);
             (self.free, self.is_swept) = (Vec::new(), false);
-            self.buckets = vec![NONE; (self.permanent + SPARE).next_power_of_two()];
-            self.link();
+            self.rehash((self.permanent + SPARE).next_power_of_two());
         }
         // The newest string is the first of its chain.
         while self.texts.len() > self.permanent
@@ -103,6 +103,7 @@ impl Strings {
         }
     }
 
+    #[inline(always)]
     pub(crate) fn get(&self, id: StringId) -> &[u8] {
         &self.texts[id.0 as usize].bytes
     }
@@ -132,21 +133,22 @@ impl Strings {
         id
     }
 
+    #[inline(always)]
     fn find(&self, bytes: &[u8], hash: u32) -> Option<StringId> {
         let mut id = self.buckets[hash as usize & (self.buckets.len() - 1)];
         while let Some(text) = self.texts.get(id as usize) {
             if text.hash == hash && *text.bytes == *bytes {
-                return Some(StringId(id));
+                return Some(StringId(id.into()));
             }
             id = text.next;
         }
         None
     }
 
+    #[inline(always)]
     fn add(&mut self, bytes: Bytes, hash: u32) -> StringId {
         if self.texts.len() - self.free.len() >= self.buckets.len() {
-            self.buckets = vec![NONE; self.buckets.len() * 4];
-            self.link();
+            self.rehash(self.buckets.len() * 4);
         }
         let bucket = hash as usize & (self.buckets.len() - 1);
         let text = Text {
@@ -163,7 +165,7 @@ impl Strings {
             self.texts.len() as u32 - 1
         };
         self.buckets[bucket] = id;
-        StringId(id)
+        StringId(id.into())
     }
 
     /// How many ids there are, whether they are in use or not.
@@ -184,13 +186,14 @@ impl Strings {
                 self.free.push(id as u32);
             }
         }
-        self.buckets.fill(NONE);
-        self.link();
+        self.rehash(self.buckets.len());
         bytes
     }
 
-    /// Puts every string that is in use into its empty bucket.
-    fn link(&mut self) {
+    /// Puts the strings that are in use into so many new buckets.
+    #[cold]
+    fn rehash(&mut self, buckets: usize) {
+        self.buckets = vec![NONE; buckets];
         let mut free = vec![false; self.texts.len()];
         for id in &self.free {
             free[*id as usize] = true;
@@ -206,6 +209,7 @@ impl Strings {
 
 /// A hash of all bytes, because strings such as jobs in JSON often differ in only a few. Without a seed, so that fuel is the
 /// same on every node.
+#[inline(always)]
 fn hash(bytes: &[u8]) -> u32 {
     const FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
     let add = |hash: u64, word: &[u8; 8]| {
@@ -224,6 +228,9 @@ fn hash(bytes: &[u8]) -> u32 {
             add!(0 1 2 3 4 5 6 7);
         }
         hash = add(words.iter().fold(hash, add), last);
+    } else if let (Some(first), Some(last)) = (bytes.first_chunk(), bytes.last_chunk()) {
+        let [first, last] = [*first, *last].map(|half| u64::from(u32::from_le_bytes(half)));
+        hash = add(hash, &(first << 32 | last).to_le_bytes());
     } else {
         hash = (bytes.iter()).fold(hash, |hash, byte| hash << 8 | u64::from(*byte));
     }

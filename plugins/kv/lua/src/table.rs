@@ -19,18 +19,37 @@ pub(crate) struct Table {
 }
 
 impl Table {
+    /// Makes it like a new table, but keeps the memory of a small array.
+    pub(crate) fn clear(&mut self) {
+        const KEPT: usize = 16;
+        // `next` can tell how much room an array has, so that is always the same.
+        if self.has_entries() || self.array.capacity() != KEPT {
+            *self = Self::default();
+            self.array.reserve_exact(KEPT);
+        }
+        self.array.clear();
+        self.metatable = None;
+    }
+
     /// Whether it has, or has had, keys outside of its array.
     pub(crate) fn has_entries(&self) -> bool {
         !self.entries.is_empty()
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn get(&self, key: Value) -> Value {
+        if let Value::String(id) = key {
+            return self.value_at(self.find_string(id));
+        }
         if let Some(item) = self.array.get(array_place(key)) {
             return *item;
         }
-        self.find(key)
-            .map_or(Value::Nil, |place| self.entries[place].1)
+        self.value_at(self.find_other(key))
+    }
+
+    #[inline(always)]
+    fn value_at(&self, place: Option<usize>) -> Value {
+        place.map_or(Value::Nil, |place| self.entries[place].1)
     }
 
     /// The value of a key that is in the array. Tables that scripts may not change have none.
@@ -126,7 +145,7 @@ impl Table {
         }
     }
 
-    #[inline(never)]
+    #[inline(always)]
     fn find_string(&self, id: StringId) -> Option<usize> {
         let is_key = |other: &Value| matches!(other, Value::String(other) if *other == id);
         self.search(Value::String(id), is_key)
@@ -137,7 +156,7 @@ impl Table {
         self.search(without_sign(key), |other| *other == key)
     }
 
-    #[inline]
+    #[inline(always)]
     fn search(&self, key: Value, is_key: impl Fn(&Value) -> bool) -> Option<usize> {
         if self.index.is_empty() {
             return self.entries.iter().position(|(other, _)| is_key(other));
@@ -232,7 +251,7 @@ impl Table {
 
 /// Where a key is in an array that is long enough; behind every array if it is no whole number from 1 on.
 #[inline]
-fn array_place(key: Value) -> usize {
+pub(crate) fn array_place(key: Value) -> usize {
     match key {
         Value::Number(number) if f64::from(number as u32) == number => {
             (number as u32 as usize).wrapping_sub(1)
@@ -257,11 +276,11 @@ fn hash(key: Value) -> usize {
             let bits = number.to_bits();
             ((bits ^ (bits >> 32)).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32) as u32
         }
-        Value::String(id) => id.0,
-        Value::Table(id) => id.0 ^ 0x5555_0000,
-        Value::Function(id) => id.0 ^ 0x3333_0000,
-        Value::Coroutine(id) => id.0 ^ 0x1111_0000,
-        Value::Native(id) => 0x7777_0000 | u32::from(id.library) << 8 | u32::from(id.item),
+        Value::String(id) => id.0 as u32,
+        Value::Table(id) => id.0 as u32 ^ 0x5555_0000,
+        Value::Function(id) => id.0 as u32 ^ 0x3333_0000,
+        Value::Coroutine(id) => id.0 as u32 ^ 0x1111_0000,
+        Value::Native(id) => id.0 as u32 ^ 0x7777_0000,
         Value::Boolean(value) => u32::from(value),
         Value::Nil | Value::Null => 2,
     };

@@ -4,7 +4,7 @@ macro_rules! ids {
     ($($(#[$doc:meta])* $name:ident)*) => {$(
         $(#[$doc])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub struct $name(pub(crate) u32);
+        pub struct $name(pub(crate) u64);
     )*};
 }
 
@@ -21,20 +21,26 @@ ids! {
 
 /// A built-in function: the place of its library, and its place there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct NativeId {
-    pub(crate) library: u8,
-    pub(crate) item: u8,
-}
+pub struct NativeId(pub(crate) u64);
 
 impl NativeId {
-    /// The function at a place of a library, as they were given to [`Lua::new`](crate::Lua::new).
+    /// The function at a place of a library, as they were given to [`Heap::new`](crate::Heap::new).
     pub const fn new(library: u8, item: u8) -> Self {
-        Self { library, item }
+        Self((library as u64) << 8 | item as u64)
+    }
+
+    /// The place of its library, and its place there.
+    pub(crate) fn places(self) -> (usize, usize) {
+        ((self.0 >> 8) as usize, (self.0 & 0xff) as usize)
     }
 }
 
 /// A Lua value. Comparing two of them is Lua's `rawequal`.
+///
+/// Tags and ids are whole words. Values are copied by words, and a processor stalls if it reads a word of which it has
+/// just written only a part.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[repr(u64)]
 pub enum Value {
     /// `nil`.
     #[default]

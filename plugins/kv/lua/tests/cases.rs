@@ -23,7 +23,7 @@ static LIBRARIES: [&Library; 9] = [
 struct NoHost;
 
 impl Host for NoHost {
-    fn call(&mut self, _: u16, _: &mut Heap, _: &[Value], _: &mut Vec<Value>) -> Result<()> {
+    fn call(&mut self, _: u16, _: &mut Heap, _: &[Value]) -> Result<Option<Value>> {
         fail("there are no functions")
     }
 

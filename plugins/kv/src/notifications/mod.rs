@@ -77,6 +77,7 @@ impl Event {
 }
 
 /// Tells subscribers what happened to a key, if events are selected.
+#[inline]
 pub(crate) fn notify(ctx: &Context, key: &[u8], events: &[Event]) {
     if let Some(setting) = Setting::present(ctx) {
         publish(ctx, setting, key, events);

@@ -7,11 +7,14 @@
 //! | `sl` name | a library |
 //! | `sf` name | the name of the library that has this function |
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
+use std::rc::Rc;
 
 use hostd_sdk::prelude::*;
 use hostd_sdk::state::KeyRange;
 
+use super::compiled::{SCRIPTS, Script};
 use crate::errors;
 use crate::store::{SCRIPT, common};
 
@@ -19,6 +22,11 @@ const TEXT: u8 = b's';
 const COMPILED: u8 = b'c';
 const LIBRARY: u8 = b'l';
 const FUNCTION: u8 = b'f';
+
+thread_local! {
+    /// The time of the last command that has stored a script.
+    static STORED_AT: Cell<Option<Time>> = const { Cell::new(None) };
+}
 
 fn row(part: u8, name: &str) -> Vec<u8> {
     [&[SCRIPT, part], name.as_bytes()].concat()
@@ -36,14 +44,40 @@ fn remove_parts(ctx: &Context, parts: [u8; 2]) {
     }
 }
 
-/// Keeps a script, unless it is there.
-pub(super) fn keep(ctx: &Context, sha1: &str, script: &[u8]) {
-    let row = row(TEXT, sha1);
-    common(ctx, || {
-        if !ctx.state().contains(&row) {
-            ctx.state().put(&row, script);
-        }
-    });
+/// Compiles a script, and keeps it unless it is there.
+pub(super) fn keep(ctx: &Context, text: &[u8]) -> Result<Rc<Script>> {
+    let script = SCRIPTS.compile(text)?;
+    if SCRIPTS.stored(script.sha1.as_bytes()).is_none() {
+        let row = row(TEXT, &script.sha1);
+        common(ctx, || {
+            if ctx.state().contains(&row) {
+                note_found(ctx, &script);
+            } else {
+                ctx.state().put(&row, text);
+                STORED_AT.set(Some(ctx.now()));
+            }
+        });
+    }
+    Ok(script)
+}
+
+/// A kept script, by its SHA-1 in any case. Only for write commands: other instances do not see `SCRIPT FLUSH`.
+#[inline]
+pub(super) fn script(ctx: &Context, sha1: &[u8]) -> Result<Rc<Script>> {
+    if let Some(script) = SCRIPTS.stored(sha1) {
+        return Ok(script);
+    }
+    let script = SCRIPTS.compile(&text(ctx, sha1)?)?;
+    note_found(ctx, &script);
+    Ok(script)
+}
+
+/// Saves later commands the read of a script that is in the state. If this command has stored one, it may still fail: it can
+/// be a call by another plugin.
+fn note_found(ctx: &Context, script: &Rc<Script>) {
+    if STORED_AT.get() != Some(ctx.now()) {
+        SCRIPTS.note_stored(script);
+    }
 }
 
 /// The text of a script, by its SHA-1 in any case.
@@ -61,6 +95,7 @@ pub(super) fn text(view: &View, sha1: &[u8]) -> Result<Vec<u8>> {
 /// Removes all scripts.
 pub(super) fn clear(ctx: &Context) {
     remove_parts(ctx, [TEXT, COMPILED]);
+    SCRIPTS.clear();
 }
 
 /// The code of a library.

@@ -1,19 +1,20 @@
 //! Keeps compiled scripts in the plugin's memory, from one call to the next.
 //!
-//! A script is found by its text, which comes from the call or from the state. So nothing here can be out of date, and only
-//! fuel depends on it. That is the same on all nodes: one instance runs all writes, and every node replaces it at the same
-//! commands.
+//! A script is found by its text, which comes from the call or from the state, or by its SHA-1 if `cache` has seen that it is
+//! stored. Only fuel depends on what is here. That is the same on all nodes: one instance runs all writes, and every node
+//! replaces it at the same commands.
 
-use std::cell::Cell;
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::thread::LocalKey;
 
-use hostd_lua::{Compiled, Heap, Host, Library, Lua, NativeId, Value, libraries as lua};
+use hostd_lua::{Compiled, Heap, Host, Library, Lua, NativeId, TableId, Value, libraries as lua};
 use hostd_sdk::prelude::*;
 
 use super::redis::{REDIS, REDIS_IN_LIBRARIES, UNDECLARED};
-use super::sha1_hex;
+use super::{sha1_hex, shebang};
+use crate::errors;
 
 /// The size of the texts of compiled scripts, above which all are dropped. They take about ten times as much memory.
 const TEXT_BYTES_MAX: usize = 1 << 20;
@@ -26,18 +27,24 @@ pub(super) struct Engine {
     libraries: [&'static Library; 11],
     /// The name of scripts in error messages.
     chunk: &'static [u8],
-    kept: &'static LocalKey<Cell<Option<Box<Kept>>>>,
+    /// The global names of the keys and of the other arguments.
+    input: Option<[&'static str; 2]>,
+    /// Makes the error for code that does not compile.
+    invalid: fn(&str) -> Rejection,
+    kept: &'static LocalKey<RefCell<Option<Kept>>>,
 }
 
 thread_local! {
-    static KEPT_SCRIPTS: Cell<Option<Box<Kept>>> = const { Cell::new(None) };
-    static KEPT_LIBRARIES: Cell<Option<Box<Kept>>> = const { Cell::new(None) };
+    static KEPT_SCRIPTS: RefCell<Option<Kept>> = const { RefCell::new(None) };
+    static KEPT_LIBRARIES: RefCell<Option<Kept>> = const { RefCell::new(None) };
 }
 
 /// For `EVAL`.
 pub(super) static SCRIPTS: Engine = Engine {
     libraries: libraries(&REDIS),
     chunk: b"@user_script",
+    input: Some(["KEYS", "ARGV"]),
+    invalid: errors::bad_script,
     kept: &KEPT_SCRIPTS,
 };
 
@@ -45,6 +52,8 @@ pub(super) static SCRIPTS: Engine = Engine {
 pub(super) static FUNCTIONS: Engine = Engine {
     libraries: libraries(&REDIS_IN_LIBRARIES),
     chunk: b"@user_function",
+    input: None,
+    invalid: |why| errors::function(&format!("Error compiling function: {why}")),
     kept: &KEPT_LIBRARIES,
 };
 
@@ -68,77 +77,122 @@ const fn libraries(redis: &'static Library) -> [&'static Library; 11] {
 struct Kept {
     /// `None` while a script runs.
     heap: Option<Heap>,
-    /// The strings `KEYS` and `ARGV`.
-    names: [Value; 2],
-    scripts: BTreeMap<Box<[u8]>, Rc<(Compiled, String)>>,
+    /// The tables for the keys and the other arguments.
+    input: Option<[TableId; 2]>,
+    by_text: BTreeMap<Box<[u8]>, Rc<Script>>,
+    /// Those that are known to be stored, by their SHA-1.
+    stored: BTreeMap<Box<[u8]>, Rc<Script>>,
     text_bytes: usize,
 }
 
+/// A compiled script. It can run until its engine drops its scripts, which it may do after each run.
+pub(super) struct Script {
+    code: Compiled,
+    pub(super) sha1: String,
+    /// Whether its first line says that it must not write.
+    pub(super) only_reads: bool,
+}
+
 /// A script that is ready to run.
-pub(super) struct Loaded<'a> {
+pub(super) struct Loaded {
     pub(super) function: Value,
-    pub(super) sha1: &'a str,
-    /// The strings `KEYS` and `ARGV`.
-    pub(super) names: [Value; 2],
+    /// The empty tables `KEYS` and `ARGV`. Libraries of functions have none.
+    pub(super) input: Option<[TableId; 2]>,
 }
 
 impl Engine {
-    /// Gives `work` an interpreter and the function of a script. `code` is the part of its `text` that is Lua. `invalid`
-    /// makes the error for code that does not compile.
-    pub(super) fn with<T>(
+    /// The script with this text.
+    pub(super) fn compile(&'static self, text: &[u8]) -> Result<Rc<Script>> {
+        self.kept.with_borrow_mut(|kept| {
+            let found = kept.as_ref().and_then(|kept| kept.by_text.get(text));
+            match found {
+                Some(script) => Ok(Rc::clone(script)),
+                None => self.add(kept, text),
+            }
+        })
+    }
+
+    /// The script with this SHA-1, if it was [noted](Self::note_stored) and is still compiled.
+    pub(super) fn stored(&'static self, sha1: &[u8]) -> Option<Rc<Script>> {
+        self.kept
+            .with_borrow(|kept| kept.as_ref()?.stored.get(sha1).cloned())
+    }
+
+    /// Notes that a script is stored.
+    pub(super) fn note_stored(&'static self, script: &Rc<Script>) {
+        self.kept.with_borrow_mut(|kept| {
+            let kept = kept.as_mut().expect("the script is compiled");
+            let sha1 = script.sha1.as_bytes().into();
+            kept.stored.insert(sha1, Rc::clone(script));
+        });
+    }
+
+    /// Drops all scripts.
+    pub(super) fn clear(&'static self) {
+        self.kept.set(None);
+    }
+
+    /// Gives `work` an interpreter and the function of a script.
+    #[inline]
+    pub(super) fn run<T>(
         &'static self,
         host: &mut dyn Host,
-        (text, code): (&[u8], &[u8]),
-        invalid: fn(&str) -> Rejection,
-        work: impl FnOnce(&mut Lua<'_>, Loaded<'_>) -> Result<T>,
-    ) -> Result<T> {
-        let mut kept = self.kept.take().unwrap_or_else(|| self.empty());
-        let script = match kept.scripts.get(text) {
-            Some(script) => Ok(Rc::clone(script)),
-            None => self.compile(&mut kept, text, code),
-        };
-        let outcome = script.map_err(|why| invalid(&why)).and_then(|script| {
+        script: &Script,
+        work: impl FnOnce(&mut Lua<'_>, Loaded) -> T,
+    ) -> T {
+        let outcome = self.kept.with_borrow_mut(|kept| {
+            let kept = kept.as_mut().expect("the script is compiled");
             let mut lua = Lua::new(kept.heap.take().expect("no script runs"), host);
             let loaded = Loaded {
-                function: lua.heap.function(script.0.clone()),
-                sha1: &script.1,
-                names: kept.names,
+                function: lua.heap.function(script.code.clone()),
+                input: kept.input,
             };
             let outcome = work(&mut lua, loaded);
             kept.heap.insert(lua.heap).reset();
             outcome
         });
-        if kept.text_bytes <= TEXT_BYTES_MAX {
-            self.kept.set(Some(kept));
-        }
+        self.trim();
         outcome
     }
 
-    #[cold]
-    fn empty(&'static self) -> Box<Kept> {
+    /// Drops all scripts if they take too much memory.
+    #[inline]
+    pub(super) fn trim(&'static self) {
+        let is_full = |kept: &Kept| kept.text_bytes > TEXT_BYTES_MAX;
+        self.kept.with_borrow_mut(|kept| {
+            if kept.as_ref().is_some_and(is_full) {
+                *kept = None;
+            }
+        });
+    }
+
+    fn empty(&'static self) -> Kept {
         let mut heap = Heap::new(&self.libraries, Some(NativeId::new(1, 0)));
-        Box::new(Kept {
-            names: ["KEYS", "ARGV"].map(|name| heap.permanent_string(name)),
+        Kept {
+            input: (self.input).map(|names| names.map(|name| heap.add_global_table(name))),
             heap: Some(heap),
-            scripts: BTreeMap::new(),
+            by_text: BTreeMap::new(),
+            stored: BTreeMap::new(),
             text_bytes: 0,
-        })
+        }
     }
 
     #[cold]
-    fn compile(
-        &self,
-        kept: &mut Kept,
-        text: &[u8],
-        code: &[u8],
-    ) -> Result<Rc<(Compiled, String)>, String> {
+    fn add(&'static self, kept: &mut Option<Kept>, text: &[u8]) -> Result<Rc<Script>> {
+        let (code, only_reads) = shebang::split(text)?;
+        let kept = kept.get_or_insert_with(|| self.empty());
         let heap = kept.heap.as_mut().expect("no script runs");
-        let compiled = heap
-            .compile(code, self.chunk)
-            .inspect_err(|_| heap.reset())?;
-        let script = Rc::new((compiled, sha1_hex(text)));
+        let code = heap.compile(code, self.chunk).map_err(|why| {
+            heap.reset();
+            (self.invalid)(&why)
+        })?;
+        let script = Rc::new(Script {
+            code,
+            sha1: sha1_hex(text),
+            only_reads,
+        });
         kept.text_bytes += SCRIPT_BYTES + text.len();
-        kept.scripts.insert(text.into(), Rc::clone(&script));
+        kept.by_text.insert(text.into(), Rc::clone(&script));
         Ok(script)
     }
 }

@@ -3,7 +3,7 @@
 //! A library is a script that registers functions. Each call runs the whole library, because nothing but its code is kept.
 
 use hostd_glob::Pattern;
-use hostd_lua::Lua;
+use hostd_lua::{Lua, Value};
 use hostd_sdk::Argument;
 use hostd_sdk::prelude::*;
 
@@ -194,8 +194,7 @@ fn with_functions<T>(
 ) -> Result<T> {
     let (registry, choices) = (Registry::default(), Choices::default());
     let mut host = Redis::new(caller, &choices).with_registry(&registry);
-    let invalid = |why: &str| errors::function(&format!("Error compiling function: {why}"));
-    FUNCTIONS.with(&mut host, (code, code), invalid, |lua, library| {
+    FUNCTIONS.run(&mut host, &*FUNCTIONS.compile(code)?, |lua, library| {
         if let Err(failure) = lua.run(library.function, &[]) {
             let text = replies::error_text(&mut lua.heap, failure.error);
             return Err(errors::function(&format!(
@@ -257,12 +256,13 @@ fn call(caller: Caller<'_>, view: &View, name: &str, arguments: Vec<Vec<u8>>) ->
             return Err(errors::function(message));
         }
         registry.begin(function);
-        let input = input.into_lua(&mut lua.heap);
+        let tables = [lua.heap.table(), lua.heap.table()];
+        input.fill(&mut lua.heap, tables);
         finish(
             lua,
             choices,
             function.callback,
-            &input,
+            &tables.map(Value::Table),
             (&name, "user_function"),
         )
     })

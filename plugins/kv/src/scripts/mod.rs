@@ -19,6 +19,7 @@ mod shebang;
 use hostd_sdk::prelude::*;
 
 use crate::errors;
+use compiled::SCRIPTS;
 pub(crate) use functions::Functions;
 use run::{Caller, Input, run};
 
@@ -43,7 +44,8 @@ impl Scripts {
         schema = r#"{"keys": [{"numkeys": 1}, "any"], "redis_reply": "status"}"#
     )]
     fn eval(ctx: &Context, script: Vec<u8>, arguments: Vec<Vec<u8>>) -> Result<Reply> {
-        run(Caller::Writer(ctx), &script, true, Input::new(arguments)?)
+        let input = Input::new(arguments)?;
+        run(Caller::Writer(ctx), &*cache::keep(ctx, &script)?, input)
     }
 
     /// Runs a script that only reads, as EVAL does. The script is not kept.
@@ -53,7 +55,8 @@ impl Scripts {
         schema = r#"{"keys": [{"numkeys": 1}, "any"], "redis_reply": "status"}"#
     )]
     fn eval_ro(view: &View, script: Vec<u8>, arguments: Vec<Vec<u8>>) -> Result<Reply> {
-        run(Caller::Reader(view), &script, false, Input::new(arguments)?)
+        let input = Input::new(arguments)?;
+        run(Caller::Reader(view), &*SCRIPTS.compile(&script)?, input)
     }
 
     /// Runs a kept script by the SHA-1 of its text, as EVAL does.
@@ -65,7 +68,7 @@ impl Scripts {
     )]
     fn evalsha(ctx: &Context, sha1: Vec<u8>, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         let input = Input::new(arguments)?;
-        run(Caller::Writer(ctx), &cache::text(ctx, &sha1)?, false, input)
+        run(Caller::Writer(ctx), &*cache::script(ctx, &sha1)?, input)
     }
 
     /// Runs a kept script that only reads, as EVAL_RO does.
@@ -76,12 +79,8 @@ impl Scripts {
     )]
     fn evalsha_ro(view: &View, sha1: Vec<u8>, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         let input = Input::new(arguments)?;
-        run(
-            Caller::Reader(view),
-            &cache::text(view, &sha1)?,
-            false,
-            input,
-        )
+        let script = SCRIPTS.compile(&cache::text(view, &sha1)?)?;
+        run(Caller::Reader(view), &script, input)
     }
 
     /// Keeps, finds and removes scripts: SCRIPT LOAD, EXISTS, FLUSH and HELP.
@@ -96,7 +95,11 @@ impl Scripts {
         let (subcommand, arguments) = arguments.split_first().expect("there is an argument");
         let name = subcommand.to_ascii_lowercase();
         match (name.as_slice(), arguments) {
-            (b"load", [script]) => Ok(Reply::Bytes(run::keep(ctx, script)?.into_bytes())),
+            (b"load", [script]) => {
+                let sha1 = cache::keep(ctx, script)?.sha1.clone();
+                SCRIPTS.trim();
+                Ok(Reply::Bytes(sha1.into()))
+            }
             (b"exists", [_, ..]) => {
                 let exist = arguments.iter().map(|sha1| cache::text(ctx, sha1).is_ok());
                 Ok(Reply::Array(

@@ -167,6 +167,7 @@ impl<'ctx> Redis<'ctx> {
     }
 
     /// Runs a command. An error has the line that Redis clients see.
+    #[inline(always)]
     fn command(&self, heap: &mut Heap, arguments: &[Value]) -> Result<Value, String> {
         if self.registry.is_some_and(Registry::is_open) {
             let text = "ERR redis.call/pcall can only be called inside a script invocation";
@@ -189,13 +190,7 @@ impl<'ctx> Redis<'ctx> {
         };
         let Some(command) = found.filter(|command| !runs_scripts(command.name())) else {
             let name = word(heap, arguments[0]).ok_or_else(no_word)?;
-            let name = String::from_utf8_lossy(&name).to_ascii_lowercase();
-            return self.built_in(heap, &name, &words).unwrap_or_else(|| {
-                Err(match REFUSED.binary_search(&name.as_str()) {
-                    Ok(_) => NOT_ALLOWED.into(),
-                    Err(_) => "ERR Unknown Redis command called from script".into(),
-                })
-            });
+            return self.other_command(heap, &name, &words);
         };
         let name = command.name();
         if command.blocking() == Blocking::Always {
@@ -222,6 +217,9 @@ impl<'ctx> Redis<'ctx> {
             Caller::Reader(view) => command.read(view, words),
         };
         match reply {
+            // The most frequent replies, which are the same in both protocols.
+            Ok(Reply::Integer(number)) => Ok(Value::Number(number as f64)),
+            Ok(Reply::Bytes(bytes)) if shape == ReplyShape::Plain => Ok(heap.string_owned(bytes)),
             Ok(Reply::Text(text)) if shape == ReplyShape::Status => Ok(status(heap, &text)),
             // A script cannot know how many subscribers there are.
             Ok(Reply::Ok) if name == "publish" => Ok(Value::Number(0.0)),
@@ -235,8 +233,24 @@ impl<'ctx> Redis<'ctx> {
         }
     }
 
-    /// Commands that clients get from hostd and not from this plugin.
+    /// Runs or refuses a command that is none of those that scripts can call in this plugin.
     #[cold]
+    fn other_command(
+        &self,
+        heap: &mut Heap,
+        name: &[u8],
+        words: &[Vec<u8>],
+    ) -> Result<Value, String> {
+        let name = String::from_utf8_lossy(name).to_ascii_lowercase();
+        self.built_in(heap, &name, words).unwrap_or_else(|| {
+            Err(match REFUSED.binary_search(&name.as_str()) {
+                Ok(_) => NOT_ALLOWED.into(),
+                Err(_) => "ERR Unknown Redis command called from script".into(),
+            })
+        })
+    }
+
+    /// Commands that clients get from hostd and not from this plugin.
     fn built_in(
         &self,
         heap: &mut Heap,
@@ -321,6 +335,7 @@ fn runs_scripts(name: &str) -> bool {
 }
 
 /// An argument of a command: the text of a string or a number.
+#[inline(always)]
 fn word(heap: &Heap, value: Value) -> Option<Vec<u8>> {
     match value {
         Value::String(text) => Some(heap.bytes(text).to_vec()),
@@ -347,33 +362,44 @@ fn only_text<'heap>(heap: &'heap Heap, arguments: &[Value]) -> Option<&'heap [u8
     }
 }
 
+/// The error for a global name that does not exist.
+#[cold]
+fn undeclared<T>(heap: &Heap, arguments: &[Value]) -> Outcome<T> {
+    let mut name = Vec::new();
+    heap.write(arguments.get(1).copied().unwrap_or_default(), &mut name);
+    let name = String::from_utf8_lossy(&name);
+    fail(format!(
+        "Script attempted to access nonexistent global variable '{name}'"
+    ))
+}
+
 impl Host for Redis<'_> {
     fn call(
         &mut self,
         function: u16,
         heap: &mut Heap,
         arguments: &[Value],
-        results: &mut Vec<Value>,
-    ) -> Outcome<()> {
+    ) -> Outcome<Option<Value>> {
+        const CALL: u16 = Function::Call as u16;
+        const PROTECTED_CALL: u16 = Function::ProtectedCall as u16;
+        if let CALL | PROTECTED_CALL = function {
+            return match self.command(heap, arguments) {
+                Ok(value) => Ok(Some(value)),
+                Err(text) if function == CALL => Err(Error::Thrown(error(heap, &text))),
+                Err(text) => Ok(Some(error(heap, &text))),
+            };
+        }
         if function == UNDECLARED_NAME {
-            let mut name = Vec::new();
-            heap.write(arguments.get(1).copied().unwrap_or_default(), &mut name);
-            let name = String::from_utf8_lossy(&name);
-            return fail(format!(
-                "Script attempted to access nonexistent global variable '{name}'"
-            ));
+            return undeclared(heap, arguments);
         }
         let outcome = match (function, self.registry) {
             (REGISTER, Some(registry)) => registry.add(heap, arguments).map(|()| None),
             _ => self.function(FUNCTIONS[usize::from(function)], heap, arguments),
         };
         match outcome {
-            Ok(Some(value)) => results.push(value),
-            Ok(None) => {}
-            Err(Error::Plain(text)) => return Err(Error::Thrown(error(heap, &text))),
-            Err(other) => return Err(other),
+            Err(Error::Plain(text)) => Err(Error::Thrown(error(heap, &text))),
+            other => other,
         }
-        Ok(())
     }
 
     fn seed(&mut self) -> u32 {
@@ -392,6 +418,7 @@ impl Host for Redis<'_> {
 }
 
 impl Redis<'_> {
+    #[inline(never)]
     fn function(
         &self,
         function: Function,
@@ -399,14 +426,7 @@ impl Redis<'_> {
         arguments: &[Value],
     ) -> Outcome<Option<Value>> {
         Ok(Some(match function {
-            Function::Call => match self.command(heap, arguments) {
-                Ok(value) => value,
-                Err(text) => return raise(&text),
-            },
-            Function::ProtectedCall => match self.command(heap, arguments) {
-                Ok(value) => value,
-                Err(text) => error(heap, &text),
-            },
+            Function::Call | Function::ProtectedCall => unreachable!("`call` runs commands itself"),
             Function::Log => {
                 Self::log(heap, arguments)?;
                 return Ok(None);

@@ -1,12 +1,14 @@
 //! Runs a script.
 
-use hostd_lua::{Heap, Lua, Value};
+use std::vec;
+
+use hostd_lua::{Heap, Lua, TableId, Value};
 use hostd_sdk::Argument;
 use hostd_sdk::prelude::*;
 
-use super::compiled::SCRIPTS;
+use super::compiled::{SCRIPTS, Script};
 use super::redis::{Choices, Redis};
-use super::{cache, replies, shebang};
+use super::replies;
 use crate::errors;
 
 /// Who runs a script: a command that may write, or one that only reads.
@@ -18,35 +20,31 @@ pub(super) enum Caller<'ctx> {
 
 /// What a script gets.
 pub(super) struct Input {
-    keys: Vec<Vec<u8>>,
-    arguments: Vec<Vec<u8>>,
-}
-
-/// Makes texts an array of strings.
-fn array(heap: &mut Heap, texts: Vec<Vec<u8>>) -> Value {
-    let texts = texts.into_iter().map(|text| heap.string_owned(text));
-    let texts = texts.collect();
-    Value::Table(heap.array(texts))
+    /// The keys, and then the other arguments.
+    words: vec::IntoIter<Vec<u8>>,
+    key_count: usize,
 }
 
 impl Input {
-    /// The keys and the other arguments as arrays.
-    pub(super) fn into_lua(self, heap: &mut Heap) -> [Value; 2] {
-        [array(heap, self.keys), array(heap, self.arguments)]
-    }
-
     /// Reads the number of keys, the keys, and what is behind them.
-    pub(super) fn new(mut given: Vec<Vec<u8>>) -> Result<Self> {
-        let count = i64::parse(given.remove(0)).map_err(|_| errors::not_an_integer())?;
-        let count = usize::try_from(count).map_err(|_| errors::negative_key_count())?;
-        if count > given.len() {
+    #[inline]
+    pub(super) fn new(given: Vec<Vec<u8>>) -> Result<Self> {
+        let mut words = given.into_iter();
+        let count = i64::parse(words.next().unwrap_or_default());
+        let count = count.map_err(|_| errors::not_an_integer())?;
+        let key_count = usize::try_from(count).map_err(|_| errors::negative_key_count())?;
+        if key_count > words.len() {
             return Err(errors::too_large_key_count());
         }
-        let arguments = given.split_off(count);
-        Ok(Self {
-            keys: given,
-            arguments,
-        })
+        Ok(Self { words, key_count })
+    }
+
+    /// Puts the keys and the other arguments into two empty tables.
+    #[inline]
+    pub(super) fn fill(mut self, heap: &mut Heap, [keys, arguments]: [TableId; 2]) {
+        for (table, count) in [(keys, self.key_count), (arguments, usize::MAX)] {
+            heap.fill(table, self.words.by_ref().take(count));
+        }
     }
 }
 
@@ -59,43 +57,15 @@ impl<'ctx> Caller<'ctx> {
     }
 }
 
-/// Keeps a script without running it. Returns its SHA-1.
-pub(super) fn keep(ctx: &Context, text: &[u8]) -> Result<String> {
-    let (code, _) = shebang::split(text)?;
+/// Runs a script.
+pub(super) fn run(caller: Caller<'_>, script: &Script, input: Input) -> Result<Reply> {
     let choices = Choices::default();
-    let mut host = Redis::new(Caller::Writer(ctx), &choices);
-    SCRIPTS.with(&mut host, (text, code), errors::bad_script, |_, script| {
-        cache::keep(ctx, script.sha1, text);
-        Ok(script.sha1.to_owned())
+    choices.only_reads.set(script.only_reads);
+    SCRIPTS.run(&mut Redis::new(caller, &choices), script, |lua, loaded| {
+        input.fill(&mut lua.heap, loaded.input.expect("scripts have these"));
+        let names = (script.sha1.as_str(), "user_script");
+        finish(lua, &choices, loaded.function, &[], names)
     })
-}
-
-/// Runs a script. If `keeps` is set and the caller may write, the script is kept for `EVALSHA`.
-pub(super) fn run(caller: Caller<'_>, text: &[u8], keeps: bool, input: Input) -> Result<Reply> {
-    let (code, only_reads) = shebang::split(text)?;
-    let choices = Choices::default();
-    choices.only_reads.set(only_reads);
-    let mut host = Redis::new(caller, &choices);
-    SCRIPTS.with(
-        &mut host,
-        (text, code),
-        errors::bad_script,
-        |lua, script| {
-            if keeps && let Caller::Writer(ctx) = caller {
-                cache::keep(ctx, script.sha1, text);
-            }
-            for (name, value) in script.names.into_iter().zip(input.into_lua(&mut lua.heap)) {
-                lua.heap.put(lua.heap.globals(), name, value);
-            }
-            finish(
-                lua,
-                &choices,
-                script.function,
-                &[],
-                (script.sha1, "user_script"),
-            )
-        },
-    )
 }
 
 /// Calls the script's function. Its name, and that of its text, are in error messages.

@@ -68,6 +68,42 @@ pub(crate) fn sweep(ctx: &Context) -> bool {
     false
 }
 
+/// Replaces a key's string by a short one that `update` makes of it, and keeps its expiry and its media type. A string in
+/// pieces is given as an empty one.
+#[inline]
+pub(crate) fn update_string<T: AsRef<[u8]>>(
+    ctx: &Context,
+    key: &[u8],
+    event: Event,
+    update: impl FnOnce(Option<&[u8]>) -> Result<T>,
+) -> Result<()> {
+    let row_key = record_key(key);
+    let mut row = ctx.state().get(&row_key);
+    if let Some(row) = &mut row
+        && let (marks, length, _) = fields_of(row)
+        && marks.collection.is_none()
+        && !marks.is_due(ctx)
+    {
+        // Only the beginning of one row changes.
+        let value = update(Some(&row[..length]))?;
+        match value.as_ref() {
+            value if value.len() == length => row[..length].copy_from_slice(value),
+            value => *row = [value, &row[length..]].concat(),
+        }
+        ctx.state().put(&row_key, row);
+        notifications::notify(ctx, key, &[event]);
+        return Ok(());
+    }
+    let mut changes = Changes::new(ctx);
+    let (slot, old) = changes.open_row(row_key, row);
+    let old = old.map(Record::string).transpose()?;
+    let value = update(old.as_ref().map(|old| &old.value[..]))?;
+    let expiry = old.and_then(|old| old.expiry);
+    changes.set(slot, Record::new(value.as_ref().to_vec(), expiry), &[event]);
+    changes.write();
+    Ok(())
+}
+
 /// A key, ready to be changed.
 pub(crate) struct Slot {
     /// The key of its record's row.
@@ -135,7 +171,13 @@ impl<'ctx> Changes<'ctx> {
     #[inline(always)]
     pub(crate) fn open(&self, key: Key) -> (Slot, Option<Record>) {
         let row_key = record_key(&key);
-        let (marks, record) = match self.ctx.state().get(&row_key) {
+        let row = self.ctx.state().get(&row_key);
+        self.open_row(row_key, row)
+    }
+
+    #[inline(always)]
+    fn open_row(&self, row_key: Vec<u8>, row: Option<Vec<u8>>) -> (Slot, Option<Record>) {
+        let (marks, record) = match row {
             Some(row) => {
                 let (marks, record) = read_row(self.ctx, row);
                 (Some(marks), record)

@@ -57,7 +57,7 @@ mod record;
 mod rows;
 mod ties;
 
-pub(crate) use changes::{Changes, Slot, sweep};
+pub(crate) use changes::{Changes, Slot, sweep, update_string};
 pub(crate) use collection::{Collection, Elements};
 pub(crate) use databases::{DATABASES, clear, common, database, swap};
 pub(crate) use editor::Editor;

@@ -13,6 +13,7 @@ pub(super) const TOTALS: &[u8] = b"t";
 pub(crate) const SCRIPT: u8 = b's';
 pub(crate) const EVENTS: u8 = b'k';
 
+#[inline(always)]
 pub(super) fn record_key(key: &[u8]) -> Vec<u8> {
     let mut row = Vec::with_capacity(1 + key.len());
     row.push(RECORD);

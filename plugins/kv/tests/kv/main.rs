@@ -12,6 +12,7 @@ mod members;
 mod model;
 mod queues;
 mod ranks;
+mod row_cache;
 mod schema;
 
 #[test]

@@ -150,7 +150,7 @@ fn write(
     if value.is_some_and(|value| value.len() as u64 > task.limits.value_bytes_max) {
         return Err(too_large("a value is over the limit").into());
     }
-    if is_forgotten(key.as_le_slice(&*store)) {
+    if is_forgotten(|| key.as_le_slice(&*store)) {
         return Ok(());
     }
     let row_key = own_key(store, key)?;
@@ -163,9 +163,9 @@ fn write(
 
 /// Whether a write is left out, as if the plugin did not note what it must. Bugs of plugins are planted
 /// here: nothing of them is in the plugins themselves.
-fn is_forgotten(key: &[u8]) -> bool {
+fn is_forgotten<'a>(key: impl Fn() -> &'a [u8]) -> bool {
     // The first byte says what kind of collection it is; its name follows.
-    let is_of = |name: &[u8]| key.get(1..).is_some_and(|key| key.starts_with(name));
+    let is_of = |name: &[u8]| key().get(1..).is_some_and(|key| key.starts_with(name));
     (planted::active(Bug::ForgetTokens) && is_of(b"tokens\0"))
         || (planted::active(Bug::ForgetMerged) && is_of(b"known\0"))
         || (planted::active(Bug::ForgetCommits) && is_of(b"groups\0"))

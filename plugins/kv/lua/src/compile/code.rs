@@ -45,8 +45,13 @@ pub(crate) enum Op {
     GetUpvalue { to: u8, upvalue: u8 },
     SetUpvalue { from: u8, upvalue: u8 },
     GetGlobal { to: u8, name: u16 },
+    /// A global variable that never changes, or a member of a library: `known` is the place of its value among the constants.
+    /// For a member, `skip` leaves out the next instruction, which would get it.
+    GetKnown { to: u8, name: u16, known: u16, skip: bool },
     SetGlobal { from: u8, name: u16 },
     Get { to: u8, table: u8, key: Operand },
+    /// As `Get`, with a constant key that has this place in an array.
+    GetItem { to: u8, table: u8, key: Operand, place: u16 },
     Set { table: u8, key: Operand, value: Operand },
     Table { to: u8 },
     /// Gets a method, and puts the object behind it as its first argument.

@@ -1,12 +1,13 @@
 //! Makes instructions of a script's text, in one pass.
 //!
 //! `lexer` finds the words, `parser` the statements and `expressions` what stands in them. `emit` chooses registers and
-//! instructions, which are defined in `code`.
+//! instructions, which are defined in `code`. Then `link` does some of their look-ups in advance.
 
 mod code;
 mod emit;
 mod expressions;
 mod lexer;
+mod link;
 mod parser;
 
 pub(crate) use code::{ALL, Op, Operand, Prototype};

@@ -59,7 +59,7 @@ impl Lua<'_> {
 
     #[cold]
     fn grow(&mut self, length: usize) {
-        let length = length.max(self.thread.stack.len() * 2).max(24);
+        let length = length.max(self.thread.stack.len() * 2).max(16);
         self.thread.stack.resize(length, Value::Nil);
     }
 
@@ -92,6 +92,23 @@ impl Lua<'_> {
                 self.begin(place, count + 1, wanted)
             }
         }
+    }
+
+    /// As [`Lua::begin`]. Most calls are of built-in functions with one result, which need none of its preparations.
+    #[inline(always)]
+    pub(super) fn begin_inline(
+        &mut self,
+        place: usize,
+        count: usize,
+        wanted: usize,
+    ) -> Result<bool> {
+        if let Value::Native(id) = self.thread.stack[place]
+            && let native @ (Native::One(_) | Native::Host(_)) = self.heap.native(id)
+        {
+            self.call_native(native, place, count, wanted, true)?;
+            return Ok(false);
+        }
+        self.begin(place, count, wanted)
     }
 
     fn push_frame(
@@ -242,9 +259,36 @@ impl Lua<'_> {
     }
 
     /// Runs a built-in function. `is_named` says whether the script has called it itself, so that messages can name it.
+    #[inline(always)]
     fn call_native(
         &mut self,
-        native: Native,
+        native: &Native,
+        place: usize,
+        count: usize,
+        wanted: usize,
+        is_named: bool,
+    ) -> Result<()> {
+        let arguments = &self.thread.stack[place + 1..place + 1 + count];
+        let outcome = match *native {
+            Native::One(function) => function(&mut self.heap, arguments).map(Some),
+            Native::Host(function) => self.host.call(function, &mut self.heap, arguments),
+            _ => return self.call_for_many(native, place, count, wanted, is_named),
+        };
+        match outcome {
+            Ok(Some(result)) => {
+                self.thread.stack[place] = result;
+                self.finish(place, 1, wanted);
+            }
+            Ok(None) => self.finish(place, 0, wanted),
+            Err(error) => return Err(self.raise(error, place, is_named)),
+        }
+        Ok(())
+    }
+
+    /// Runs a built-in function that can have several results.
+    fn call_for_many(
+        &mut self,
+        native: &Native,
         place: usize,
         count: usize,
         wanted: usize,
@@ -253,15 +297,10 @@ impl Lua<'_> {
         let mut results = std::mem::take(&mut self.results);
         results.clear();
         let first = place + 1;
-        let arguments = &self.thread.stack[first..first + count];
-        let outcome = match native {
-            Native::One(function) => {
-                function(&mut self.heap, arguments).map(|value| results.push(value))
-            }
-            Native::Many(function) => function(&mut self.heap, arguments, &mut results),
-            Native::Host(function) => {
-                self.host
-                    .call(function, &mut self.heap, arguments, &mut results)
+        let outcome = match *native {
+            Native::Many(function) => {
+                let arguments = &self.thread.stack[first..first + count];
+                function(&mut self.heap, arguments, &mut results)
             }
             Native::Calling(function) => {
                 let end = std::mem::replace(&mut self.arguments_end, first + count);
@@ -270,7 +309,7 @@ impl Lua<'_> {
                 self.arguments_end = end;
                 outcome
             }
-            Native::Protected | Native::ProtectedWithHandler => unreachable!("these are no calls"),
+            _ => unreachable!("others have one result, or are no calls"),
         };
         if let Err(error) = outcome {
             self.results = results;
@@ -296,13 +335,19 @@ impl Lua<'_> {
     }
 
     /// Makes as many results as the caller wants of those at a place.
+    #[inline(always)]
     fn finish(&mut self, place: usize, count: usize, wanted: usize) {
         if wanted == ALL {
             self.thread.top = place + count;
         } else if wanted > count {
-            self.need(place + wanted);
-            self.thread.stack[place + count..place + wanted].fill(Value::Nil);
+            self.fill_with_nil(place + count, place + wanted);
         }
+    }
+
+    #[inline(never)]
+    fn fill_with_nil(&mut self, start: usize, end: usize) {
+        self.need(end);
+        self.thread.stack[start..end].fill(Value::Nil);
     }
 
     /// Ends the last frame with the results at a place.
@@ -342,6 +387,7 @@ impl Lua<'_> {
     }
 
     /// Makes an error of a built-in function a value, with the place of its call.
+    #[cold]
     fn raise(&mut self, error: Error, place: usize, is_named: bool) -> Error {
         let text = match error {
             Error::Thrown(_) => {

@@ -17,12 +17,15 @@ pub(crate) enum Status {
 
 impl Lua<'_> {
     pub(crate) fn create_coroutine(&mut self, function: Value) -> Value {
+        if self.threads.is_empty() {
+            self.threads.push(Thread::default());
+        }
         self.threads.push(Thread {
             stack: vec![function],
             status: Status::Suspended,
             ..Thread::default()
         });
-        Value::Coroutine(CoroutineId(self.threads.len() as u32 - 1))
+        Value::Coroutine(CoroutineId(self.threads.len() as u64 - 1))
     }
 
     /// The coroutine that runs, if it is not the script itself.
@@ -111,7 +114,7 @@ impl Lua<'_> {
         Ok(())
     }
 
-    fn switch(&mut self, from: u32, to: u32) {
+    fn switch(&mut self, from: u64, to: u64) {
         std::mem::swap(&mut self.thread, &mut self.threads[from as usize]);
         std::mem::swap(&mut self.thread, &mut self.threads[to as usize]);
     }

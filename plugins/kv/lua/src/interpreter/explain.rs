@@ -16,9 +16,11 @@ impl Prototype {
         }
         let unnamed = Value::Nil;
         Some(match self.code[self.setter(register, at)?] {
-            Op::GetGlobal { name, .. } => ("global", self.constants[usize::from(name)]),
+            Op::GetGlobal { name, .. } | Op::GetKnown { name, .. } => {
+                ("global", self.constants[usize::from(name)])
+            }
             Op::Move { to, from } if from < to => return self.describe(from, at),
-            Op::Get { key, .. } => match key.place() {
+            Op::Get { key, .. } | Op::GetItem { key, .. } => match key.place() {
                 Err(constant) => ("field", self.constants[constant]),
                 Ok(_) => ("field", unnamed),
             },
@@ -62,7 +64,9 @@ impl Prototype {
                 | Op::Boolean { to, .. }
                 | Op::GetUpvalue { to, .. }
                 | Op::GetGlobal { to, .. }
+                | Op::GetKnown { to, .. }
                 | Op::Get { to, .. }
+                | Op::GetItem { to, .. }
                 | Op::Table { to }
                 | Op::Add { to, .. }
                 | Op::Subtract { to, .. }

@@ -11,7 +11,6 @@ mod explain;
 mod operations;
 mod run;
 
-use crate::compile::{chunk_name, compile};
 use crate::heap::Heap;
 use crate::library::{Error, Host, Result};
 use crate::value::Value;
@@ -32,8 +31,8 @@ pub struct Lua<'host> {
     host: &'host mut dyn Host,
     /// The coroutine that runs.
     thread: Thread,
-    current: u32,
-    /// All coroutines; the first one is the script itself. The place of the one that runs is empty.
+    current: u64,
+    /// All coroutines, if there are any; the first one is the script itself. The place of the one that runs is empty.
     threads: Vec<Thread>,
     /// How many calls from built-in functions and metamethods are nested. These use the program's stack.
     depth: usize,
@@ -54,7 +53,7 @@ struct Thread {
     stack: Vec<Value>,
     frames: Vec<Frame>,
     /// Upvalues that are in the stack: their places there, from low to high, and in the heap.
-    open: Vec<(usize, u32)>,
+    open: Vec<(usize, u64)>,
     /// The end of the last results, if an instruction has left all of them.
     top: usize,
     status: Status,
@@ -83,13 +82,14 @@ pub struct Failure {
 
 impl<'host> Lua<'host> {
     /// An interpreter that works on this heap.
+    #[inline]
     pub fn new(heap: Heap, host: &'host mut dyn Host) -> Self {
         Self {
             heap,
             host,
             thread: Thread::default(),
             current: 0,
-            threads: vec![Thread::default()],
+            threads: Vec::new(),
             depth: 0,
             arguments_end: 0,
             results: Vec::new(),
@@ -101,10 +101,10 @@ impl<'host> Lua<'host> {
 
     /// Makes a function of a text that a script has given, or says what is wrong with it.
     pub(crate) fn load(&mut self, text: &[u8], name: &[u8]) -> Result<Value, String> {
-        let name = chunk_name(name);
-        let levels = 2 * self.depth as u32;
-        let prototype = compile(text, &name, &mut self.heap.strings, levels)?;
-        Ok(self.heap.function(prototype.into()))
+        let script = self
+            .heap
+            .compile_nested(text, name, 2 * self.depth as u32)?;
+        Ok(self.heap.function(script))
     }
 
     /// Calls a function, and returns its first result.
@@ -147,7 +147,7 @@ impl<'host> Lua<'host> {
         if !handler.is_nil() {
             return self.call_for_one(handler, &[value]);
         }
-        let address = |id: u32| format!("{}: 0x{:014x}", value.type_name(), (id + 1) * 64);
+        let address = |id: u64| format!("{}: 0x{:014x}", value.type_name(), (id + 1) * 64);
         let text = match value {
             Value::String(_) => return Ok(value),
             Value::Number(_) => {
@@ -161,7 +161,7 @@ impl<'host> Lua<'host> {
             Value::Table(id) => address(id.0),
             Value::Function(id) => address(id.0),
             Value::Coroutine(id) => address(id.0),
-            Value::Native(id) => address(1 << 20 | u32::from(id.library) << 8 | u32::from(id.item)),
+            Value::Native(id) => address(1 << 20 | id.0),
         };
         Ok(self.heap.string(text))
     }
@@ -182,7 +182,9 @@ impl<'host> Lua<'host> {
         let place = self.free_place();
         self.need(place + 1 + arguments.len());
         self.thread.stack[place] = function;
-        self.thread.stack[place + 1..=place + arguments.len()].copy_from_slice(arguments);
+        if !arguments.is_empty() {
+            self.thread.stack[place + 1..=place + arguments.len()].copy_from_slice(arguments);
+        }
         self.depth += 1;
         let frames = self.thread.frames.len();
         let outcome = match self.begin(place, arguments.len(), ALL) {

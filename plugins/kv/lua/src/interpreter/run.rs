@@ -85,9 +85,9 @@ impl Lua<'_> {
         }
 
         loop {
-            let op = code[next];
+            let op = &code[next];
             next += 1;
-            match op {
+            match *op {
                 Op::Move { to, from } => register!(to) = register!(from),
                 Op::Constant { to, constant } => register!(to) = constants[usize::from(constant)],
                 Op::Nil { first, last } => {
@@ -106,14 +106,15 @@ impl Lua<'_> {
                     self.set_upvalue(closure.upvalues[usize::from(upvalue)], value);
                 }
                 Op::GetGlobal { to, name } => {
-                    let name = constants[usize::from(name)];
-                    let globals = self.heap.globals;
-                    let mut value = self.heap.tables.at(globals.0).get(name);
-                    if value.is_nil() {
-                        stop!();
-                        value = self.index(Value::Table(globals), name, None)?;
-                    }
-                    register!(to) = value;
+                    stop!();
+                    let globals = Value::Table(self.heap.globals);
+                    register!(to) = self.index(globals, constants[usize::from(name)], None)?;
+                }
+                Op::GetKnown {
+                    to, known, skip, ..
+                } => {
+                    register!(to) = constants[usize::from(known)];
+                    next += usize::from(skip);
                 }
                 Op::SetGlobal { from, name } => {
                     stop!();
@@ -122,16 +123,31 @@ impl Lua<'_> {
                     self.set_index(globals, constants[usize::from(name)], value, None)?;
                 }
                 Op::Get { to, table, key } => {
-                    let (object, key) = (register!(table), value!(key));
-                    if let Value::Table(id) = object {
-                        let value = self.heap.tables.at(id.0).get(key);
+                    if let Value::Table(id) = register!(table) {
+                        let value = self.heap.tables.at(id.0).get(value!(key));
                         if !value.is_nil() {
                             register!(to) = value;
                             continue;
                         }
                     }
                     stop!();
-                    register!(to) = self.index(object, key, Some(table))?;
+                    register!(to) = self.index(register!(table), value!(key), Some(table))?;
+                }
+                Op::GetItem {
+                    to,
+                    table,
+                    key,
+                    place,
+                } => {
+                    if let Value::Table(id) = register!(table)
+                        && let Some(item) = self.heap.tables.at(id.0).array.get(usize::from(place))
+                        && !item.is_nil()
+                    {
+                        register!(to) = *item;
+                        continue;
+                    }
+                    stop!();
+                    register!(to) = self.index(register!(table), value!(key), Some(table))?;
                 }
                 Op::Set { table, key, value } => {
                     let (object, key, value) = (register!(table), value!(key), value!(value));
@@ -247,7 +263,7 @@ impl Lua<'_> {
                     self.collect_if_needed();
                     let place = base + usize::from(function);
                     let arguments = self.given(place + 1, arguments);
-                    if self.begin(place, arguments, count(results))? {
+                    if self.begin_inline(place, arguments, count(results))? {
                         return Ok(());
                     }
                 }
@@ -259,7 +275,9 @@ impl Lua<'_> {
                     self.collect_if_needed();
                     let place = base + usize::from(function);
                     let arguments = self.given(place + 1, arguments);
-                    if self.replace_frame(place, arguments)? || self.begin(place, arguments, ALL)? {
+                    if self.replace_frame(place, arguments)?
+                        || self.begin_inline(place, arguments, ALL)?
+                    {
                         return Ok(());
                     }
                 }
@@ -456,7 +474,7 @@ impl Lua<'_> {
         }
     }
 
-    fn upvalue(&self, id: u32) -> Value {
+    fn upvalue(&self, id: u64) -> Value {
         match *self.heap.upvalues.at(id) {
             Upvalue::Closed(value) => value,
             Upvalue::Open { thread, place } if thread == self.current => {
@@ -466,7 +484,7 @@ impl Lua<'_> {
         }
     }
 
-    fn set_upvalue(&mut self, id: u32, value: Value) {
+    fn set_upvalue(&mut self, id: u64, value: Value) {
         match self.heap.upvalues.at_mut(id) {
             Upvalue::Closed(old) => *old = value,
             Upvalue::Open { thread, place } if *thread == self.current => {
@@ -479,7 +497,7 @@ impl Lua<'_> {
     }
 
     /// The upvalue for a local variable of the present function.
-    fn capture(&mut self, place: usize) -> u32 {
+    fn capture(&mut self, place: usize) -> u64 {
         let open = &mut self.thread.open;
         let at = open.partition_point(|(other, _)| *other < place);
         if let Some((other, id)) = open.get(at)

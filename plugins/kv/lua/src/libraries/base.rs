@@ -212,10 +212,18 @@ fn select(heap: &mut Heap, arguments: &[Value], results: &mut Vec<Value>) -> Res
 }
 
 fn to_number(heap: &mut Heap, arguments: &[Value]) -> Result<Value> {
+    match arguments {
+        [value] => Ok(heap.number(*value).map_or(Value::Nil, Value::Number)),
+        _ => to_number_in_base(heap, arguments),
+    }
+}
+
+#[cold]
+fn to_number_in_base(heap: &mut Heap, arguments: &[Value]) -> Result<Value> {
     let base = integer_or(heap, arguments, 1, 10)?;
     let value = any(arguments, 0)?;
     if base == 10 {
-        return Ok(heap.number(value).map_or(Value::Nil, Value::Number));
+        return to_number(heap, &[value]);
     }
     let text = text(heap, arguments, 0)?;
     if !(2..=36).contains(&base) {

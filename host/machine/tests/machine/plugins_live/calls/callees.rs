@@ -150,6 +150,11 @@ fn released_builds_are_callees() {
     assert!(run("call log.append [ audit c ] call log.read [ audit 0 ]").contains('c'));
     let script = "call kv@3.set [ k v ] call kv@3.get [ k ] call kv.get [ k ] try kv@3.lpop [ k ] call kv.blpop [ none 0 ]";
     assert_eq!(run(script), "[ok v nil !WRONGTYPE nil]");
+    // kv remembers which scripts it has found in its state.
+    let evalsha = "kv.evalsha [ 63143b6f8007b98c53ca2149822777b3566f9241 0 ]";
+    let script = format!("call kv.script [ load return ] call {evalsha} reject");
+    assert_eq!(run(&script), "!as_asked");
+    assert_eq!(run(&format!("try {evalsha}")), "[!NOSCRIPT]");
 
     for rule in ["test write /", "plugin:relay-x write /own"] {
         rig.command(0, allow(rule)).unwrap();
