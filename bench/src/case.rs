@@ -74,6 +74,12 @@ impl Cluster {
             language: Language::Rust,
         }
     }
+
+    /// One node that runs Redis's script.
+    pub(crate) const SCRIPT: Self = Self {
+        language: Language::Lua,
+        ..Self::of(1)
+    };
 }
 
 /// The language of a client or a plugin.
@@ -84,6 +90,8 @@ pub(crate) enum Language {
     Go,
     Python,
     TypeScript,
+    /// Redis's script, in the plugin kv.
+    Lua,
 }
 
 impl Language {
@@ -212,10 +220,21 @@ impl Contender {
     /// The name of the servers, with the language of the transfers if that is not Rust.
     pub(crate) fn bank(self) -> String {
         match self {
+            _ if self.runs_script() && self != Contender::Redis => {
+                format!("{}, Lua in kv", self.system())
+            }
             Contender::Plugin(cluster, _) if cluster.language != Language::Rust => {
                 format!("{}, {:?} plugin", self.system(), cluster.language)
             }
             _ => self.system().to_owned(),
+        }
+    }
+
+    /// Whether its transfers are a script in Lua.
+    pub(crate) fn runs_script(self) -> bool {
+        match self {
+            Contender::Plugin(cluster, _) => cluster.language == Language::Lua,
+            other => other == Contender::Redis,
         }
     }
 

@@ -73,6 +73,10 @@ pub(crate) struct Options {
     #[arg(long)]
     pub(crate) languages: bool,
 
+    /// transfer: run Redis's Lua script in the plugin kv too, on one node
+    #[arg(long)]
+    pub(crate) script: bool,
+
     /// transfer: a second hostd binary, which takes turns with the first
     #[arg(long, value_name = "FILE")]
     pub(crate) baseline: Option<PathBuf>,
@@ -231,8 +235,11 @@ impl Options {
         );
         ensure!(
             self.wants(Scenario::Transfer)
-                || (self.baseline.is_none() && self.chart.is_none() && !self.languages),
-            "--baseline, --chart and --languages are for the scenario transfer: `cargo xtask bench transfer …`"
+                || (self.baseline.is_none()
+                    && self.chart.is_none()
+                    && !self.languages
+                    && !self.script),
+            "--baseline, --chart, --languages and --script are for the scenario transfer: `cargo xtask bench transfer …`"
         );
         for (index, peer) in self.peers.iter().enumerate() {
             let others = &self.peers[..index];

@@ -79,6 +79,7 @@ pub(crate) async fn run(options: &Options) -> Result<Report> {
 
     let mut checks: Vec<_> = transfers.iter().flat_map(targets::of_transfers).collect();
     checks.extend(transfers.iter().flat_map(targets::of_twins));
+    checks.extend(transfers.iter().filter_map(targets::of_script));
     checks.extend(targets::of_loads(&loads));
     checks.extend(outbox.iter().flat_map(targets::of_outbox));
     checks.extend(live.iter().flat_map(targets::of_live));

@@ -221,11 +221,11 @@ impl Systems {
             Contender::Plugin(cluster, _) => {
                 let hostd = self.banks.get(&(cluster, accounts)).context(GONE)?;
                 let (leader, servers) = hostd.leader_first().await?;
-                Ok((Bank::at(leader), servers))
+                Ok((Bank::of(contender, leader).await?, servers))
             }
             Contender::Redis => {
                 let redis = self.redis.as_ref().context(GONE)?;
-                Ok((Bank::in_redis(redis.address).await?, redis.pids()))
+                Ok((Bank::of(contender, redis.address).await?, redis.pids()))
             }
             Contender::Peer(peer) => Ok((Bank::at(peer.address), peer.pids())),
             _ => bail!(

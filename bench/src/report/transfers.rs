@@ -126,7 +126,7 @@ impl<'a> Grid<'a> {
     }
 
     /// hostd is compared with its baseline, with the systems that are replicated as it is or is not, and with itself on the
-    /// usual number of accounts. A twin of the plugin is compared only with the Rust one.
+    /// usual number of accounts. A twin of the plugin is compared only with the Rust one, and the script only with Redis.
     fn compares(&self, (own, own_count): Row, (other, other_count): Row) -> bool {
         let Contender::Plugin(cluster, protocol) = own else {
             return false;
@@ -137,6 +137,9 @@ impl<'a> Grid<'a> {
         }
         if own_count != usual {
             return other == own;
+        }
+        if own.runs_script() {
+            return other == Contender::Redis;
         }
         if cluster.language != Language::Rust {
             return other == Contender::Plugin(Cluster::of(cluster.nodes), protocol);
@@ -230,5 +233,21 @@ mod tests {
         let checks = crate::targets::of_twins(&transfers);
         let verdicts: Vec<bool> = checks.iter().map(|check| check.ok).collect();
         assert_eq!(verdicts, [false, true]);
+    }
+
+    #[test]
+    fn the_script_in_kv_is_compared_with_redis() {
+        let arguments = "--shape 64x40 --distribution uniform --protocol resp --nodes 1 \
+                         --without postgres --script";
+        let transfers = results(arguments, |case| match case.contender {
+            Contender::Plugin(Cluster::SCRIPT, _) => 70.0,
+            _ => 100.0,
+        });
+        let ratios = Grid::new(&transfers).ratios().markdown();
+        assert!(
+            ratios.ends_with("| hostd, one node, Lua in kv, RESP / Redis, one node | 0.70× |\n")
+        );
+        let check = crate::targets::of_script(&transfers).unwrap();
+        assert_eq!((check.measured.as_str(), check.ok), ("0.70×", false));
     }
 }

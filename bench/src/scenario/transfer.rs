@@ -154,6 +154,9 @@ fn contenders(options: &Options) -> Vec<(Contender, u64)> {
             }
         }
     }
+    if options.script {
+        all.push((Contender::Plugin(Cluster::SCRIPT, Protocol::Resp), accounts));
+    }
     let peers = options.peers.iter().copied().map(Contender::Peer);
     let others = [
         Contender::PostgresStandby,
@@ -205,12 +208,14 @@ async fn start_hostd(
         let binaries = match (&baseline, cluster.language) {
             (Some(baseline), _) if cluster.baseline => baseline.clone(),
             (_, Language::Rust) => own.clone(),
+            (_, Language::Lua) => own.with_only("kv")?,
             (_, twin) => own.with_only(&format!("{PLUGIN}-{}", twin.id()))?,
         };
         let dir = sub(dir, &format!("hostd-{number}"))?;
         let hostd = Hostd::start(&binaries, &dir, cluster.nodes).await?;
         let (leader, _) = hostd.leader_first().await?;
-        Bank::at(leader).open(accounts).await.context(name)?;
+        let bank = Bank::of(contender, leader).await?;
+        bank.open(accounts).await.context(name)?;
         say(&format!("it runs as {:?}", hostd.pids()));
         systems.banks.insert((cluster, accounts), hostd);
     }
@@ -251,7 +256,8 @@ async fn start_others(
 /// Returns the version, as the two functions below do.
 async fn start_redis(systems: &mut Systems, dir: &Path, accounts: u64) -> Result<String> {
     let redis = Redis::start(dir).await?;
-    Bank::in_redis(redis.address).await?.open(accounts).await?;
+    let bank = Bank::of(Contender::Redis, redis.address).await?;
+    bank.open(accounts).await?;
     Ok(systems.redis.insert(redis).version.clone())
 }
 

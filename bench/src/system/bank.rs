@@ -9,6 +9,7 @@ use hostd_protocol::Reply;
 use super::hostd::{Hostd, Via};
 use super::resp::{self, Connection, RespReply};
 use crate::accounts::{self, Accounts, OPENING_BALANCE, Picker};
+use crate::case::Contender;
 use crate::load::{Lane, Pipeline};
 use crate::shape::Shape;
 
@@ -19,7 +20,7 @@ const AT_ONCE: u64 = 256;
 #[derive(Clone, Debug)]
 pub(crate) struct Bank {
     address: SocketAddr,
-    /// For Redis, the hash of the Lua script that transfers. Other servers have the three commands.
+    /// For Redis and kv, the hash of the Lua script that transfers. Other servers have the three commands.
     script: Option<Vec<u8>>,
 }
 
@@ -32,8 +33,11 @@ impl Bank {
         }
     }
 
-    /// A Redis server, which gets the script. An account is a key.
-    pub(crate) async fn in_redis(address: SocketAddr) -> Result<Self> {
+    /// The server of a contender. One that runs the script gets it, and an account is a key there.
+    pub(crate) async fn of(contender: Contender, address: SocketAddr) -> Result<Self> {
+        if !contender.runs_script() {
+            return Ok(Self::at(address));
+        }
         let load: [&[u8]; 3] = [b"SCRIPT", b"LOAD", include_bytes!("transfer.lua")];
         match Connection::open(address).await?.ask(&load).await? {
             RespReply::Value(script @ Some(_)) => Ok(Self { address, script }),

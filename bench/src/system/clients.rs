@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::UNIX_EPOCH;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use hostd_client::Client;
 use serde::Serialize;
 use tokio::process::Command;
@@ -100,6 +100,7 @@ impl Generator {
             .context("the target directory is not UTF-8")?;
         let (program, script, version) = match language {
             Language::Rust => return Ok((Self::Own, None)),
+            Language::Lua => bail!("there is no client in Lua"),
             Language::Go => {
                 let go = find("go")?;
                 run(&go, &["build", "-o", output, "."]).await?;

@@ -43,6 +43,8 @@ const GO_OVER_ETCD: f64 = 3.0;
 const FSYNCS: (f64, f64) = (6.0, 15.0);
 /// Reads per second over writes per second.
 const READS_OVER_WRITES: f64 = 2.0;
+/// The same Lua script in kv and in Redis, with pipelines.
+const SCRIPT_OVER_REDIS: f64 = 0.8;
 /// An idle cluster's share of one core, in percent.
 const IDLE_PERCENT: f64 = 2.0;
 /// An empty node's memory.
@@ -95,6 +97,26 @@ pub(crate) fn of_transfers(transfers: &Transfers) -> Vec<Check> {
         checks.extend(transfer::SHAPES.into_iter().zip(targets).filter_map(check));
     }
     checks
+}
+
+/// The target for Redis's script in kv.
+pub(crate) fn of_script(transfers: &Transfers) -> Option<Check> {
+    let uniform = Accounts {
+        count: transfers.accounts,
+        distribution: Distribution::Uniform,
+    };
+    let (own, shape) = (
+        Contender::Plugin(Cluster::SCRIPT, Protocol::Resp),
+        transfer::SHAPES[2],
+    );
+    let find = |contender| transfers.find(contender, uniform, shape);
+    let ratio = find(own)?.ratio(find(Contender::Redis)?);
+    Some(Check {
+        what: format!("transfer {shape}, {} over Redis", own.bank()),
+        target: format!("≥ {SCRIPT_OVER_REDIS}×"),
+        measured: exact_times(ratio),
+        ok: ratio >= SCRIPT_OVER_REDIS,
+    })
 }
 
 /// Targets for the twins of the plugin.
