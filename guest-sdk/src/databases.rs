@@ -3,7 +3,7 @@
 use core::marker::PhantomData;
 
 use crate::bindings::hostd::plugin::databases;
-use crate::state::row_cache;
+use crate::state::read_cache;
 use crate::{Access, ReadWrite};
 
 /// The databases of a plugin with `#[plugin(databases = N)]`, from [`Context::databases`](crate::Context::databases) or
@@ -27,7 +27,7 @@ impl<A: Access> Databases<'_, A> {
 
     /// Works on another database for the rest of this command. So do maps, timers and iterators that were made before.
     pub fn select(&self, number: u32) {
-        row_cache::clear();
+        read_cache::clear();
         databases::select(number);
     }
 
@@ -48,13 +48,13 @@ impl Databases<'_, ReadWrite> {
     /// Removes the state and the timers of the selected database. The fuel of a command is enough for any size: of more than
     /// 20 000 keys, the host frees the space in the background, and their watchers have to start again.
     pub fn clear(&self) {
-        row_cache::clear();
+        read_cache::clear();
         databases::clear();
     }
 
     /// Exchanges two databases, at a cost that does not depend on their sizes. Their watchers have to start again.
     pub fn swap(&self, one: u32, other: u32) {
-        row_cache::clear();
+        read_cache::clear();
         databases::swap(one, other);
     }
 }

@@ -4,7 +4,7 @@ use crate::arguments::Arguments;
 use crate::dispatch::{self, Entry, Runner, Tokens};
 use crate::plugin::Plugin;
 use crate::redis::{Blocking, RedisInfo, ReplyShape};
-use crate::state::row_cache;
+use crate::state::read_cache;
 use crate::{Context, Reply, Result, View};
 
 /// A command of the plugin `P`, which is the type with [`#[plugin]`](macro@crate::plugin).
@@ -12,6 +12,8 @@ use crate::{Context, Reply, Result, View};
 /// A command that is called this way is a part of the one that calls it: it sees the same time, and its changes take
 /// effect together with all others. If it returns an error, what it has changed before stays, unless the calling command
 /// returns an error too.
+///
+/// Small rows that such calls have read are cached until the command ends.
 ///
 /// hostd does not see such a call, so it neither checks nor converts the arguments. Give a compound argument (a record,
 /// a list, a tuple, a map, an enum with values) as [`Value::to_bytes`](crate::Value::to_bytes) makes it, not as
@@ -96,7 +98,7 @@ impl<P: Plugin> OwnCommand<P> {
     /// Runs the command, whether it writes or only reads.
     #[inline(always)]
     pub fn write(&self, ctx: &Context, arguments: Vec<Vec<u8>>) -> Result<Reply> {
-        row_cache::turn_on();
+        read_cache::turn_on();
         let arguments = &mut Arguments::new(arguments, P::ERRORS);
         let tokens = match self.entry.runner {
             Runner::Write(run) => run(&mut Context::new(), arguments),
@@ -113,7 +115,7 @@ impl<P: Plugin> OwnCommand<P> {
         let Runner::Read(run) = self.entry.runner else {
             panic!("the command writes");
         };
-        row_cache::turn_on();
+        read_cache::turn_on();
         run(view, &mut Arguments::new(arguments, P::ERRORS)).map(reply)
     }
 }

@@ -11,7 +11,7 @@ use crate::dispatch::{self, Runner, Slot, Tokens};
 use crate::outbox::Ended;
 use crate::redis::RedisInfo;
 use crate::replies::ReplyBuffer;
-use crate::state::row_cache;
+use crate::state::read_cache;
 use crate::{Context, IntoReply, Rejection, Result, View, Watched};
 
 /// A table of commands: what `#[plugin]` and `#[commands]` make of an `impl` block.
@@ -203,7 +203,7 @@ fn unknown(command: &[u8]) -> Rejection {
 /// Prepares for a call by the host.
 #[inline]
 fn start() {
-    row_cache::turn_off();
+    read_cache::turn_off();
     // On other targets there is no host, and panics stay as they are.
     if cfg!(target_arch = "wasm32") {
         log_panics();

@@ -15,7 +15,7 @@ mod key;
 mod list;
 mod map;
 mod plain;
-pub(crate) mod row_cache;
+pub(crate) mod read_cache;
 mod scan;
 #[cfg(any(feature = "serde", test))]
 mod serde;

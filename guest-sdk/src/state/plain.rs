@@ -3,7 +3,7 @@
 use core::fmt;
 use core::marker::PhantomData;
 
-use super::{KeyRange, Scan, row_cache};
+use super::{KeyRange, Scan, read_cache};
 use crate::bindings::hostd::plugin::state;
 use crate::{Access, ReadWrite};
 
@@ -26,7 +26,7 @@ impl<A: Access> State<'_, A> {
 
     /// The value at `key`.
     pub fn get(&self, key: impl AsRef<[u8]>) -> Option<Vec<u8>> {
-        row_cache::get(key.as_ref(), state::get)
+        read_cache::get(key.as_ref(), state::get)
     }
 
     /// Whether there is a value at `key`.
@@ -52,27 +52,27 @@ impl<A: Access> State<'_, A> {
 impl State<'_, ReadWrite> {
     /// Sets the value at `key`.
     pub fn put(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) {
-        row_cache::written(key.as_ref());
+        read_cache::written(key.as_ref());
         state::put(key.as_ref(), value.as_ref());
     }
 
     /// Removes `key`, if it is there.
     pub fn delete(&self, key: impl AsRef<[u8]>) {
-        row_cache::written(key.as_ref());
+        read_cache::written(key.as_ref());
         state::delete(key.as_ref());
     }
 
     /// Sets (`Some`) and removes (`None`) several keys, in order, in one call to the host.
     pub fn write_batch(&self, writes: &[(&[u8], Option<&[u8]>)]) {
         for (key, _) in writes {
-            row_cache::written(key);
+            read_cache::written(key);
         }
         state::write_batch(writes);
     }
 
     /// Removes every key of a range, or as many as its limit says, and returns how many.
     pub fn delete_range(&self, range: KeyRange) -> u64 {
-        row_cache::clear();
+        read_cache::clear();
         state::delete_range(range.to_host())
     }
 }

@@ -296,13 +296,14 @@ impl Heap {
         Ok(())
     }
 
-    /// Sets the value of a key that is a text, in a table that scripts may change.
+    /// Sets the value of a key that is a text, as [`Heap::put`] does.
     pub fn set_field(&mut self, table: TableId, name: &str, value: Value) {
         let name = self.string(name);
         self.put(table, name, value);
     }
 
-    /// Sets the value of a key that is neither `nil` nor NaN, in a table that scripts may change.
+    /// Sets the value of a key that is neither `nil` nor NaN. A read-only table must not change once a script is compiled,
+    /// which may contain its values.
     pub fn put(&mut self, table: TableId, key: Value, value: Value) {
         if self.tables.at_mut(table.0).set(key, value) {
             self.allocated += 24;

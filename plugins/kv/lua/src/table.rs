@@ -19,7 +19,7 @@ pub(crate) struct Table {
 }
 
 impl Table {
-    /// Makes it like a new table, but keeps the memory of a small array.
+    /// Removes all keys and the metatable, and keeps the memory of a small array.
     pub(crate) fn clear(&mut self) {
         const KEPT: usize = 16;
         // `next` can tell how much room an array has, so that is always the same.

@@ -92,7 +92,7 @@ pub(super) fn text(view: &View, sha1: &[u8]) -> Result<Vec<u8>> {
     text.ok_or_else(errors::no_such_script)
 }
 
-/// Removes all scripts.
+/// Removes all scripts. Nothing else may remove one: `compiled` remembers which are stored.
 pub(super) fn clear(ctx: &Context) {
     remove_parts(ctx, [TEXT, COMPILED]);
     SCRIPTS.clear();

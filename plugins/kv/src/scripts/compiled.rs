@@ -179,6 +179,7 @@ impl Engine {
 
     #[cold]
     fn add(&'static self, kept: &mut Option<Kept>, text: &[u8]) -> Result<Rc<Script>> {
+        // The code of a library comes without its first line, and begins with the end of that.
         let (code, only_reads) = shebang::split(text)?;
         let kept = kept.get_or_insert_with(|| self.empty());
         let heap = kept.heap.as_mut().expect("no script runs");

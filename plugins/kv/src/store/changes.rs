@@ -68,8 +68,8 @@ pub(crate) fn sweep(ctx: &Context) -> bool {
     false
 }
 
-/// Replaces a key's string by a short one that `update` makes of it, and keeps its expiry and its media type. A string in
-/// pieces is given as an empty one.
+/// Replaces a key's string by a short one that `update` makes of it, and keeps its expiry and its media type. `update` must
+/// refuse an empty string, which also stands for one in pieces.
 #[inline]
 pub(crate) fn update_string<T: AsRef<[u8]>>(
     ctx: &Context,
@@ -98,8 +98,7 @@ pub(crate) fn update_string<T: AsRef<[u8]>>(
     let (slot, old) = changes.open_row(row_key, row);
     let old = old.map(Record::string).transpose()?;
     let value = update(old.as_ref().map(|old| &old.value[..]))?;
-    let expiry = old.and_then(|old| old.expiry);
-    changes.set(slot, Record::new(value.as_ref().to_vec(), expiry), &[event]);
+    changes.set(slot, Record::new(value.as_ref().to_vec(), None), &[event]);
     changes.write();
     Ok(())
 }

@@ -12,8 +12,8 @@ mod members;
 mod model;
 mod queues;
 mod ranks;
-mod row_cache;
 mod schema;
+mod script_memory;
 
 #[test]
 fn scripts() {
