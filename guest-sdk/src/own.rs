@@ -96,6 +96,10 @@ impl<P: Plugin> OwnCommand<P> {
     }
 
     /// Runs the command, whether it writes or only reads.
+    #[expect(
+        clippy::inline_always,
+        reason = "a reply that is matched at once is never made"
+    )]
     #[inline(always)]
     pub fn write(&self, ctx: &Context, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         read_cache::turn_on();
@@ -120,6 +124,10 @@ impl<P: Plugin> OwnCommand<P> {
     }
 }
 
+#[expect(
+    clippy::inline_always,
+    reason = "a reply that is matched at once is never made"
+)]
 #[inline(always)]
 fn reply(tokens: Tokens) -> Reply {
     Reply::take(&mut tokens.into_iter())

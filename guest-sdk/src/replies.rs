@@ -32,6 +32,10 @@ pub enum Reply {
 
 impl Reply {
     /// Takes one value off the front of tokens. hostd has checked that they are complete, and not nested too deep.
+    #[expect(
+        clippy::inline_always,
+        reason = "a reply that is matched at once is never made"
+    )]
     #[inline(always)]
     pub(crate) fn take(tokens: &mut vec::IntoIter<Token>) -> Self {
         match tokens.next() {

@@ -6,6 +6,10 @@
 //! file for each group of commands.
 
 #![forbid(unsafe_code)]
+#![expect(
+    clippy::inline_always,
+    reason = "a value that is passed from function to function costs fuel for each of its bytes"
+)]
 #![allow(
     clippy::type_complexity,
     reason = "the type of a reply shows its parts, and is used once"

@@ -24,6 +24,10 @@
 //!   pass `tests/cases`, which includes Redis's `cjson`, `cmsgpack`, `struct` and `bit`.
 
 #![forbid(unsafe_code)]
+#![allow(
+    clippy::inline_always,
+    reason = "in WebAssembly with fuel, a call costs more than most of these functions"
+)]
 #![allow(clippy::float_cmp, reason = "Lua compares numbers exactly")]
 #![allow(
     clippy::unnecessary_wraps,

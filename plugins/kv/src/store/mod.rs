@@ -29,11 +29,6 @@
 //! `ends` and `pile` keep the cost even while a sorted set or a set is emptied.
 //! Each of the `databases` has such rows of its own, except for `k` and `s`.
 
-#![expect(
-    clippy::inline_always,
-    reason = "a record that is passed from function to function costs fuel for each of its bytes"
-)]
-
 mod changes;
 mod collection;
 mod copies;
