@@ -2,7 +2,6 @@
 //! and its disk unchanged.
 
 use std::cell::Cell;
-use std::sync::OnceLock;
 
 use crate::common::{Disk, Log, code, component, engine, hostile};
 use hostd_machine::{
@@ -12,10 +11,7 @@ use hostd_protocol::{Outcome, RejectionCode, Reply};
 use tracing::{Event, Metadata, Subscriber, span};
 
 fn tally() -> Vec<u8> {
-    static TALLY: OnceLock<Vec<u8>> = OnceLock::new();
-    TALLY
-        .get_or_init(|| component("tests/fixtures/tally"))
-        .clone()
+    component("tests/fixtures/tally")
 }
 
 /// A machine that has applied a log, and the outcomes.

@@ -1,6 +1,6 @@
 //! The changes that watchers are sent, also after a restart.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use crate::common::{Disk, Log, Rig, call, call_once, component, hostile, integer};
 use hostd_machine::{Applied, InitialSnapshotCursor, Past};
@@ -11,8 +11,7 @@ use hostd_protocol::{
 const PAST_BYTES: usize = 1 << 20;
 
 fn kv() -> Vec<u8> {
-    static KV: OnceLock<Vec<u8>> = OnceLock::new();
-    KV.get_or_init(|| component("plugins/kv")).clone()
+    component("plugins/kv")
 }
 
 /// A machine with the plugin kv that saves changes for watchers.

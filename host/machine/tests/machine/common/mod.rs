@@ -1,6 +1,7 @@
 //! A machine with a disk in memory, to which tests give entries.
 #![allow(dead_code, missing_docs, unreachable_pub)]
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -18,21 +19,29 @@ pub fn engine() -> Arc<Engine> {
 
 /// The component of a crate, given relative to the workspace.
 pub fn component(path: &str) -> Vec<u8> {
-    let directory = format!("{}/../../{path}", env!("CARGO_MANIFEST_DIR"));
-    let built = hostd_plugin_build::build(&directory, &hostd_plugin_build::Options::default())
-        .unwrap_or_else(|error| panic!("building {path}: {error:#}"));
-    Plugin::component_bytes(&built.component).expect("a component")
+    built(path).0.clone()
+}
+
+/// A component with its compiled plugin.
+pub type Built = (Vec<u8>, Arc<Plugin>);
+
+/// Builds and compiles a crate once for all tests. The engine drops compiled code that nobody refers to.
+pub fn built(path: &str) -> &'static Built {
+    static ALL: Mutex<BTreeMap<String, &OnceLock<Built>>> = Mutex::new(BTreeMap::new());
+    let new = || &*Box::leak(Box::default());
+    let slot = *ALL.lock().unwrap().entry(path.into()).or_insert_with(new);
+    slot.get_or_init(|| {
+        let directory = format!("{}/../../{path}", env!("CARGO_MANIFEST_DIR"));
+        let built = hostd_plugin_build::build(&directory, &hostd_plugin_build::Options::default())
+            .unwrap_or_else(|error| panic!("building {path}: {error:#}"));
+        let component = Plugin::component_bytes(&built.component).expect("a component");
+        let plugin = engine().compile(&component).expect("a plugin");
+        (component, plugin)
+    })
 }
 
 pub fn hostile() -> Vec<u8> {
-    // Kept, so that the engine does not compile it for each test.
-    static HOSTILE: OnceLock<(Vec<u8>, Arc<Plugin>)> = OnceLock::new();
-    let (component, _) = HOSTILE.get_or_init(|| {
-        let component = component("tests/fixtures/hostile");
-        let plugin = engine().compile(&component).expect("a plugin");
-        (component, plugin)
-    });
-    component.clone()
+    component("tests/fixtures/hostile")
 }
 
 /// The same plugin under another name of the same length.

@@ -1,20 +1,13 @@
 //! A machine with its log, and the versions of the plugin `tally`.
 
-use std::sync::OnceLock;
-
 use hostd_protocol::{
     Command, Limits, Outcome, PluginChange, PluginInfo, Reply, UPLOAD_CHUNK_BYTES,
 };
 
 use crate::common::{Log, Rig, call, component, integer};
 
-pub(crate) fn built(path: &'static str, slot: &'static OnceLock<Vec<u8>>) -> Vec<u8> {
-    slot.get_or_init(|| component(path)).clone()
-}
-
 pub(crate) fn tally() -> Vec<u8> {
-    static TALLY: OnceLock<Vec<u8>> = OnceLock::new();
-    built("tests/fixtures/tally", &TALLY)
+    component("tests/fixtures/tally")
 }
 
 /// The same code under another version.
@@ -30,13 +23,11 @@ pub(crate) fn tally_again(version: &str) -> Vec<u8> {
 }
 
 pub(crate) fn tally_keys() -> Vec<u8> {
-    static TALLY: OnceLock<Vec<u8>> = OnceLock::new();
-    built("tests/fixtures/tally-keys", &TALLY)
+    component("tests/fixtures/tally-keys")
 }
 
 pub(crate) fn tally_steps() -> Vec<u8> {
-    static TALLY: OnceLock<Vec<u8>> = OnceLock::new();
-    built("tests/fixtures/tally-steps", &TALLY)
+    component("tests/fixtures/tally-steps")
 }
 
 pub(crate) fn digest(component: &[u8]) -> [u8; 32] {

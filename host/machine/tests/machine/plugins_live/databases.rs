@@ -1,21 +1,20 @@
 //! Plugins with several databases, and plugins that ask who calls.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use hostd_machine::{Budget, Engine, InitialSnapshotCursor, Query, QueryTime};
 use hostd_protocol::{
     ChangeEvent, Command, Limits, Once, Outcome, PluginChange, RejectionCode, Reply, show,
 };
 
-use super::cluster::{Cluster, built, change, result, tally, tally_keys, tally_steps};
+use super::cluster::{Cluster, change, result, tally, tally_keys, tally_steps};
 use crate::common::{Disk, Log, Rig, call, code, component, engine, hostile, integer};
 
 /// More keys than are removed one by one.
 const MANY: u32 = 20_001;
 
 fn tenants() -> Vec<u8> {
-    static TENANTS: OnceLock<Vec<u8>> = OnceLock::new();
-    built("tests/fixtures/tenants", &TENANTS)
+    component("tests/fixtures/tenants")
 }
 
 fn value(cluster: &Cluster, database: u32, key: &str) -> String {

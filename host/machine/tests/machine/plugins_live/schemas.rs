@@ -1,25 +1,18 @@
 //! Arguments, watches and upgrades of a plugin with tables.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
-use hostd_machine::{InitialSnapshotCursor, Plugin};
+use hostd_machine::InitialSnapshotCursor;
 use hostd_protocol::{ChangeEvent, Command, PluginChange, PluginInfo, RejectionCode, Reply};
 use hostd_schema::Severity;
 use serde_json::{Value, json};
 
 use super::cluster::{Cluster, activate, change, result, tally};
-use crate::common::{Log, Rig, call, code, component, engine, integer};
+use crate::common::{Built, Log, Rig, built, call, code, component, engine, integer};
 
 /// The versions, each compiled once.
-fn version(name: &str) -> &'static (Vec<u8>, Arc<Plugin>) {
-    const NAMES: [&str; 4] = ["orders", "orders-next", "orders-broken", "orders-migrated"];
-    static BUILT: [OnceLock<(Vec<u8>, Arc<Plugin>)>; 4] = [const { OnceLock::new() }; 4];
-    let number = NAMES.iter().position(|known| *known == name).unwrap();
-    BUILT[number].get_or_init(|| {
-        let bytes = component(&format!("tests/fixtures/{name}"));
-        let plugin = engine().compile(&bytes).unwrap();
-        (bytes, plugin)
-    })
+fn version(name: &str) -> &'static Built {
+    built(&format!("tests/fixtures/{name}"))
 }
 
 fn file(name: &str) -> &'static [u8] {

@@ -1,18 +1,17 @@
 //! The time that a read sees, which can be later than that of its view; and dates.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use hostd_machine::{Budget, CORRECTION_NS, Query, QueryTime};
 use hostd_protocol::{Command, Outcome, Reply};
 
-use super::cluster::{Cluster, built, tally};
-use crate::common::{Disk, Log, Rig, engine, integer};
+use super::cluster::{Cluster, tally};
+use crate::common::{Disk, Log, Rig, component, engine, integer};
 
 const SECOND: u64 = 1_000_000_000;
 
 fn kv() -> Vec<u8> {
-    static KV: OnceLock<Vec<u8>> = OnceLock::new();
-    built("plugins/kv", &KV)
+    component("plugins/kv")
 }
 
 /// Runs a query at a time, and returns its outcome and fuel. `None` if the time has to be logged first.

@@ -1,15 +1,12 @@
 //! Plugins that import WASI, as toolchains of other languages make them.
 
-use std::sync::OnceLock;
-
 use hostd_protocol::{Outcome, RejectionCode, Reply};
 
-use super::cluster::{Cluster, built, tally};
-use crate::common::{Rig, code};
+use super::cluster::{Cluster, tally};
+use crate::common::{Rig, code, component};
 
 fn wasi() -> Vec<u8> {
-    static WASI: OnceLock<Vec<u8>> = OnceLock::new();
-    built("tests/fixtures/wasi", &WASI)
+    component("tests/fixtures/wasi")
 }
 
 fn items(outcome: Outcome) -> Vec<Reply> {

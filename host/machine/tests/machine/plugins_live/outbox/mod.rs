@@ -4,7 +4,7 @@ mod endpoints;
 mod handlers;
 mod queue;
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use hostd_machine::View;
 use hostd_protocol::outbox::{
@@ -13,13 +13,12 @@ use hostd_protocol::outbox::{
 };
 use hostd_protocol::{Command, Limits, Outcome, Reply};
 
-use super::cluster::{Cluster, built};
-use crate::common::Rig;
+use super::cluster::Cluster;
+use crate::common::{Rig, component};
 
 /// The plugin `mails`.
 fn sender() -> Vec<u8> {
-    static SENDER: OnceLock<Vec<u8>> = OnceLock::new();
-    built("tests/fixtures/sender", &SENDER)
+    component("tests/fixtures/sender")
 }
 
 fn endpoint(name: &str) -> Endpoint {
