@@ -108,11 +108,11 @@ impl Compatibility {
         };
         let more = match unchecked.count() {
             0 => String::new(),
-            count => format!(", and {count} more"),
+            count => format!(" (and {count} more: see --dry-run)"),
         };
         output::note(&format!(
-            "note: not checked for compatibility: {}{more}",
-            first.place
+            "note: not checked for compatibility: {} {}{more}",
+            first.place, first.change
         ));
     }
 
