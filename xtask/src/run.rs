@@ -1,12 +1,13 @@
 //! Running cargo and other programs, each printed so that one can run it again.
 
 use std::{
-    process::{Child, Command, ExitStatus},
+    process::{Child, Command, ExitStatus, Stdio},
     time::{Duration, Instant},
 };
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, bail, ensure};
 use cluster_tests::{Signal, workspace_root};
+use serde_json::Value;
 
 /// A cargo command in the workspace's directory. With the `cargo` that runs this program.
 pub(crate) fn cargo(arguments: &[&str]) -> Command {
@@ -52,6 +53,21 @@ fn quoted(word: &str) -> String {
 /// Prints the command, runs it with its output shown, and fails when it fails.
 pub(crate) fn run(command: &mut Command) -> Result<()> {
     succeed(command, |child| Ok(child.wait()?))
+}
+
+/// Runs a cargo command, and returns its messages about the files that it has built or found up to date.
+pub(crate) fn artifacts(cargo: &mut Command) -> Result<Vec<Value>> {
+    cargo.args(["--message-format", "json-render-diagnostics"]);
+    eprintln!("$ {}", as_typed(cargo));
+    let output = cargo.stderr(Stdio::inherit()).output()?;
+    ensure!(output.status.success(), "it does not compile");
+    let lines = String::from_utf8(output.stdout)?;
+    let messages = lines
+        .lines()
+        .filter_map(|line| serde_json::from_str(line).ok());
+    Ok(messages
+        .filter(|message: &Value| message["reason"] == "compiler-artifact")
+        .collect())
 }
 
 /// Like [`run`], with a time limit. A command that exceeds it hangs, and is killed with all
@@ -116,7 +132,6 @@ fn end(child: &mut Child) {
 #[cfg(test)]
 mod tests {
     use std::io::{BufRead as _, BufReader};
-    use std::process::Stdio;
 
     use cluster_tests::{WAIT_TIMEOUT, wait_for};
 

@@ -7,6 +7,7 @@ mod lanes;
 mod lint;
 mod named;
 mod outside;
+mod programs;
 mod report;
 mod steps;
 

@@ -1,9 +1,9 @@
 //! Builds and runs `tests/outside`: a program and a plugin that use hostd as its first version allowed.
 
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 use cluster_tests::{target_directory, workspace_root};
 use hostd_plugin_build::Options;
 use serde_json::Value;
@@ -55,17 +55,7 @@ pub(super) fn check(build: Build) -> Result<()> {
 
 /// The files of the libraries, as they were compiled for all tests.
 fn built(build: Build) -> Result<Vec<(&'static str, PathBuf)>> {
-    let mut cargo = build.cargo("build", &build::PROGRAMS);
-    cargo.args(["--message-format", "json"]);
-    eprintln!("$ {}", run::as_typed(&cargo));
-    let output = cargo.stderr(Stdio::inherit()).output()?;
-    ensure!(output.status.success(), "hostd does not compile");
-    let messages = String::from_utf8(output.stdout)?;
-    let artifacts: Vec<Value> = messages
-        .lines()
-        .filter_map(|line| serde_json::from_str(line).ok())
-        .filter(|message: &Value| message["reason"] == "compiler-artifact")
-        .collect();
+    let artifacts = run::artifacts(&mut build.cargo("build", &build::PROGRAMS))?;
     let find = |name: &'static str| {
         let is_it = |artifact: &&Value| {
             let target = &artifact["target"];

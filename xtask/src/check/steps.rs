@@ -7,7 +7,7 @@ use anyhow::Result;
 use cluster_tests::{Tool, has, skip, workspace_root};
 
 use super::lanes::Lane;
-use super::{Outcome, advisories, boundaries, imports, lint, outside};
+use super::{Outcome, advisories, boundaries, imports, lint, outside, programs};
 use crate::build::{self, Build};
 use crate::package::{self, Compression};
 use crate::{demo, run, sim};
@@ -113,7 +113,7 @@ const UNIT: Step = Step {
     what: "unit, integration and golden tests of every crate",
     lane: Lane::Computing,
     targets: &["--tests"],
-    run: |build| tests(build, UNIT.targets, &[]),
+    run: |build| passed(programs::run(build, UNIT.targets)),
 };
 
 /// Three at a time: each runs three nodes and a load, and waits for them most of the time.

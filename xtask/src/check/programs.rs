@@ -1,0 +1,71 @@
+//! Runs test programs side by side. `cargo test` runs one after another, and most of them end with one slow test, during
+//! which the other cores are idle.
+
+use std::io::Seek as _;
+use std::path::Path;
+use std::process::Command;
+use std::sync::{Mutex, PoisonError};
+
+use anyhow::{Context as _, Result, ensure};
+use serde_json::Value;
+
+use super::steps::passes;
+use crate::build::Build;
+use crate::run;
+
+/// Each program uses all cores as long as it has enough tests left.
+const AT_ONCE: usize = 2;
+
+/// Runs all programs of these targets, also after one has failed.
+pub(super) fn run(build: Build, targets: &[&str]) -> Result<()> {
+    let artifacts = run::artifacts(build.cargo("test", targets).arg("--no-run"))?;
+    let mut programs: Vec<_> = artifacts.iter().filter_map(test_program).collect();
+    ensure!(!programs.is_empty(), "cargo has built no tests");
+    programs.sort_by(|one, other| one.get_program().cmp(other.get_program()));
+    let waiting = Mutex::new(programs.into_iter());
+    let next = || {
+        waiting
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .next()
+    };
+    let failures = std::thread::scope(|scope| {
+        let work = || -> Vec<_> {
+            let outcomes = std::iter::from_fn(next).map(run_and_show);
+            outcomes.filter_map(Result::err).collect()
+        };
+        let workers = [(); AT_ONCE].map(|()| scope.spawn(work));
+        let failures = workers.into_iter().flat_map(|worker| {
+            let failures = worker.join();
+            failures.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        });
+        failures
+            .map(|error| format!("{error:#}"))
+            .collect::<Vec<_>>()
+    });
+    ensure!(failures.is_empty(), "{}", failures.join("\n"));
+    Ok(())
+}
+
+/// The command with which cargo would run an artifact, if that is a test program.
+fn test_program(artifact: &Value) -> Option<Command> {
+    let package = Path::new(artifact["manifest_path"].as_str()?).parent()?;
+    let mut command = Command::new(artifact["executable"].as_str()?);
+    command
+        .current_dir(package)
+        .env("CARGO_MANIFEST_DIR", package);
+    (artifact["profile"]["test"] == true).then_some(command)
+}
+
+/// Shows a program's output at its end, so that it is not mixed with that of another.
+fn run_and_show(mut program: Command) -> Result<()> {
+    let mut output = tempfile::tempfile().context("no file for the output")?;
+    let outcome = passes(
+        program
+            .stdout(output.try_clone()?)
+            .stderr(output.try_clone()?),
+    );
+    output.rewind()?;
+    std::io::copy(&mut output, &mut std::io::stdout().lock())?;
+    outcome.map(drop)
+}
