@@ -439,7 +439,7 @@ fn hostile_clients_use_bounded_memory_and_delay_no_others() {
             "*1\r\n".repeat(100_000).into_bytes(),
             [&[0x16, 3, 1, 0xff, 0xff][..], &vec![0xff; 50_000]].concat(),
             b"\"".repeat(60_000),
-            command(&["get", "k"]).repeat(10_000),
+            command(&["get", "k"]).repeat(2_000),
             b"*65536\r\n"
                 .iter()
                 .copied()

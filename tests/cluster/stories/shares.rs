@@ -17,7 +17,8 @@ fn others_are_served(cluster: &Cluster) -> Result<()> {
     let address = cluster.address(1)?;
     let mut resp = Resp::to(cluster, 1)?;
     ensure!(resp.ask(&["PING"])? == "+PONG");
-    ensure!(resp.ask(&["SET", "others", "x"])? == "+OK");
+    let written = resp.ask(&["SET", "others", "x"])?;
+    ensure!(written == "+OK", "{written}");
     ensure!(resp.ask(&["GET", "others"])? == "\"x\"");
     operators_are_served(cluster)?;
     ensure!(get(&address, "/v1/call/kv/get?arg=others")?.status == 200);
