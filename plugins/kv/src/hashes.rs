@@ -19,7 +19,7 @@ const DRAWN_MAX: i64 = 1_000_000;
 impl Hashes {
     /// Sets fields of a hash, and replies with how many of them are new.
     ///
-    /// Cost grows with the number of the given fields, and the length of their old and new values.
+    /// Cost grows with the number of the given fields, and the length of their new values.
     #[write(example = "hset user:1 name ada city london")]
     fn hset(
         ctx: &Context,
@@ -50,11 +50,11 @@ impl Hashes {
     ///
     /// Replies 1 if it was set, else 0.
     ///
-    /// Cost grows with the length of the old and the new value.
+    /// Cost grows with the length of the new value.
     #[write(example = "hsetnx user:1 name ada")]
     fn hsetnx(ctx: &Context, key: Key, field: Vec<u8>, value: Vec<u8>) -> Result<bool> {
         let mut hash = Collection::open(ctx, key, Kind::Hash)?;
-        if hash.field(ctx, &field).is_some() {
+        if hash.value_length(ctx, &field).is_some() {
             return Ok(false);
         }
         hash.put_fields(ctx, vec![(field, value)], &[None]);
@@ -147,25 +147,25 @@ impl Hashes {
 
     /// The length of the value of a field of a hash, or 0 if there is none.
     ///
-    /// Cost grows with the length of the value.
+    /// The cost is small and does not depend on the amount of data.
     #[read(example = "hstrlen user:1 name")]
     fn hstrlen(view: &View, key: Key, field: &[u8]) -> Result<usize> {
-        Ok(Self::hget(view, key, field)?.map_or(0, |value| value.len()))
+        Ok(value_length(view, &key, field)?.unwrap_or(0))
     }
 
     /// Whether a hash has a field: 1 or 0.
     ///
-    /// Cost grows with the length of the value.
+    /// The cost is small and does not depend on the amount of data.
     #[read(example = "hexists user:1 name")]
     fn hexists(view: &View, key: Key, field: &[u8]) -> Result<bool> {
-        Ok(Self::hget(view, key, field)?.is_some())
+        Ok(value_length(view, &key, field)?.is_some())
     }
 
     /// Removes fields of a hash, and replies with how many of them existed.
     ///
     /// A hash without fields does not exist.
     ///
-    /// Cost grows with the number of the given fields, and the length of their values.
+    /// Cost grows with the number of the given fields.
     #[write(example = "hdel user:1 name city")]
     fn hdel(ctx: &Context, key: Key, fields: Vec<Vec<u8>>) -> Result<u64> {
         let Some(mut hash) = Collection::open_existing(ctx, key, Kind::Hash)? else {
@@ -300,6 +300,11 @@ impl Hashes {
         let fields = fields.into_iter().flat_map(|(field, value)| [field, value]);
         Ok((next, fields.collect()))
     }
+}
+
+fn value_length(view: &View, key: &[u8], field: &[u8]) -> Result<Option<usize>> {
+    let hash = Elements::find(view, key, Kind::Hash)?;
+    Ok(hash.and_then(|hash| hash.value_length(view, field)))
 }
 
 /// A field that is given twice has its first position and its last value.

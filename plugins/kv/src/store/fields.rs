@@ -3,6 +3,9 @@
 //! Redis has this order while a hash is small, and programs rely on it. So each value of a hash that began small is
 //! followed by the number of its field, and the head has the next number. Hashes that began large, and those of version 3,
 //! have neither.
+//!
+//! A long value has its length in a second row, so that a command that needs only the length or the existence of a field
+//! does not read the value. Values of state versions 3 and 4 have no such row until they are set again.
 
 use hostd_sdk::prelude::*;
 
@@ -10,6 +13,7 @@ use super::collection::Elements;
 use super::head::Kind;
 use super::members::{HASHES, Member};
 use super::read::READ_AT_ONCE;
+use super::rows::{PART_KEY_AT, element_row_key};
 
 /// Size of the number after a value.
 const NUMBER_BYTES: usize = 8;
@@ -17,6 +21,12 @@ const NUMBER_BYTES: usize = 8;
 /// Redis encodes a hash differently if it has more fields than this, or a longer field or value.
 const SMALL_FIELDS_MAX: u64 = 512;
 const SMALL_BYTES_MAX: usize = 64;
+
+/// The part of a collection's rows that has the lengths of long values.
+const LENGTHS: u8 = b's';
+
+/// Reading a longer value costs more than reading another row.
+const SHORT_VALUE_BYTES_MAX: usize = 4 << 10;
 
 /// Where an existing field is in the order. It stays there when its value changes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,15 +50,22 @@ impl Elements {
         Some((row, position))
     }
 
-    /// The positions of those of these fields that exist. Their values may be large.
+    /// The length of a field's value.
+    pub(crate) fn value_length(&self, view: &View, name: &[u8]) -> Option<usize> {
+        let key = self.members().row_key(view, name);
+        self.look_up(view, &key).map(|(length, _)| length)
+    }
+
+    /// The positions of those of these fields that exist.
     pub(crate) fn positions(&self, view: &View, fields: &[Member]) -> Vec<Option<Position>> {
-        if let [(name, _)] = fields {
-            return vec![self.field(view, name).map(|(_, position)| position)];
-        }
         if self.head.count == 0 {
             return vec![None; fields.len()];
         }
         let members = self.members();
+        if fields.len() == 1 || self.head.has_lengths {
+            let look_up = |(name, _): &Member| self.look_up(view, &members.row_key(view, name));
+            return fields.iter().map(|field| Some(look_up(field)?.1)).collect();
+        }
         let rows = fields
             .chunks(READ_AT_ONCE)
             .flat_map(|fields| members.rows(view, fields.iter().map(|(name, _)| name)));
@@ -83,14 +100,30 @@ impl Elements {
         let members = self.members();
         let rows = fields.iter();
         let rows = rows.map(|(name, row)| (members.row_key(ctx, name), &name[..], &row[..]));
-        members.put_rows(ctx, &mut rows.collect::<Vec<_>>());
+        let mut rows: Vec<_> = rows.collect();
+        members.put_rows(ctx, &mut rows);
+        // A small hash has only short values.
+        if self.head.is_large {
+            for ((key, _, row), old) in rows.iter().zip(positions) {
+                self.note_length(ctx, key, row.len() - self.number_bytes(), old.is_some());
+            }
+        }
         added
     }
 
     /// Removes different fields. Returns how many of them there were.
     pub(crate) fn remove_fields(&mut self, ctx: &Context, names: &[Vec<u8>]) -> u64 {
         let members = self.members();
-        let keys = members.present(ctx, names, READ_AT_ONCE);
+        let keys = if self.head.has_lengths {
+            let mut keys = members.row_keys(ctx, names);
+            keys.retain(|key| self.look_up(ctx, key).is_some());
+            for key in &keys {
+                ctx.state().delete(self.length_key(key));
+            }
+            keys
+        } else {
+            members.present(ctx, names, READ_AT_ONCE)
+        };
         if !keys.is_empty() {
             members.remove_rows(ctx, &keys);
             self.head.count -= keys.len() as u64;
@@ -121,6 +154,35 @@ impl Elements {
         order
             .map(|(_, index)| core::mem::take(&mut fields[index]))
             .collect()
+    }
+
+    /// The length of the value and the position of the field whose row has this key.
+    fn look_up(&self, view: &View, key: &[u8]) -> Option<(usize, Position)> {
+        if self.head.has_lengths
+            && let Some(row) = view.state().get(self.length_key(key))
+        {
+            let length = u32::from_le_bytes(*row.first_chunk().expect("the row has a length"));
+            // A hash with a long value is large, so its fields have no order.
+            return Some((length as usize, Position(0)));
+        }
+        let row = view.state().get(key)?;
+        Some((row.len() - self.number_bytes(), self.position_in(&row)))
+    }
+
+    /// Keeps the row of a value's length in step with the value.
+    fn note_length(&mut self, ctx: &Context, key: &[u8], length: usize, is_replaced: bool) {
+        if length > SHORT_VALUE_BYTES_MAX {
+            self.head.has_lengths = true;
+            let length = u32::try_from(length).expect("a value fits into the memory");
+            ctx.state().put(self.length_key(key), length.to_le_bytes());
+        } else if is_replaced && self.head.has_lengths {
+            ctx.state().delete(self.length_key(key));
+        }
+    }
+
+    /// The key of a field's row, in another part.
+    fn length_key(&self, key: &[u8]) -> Vec<u8> {
+        element_row_key(self.head.id, LENGTHS, &[&key[PART_KEY_AT..]])
     }
 
     fn position_in(&self, row: &[u8]) -> Position {

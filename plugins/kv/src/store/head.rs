@@ -49,6 +49,8 @@ pub(crate) struct Head {
     /// Whether this command has changed a part of a string. Watchers are then not sent the value, which would cost as much
     /// as all of it. It is stored for the host, and not read back.
     pub(super) is_edited: bool,
+    /// Whether a hash has had a value whose length is in a row of its own, as `fields` says.
+    pub(super) has_lengths: bool,
     /// How many elements or bytes there are. A collection without any does not exist, unless it is a stream.
     pub(crate) count: u64,
     /// Whatever else the type needs, such as the position where a list begins.
@@ -62,6 +64,7 @@ impl Head {
             id,
             is_large: false,
             is_edited: false,
+            has_lengths: false,
             count: 0,
             rest: Vec::new(),
         }
@@ -82,7 +85,9 @@ impl Head {
 
     pub(super) fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(18 + self.rest.len());
-        let flags = u8::from(self.is_large) | u8::from(self.is_edited) << 1;
+        let flags = u8::from(self.is_large)
+            | u8::from(self.is_edited) << 1
+            | u8::from(self.has_lengths) << 2;
         bytes.extend_from_slice(&[self.kind as u8, flags]);
         bytes.extend_from_slice(&self.id.to_le_bytes());
         bytes.extend_from_slice(&self.count.to_le_bytes());
@@ -104,6 +109,7 @@ impl Head {
             id: u64::from_le_bytes(*id),
             is_large: flags & 1 != 0,
             is_edited: false,
+            has_lengths: flags & 4 != 0,
             count: u64::from_le_bytes(*count),
             rest: rest.to_vec(),
         }

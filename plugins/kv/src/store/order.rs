@@ -15,14 +15,11 @@ use super::long::{self, is_long};
 use super::members::Members;
 use super::ranks::NEAR;
 use super::read::rows_at;
-use super::rows::element_row_key;
+use super::rows::{PART_KEY_AT, element_row_key};
 use super::ties::{LABEL_AT, label_by_rank, labelled};
 
 /// The part of a collection's rows that has the sort keys.
 const ORDER: u8 = b'o';
-
-/// Where the sort key begins in the key of a row, after the collection and the part.
-const SORT_KEY_AT: usize = 10;
 
 pub(super) const SCORE_BYTES: usize = 8;
 
@@ -213,7 +210,7 @@ impl Elements {
             while let Some((row, _)) = scan.next_pair() {
                 passed += 1;
                 if u64::from(passed) > skipped {
-                    entries.push(read(&row[SORT_KEY_AT..]));
+                    entries.push(read(&row[PART_KEY_AT..]));
                 }
             }
         }
@@ -368,7 +365,7 @@ impl Elements {
         }
         self.head.count = entries.len() as u64;
         let order = rows.iter().skip(1).step_by(2);
-        let sort_keys: Vec<_> = order.map(|(row, _)| &row[SORT_KEY_AT..]).collect();
+        let sort_keys: Vec<_> = order.map(|(row, _)| &row[PART_KEY_AT..]).collect();
         *self.counts.get_mut() = self.new_counts(&sort_keys);
         self.head.is_large = self.head.count > SMALL_COUNT_MAX
             || entries
@@ -396,7 +393,7 @@ impl Elements {
 
 /// Adds the rows of a member, given the keys of the one in `members` and of the one in the order.
 fn push_member(key: Vec<u8>, order_key: Vec<u8>, rows: &mut Rows) {
-    let sort_key = &order_key[SORT_KEY_AT..];
+    let sort_key = &order_key[PART_KEY_AT..];
     let mut value = score_at(sort_key).to_le_bytes().to_vec();
     let mut reference = Vec::new();
     if sort_key.len() > LABEL_AT {

@@ -35,11 +35,14 @@ pub(super) fn element_key(collection: u64) -> Vec<u8> {
     numbered(ELEMENT, collection)
 }
 
+/// Where a row's own key begins, after the collection and the part.
+pub(super) const PART_KEY_AT: usize = 10;
+
 /// The key of a row of a collection: the part to which it belongs, and the pieces of its own key in that part.
 pub(super) fn element_row_key(collection: u64, part: u8, pieces: &[&[u8]]) -> Vec<u8> {
     let length: usize = pieces.iter().map(|piece| piece.len()).sum();
     // Large collections are changed with many keys, so each has one allocation.
-    let mut row = Vec::with_capacity(10 + length);
+    let mut row = Vec::with_capacity(PART_KEY_AT + length);
     row.push(ELEMENT);
     row.extend_from_slice(&collection.to_be_bytes());
     row.push(part);

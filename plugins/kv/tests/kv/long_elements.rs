@@ -234,6 +234,46 @@ proptest! {
         compare_with_model(3, &steps);
     }
 
+    /// A value of more than 4 KiB has its length in a second row.
+    #[test]
+    fn lengths_follow_the_values_of_a_hash(
+        steps in prop::collection::vec((0..6usize, select(vec![0, 1, 65, 4096, 4097, 9000]), 0..5), 100)
+    ) {
+        let mut host = host!();
+        let mut model = BTreeMap::new();
+        integer(&mut host, "hset", &["k", "stays", "0"]);
+        for (number, length, command) in steps {
+            let (field, value) = (name(number), "v".repeat(length));
+            let was_there = i64::from(model.contains_key(&field));
+            match command {
+                0 => {
+                    prop_assert_eq!(integer(&mut host, "hdel", &["k", &field]), was_there);
+                    model.remove(&field);
+                }
+                1 => {
+                    let added = integer(&mut host, "hsetnx", &["k", &field, &value]);
+                    prop_assert_eq!(added, 1 - was_there);
+                    model.entry(field.clone()).or_insert(length as i64);
+                }
+                2 => {
+                    integer(&mut host, "copy", &["k", "other"]);
+                    host.call("rename", &["other", "k"]).unwrap();
+                }
+                _ => {
+                    let added = integer(&mut host, "hset", &["k", &field, &value, "stays", "0"]);
+                    prop_assert_eq!(added, 1 - was_there);
+                    model.insert(field.clone(), length as i64);
+                }
+            }
+            let found = ["hexists", "hstrlen"].map(|read| integer(&mut host, read, &["k", &field]));
+            prop_assert_eq!(found, model.get(&field).map_or([0, 0], |length| [1, *length]));
+        }
+        for field in model.keys() {
+            integer(&mut host, "hdel", &["k", field]);
+        }
+        prop_assert!(size(&mut host) < 250);
+    }
+
     #[test]
     fn sets_and_hashes_tell_long_members_apart(
         steps in prop::collection::vec((any::<bool>(), 0..60usize, 0..60usize), 100)
