@@ -7,8 +7,8 @@ use hostd_protocol::NodeId;
 use rcgen::string::Ia5String;
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, DistinguishedName, DnType,
-    ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, PublicKeyData, SanType,
-    SerialNumber,
+    ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256,
+    PublicKeyData, SanType, SerialNumber,
 };
 use rustls::pki_types::CertificateDer;
 use time::{Date, Duration, OffsetDateTime};
@@ -193,7 +193,7 @@ impl CertificateAuthority {
 
     fn create(lock: &File, directory: &Path) -> Result<Self, PkiError> {
         let cluster = random_name()?;
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let certificate = self_signed(&cluster, &key)?;
         // The certificate last: if it exists, the key exists too.
         files::write(&directory.join(CA_KEY_FILE), &key.serialize_pem(), KEY_MODE)?;
@@ -224,7 +224,7 @@ impl CertificateAuthority {
                 hint: "issue a new one in its place with `--replace`",
             });
         }
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let parameters = match subject {
             Subject::Node(id) => {
                 self.node_parameters(*id, &names_in(&certificate_path).and(names))?
@@ -362,6 +362,11 @@ impl Subject {
             }
         }
     }
+}
+
+/// A key for a certificate. rcgen's default is P-384, with which a handshake takes several times as long.
+pub(crate) fn new_key() -> Result<KeyPair, PkiError> {
+    Ok(KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?)
 }
 
 /// A CA's certificate for a cluster of this name.

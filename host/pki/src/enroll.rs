@@ -20,7 +20,7 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::TLS13;
 use rustls::{ClientConfig, ServerConfig};
 
-use crate::ca::{CERTIFICATE_MODE, KEY_MODE, random};
+use crate::ca::{CERTIFICATE_MODE, KEY_MODE, new_key, random};
 use crate::credentials::is_for_key_in;
 use crate::files::node_stem;
 use crate::verifier::{NodeVerifier, Trusted};
@@ -163,7 +163,7 @@ pub struct Enrollment {
 impl Enrollment {
     /// Makes a new node's key and its request.
     pub fn new(token: JoinToken, node: NodeId, names: &ServerNames) -> Result<Self, PkiError> {
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let request = CertificateParams::default().serialize_request(&key)?;
         Ok(Self {
             request: EnrollRequest {

@@ -4,14 +4,13 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use rcgen::KeyPair;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::{CertificateError, Error, RootCertStore};
 
-use crate::ca::{CERTIFICATE_MODE, KEY_MODE, self_signed};
+use crate::ca::{CERTIFICATE_MODE, KEY_MODE, new_key, self_signed};
 use crate::credentials::{certificates, issue_arguments_of_file};
 use crate::info::certificate_files;
 use crate::{CA_FILE, CA_KEY_FILE, CertificateAuthority, PkiError, files, verifier};
@@ -29,7 +28,7 @@ impl CertificateAuthority {
         if authorities(&present).count() > 1 {
             return Err(PkiError::RotationUnderWay(ca_path));
         }
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let new = self_signed(old.cluster(), &key)?;
         // The CA that the key belongs to issues. So it does no harm if only one of the two files is replaced.
         let both = format!("{}\n{}", present.trim_end(), new.pem());

@@ -44,6 +44,17 @@ fn keys_are_closed_to_others_and_nothing_temporary_stays() {
 }
 
 #[test]
+fn keys_use_the_curve_p256() {
+    let dir = TempDir::new().unwrap();
+    provision(dir.path(), 7, &ServerNames::local()).unwrap();
+    for file in ["ca-key.pem", "node-7-key.pem", "admin-key.pem"] {
+        let pem = fs::read_to_string(dir.path().join(file)).unwrap();
+        let key = rcgen::KeyPair::from_pem(&pem).unwrap();
+        assert_eq!(key.algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256, "{file}");
+    }
+}
+
+#[test]
 fn a_key_that_others_can_read_is_pointed_out() {
     let dir = TempDir::new().unwrap();
     assert!(
