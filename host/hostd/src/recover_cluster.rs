@@ -19,7 +19,7 @@ use thiserror::Error;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 
-use crate::data_dir::{DataDir, of_node};
+use crate::data_dir::{DataDir, compiled, of_node};
 use crate::restore::restoration;
 use crate::start_error::StartError;
 
@@ -109,7 +109,8 @@ pub async fn run(options: RecoverClusterOptions) -> Result<(), RecoverClusterErr
         path: path.clone(),
         source,
     };
-    let engine = Arc::new(Engine::new().map_err(StartError::from)?);
+    let engine = Engine::new().map_err(StartError::from)?;
+    let engine = Arc::new(engine.keep_compiled(compiled(&options.data)));
     let survivor = Survivor::examine(&path, node, Arc::clone(&engine)).map_err(unusable)?;
     let others = survivor.members.iter().filter(|(id, ..)| *id != node);
     let others: Vec<_> = others.map(|(id, address, _)| (*id, address)).collect();
