@@ -38,11 +38,16 @@ use std::time::Duration;
 use anyhow::{Result, anyhow};
 use clap::{Args, Parser, Subcommand};
 use hostd_planted::Bug;
+use mimalloc::MiMalloc;
 
 use crate::campaign::Campaign;
 use crate::fixtures::Fixtures;
 use crate::run::Options;
 use crate::workloads::Chosen;
+
+/// The same allocator as in hostd.
+#[global_allocator]
+static ALLOCATOR: MiMalloc = MiMalloc;
 
 /// Simulates a whole cluster in one thread, on simulated time, network and disk
 ///

@@ -16,13 +16,13 @@ const CONFIGURATION: &str = "/etc/hostd/hostd.toml";
 
 const SCRIPTS: [&str; 3] = ["postinst", "prerm", "postrm"];
 
-/// The level of xz.
+/// How the package is compressed.
 #[derive(Clone, Copy)]
 pub(crate) enum Compression {
-    /// For tests: a tenth of the time.
-    Fast = 0,
+    /// For tests, which unpack it several times.
+    None,
     /// For users.
-    Small = 6,
+    Xz,
 }
 
 /// Packs a tree. Needs `dpkg-deb`.
@@ -50,8 +50,11 @@ pub(super) fn package(tree: &Path, directory: &Path, compression: Compression) -
 
     let package = directory.join(format!("hostd_{VERSION}_{}.deb", architecture()?));
     let mut pack = Command::new("dpkg-deb");
-    let level = format!("-z{}", compression as u8);
-    pack.args(["--root-owner-group", "-Zxz", &level, "--build"]);
+    let compression = match compression {
+        Compression::None => "-Znone",
+        Compression::Xz => "-Zxz",
+    };
+    pack.args(["--root-owner-group", compression, "--build"]);
     run::run(pack.arg(&root).arg(&package))?;
     fs::remove_dir_all(&root)?;
     Ok(package)

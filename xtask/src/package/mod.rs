@@ -37,7 +37,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         Some(binaries) => std::path::absolute(binaries)?,
         None => tuned::build(&directory()?)?,
     };
-    for file in pack_built(&binaries, Compression::Small)? {
+    for file in pack_built(&binaries, Compression::Xz)? {
         let megabytes = fs::metadata(&file)?.len() as f64 / 1e6;
         println!("{} ({megabytes:.1} MB)", file.display());
     }
