@@ -10,7 +10,7 @@ use tokio::time::{Duration, sleep};
 use crate::Service;
 use crate::wait_queues::{QueueId, WaitQueues};
 
-/// Pause before a watch that has ended begins again.
+/// Pause before a watch begins again that the node could not serve.
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Commands whose changes are looked at together.
@@ -47,13 +47,20 @@ pub(super) async fn watch<S: Service>(
             Ok(changes) => follow(changes, &queues, &id, &triggers).await,
             Err(error) => error,
         };
-        let has_missed_some = matches!(&error, CallError::Failed(failure)
-            if matches!(failure.code, FailureCode::Compacted(_) | FailureCode::Overloaded));
-        if !has_missed_some {
-            queues.unblock_all(&id, &Failure::new(FailureCode::NoLeader, CUT_OFF).into());
+        let code = match error {
+            CallError::Failed(failure) => Some(failure.code),
+            CallError::Rejected(_) => None,
+        };
+        if let Some(FailureCode::Compacted(first)) = code {
+            // At once, because a push during a pause would be answered before its client is served.
+            from = first;
+        } else {
+            if code != Some(FailureCode::Overloaded) {
+                queues.unblock_all(&id, &Failure::new(FailureCode::NoLeader, CUT_OFF).into());
+            }
+            sleep(PAUSE).await;
+            from = service.next_revision();
         }
-        sleep(PAUSE).await;
-        from = service.next_revision();
         queues.wake(&id);
     }
 }
