@@ -140,7 +140,9 @@ impl State {
         };
         engine.check_plugins(state.running_versions())?;
         state.settle_timers()?;
-        state.follow_cluster_version();
+        if !planted::active(Bug::ForgetDeclaredLimits) {
+            state.follow_cluster_version();
+        }
         Ok(state)
     }
 

@@ -179,11 +179,15 @@ pub enum Bug {
     LiveMissesSwaps,
     /// The first reply of a live query is from the node's own state, however old.
     LiveWithoutBarrier,
+    /// A write is answered before the blocked clients that it has woken are served.
+    AnswerBeforeServing,
+    /// A node that restarts or installs a snapshot forgets the limits that plugins declare.
+    ForgetDeclaredLimits,
 }
 
 impl Bug {
     /// Every bug with its name on the command line.
-    pub const ALL: [(Bug, &'static str); 84] = [
+    pub const ALL: [(Bug, &'static str); 86] = [
         (Bug::AckBeforeFsync, "ack-before-fsync"),
         (Bug::SkipSync, "skip-sync"),
         (Bug::ReuseJournal, "reuse-journal"),
@@ -268,6 +272,8 @@ impl Bug {
         (Bug::LiveMissesRemovals, "live-misses-removals"),
         (Bug::LiveMissesSwaps, "live-misses-swaps"),
         (Bug::LiveWithoutBarrier, "live-without-barrier"),
+        (Bug::AnswerBeforeServing, "answer-before-serving"),
+        (Bug::ForgetDeclaredLimits, "forget-declared-limits"),
     ];
 
     /// The bug with this name.

@@ -203,6 +203,36 @@ fn planted_bugs_of_live_queries_are_found() {
     }
 }
 
+/// Blocked clients and large scripts of kv, while nodes are killed and leaders change.
+const KV: [&str; 6] = [
+    "--seed",
+    "2",
+    "--load",
+    "handovers,declared-limits",
+    "--only",
+    "kill,transfer",
+];
+
+#[test]
+fn handovers_and_declared_limits_withstand_faults() {
+    let outcome = one(&KV);
+    assert_eq!(outcome["violation"], Value::Null);
+    for what in ["elements handed over", "scripts beyond the default limits"] {
+        assert!(outcome["counts"][what].as_u64() > Some(10), "few {what}");
+    }
+}
+
+#[test]
+fn planted_bugs_of_handovers_and_declared_limits_are_found() {
+    for (bug, check) in [
+        ("answer-before-serving", "handovers"),
+        ("forget-declared-limits", "equal digests"),
+    ] {
+        let outcome = one(&[&KV[..], &["--plant", bug]].concat());
+        assert_eq!(outcome["check"], check, "{bug}");
+    }
+}
+
 #[test]
 fn an_unknown_fault_is_named_in_the_error() {
     let output = Command::new(env!("CARGO_BIN_EXE_hostd-sim"))

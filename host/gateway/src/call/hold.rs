@@ -8,6 +8,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use hostd_planted::{self as planted, Bug};
 use hostd_schema::ResolvedCall;
 use tokio::time::{Instant, timeout_at};
 
@@ -45,6 +46,7 @@ impl<S: Service> Shared<S> {
         let submitted = self.service.submit(calls, submission).await;
         if let Some(hold) = hold
             && submitted.results.iter().any(Result::is_ok)
+            && !planted::active(Bug::AnswerBeforeServing)
         {
             // Boxed because it is large, and few calls are held.
             Box::pin(hold.until_served(self)).await;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use anyhow::Result;
 use clap::ValueEnum;
 
-use super::{Workload, calls, live, outbox};
+use super::{Workload, calls, declared_limits, handovers, live, outbox};
 use crate::world::{CLIENTS, World};
 
 /// A workload that `--load` can name.
@@ -20,6 +20,10 @@ pub(crate) enum Chosen {
     Outbox,
     /// Live queries of kv
     Live,
+    /// Pushes to lists on which a client is blocked
+    Handovers,
+    /// Scripts that need the limits that kv declares
+    DeclaredLimits,
 }
 
 impl Chosen {
@@ -38,6 +42,8 @@ impl Chosen {
             Self::Calls => "calls",
             Self::Outbox => "outbox",
             Self::Live => "live",
+            Self::Handovers => "handovers",
+            Self::DeclaredLimits => "declared-limits",
         }
     }
 
@@ -46,7 +52,7 @@ impl Chosen {
         match self {
             Self::Calls => calls::plugins(plugins, directory),
             Self::Outbox => Ok(vec![plugins.join("sender.wasm")]),
-            Self::Live => Ok(Vec::new()),
+            Self::Live | Self::Handovers | Self::DeclaredLimits => Ok(Vec::new()),
         }
     }
 
@@ -62,6 +68,14 @@ impl Chosen {
                 CLIENTS + 33..=CLIENTS + 34,
             ),
             Self::Live => (Arc::new(live::Live::new(world)), live::WRITERS),
+            Self::Handovers => (
+                Arc::new(handovers::Handovers::new(world.net.local.clone())),
+                CLIENTS + 37..=CLIENTS + 37,
+            ),
+            Self::DeclaredLimits => (
+                Arc::new(declared_limits::DeclaredLimits),
+                CLIENTS + 38..=CLIENTS + 38,
+            ),
         }
     }
 }
