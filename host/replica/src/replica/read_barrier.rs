@@ -86,11 +86,13 @@ impl Replica {
 
     async fn log_time_once(&self) -> Result<(), Refusal> {
         let deadline = Instant::now() + self.inner.config.unavailable_after;
-        let begun = self.now();
+        let begun = self.inner.clock.now();
         let ended = async {
             // It also fires timers that are due, which would happen anyway. No machine rejects it.
             drop(self.write(Command::Wake, deadline).await?);
-            if self.inner.progress.time.load(Ordering::Relaxed) >= begun {
+            // A follower answers a write before it has applied it. Without the time, it cannot tell whether it has.
+            let applied = self.inner.progress.time.load(Ordering::Relaxed);
+            if begun.is_some_and(|begun| applied >= begun) {
                 return Ok(());
             }
             self.read_barrier(deadline).await
