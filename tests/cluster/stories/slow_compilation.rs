@@ -94,10 +94,12 @@ fn installs_and_dry_runs_outlast_their_timeout_and_hostctl_shows_progress() {
         drop(holds);
         let output = install.wait_with_output()?;
         ensure!(is_shown, "{activated:?}");
-        // The log has two activations, as for a request that is sent twice. Neither reports "unchanged".
+        // The log has two activations. The client's began before the plugin was there, so it is never "unchanged".
         ensure!(activated?.result == "installed");
         let told: Value = serde_json::from_slice(&output.stdout)?;
-        ensure!(told["result"] == "installed", "{told}");
+        // hostctl has waited in its check of compatibility, and may begin its activation after the client's has ended.
+        let result = told["result"].as_str();
+        ensure!(matches!(result, Some("installed" | "unchanged")), "{told}");
         ensure!(cluster.hostctl().call(&["ticket"])? == "1");
         for node in cluster.nodes() {
             let audit = fs::read_to_string(node.launch.directory().join("audit.log"))?;
