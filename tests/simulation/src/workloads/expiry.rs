@@ -58,11 +58,12 @@ impl Life {
         }
         self.over |= !found;
         let (asked, answered) = &self.set;
+        // Up to the read's end: an outage before it counts as lost time only when the next leader begins the clock.
+        let (_, most) = asked.counted_ns(ended)?;
         if found {
             let (least, _) = answered.counted_ns(begun)?;
             (least > self.ns + LITTLE_NS).then_some("existed too long")
         } else {
-            let (_, most) = asked.counted_ns(ended)?;
             (most + LITTLE_NS < self.ns).then_some("expired too early")
         }
     }
