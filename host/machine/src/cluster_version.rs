@@ -21,8 +21,10 @@ const SUPPORTED: &[(&str, u32)] = &[
     ("48.0.11", 10),
     // Plugins can have databases, and learn who calls.
     ("48.0.11", 11),
-    // Not released yet: all changes after hostd 0.2.0 share this version.
+    // Schemas and tables, calls between plugins, the outbox, end users.
     ("48.0.12", 12),
+    // Not released yet: all changes after hostd 0.3.0 share this version.
+    ("48.0.12", 13),
 ];
 
 /// [`SUPPORTED`] for a target of the compiler.
@@ -83,3 +85,15 @@ pub(crate) const VERSION_PACKED_CALLS: u32 = 12;
 
 /// From this version on, the numbers of a restored cluster's sessions skip as its log indexes do.
 pub(crate) const VERSION_SKIPPED_SESSIONS: u32 = 12;
+
+/// From this version on, schemas can have timestamps and calendar dates.
+pub const VERSION_TIMESTAMPS: u32 = 13;
+
+/// From this version on, a migration accounts for rows and values before it takes over, and can be cancelled.
+pub const VERSION_ACCOUNTING: u32 = 13;
+
+/// From this version on, a due timer that nothing handles is kept.
+pub const VERSION_UNHANDLED_TIMERS: u32 = 13;
+
+/// From this version on, a request id is valid only for its own call, and in the history in which it was made.
+pub const VERSION_REQUEST_SCOPE: u32 = 13;
