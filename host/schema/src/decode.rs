@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value};
 
 use crate::value::{self, Codec, malformed, tag, take_child, take_field};
-use crate::{Dates, Field, Invalid, Schema, Type, time};
+use crate::{Dates, Field, Invalid, Schema, Type, calendar, time};
 
 impl Schema {
     /// The typed JSON of an encoded value, without its secret fields.
@@ -119,11 +119,13 @@ impl<'a> Codec<'a> {
     }
 }
 
-/// An integer, time or duration that is in the range of its type.
+/// A value that is stored as an integer, and is in the range of its type.
 pub(crate) fn integer_json(ty: &Type, number: i128, dates: Dates) -> Value {
     match ty {
         Type::Time => dates.show(number as u64).into(),
         Type::Duration => time::show_duration(number as u64).into(),
+        Type::Timestamp => calendar::show_timestamp(number).into(),
+        Type::Date => calendar::show_date(number).into(),
         Type::I64 | Type::U64 => number.to_string().into(),
         _ => (number as i64).into(),
     }

@@ -247,6 +247,10 @@ pub enum Type {
     Time,
     /// Nanoseconds.
     Duration,
+    /// An instant of the years 1 to 9999, in nanoseconds since the Unix epoch. No correction of the clock changes it.
+    Timestamp,
+    /// A day of the years 1 to 9999 in the Gregorian calendar, in days since 1970-01-01.
+    Date,
     Option(Box<Type>),
     List(Box<Type>),
     Tuple(Vec<Type>),

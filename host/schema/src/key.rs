@@ -11,6 +11,8 @@ const BYTES: u8 = 0x01;
 const TEXT: u8 = 0x02;
 /// An integer with n bytes has the code `ZERO + n`, or `ZERO - n` if it is negative.
 const ZERO: u8 = 0x14;
+/// An integer of this many bytes has its length after the code, in one's complement if it is negative.
+const LONG: u8 = 9;
 const FLOAT: u8 = 0x21;
 const FALSE: u8 = 0x26;
 const TRUE: u8 = 0x27;
@@ -51,15 +53,18 @@ fn push_string(code: u8, bytes: &[u8], out: &mut Vec<u8>) {
 }
 
 fn push_integer(number: i128, out: &mut Vec<u8>) {
-    let magnitude = number.unsigned_abs() as u64;
-    let length = 8 - (magnitude.leading_zeros() / 8) as u8;
+    let magnitude = number.unsigned_abs();
+    let length = 16 - (magnitude.leading_zeros() / 8) as u8;
     let (code, digits) = if number < 0 {
         (ZERO - length, !magnitude)
     } else {
         (ZERO + length, magnitude)
     };
     out.push(code);
-    out.extend(&digits.to_be_bytes()[usize::from(8 - length)..]);
+    if length == LONG {
+        out.push(if number < 0 { !LONG } else { LONG });
+    }
+    out.extend(&digits.to_be_bytes()[usize::from(16 - length)..]);
 }
 
 /// Takes a part of a primary key off the front, and returns its value encoding.
@@ -99,9 +104,12 @@ fn take_string(key: &mut &[u8]) -> Option<Vec<u8>> {
 
 /// Accepts only the shortest form, so that two keys never have the same text.
 fn take_integer(code: u8, key: &mut &[u8]) -> Option<i128> {
-    let length = Some(code.abs_diff(ZERO)).filter(|length| *length <= 8)?;
-    let digits = key.split_off(..usize::from(length))?;
+    let length = Some(code.abs_diff(ZERO)).filter(|length| *length <= LONG)?;
     let (sign, flip) = if code < ZERO { (-1, 0xff) } else { (1, 0) };
+    if length == LONG {
+        *key = key.strip_prefix(&[LONG ^ flip])?;
+    }
+    let digits = key.split_off(..usize::from(length))?;
     let magnitude = digits
         .iter()
         .fold(0, |number, digit| number << 8 | i128::from(digit ^ flip));

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use crate::value::DEPTH_MAX;
-use crate::{Argument, Command, Schema, Table, Topic, Type};
+use crate::{Argument, Command, Schema, Table, Topic, Type, calendar};
 
 impl Schema {
     /// The command with this name, in any case.
@@ -38,12 +38,38 @@ impl Schema {
         &Type::Any
     }
 
-    /// Whether the plugin works only on a host that reads its schema: it has tables, topics or compound arguments.
+    /// Whether the plugin works only on a host that reads its schema: it has tables, topics, compound arguments,
+    /// timestamps or dates.
     pub fn needs_host(&self) -> bool {
         let mut arguments = self.commands.iter().flat_map(|command| &command.arguments);
         let is_encoded =
             |argument: &Argument| !argument.unchecked && self.is_compound(&argument.ty);
-        !self.tables.is_empty() || !self.topics.is_empty() || arguments.any(is_encoded)
+        !self.tables.is_empty()
+            || !self.topics.is_empty()
+            || arguments.any(is_encoded)
+            || self.needs_version_13()
+    }
+
+    /// Whether hostd 0.3.0 refuses this schema, so that all nodes must do so before cluster version 13.
+    pub fn needs_version_13(&self) -> bool {
+        self.all_types()
+            .any(|ty| matches!(ty, Type::Timestamp | Type::Date))
+    }
+
+    /// Every type that is written anywhere in the document.
+    fn all_types(&self) -> impl Iterator<Item = &Type> {
+        let arguments = self.commands.iter().flat_map(|command| &command.arguments);
+        (arguments.map(|argument| &argument.ty))
+            .chain(self.commands.iter().map(|command| &command.reply))
+            .chain(self.tables.iter().map(|table| &table.row))
+            .chain(self.topics.iter().map(|topic| &topic.payload))
+            .chain(self.jobs.iter().flat_map(|job| [&job.key, &job.state]))
+            .chain(&self.timer)
+            .chain(self.handlers.iter().map(|handler| &handler.context))
+            .chain(self.conversions.iter().map(|conversion| &conversion.old))
+            .chain(self.stored.values())
+            .chain(self.types.values())
+            .flat_map(Type::descendants)
     }
 
     /// Whether an argument of this type is given as JSON: a record, list, tuple, map, or enum with values.
@@ -90,6 +116,8 @@ impl Type {
     pub(crate) fn stored_integers(&self) -> Option<RangeInclusive<i128>> {
         match self {
             Type::Time | Type::Duration => Type::U64.integers(),
+            Type::Timestamp => Some(calendar::TIMESTAMPS),
+            Type::Date => Some(calendar::DATES),
             _ => self.integers(),
         }
     }

@@ -172,6 +172,14 @@ impl Argument {
             };
         }
         if matches!(self.kind, Kind::Flag(_)) {
+            // Replacing the type would hide from `needs_version_13` what hostd 0.3.0 cannot parse.
+            if self
+                .ty
+                .descendants()
+                .any(|ty| matches!(ty, Type::Timestamp | Type::Date))
+            {
+                return Err("a flag must be a `bool`".into());
+            }
             self.ty = Type::Bool;
         }
         Ok(())

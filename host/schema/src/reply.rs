@@ -61,6 +61,8 @@ impl Schema {
             (Type::U64 | Type::Time, Reply::Text(digits)) => {
                 integer(parse_integer(digits.as_bytes())?)?
             }
+            // They are text. An integer, such as a caller's `time`, has another meaning than the stored one.
+            (Type::Timestamp | Type::Date, _) => return None,
             (_, Reply::Integer(number)) => integer((*number).into())?,
             (Type::List(ty), Reply::Array(items)) => {
                 items.iter().map(|item| child(ty, item)).collect()

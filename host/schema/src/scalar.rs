@@ -2,13 +2,13 @@
 //! of `guest-sdk/src/arguments.rs`.
 
 use crate::value::{not_a_value, push_integer, tag};
-use crate::{Dates, Invalid, Type, Variant, time};
+use crate::{Dates, Invalid, Type, Variant, calendar, time};
 
 /// A scalar that was read from text.
 #[derive(Clone, Copy)]
 pub(crate) enum Scalar<'a> {
     Bool(bool),
-    /// Also a time or a duration.
+    /// Also a time, a duration, a timestamp or a date.
     Integer(i128),
     Float(f64),
     /// Also text.
@@ -56,6 +56,10 @@ pub(crate) fn parse<'a>(ty: &Type, bytes: &'a [u8], dates: Dates) -> Result<Scal
             let nanos = duration.and_then(|duration| u64::try_from(duration.as_nanos()).ok());
             nanos.map(|nanos| Scalar::Integer(nanos.into()))
         }
+        Type::Timestamp => text()
+            .and_then(calendar::parse_timestamp)
+            .map(Scalar::Integer),
+        Type::Date => text().and_then(calendar::parse_date).map(Scalar::Integer),
         Type::Enum(variants) => {
             let is_known = |name: &&str| variants.iter().any(|v| v.name == *name && v.ty.is_none());
             text().filter(is_known).map(Scalar::Variant)
@@ -77,6 +81,10 @@ pub(crate) fn mismatch(ty: &Type) -> Invalid {
         Type::FixedBytes(length) => Invalid::must_be(format_args!("{length} bytes long")),
         Type::Time => Invalid::must_be("a time such as 2025-01-31T12:00:00Z, from 1970 to 2554"),
         Type::Duration => Invalid::must_be("a duration, such as 90s or 7d"),
+        Type::Timestamp => Invalid::must_be(
+            "a timestamp such as 2025-01-31T12:00:00Z, with Z or an offset, in the years 1 to 9999",
+        ),
+        Type::Date => Invalid::must_be("a date such as 2025-01-31, in the years 1 to 9999"),
         Type::Enum(variants) => one_of(variants),
         _ if ty.integers().is_some() => Invalid::must_be("an integer in range"),
         _ => not_a_value(),
@@ -164,6 +172,11 @@ pub(crate) fn check_argument(ty: &Type, bytes: &[u8]) -> Result<Option<Vec<u8>>,
             .and_then(time::parse_duration)
             .map(|_| None)
             .ok_or_else(|| mismatch(ty)),
+        Type::Timestamp => {
+            let unix_ns = text().and_then(calendar::parse_timestamp);
+            let canonical = calendar::show_timestamp(unix_ns.ok_or_else(|| mismatch(ty))?);
+            Ok((canonical.as_bytes() != bytes).then(|| canonical.into_bytes()))
+        }
         _ => parse(ty, bytes, Dates::default()).map(|_| None),
     }
 }

@@ -14,7 +14,7 @@ use super::instance::{ask, describe};
 use super::types::WatchedPart;
 use super::{CompileError, Engine, Parts, Plugin, PluginError, Shape, compile_cost, imports, wasi};
 use crate::Fault;
-use crate::cluster_version::{VERSION_DATABASES, VERSION_SCHEMA};
+use crate::cluster_version::{VERSION_DATABASES, VERSION_SCHEMA, VERSION_TIMESTAMPS};
 
 /// Limits for the code that runs while a plugin is checked, before it is part of a cluster.
 pub(super) const DESCRIBE_FUEL: u64 = 50_000_000;
@@ -122,6 +122,7 @@ impl Engine {
         let asks_claims = has(imports::claims::INTERFACE);
         let asks_more = asks_claims || has(imports::deadlines::INTERFACE);
         let cluster_version_min = match (is_typed || reaches_out || asks_more, is_extended) {
+            _ if schema.needs_version_13() => VERSION_TIMESTAMPS,
             (true, _) => VERSION_SCHEMA,
             (false, true) => VERSION_DATABASES,
             (false, false) => 0,
@@ -156,7 +157,7 @@ impl Engine {
             let schema = Schema::new(description, Some(&*text).filter(|text| !text.is_empty()))?;
             if schema.needs_host() && !is_typed {
                 return Err(format!(
-                    "it has tables, topics or compound arguments, so the component must import {}",
+                    "it has tables, topics, compound arguments, timestamps or dates, so the component must import {}",
                     imports::typed::INTERFACE
                 ));
             }

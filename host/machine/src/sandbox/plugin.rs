@@ -90,6 +90,10 @@ impl PluginError {
     /// Also for an import that the cluster version in force does not have, because an older hostd says so.
     pub(crate) const UNKNOWN_IMPORT: &str = "the component imports what hostd does not provide";
 
+    /// Also for a schema that needs a newer cluster version, for the same reason.
+    pub(crate) const UNUSABLE_SCHEMA: &str =
+        "the plugin's schema cannot be used; see hostctl plugin check FILE";
+
     /// A text for replicated outcomes: no part of it comes from a library, whose wording can change.
     pub(crate) fn kind(&self) -> &'static str {
         match self {
@@ -102,9 +106,7 @@ impl PluginError {
                 "the component was made for another world"
             }
             PluginError::Description(_) => "the plugin's description cannot be used",
-            PluginError::Schema(_) => {
-                "the plugin's schema cannot be used; see hostctl plugin check FILE"
-            }
+            PluginError::Schema(_) => Self::UNUSABLE_SCHEMA,
             PluginError::Resources(_) => "the component needs more than a plugin may have",
         }
     }
@@ -157,7 +159,7 @@ impl Plugin {
         asked.unwrap_or_default().to_owned()
     }
 
-    /// The oldest cluster version that has all of its imports.
+    /// The oldest cluster version that has all of its imports, and all that its schema uses.
     pub fn cluster_version_min(&self) -> u32 {
         self.cluster_version_min
     }

@@ -299,6 +299,8 @@ pub(super) fn name(ty: &Type) -> String {
         Type::Bytes => "bytes",
         Type::Time => "time",
         Type::Duration => "duration",
+        Type::Timestamp => "timestamp",
+        Type::Date => "date",
         Type::Record(_) => "a record",
         Type::Enum(_) => "an enum",
         Type::PackedRecord(_) => "a record that is stored by position",

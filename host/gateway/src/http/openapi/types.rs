@@ -95,7 +95,8 @@ impl<'a> Types<'a> {
             Type::Bytes | Type::FixedBytes(_) => {
                 json!({ "type": "string", "format": "byte", "contentEncoding": "base64" })
             }
-            Type::Time => json!({ "type": "string", "format": "date-time" }),
+            Type::Time | Type::Timestamp => json!({ "type": "string", "format": "date-time" }),
+            Type::Date => json!({ "type": "string", "format": "date" }),
             // The format `duration` would mean ISO 8601.
             Type::Duration => json!({ "type": "string", "examples": ["1h30m"] }),
             Type::Option(inner) => nullable(&self.of(inner)),
