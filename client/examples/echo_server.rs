@@ -51,6 +51,7 @@ impl Service for Echo {
             | Request::Member(_)
             | Request::Plugin { .. }
             | Request::Plugins
+            | Request::Migration { .. }
             | Request::Log { .. }
             | Request::DryRun { .. }
             | Request::Verify { .. }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
 use hostd_protocol::codec::FRAME_BYTES_MAX;
+use hostd_protocol::migration::{MigrationChange, MigrationRequest, UpgradeOptions};
 use hostd_protocol::{
     ARGUMENTS_MAX, Access, Activated, Call, CallError, CertificateWarning, ClockComparison,
     Consistency, DryRun, Limits, LogPage, Member, MemberChange, NodeId, NodeStatus, Once,
@@ -269,10 +270,32 @@ impl Client {
         replace: bool,
         progress: impl FnMut(&str),
     ) -> Result<Activated, CallError> {
+        self.activate_with(digest, replace, UpgradeOptions::default(), progress)
+            .await
+    }
+
+    /// [`Client::activate`] with options. Others than the default need cluster version 13.
+    pub async fn activate_with(
+        &self,
+        digest: [u8; 32],
+        replace: bool,
+        options: UpgradeOptions,
+        progress: impl FnMut(&str),
+    ) -> Result<Activated, CallError> {
         let (before, _) = self.plugins().await?;
-        let request = Request::Plugin {
-            change: PluginChange::Activate { digest, replace },
-            timeout_ms: 0,
+        let request = if options == UpgradeOptions::default() {
+            Request::Plugin {
+                change: PluginChange::Activate { digest, replace },
+                timeout_ms: 0,
+            }
+        } else {
+            let change = MigrationChange::Activate {
+                digest,
+                replace,
+                options,
+            };
+            self.migration_request(MigrationRequest::Change(change))
+                .await?
         };
         let Response::Reply(reply) = self.ask_compiling(request, Plan::WRITE, progress).await?
         else {

@@ -56,6 +56,7 @@ mod follow;
 mod leader_discovery;
 mod link;
 mod live;
+mod migrations;
 mod node;
 mod outbox;
 mod request;
@@ -74,6 +75,7 @@ pub use builder::Builder;
 pub use client::{ARGUMENTS_BYTES_MAX, CallOptions, Client};
 pub use follow::{Follower, Origin, Records};
 pub use hostd_pki::Credentials;
+pub use hostd_protocol::migration::{MigrationDryRun, MigrationReport, UpgradeOptions};
 pub use hostd_protocol::outbox::{
     Endpoint, EndpointStatus, OutboxPage, OutboxQuery, Pause, RequestId, RequestInfo, RequestState,
 };

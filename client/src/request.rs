@@ -417,6 +417,7 @@ fn set_timeout(request: &mut Request, deadline: Instant) {
     }
     let (Request::Call(Call { timeout_ms, .. })
     | Request::Plugin { timeout_ms, .. }
+    | Request::Migration { timeout_ms, .. }
     | Request::CheckUpgrade { timeout_ms, .. }
     | Request::Verify { timeout_ms }
     | Request::ChangePolicy { timeout_ms, .. }

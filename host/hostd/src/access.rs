@@ -7,6 +7,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use hostd_gateway::{Caller, Credential, KEY_EVENTS, Require};
 use hostd_machine::policy::{Action, decide, is_reserved, subject_of, user_of};
+use hostd_protocol::migration::MigrationRequest;
 use hostd_protocol::text::one_line;
 use hostd_protocol::{Failure, FailureCode, Policy, Request, Subject, Watch};
 use humantime::format_rfc3339_seconds;
@@ -151,7 +152,13 @@ fn action(request: &Request) -> Action<'static> {
         | Request::FailedTimerCounts
         | Request::Endpoints
         | Request::Certificates { .. } => Action::Observe,
+        Request::Migration { request, .. }
+            if matches!(**request, MigrationRequest::Report { .. }) =>
+        {
+            Action::Observe
+        }
         Request::Member(_)
+        | Request::Migration { .. }
         | Request::Plugin { .. }
         | Request::Log { .. }
         | Request::DryRun { .. }

@@ -17,6 +17,7 @@ use std::time::SystemTime;
 
 use hostd_files::rename_durably;
 use hostd_gateway::Caller;
+use hostd_protocol::migration::MigrationRequest;
 use hostd_protocol::{
     CallError, MemberChange, PluginChange, PolicyChange, Request, Rule, SnapshotRequest,
     TokenChange, TokenRequest, hex, text,
@@ -206,6 +207,14 @@ pub(crate) fn subject(request: &Request) -> Option<String> {
         Request::ChangePolicy { change, .. } => policy(change),
         Request::Log { .. } => "log show".into(),
         Request::DryRun { .. } => "plugin upgrade --dry-run".into(),
+        Request::Migration { request, .. } => match &**request {
+            MigrationRequest::Change(change) => {
+                let (what, detail) = change.words();
+                format!("plugin {what} {detail}")
+            }
+            MigrationRequest::DryRun { .. } => "plugin upgrade --dry-run".into(),
+            MigrationRequest::Report { .. } => return None,
+        },
         Request::CheckUpgrade { .. } => "plugin compatibility check".into(),
         Request::Verify { .. } => "verify".into(),
         Request::Policy => "policy show".into(),

@@ -9,6 +9,7 @@ use hostd_gateway::{Caller, Catalogue as _, Gateway, Limits, Listeners, Settings
 use hostd_machine::Engine;
 use hostd_outbox::{Dispatcher, HttpTransport, Offline, Transport};
 use hostd_pki::CurrentCredentials;
+use hostd_protocol::migration::{MigrationChange, UpgradeOptions};
 use hostd_protocol::{
     Call, CallError, Consistency, Failure, FailureCode, NodeId, PluginChange, Rejection,
     RejectionCode, Reply, UPLOAD_CHUNK_BYTES,
@@ -314,16 +315,28 @@ impl Node {
                 .change_plugins(principal, change, deadline())
                 .await?;
         }
+        // An author who takes a field out and puts it back has no flag to give, and expects its values.
+        let (mut options, replace) = (UpgradeOptions::default(), true);
+        options.keep_old_values = true;
         loop {
-            let change = PluginChange::Activate {
-                digest,
-                replace: true,
-            };
-            match self
-                .service
-                .change_plugins(principal, change, deadline())
-                .await
+            let result = if self.service.cluster_version(deadline()).await?
+                < hostd_machine::VERSION_ACCOUNTING
             {
+                let change = PluginChange::Activate { digest, replace };
+                self.service
+                    .change_plugins(principal, change, deadline())
+                    .await
+            } else {
+                let change = MigrationChange::Activate {
+                    digest,
+                    replace,
+                    options,
+                };
+                self.service
+                    .change_migration(principal, change, deadline())
+                    .await
+            };
+            match result {
                 Err(error) if error.is_still_compiling() => compiling(),
                 result => return result,
             }

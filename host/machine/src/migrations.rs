@@ -7,13 +7,17 @@ use std::sync::Arc;
 
 use hostd_planted::{self as planted, Bug};
 use hostd_protocol::TimeNs;
+use hostd_protocol::migration::{MigrationReport, UpgradeOptions};
+use hostd_schema::{Transition, table_prefix};
 use serde::{Deserialize, Serialize};
 
 use crate::Fault;
-use crate::catalogue::compile;
+use crate::catalogue::{Installed, compile};
 use crate::databases::Database;
+use crate::dates::Dates;
+use crate::moment::Moment;
 use crate::sandbox::{Engine, Plugin};
-use crate::store::{Key, Layers, Table, decode_with, encode_with};
+use crate::store::{Key, Layers, Table, Writes, decode_first, decode_with, encode, encode_with};
 
 /// A migration's row in the state.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -34,6 +38,63 @@ pub(crate) struct Migration {
     /// It follows the other fields in the row.
     #[serde(skip)]
     pub(crate) others: Others,
+    /// `None` if it has begun before cluster version 13. It follows `others` in the row.
+    #[serde(skip)]
+    pub(crate) accounting: Option<Accounting>,
+}
+
+/// What is fixed when a migration begins, so that a row is converted alike whenever that happens.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Accounting {
+    pub(crate) options: UpgradeOptions,
+    pub(crate) time: TimeNs,
+    pub(crate) dates: Dates,
+    seed: [u8; 32],
+    /// The tables in which hostd converts times or erases leftovers.
+    pub(crate) rewritten: Vec<String>,
+    /// Whether the report gets sample rows. Only a dry run sets it.
+    #[serde(skip)]
+    pub(crate) takes_samples: bool,
+}
+
+impl Accounting {
+    pub(crate) fn new(
+        moment: &Moment<'_>,
+        dates: Dates,
+        options: UpgradeOptions,
+        rewritten: Vec<String>,
+    ) -> Self {
+        let material = [&moment.seed[..], &moment.revision.position.to_le_bytes()].concat();
+        Self {
+            options,
+            time: moment.now,
+            dates,
+            seed: blake3::derive_key("hostd migration seed", &material),
+            rewritten,
+            takes_samples: false,
+        }
+    }
+
+    /// The one correction with which all times become timestamps.
+    pub(crate) fn correction(&self) -> hostd_schema::Dates {
+        hostd_schema::Dates(self.dates.correction_at(self.time))
+    }
+
+    /// The seed of the random numbers with which a key is converted.
+    pub(crate) fn seed_of(&self, database: usize, key: &[u8]) -> [u8; 16] {
+        let mut hasher = blake3::Hasher::new_keyed(&self.seed);
+        let hash = hasher
+            .update(&(database as u32).to_le_bytes())
+            .update(key)
+            .finalize();
+        *hash.as_bytes().first_chunk().expect("a hash has 32 bytes")
+    }
+
+    /// The table of a row, if hostd rewrites it.
+    pub(crate) fn rewritten_table(&self, key: &[u8]) -> Option<&str> {
+        let mut names = self.rewritten.iter().map(String::as_str);
+        names.find(|name| key.starts_with(&table_prefix(name)))
+    }
 }
 
 /// What a migration knows of further databases. They are migrated one after another, in each phase.
@@ -63,17 +124,19 @@ impl Migration {
     }
 
     pub(crate) fn to_row(&self) -> Vec<u8> {
+        if let Some(accounting) = &self.accounting {
+            return encode(&(self, &self.others, accounting));
+        }
         let others = Some(&self.others).filter(|others| !others.spaces.is_empty());
         encode_with(self, others)
     }
 
     pub(crate) fn from_row(row: &[u8]) -> Result<Self, Fault> {
-        let (migration, others) = decode_with(row)?;
-        let others = others.unwrap_or_default();
-        Ok(Self {
-            others,
-            ..migration
-        })
+        let (mut migration, rest): (Self, _) = decode_first(row)?;
+        if !rest.is_empty() {
+            (migration.others, migration.accounting) = decode_with(rest)?;
+        }
+        Ok(migration)
     }
 }
 
@@ -87,6 +150,8 @@ pub(crate) enum Phase {
     Steps,
     /// New indexes are filled. It is the only phase of its migration, which has no new key spaces.
     Indexes,
+    /// As [`Phase::Copy`], for a version that has no migration of its own, and whose tables hostd rewrites.
+    Rewrite,
 }
 
 /// A migration with the code that it goes to.
@@ -94,6 +159,18 @@ pub(crate) enum Phase {
 pub(crate) struct Moving {
     pub(crate) row: Migration,
     pub(crate) plugin: Arc<Plugin>,
+}
+
+impl Moving {
+    /// The way to its version from the one that runs.
+    pub(crate) fn transition<'a>(&'a self, installed: &'a Installed) -> Transition<'a> {
+        let runs_code = !matches!(self.row.phase, Phase::Indexes | Phase::Rewrite);
+        Transition {
+            old: installed.plugin.schema(),
+            new: self.plugin.schema(),
+            from: runs_code.then_some(installed.record.state_version),
+        }
+    }
 }
 
 /// Migrations by plugin.
@@ -125,4 +202,30 @@ pub(crate) fn row_key(plugin: u32) -> Key {
 pub(crate) fn writes_wait(migrations: &Migrations, plugin: u32) -> bool {
     let moving = migrations.get(&plugin);
     moving.is_some_and(|moving| moving.row.phase == Phase::Steps)
+}
+
+fn report_key(plugin: u32) -> Key {
+    Table::MigrationReport.key(&[&plugin.to_be_bytes()])
+}
+
+/// The report of a plugin's migration. It stays until the next one begins.
+pub(crate) fn report(layers: &Layers, plugin: u32) -> Result<Option<MigrationReport>, Fault> {
+    layers.value(&report_key(plugin))
+}
+
+/// Sets what [`report`] returns.
+pub(crate) fn set_report(
+    layers: &Layers,
+    plugin: u32,
+    report: Option<&MigrationReport>,
+    writes: &mut Writes,
+) -> Result<(), Fault> {
+    let (key, row) = (
+        report_key(plugin),
+        report.map(|report| encode(report).into()),
+    );
+    if layers.get_with(writes, &key)? != row {
+        writes.insert(key, row);
+    }
+    Ok(())
 }

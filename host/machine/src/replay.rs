@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use hostd_protocol::migration::{MigrationReport, UpgradeOptions};
 use hostd_protocol::{Entry, PluginDescription, Rejection, RejectionCode, Revision};
 use parking_lot::Mutex;
 
@@ -32,6 +33,8 @@ pub struct ReplaySource {
 pub struct Replay {
     machine: Machine,
     calls: Arc<Mutex<Vec<CallRecord>>>,
+    /// The report of the migration in [`Replay::take_over`], if that has counted all rows.
+    pub report: Option<MigrationReport>,
 }
 
 impl Machine {
@@ -69,7 +72,11 @@ impl ReplaySource {
         let taken = Arc::clone(&calls);
         machine.record(Box::new(move |call| taken.lock().push(call)));
         machine.is_replay = true;
-        Ok(Replay { machine, calls })
+        Ok(Replay {
+            machine,
+            calls,
+            report: None,
+        })
     }
 }
 
@@ -98,7 +105,11 @@ impl Replay {
     ///
     /// # Errors
     /// Why the component cannot take over, as an upgrade would say it.
-    pub fn take_over(&mut self, component: &[u8]) -> Result<Result<String, Rejection>, Fault> {
+    pub fn take_over(
+        &mut self,
+        component: &[u8],
+        options: UpgradeOptions,
+    ) -> Result<Result<String, Rejection>, Fault> {
         let plugin = match self.compile(component)? {
             Ok(plugin) => plugin,
             Err(rejection) => return Ok(Err(rejection)),
@@ -115,9 +126,13 @@ impl Replay {
             now: time,
             seed: &[0; 16],
         };
-        let outcome =
-            self.machine
-                .activate_plugin(&moment, "rehearsal".into(), Arc::clone(&plugin), true)?;
+        let outcome = self.machine.activate_plugin(
+            &moment,
+            "rehearsal".into(),
+            Arc::clone(&plugin),
+            true,
+            options,
+        )?;
         if let Err(rejection) = outcome {
             return Ok(Err(rejection));
         }
@@ -128,6 +143,11 @@ impl Replay {
             .catalogue
             .record(&name)
             .map(|record| record.id);
+        let migrations = Arc::make_mut(&mut self.machine.state.migrations);
+        if let Some(accounting) = id.and_then(|id| migrations.get_mut(&id)?.row.accounting.as_mut())
+        {
+            accounting.takes_samples = true;
+        }
         while id.is_some_and(|id| self.machine.state.migrations.contains_key(&id)) {
             if steps == STEPS_MAX {
                 return Ok(Err(failed(format!(
@@ -141,6 +161,9 @@ impl Replay {
             if let Err(rejection) = self.machine.work(&moment)? {
                 return Ok(Err(rejection));
             }
+        }
+        if steps > 0 {
+            self.report = self.view().migration_report(&name)?;
         }
         let record = self.machine.state.catalogue.record(&name);
         if let Some(record) = record.filter(|record| record.active != Some(plugin.digest())) {

@@ -4,13 +4,16 @@
 //!
 //! It must not know: how a version is activated, and what happens to one that is refused.
 
+use std::sync::Arc;
+
 use hostd_schema::{
-    COUNTER_TAG, INDEX_TAG, JOB_TAG, ROW_TAG, Report, SEQUENCE_TAG, Schema, Upgrade,
+    COUNTER_TAG, INDEX_TAG, JOB_TAG, Language, ROW_TAG, Report, SEQUENCE_TAG, Schema, Upgrade,
 };
 
 use crate::Fault;
-use crate::catalogue::{Catalogue, Record};
+use crate::catalogue::{Catalogue, Installed, Record};
 use crate::databases::Database;
+use crate::migrations::Moving;
 use crate::outbox::endpoints;
 use crate::outbox::rows::{Sender, sender_key};
 use crate::sandbox::{Plugin, Shape};
@@ -92,19 +95,13 @@ fn is_in_use(layers: &Layers, record: &Record, shape: &Schema) -> Result<bool, F
     Shape::prefix_of(shape).map_or(Ok(false), |prefix| record.has_rows(layers, &prefix))
 }
 
-/// Compares a version with the one that runs, and with all that have written rows that may still exist.
-pub(crate) fn check(
+/// The shapes of all versions that have written rows that may still exist.
+pub(crate) fn in_use(
     layers: &Layers,
-    catalogue: &Catalogue,
-    next: &Plugin,
-    migrates: bool,
-) -> Result<Report, Fault> {
-    let name = &next.description().name;
-    let Some(record) = catalogue.record(name) else {
-        return Ok(Report::default());
-    };
+    record: &Record,
+    running: Option<&Plugin>,
+) -> Result<Vec<Schema>, Fault> {
     let mut rows = all(layers, record.id)?;
-    let running = catalogue.get(name).map(|running| &*running.plugin);
     for shape in unnoted(layers, record, running)? {
         rows.push((row_key(record.id, shape), decode(&shape.json)?));
     }
@@ -114,6 +111,67 @@ pub(crate) fn check(
             writers.push(shape);
         }
     }
+    Ok(writers)
+}
+
+fn kept_key(plugin: u32) -> Key {
+    Table::KeptTables.key(&[&plugin.to_be_bytes()])
+}
+
+/// Keeps the tables of a version that is removed, or with `None` forgets them.
+pub(crate) fn keep_tables(
+    layers: &Layers,
+    plugin: u32,
+    schema: Option<&Schema>,
+    writes: &mut Writes,
+) -> Result<(), Fault> {
+    let row = schema.map(|schema| {
+        let mut kept = Schema {
+            declared: schema.declared,
+            ..Schema::default()
+        };
+        for part in schema.stored_parts() {
+            kept.tables.extend(part.tables);
+            kept.types.extend(part.types);
+        }
+        serde_json::to_vec(&kept).expect("a schema is JSON").into()
+    });
+    if layers.get_with(writes, &kept_key(plugin))? != row {
+        writes.insert(kept_key(plugin), row);
+    }
+    Ok(())
+}
+
+/// A schema with the tables of the version that runs, or that ran last.
+pub(crate) fn last_schema(
+    layers: &Layers,
+    catalogue: &Catalogue,
+    record: &Record,
+) -> Result<Arc<Schema>, Fault> {
+    if let Some(running) = catalogue.by_id(record.id) {
+        return Ok(Arc::clone(running.plugin.schema()));
+    }
+    let kept = layers
+        .get(&kept_key(record.id))?
+        .map(|row| decode(&row.value));
+    Ok(Arc::new(kept.transpose()?.unwrap_or_default()))
+}
+
+/// Compares a version with the one that runs, and with all that have written rows that may still exist. `accounts` says
+/// whether its migration accounts for the data.
+pub(crate) fn check(
+    layers: &Layers,
+    catalogue: &Catalogue,
+    next: &Plugin,
+    migrates: bool,
+    accounts: bool,
+) -> Result<Report, Fault> {
+    let name = &next.description().name;
+    let Some(record) = catalogue.record(name) else {
+        return Ok(Report::default());
+    };
+    let running = catalogue.get(name).map(|running| &*running.plugin);
+    let writers = in_use(layers, record, running)?;
     let (mut has_timers, mut has_other_rows) = (false, false);
     for database in record.databases() {
         let timers = Table::TimerById.key(&[&database.timers.to_be_bytes()]);
@@ -127,6 +185,13 @@ pub(crate) fn check(
         writers: &writers,
         state_version: record.state_version,
         migrates,
+        accounts,
+        // Older nodes know only this one, and a refusal is part of the state.
+        language: if accounts {
+            next.language()
+        } else {
+            Language::Rust
+        },
         has_timers,
         has_requests: has_requests(layers, name)?,
         has_other_rows: has_other_rows && !migrates,
@@ -163,15 +228,22 @@ pub(crate) fn take_over(
     layers: &Layers,
     record: &Record,
     next: &Plugin,
-    migrated_from: Option<u32>,
+    migration: Option<(&Installed, &Moving)>,
 ) -> Result<Writes, Fault> {
-    let is_converted = |shape: &Schema| {
-        let table = shape.tables.first().map(|table| &table.name);
-        let job = shape.jobs.first().map(|job| &job.name);
-        next.schema().conversions.iter().any(|one| {
-            (one.table.as_ref(), one.job.as_ref()) == (table, job)
+    let transition = migration.map(|(installed, moving)| moving.transition(installed));
+    let migrated_from = transition.and_then(|transition| transition.from);
+    let accounting = migration.and_then(|(_, moving)| moving.row.accounting.as_ref());
+    let is_rewritten =
+        |prefix: &[u8]| accounting.is_some_and(|it| it.rewritten_table(prefix).is_some());
+    let is_converted = |shape: &Schema| match (shape.tables.first(), shape.jobs.first()) {
+        (Some(table), _) => {
+            is_rewritten(&table.prefix())
+                || transition.is_some_and(|it| it.is_converted(&table.name))
+        }
+        (None, job) => next.schema().conversions.iter().any(|one| {
+            one.job.as_ref() == job.map(|job| &job.name)
                 && migrated_from.is_some_and(|version| one.converts(version))
-        })
+        }),
     };
     let mut writes = Writes::new();
     for (key, shape) in all(layers, record.id)? {
@@ -180,7 +252,11 @@ pub(crate) fn take_over(
         }
     }
     // A migration may have written to any of them.
-    for shape in next.shapes().iter().filter(|_| migrated_from.is_some()) {
+    for shape in next
+        .shapes()
+        .iter()
+        .filter(|shape| migrated_from.is_some() || is_rewritten(&shape.prefix))
+    {
         if record.has_rows(layers, &shape.prefix)? {
             writes.insert(row_key(record.id, shape), Some(shape.json.clone()));
         }

@@ -65,6 +65,10 @@ pub enum Bug {
     ForgetMirror,
     /// A version that would misread stored rows is accepted.
     AcceptMisread,
+    /// A migration takes over although it loses values.
+    AcceptLoss,
+    /// A migration goes on after it was cancelled.
+    IgnoreCancel,
     /// Writes while an index is filled get no entries in it.
     ForgetEntries,
     /// A plugin's quota is not looked at.
@@ -187,7 +191,7 @@ pub enum Bug {
 
 impl Bug {
     /// Every bug with its name on the command line.
-    pub const ALL: [(Bug, &'static str); 86] = [
+    pub const ALL: [(Bug, &'static str); 88] = [
         (Bug::AckBeforeFsync, "ack-before-fsync"),
         (Bug::SkipSync, "skip-sync"),
         (Bug::ReuseJournal, "reuse-journal"),
@@ -215,6 +219,8 @@ impl Bug {
         (Bug::ForgetOpen, "forget-open"),
         (Bug::ForgetMirror, "forget-mirror"),
         (Bug::AcceptMisread, "accept-misread"),
+        (Bug::AcceptLoss, "accept-loss"),
+        (Bug::IgnoreCancel, "ignore-cancel"),
         (Bug::ForgetEntries, "forget-entries"),
         (Bug::IgnoreQuota, "ignore-quota"),
         (Bug::KeepInstance, "keep-instance"),

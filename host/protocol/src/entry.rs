@@ -3,6 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::migration::MigrationChange;
 use crate::outbox::{Delivery, OutboxChange};
 use crate::{Limits, PluginChange, PolicyChange, Revision, TimeNs, TimerChange, TokenChange};
 
@@ -164,6 +165,13 @@ pub enum Command {
     /// The leader has the end of a request of the outbox. Only the first one for a request counts. Logged from cluster
     /// version 12 on.
     Respond(Box<Delivery>),
+    /// Begins an upgrade with options, or cancels one. Logged from cluster version 13 on.
+    Migration {
+        /// Who asked.
+        principal: String,
+        /// What is changed.
+        change: MigrationChange,
+    },
 }
 
 impl Command {

@@ -20,6 +20,7 @@ pub mod history;
 pub mod json;
 pub mod limits;
 pub mod live;
+pub mod migration;
 pub mod outbox;
 pub mod outcome;
 pub mod plugin;

@@ -11,6 +11,7 @@ use serde_bytes::ByteBuf;
 
 pub use crate::call::{ARGUMENTS_MAX, Call, Consistency};
 use crate::live::{LiveRequest, LiveUpdate};
+use crate::migration::{MigrationDryRun, MigrationReport, MigrationRequest};
 use crate::outbox::{EndpointStatus, OutboxChange, OutboxPage, OutboxQuery};
 use crate::timers::{FailedTimerPage, TimerChange};
 use crate::{
@@ -172,6 +173,13 @@ pub enum Request {
     /// A request about [live queries](crate::live), on a stream that has no others. Answered by [`Response::Live`] again
     /// and again. Nodes with cluster version 12 or later know it.
     Live(LiveRequest),
+    /// A request about a plugin's migration. Nodes with cluster version 13 or later know it.
+    Migration {
+        /// What is asked for.
+        request: Box<MigrationRequest>,
+        /// How long the node may take before it answers `timeout`, in milliseconds.
+        timeout_ms: u32,
+    },
 }
 
 /// A change of the membership.
@@ -272,4 +280,8 @@ pub enum Response {
     Outbox(OutboxPage),
     /// New replies of live queries.
     Live(LiveUpdate),
+    /// The report of a plugin's last migration, if it has one.
+    MigrationReport(Option<Box<MigrationReport>>),
+    /// The result of a dry run, with the report of its migration.
+    MigrationDryRun(Box<MigrationDryRun>),
 }

@@ -199,7 +199,8 @@ pub struct Handler {
     pub context: Type,
 }
 
-/// A function of a migration that converts the rows of one table, or the states of one kind of jobs.
+/// A function of a migration that converts the rows of one table, or the states of one kind of jobs. One that names
+/// neither only declares what other code of the migration drops.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Conversion {
@@ -208,6 +209,15 @@ pub struct Conversion {
     /// The table, unless it converts jobs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub table: Option<String>,
+    /// In place of `table`: the table, and then those whose rows with the same primary key are joined to its rows.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub tables: Vec<String>,
+    /// The table of the new rows.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub into: Option<String>,
+    /// What it may lose: rows of an old table, such as `users`, or values of a field, such as `users.phone`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub drops: Vec<String>,
     /// The kind of jobs, unless it converts a table.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub job: Option<String>,

@@ -7,6 +7,7 @@
 #![forbid(unsafe_code)]
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
+mod advice;
 mod arguments;
 mod calendar;
 mod call;
@@ -18,8 +19,10 @@ mod invalid;
 mod key;
 mod lookup;
 mod merge;
+mod migration;
 mod named;
 mod nested;
+mod paths;
 mod pieces;
 mod redis;
 mod reply;
@@ -32,6 +35,7 @@ mod validate;
 mod value;
 mod watch;
 
+pub use advice::Language;
 pub use arguments::ABSENT;
 pub use call::{CommandSpec, ResolvedCall, ResolvedCommand, arguments_bytes};
 pub use compare::{Finding, Plugins, Report, Severity, Upgrade};
@@ -41,10 +45,11 @@ pub use document::{
 };
 pub use invalid::Invalid;
 pub use merge::SCHEMA_BYTES_MAX;
+pub use migration::{Leftover, Pair, Transition};
 pub use pieces::{Pieces, Reference};
 pub use redis::{
     BlockedCall, Blocking, CallKeys, KeyRange, Keys, Latest, Locator, Options, Queue, RedisReply,
     ReplyShape, ScanFallback, ScanItems, Source, Timeout, WaitQueue,
 };
-pub use table::{COUNTER_TAG, INDEX_TAG, JOB_TAG, ROW_TAG, SEQUENCE_TAG};
+pub use table::{COUNTER_TAG, INDEX_TAG, JOB_TAG, ROW_TAG, SEQUENCE_TAG, table_prefix};
 pub use time::{Dates, parse_duration};

@@ -52,8 +52,11 @@ impl Schema {
 
     /// Whether hostd 0.3.0 refuses this schema, so that all nodes must do so before cluster version 13.
     pub fn needs_version_13(&self) -> bool {
-        self.all_types()
-            .any(|ty| matches!(ty, Type::Timestamp | Type::Date))
+        let mut conversions = self.conversions.iter();
+        conversions.any(|one| one.table.is_none() && one.job.is_none())
+            || self
+                .all_types()
+                .any(|ty| matches!(ty, Type::Timestamp | Type::Date))
     }
 
     /// Every type that is written anywhere in the document.

@@ -24,10 +24,20 @@ fn prefix(tag: u8, name: &str) -> Vec<u8> {
     [&[tag], name.as_bytes(), &END_OF_NAME].concat()
 }
 
+/// What the state keys of the rows of a table with this name start with.
+pub fn table_prefix(name: &str) -> Vec<u8> {
+    prefix(ROW_TAG, name)
+}
+
 impl Table {
     /// What the state keys of its rows start with.
     pub fn prefix(&self) -> Vec<u8> {
-        prefix(ROW_TAG, &self.name)
+        table_prefix(&self.name)
+    }
+
+    /// The state key of its last id.
+    pub fn sequence_key(&self) -> Vec<u8> {
+        prefix(SEQUENCE_TAG, &self.name)
     }
 
     /// What the state keys of the entries of one of its indexes start with.
@@ -48,6 +58,12 @@ impl Job {
 }
 
 impl Schema {
+    /// Whether a state key is that of the last id of one of its tables.
+    pub fn is_sequence(&self, key: &[u8]) -> bool {
+        key.first() == Some(&SEQUENCE_TAG)
+            && self.tables.iter().any(|table| table.sequence_key() == key)
+    }
+
     /// The table of a row, and its encoded primary key.
     pub fn table_of<'k>(&self, state_key: &'k [u8]) -> Option<(&Table, &'k [u8])> {
         let rest = state_key.strip_prefix(&[ROW_TAG])?;

@@ -229,7 +229,13 @@ impl<'a> Validator<'a> {
     }
 
     fn conversion(&mut self, conversion: &'a Conversion) -> Checked {
-        let (place, name, usage) = match (&conversion.table, &conversion.job) {
+        let joins = conversion.table.is_none() && conversion.job.is_none();
+        let table = conversion
+            .table
+            .as_ref()
+            .or(conversion.tables.first().filter(|_| joins));
+        let (place, name, usage) = match (table, &conversion.job) {
+            (None, None) if !conversion.drops.is_empty() => return Ok(()),
             (Some(table), None) => ("conversion of table", table, Usage::Value),
             (None, Some(job)) => ("conversion of job", job, Usage::Opaque),
             _ => return Err("a conversion must name either a table or a job".into()),

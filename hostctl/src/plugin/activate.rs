@@ -4,13 +4,13 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use hostd_client::Client;
+use hostd_client::{CallError, Client, MigrationReport};
 use hostd_protocol::{Activated, Candidate, PluginChange, PluginDescription, RejectionCode, hex};
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::{Map, Value, json};
 
 use super::compatibility::{Compatibility, Consent, note_unsupported};
-use super::{connect_with_long_timeout, dry_run, find, refusal};
+use super::{connect_with_long_timeout, dry_run, find, refusal, report};
 use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::output;
@@ -38,7 +38,10 @@ The plugin goes on answering during an upgrade. If the new version stores its st
 the cluster migrates the state in steps while the old version still answers; if that fails, the old version stays. After a migration there \
 is usually no rollback: take a snapshot first (`hostctl snapshot save`).
 
---dry-run changes nothing. It lists the changes of the schema. Then one node repeats the last calls on both versions, \
+A migration reports the rows of each table and the values of each field, before and after. It stops if it would lose any that \
+the new version has a place for, unless the plugin declares that or you add --allow-data-loss. `hostctl plugin cancel` ends it.
+
+--dry-run changes nothing. It lists the changes of the schema, and shows the report with sample rows. Then one node repeats the last calls on both versions, \
 and hostctl shows replies and writes that differ. Exit codes of a dry run: 0 no differences; 4 some, or the upgrade would be \
 refused.")]
 pub(crate) struct Upgrade {
@@ -196,14 +199,18 @@ pub(super) async fn activate(
     }
     let progress = Progress::start("the nodes compile the plugin");
     let activated = client
-        .activate(digest, how.replace, |report| progress.set(report))
+        .activate_with(digest, how.replace, how.consent.options(), |report| {
+            progress.set(report)
+        })
         .await;
     drop(progress);
-    let mut activation = activated?;
-    if activation.result == "migrating" && !how.no_wait {
-        follow(client, &activation, digest).await?;
-        activation.result = "migrated".into();
+    if matches!(&activated, Err(CallError::Rejected(it)) if it.code == RejectionCode::Rejected("removed_values".into()))
+    {
+        let _ = client
+            .change_plugins(PluginChange::Discard { digest })
+            .await;
     }
+    let mut activation = activated?;
     match &checked {
         Some(checked) if activation.result != "unchanged" => {
             if global.output == Format::Text {
@@ -215,7 +222,36 @@ pub(super) async fn activate(
         None if how.replace => note_unsupported(),
         _ => {}
     }
-    print(&activation, checked.as_ref(), global.output, digest)
+    let mut migration = None;
+    if activation.result == "migrating" && !how.no_wait {
+        let followed = follow(client, &activation, digest).await;
+        migration = report::fetch(client, &activation.plugin).await;
+        match (&migration, global.output) {
+            (Some(it), Format::Text) => {
+                output::notes(&report::page(it).text().lines().collect::<Vec<_>>())
+            }
+            (Some(_), Format::Json) if followed.is_err() => {
+                activation.result = "refused".into();
+                let _ = print(
+                    &activation,
+                    checked.as_ref(),
+                    migration.as_ref(),
+                    Format::Json,
+                    digest,
+                );
+            }
+            _ => {}
+        }
+        followed?;
+        activation.result = "migrated".into();
+    }
+    print(
+        &activation,
+        checked.as_ref(),
+        migration.as_ref(),
+        global.output,
+        digest,
+    )
 }
 
 /// Checks a version against the other plugins, and against the state of a removed one. If the plugin runs, the result does
@@ -261,6 +297,7 @@ async fn follow(client: &Client, activation: &Activated, digest: [u8; 32]) -> Re
 fn print(
     activated: &Activated,
     checked: Option<&Compatibility>,
+    migration: Option<&MigrationReport>,
     format: Format,
     digest: [u8; 32],
 ) -> Result<(), Exit> {
@@ -279,6 +316,9 @@ fn print(
         object.insert("shared".into(), json!(shared));
         if let Some(checked) = checked.filter(|checked| checked.has_changes()) {
             object.insert("findings".into(), checked.to_json());
+        }
+        if let Some(migration) = migration {
+            object.insert("migration_report".into(), report::to_json(migration));
         }
         return Ok(output::json(&object)?);
     }

@@ -1,6 +1,6 @@
 //! Asks the cluster what a version of a plugin changes for callers and for stored data, and decides whether it may run.
 
-use hostd_client::Client;
+use hostd_client::{Client, UpgradeOptions};
 use hostd_protocol::{Candidate, RejectionCode, UpgradeCheck};
 use hostd_schema::{Finding, Report, Severity};
 use serde_json::{Value, json};
@@ -23,12 +23,28 @@ const GROUPS: [(Severity, &str); 5] = [
     (Severity::Unchecked, "not checked:"),
 ];
 
-/// The option of all commands that activate a version.
-#[derive(Clone, Copy, Debug, clap::Args)]
+/// The options of all commands that activate a version.
+#[derive(Clone, Copy, Debug, Default, clap::Args)]
 pub(crate) struct Consent {
     /// Go on although the version has breaking changes
     #[arg(long)]
     allow_breaking: bool,
+    /// Go on although the migration loses rows or values. Erases what is left of a removed field or table whose name is used again
+    #[arg(long)]
+    allow_data_loss: bool,
+    /// Give a field or table the values that are left of a removed one with its name, as a rollback does
+    #[arg(long)]
+    keep_old_values: bool,
+}
+
+impl Consent {
+    /// The part that the cluster enforces.
+    pub(super) fn options(self) -> UpgradeOptions {
+        let mut options = UpgradeOptions::default();
+        options.allow_data_loss = self.allow_data_loss;
+        options.keep_old_values = self.keep_old_values;
+        options
+    }
 }
 
 /// The result of a check.
@@ -182,7 +198,10 @@ mod tests {
     fn only_breaking_changes_can_be_allowed() {
         let passes = |severity, allow_breaking| {
             found(&[severity])
-                .verdict(Consent { allow_breaking })
+                .verdict(Consent {
+                    allow_breaking,
+                    ..Consent::default()
+                })
                 .is_ok()
         };
         assert!(passes(Severity::Safe, false) && passes(Severity::Unchecked, false));

@@ -12,7 +12,7 @@ use hostd_replica::Compared;
 use serde_json::{Value, json};
 
 use super::compatibility::{Compatibility, Consent, note_unsupported};
-use super::{connect_with_long_timeout, refusal};
+use super::{connect_with_long_timeout, refusal, report};
 use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::log::call_words;
@@ -62,14 +62,36 @@ async fn compare(
     }
     let progress =
         Progress::start("a node compiles the new version, and repeats the last calls on both");
-    let run = client.dry_run(component, last).await;
+    let (run, migration) = match client
+        .dry_run_with(component.clone(), last, consent.options())
+        .await
+    {
+        Ok(run) => (run.calls.map_err(Into::into), run.report),
+        Err(error) if error.code() == "unsupported" => {
+            (client.dry_run(component, last).await, None)
+        }
+        Err(error) => (Err(error), None),
+    };
     drop(progress);
+    let print_json = |mut object: Value| {
+        if let Some(migration) = &migration {
+            object["migration_report"] = report::to_json(migration);
+        }
+        output::json(&object)
+    };
+    match (&migration, &checked, format) {
+        (Some(migration), _, Format::Text) => report::page(migration).print()?,
+        (Some(_), Some(checked), Format::Json) if run.is_err() => {
+            print_json(checked.refused_json())?
+        }
+        _ => {}
+    }
     let run = run?;
     let tables = checked
         .as_ref()
         .map_or(&[][..], |checked| &checked.0.tables);
     match format {
-        Format::Json => output::json(&object(&run, checked.as_ref(), tables))?,
+        Format::Json => print_json(object(&run, checked.as_ref(), tables))?,
         Format::Text => page(&run, tables).print()?,
     }
     match &checked {

@@ -3,6 +3,7 @@
 mod activate;
 mod build;
 mod calls;
+mod cancel;
 mod check;
 mod client;
 mod compatibility;
@@ -13,6 +14,7 @@ mod list;
 mod new;
 mod package;
 mod remove;
+mod report;
 mod rollback;
 mod schema;
 mod sdk;
@@ -58,6 +60,8 @@ pub(crate) enum Command {
     Install(activate::Install),
     /// Replace a plugin by another version while it runs
     Upgrade(activate::Upgrade),
+    /// End a migration or an index build; the old version goes on
+    Cancel(cancel::Cancel),
     /// Go back to an earlier version that the cluster keeps
     Rollback(rollback::Rollback),
     /// Delete a version that the cluster keeps for a rollback
@@ -88,6 +92,7 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
         Command::Client(client) => client::run(global, client),
         Command::Install(install) => run_here(activate::install(global, install)),
         Command::Upgrade(upgrade) => run_here(activate::upgrade(global, upgrade)),
+        Command::Cancel(cancel) => run_here(cancel::run(global, cancel)),
         Command::Rollback(rollback) => run_here(rollback::run(global, rollback)),
         Command::Forget(forget) => run_here(forget::run(global, forget)),
         Command::Remove(remove) => run_here(remove::run(global, remove)),

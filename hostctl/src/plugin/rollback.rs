@@ -4,7 +4,7 @@ use hostd_protocol::RejectionCode;
 
 use super::activate::{Activation, activate};
 use super::compatibility::Consent;
-use super::{connect_with_long_timeout, digest, find, refusal, version_of};
+use super::{cancel, connect_with_long_timeout, digest, find, refusal, version_of};
 use crate::args::Global;
 use crate::exit::Exit;
 
@@ -16,7 +16,9 @@ Examples:
 
 The state stays as it is. So a version is refused that cannot read it, such as the one before a migration. The way \
 back is then a snapshot from before the upgrade (`hostctl snapshot`). The version is checked as in an upgrade: \
-if it lacks a command that callers may use by now, it needs --allow-breaking.")]
+if it lacks a command that callers may use by now, it needs --allow-breaking.
+
+During a migration, a rollback cancels that.")]
 pub(crate) struct Rollback {
     /// Name of the plugin
     name: String,
@@ -31,8 +33,17 @@ pub(super) async fn run(global: &Global, rollback: Rollback) -> Result<(), Exit>
     let client = connect_with_long_timeout(global).await?;
     let done = async {
         let plugin = find(&client, &rollback.name).await?;
-        let target = if let Some(version) = &rollback.to {
-            version_of(&plugin, version)?
+        let to = rollback
+            .to
+            .as_ref()
+            .map(|to| version_of(&plugin, to))
+            .transpose()?;
+        let running = plugin.digest.as_deref().map(digest).transpose()?;
+        if plugin.migration.is_some() && (to.is_none() || to == running) {
+            return cancel::migration(global, &client, &plugin).await;
+        }
+        let target = if let Some(to) = to {
+            to
         } else {
             let before = plugin.versions.iter().rfind(|kept| !kept.active);
             let before = before.ok_or_else(|| {

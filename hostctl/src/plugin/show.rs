@@ -6,7 +6,7 @@ use hostd_protocol::json::of_plugin;
 use hostd_protocol::{Consistency, PluginInfo};
 
 use super::calls::{Relations, schemas_of};
-use super::{among, list, short};
+use super::{among, list, report, short};
 use crate::args::{Format, Global};
 use crate::connect;
 use crate::exit::Exit;
@@ -33,6 +33,7 @@ pub(super) async fn run(global: &Global, show: Show) -> Result<(), Exit> {
     let failed_timers = counts
         .and_then(|mut all| all.remove(&show.name))
         .unwrap_or(0);
+    let migration = report::fetch(&client, &show.name).await;
     client.close().await;
     let plugin = plugin?;
     match global.output {
@@ -41,10 +42,20 @@ pub(super) async fn run(global: &Global, show: Show) -> Result<(), Exit> {
             if failed_timers > 0 {
                 json["failed_timers"] = failed_timers.into();
             }
+            if let Some(migration) = &migration {
+                json["migration_report"] = report::to_json(migration);
+            }
             relations.add_to(&mut json);
             output::json(&json)?;
         }
-        Format::Text => page(&plugin, &relations, failed_timers).print()?,
+        Format::Text => {
+            let mut page = page(&plugin, &relations, failed_timers);
+            if let Some(migration) = &migration {
+                page.line("");
+                page.lines(report::page(migration).text().trim_end());
+            }
+            page.print()?;
+        }
     }
     Ok(())
 }
@@ -77,7 +88,14 @@ fn page(plugin: &PluginInfo, relations: &Relations, failed_timers: u64) -> Page 
         } else {
             "writes continue meanwhile"
         };
-        line("", &format!("since {}; {writes}", when(migration.since)));
+        line(
+            "",
+            &format!(
+                "since {}; {writes}; to end it: hostctl plugin cancel {}",
+                when(migration.since),
+                plugin.name
+            ),
+        );
     }
     if let Some(failed) = &plugin.failed {
         line(

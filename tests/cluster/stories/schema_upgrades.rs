@@ -115,3 +115,45 @@ fn a_version_without_a_command_needs_consent() {
         Ok(())
     });
 }
+
+#[test]
+fn a_migration_that_loses_values_needs_consent() {
+    story_with(&["orders"], 1, |cluster| {
+        let hostctl = cluster.hostctl();
+        hostctl.call(&["place", "ada", "10", "ada@example.org"])?;
+        hostctl.call(&["place", "bob", "20", "lost@example.org"])?;
+        let next = fixture("orders-migrated")?;
+        let upgrade = ["plugin", "upgrade", &next, "--allow-breaking"];
+        let loss = "1 of 2 values of orders.email";
+
+        let told = hostctl.run([&upgrade[..], &["--dry-run"]].concat())?;
+        ensure!(
+            told.stdout.contains("1 LOST") && told.stdout.contains("lost@example.org"),
+            "{told:?}"
+        );
+        ensure!(!told.stdout.contains(r#""card""#), "{told:?}");
+        ensure!(
+            told.code == Some(3) && told.stderr.contains(loss),
+            "{told:?}"
+        );
+        let told = hostctl.run(upgrade)?;
+        ensure!(
+            told.code == Some(4) && told.stderr.contains(loss),
+            "{told:?}"
+        );
+        ensure!(
+            hostctl
+                .ok(["data", "orders", "orders"])?
+                .contains("lost@example.org")
+        );
+        ensure!(hostctl.ok(["plugin", "show", "orders"])?.contains("1 LOST"));
+
+        let told = hostctl.run([&upgrade[..], &["--allow-data-loss", "-o", "json"]].concat())?;
+        let done: Value = serde_json::from_str(&told.ok()?)?;
+        let emails = &done["migration_report"]["tables"]["orders"]["fields"]["email"];
+        ensure!(emails["before"] == 2 && emails["after"] == 1, "{done}");
+        let told = hostctl.run(["plugin", "cancel", "orders"])?;
+        ensure!(told.refused(4, "not_found")?.contains("version 2.0.0 runs"));
+        Ok(())
+    });
+}

@@ -28,6 +28,8 @@ pub(crate) struct Orders {
     pub(crate) next: Arc<[u8]>,
     /// It has another type for a field.
     pub(crate) broken: Arc<[u8]>,
+    /// Its migration loses some email addresses.
+    pub(crate) lossy: Arc<[u8]>,
 }
 
 /// The shared data.
@@ -99,6 +101,7 @@ impl Fixtures {
             first: read("orders")?,
             next: read("orders-next")?,
             broken: read("orders-broken")?,
+            lossy: read("orders-migrated")?,
         };
         let engine = Arc::new(Engine::new()?.keep_compiled(compiled).with_all_imports());
         let plugins = hostd::load_plugins(&engine, &files)?;
@@ -132,8 +135,9 @@ impl Fixtures {
             first,
             next,
             broken,
+            lossy,
         } = self.orders.clone();
-        versions(&self.tallies).chain([first, next, broken])
+        versions(&self.tallies).chain([first, next, broken, lossy])
     }
 }
 

@@ -169,6 +169,7 @@ const LATER: &[&dyn Fault] = &[
     &operations::SessionLimits,
     &operations::FailedTimer,
     &operations::SchemaChange,
+    &operations::LossyMigration,
 ];
 
 /// The events of each later kind are numbered from a multiple of this.

@@ -234,6 +234,27 @@ fn planted_bugs_of_handovers_and_declared_limits_are_found() {
 }
 
 #[test]
+fn migrations_lose_nothing_and_their_planted_bugs_are_found() {
+    let run = [
+        "--seed",
+        "1",
+        "--load",
+        "calls",
+        "--only",
+        "lossy-migration,kill",
+    ];
+    assert!(one(&run)["violation"].is_null());
+    for (bug, finding) in [
+        ("accept-loss", "without the address"),
+        ("ignore-cancel", "after it was cancelled"),
+    ] {
+        let outcome = one(&[&run[..], &["--plant", bug]].concat());
+        let violation = outcome["violation"].as_str().unwrap_or_default();
+        assert!(violation.contains(finding), "{bug}: {violation:?}");
+    }
+}
+
+#[test]
 fn an_unknown_fault_is_named_in_the_error() {
     let output = Command::new(env!("CARGO_BIN_EXE_hostd-sim"))
         .args(["run", "--only", "earthquake"])

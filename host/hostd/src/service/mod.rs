@@ -7,6 +7,7 @@ mod deduplicate;
 mod frontend;
 mod key_versions;
 mod live;
+mod migrations;
 mod outbox;
 mod query;
 mod requests;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use hostd_gateway::Caller;
+use hostd_protocol::migration::UpgradeOptions;
 use hostd_protocol::text::check_address;
 use hostd_protocol::{
     CallError, Command, Failure, FailureCode, MemberChange, Policy, Reply, Request, Response,
@@ -117,12 +118,17 @@ impl Service {
                 Ok(Response::Log(page))
             }
             Request::DryRun { component, last } => {
-                self.replica.compile(&component).await?;
                 let run = self
-                    .replica
-                    .with_history(move |history| history.dry_run(&component, last as usize))
+                    .dry_run(component, last, UpgradeOptions::default())
                     .await?;
-                Ok(Response::DryRun(Box::new(run)))
+                Ok(Response::DryRun(Box::new(run.calls?)))
+            }
+            Request::Migration {
+                request,
+                timeout_ms,
+            } => {
+                self.migration(principal, *request, Instant::now() + timeout_of(timeout_ms))
+                    .await
             }
             Request::Verify { timeout_ms } => {
                 let timeout = Duration::from_millis(u64::from(timeout_ms)).min(VERIFY_MAX);

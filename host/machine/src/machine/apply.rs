@@ -216,6 +216,12 @@ impl Machine {
                     Err(denied) => Ok(Err(denied)),
                 }
             }
+            Command::Migration { principal, change } => {
+                match policy::judge(&self.state.policy, &principal, Action::Administer) {
+                    Ok(()) => self.change_migration(moment, principal, change),
+                    Err(denied) => Ok(Err(denied)),
+                }
+            }
             Command::Work => self.work(moment),
             Command::Policy { principal, change } => {
                 Ok(self.change_policy(moment, &principal, change))

@@ -5,19 +5,18 @@
 
 use std::sync::Arc;
 
-use hostd_planted::{self as planted, Bug};
 use hostd_protocol::{Access, FailedMigration, Outcome, Rejection, Reply, hex};
 
 use super::Machine;
 use super::call::{Code, Origin};
 use super::commit::Ran;
+use super::convert::{Converter, Halt, Pair};
 use crate::Fault;
 use crate::catalogue::{Installed, Record};
-use crate::indexes::{self, Indexes};
-use crate::migrations::{Migration, Moving, Others, Phase, row_key};
+use crate::migrations::{Accounting, Migration, Moving, Others, Phase, row_key};
 use crate::moment::Moment;
-use crate::sandbox::{Finished, GuestPair, Instance, Plugin, Task};
-use crate::store::{Key, Layers, Span, Value, Writes, data_key, prefix_end, space_prefix, usage};
+use crate::sandbox::{Finished, Instance, Plugin, Task};
+use crate::store::{Layers, Span, Writes, prefix_end, space_prefix, usage};
 use crate::system::Dropping;
 
 /// Rows and bytes of one step. Steps are small, so that other commands are not delayed. Fixed by the cluster version.
@@ -27,12 +26,6 @@ const STEP_BYTES: usize = 1 << 20;
 /// Rows that one step deletes of a removed state. Fixed by the cluster version.
 const DROP_ROWS: usize = 2_000;
 
-/// A key as the plugin knows it, and its value.
-pub(super) type Pair = (Key, Value);
-
-/// The rows of the new key space that an old pair becomes.
-type NewRows = Vec<(Key, Value)>;
-
 impl Machine {
     /// Begins to migrate a plugin's state to the schema version of `plugin`.
     pub(super) fn begin_migration(
@@ -40,8 +33,9 @@ impl Machine {
         moment: &Moment<'_>,
         record: &Record,
         (plugin, phase): (Arc<Plugin>, Phase),
+        accounting: Option<Accounting>,
         principal: String,
-    ) {
+    ) -> Result<(), Fault> {
         let spaces = record.spaces().map(|present| match phase {
             Phase::Indexes => present,
             _ => self.state.next_number(),
@@ -62,8 +56,12 @@ impl Machine {
             since: moment.now,
             principal,
             others,
+            accounting,
         };
-        self.put_migration(moment, record.id, Moving { row, plugin });
+        let moving = Moving { row, plugin };
+        self.begin_report(moment, record.id, &moving)?;
+        self.put_migration(moment, record.id, moving);
+        Ok(())
     }
 
     /// Begins a plugin's migration again, if it has one, because its databases were replaced.
@@ -79,7 +77,13 @@ impl Machine {
                 Phase::Steps => Phase::Copy,
                 first => first,
             };
-            self.begin_migration(moment, &installed.record, (plugin, phase), row.principal);
+            self.begin_migration(
+                moment,
+                &installed.record,
+                (plugin, phase),
+                row.accounting,
+                row.principal,
+            )?;
         }
         Ok(())
     }
@@ -144,13 +148,16 @@ impl Machine {
             return Err(Fault::Corrupt("a migration of no plugin".into()));
         };
         let stepped = match moving.row.phase {
-            Phase::Keys | Phase::Copy => self.pass_keys(moment, &installed, moving),
+            Phase::Keys | Phase::Copy | Phase::Rewrite => {
+                self.pass_keys(moment, &installed, moving)
+            }
             Phase::Steps => self.step(moment, &installed, moving),
             Phase::Indexes => self.fill_some(moment, &installed, &moving),
         };
-        match stepped? {
+        match stepped {
             Ok(()) => Ok(()),
-            Err(reason) => self.fail_migration(moment, id, reason),
+            Err(Halt::Failed(reason)) => self.fail_migration(moment, id, reason),
+            Err(Halt::Fault(fault)) => Err(fault),
         }
     }
 
@@ -160,9 +167,8 @@ impl Machine {
         moment: &Moment<'_>,
         installed: &Installed,
         mut moving: Moving,
-    ) -> Result<Result<(), String>, Fault> {
+    ) -> Result<(), Halt> {
         let database = moving.row.others.database;
-        let space = moving.row.space_of(database).expect("it is being migrated");
         let old_space = installed.databases[database].space;
         let rows = rows_after(
             &self.state.layers,
@@ -170,61 +176,25 @@ impl Machine {
             &[],
             moving.row.passed.as_deref(),
         )?;
-        let maintained = Indexes::of(installed.plugin.schema()).prefixes();
-        let mut writes = Writes::new();
-        let mut fuel = 0;
-        let mut passed = 0;
-        for (key, value) in &rows {
-            passed += 1;
-            // Indexes are built anew from the new rows.
-            if indexes::is_entry(&self.state.layers, old_space, &maintained, key)? {
-                continue;
-            }
-            if moving.row.phase != Phase::Keys {
-                writes.insert(new_key(space, key), Some(value.clone()));
-                continue;
-            }
-            let added = match self.translated(
-                moment,
-                installed,
-                &moving,
-                (space, key, value),
-                &mut fuel,
-            )? {
-                Ok(new) => self.add_translated(&moving, new, &mut writes)?,
-                Err(reason) => Err(reason),
-            };
-            if added.is_err() {
-                return Ok(added);
-            }
-            if fuel >= installed.limits.fuel_per_command {
-                break;
-            }
-        }
+        let (passed, writes) = Converter::new(self, moment, installed, &moving)?.pass(&rows)?;
         let end = passed == rows.len() && is_last_step(&rows);
         if let Some((key, _)) = passed.checked_sub(1).and_then(|last| rows.get(last)) {
             moving.row.passed = Some(key.to_vec());
             moving.row.keys += passed as u64;
         }
-        let written = match self.with_entries(installed, &moving, writes)? {
-            Ok(writes) => self.write_new(moment, installed, &moving, writes)?,
-            Err(reason) => Err(reason),
-        };
-        if written.is_err() {
-            return Ok(written);
-        }
+        self.write_new(moment, installed, &moving, writes)?;
         if !end {
             self.put_migration(moment, installed.id, moving);
         } else if moving.row.space_of(database + 1).is_some() {
             (moving.row.others.database, moving.row.passed) = (database + 1, None);
             self.put_migration(moment, installed.id, moving);
-        } else if moving.row.phase == Phase::Keys {
+        } else if moving.row.phase != Phase::Copy {
             return self.finish_migration(moment, installed);
         } else {
             (moving.row.phase, moving.row.others.database) = (Phase::Steps, 0);
             self.put_migration(moment, installed.id, moving);
         }
-        Ok(Ok(()))
+        Ok(())
     }
 
     /// One step of the new version on the copy.
@@ -233,7 +203,7 @@ impl Machine {
         moment: &Moment<'_>,
         installed: &Installed,
         mut moving: Moving,
-    ) -> Result<Result<(), String>, Fault> {
+    ) -> Result<(), Halt> {
         let (from, cursor) = (installed.record.state_version, moving.row.cursor.clone());
         let mut next = None;
         let finished = self.migrating(
@@ -243,13 +213,10 @@ impl Machine {
             Access::Write,
             |instance, task| instance.migrate(task, from, cursor, &mut next),
         )?;
-        let written = match finished.and_then(|ran| ran.outcome.map(|_| ran.writes)) {
-            Ok(writes) => self.write_new(moment, installed, &moving, writes)?,
-            Err(rejection) => Err(rejection.to_string()),
-        };
-        if written.is_err() {
-            return Ok(written);
-        }
+        let writes = finished.and_then(|ran| ran.outcome.map(|_| ran.writes));
+        let mut writes = writes.map_err(|rejection| rejection.to_string())?;
+        self.count_step(installed, &moving, &mut writes)?;
+        self.write_new(moment, installed, &moving, writes)?;
         if next.is_none() {
             let Some(database) = self.next_with_keys(installed, &moving) else {
                 return self.finish_migration(moment, installed);
@@ -258,7 +225,7 @@ impl Machine {
         }
         moving.row.cursor = next.unwrap_or_default();
         self.put_migration(moment, installed.id, moving);
-        Ok(Ok(()))
+        Ok(())
     }
 
     /// The next database that has anything to migrate.
@@ -272,7 +239,7 @@ impl Machine {
     }
 
     /// Runs the new version's code on the new key space.
-    fn migrating(
+    pub(super) fn migrating(
         &mut self,
         moment: &Moment<'_>,
         installed: &Installed,
@@ -294,66 +261,6 @@ impl Machine {
         self.run_guest(moment, installed, code, access, call)
     }
 
-    /// Converts a pair of the old schema version to rows of a new key space.
-    fn translated(
-        &mut self,
-        moment: &Moment<'_>,
-        installed: &Installed,
-        moving: &Moving,
-        (space, key, value): (u32, &Key, &Value),
-        fuel: &mut u64,
-    ) -> Result<Result<NewRows, String>, Fault> {
-        let mut pairs: Vec<GuestPair> = Vec::new();
-        let before = self.state.system.running.fuel;
-        let from = installed.record.state_version;
-        let pair = (key.clone().into(), value.clone().into());
-        let finished =
-            self.migrating(moment, installed, moving, Access::Read, |instance, task| {
-                instance.migrate_key(task, from, pair, &mut pairs)
-            })?;
-        let outcome = match finished {
-            Ok(ran) => ran.outcome,
-            Err(rejection) => return Ok(Err(rejection.to_string())),
-        };
-        *fuel += self.state.system.running.fuel - before;
-        if let Err(rejection) = outcome {
-            let key = key.escape_ascii();
-            return Ok(Err(format!("{rejection} (at the key {key})")));
-        }
-        let limits = &installed.limits;
-        let large = pairs.iter().any(|(key, value)| {
-            key.len() as u64 > limits.key_bytes_max || value.len() as u64 > limits.value_bytes_max
-        });
-        if large {
-            let key = key.escape_ascii();
-            let reason = format!("a key or value is over the limit (at the key {key})");
-            return Ok(Err(reason));
-        }
-        let rows = pairs.into_iter();
-        let rows = rows.map(|(key, value)| (new_key(space, &key), value.into()));
-        Ok(Ok(rows.collect()))
-    }
-
-    /// Adds translated rows to writes. A table's row must not take the place of another one, which would be lost.
-    fn add_translated(
-        &self,
-        moving: &Moving,
-        rows: NewRows,
-        writes: &mut Writes,
-    ) -> Result<Result<(), String>, Fault> {
-        let schema = moving.plugin.schema();
-        for (key, value) in rows {
-            if let Some((table, primary)) = schema.table_of(own_part(&key))
-                && self.state.layers.get_with(writes, &key)?.is_some()
-            {
-                let row = indexes::row_name(schema, table, primary);
-                return Ok(Err(format!("the migration gives two rows the key {row}")));
-            }
-            writes.insert(key, Some(value));
-        }
-        Ok(Ok(()))
-    }
-
     /// Writes the new version's rows to the new key space, within the plugin's quota.
     pub(super) fn write_new(
         &mut self,
@@ -361,85 +268,17 @@ impl Machine {
         installed: &Installed,
         moving: &Moving,
         writes: Writes,
-    ) -> Result<Result<(), String>, Fault> {
+    ) -> Result<(), Halt> {
         let counted = self.state.count(&writes)?;
         let databases = moving.row.databases(&installed.databases);
         if let Some(reason) = self
             .state
             .over_quota(&counted, [&databases; 2], &installed.limits)
         {
-            return Ok(Err(format!("no_space: {reason}")));
+            return Err(format!("no_space: {reason}").into());
         }
         self.state.merge(writes, counted, moment.revision)?;
-        Ok(Ok(()))
-    }
-
-    /// Converts the writes of a command of the old version, as far as they belong to the part of the state that is
-    /// already migrated.
-    ///
-    /// The inner error says why the migration has to end. The command takes effect in any case.
-    pub(super) fn mirrored(
-        &mut self,
-        moment: &Moment<'_>,
-        installed: &Installed,
-        writes: &Writes,
-    ) -> Result<Result<Writes, String>, Fault> {
-        let mut mirrored = Writes::new();
-        let Some(moving) = self.state.migrations.get(&installed.id).cloned() else {
-            return Ok(Ok(mirrored));
-        };
-        if planted::active(Bug::ForgetMirror) {
-            return Ok(Ok(mirrored));
-        }
-        if moving.row.phase == Phase::Indexes {
-            return self.new_entries(installed, &moving, writes);
-        }
-        let passed = (moving.row.others.database, moving.row.passed.as_deref());
-        let maintained = Indexes::of(installed.plugin.schema()).prefixes();
-        // Added last, because a row can get the key that another row of this command has had.
-        let mut table_rows = NewRows::new();
-        let mut fuel = 0;
-        for (key, write) in writes {
-            let own = installed.own_key(key);
-            let Some((database, own)) = own.filter(|(number, own)| (*number, Some(*own)) <= passed)
-            else {
-                continue;
-            };
-            let old_space = installed.databases[database].space;
-            if indexes::is_entry(&self.state.layers, old_space, &maintained, own)? {
-                continue;
-            }
-            let space = moving.row.space_of(database).expect("it is migrated");
-            let own = Key::from(own);
-            if moving.row.phase == Phase::Copy {
-                mirrored.insert(new_key(space, &own), write.clone());
-                continue;
-            }
-            let old = self.state.layers.get(key)?.map(|row| row.value);
-            for (value, gone) in [(old, true), (write.clone(), false)] {
-                let Some(value) = value else { continue };
-                let old = (space, &own, &value);
-                let pairs = match self.translated(moment, installed, &moving, old, &mut fuel)? {
-                    Ok(pairs) => pairs,
-                    Err(reason) => return Ok(Err(reason)),
-                };
-                for (key, value) in pairs {
-                    if !gone && moving.plugin.schema().table_of(own_part(&key)).is_some() {
-                        table_rows.push((key, value));
-                    } else {
-                        mirrored.insert(key, (!gone).then_some(value));
-                    }
-                }
-            }
-            if fuel > installed.limits.fuel_per_command {
-                let reason = "a command wrote more than can be translated with it";
-                return Ok(Err(format!("fuel_exhausted: {reason}")));
-            }
-        }
-        match self.add_translated(&moving, table_rows, &mut mirrored)? {
-            Ok(()) => self.with_entries(installed, &moving, mirrored),
-            Err(reason) => Ok(Err(reason)),
-        }
+        Ok(())
     }
 
     /// The state is migrated: the new version takes over. The error says why it cannot.
@@ -447,15 +286,19 @@ impl Machine {
         &mut self,
         moment: &Moment<'_>,
         installed: &Installed,
-    ) -> Result<Result<(), String>, Fault> {
+    ) -> Result<(), Halt> {
         let Some(moving) = self.state.migrations.get(&installed.id).cloned() else {
-            return Ok(Ok(()));
+            return Ok(());
         };
         let is_copied = moving.row.phase != Phase::Indexes;
         // The old version may have written to a table that was empty when the migration began.
-        if let Some(reason) = self.misreads(&moving.plugin, is_copied)? {
-            return Ok(Err(reason));
+        let migrates = moving.transition(installed).from.is_some();
+        if let Some(reason) =
+            self.misreads(&moving.plugin, migrates, moving.row.accounting.is_some())?
+        {
+            return Err(reason.into());
         }
+        self.settle(moment, installed, &moving)?;
         self.take_migration(moment, installed.id)?;
         let mut record = installed.record.clone();
         if is_copied {
@@ -463,10 +306,8 @@ impl Machine {
             dropping.extend(record.spaces().map(Dropping::new));
             record.set_databases(moving.row.databases(&installed.databases));
         }
-        let from = is_copied.then_some(record.state_version);
-        self.switch_schema(moment, &record, &moving.plugin, from)?;
-        self.run_version(moment, record, moving.plugin, moving.row.principal)
-            .map(Ok)
+        self.switch_schema(moment, &record, &moving.plugin, Some((installed, &moving)))?;
+        Ok(self.run_version(moment, record, moving.plugin, moving.row.principal)?)
     }
 
     /// Removes what the migration has written. The old version stays.
@@ -567,17 +408,6 @@ pub(super) fn rows_after(
         }
     }
     Ok(rows)
-}
-
-fn new_key(space: u32, key: &[u8]) -> Key {
-    let mut buffer = Vec::with_capacity(5 + key.len());
-    data_key(&mut buffer, space, key);
-    buffer.as_slice().into()
-}
-
-/// A row's key as the plugin knows it.
-fn own_part(row_key: &[u8]) -> &[u8] {
-    &row_key[space_prefix(0).len()..]
 }
 
 /// Whether [`rows_after`] has ended for lack of rows.

@@ -9,17 +9,19 @@
 //! | `commit` | its write set becomes part of the state, unless it exceeds a limit |
 //!
 //! `wake` runs the handlers of due timers through `call`, and `retry` lets failed ones run again. `transaction`
-//! decides whether a group of calls runs. `plugins`, `schemas` and `migrate` change plugins and their states, and
-//! `checkpoint` hands the state to the disk and takes it from there.
+//! decides whether a group of calls runs. `plugins`, `schemas` and `migrate` change plugins and their states, with
+//! `convert` for each row and `account` for the report. `checkpoint` hands the state to the disk and takes it from there.
 //!
 //! `respond` ends requests of the outbox and runs their handlers, and `outbox` has the operators' commands for it.
 //!
 //! It must not know: consensus, clients, what reads the state.
 
+mod account;
 mod apply;
 mod call;
 mod checkpoint;
 mod commit;
+mod convert;
 mod migrate;
 mod outbox;
 mod plugins;

@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use hostd_planted::{self as planted, Bug};
+use hostd_protocol::migration::{MigrationChange, UpgradeOptions};
 use hostd_protocol::{Activated, Limits, Outcome, PluginChange, Rejection, RejectionCode, Reply};
+use hostd_schema::{Language, table_prefix};
 
 use super::Machine;
 use crate::catalogue::{Catalogue, KeptVersion, Record};
-use crate::cluster_version::{VERSION_DATABASES, VERSION_SCHEMA};
+use crate::cluster_version::{VERSION_ACCOUNTING, VERSION_DATABASES, VERSION_SCHEMA};
 use crate::databases::Database;
 use crate::migrations::Phase;
 use crate::moment::Moment;
@@ -15,6 +17,9 @@ use crate::sandbox::{CompileError, Engine, Plugin, PluginError};
 use crate::store::{Table, Writes};
 use crate::system::Dropping;
 use crate::{Fault, uploads};
+
+/// How the reason of a migration that an operator has ended begins.
+const CANCELLED: &str = "cancelled by";
 
 impl Machine {
     pub(super) fn change_plugins(
@@ -35,9 +40,13 @@ impl Machine {
                 let piece = (offset, &*bytes);
                 uploads::add(&mut state.layers, &state.limits, at, (digest, total), piece)
             }
-            PluginChange::Activate { digest, replace } => {
-                self.activate(moment, principal, &digest, replace)
-            }
+            PluginChange::Activate { digest, replace } => self.activate(
+                moment,
+                principal,
+                &digest,
+                replace,
+                UpgradeOptions::default(),
+            ),
             PluginChange::Remove { plugin, purge } => self.remove(moment, &plugin, purge),
             PluginChange::Forget { plugin, digest } => self.forget(moment, &plugin, &digest),
             PluginChange::Limit { plugin, values } => self.limit(moment, plugin, values),
@@ -45,6 +54,56 @@ impl Machine {
                 uploads::discard(&mut self.state.layers, moment.revision, &digest)
             }
         }
+    }
+
+    pub(super) fn change_migration(
+        &mut self,
+        moment: &Moment<'_>,
+        principal: String,
+        change: MigrationChange,
+    ) -> Result<Outcome, Fault> {
+        match change {
+            MigrationChange::Activate {
+                digest,
+                replace,
+                options,
+            } => self.activate(moment, principal, &digest, replace, options),
+            MigrationChange::Cancel { plugin } => self.cancel(moment, &principal, &plugin),
+        }
+    }
+
+    /// Ends a migration or an index build, and replies with the version that does not take over.
+    fn cancel(
+        &mut self,
+        moment: &Moment<'_>,
+        principal: &str,
+        name: &str,
+    ) -> Result<Outcome, Fault> {
+        let Some(installed) = self.state.catalogue.get(name).cloned() else {
+            return refuse(
+                RejectionCode::NotFound,
+                format!("no plugin named '{name}' runs"),
+            );
+        };
+        let version = match (
+            self.state.migrations.get(&installed.id),
+            &installed.record.failed,
+        ) {
+            (Some(moving), _) => moving.plugin.description().version.clone(),
+            // A retry gets the same reply.
+            (None, Some(failed)) if failed.reason.starts_with(CANCELLED) => failed.version.clone(),
+            (None, _) => {
+                let running = &installed.plugin.description().version;
+                let message = format!(
+                    "'{name}' has no migration or index build to cancel; version {running} runs"
+                );
+                return refuse(RejectionCode::NotFound, message);
+            }
+        };
+        if !planted::active(Bug::IgnoreCancel) {
+            self.fail_migration(moment, installed.id, format!("{CANCELLED} {principal}"))?;
+        }
+        Ok(Ok(Reply::Text(version)))
     }
 
     /// Installs a component that comes in one piece.
@@ -67,7 +126,8 @@ impl Machine {
         };
         let digest = plugin.digest();
         let known = uploads::component(&self.state.layers, &digest)?.is_some();
-        let outcome = self.activate_plugin(moment, principal, plugin, false)?;
+        let outcome =
+            self.activate_plugin(moment, principal, plugin, false, UpgradeOptions::default())?;
         if outcome.is_ok() && !known {
             self.state.layers.set(
                 Table::Component.key(&[&digest]),
@@ -88,6 +148,7 @@ impl Machine {
         principal: String,
         digest: &[u8; 32],
         replace: bool,
+        options: UpgradeOptions,
     ) -> Result<Outcome, Fault> {
         let Some(bytes) = uploads::component(&self.state.layers, digest)? else {
             return refuse(
@@ -102,7 +163,7 @@ impl Machine {
                 return Ok(Err(rejection));
             }
         };
-        let outcome = self.activate_plugin(moment, principal, plugin, replace)?;
+        let outcome = self.activate_plugin(moment, principal, plugin, replace, options)?;
         if outcome.is_ok() {
             uploads::end(&mut self.state.layers, moment.revision, digest, false)?;
         }
@@ -141,6 +202,7 @@ impl Machine {
         principal: String,
         plugin: Arc<Plugin>,
         replace: bool,
+        options: UpgradeOptions,
     ) -> Result<Outcome, Fault> {
         let description = plugin.description();
         let name = description.name.clone();
@@ -166,8 +228,12 @@ impl Machine {
             if moving.row.to == digest {
                 return Ok(Ok(self.activation_reply("migrating", &plugin)));
             }
+            let or_cancel = match self.cluster_version() {
+                VERSION_ACCOUNTING.. => format!(", or end it with `hostctl plugin cancel {name}`"),
+                _ => String::new(),
+            };
             let message = format!(
-                "'{name}' is being migrated to version {}; try again when that is done",
+                "'{name}' is being migrated to version {}; try again when that is done{or_cancel}",
                 moving.plugin.description().version
             );
             return refuse(RejectionCode::Rejected("migrating".into()), message);
@@ -181,7 +247,7 @@ impl Machine {
             );
             return refuse(RejectionCode::Rejected("already_installed".into()), message);
         }
-        self.replace_version(moment, principal, record, plugin)
+        self.replace_version(moment, principal, record, plugin, options)
     }
 
     /// Lets a version take over a state: at once, or after the migration that it needs.
@@ -191,7 +257,9 @@ impl Machine {
         principal: String,
         record: Record,
         plugin: Arc<Plugin>,
+        options: UpgradeOptions,
     ) -> Result<Outcome, Fault> {
+        let accounts = self.cluster_version() >= VERSION_ACCOUNTING;
         let description = plugin.description();
         let (name, present) = (&description.name, record.state_version);
         let reads = record.is_read_by(description, &self.state.system.running.usage);
@@ -200,20 +268,39 @@ impl Machine {
             let message = format!(
                 "the state of '{name}' has version {present}, which {name} {} can neither read nor migrate from; {}",
                 description.version,
-                instead_of(&record, &plugin)
+                instead_of(
+                    &record,
+                    &plugin,
+                    if accounts {
+                        plugin.language()
+                    } else {
+                        Language::Rust
+                    }
+                )
             );
             return refuse(RejectionCode::Rejected("state_version".into()), message);
         }
-        if let Some(reason) = self.misreads(&plugin, !reads)? {
+        if let Some(reason) = self.misreads(&plugin, !reads, accounts)? {
             return refuse(
                 RejectionCode::Rejected("incompatible_schema".into()),
                 reason,
             );
         }
+        let accounting = match self.plan_accounting(moment, &record, (&plugin, !reads), options)? {
+            Ok(accounting) => accounting,
+            Err(reason) => return refuse(RejectionCode::Rejected("removed_values".into()), reason),
+        };
+        let fills = reads && self.lacks_indexes(&record, &plugin)?;
+        let mut rewrites = false;
+        for table in accounting.iter().flat_map(|it| &it.rewritten) {
+            // An empty table can get rows while an index is filled.
+            rewrites |= fills || record.has_rows(&self.state.layers, &table_prefix(table))?;
+        }
         let phase = match (reads, description.migrates_by_key) {
             (false, true) => Phase::Keys,
             (false, false) => Phase::Copy,
-            (true, _) if self.lacks_indexes(&record, &plugin)? => Phase::Indexes,
+            (true, _) if rewrites => Phase::Rewrite,
+            (true, _) if fills => Phase::Indexes,
             (true, _) => {
                 let what = match record.active {
                     None => "installed",
@@ -226,16 +313,26 @@ impl Machine {
             }
         };
         if record.active.is_none() {
+            let work = if rewrites {
+                "finds old values, which are erased"
+            } else {
+                "has new indexes, which are filled"
+            };
             let message = format!(
-                "this version of '{name}' has new indexes, which are filled only for a plugin that runs: install the \
-                 version that ran last, then upgrade"
+                "this version of '{name}' {work} only for a plugin that runs: install the version that ran last, then upgrade"
             );
             return refuse(
                 RejectionCode::Rejected("incompatible_schema".into()),
                 message,
             );
         }
-        self.begin_migration(moment, &record, (Arc::clone(&plugin), phase), principal);
+        self.begin_migration(
+            moment,
+            &record,
+            (Arc::clone(&plugin), phase),
+            accounting,
+            principal,
+        )?;
         self.engine.check_plugins(self.state.running_versions())?;
         Ok(Ok(self.activation_reply("migrating", &plugin)))
     }
@@ -475,7 +572,7 @@ impl Machine {
 }
 
 /// What to do when a version can do nothing with the plugin's state.
-fn instead_of(record: &Record, version: &Plugin) -> String {
+fn instead_of(record: &Record, version: &Plugin, language: Language) -> String {
     let present = record.state_version;
     let migrates = &version.description().migrates_state_versions;
     if record.active.is_none() && migrates.contains(&present) {
@@ -486,7 +583,7 @@ fn instead_of(record: &Record, version: &Plugin) -> String {
             "a migration cannot be undone: upgrade to a version that reads {present}, or restore a snapshot from before it"
         );
     }
-    format!("its code needs `reads = [{present}]` or a migration in #[plugin]")
+    format!("its code needs {}", language.read_state_version(present))
 }
 
 /// Whether a planted bug keeps the old version running. It does so on the first of three nodes that

@@ -8,11 +8,12 @@ use hostd_planted::{self as planted, Bug};
 use hostd_schema::Severity;
 
 use super::Machine;
+use super::convert::Halt;
 use super::migrate::{is_last_step, rows_after};
 use crate::catalogue::{Installed, Record};
-use crate::cluster_version::VERSION_SCHEMA;
+use crate::cluster_version::{VERSION_ACCOUNTING, VERSION_SCHEMA};
 use crate::indexes::{self, Indexes, Prefix};
-use crate::migrations::Moving;
+use crate::migrations::{self, Moving};
 use crate::moment::Moment;
 use crate::sandbox::Plugin;
 use crate::store::{Key, Writes, space_prefix};
@@ -23,11 +24,22 @@ const NAMED_MAX: usize = 3;
 
 impl Machine {
     /// Why a version would misread stored rows, if it would.
-    pub(super) fn misreads(&self, next: &Plugin, migrates: bool) -> Result<Option<String>, Fault> {
+    pub(super) fn misreads(
+        &self,
+        next: &Plugin,
+        migrates: bool,
+        accounts: bool,
+    ) -> Result<Option<String>, Fault> {
         if self.cluster_version() < VERSION_SCHEMA || planted::active(Bug::AcceptMisread) {
             return Ok(None);
         }
-        let report = writers::check(&self.state.layers, &self.state.catalogue, next, migrates)?;
+        let report = writers::check(
+            &self.state.layers,
+            &self.state.catalogue,
+            next,
+            migrates,
+            accounts,
+        )?;
         let found = report.of(Severity::Misreads).take(NAMED_MAX);
         let found: Vec<_> = found.map(ToString::to_string).collect();
         let version = &next.description().version;
@@ -77,9 +89,9 @@ impl Machine {
         moment: &Moment<'_>,
         installed: &Installed,
         moving: &Moving,
-    ) -> Result<Result<(), String>, Fault> {
+    ) -> Result<(), Halt> {
         let Some(new) = self.filling(installed, moving)? else {
-            return Ok(Ok(()));
+            return Ok(());
         };
         let mut next = moving.clone();
         let database = moving.row.others.database;
@@ -103,13 +115,8 @@ impl Machine {
             .into_iter()
             .map(|(key, value)| (row_key(&key), Some(value)));
         let bounds = (space, installed.limits.key_bytes_max);
-        let written = match new.entries(&self.state.layers, bounds, &rows.collect())? {
-            Ok(entries) => self.write_new(moment, installed, moving, entries)?,
-            Err(reason) => Err(reason),
-        };
-        if written.is_err() {
-            return Ok(written);
-        }
+        let entries = new.entries(&self.state.layers, bounds, &rows.collect())??;
+        self.write_new(moment, installed, moving, entries)?;
         if is_end {
             if moving.row.space_of(database + 1).is_none() {
                 return self.finish_migration(moment, installed);
@@ -117,7 +124,7 @@ impl Machine {
             (next.row.others.database, next.row.passed) = (database + 1, None);
         }
         self.put_migration(moment, installed.id, next);
-        Ok(Ok(()))
+        Ok(())
     }
 
     /// The entries that go with the writes of the running version, while indexes are filled. Also for rows that the
@@ -127,11 +134,11 @@ impl Machine {
         installed: &Installed,
         moving: &Moving,
         writes: &Writes,
-    ) -> Result<Result<Writes, String>, Fault> {
+    ) -> Result<Writes, Halt> {
         let new = self.filling(installed, moving)?;
         match new.filter(|_| !planted::active(Bug::ForgetEntries)) {
             Some(new) => self.entries_in(&new, installed, moving, writes),
-            None => Ok(Ok(Writes::new())),
+            None => Ok(Writes::new()),
         }
     }
 
@@ -141,14 +148,10 @@ impl Machine {
         installed: &Installed,
         moving: &Moving,
         mut writes: Writes,
-    ) -> Result<Result<Writes, String>, Fault> {
+    ) -> Result<Writes, Halt> {
         let all = Indexes::of(moving.plugin.schema());
-        Ok(self
-            .entries_in(&all, installed, moving, &writes)?
-            .map(|entries| {
-                writes.extend(entries);
-                writes
-            }))
+        writes.extend(self.entries_in(&all, installed, moving, &writes)?);
+        Ok(writes)
     }
 
     fn entries_in(
@@ -157,16 +160,13 @@ impl Machine {
         installed: &Installed,
         moving: &Moving,
         writes: &Writes,
-    ) -> Result<Result<Writes, String>, Fault> {
+    ) -> Result<Writes, Halt> {
         let mut all = Writes::new();
         for space in moving.row.spaces() {
             let bounds = (space, installed.limits.key_bytes_max);
-            match indexes.entries(&self.state.layers, bounds, writes)? {
-                Ok(entries) => all.extend(entries),
-                Err(reason) => return Ok(Err(reason)),
-            }
+            all.extend(indexes.entries(&self.state.layers, bounds, writes)??);
         }
-        Ok(Ok(all))
+        Ok(all)
     }
 
     /// Deletes what a filling that does not end has written.
@@ -193,13 +193,14 @@ impl Machine {
         moment: &Moment<'_>,
         record: &Record,
         next: &Plugin,
-        migrated_from: Option<u32>,
+        migration: Option<(&Installed, &Moving)>,
     ) -> Result<(), Fault> {
         if self.cluster_version() < VERSION_SCHEMA {
             return Ok(());
         }
         let layers = &self.state.layers;
-        let mut writes = writers::take_over(layers, record, next, migrated_from)?;
+        let mut writes = writers::take_over(layers, record, next, migration)?;
+        writers::keep_tables(layers, record.id, None, &mut writes)?;
         let (mut dropped, kept) = (
             self.maintained(record)?,
             Indexes::of(next.schema()).prefixes(),
@@ -220,7 +221,13 @@ impl Machine {
         let layers = &self.state.layers;
         if purge {
             writers::forget(layers, record.id, writes)?;
+            writers::keep_tables(layers, record.id, None, writes)?;
+            migrations::set_report(layers, record.id, None, writes)?;
             return indexes::keep(layers, record.id, &[], writes);
+        }
+        if self.cluster_version() >= VERSION_ACCOUNTING {
+            let last = writers::last_schema(layers, &self.state.catalogue, record)?;
+            writers::keep_tables(layers, record.id, Some(&last), writes)?;
         }
         indexes::keep(layers, record.id, &self.maintained(record)?, writes)
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use hostd_protocol::database::DATABASES_MAX;
 use hostd_protocol::{PluginDescription, codec};
-use hostd_schema::{CommandSpec, Schema};
+use hostd_schema::{CommandSpec, Language, Schema};
 use wasmtime::component::{Component, InstancePre, Lift};
 use wit_component::ComponentEncoder;
 
@@ -127,7 +127,19 @@ impl Engine {
             (false, true) => VERSION_DATABASES,
             (false, false) => 0,
         };
+        // The SDKs for Go and TypeScript each import their own few parts of WASI. Other toolchains import more, or none of these.
+        let wasi = [
+            "wasi:cli/exit@0.2.0",
+            "wasi:cli/stdout@0.2.0",
+            "wasi:cli/environment@0.2.0",
+        ];
+        let language = match wasi.map(has) {
+            [true, true, false] => Language::Go,
+            [true, false, false] => Language::TypeScript,
+            _ => Language::Rust,
+        };
         Ok(Plugin {
+            language,
             digest,
             commands: CommandSpec::all_of(&description, &schema),
             description,

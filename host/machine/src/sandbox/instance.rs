@@ -60,6 +60,8 @@ pub(crate) struct Finished {
     pub(crate) time_use: TimeUse,
     /// Whether it asked who calls. Its callees only learn of their own callers.
     pub(crate) asked_caller: bool,
+    /// Whether it has drawn random numbers.
+    pub(crate) has_drawn: bool,
     /// Messages that were kept.
     pub(crate) messages: Vec<Message>,
 }
@@ -306,6 +308,7 @@ impl Instance {
             nesting: task.nesting,
             time_use: task.time.used(),
             asked_caller,
+            has_drawn: task.generator.is_used(),
             messages,
         }
     }

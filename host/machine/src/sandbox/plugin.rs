@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use hostd_protocol::PluginDescription;
-use hostd_schema::{CommandSpec, Schema};
+use hostd_schema::{CommandSpec, Language, Schema};
 use thiserror::Error;
 use wasmtime::component::InstancePre;
 
@@ -18,6 +18,7 @@ pub struct Plugin {
     pub(super) schema: Arc<Schema>,
     /// Why its export `schema` cannot be used. Older cluster versions ignore the export, so the plugin still compiles.
     pub(super) schema_problem: Option<PluginError>,
+    pub(super) language: Language,
     pub(super) shapes: Vec<Shape>,
     pub(super) watched: Arc<Parts>,
     pub(super) database_count: u32,
@@ -126,6 +127,11 @@ impl Plugin {
     /// What is wrong with the schema that it exports. Clusters that read schemas refuse it then.
     pub fn schema_problem(&self) -> Option<&PluginError> {
         self.schema_problem.as_ref()
+    }
+
+    /// The language in which advice names its code.
+    pub(crate) fn language(&self) -> Language {
+        self.language
     }
 
     /// How it stores its tables and jobs.

@@ -70,6 +70,10 @@ impl Generator {
         u64::from_le_bytes(*hash.first_chunk().expect("a hash has 32 bytes"))
     }
 
+    pub(crate) fn is_used(&self) -> bool {
+        self.made.is_some()
+    }
+
     pub(crate) fn next(&mut self) -> u64 {
         self.made().next_u64()
     }

@@ -25,9 +25,14 @@ pub(crate) fn encode_with<T: Serialize, U: Serialize>(value: &T, addition: Optio
 pub(crate) fn decode_with<T: DeserializeOwned, U: DeserializeOwned>(
     bytes: &[u8],
 ) -> Result<(T, Option<U>), Fault> {
-    let (value, rest) = postcard::take_from_bytes(bytes).map_err(|error| corrupt(&error))?;
+    let (value, rest) = decode_first(bytes)?;
     let addition = (!rest.is_empty()).then(|| decode(rest));
     Ok((value, addition.transpose()?))
+}
+
+/// Decodes the value with which a row begins, and returns the rest.
+pub(crate) fn decode_first<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), Fault> {
+    postcard::take_from_bytes(bytes).map_err(|error| corrupt(&error))
 }
 
 fn corrupt(error: &postcard::Error) -> Fault {

@@ -138,6 +138,10 @@ pub(crate) enum Table {
     WaitingRequest = 22,
     /// The outbox's counters, in one row.
     OutboxVersion = 23,
+    /// The report of the last migration, by plugin.
+    MigrationReport = 24,
+    /// The tables of the last version of a removed plugin, by plugin.
+    KeptTables = 25,
 }
 
 impl Table {

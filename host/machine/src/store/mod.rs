@@ -37,7 +37,7 @@ pub(crate) use database::{Checkpoint, Store};
 #[cfg(test)]
 pub(crate) use database::{put_checkpoint, rows_for_writing};
 pub(crate) use digest::StateDigest;
-pub(crate) use encoding::{decode, decode_with, encode, encode_with};
+pub(crate) use encoding::{decode, decode_first, decode_with, encode, encode_with};
 pub(crate) use flush::Beside;
 pub use flush::{FlushJob, Flushed, Frozen};
 pub(crate) use hostd_protocol::Revision;

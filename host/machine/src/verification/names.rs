@@ -121,10 +121,10 @@ impl Names {
                 let (plugin, key) = owner(&self.spaces, own);
                 place("data", plugin, key)
             }
-            table if table == Table::Migration as u8 => {
+            table if table == Table::Migration as u8 || table == Table::MigrationReport as u8 => {
                 place("migration", owner(&self.plugins, own).0, b"")
             }
-            table if table == Table::Writer as u8 => {
+            table if table == Table::Writer as u8 || table == Table::KeptTables as u8 => {
                 let (plugin, key) = owner(&self.plugins, own);
                 place("schema", plugin, key)
             }

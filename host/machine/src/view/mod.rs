@@ -277,7 +277,8 @@ impl View {
             !record.is_read_by(next, &self.usage)
                 && next.migrates_state_versions.contains(&record.state_version)
         });
-        let mut report = writers::check(&self.layers, &self.catalogue, plugin, migrates)?;
+        let accounts = self.cluster_version() >= crate::VERSION_ACCOUNTING;
+        let mut report = writers::check(&self.layers, &self.catalogue, plugin, migrates, accounts)?;
         self.with_plugins(|plugins| plugins.check(plugin.schema(), &mut report));
         Ok(report)
     }

@@ -1,5 +1,6 @@
 //! Describes the plugins for `hostctl plugin list` and `show`, and says which of their calls of each other would fail.
 
+use hostd_protocol::migration::MigrationReport;
 use hostd_protocol::{
     Access, CommandDescription, EVERYBODY, FailedMigration, Grant, MigrationInfo, PluginInfo,
     Policy, ROOT, VersionInfo, hex,
@@ -7,10 +8,19 @@ use hostd_protocol::{
 use hostd_schema::{Command, Plugins, Report, Schema};
 
 use super::View;
-use crate::migrations::Phase;
+use crate::Fault;
+use crate::migrations::{self, Phase};
 use crate::policy::{self, Action};
 
 impl View {
+    /// The report of a plugin's last migration, if that has counted all rows.
+    pub fn migration_report(&self, plugin: &str) -> Result<Option<MigrationReport>, Fault> {
+        let Some(record) = self.catalogue.record(plugin) else {
+            return Ok(None);
+        };
+        Ok(migrations::report(&self.layers, record.id)?.filter(|report| report.complete))
+    }
+
     /// The calls that a plugin declares and that fail or may fail.
     pub fn call_warnings(&self, plugin: &str) -> Report {
         self.with_plugins(|plugins| plugins.warnings(plugin))

@@ -7,6 +7,7 @@ use crate::common::{Disk, Log, code, component, engine, hostile};
 use hostd_machine::{
     Budget, CallRecord, Called, Input, Machine, Position, Query, QueryTime, Replay, Subject,
 };
+use hostd_protocol::migration::UpgradeOptions;
 use hostd_protocol::{Outcome, RejectionCode, Reply};
 use tracing::{Event, Metadata, Subscriber, span};
 
@@ -133,7 +134,10 @@ fn another_version_takes_over_only_in_the_replay() {
     for (fixture, version) in [("tally-keys", "2.0.0"), ("tally-steps", "3.0.0")] {
         let other = component(&format!("tests/fixtures/{fixture}"));
         let mut replay = opened.replay_source().begin(u64::MAX).unwrap();
-        let told = replay.take_over(&other).unwrap().unwrap();
+        let told = replay
+            .take_over(&other, UpgradeOptions::default())
+            .unwrap()
+            .unwrap();
         assert!(
             told.starts_with("takes over after a migration that cannot be undone"),
             "{told}"
@@ -158,7 +162,9 @@ fn another_version_takes_over_only_in_the_replay() {
         assert_eq!(running.0, "1.0.0");
     }
     let mut replay = opened.replay_source().begin(u64::MAX).unwrap();
-    let refused = replay.take_over(b"nothing that runs").unwrap();
+    let refused = replay
+        .take_over(b"nothing that runs", UpgradeOptions::default())
+        .unwrap();
     assert!(refused.is_err());
 }
 

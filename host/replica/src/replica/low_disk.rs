@@ -16,6 +16,7 @@ use std::{
 
 use hostd_machine::View;
 use hostd_planted::{self as planted, Bug};
+use hostd_protocol::migration::MigrationChange;
 use hostd_protocol::outbox::OutboxChange;
 use hostd_protocol::{
     ArgumentKind, ArgumentType, Command, CommandDescription, PluginChange, PolicyChange,
@@ -138,6 +139,7 @@ fn brings_no_data(view: &View, command: &Command) -> bool {
             **change,
             OutboxChange::SetEndpoint(_) | OutboxChange::Retry(_)
         ),
+        Command::Migration { change, .. } => matches!(change, MigrationChange::Cancel { .. }),
         Command::Token { change, .. } => matches!(change, TokenChange::Revoke { .. }),
         Command::Call {
             plugin,

@@ -195,7 +195,10 @@ impl Replica {
         Box::pin(async move {
             let repeatable = matches!(
                 command,
-                Command::Call { once: Some(_), .. } | Command::Plugin { .. } | Command::Wake
+                Command::Call { once: Some(_), .. }
+                    | Command::Plugin { .. }
+                    | Command::Migration { .. }
+                    | Command::Wake
             );
             let result = self.propose(&[command], repeatable, deadline).await.pop();
             result.unwrap_or_else(|| Err(stopped().failure))

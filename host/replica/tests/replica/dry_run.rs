@@ -1,6 +1,7 @@
 //! Dry runs of a plugin's next version on a node's own log.
 
 use hostd_machine::Plugin;
+use hostd_protocol::migration::UpgradeOptions;
 use hostd_protocol::{Command, Outcome, Reply};
 use hostd_replica::{Formation, Replica};
 
@@ -37,7 +38,12 @@ async fn a_dry_run_says_how_the_present_state_is_taken_over() {
     replica.write(install, soon()).await.unwrap().unwrap();
     let next = fixture("tally-steps");
     let dry_run = async |next: Vec<u8>| {
-        let run = replica.with_history(move |history| history.dry_run(&next, 100));
+        let run = replica.with_history(move |history| {
+            Ok(history
+                .dry_run(&next, 100, UpgradeOptions::default())?
+                .calls
+                .unwrap())
+        });
         run.await.unwrap()
     };
     let run = dry_run(next.clone()).await;

@@ -2,7 +2,7 @@
 
 use super::difference::{Difference, Encoding, differences, without_option};
 use super::{Report, Severity};
-use crate::{Argument, Command, Kind, Schema, Type};
+use crate::{Argument, Command, Kind, Language, Schema, Type};
 
 pub(super) const CHANGE_CALLERS: &str = "change the callers first";
 pub(super) const WRITES_NOW: &str = "writes now, so it needs other access rules";
@@ -12,6 +12,7 @@ pub(super) struct Callers<'a> {
     pub(super) old: &'a Schema,
     pub(super) new: &'a Schema,
     pub(super) report: &'a mut Report,
+    pub(super) language: Language,
 }
 
 impl Callers<'_> {
@@ -116,6 +117,10 @@ impl Callers<'_> {
                 | Difference::NowRequired
                 | Difference::VariantAdded(_)
                 | Difference::VariantRemoved(_) => Severity::Safe,
+                // Events and rows are JSON, in which both look alike. An untyped reply has a time as an integer.
+                _ if difference.is_time_to_timestamp() && !place.starts_with("command") => {
+                    Severity::Safe
+                }
                 Difference::Unknown => continue,
                 // Also a wider number: callers may not have room for it, and 64 bits are a string in JSON.
                 _ => Severity::Breaks,
@@ -126,7 +131,10 @@ impl Callers<'_> {
 
     fn note(&mut self, severity: Severity, at: (&str, &str), difference: &Difference) {
         let advice = match difference {
-            Difference::NoLongerSecret => "watches and logs would show it; keep #[secret]",
+            Difference::NoLongerSecret => &format!(
+                "watches and logs would show it; keep {}",
+                self.language.secret()
+            ),
             _ if severity == Severity::Breaks => CHANGE_CALLERS,
             _ => "",
         };

@@ -37,6 +37,10 @@ pub(super) enum Difference {
 }
 
 impl Difference {
+    pub(super) fn is_time_to_timestamp(&self) -> bool {
+        matches!(self, Self::Retyped { old, new } if *old == name(&Type::Time) && *new == name(&Type::Timestamp))
+    }
+
     pub(super) fn describe(&self) -> String {
         match self {
             Self::OptionalFieldAdded => "is new, and optional".into(),

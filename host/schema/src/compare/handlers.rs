@@ -27,7 +27,7 @@ impl Upgrade<'_> {
             let place = format!("{place}, context");
             let (old, new) = ((running, &old.context), (self.next, &new.context));
             for (path, difference) in differences(old, new, Encoding::Packed) {
-                let (severity, advice) = match misread(&difference) {
+                let (severity, advice) = match misread(&difference, self.language) {
                     Some(first) => (
                         Severity::Misreads,
                         format!(

@@ -2,6 +2,7 @@
 
 mod callers;
 mod calls;
+mod conversions;
 mod difference;
 mod handlers;
 mod stored;
@@ -12,7 +13,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::Schema;
+use crate::{Language, Schema};
 use callers::Callers;
 pub use calls::Plugins;
 use difference::Difference;
@@ -39,6 +40,10 @@ pub struct Upgrade<'a> {
     pub has_requests: bool,
     /// Whether there are rows whose type no schema declares.
     pub has_other_rows: bool,
+    /// Whether a migration accounts for the data, and hostd converts times and joins rows: from cluster version 13 on.
+    pub accounts: bool,
+    /// The language of the advice.
+    pub language: Language,
 }
 
 /// What an upgrade changes, the worst first.
@@ -93,10 +98,17 @@ impl Upgrade<'_> {
         }
         if self.next.declared {
             self.compare_stored(&mut report);
+            self.compare_conversions(&mut report);
             self.compare_handlers(&mut report);
             if let Some(old) = self.running.filter(|running| running.declared) {
                 let (new, report) = (self.next, &mut report);
-                Callers { old, new, report }.compare();
+                Callers {
+                    old,
+                    new,
+                    report,
+                    language: self.language,
+                }
+                .compare();
             }
             if self.has_other_rows {
                 let place = "maps, cells, lists and plain keys".to_owned();

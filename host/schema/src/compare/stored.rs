@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::difference::{Difference, Encoding, differences, name};
 use super::{Report, Severity, Upgrade};
-use crate::{Conversion, Field, Job, Schema, Table, Type, Variant};
+use crate::{Conversion, Field, Job, Language, Schema, Table, Transition, Type, Variant, paths};
 
 impl Upgrade<'_> {
     pub(super) fn compare_stored(&self, report: &mut Report) {
@@ -32,20 +32,28 @@ impl Upgrade<'_> {
     fn table(&self, writer: &Schema, table: &Table, report: &mut Report) {
         let place = format!("table {}", table.name);
         let written = (writer, &table.row);
-        if let Some(conversion) = self.conversion(|one| one.table.as_ref() == Some(&table.name)) {
-            return self.converted(&place, written, conversion, Encoding::Tagged, report);
+        if let Some(transition) = self.transition() {
+            for old_type in transition.old_types(&table.name) {
+                self.converted(&place, written, old_type, Some(table), report);
+            }
+            if transition.is_converted(&table.name) {
+                return;
+            }
+        } else if let Some(first) = self.conversion(|one| one.is_of(&table.name)) {
+            return self.converted(&place, written, &first.old, Some(table), report);
         }
+        let migration = self.migration_advice("table", &table.name);
         let running = self.running;
         let running = running.and_then(|schema| Some((schema, &schema.table(&table.name)?.row)));
         let Some(next) = self.next.table(&table.name) else {
             if running.is_some() {
-                let advice = "its rows stay, but nothing can read them; delete them first, or keep the old name with \
-                              #[table(name = \"…\")]";
-                report.add(Severity::Breaks, place, "is removed", advice);
+                let advice = format!(
+                    "its rows stay, but nothing can read them; delete them first. To rename it, {migration}"
+                );
+                report.add(Severity::Breaks, place, "is removed", &advice);
             }
             return;
         };
-        let migration = self.migration_advice("table", &table.name);
         if table.key != next.key {
             let (old, new) = (table.key.join(", "), next.key.join(", "));
             let change = format!("has the primary key ({new}) in place of ({old})");
@@ -55,7 +63,7 @@ impl Upgrade<'_> {
             written,
             running,
             next: &next.row,
-            encoding: Encoding::Tagged,
+            table: Some(table),
         };
         self.read(&place, &types, &migration, report);
     }
@@ -66,7 +74,10 @@ impl Upgrade<'_> {
         let running = running.and_then(|schema| Some((schema, &schema.job(&job.name)?.state)));
         let Some(next) = self.next.job(&job.name) else {
             if running.is_some() {
-                let advice = "pending jobs would fail; let them end first, or keep the old name with #[step(name = \"…\")]";
+                let advice = &format!(
+                    "pending jobs would fail; let them end first, or keep the old name with {}",
+                    self.language.job_name()
+                );
                 report.add(Severity::Breaks, place, "is removed", advice);
             }
             return;
@@ -78,20 +89,20 @@ impl Upgrade<'_> {
                 written: (writer, &job.key),
                 running: None,
                 next: &next.key,
-                encoding: Encoding::Packed,
+                table: None,
             };
             let advice = "let the pending jobs end first, or add a step with another name";
             self.read(&format!("{place}, key"), &keys, advice, report);
         }
         let written = (writer, &job.state);
         if let Some(conversion) = conversion {
-            return self.converted(&place, written, conversion, Encoding::Packed, report);
+            return self.converted(&place, written, &conversion.old, None, report);
         }
         let states = Types {
             written,
             running,
             next: &next.state,
-            encoding: Encoding::Packed,
+            table: None,
         };
         let migration = self.migration_advice("job", &job.name);
         self.read(&place, &states, &migration, report);
@@ -101,19 +112,27 @@ impl Upgrade<'_> {
     fn read(&self, place: &str, types: &Types<'_>, otherwise: &str, report: &mut Report) {
         let next = (self.next, types.next);
         let since_running = types.running;
-        let since_running = since_running.map(|running| differences(running, next, types.encoding));
-        for found in differences(types.written, next, types.encoding) {
+        let since_running =
+            since_running.map(|running| differences(running, next, encoding(types.table)));
+        for found in differences(types.written, next, encoding(types.table)) {
             let is_new = since_running.iter().flatten().any(|one| *one == found);
             let (path, difference) = found;
-            let (severity, advice) = match misread(&difference) {
+            if self.is_converted_time(types.table, (place, &path), &difference, report) {
+                continue;
+            }
+            let (severity, advice) = match misread(&difference, self.language) {
                 Some(first) => (Severity::Misreads, format!("{first}, or {otherwise}")),
                 None if difference == Difference::Unknown => (Severity::Unchecked, String::new()),
                 // An earlier upgrade has accepted it.
                 None if !is_new => continue,
                 None if difference == Difference::FieldRemoved => {
-                    let advice = "each row loses it when it is written again; to rename a field, keep its stored name \
-                                  with #[rename(\"…\")]";
-                    (Severity::Breaks, advice.to_owned())
+                    let rename = self.language.rename_field(otherwise);
+                    (
+                        Severity::Breaks,
+                        format!(
+                            "each row loses it when it is written again; to rename a field, {rename}"
+                        ),
+                    )
                 }
                 None => (Severity::Safe, String::new()),
             };
@@ -132,16 +151,20 @@ impl Upgrade<'_> {
         &self,
         place: &str,
         written: (&Schema, &Type),
-        conversion: &Conversion,
-        encoding: Encoding,
+        old_type: &Type,
+        table: Option<&Table>,
         report: &mut Report,
     ) {
         let change = "is converted by the migration";
         report.add(Severity::Safe, place.to_owned(), change, "");
-        for (path, difference) in differences(written, (self.next, &conversion.old), encoding) {
-            if misread(&difference).is_some() {
+        for (path, difference) in differences(written, (self.next, old_type), encoding(table)) {
+            if self.is_converted_time(table, (place, &path), &difference, report) {
+                continue;
+            }
+            if misread(&difference, self.language).is_some() {
                 let advice = format!(
-                    "the function with #[migrate_key] must take the type that version {} has stored",
+                    "{} must take the type that version {} has stored",
+                    self.language.conversion(),
                     written.0.version
                 );
                 report.add_difference(Severity::Misreads, (place, &path), &difference, &advice);
@@ -152,13 +175,37 @@ impl Upgrade<'_> {
     }
 
     fn migration_advice(&self, kind: &str, name: &str) -> String {
-        let function =
-            format!("add #[migrate_key({kind} = \"{name}\")] fn convert(old: Old) -> New");
+        let function = self.language.add_conversion(kind, name);
         if self.migrates {
             return function;
         }
-        let (present, next) = (self.state_version, self.state_version.saturating_add(1));
-        format!("set state_version = {next}, migrates = [{present}] in #[plugin] and {function}")
+        format!(
+            "{} and {function}",
+            self.language.raise_state_version(self.state_version)
+        )
+    }
+
+    /// Reports a difference in a table's rows as safe if hostd converts it by itself. Returns whether it does.
+    fn is_converted_time(
+        &self,
+        table: Option<&Table>,
+        at: (&str, &str),
+        difference: &Difference,
+        report: &mut Report,
+    ) -> bool {
+        let is_converted = |(transition, table): (Transition<'_>, &Table)| {
+            // Of a leftover, hostd does not know the type.
+            let running = transition.old.table(&table.name);
+            running.is_some_and(|running| paths::has((transition.old, &running.row), at.1))
+                && !transition.times(&table.name).is_empty()
+        };
+        let is_it = difference.is_time_to_timestamp()
+            && self.transition().zip(table).is_some_and(is_converted);
+        if is_it {
+            let advice = "hostd converts rows, keys and indexes; that cannot be undone, so save a snapshot first";
+            report.add_difference(Severity::Safe, at, difference, advice);
+        }
+        is_it
     }
 
     /// Lists new tables, and the indexes that come and go.
@@ -203,7 +250,7 @@ impl Upgrade<'_> {
             for (path, difference) in
                 differences((running, old), (self.next, new), Encoding::Packed)
             {
-                let Some(first) = misread(&difference) else {
+                let Some(first) = misread(&difference, self.language) else {
                     continue;
                 };
                 let (severity, advice) = match difference {
@@ -235,9 +282,9 @@ impl Upgrade<'_> {
         let Some(old) = running.timer.as_ref().filter(|_| self.has_timers) else {
             return;
         };
-        let place = "pending timers".to_owned();
+        let (place, handler) = ("pending timers".to_owned(), self.language.timer_handler());
         let Some(new) = &self.next.timer else {
-            let advice = "keep the method with #[wake] until they have fired";
+            let advice = &format!("keep {handler} until they have fired");
             return report.add(Severity::Breaks, place, "have no handler any more", advice);
         };
         let (old_type, new_type) = (running.resolve(old), self.next.resolve(new));
@@ -252,11 +299,11 @@ impl Upgrade<'_> {
             found.push((String::new(), Difference::Retyped { old, new }));
         }
         let advice = format!(
-            "let the method with #[wake] take {} or bytes until they have fired",
+            "let {handler} take {} or bytes until they have fired",
             name(old)
         );
         for (path, difference) in found {
-            if !takes_all && misread(&difference).is_some() {
+            if !takes_all && misread(&difference, self.language).is_some() {
                 let at = ("id of pending timers", &*path);
                 report.add_difference(Severity::Misreads, at, &difference, &advice);
             }
@@ -269,13 +316,18 @@ struct Types<'a> {
     written: (&'a Schema, &'a Type),
     running: Option<(&'a Schema, &'a Type)>,
     next: &'a Type,
-    encoding: Encoding,
+    /// `None` for jobs.
+    table: Option<&'a Table>,
+}
+
+fn encoding(table: Option<&Table>) -> Encoding {
+    table.map_or(Encoding::Packed, |_| Encoding::Tagged)
 }
 
 /// If stored values cannot be read after this change: how to do without a migration.
-pub(super) fn misread(difference: &Difference) -> Option<String> {
+pub(super) fn misread(difference: &Difference, language: Language) -> Option<String> {
     Some(match difference {
-        Difference::RequiredFieldAdded | Difference::NowRequired => "make it an Option".into(),
+        Difference::RequiredFieldAdded | Difference::NowRequired => language.make_optional().into(),
         Difference::VariantRemoved(name) => format!("keep the variant {name}"),
         Difference::Retyped { old, .. } => format!("keep {old}"),
         Difference::Moved { .. } => {
@@ -283,13 +335,6 @@ pub(super) fn misread(difference: &Difference) -> Option<String> {
         }
         _ => return None,
     })
-}
-
-impl Conversion {
-    /// Whether it converts the state of this version.
-    pub fn converts(&self, state_version: u32) -> bool {
-        self.from.is_empty() || self.from.contains(&state_version)
-    }
 }
 
 impl Schema {

@@ -46,6 +46,8 @@ fn upgrade<'a>(running: &'a Schema, next: &'a Schema, writers: &'a [Schema]) -> 
         has_timers: false,
         has_requests: false,
         has_other_rows: false,
+        accounts: true,
+        language: crate::Language::Rust,
     }
 }
 

@@ -47,7 +47,7 @@ pub(crate) use renew::Renew;
 pub(crate) use replace::replace;
 pub(crate) use reseed::{Reseed, mend, watch};
 pub(crate) use revoke::Revoke;
-pub(crate) use schema_change::SchemaChange;
+pub(crate) use schema_change::{LossyMigration, SchemaChange};
 pub(crate) use session_limits::SessionLimits;
 pub(crate) use snapshot::Snapshot;
 pub(crate) use snapshot_restore::Restore;

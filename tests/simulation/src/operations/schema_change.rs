@@ -1,5 +1,7 @@
 //! A plugin with tables gets new indexes and loses them again, while its rows are written. Each index must agree with its
-//! table, and a version that would misread the rows must never run.
+//! table, and a version that would misread the rows, or whose migration would lose values, must never run.
+
+use std::time::Duration;
 
 use hostd_client::{CallError, Client, PluginChange, Reply};
 
@@ -40,14 +42,74 @@ impl Fault for SchemaChange {
     }
 }
 
-/// The inner error is a violation. A call that fails ends the attempt.
-async fn change(
+/// Begins a migration that loses a value, and cancels it. Then lets another one run to its end.
+pub(crate) struct LossyMigration;
+
+impl Fault for LossyMigration {
+    fn name(&self) -> &'static str {
+        "lossy-migration"
+    }
+
+    fn begin(&self, world: &mut World, chance: &mut Chance, _for_ms: u64) {
+        let email = format!("lost-{}", chance.below(1 << 40));
+        let versions = world.fixtures.orders.clone();
+        let (operator, mailbox) = (world.operator.clone(), world.mailbox.clone());
+        operator.act(world, "lossy-migration", move |client| {
+            Box::pin(async move {
+                if let Err(text) = lose(&client, &versions, &email).await? {
+                    mailbox.put(move |world| world.fail(Violation::new("migrations", text)));
+                }
+                Ok(())
+            })
+        });
+    }
+}
+
+/// The inner error is a violation.
+async fn lose(
     client: &Client,
     versions: &Orders,
-    ids: &[u64],
+    email: &str,
 ) -> Result<Result<(), String>, CallError> {
-    // This fails while the cluster follows older rules, which have no schemas either.
-    client.failed_timer_counts().await?;
+    // This fails in a cluster version whose migrations do not account for the data.
+    client.migration_report("orders").await?;
+    match fill(client, versions).await? {
+        Ok(version) if version == "1.0.0" => {}
+        other => return Ok(other.map(drop)),
+    }
+    client.call("orders.place", ["ada", "1", email]).await?;
+    for cancels in [true, false] {
+        plugins::replace(client, &versions.lossy).await?;
+        let is_cancelled = cancels && client.cancel_migration("orders").await.is_ok();
+        for id in 1..WRITES {
+            let (installed, _) = client.plugins().await?;
+            let Some(orders) = installed.into_iter().find(|plugin| plugin.name == "orders") else {
+                return Ok(Ok(()));
+            };
+            if orders.state_version != 1 {
+                return Ok(Err(format!(
+                    "a migration has taken over without the address {email}"
+                )));
+            }
+            if is_cancelled
+                && orders
+                    .failed
+                    .is_none_or(|failed| !failed.reason.starts_with("cancelled"))
+            {
+                return Ok(Err("a migration has gone on after it was cancelled".into()));
+            }
+            if orders.migration.is_none() {
+                break;
+            }
+            client.call("orders.remove-order", [id.to_string()]).await?;
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    }
+    Ok(check(client).await?.map(drop))
+}
+
+/// Installs the plugin and adds rows, as far as that is not done. Returns the version that runs, or a violation.
+async fn fill(client: &Client, versions: &Orders) -> Result<Result<String, String>, CallError> {
     let (installed, _) = client.plugins().await?;
     if installed.iter().all(|plugin| plugin.name != "orders") {
         plugins::replace(client, &versions.first).await?;
@@ -61,6 +123,21 @@ async fn change(
             .call("orders.place-many", [ROWS_AT_ONCE.to_string()])
             .await?;
     }
+    Ok(Ok(version))
+}
+
+/// The inner error is a violation. A call that fails ends the attempt.
+async fn change(
+    client: &Client,
+    versions: &Orders,
+    ids: &[u64],
+) -> Result<Result<(), String>, CallError> {
+    // This fails while the cluster follows older rules, which have no schemas either.
+    client.failed_timer_counts().await?;
+    let version = match fill(client, versions).await? {
+        Ok(version) => version,
+        Err(violation) => return Ok(Err(violation)),
+    };
     // If it is not refused, the check below cannot read the rows.
     if plugins::replace(client, &versions.broken).await.is_err() {
         if version == "1.0.0" {

@@ -2,6 +2,7 @@
 
 mod cluster;
 
+mod accounting;
 mod calls;
 mod databases;
 mod failed_timers;

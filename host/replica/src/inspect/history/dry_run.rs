@@ -8,6 +8,7 @@ use std::sync::Arc;
 use hostd_machine::Replay;
 use hostd_planted::{self as planted, Bug};
 use hostd_protocol::DryRun;
+use hostd_protocol::migration::{MigrationDryRun, UpgradeOptions};
 use hostd_schema::Dates;
 
 use super::inner::involves;
@@ -21,7 +22,12 @@ const DIFFERENCES_MAX: usize = 100;
 
 impl History {
     /// Replays the last `last` calls of a plugin on another version of it.
-    pub fn dry_run(&self, component: &[u8], last: usize) -> Result<DryRun, HistoryError> {
+    pub fn dry_run(
+        &self,
+        component: &[u8],
+        last: usize,
+        mut options: UpgradeOptions,
+    ) -> Result<MigrationDryRun, HistoryError> {
         let mut present = self.replay_source.begin(0)?;
         let checkpoint = present.position().map_or(0, |position| position.index);
         let described = present
@@ -67,10 +73,21 @@ impl History {
             fuel_candidate: 0,
         };
         // An upgrade takes over the state as it is now.
-        report.takes_over = take_over(&mut present, component, &name, &report.candidate)?;
+        let taken = take_over(&mut present, component, options, &report);
+        let migration = present.report.take();
         drop(present);
+        let done = |calls| {
+            Ok(MigrationDryRun {
+                report: migration,
+                calls,
+            })
+        };
+        report.takes_over = match taken {
+            Err(refused @ HistoryError::Absent(_)) => return done(Err(refused.into())),
+            taken => taken?,
+        };
         let Some(first) = calls.front() else {
-            return Ok(report);
+            return done(Ok(report));
         };
 
         // To repeat the calls, the other version takes over the state as it was before the first of them.
@@ -84,11 +101,14 @@ impl History {
             apply(replay, entry)?;
             Ok(true)
         })?;
-        take_over(&mut candidate, component, &name, &report.candidate)?;
+        // What it would have lost then says nothing about the upgrade.
+        options.keep_old_values |= !options.allow_data_loss;
+        options.allow_data_loss = true;
+        take_over(&mut candidate, component, options, &report)?;
         ids.begin_at(start);
         let others = self.repeat(&mut candidate, &name, &calls, ids)?;
         compare(&mut report, &calls, others, dates);
-        Ok(report)
+        done(Ok(report))
     }
 
     /// Plays the rest of the log on the candidate. Returns its runs of the calls, and later ones that reach the plugin.
@@ -175,11 +195,11 @@ fn compare(
 fn take_over(
     replay: &mut Replay,
     component: &[u8],
-    name: &str,
-    version: &str,
+    options: UpgradeOptions,
+    run: &DryRun,
 ) -> Result<String, HistoryError> {
-    replay.take_over(component)?.map_err(|rejection| {
-        let reason = rejection.message;
+    replay.take_over(component, options)?.map_err(|rejection| {
+        let (name, version, reason) = (&run.plugin, &run.candidate, rejection.message);
         HistoryError::Absent(format!("{name} {version} cannot take over: {reason}"))
     })
 }

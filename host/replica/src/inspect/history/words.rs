@@ -75,6 +75,10 @@ pub(super) fn logged(plugins: &Catalogue, command: Command) -> Logged {
             &change.verb().replace(' ', "-"),
             change.subject(),
         ),
+        Command::Migration { principal, change } => {
+            let (what, detail) = change.words();
+            own(&principal, what, detail)
+        }
         Command::Respond(delivery) => own("", "response", delivery_words(&delivery)),
         Command::Token { principal, change } => {
             let (what, detail) = token_words(&change);

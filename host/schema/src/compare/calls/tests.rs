@@ -38,6 +38,8 @@ fn report(plugins: Plugins<'_>, next: &Schema) -> Report {
         has_timers: false,
         has_requests: false,
         has_other_rows: false,
+        accounts: true,
+        language: crate::Language::Rust,
     };
     let mut report = upgrade.check();
     plugins.check(next, &mut report);

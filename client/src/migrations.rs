@@ -1,0 +1,76 @@
+//! Migrations of plugins: their reports, and their cancellation. In a cluster before version 13, every method here fails
+//! with [`FailureCode::Unsupported`](hostd_protocol::FailureCode::Unsupported).
+
+use hostd_protocol::migration::{
+    CLUSTER_VERSION, MigrationChange, MigrationDryRun, MigrationReport, MigrationRequest,
+    UpgradeOptions,
+};
+use hostd_protocol::{CallError, Reply, Request, Response};
+
+use crate::client::{Client, check_component_size};
+use crate::failure;
+use crate::request::Plan;
+
+impl Client {
+    /// Ends a plugin's migration or index build. The old version goes on. Returns the version that does not take over.
+    pub async fn cancel_migration(&self, plugin: &str) -> Result<String, CallError> {
+        let plugin = plugin.to_owned();
+        let request = MigrationRequest::Change(MigrationChange::Cancel { plugin });
+        match self
+            .ask(self.migration_request(request).await?, Plan::WRITE)
+            .await?
+        {
+            Response::Reply(Reply::Text(version)) => Ok(version),
+            _ => Err(failure::unexpected()),
+        }
+    }
+
+    /// The report of a plugin's last migration, if that has counted all rows. It may have stopped because of a loss.
+    pub async fn migration_report(
+        &self,
+        plugin: &str,
+    ) -> Result<Option<MigrationReport>, CallError> {
+        let plugin = plugin.to_owned();
+        let request = self
+            .migration_request(MigrationRequest::Report { plugin })
+            .await?;
+        match self.ask(request, Plan::READ).await? {
+            Response::MigrationReport(report) => Ok(report.map(|report| *report)),
+            _ => Err(failure::unexpected()),
+        }
+    }
+
+    /// [`Client::dry_run`] with options, and with the report of the migration.
+    pub async fn dry_run_with(
+        &self,
+        component: Vec<u8>,
+        last: u32,
+        options: UpgradeOptions,
+    ) -> Result<MigrationDryRun, CallError> {
+        check_component_size(&component)?;
+        let request = self
+            .migration_request(MigrationRequest::DryRun {
+                component,
+                last,
+                options,
+            })
+            .await?;
+        match self.ask_compiling(request, Plan::READ, |_| {}).await? {
+            Response::MigrationDryRun(run) => Ok(*run),
+            _ => Err(failure::unexpected()),
+        }
+    }
+
+    /// A request that all nodes know.
+    pub(crate) async fn migration_request(
+        &self,
+        request: MigrationRequest,
+    ) -> Result<Request, CallError> {
+        self.require_version(CLUSTER_VERSION, "cannot check or cancel a migration")
+            .await?;
+        Ok(Request::Migration {
+            request: Box::new(request),
+            timeout_ms: 0,
+        })
+    }
+}

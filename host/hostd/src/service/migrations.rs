@@ -1,0 +1,74 @@
+//! Requests about upgrades that need cluster version 13: options, cancellation, and reports.
+
+use hostd_machine::VERSION_ACCOUNTING;
+use hostd_protocol::migration::{
+    MigrationChange, MigrationDryRun, MigrationRequest, UpgradeOptions,
+};
+use hostd_protocol::{CallError, Command, FailureCode, Reply, Response};
+use tokio::time::Instant;
+
+use super::{Service, failure, unreadable};
+
+impl Service {
+    pub(super) async fn migration(
+        &self,
+        principal: &str,
+        request: MigrationRequest,
+        deadline: Instant,
+    ) -> Result<Response, CallError> {
+        Ok(match request {
+            MigrationRequest::Change(change) => {
+                Response::Reply(self.change_migration(principal, change, deadline).await?)
+            }
+            MigrationRequest::Report { plugin } => {
+                let report = self.current_view().await?.migration_report(&plugin);
+                let report =
+                    report.map_err(|fault| unreadable(fault, "the report cannot be read"))?;
+                Response::MigrationReport(report.map(Box::new))
+            }
+            MigrationRequest::DryRun {
+                component,
+                last,
+                options,
+            } => Response::MigrationDryRun(Box::new(self.dry_run(component, last, options).await?)),
+        })
+    }
+
+    pub(crate) async fn change_migration(
+        &self,
+        principal: &str,
+        change: MigrationChange,
+        deadline: Instant,
+    ) -> Result<Reply, CallError> {
+        // An older node could not read the log entry.
+        if self.cluster_version(deadline).await? < VERSION_ACCOUNTING {
+            return Err(failure(
+                FailureCode::Unsupported,
+                "a node of this cluster runs an older hostd that cannot check or cancel a migration: upgrade it first; \
+                 `hostctl status` shows the versions",
+            ));
+        }
+        if let MigrationChange::Activate { digest, .. } = &change {
+            self.prepare(principal, *digest, deadline).await?;
+        }
+        tracing::info!(principal, ?change, "plugin change asked for");
+        let principal = principal.to_owned();
+        Ok(self
+            .replica
+            .write(Command::Migration { principal, change }, deadline)
+            .await??)
+    }
+
+    pub(super) async fn dry_run(
+        &self,
+        component: Vec<u8>,
+        last: u32,
+        options: UpgradeOptions,
+    ) -> Result<MigrationDryRun, CallError> {
+        self.replica.compile(&component).await?;
+        let run = self
+            .replica
+            .with_history(move |history| history.dry_run(&component, last as usize, options));
+        Ok(run.await?)
+    }
+}

@@ -1,0 +1,167 @@
+//! What an operator decides about a plugin's migration, and the report in which it accounts for the data.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::{DryRun, Failure, hex};
+
+/// The first cluster version whose nodes know these messages.
+pub const CLUSTER_VERSION: u32 = 13;
+
+/// What an upgrade may do to stored data. By default it neither loses values nor brings removed ones back.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct UpgradeOptions {
+    /// The migration may lose rows and values. What is left of a removed field or table is erased if its name is used again.
+    pub allow_data_loss: bool,
+    /// A field or table with the name of a removed one gets what is left of that.
+    pub keep_old_values: bool,
+}
+
+/// A log entry about an upgrade. Repeating one has no effect.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum MigrationChange {
+    /// [`PluginChange::Activate`](crate::PluginChange::Activate) with options.
+    Activate {
+        /// BLAKE3 of the component.
+        digest: [u8; 32],
+        /// Whether it may take the place of another version.
+        replace: bool,
+        /// What it may do to stored data.
+        options: UpgradeOptions,
+    },
+    /// Ends a migration or an index build. Its outcome is the version that does not take over.
+    Cancel {
+        /// The plugin's name.
+        plugin: String,
+    },
+}
+
+impl MigrationChange {
+    /// What is done and to what, for the log and the audit log.
+    pub fn words(&self) -> (&'static str, String) {
+        match self {
+            Self::Activate {
+                digest, options, ..
+            } => {
+                let mut subject = format!("component {}", hex(digest));
+                if options.allow_data_loss {
+                    subject.push_str(" --allow-data-loss");
+                }
+                if options.keep_old_values {
+                    subject.push_str(" --keep-old-values");
+                }
+                ("activate", subject)
+            }
+            Self::Cancel { plugin } => ("cancel", plugin.clone()),
+        }
+    }
+}
+
+/// A request about an upgrade.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum MigrationRequest {
+    /// Answered by [`Response::Reply`](crate::Response::Reply).
+    Change(MigrationChange),
+    /// Answered by [`Response::MigrationReport`](crate::Response::MigrationReport).
+    Report {
+        /// The plugin's name.
+        plugin: String,
+    },
+    /// Answered by [`Response::MigrationDryRun`](crate::Response::MigrationDryRun).
+    DryRun {
+        /// The component.
+        #[serde(with = "serde_bytes")]
+        component: Vec<u8>,
+        /// How many calls are repeated at most.
+        last: u32,
+        /// What the upgrade may do to stored data.
+        options: UpgradeOptions,
+    },
+}
+
+/// A dry run with the report of its migration.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct MigrationDryRun {
+    /// `None` if there is no migration, or it has failed before its last row.
+    pub report: Option<MigrationReport>,
+    /// The repeated calls, or why the version cannot take over.
+    pub calls: Result<DryRun, Failure>,
+}
+
+/// What a migration has done to the data. The state keeps it, so its encoding is part of the cluster version.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct MigrationReport {
+    /// The version that ran.
+    pub from: String,
+    /// The version that was to take over.
+    pub to: String,
+    /// Whether all rows are counted.
+    pub complete: bool,
+    /// The tables of both versions, by name.
+    pub tables: BTreeMap<String, TableCounts>,
+    /// Keys outside of tables: those of maps, cells, lists, counters and jobs, and plain ones.
+    pub other_keys: Counts,
+    /// What was added to each `time` that became a `timestamp`, in nanoseconds.
+    pub time_correction_ns: Option<i64>,
+    /// Some rows before and after. Only a dry run has them.
+    pub samples: Vec<Sample>,
+}
+
+/// What a migration has done to one table.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct TableCounts {
+    /// Its rows. A changed one has another primary key.
+    pub rows: Counts,
+    /// The values of its fields, by a path such as `address.zip`.
+    pub fields: BTreeMap<String, Counts>,
+    /// The tables that its rows went to.
+    pub into: BTreeSet<String>,
+    /// Erased rows and values that were left of an earlier removal.
+    pub erased: i64,
+}
+
+/// Numbers of rows, values or keys. They are signed, because a write during the migration takes back its old row's share.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Counts {
+    /// In the old version.
+    pub before: i64,
+    /// In the new version.
+    pub after: i64,
+    /// Those that the new version has with another content.
+    pub changed: i64,
+    /// Those that are gone with their field or table.
+    pub removed: i64,
+    /// Those that are gone although the new version has their field or table.
+    pub lost: i64,
+    /// Whether the plugin declares this loss.
+    pub declared: bool,
+    /// Changed values that have become zero, false or empty.
+    pub zeroed: i64,
+    /// Values that were not zero, false or empty, and still are not.
+    pub nonzero: i64,
+}
+
+/// A row and what a migration makes of it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Sample {
+    /// The old row, and those that are joined to it.
+    pub before: Vec<SampleRow>,
+    /// The new rows.
+    pub after: Vec<SampleRow>,
+    /// Whether it is an example of a loss.
+    pub loses: bool,
+}
+
+/// One row of a [`Sample`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SampleRow {
+    /// Its table.
+    pub table: String,
+    /// A JSON object without what is secret in either version. Long values are cut.
+    pub json: String,
+}

@@ -1,0 +1,284 @@
+//! Accounts for a migration: compares each old row with the rows that it becomes, and decides what is lost.
+
+use std::collections::BTreeMap;
+
+use hostd_protocol::migration::{Counts, MigrationReport, TableCounts};
+
+use super::{Pair, Transition};
+use crate::paths::{self, Found};
+use crate::{Language, Schema, Table};
+
+/// The most fields that are counted singly in one table. Recursive types can have any number of paths.
+const FIELDS_MAX: usize = 2_048;
+
+/// The most losses that a refusal names. The report has all.
+const NAMED_MAX: usize = 8;
+
+/// A row of a table with its values.
+pub(super) struct Row<'a> {
+    pub(super) table: &'a Table,
+    primary: &'a [u8],
+    pub(super) bytes: &'a [u8],
+    pub(super) values: Vec<Found<'a>>,
+}
+
+impl<'a> Row<'a> {
+    /// `None` if the key is in none of the schema's tables.
+    pub(super) fn of(schema: &'a Schema, (key, bytes): Pair<'a>) -> Option<Self> {
+        let (table, primary) = schema.table_of(key)?;
+        let values = paths::values((schema, &table.row), bytes);
+        Some(Self {
+            table,
+            primary,
+            bytes,
+            values,
+        })
+    }
+
+    /// The values of each field.
+    fn fields(&self) -> impl Iterator<Item = &[Found<'a>]> {
+        self.values.chunk_by(|one, other| one.path == other.path)
+    }
+
+    fn field(&self, path: &str) -> &[Found<'a>] {
+        let rest = &self.values[self.values.partition_point(|one| *one.path < *path)..];
+        &rest[..rest.partition_point(|one| one.path == path)]
+    }
+
+    /// Adds the row and its values to one column of the report.
+    fn count(&self, report: &mut MigrationReport, sign: i64, column: fn(&mut Counts) -> &mut i64) {
+        let table = entry(&mut report.tables, &self.table.name);
+        *column(&mut table.rows) += sign;
+        for values in self.fields() {
+            *column(field_entry(table, &values[0].path)) += sign * values.len() as i64;
+        }
+    }
+}
+
+/// Allocates the name only for a new entry.
+fn entry<'a, T: Default>(map: &'a mut BTreeMap<String, T>, name: &str) -> &'a mut T {
+    if !map.contains_key(name) {
+        map.insert(name.to_owned(), T::default());
+    }
+    map.get_mut(name).expect("it is there")
+}
+
+fn field_entry<'a>(table: &'a mut TableCounts, path: &str) -> &'a mut Counts {
+    let fits = table.fields.len() < FIELDS_MAX || table.fields.contains_key(path);
+    entry(&mut table.fields, if fits { path } else { "(others)" })
+}
+
+fn are_equal(one: &[Found<'_>], other: &[Found<'_>]) -> bool {
+    one.iter()
+        .map(|one| one.bytes)
+        .eq(other.iter().map(|other| other.bytes))
+}
+
+impl Transition<'_> {
+    /// A report in which nothing is counted yet.
+    pub fn report(self) -> MigrationReport {
+        let mut report = MigrationReport::default();
+        (report.from, report.to) = (self.old.version.clone(), self.new.version.clone());
+        for schema in [self.old, self.new] {
+            for table in &schema.tables {
+                let counts = entry(&mut report.tables, &table.name);
+                for (name, _) in paths::members((schema, &table.row)) {
+                    field_entry(counts, &name);
+                }
+            }
+        }
+        report
+    }
+
+    /// Adds an old pair and the pairs that it becomes to the report, or with a `sign` of -1 takes them back. In `old`, the
+    /// pair is followed by the rows that are joined to it. Returns whether anything is lost.
+    pub fn count(
+        self,
+        report: &mut MigrationReport,
+        old: &[Pair<'_>],
+        new: &[Pair<'_>],
+        sign: i64,
+    ) -> bool {
+        let rows: Vec<_> = new
+            .iter()
+            .filter_map(|pair| Row::of(self.new, *pair))
+            .collect();
+        for row in &rows {
+            row.count(report, sign, |counts| &mut counts.after);
+        }
+        report.other_keys.after += sign * (new.len() - rows.len()) as i64;
+        let Some((first, joined)) = old.split_first() else {
+            return false;
+        };
+        let Some(row) = Row::of(self.old, *first) else {
+            let others = &mut report.other_keys;
+            others.before += sign;
+            others.removed += sign * i64::from(new.is_empty());
+            others.changed += sign * i64::from(!new.is_empty() && new != [*first]);
+            return false;
+        };
+        row.count(report, sign, |counts| &mut counts.before);
+        let name = &row.table.name;
+        let table = entry(&mut report.tables, name);
+        if rows.is_empty() {
+            let is_lost = self.new.table(name).is_some() || self.is_converted(name);
+            table.rows.lost += sign * i64::from(is_lost);
+            table.rows.removed += sign * i64::from(!is_lost);
+            return is_lost;
+        }
+        let mut loses = self.compare(table, &row, &rows, sign);
+        for row in joined.iter().filter_map(|pair| Row::of(self.old, *pair)) {
+            if self.is_absorbed(&row.table.name) {
+                let table = entry(&mut report.tables, &row.table.name);
+                // By itself it becomes no row, and counts as lost. So those stay that are joined to nothing.
+                table.rows.lost -= sign;
+                loses |= self.compare(table, &row, &rows, sign);
+            }
+        }
+        loses
+    }
+
+    /// Counts what has become of an old row's values in these new rows. Returns whether any is lost.
+    fn compare(self, table: &mut TableCounts, old: &Row<'_>, new: &[Row<'_>], sign: i64) -> bool {
+        table.rows.changed += sign * i64::from(new.iter().any(|row| row.primary != old.primary));
+        for row in new {
+            if !table.into.contains(&row.table.name) {
+                table.into.insert(row.table.name.clone());
+            }
+        }
+        let mut loses = false;
+        for values in old.fields() {
+            let fate = self.fate(old, values, new);
+            let counts = field_entry(table, &values[0].path);
+            counts.changed += sign * fate.changed;
+            counts.removed += sign * fate.removed;
+            counts.lost += sign * fate.lost;
+            counts.zeroed += sign * fate.zeroed;
+            counts.nonzero += sign * fate.nonzero;
+            loses |= fate.lost > 0;
+        }
+        loses
+    }
+
+    /// What has become of the values of one field.
+    fn fate(self, old: &Row<'_>, values: &[Found<'_>], new: &[Row<'_>]) -> Counts {
+        let (table, path, count) = (&old.table.name, &*values[0].path, values.len() as i64);
+        let nonzero = values.iter().filter(|value| !value.is_zero).count() as i64;
+        let mut fate = Counts::default();
+        if new.iter().any(|row| are_equal(values, row.field(path))) {
+            fate.nonzero = nonzero;
+            return fate;
+        }
+        let now = new
+            .iter()
+            .map(|row| row.field(path))
+            .max_by_key(|now| now.len())
+            .unwrap_or_default();
+        if now.is_empty() {
+            let is_renamed = |now: &[Found<'_>]| {
+                are_equal(values, now) && !are_equal(now, old.field(&now[0].path))
+            };
+            if new
+                .iter()
+                .any(|row| paths::has((self.new, &row.table.row), path))
+            {
+                fate.lost = count;
+            } else if new.iter().flat_map(Row::fields).any(is_renamed) {
+                fate.nonzero = nonzero;
+            } else if self.still_has(table, path) {
+                // A split may leave out the part that would be empty.
+                (fate.lost, fate.removed) = (nonzero, count - nonzero);
+            } else {
+                fate.removed = count;
+            }
+        } else if self.reads(table, path) {
+            fate.changed = count.min(now.len() as i64);
+            fate.lost = count - fate.changed;
+            if now.iter().all(|value| value.is_zero) {
+                fate.zeroed = nonzero.min(fate.changed);
+            } else {
+                fate.nonzero = nonzero;
+            }
+        } else {
+            // What the field has now cannot have come from a value that nothing has read.
+            fate.lost = count;
+        }
+        fate
+    }
+
+    /// Completes a report in which all rows are counted. `is_whole` says that the plugin has changed a copy of the data, in
+    /// which hostd cannot follow a row that gets another key.
+    pub fn complete(self, report: &mut MigrationReport, is_whole: bool) {
+        report.complete = true;
+        for (name, table) in &mut report.tables {
+            let missing = |counts: &Counts| (counts.before - counts.after).max(0);
+            if is_whole && self.new.table(name).is_some() {
+                let lost = missing(&table.rows);
+                table.rows.changed += (table.rows.lost - lost).max(0);
+                table.rows.lost = lost;
+            }
+            table.rows.declared = table.rows.lost > 0 && self.drops(name, "");
+            for (path, field) in &mut table.fields {
+                if is_whole && table.rows.lost == 0 && self.still_has(name, path) {
+                    field.lost = field.lost.max(missing(field));
+                }
+                // One zero can be a result. Nothing but zeros is a field that the conversion has not set.
+                if field.nonzero == 0 {
+                    field.lost += field.zeroed;
+                    field.changed -= field.zeroed;
+                }
+                field.declared = field.lost > 0 && self.drops(name, path);
+            }
+        }
+    }
+
+    /// Why the new version must not take over, if a complete report has losses that the plugin does not declare.
+    pub fn refusal(self, report: &MigrationReport, language: Language) -> Option<String> {
+        let is_loss = |counts: &Counts| counts.lost > 0 && !counts.declared;
+        let (mut places, mut losses) = (Vec::new(), Vec::new());
+        for (name, table) in &report.tables {
+            if is_loss(&table.rows) {
+                let Counts { lost, before, .. } = table.rows;
+                let why = if self.is_absorbed(name) {
+                    ", which are joined to no row"
+                } else {
+                    ""
+                };
+                losses.push(format!("{lost} of {before} rows of {name}{why}"));
+                places.push(name.clone());
+            }
+            for (path, field) in table.fields.iter().filter(|(_, field)| is_loss(field)) {
+                let place = format!("{name}.{path}");
+                if places
+                    .iter()
+                    .any(|outer| outer != name && paths::within(&place, outer).is_some())
+                {
+                    continue;
+                }
+                let why = if self.reads(name, path) {
+                    ""
+                } else {
+                    ", which the conversion's old type lacks"
+                };
+                losses.push(format!(
+                    "{} of {} values of {place}{why}",
+                    field.lost, field.before
+                ));
+                places.push(place);
+            }
+        }
+        if losses.len() > NAMED_MAX {
+            places.truncate(NAMED_MAX);
+            let more = losses.split_off(NAMED_MAX).len();
+            losses.push(format!("{more} more"));
+        }
+        (!losses.is_empty()).then(|| {
+            format!(
+                "the migration would lose {}. Correct it; if the loss is intended, declare it with {}, or upgrade with \
+                 --allow-data-loss",
+                losses.join("; "),
+                language.drops(&places)
+            )
+        })
+    }
+}
