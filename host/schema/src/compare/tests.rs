@@ -148,7 +148,10 @@ fn a_removed_field_needs_consent_once_and_cannot_return_with_another_type() {
     // The second version has written rows without the field.
     assert_eq!(
         lines(&upgrade(&second, &first, &writers)),
-        ["Misreads: table t, field x is new, and not optional"]
+        [
+            "Misreads: table t, field x is new, and not optional",
+            "Warning: table t, field x was removed, and may still have values that version 1 has stored"
+        ]
     );
 }
 
