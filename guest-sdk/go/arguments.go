@@ -57,8 +57,8 @@ func newParser(goType reflect.Type, place string) parser {
 
 func parsesItself(goType reflect.Type) bool {
 	_, ok := reflect.New(goType).Interface().(encoding.TextUnmarshaler)
-	// time.Time does, but its values would not be on the cluster's clock.
-	return ok && goType.PkgPath() != "time"
+	// These have the method too. But time.Time is refused with advice, and the SDK's types are types of the schema.
+	return ok && goType.PkgPath() != "time" && goType != reflect.TypeFor[Timestamp]() && goType != reflect.TypeFor[Date]()
 }
 
 func (p parser) isCompound() bool { return p.value != nil && !p.value.IsScalar() }

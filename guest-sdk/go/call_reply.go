@@ -76,11 +76,11 @@ func decodeScalar(token host.Token, t *codec.Type, p unsafe.Pointer) bool {
 	case isBlob(token):
 		return decodeBlob(token, t, p)
 	case token.Kind == host.Double && t.Kind == codec.Float:
-		t.SetFloat(p, math.Float64frombits(token.Payload))
+		return t.SetFloat(p, math.Float64frombits(token.Payload))
 	case token.Kind != host.Integer:
 		return false
 	case t.Kind == codec.Float:
-		t.SetFloat(p, float64(number))
+		return t.SetFloatToInteger(p, number)
 	case t.Kind == codec.Bool:
 		*(*bool)(p) = number == 1
 		return token.Payload <= 1
@@ -88,7 +88,6 @@ func decodeScalar(token host.Token, t *codec.Type, p unsafe.Pointer) bool {
 		// Not a duration: plugins that reply with a number have their own units.
 		return (t.Kind == codec.Int || t.Kind == codec.Uint || t.Kind == codec.Time) && t.SetInteger(p, token.Payload, number < 0)
 	}
-	return true
 }
 
 // decodeBlob reads text as it would read an argument, because plugins without types reply with numbers as text.

@@ -28,6 +28,8 @@ type Context struct {
 type Reader interface {
 	// Now returns the command's time.
 	Now() Time
+	// Timestamp returns the command's date and time.
+	Timestamp() Timestamp
 	// IsPast says whether a deadline has passed.
 	IsPast(deadline Time) bool
 	// HasPassed says the same, and lets a live query run again at this time.

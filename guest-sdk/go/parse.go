@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 	"unsafe"
 
+	"hostd.local/sdk/internal/calendar"
 	"hostd.local/sdk/internal/codec"
 	"hostd.local/sdk/internal/host"
 )
@@ -180,10 +181,16 @@ func parseOther(t *codec.Type, word []byte, p unsafe.Pointer) (wanted string) {
 		ok, wanted = err == nil && !math.IsNaN(number), "a number"
 	case codec.Duration:
 		*(*time.Duration)(p), ok = parseDuration(text)
-		wanted = "a duration, such as 90s or 7d"
+		wanted = "a duration, such as 90s or 7d, in whole nanoseconds up to 292 years"
 	case codec.Time:
 		*(*Time)(p), ok = parseTime(text)
-		wanted = "a time: now, -5m, 2025-01-31T12:00:00Z, or nanoseconds since the Unix epoch"
+		wanted = "a time from 1970 to 2554: now, -5m, 2025-01-31T12:00:00Z, or nanoseconds since the Unix epoch"
+	case codec.Timestamp:
+		(*Timestamp)(p).value, ok = calendar.ParseTimestamp(text)
+		wanted = wantedTimestamp
+	case codec.Date:
+		(*Date)(p).value, ok = calendar.ParseDate(text)
+		wanted = wantedDate
 	case codec.Enum:
 		if variant := t.Field(text); variant != nil {
 			*(*string)(p) = variant.Name

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"hostd.local/sdk/internal/calendar"
 )
 
 // parseTime reads `now`, nanoseconds since the Unix epoch, a duration from now on, or a date in UTC.
@@ -14,46 +16,26 @@ func parseTime(text string) (Time, bool) {
 		return current.Now(), true
 	}
 	if nanoseconds, isNegative, ok := parseInteger([]byte(text)); ok {
-		return Time(nanoseconds).Add(-current.dateOffset()), !isNegative
+		t, fits := current.timeOf(time.Unix(int64(nanoseconds/1e9), int64(nanoseconds%1e9)))
+		return t, fits && !isNegative
 	}
 	ago, isPast := strings.CutPrefix(text, "-")
 	if duration, ok := parseDuration(ago); ok {
 		if isPast {
 			duration = -duration
 		}
-		return current.Now().Add(duration), true
+		return current.Now().add(duration)
 	}
-	date, ok := parseDate(text)
+	// The Z is optional here, and so are the digits after the point.
+	text = strings.TrimSuffix(strings.TrimSuffix(strings.TrimSuffix(text, "+00:00"), "Z"), ".")
+	date, ok := calendar.ParseTimestamp(text + "Z")
 	if !ok {
 		return 0, false
 	}
-	return current.TimeOf(date), true
+	return current.timeOf(date.Time())
 }
 
-// parseDate reads 2025-01-31T12:00:00.5Z, also with a space for the T and without the Z. time.Parse would add the code
-// for time zones to every plugin.
-func parseDate(text string) (time.Time, bool) {
-	text = strings.TrimSuffix(strings.TrimSuffix(text, "+00:00"), "Z")
-	text, fraction, _ := strings.Cut(text, ".")
-	parts := strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune("-T :", r) })
-	if len(text) != len("2006-01-02T15:04:05") || len(parts) != 6 {
-		return time.Time{}, false
-	}
-	var n [7]int
-	for i, part := range append(parts, (fraction + "000000000")[:9]) {
-		number, err := strconv.ParseUint(part, 10, 32)
-		if err != nil {
-			return time.Time{}, false
-		}
-		n[i] = int(number)
-	}
-	// A leap second counts as the second before it.
-	date := time.Date(n[0], time.Month(n[1]), n[2], n[3], n[4], min(n[5], 59), n[6], time.UTC)
-	return date, n[0] >= 1970 && int(date.Month()) == n[1] && date.Day() == n[2] && date.Minute() == n[4] && n[5] <= 60
-}
-
-// parseDuration reads the syntax of https://docs.rs/humantime, such as `1h 30m` or `1.5d`. A duration of more than 292
-// years becomes the longest one.
+// parseDuration reads the syntax of https://docs.rs/humantime, such as `1h 30m` or `1.5d`, up to 292 years.
 func parseDuration(text string) (time.Duration, bool) {
 	if text == "0" {
 		return 0, true
@@ -64,17 +46,16 @@ func parseDuration(text string) (time.Duration, bool) {
 		number := strings.Join(strings.Fields(text[:len(text)-len(afterNumber)]), "")
 		unitEnd := strings.IndexAny(afterNumber+" ", "0123456789 \t")
 		part, ok := scale(number, unitLength(afterNumber[:unitEnd]))
-		if !ok {
+		if total += part; !ok || total > math.MaxInt64 {
 			return 0, false
 		}
-		total = min(total+part, math.MaxInt64)
 		if text = afterNumber[unitEnd:]; text == "" {
 			return time.Duration(total), true
 		}
 	}
 }
 
-// scale multiplies a decimal number with a unit, up to the largest int64.
+// scale multiplies a decimal number with a unit. The product must be whole nanoseconds that fit an int64.
 func scale(number string, unit time.Duration) (uint64, bool) {
 	whole, fraction, _ := strings.Cut(number, ".")
 	count, err := strconv.ParseUint(whole, 10, 64)
@@ -83,13 +64,16 @@ func scale(number string, unit time.Duration) (uint64, bool) {
 	}
 	high, product := bits.Mul64(count, uint64(unit))
 	if high > 0 || product > math.MaxInt64 {
-		return math.MaxInt64, true
+		return 0, false
 	}
 	var rest uint64
 	for i := len(fraction) - 1; i >= 0; i-- {
-		rest = (rest + uint64(fraction[i]-'0')*uint64(unit)) / 10
+		if rest += uint64(fraction[i]-'0') * uint64(unit); rest%10 != 0 {
+			return 0, false
+		}
+		rest /= 10
 	}
-	return min(product+rest, math.MaxInt64), true
+	return product + rest, product+rest <= math.MaxInt64
 }
 
 func unitLength(unit string) time.Duration {

@@ -88,7 +88,7 @@ func (t *table) appendKey(out []byte, fields []codec.Field, p unsafe.Pointer) []
 	return out
 }
 
-func (t *table) keyText(rowKey []byte) string { return codec.KeyText(rowKey[len(t.prefix):]) }
+func (t *table) keyText(rowKey []byte) string { return codec.KeyText(rowKey[len(t.prefix):], t.key...) }
 
 func (t *table) get(fields []codec.Field, key, row unsafe.Pointer) bool {
 	rowKey := t.appendKey(takeScratch(), fields, key)
@@ -206,7 +206,7 @@ func (t *table) checkFree(index *index, entry entry) error {
 	}
 	// The message leaves the values out: they may be secret.
 	return Reject("duplicate", "the row '%s' of the table '%s' has the same values in the unique index '%s'",
-		codec.KeyText(owner), t.name, index.name)
+		codec.KeyText(owner, t.key...), t.name, index.name)
 }
 
 func (t *table) remove(row unsafe.Pointer) {

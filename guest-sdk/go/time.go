@@ -12,23 +12,33 @@ import (
 // Time is a point on the cluster's clock, in nanoseconds. This clock measures elapsed time: a deadline in one minute ends
 // after one minute, even if a machine's clock is set meanwhile. Compare times with < and ==.
 //
-// Callers give and get times as dates. [View.Date] and [View.TimeOf] convert to and from [time.Time].
+// Callers give and get times as dates, and the date of a time moves when the cluster's clock is corrected. So use it for
+// TTLs and timers, and store dates as a [Timestamp] or a [Date].
 type Time uint64
 
-// Add returns the time after a duration. It stops at the ends of the range, in the years 1970 and 2554.
+const timeOutOfRange = "a hostd.Time must be in the years 1970 to 2554; use hostd.Timestamp for dates"
+
+// Add returns the time after a duration. It panics outside the years 1970 to 2554.
 func (t Time) Add(d time.Duration) Time {
-	if d < 0 {
-		return t - min(t, Time(-d))
+	sum, fits := t.add(d)
+	if !fits {
+		panic(timeOutOfRange)
 	}
-	return t + min(math.MaxUint64-t, Time(d))
+	return sum
 }
 
-// Sub returns how long after another time this one is, up to 292 years. It is negative if this one is earlier.
+func (t Time) add(d time.Duration) (sum Time, fits bool) {
+	sum = t + Time(d)
+	return sum, (sum < t) == (d < 0)
+}
+
+// Sub returns how long after another time this one is. It is negative if this one is earlier, and panics beyond 292 years.
 func (t Time) Sub(other Time) time.Duration {
-	if t < other {
-		return -other.Sub(t)
+	d := time.Duration(t - other)
+	if (d < 0) != (t < other) {
+		panic("two times are more than the 292 years of a time.Duration apart; compare them with < instead")
 	}
-	return time.Duration(min(t-other, math.MaxInt64))
+	return d
 }
 
 // Now returns the command's time. It is the same on every node, and later than that of every earlier command.
@@ -53,17 +63,47 @@ func (*View) HasPassed(deadline Time) bool { return host.HasPassed(uint64(deadli
 
 // Date returns the date of a time, in UTC. The date of [View.Now] is what [time.Now] returns.
 func (v *View) Date(t Time) time.Time {
-	date := t.Add(v.dateOffset())
-	return time.Unix(int64(date/1e9), int64(date%1e9)).UTC()
+	return time.Unix(int64(t/1e9), int64(t%1e9)).Add(v.dateOffset()).UTC()
 }
 
-// TimeOf returns the time that has a date.
+// TimeOf returns the time that has a date. It panics outside the years 1970 to 2554, where [View.ToTime] returns an error.
 func (v *View) TimeOf(date time.Time) Time {
-	seconds := min(date.Unix(), math.MaxUint64/1_000_000_000)
-	if seconds < 0 {
-		return 0
+	t, fits := v.timeOf(date)
+	if !fits {
+		panic(timeOutOfRange)
 	}
-	return (Time(seconds) * 1e9).Add(time.Duration(date.Nanosecond())).Add(-v.dateOffset())
+	return t
+}
+
+func (v *View) timeOf(date time.Time) (t Time, fits bool) {
+	// The Unix epoch stands for "always", as in `since 0`, so it fits with any correction of the clock.
+	isEpoch := date.Equal(time.Unix(0, 0))
+	date = date.Add(-v.dateOffset())
+	if date.Unix() < 0 || date.Unix() > math.MaxUint64/1_000_000_000 {
+		return 0, isEpoch
+	}
+	return (Time(date.Unix()) * 1e9).add(time.Duration(date.Nanosecond()))
+}
+
+// Timestamp returns the command's date and time, which is the same on every node. Unlike [View.Now], it goes back if the
+// cluster's clock is set back. In a read it costs as much as Now.
+func (v *View) Timestamp() Timestamp { return v.ToTimestamp(v.Now()) }
+
+// ToTimestamp returns the date that a time has now.
+func (v *View) ToTimestamp(t Time) Timestamp {
+	// Every time is in the range of timestamps.
+	timestamp, _ := TimestampOf(v.Date(t))
+	return timestamp
+}
+
+// ToTime returns the time that has this date now, as for [View.HasPassed] or [Job.StartAt]. It fails with the error of
+// [InvalidArgument] outside the years 1970 to 2554.
+func (v *View) ToTime(timestamp Timestamp) (Time, error) {
+	t, fits := v.timeOf(timestamp.Time())
+	if !fits {
+		return 0, InvalidArgument("a time on the cluster's clock must be in the years 1970 to 2554")
+	}
+	return t, nil
 }
 
 // dateOffset returns what to add to a time for its date.
@@ -80,6 +120,17 @@ func (*Context) SetTimer(id string, at Time) { host.SetTimer(id, uint64(at)) }
 
 // SetTimerAfter is [Context.SetTimer] for the time after a delay.
 func (c *Context) SetTimerAfter(id string, delay time.Duration) { c.SetTimer(id, c.Now().Add(delay)) }
+
+// SetTimerAt is [Context.SetTimer] for a timestamp. Any past one is due at once, and one after the year 2554 fails. The
+// timer waits for the time that is left now, also if the cluster's clock is corrected meanwhile.
+func (c *Context) SetTimerAt(id string, at Timestamp) error {
+	due, err := c.ToTime(at)
+	if err != nil && at.After(c.Timestamp()) {
+		return err
+	}
+	c.SetTimer(id, due)
+	return nil
+}
 
 // CancelTimer removes a timer, if it is set.
 func (*Context) CancelTimer(id string) { host.CancelTimer(id) }

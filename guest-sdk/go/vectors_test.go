@@ -70,6 +70,7 @@ var vectorTypes = []any{
 	None{}, false, uint8(0), int8(0), uint16(0), int16(0), uint32(0), int32(0), uint64(0), int64(0), float32(0), 0.0,
 	"", []byte{}, [4]byte{}, Time(0), time.Second, new(uint32), new(int64), new(string), []uint32{}, []string{}, []*int32{},
 	triple{}, map[string]int64{}, map[uint32]string{}, map[bool]string{}, status(""), payment{}, order{}, seat{}, tree{},
+	Timestamp{}, Date{},
 }
 
 type vectors struct {
@@ -140,6 +141,10 @@ func fromJSON(plan *codec.Type, in any, p unsafe.Pointer) {
 		out.SetFloat(must(strconv.ParseFloat(text, 64)))
 	case codec.Time:
 		out.SetUint(uint64(must(time.Parse(time.RFC3339Nano, text)).UnixNano()))
+	case codec.Timestamp:
+		*(*Timestamp)(p) = must(ParseTimestamp(text))
+	case codec.Date:
+		*(*Date)(p) = must(ParseDate(text))
 	case codec.Duration:
 		out.SetInt(int64(must(time.ParseDuration(text))))
 	case codec.Text, codec.Enum:

@@ -42,18 +42,15 @@ func (t *Type) integer(p unsafe.Pointer) (bits uint64, isNegative bool) {
 	return uint64(signed), true
 }
 
-// SetInteger writes an Int, Uint, Time or Duration, and says whether it is in the type's range. A duration of more than
-// 292 years becomes the longest one.
+// SetInteger writes an Int, Uint, Time or Duration, and says whether it is in the type's range.
 func (t *Type) SetInteger(p unsafe.Pointer, bits uint64, isNegative bool) bool {
 	unused := (64 - 8*t.Size) & 63
 	if t.Kind == Int {
 		if int64(bits<<unused)>>unused != int64(bits) || isNegative != (int64(bits) < 0) {
 			return false
 		}
-	} else if isNegative || bits<<unused>>unused != bits {
+	} else if isNegative || bits<<unused>>unused != bits || t.Kind == Duration && bits > math.MaxInt64 {
 		return false
-	} else if t.Kind == Duration {
-		bits = min(bits, math.MaxInt64)
 	}
 	switch t.Size {
 	case 8:
@@ -75,13 +72,19 @@ func (t *Type) float(p unsafe.Pointer) float64 {
 	return *(*float64)(p)
 }
 
-// SetFloat writes a Float.
-func (t *Type) SetFloat(p unsafe.Pointer, number float64) {
+// SetFloat writes a Float, and says whether it is in the type's range.
+func (t *Type) SetFloat(p unsafe.Pointer, number float64) bool {
 	if t.Size == 4 {
 		*(*float32)(p) = float32(number)
-	} else {
-		*(*float64)(p) = number
+		return math.IsInf(t.float(p), 0) == math.IsInf(number, 0)
 	}
+	*(*float64)(p) = number
+	return true
+}
+
+// SetFloatToInteger writes a Float, and says whether it holds the integer exactly.
+func (t *Type) SetFloatToInteger(p unsafe.Pointer, number int64) bool {
+	return t.SetFloat(p, float64(number)) && t.float(p) < 1<<63 && int64(t.float(p)) == number
 }
 
 // content returns a Text, Enum, Bytes or FixedBytes without a copy.

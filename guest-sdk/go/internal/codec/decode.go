@@ -72,10 +72,9 @@ func (t *Type) decodeOther(in []byte, p unsafe.Pointer) bool {
 		*(*bool)(p) = len(in) == 1 && in[0] == 1
 		return len(in) == 1 && in[0] <= 1
 	case Float:
-		if len(in) == 8 {
-			t.SetFloat(p, math.Float64frombits(binary.LittleEndian.Uint64(in)))
-		}
-		return len(in) == 8
+		return len(in) == 8 && t.SetFloat(p, math.Float64frombits(binary.LittleEndian.Uint64(in)))
+	case Timestamp, Date:
+		return len(in) <= 9 && t.setSinceEpoch(p, readInt128(in))
 	case Bytes:
 		*(*[]byte)(p) = in[:len(in):len(in)]
 		return true

@@ -42,6 +42,8 @@ func (t *Type) appendOther(out []byte, p unsafe.Pointer) []byte {
 		return append(out, *(*byte)(p))
 	case Float:
 		return binary.LittleEndian.AppendUint64(out, floatBits(t.float(p)))
+	case Timestamp, Date:
+		return t.sinceEpoch(p).appendValue(out)
 	case Bytes, FixedBytes:
 		return append(out, t.content(p)...)
 	case Option:

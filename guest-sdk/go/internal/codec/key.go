@@ -17,6 +17,10 @@ const (
 	keyFloat  = 0x21
 	keyFalse  = 0x26
 	keyTrue   = 0x27
+
+	// An integer of more than 8 bytes has its length after these.
+	keyLongNegative = 0x0b
+	keyLongPositive = 0x1d
 )
 
 // AfterAll sorts after the first byte of every field of a key.
@@ -37,6 +41,8 @@ func (t *Type) AppendKey(out []byte, p unsafe.Pointer) []byte {
 	case Float:
 		number := floatBits(t.float(p))
 		return binary.BigEndian.AppendUint64(append(out, keyFloat), number^(uint64(int64(number)>>63)|1<<63))
+	case Timestamp, Date:
+		return t.sinceEpoch(p).appendKey(out)
 	case Option:
 		if pointerAt(p) == nil {
 			return append(out, keyAbsent)
@@ -80,11 +86,15 @@ func cutEscaped(in []byte) (content, rest []byte, ok bool) {
 	return nil, nil, false
 }
 
-// KeyText shows a primary key in a message, such as row-a/7.
-func KeyText(key []byte) string {
+// KeyText shows a primary key in a message, such as row-a/7. Its declared fields tell timestamps and dates from numbers.
+func KeyText(key []byte, declared ...Field) string {
 	var fields []string
 	for len(key) > 0 {
-		field, rest, ok := cutFieldText(key[0], key[1:])
+		cut := cutFieldText
+		if i := len(fields); i < len(declared) && (declared[i].Type.Kind == Timestamp || declared[i].Type.Kind == Date) {
+			cut = declared[i].Type.cutCalendarText
+		}
+		field, rest, ok := cut(key[0], key[1:])
 		if !ok {
 			field, rest = escapeASCII(key), nil
 		}

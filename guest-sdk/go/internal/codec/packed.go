@@ -3,6 +3,7 @@ package codec
 import (
 	"encoding/binary"
 	"math"
+	"slices"
 	"unsafe"
 )
 
@@ -45,7 +46,7 @@ func (t *Type) allFields(holds func(*Type) bool) bool {
 
 // signBit is flipped in keys, so that negative numbers sort first.
 func (t *Type) signBit() byte {
-	if t.Kind == Int {
+	if t.Kind == Int || t.Kind == Timestamp || t.Kind == Date {
 		return 0x80
 	}
 	return 0
@@ -64,6 +65,11 @@ func (t *Type) AppendJobKey(out []byte, p unsafe.Pointer) []byte {
 		number, _ := t.integer(p)
 		start := len(out)
 		out = binary.BigEndian.AppendUint64(out, number<<(64-8*t.Size))[:start+int(t.Size)]
+		out[start] ^= t.signBit()
+	case Timestamp, Date:
+		start := len(out)
+		out = t.appendPacked(out, p)
+		slices.Reverse(out[start:])
 		out[start] ^= t.signBit()
 	case Tuple:
 		for i := range t.Fields {
@@ -84,16 +90,15 @@ func (t *Type) CutJobKey(in []byte, p unsafe.Pointer) (rest []byte, ok bool) {
 		return rest[1:], t.Decode(content, p)
 	case Tuple:
 		return t.cutFields(in, p, (*Type).CutJobKey)
-	case Int, Uint, Time:
+	case Int, Uint, Time, Timestamp, Date:
 		if len(in) < int(t.Size) {
 			return nil, false
 		}
-		memory := t.memory(p)
-		for i := range memory {
-			memory[len(memory)-1-i] = in[i]
-		}
-		memory[len(memory)-1] ^= t.signBit()
-		return in[t.Size:], true
+		packed := slices.Clone(in[:t.Size])
+		packed[0] ^= t.signBit()
+		slices.Reverse(packed)
+		_, ok = t.cutPacked(packed, p)
+		return in[t.Size:], ok
 	}
 	return t.cutPacked(in, p)
 }
@@ -119,6 +124,9 @@ func (t *Type) appendPacked(out []byte, p unsafe.Pointer) []byte {
 	switch t.Kind {
 	case Text, Bytes, Record, Enum, OneOf:
 		return t.appendChild(out, p)
+	case Timestamp, Date:
+		// Their sizes in memory are those of an i128 and an i32, as which they are packed.
+		return t.sinceEpoch(p).appendLittleEndian(out, int(t.Size))
 	case Duration:
 		nanoseconds, _ := t.integer(p)
 		return binary.LittleEndian.AppendUint64(out, nanoseconds)
@@ -161,6 +169,9 @@ func (t *Type) cutPacked(in []byte, p unsafe.Pointer) (rest []byte, ok bool) {
 	}
 	if len(in) < int(t.Size) || t.Kind == Bool && in[0] > 1 {
 		return nil, false
+	}
+	if t.Kind == Timestamp || t.Kind == Date {
+		return in[t.Size:], t.setSinceEpoch(p, readInt128(in[:t.Size]))
 	}
 	if t.Kind == Duration {
 		return in[8:], t.SetInteger(p, binary.LittleEndian.Uint64(in), false)

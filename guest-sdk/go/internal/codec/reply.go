@@ -34,6 +34,8 @@ func (t *Type) appendOtherReply(out []host.Token, p unsafe.Pointer) []host.Token
 	case Duration:
 		nanoseconds, _ := t.integer(p)
 		return appendText(out, durationText(time.Duration(nanoseconds)))
+	case Timestamp, Date:
+		return appendText(out, t.calendarText(p))
 	case Text:
 		return appendText(out, ValidText(t.content(p)))
 	case Bytes, FixedBytes:

@@ -91,7 +91,7 @@ func (s *Types) Named() string {
 
 var scalarNames = [...]string{
 	Unit: "unit", Bool: "bool", Int: "i", Uint: "u", Float: "f", Time: "time", Duration: "duration",
-	Text: "text", Bytes: "bytes", Any: "any",
+	Timestamp: "timestamp", Date: "date", Text: "text", Bytes: "bytes", Any: "any",
 }
 
 func (s *Types) define(t *Type) string {

@@ -23,6 +23,8 @@ const (
 	Uint
 	Time
 	Duration
+	Timestamp
+	Date
 	Float
 	Text
 	Bytes
@@ -77,7 +79,7 @@ func Of(goType reflect.Type, place string) *Type {
 	case Map:
 		t.Key, t.Elem = Of(goType.Key(), place), Of(goType.Elem(), place)
 		if !t.Key.IsScalar() {
-			Mistake(place, "the keys of %v must be numbers, strings, booleans or byte arrays", goType)
+			Mistake(place, "the keys of %v must be numbers, strings, booleans, timestamps, dates or byte arrays", goType)
 		}
 	case Enum:
 		for _, name := range reflect.New(goType).Interface().(variants).Variants() {
@@ -160,7 +162,11 @@ func kindOf(t reflect.Type, place string) Kind {
 func kindOfStruct(t reflect.Type, place string) Kind {
 	switch {
 	case t.PkgPath() == "time" && t.Name() == "Time":
-		Mistake(place, "time.Time is not supported; use hostd.Time, which ctx.Now and ctx.TimeOf return")
+		Mistake(place, "time.Time is not supported; use hostd.Timestamp, which ctx.Timestamp and hostd.TimestampOf return")
+	case isSDK(t, "Timestamp"):
+		return Timestamp
+	case isSDK(t, "Date"):
+		return Date
 	case t.NumField() == 0:
 		return Unit
 	case t.Field(0).Anonymous && isSDK(t.Field(0).Type, "Tuple"):
