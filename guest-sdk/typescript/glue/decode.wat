@@ -9,11 +9,25 @@
     (return (call $JS_NewBigInt64 (global.get $context) (local.get $number))))
   (call $JS_NewBigUint64 (global.get $context) (local.get $number)))
 
+;; Makes a timestamp or date as its constructor does. Takes over the integer.
+(func $wrap (param $plan i32) (param $integer i64) (result i64)
+  (local $value i64)
+  (if (i64.eq (local.get $integer) (global.get $NULL)) (then (return (global.get $NULL))))
+  (local.set $value (call $JS_NewObjectProto (global.get $context) (call $object (i32.load offset=12 (local.get $plan)))))
+  (drop (call $JS_DefinePropertyValue
+    (global.get $context) (local.get $value) (i32.load offset=8 (local.get $plan)) (local.get $integer) (global.get $FROZEN_PROPERTY)))
+  (drop (call $JS_PreventExtensions (global.get $context) (local.get $value)))
+  (local.get $value))
+
 (func $decode (param $plan i32) (param $at i32) (param $size i32) (result i64)
   (local $number i64) (local $unused i64) (local $end i32)
   (block $misfit
     (block $option (block $record (block $list (block $enum (block $float (block $bool (block $bytes (block $text (block $integer
-      (br_table $integer $integer $integer $text $bytes $bool $float $enum $list $record $option (i32.load (local.get $plan))))
+      (block $wrapped
+      (br_table $integer $integer $integer $text $bytes $bool $float $enum $list $record $option $misfit $wrapped
+        (i32.load (local.get $plan))))
+      ;; timestamp or date
+      (return (call $wrap (local.get $plan) (call $decode (i32.load offset=4 (local.get $plan)) (local.get $at) (local.get $size)))))
       ;; integer
       (if (i32.eqz (local.get $size)) (then (return (call $new-integer (local.get $plan) (i64.const 0)))))
       (br_if $misfit (i32.gt_u (local.get $size) (i32.const 8)))

@@ -10,6 +10,9 @@
 (func (export "native:atom") (param i32 i64 i32) (param $arguments i32) (result i64)
   (i64.extend_i32_u (call $JS_ValueToAtom (global.get $context) (i64.load (local.get $arguments)))))
 
+(func (export "native:address") (param i32 i64 i32) (param $arguments i32) (result i64)
+  (i64.load32_u (local.get $arguments)))
+
 (global $PLAN_U64 i32 (i32.const 2))
 (global $PLAN_TEXT i32 (i32.const 3))
 
@@ -42,6 +45,13 @@
   (call $JS_IsStrictEqual (global.get $context) (local.get $value) (local.get $again))
   (call $release (local.get $again)))
 
+;; The integer in a timestamp or date, or undefined if the value has another prototype.
+(func $unwrap (param $plan i32) (param $value i64) (result i64)
+  (local $prototype i64)
+  (call $release (local.tee $prototype (call $JS_GetPrototype (global.get $context) (local.get $value))))
+  (if (i64.ne (local.get $prototype) (call $object (i32.load offset=12 (local.get $plan)))) (then (return (global.get $UNDEFINED))))
+  (call $JS_GetProperty (global.get $context) (local.get $value) (i32.load offset=8 (local.get $plan))))
+
 ;; The address of the variant with this name, or 0.
 (func $variant (param $plan i32) (param $value i64) (result i32)
   (local $atom i32) (local $end i32)
@@ -70,7 +80,13 @@
   (local $number i64) (local $bits i64) (local $at i32) (local $count i32)
   (block $misfit
     (block $option (block $record (block $list (block $enum (block $float (block $bool (block $bytes (block $text (block $integer
-      (br_table $integer $integer $integer $text $bytes $bool $float $enum $list $record $option (i32.load (local.get $plan))))
+      (block $wrapped
+      (br_table $integer $integer $integer $text $bytes $bool $float $enum $list $record $option $misfit $wrapped
+        (i32.load (local.get $plan))))
+      ;; timestamp or date
+      (call $encode (i32.load offset=4 (local.get $plan)) (local.tee $value (call $unwrap (local.get $plan) (local.get $value))))
+      (call $release (local.get $value))
+      (return))
       ;; integer
       (call $checked-integer (local.get $plan) (local.get $value))
       (if (param i64) (then (local.set $number)) (else (br $misfit)))
@@ -168,8 +184,13 @@
   (local $number i64) (local $start i32) (local $size i32) (local $is-negative i32)
   (block $misfit
     (block $encoded (block $option (block $bool (block $terminated (block $bytes (block $text (block $enum (block $integer
-      (br_table $integer $integer $integer $text $bytes $bool $misfit $enum $misfit $misfit $option $encoded
+      (block $wrapped
+      (br_table $integer $integer $integer $text $bytes $bool $misfit $enum $misfit $misfit $option $encoded $wrapped
         (i32.load (local.get $plan))))
+      ;; timestamp or date
+      (call $encode-key-field (i32.load offset=4 (local.get $plan)) (local.tee $value (call $unwrap (local.get $plan) (local.get $value))))
+      (call $release (local.get $value))
+      (return))
       ;; integer
       (call $checked-integer (local.get $plan) (local.get $value))
       (if (param i64) (then (local.set $number)) (else (br $misfit)))

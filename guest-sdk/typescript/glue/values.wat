@@ -14,6 +14,8 @@
 (global $EXCEPTION i64 (i64.const 0x6_0000_0000))
 ;; Configurable, writable and enumerable.
 (global $PLAIN_PROPERTY i32 (i32.const 7))
+;; Only enumerable.
+(global $FROZEN_PROPERTY i32 (i32.const 4))
 
 ;; It is 0 for a number that is an i32.
 (func $tag (param $value i64) (result i32)

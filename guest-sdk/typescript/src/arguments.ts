@@ -5,7 +5,7 @@ import { planOf } from "./codec/plan";
 import { type Plan, native } from "./native";
 import { isCompound, parseWord, wanted } from "./parse";
 import { Rejection } from "./rejection";
-import type { Shape } from "./shape";
+import { type Shape, isPlainInteger } from "./shape";
 import { type Fields, type Type, checkProperty, t } from "./types";
 
 /** One argument of the plugin's description. */
@@ -187,6 +187,5 @@ export class Arguments {
 }
 
 function isSimpleShape(shape: Shape): boolean {
-  if (shape.kind === "integer") return shape.name !== "time" && shape.name !== "duration";
-  return shape.kind === "bytes" || (shape.kind === "text" && !shape.isCursor);
+  return isPlainInteger(shape) || shape.kind === "bytes" || (shape.kind === "text" && !shape.isCursor);
 }

@@ -1,6 +1,7 @@
 // What a command works on.
 
 import { type Bytes, toBytes, utf8 } from "./bytes";
+import type { Timestamp } from "./calendar";
 import { call, callByName } from "./calls";
 import type { Callee } from "./calls/callee";
 import type { Argument, Reply } from "./calls/untyped";
@@ -12,7 +13,7 @@ import { type Random, random } from "./random";
 import { Rejection } from "./rejection";
 import { type Counter, type ReadCounter, type ReadState, type State, StoredCounter, state } from "./state";
 import type { ReadTable, Table, TableDefinition } from "./table";
-import { checkNanos, dateOfTime, timeOfDate } from "./time";
+import { checkNanos, timeOf, toTimestamp } from "./time";
 import { type ReadTimer, StoredTimer, type Timer, type TimerId } from "./timer";
 import { type Topic, type TopicKind, openTopic } from "./topic";
 
@@ -35,14 +36,18 @@ export interface View<Code extends string = never> {
   jobs<K, S>(kind: JobKind<K, S>): Iterable<K>;
   /** The cluster's time in nanoseconds. It measures elapsed time, and does not change while the command runs. */
   now(): bigint;
+  /** The command's date and time. Unlike `now()`, it goes back if the cluster's clock is set back. */
+  timestamp(): Timestamp;
   /** Whether a time has passed. In a read this is cheaper than `now()`, which may have to wait for a log entry. */
   isPast(time: bigint): boolean;
   /** The same. A live query that asks this runs again at that time, and after `now()` or `isPast()` each second. */
   hasPassed(time: bigint): boolean;
-  /** The date in UTC of a time on the cluster's clock. */
+  /** The date that a time on the cluster's clock has now. */
+  toTimestamp(time: bigint): Timestamp;
+  /** The same as a `Date`, which has only the whole milliseconds. */
   date(time: bigint): Date;
-  /** The time on the cluster's clock of a date. */
-  timeOf(date: Date): bigint;
+  /** The time on the cluster's clock that has this date now. Throws a `RangeError` outside the years 1970 to 2554. */
+  timeOf(date: Date | Timestamp): bigint;
   /** The command's random numbers. `Math.random()` draws from them too. */
   readonly random: Random;
   /** The client's identity. It is `plugin:NAME` in a nested call, and empty for a timer, job, handler or migration. */
@@ -104,8 +109,10 @@ export const context: Context = Object.freeze<Context>({
   now: native.now,
   isPast: (time) => time <= native.latest() && time <= native.now(),
   hasPassed: (time) => native.hasPassed(checkNanos(time, "time")),
-  date: (time) => new Date(Number(dateOfTime(checkNanos(time, "time")) / 1_000_000n)),
-  timeOf: (date) => timeOfDate(BigInt(date.getTime()) * 1_000_000n),
+  timestamp: () => toTimestamp(native.now()),
+  toTimestamp,
+  date: (time) => toTimestamp(time).truncate(1_000_000n).toDate(),
+  timeOf,
   random,
   caller: native.caller,
   subject,

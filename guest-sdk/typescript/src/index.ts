@@ -5,6 +5,7 @@
  */
 
 export type { Bytes } from "./bytes";
+export { CalendarDate, Timestamp } from "./calendar";
 export { type Callee, type CalleeOptions, callee } from "./calls/callee";
 export type { Argument, Reply } from "./calls/untyped";
 export { type Awaitable, type Command, type CommandOptions, read, write } from "./command";

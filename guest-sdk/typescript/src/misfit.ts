@@ -28,6 +28,7 @@ function kindOf(value: unknown, wanted: string): string {
   if (value === undefined || value === null) return String(value);
   if (Array.isArray(value)) return `an array of length ${value.length}`;
   if (value instanceof Uint8Array) return `a Uint8Array of length ${value.length}`;
+  if (value instanceof Date) return "a Date";
   if (typeof value === "object") return "an object";
   return `${wanted.startsWith(`a ${typeof value}`) ? "another" : "a"} ${typeof value}`;
 }

@@ -26,6 +26,8 @@ export interface Native {
   plan(this: void, bytes: Uint8Array): number;
   /** The engine's number for a property's name. */
   atom(this: void, name: string): number;
+  /** Where an object is. The caller keeps it alive. */
+  address(this: void, object: object): number;
   // These return `undefined` (encoders), `false` (writes) or `null` (decoders) if they leave the work to TypeScript.
   encode(this: void, plan: Plan, value: unknown): Uint8Array | undefined;
   encodeKey(this: void, plan: Plan, source: unknown): Uint8Array | undefined;

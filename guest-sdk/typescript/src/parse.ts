@@ -5,7 +5,7 @@ import { Unreadable } from "./codec/reader";
 import { decodeValue } from "./codec/value";
 import { type Shape, fromInteger } from "./shape";
 import { CURSOR, decodeCursor } from "./table/cursor";
-import { parseDuration, parseTime } from "./time";
+import { DURATION, parseDuration, parseTime } from "./time";
 
 /** The value, or `undefined` if the word is none of this type. */
 export function parseWord(shape: Shape, word: Uint8Array): unknown {
@@ -35,6 +35,7 @@ export function parseText(shape: Shape, text: string): unknown {
     case "bool":
       return text === "true" || text === "1" ? true : text === "false" || text === "0" ? false : undefined;
     case "integer":
+      if (shape.wrapper) return shape.wrapper.parse(text);
       if (shape.name === "time") return parseTime(text);
       if (shape.name === "duration") return parseDuration(text);
       return /^(0|-?[1-9]\d{0,19})$/.test(text) ? fromInteger(shape, BigInt(text)) : undefined;
@@ -62,8 +63,10 @@ export function wanted(shape: Shape): string {
     case "bool":
       return "true or false";
     case "integer":
-      if (shape.name === "time") return "a time: now, -5m, 2025-01-31T12:00:00Z, or nanoseconds since the Unix epoch";
-      return shape.name === "duration" ? "a duration, such as 90s or 7d" : "an integer in range";
+      if (shape.wrapper) return shape.wrapper.syntax;
+      if (shape.name === "time")
+        return "a time from 1970 to 2554: now, -5m, 2025-01-31T12:00:00Z, or nanoseconds since the Unix epoch";
+      return shape.name === "duration" ? DURATION : "an integer in range";
     case "float":
       return shape.name === "f32" ? "a number in range" : "a number";
     case "enum":

@@ -19,7 +19,7 @@ export function replier(shape: Shape): (value: unknown) => Reply {
     return tokens;
   };
   if (shape.kind === "unit") return () => undefined;
-  if (shape.kind !== "integer" || shape.name === "duration") return general;
+  if (shape.kind !== "integer" || shape.name === "duration" || shape.wrapper) return general;
   // Comparisons are cheapest within 32 bits, where the engine does not allocate bigints.
   const min = shape.min < -0x7fffffffn ? -0x7fffffffn : shape.min;
   const max = shape.max > 0x7fffffffn ? 0x7fffffffn : shape.max;
@@ -46,6 +46,7 @@ function add(shape: Shape, value: unknown, out: Tokens): unknown {
       if (!value.isWellFormed()) throw new Misfit("a string without lone surrogates", value);
       return out.push(TEXT, value);
     case "integer": {
+      if (shape.wrapper) return out.push(TEXT, shapes.checkWrapped(shape.wrapper, value).toString());
       const integer = shapes.checkInteger(shape, value);
       if (shape.name === "duration") return out.push(TEXT, formatDuration(integer));
       return integer > I64_MAX ? out.push(TEXT, String(integer)) : out.push(INTEGER, integer);

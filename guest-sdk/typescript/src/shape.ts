@@ -4,11 +4,24 @@ import { Misfit } from "./misfit";
 
 export interface IntegerShape {
   kind: "integer";
-  name: "u8" | "u16" | "u32" | "u64" | "i8" | "i16" | "i32" | "i64" | "time" | "duration";
-  /** With 8, values are bigints. */
+  name: "u8" | "u16" | "u32" | "u64" | "i8" | "i16" | "i32" | "i64" | "time" | "duration" | "timestamp" | "date";
+  /** From 8 on, the integers are bigints. */
   bytes: number;
   min: bigint;
   max: bigint;
+  /** Set if values are objects around the integer. Callers give and get those as text. */
+  wrapper?: Wrapper;
+}
+
+export interface Wrapper {
+  class: new (integer: never) => object;
+  /** For errors. A bundler can rename the class. */
+  name: string;
+  /** The only property of an object, which has the integer. */
+  property: string;
+  parse(text: string): object | undefined;
+  /** What the text must be, for errors. */
+  syntax: string;
 }
 
 export interface Field {
@@ -56,7 +69,18 @@ export function isAbsent(value: unknown): value is undefined | null {
   return value === undefined || value === null;
 }
 
+/** Whether it is an integer that callers give as digits. */
+export function isPlainInteger(shape: Shape): boolean {
+  return shape.kind === "integer" && shape.name !== "time" && shape.name !== "duration" && !shape.wrapper;
+}
+
+export function checkWrapped(wrapper: Wrapper, value: unknown): Record<string, bigint | number> {
+  if (!(value instanceof wrapper.class)) throw new Misfit(`a ${wrapper.name}`, value);
+  return value as Record<string, bigint | number>;
+}
+
 export function checkInteger(shape: IntegerShape, value: unknown): bigint {
+  if (shape.wrapper) return BigInt(checkWrapped(shape.wrapper, value)[shape.wrapper.property]!);
   const isBig = shape.bytes === 8;
   if (isBig ? typeof value === "bigint" : Number.isInteger(value)) {
     const integer = BigInt(value as number | bigint);
@@ -66,9 +90,10 @@ export function checkInteger(shape: IntegerShape, value: unknown): bigint {
 }
 
 /** The JavaScript value of an integer, or `undefined` if it is out of range. */
-export function fromInteger(shape: IntegerShape, integer: bigint): bigint | number | undefined {
+export function fromInteger(shape: IntegerShape, integer: bigint): bigint | number | object | undefined {
   if (integer < shape.min || integer > shape.max) return undefined;
-  return shape.bytes === 8 ? integer : Number(integer);
+  const value = shape.bytes >= 8 ? integer : Number(integer);
+  return shape.wrapper ? new shape.wrapper.class(value as never) : value;
 }
 
 export function checkFloat(name: "f32" | "f64", value: unknown): number {

@@ -1,5 +1,6 @@
 // Times and durations, which are nanoseconds in a bigint, and the text in which clients give them.
 
+import { Timestamp, parseTimestamp } from "./calendar";
 import { within } from "./misfit";
 import { native } from "./native";
 import { type IntegerShape, checkInteger } from "./shape";
@@ -25,12 +26,20 @@ const UNITS = new Map(
   }).flatMap(([names, nanos]) => names.split(" ").map((name) => [name, nanos] as const)),
 );
 
-const clamp = (nanos: bigint) => (nanos < 0n ? 0n : nanos > MAX ? MAX : nanos);
+/** What the text of a duration must be, for errors. */
+export const DURATION = "a duration, such as 90s or 7d, in whole nanoseconds up to 584 years";
+
+const ifInRange = (nanos: bigint) => (nanos >= 0n && nanos <= MAX ? nanos : undefined);
+
+function checkTime(time: bigint | undefined): bigint {
+  if (time !== undefined) return time;
+  throw new RangeError("a time on the cluster's clock must be in the years 1970 to 2554; use t.timestamp for dates");
+}
 
 /** The nanoseconds of a duration such as `"90s"`, `"1h30m"` or `"7d"`. */
 export function duration(text: string): bigint {
   const nanos = parseDuration(text);
-  if (nanos === undefined) throw new RangeError("a duration has numbers with units, such as 90s, 1h30m or 7d");
+  if (nanos === undefined) throw new RangeError(`expected ${DURATION}`);
   return nanos;
 }
 
@@ -42,9 +51,12 @@ export function parseDuration(text: string): bigint | undefined {
     const [, whole = "", fraction = "", name = ""] = part.exec(text)?.map((found) => found?.replace(/\s/g, "")) ?? [];
     const unit = UNITS.get(name);
     if (unit === undefined) return undefined;
-    nanos += (BigInt(whole + fraction) * unit) / 10n ** BigInt(fraction.length);
+    const scaled = BigInt(whole + fraction) * unit;
+    const scale = 10n ** BigInt(fraction.length);
+    if (scaled % scale !== 0n) return undefined;
+    nanos += scaled / scale;
   } while (part.lastIndex < text.length);
-  return clamp(nanos);
+  return ifInRange(nanos);
 }
 
 /** One word that can be an argument again, in units that are always as long. */
@@ -61,9 +73,22 @@ export function formatDuration(nanos: bigint): string {
 /** How far dates in UTC are ahead of the cluster's clock. */
 const dateOffset = () => native.date() - native.now();
 
-export const timeOfDate = (nanos: bigint) => clamp(nanos - dateOffset());
-export const dateOfTime = (time: bigint) => clamp(time + dateOffset());
-export const timeAfter = (delay: bigint) => clamp(native.now() + checkNanos(delay, "delay"));
+/** The Unix epoch stands for "always", as in `since 0`, so it fits with any correction of the clock. */
+const timeOfDate = (nanos: bigint) => ifInRange(nanos - dateOffset()) ?? (nanos === 0n ? 0n : undefined);
+
+export const toTimestamp = (time: bigint) => new Timestamp(checkNanos(time, "time") + dateOffset());
+export const timeAfter = (delay: bigint) => checkTime(ifInRange(native.now() + checkNanos(delay, "delay")));
+
+export function timeOf(date: Date | Timestamp): bigint {
+  return checkTime(timeOfDate((date instanceof Timestamp ? date : Timestamp.fromDate(date)).epochNanoseconds));
+}
+
+/** The time at which a timer is due. For a timestamp before the clock's range, that is at once. */
+export function dueTime(at: bigint | Timestamp): bigint {
+  if (!(at instanceof Timestamp)) return checkNanos(at, "time");
+  const time = at.epochNanoseconds - dateOffset();
+  return time < 0n ? 0n : checkTime(ifInRange(time));
+}
 
 export function checkNanos(value: bigint, what: string): bigint {
   try {
@@ -78,11 +103,8 @@ export function parseTime(text: string): bigint | undefined {
   if (/^(0|[1-9]\d{0,18})$/.test(text)) return timeOfDate(BigInt(text));
   const isPast = text.startsWith("-");
   const distance = parseDuration(isPast ? text.slice(1) : text);
-  if (distance !== undefined) return clamp(native.now() + (isPast ? -distance : distance));
-  const [, day, minute, second, fraction = ""] =
-    /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d):(\d\d)(?:\.(\d*))?(?:Z|\+00:00)?$/.exec(text) ?? [];
-  // A leap second counts as the second before it.
-  const millis = Date.parse(`${day}T${minute}:${second === "60" ? "59" : second}Z`);
-  if (!(millis >= 0)) return undefined;
-  return timeOfDate(BigInt(millis) * 1_000_000n + BigInt(fraction.padEnd(9, "0").slice(0, 9)));
+  if (distance !== undefined) return ifInRange(native.now() + (isPast ? -distance : distance));
+  // The Z is optional here, and so are the digits after the point.
+  const date = parseTimestamp(text.replace(/\.?(Z|\+00:00)?$/, "Z"));
+  return date && timeOfDate(date.epochNanoseconds);
 }

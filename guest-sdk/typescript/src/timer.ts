@@ -1,11 +1,12 @@
 // Timers, and the function that handles them.
 
 import { type Bytes, toBytes } from "./bytes";
+import type { Timestamp } from "./calendar";
 import type { Awaitable } from "./command";
 import type { Context } from "./context";
 import { native } from "./native";
 import type { Shape } from "./shape";
-import { checkNanos, timeAfter } from "./time";
+import { dueTime, timeAfter } from "./time";
 import { type Type, plain } from "./types";
 
 /** The id of a timer. A number stands for its decimal digits. */
@@ -19,8 +20,11 @@ export interface ReadTimer {
 
 /** {@link ReadTimer}, with writes. */
 export interface Timer extends ReadTimer {
-  /** Calls the plugin's `wake` at this time or soon after, once. Setting it again moves it. */
-  set(time: bigint): void;
+  /**
+   * Calls the plugin's `wake` at this time or soon after, once. Setting it again moves it. For a timestamp it waits for the
+   * time that is left now, also if the cluster's clock is corrected meanwhile.
+   */
+  set(time: bigint | Timestamp): void;
   /** Sets it to so many nanoseconds from now. */
   setAfter(delay: bigint): void;
   /** Removes it, if it is set. */
@@ -51,8 +55,8 @@ export class StoredTimer implements Timer {
     return native.getTimer(this.id);
   }
 
-  set(time: bigint): void {
-    native.setTimer(this.id, checkNanos(time, "time"));
+  set(time: bigint | Timestamp): void {
+    native.setTimer(this.id, dueTime(time));
   }
 
   setAfter(delay: bigint): void {

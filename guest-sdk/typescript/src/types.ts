@@ -1,6 +1,7 @@
 // The types of arguments, replies and stored data. TypeScript's types are inferred from them.
 
 import { hash, utf8 } from "./bytes";
+import { CalendarDate, DATE, DAYS, NANOSECONDS, TIMESTAMP, Timestamp, parseDate, parseTimestamp } from "./calendar";
 import type { IntegerShape, RecordShape, Shape } from "./shape";
 
 /** What a type's methods have said of the argument or field that has it. */
@@ -178,7 +179,23 @@ export const t = {
   text: new Type<string>({ kind: "text" }),
   /** Any bytes. */
   bytes: new Type<Uint8Array>({ kind: "bytes" }),
-  /** A point on the cluster's clock, in nanoseconds. Clients give and see dates. */
+  /** An instant in the years 1 to 9999. Clients give and see RFC 3339. */
+  timestamp: new Type<Timestamp>({
+    kind: "integer",
+    name: "timestamp",
+    bytes: 16,
+    ...NANOSECONDS,
+    wrapper: { class: Timestamp, name: "Timestamp", property: "epochNanoseconds", parse: parseTimestamp, syntax: TIMESTAMP },
+  }),
+  /** A day in the years 1 to 9999. Clients give and see `YYYY-MM-DD`. */
+  date: new Type<CalendarDate>({
+    kind: "integer",
+    name: "date",
+    bytes: 4,
+    ...DAYS,
+    wrapper: { class: CalendarDate, name: "CalendarDate", property: "epochDays", parse: parseDate, syntax: DATE },
+  }),
+  /** A point on the cluster's clock, in nanoseconds, for TTLs and timers. Its date moves if the clock is corrected. */
   time: integer<bigint>("time", 8),
   /** Nanoseconds. Clients give and see text such as `90s`. */
   duration: integer<bigint>("duration", 8),

@@ -14,6 +14,8 @@ export const words: (string | Uint8Array)[] = [];
 /** The functions through which calls and requests leave the plugin. A test replaces them. */
 export const host: Pick<Native, "call" | "send"> = { call: () => [], send: () => undefined };
 
+const state = new Map<string, Uint8Array>();
+
 const native: Partial<Native> = {
   toBytes: (text) => (text.isWellFormed() ? new TextEncoder().encode(text) : undefined),
   toText: (bytes) => Buffer.from(bytes).toString(),
@@ -25,6 +27,8 @@ const native: Partial<Native> = {
   compare: Buffer.compare,
   call: (target, args) => host.call(target, args),
   send: (parts) => host.send(parts),
+  get: (key) => state.get(key.join()),
+  put: (key, value) => void state.set(key.join(), value),
   plan: () => 0,
   atom: () => 0,
   now: () => NOW,

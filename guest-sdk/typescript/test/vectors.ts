@@ -2,10 +2,12 @@
 
 import vectors from "../../../host/schema/vectors.json";
 import { concat } from "../src/bytes";
+import { CalendarDate, Timestamp } from "../src/calendar";
 import { encodeKey } from "../src/codec/key";
 import { keyPlan } from "../src/codec/plan";
 import { decodeValue, encodeValue } from "../src/codec/value";
 import { native } from "../src/native";
+import { parseText } from "../src/parse";
 import type { Shape } from "../src/shape";
 import { Layout } from "../src/table/layout";
 import { duration } from "../src/time";
@@ -52,6 +54,7 @@ function valueOf(shape: Shape, json: unknown): unknown {
   const object = json as Record<string, unknown>;
   switch (shape.kind) {
     case "integer":
+      if (shape.wrapper) return shape.wrapper.parse(text);
       if (shape.name === "duration") return duration(text);
       if (shape.name !== "time") return shape.bytes === 8 ? BigInt(text) : Number(text);
       return BigInt(Date.parse(`${text.slice(0, 19)}Z`)) * 1_000_000n + BigInt(text.slice(20, -1).padEnd(9, "0"));
@@ -100,6 +103,22 @@ export function show(value: unknown): string {
   return JSON.stringify(value, replace);
 }
 
+/** Text, and what it is read as unless it is refused. The `Date` of each engine accepts other mistakes. */
+const DATE_TEXTS: [type: Type, text: string, read?: string][] = [
+  [t.timestamp, "1965-03-04t01:00:00.5000000000+02:30", "1965-03-03T22:30:00.500Z"],
+  [t.timestamp, "0099-12-31 23:00:00-23:59", "0100-01-01T22:59:00Z"],
+  [t.timestamp, "2040-06-01T09:00:00"],
+  [t.timestamp, "2040-06-01T24:00:00Z"],
+  [t.timestamp, "2040-02-30T09:00:00Z"],
+  [t.timestamp, "2016-12-31T23:59:60Z"],
+  [t.timestamp, "2040-06-01T09:00:00.0000000001Z"],
+  [t.timestamp, "0001-01-01T00:00:00+00:01"],
+  [t.timestamp, "9999-12-31T23:59:59-00:01"],
+  ...["1900-02-29", "2040-01-32", "2040-01-00", "2040-13-01", "0000-12-31", "2040-6-1"].map(
+    (text): [Type, string] => [t.date, text],
+  ),
+];
+
 /** For each check: what it is about, the result, and the expected result. */
 export function* checks(): Generator<[name: string, actual: string, expected: string]> {
   for (const { type, json, hex: expected } of vectors.values) {
@@ -108,7 +127,9 @@ export function* checks(): Generator<[name: string, actual: string, expected: st
     const name = `${JSON.stringify(type)} ${expected.slice(0, 20)}`;
     yield [`encode ${name}`, hex(encodeValue(shape, value)), expected];
     yield [`decode ${name}`, show(decodeValue(shape, unhex(expected))), show(value)];
+    if (type === "timestamp" || type === "date") yield [`text of ${name}`, String(value), String(json)];
   }
+  for (const [{ shape }, text, expected] of DATE_TEXTS) yield [text, String(parseText(shape, text)), String(expected)];
   for (const { types, json, hex: expected } of vectors.keys) {
     const fields = types.map((type, index) => ({ name: String(index), shape: typeOf(type).shape }));
     const values = fields.map(({ shape }, index) => valueOf(shape, json[index]));
@@ -152,6 +173,13 @@ export const MISFITS: [type: Type, value: unknown, message: string][] = [
   [t.u64, -1n, "but is another bigint"],
   [t.u64, -(2n ** 40n), "but is another bigint"],
   [t.u64, 2n ** 64n, "but is another bigint"],
+  [t.timestamp, 0n, "must be a Timestamp, but is a bigint"],
+  [t.timestamp, new Date(0), "must be a Timestamp, but is a Date"],
+  [t.timestamp, { epochNanoseconds: 0n }, "must be a Timestamp"],
+  [t.timestamp, undefined, "must be a Timestamp"],
+  [t.date, new Timestamp(0n), "must be a CalendarDate"],
+  [t.time, new Timestamp(0n), "must be a bigint"],
+  [t.map(t.date, t.u8), new Map([1, 2].map((count) => [new CalendarDate(0), count])), "the same date twice"],
   [t.f32, 1e300, "the range of f32"],
   [t.f64, "1", "but is a string"],
   [t.bool, 1, "a boolean"],

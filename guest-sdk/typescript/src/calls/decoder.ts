@@ -84,10 +84,13 @@ export class Decoder {
       const bytes = kind === TEXT ? utf8(value) : kind === BYTES ? (value as Uint8Array) : undefined;
       return shape.length === undefined || shape.length === bytes?.length ? bytes : undefined;
     }
-    if (kind === INTEGER && shape.kind === "integer") return fromInteger(shape, value as bigint);
+    if (kind === INTEGER && shape.kind === "integer" && !shape.wrapper) return fromInteger(shape, value as bigint);
     if (kind === INTEGER && shape.kind === "bool") return value === 1n ? true : value === 0n ? false : undefined;
-    if ((kind === INTEGER || kind === DOUBLE) && shape.kind === "float")
-      return shape.name === "f32" ? Math.fround(Number(value)) : Number(value);
+    if ((kind === INTEGER || kind === DOUBLE) && shape.kind === "float") {
+      const number = shape.name === "f32" ? Math.fround(Number(value)) : Number(value);
+      const fits = kind === INTEGER ? BigInt(number) === value : Number.isFinite(number) === Number.isFinite(value);
+      return fits ? number : undefined;
+    }
     const text = this.text();
     if (text === undefined) return undefined;
     // Digits are a time on the cluster's clock here, and not a date as in an argument.
@@ -164,7 +167,8 @@ export class Decoder {
 const asDigits = (shape: IntegerShape): IntegerShape => ({ ...shape, name: "u64" });
 
 function expected(shape: Shape): string {
-  if (shape.kind === "integer" && shape.name !== "duration") return `an integer from ${shape.min} to ${shape.max}`;
+  if (shape.kind === "integer" && shape.name !== "duration" && !shape.wrapper)
+    return `an integer from ${shape.min} to ${shape.max}`;
   if (shape.kind === "bytes" && shape.length === undefined) return "bytes";
   return shape.kind === "bool" ? "0 or 1" : wanted(shape);
 }

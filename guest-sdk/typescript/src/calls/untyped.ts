@@ -1,10 +1,11 @@
 // The arguments and replies of calls that have no declared types.
 
 import { dashed } from "../arguments";
+import { type CalendarDate, type Timestamp, isCalendarValue } from "../calendar";
 import { Misfit, within } from "../misfit";
 import { addAt } from "../replies";
 import { isAbsent } from "../shape";
-import { timeOfDate } from "../time";
+import { timeOf } from "../time";
 import { ARRAY, BYTES, DOUBLE, INTEGER, MAP, NIL, TEXT, type Tokens } from "../tokens";
 import { t } from "../types";
 
@@ -18,6 +19,8 @@ export type Argument =
   | string
   | Uint8Array
   | Date
+  | Timestamp
+  | CalendarDate
   | readonly Argument[]
   | ReadonlyMap<Argument, Argument>
   | { readonly [field: string]: Argument };
@@ -69,7 +72,8 @@ function add(value: unknown, out: Tokens): unknown {
     for (let index = 0; index < length; index++) addItem(index, value[index], out);
     return;
   }
-  if (value instanceof Date) return add(timeOfDate(BigInt(value.getTime()) * 1_000_000n), out);
+  if (value instanceof Date) return add(timeOf(value), out);
+  if (isCalendarValue(value)) return out.push(TEXT, value.toString());
   const isMap = value instanceof Map;
   // A Set or a promise has no properties, and would travel as an empty map.
   if (!isMap && Object.prototype.toString.call(value) !== "[object Object]")

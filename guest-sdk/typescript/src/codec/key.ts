@@ -3,12 +3,14 @@
 import { concat, escapeAscii, fromLittleEndian, littleEndian, utf8 } from "../bytes";
 import { native } from "../native";
 import * as shapes from "../shape";
-import type { Shape } from "../shape";
+import type { Field, Shape } from "../shape";
 import { Reader, escapeZeros } from "./reader";
 
 const BYTES = 0x01;
 const TEXT = 0x02;
 const ZERO = 0x14;
+/** An integer of 9 bytes has its length after the first byte, inverted if it is negative. */
+const LONG = 9;
 const FLOAT = 0x21;
 const FALSE = 0x26;
 
@@ -30,7 +32,8 @@ export function encodeKey(shape: Shape, value: unknown): Uint8Array {
       let length = 0;
       for (let rest = integer < 0n ? -integer : integer; rest > 0n; rest >>= 8n) length++;
       const [code, bits] = integer < 0n ? [ZERO - length, integer - 1n] : [ZERO + length, integer];
-      return concat([code], littleEndian(bits, length).reverse());
+      const head = length === LONG ? [code, integer < 0n ? 0xff - LONG : LONG] : [code];
+      return concat(head, littleEndian(bits, length).reverse());
     }
     case "float": {
       const bytes = new Uint8Array(Float64Array.of(shapes.checkFloat(shape.name, value)).buffer);
@@ -48,18 +51,21 @@ export function encodeKey(shape: Shape, value: unknown): Uint8Array {
   }
 }
 
-/** A primary key for a message, with `/` between its fields. */
-export function keyText(key: Uint8Array): string {
-  const fields = [];
+/** A primary key for a message, with `/` between its fields. The declared ones tell timestamps and dates from numbers. */
+export function keyText(key: Uint8Array, declared: readonly Field[] = []): string {
+  const fields: unknown[] = [];
   for (const input = new Reader(key); !input.isDone;) {
     const code = input.byte();
     if (code === BYTES) fields.push(escapeAscii(input.unescape()));
     else if (code === TEXT) fields.push(native.toText(input.unescape()));
     else if (code >= FALSE) fields.push(code > FALSE);
     else {
-      const bytes = input.take(Math.abs(code - ZERO)).toReversed();
-      const bits = fromLittleEndian(bytes, false);
-      fields.push(code < ZERO ? bits + 1n - (1n << BigInt(8 * bytes.length)) : bits);
+      const length = Math.abs(code - ZERO);
+      if (length === LONG) input.byte();
+      const bits = fromLittleEndian(input.take(length).toReversed(), false);
+      const integer = code < ZERO ? bits + 1n - (1n << BigInt(8 * length)) : bits;
+      const shape = declared[fields.length]?.shape;
+      fields.push((shape?.kind === "integer" && shapes.fromInteger(shape, integer)) || integer);
     }
   }
   return fields.join("/");

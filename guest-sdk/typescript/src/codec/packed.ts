@@ -3,7 +3,7 @@
 import { concat, fromLittleEndian, littleEndian, utf8 } from "../bytes";
 import { within } from "../misfit";
 import * as shapes from "../shape";
-import type { Shape } from "../shape";
+import type { IntegerShape, Shape } from "../shape";
 import { Reader, Unreadable, encodeLength, escapeZeros, readText, readable } from "./reader";
 import { Writer, decodeValue, encodeValue } from "./value";
 
@@ -13,9 +13,12 @@ export function isPackedKey(shape: Shape): boolean {
   return ["unit", "bool", "integer", "text", "bytes"].includes(shape.kind);
 }
 
+/** Added to the integers of a key, so that negative ones sort first. */
+const bias = ({ min, bytes }: IntegerShape) => (min < 0n ? 1n << BigInt(8 * bytes - 1) : 0n);
+
 export function packKey(shape: Shape, value: unknown): Uint8Array {
   if (shape.kind === "integer")
-    return littleEndian(shapes.checkInteger(shape, value) - shape.min, shape.bytes).reverse();
+    return littleEndian(shapes.checkInteger(shape, value) + bias(shape), shape.bytes).reverse();
   if (shape.kind === "tuple") {
     const items = shapes.checkArray(shape.items.length, value);
     return concat(...shape.items.map((item, index) => packKey(item, items[index])));
@@ -26,7 +29,8 @@ export function packKey(shape: Shape, value: unknown): Uint8Array {
 
 export function unpackKey(shape: Shape, input: Reader): unknown {
   if (shape.kind === "integer") {
-    return shapes.fromInteger(shape, fromLittleEndian(input.take(shape.bytes).toReversed(), false) + shape.min);
+    const biased = fromLittleEndian(input.take(shape.bytes).toReversed(), false);
+    return readable(shapes.fromInteger(shape, biased - bias(shape)));
   }
   if (shape.kind === "tuple") return shape.items.map((item) => unpackKey(item, input));
   if (!isString(shape)) return unpack(shape, input);
@@ -99,7 +103,7 @@ function unpack(shape: Shape, input: Reader): unknown {
     case "bool":
       return decodeValue(shape, input.take(1));
     case "integer":
-      return shapes.fromInteger(shape, fromLittleEndian(input.take(shape.bytes), shape.min < 0n));
+      return readable(shapes.fromInteger(shape, fromLittleEndian(input.take(shape.bytes), shape.min < 0n)));
     case "float":
       return new FLOATS[shape.name](input.take(FLOATS[shape.name].BYTES_PER_ELEMENT).slice().buffer)[0];
     case "bytes":

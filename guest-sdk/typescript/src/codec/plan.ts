@@ -11,6 +11,7 @@
 // | record              | 9, size, and for each field: atom, plan, tag, whether it is optional   |
 // | option              | 10, the value's plan                                                   |
 // | an encoded key      | 11, -1                                                                 |
+// | timestamp, date     | 12, the integer's plan, the atom of its property, the prototype        |
 // | the fields of a key | the prefix, size, the prefix's length, and for each field: atom, plan  |
 //
 // `size` is that of the plan, in bytes. A key's atom 0 stands for the value itself. Other types, and those that contain
@@ -35,8 +36,13 @@ export function planOf(shape: Shape): Plan {
 
 function make(shape: Shape): Plan {
   switch (shape.kind) {
-    case "integer":
-      return store(shape.bytes < 8 ? [0, Number(shape.min), Number(shape.max)] : [shape.min < 0n ? 1 : 2]);
+    case "integer": {
+      // A timestamp is an i64 here. The glue leaves those before 1678 and after 2261 to TypeScript.
+      const plan = store(shape.bytes < 8 ? [0, Number(shape.min), Number(shape.max)] : [shape.min < 0n ? 1 : 2]);
+      const { wrapper } = shape;
+      if (!plan || !wrapper) return plan;
+      return store([12, plan, native.atom(wrapper.property), native.address(wrapper.class.prototype)]);
+    }
     case "text":
       return store([3]);
     case "bytes":

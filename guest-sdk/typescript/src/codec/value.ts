@@ -1,7 +1,7 @@
 // The value encoding of docs/schema.md. The glue does the same faster for the types that have a plan.
 
 import { EMPTY, type Part, fromLittleEndian, littleEndian, utf8 } from "../bytes";
-import { within } from "../misfit";
+import { Misfit, within } from "../misfit";
 import { native } from "../native";
 import * as shapes from "../shape";
 import type { RecordShape, Shape } from "../shape";
@@ -114,7 +114,12 @@ function sorted(shape: Shape, map: Map<unknown, unknown>): (readonly [unknown, u
   if (!isSortable(shape)) return [...map];
   try {
     const entries = Array.from(map, ([key, value]) => [key, value, encodeKey(shape, key)] as const);
-    return entries.sort((left, right) => native.compare(left[2], right[2]));
+    entries.sort((left, right) => native.compare(left[2], right[2]));
+    // A Map compares objects by identity, so it can have one date twice. Readers would keep only one of the values.
+    const isWrapped = shape.kind === "integer" && shape.wrapper;
+    if (isWrapped && entries.some((entry, at) => at > 0 && native.compare(entry[2], entries[at - 1]![2]) === 0))
+      throw new Misfit("distinct", map, `the same ${shape.name} twice; find a key with \`equals\``);
+    return entries;
   } catch (error) {
     throw within(error, ".keys()");
   }

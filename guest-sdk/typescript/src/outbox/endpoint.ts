@@ -136,7 +136,9 @@ function stringify(json: unknown): string {
   return text;
 }
 
-function exactly(_key: string, value: unknown): unknown {
+function exactly(this: Record<string, unknown>, key: string, value: unknown): unknown {
+  if (typeof value === "number" ? !Number.isFinite(value) : value === null && this[key] instanceof Date)
+    throw new RangeError("JSON has no NaN, Infinity or invalid Date; send null or a string");
   if (typeof value === "bigint") return (JSON as JSON & { rawJSON(text: string): unknown }).rawJSON(String(value));
   // `JSON.stringify` would silently make `{}` of the first two, and an object with indexes of the third.
   if (typeof value === "object" && (value instanceof Map || value instanceof Set || value instanceof Uint8Array))

@@ -1,6 +1,7 @@
 // `console`, which writes to the node's log.
 
 import { escapeAscii, utf8 } from "../bytes";
+import { isCalendarValue } from "../calendar";
 import { native } from "../native";
 import { explain } from "./stack";
 
@@ -23,7 +24,7 @@ function inspect(value: unknown, depth = 0): string {
   if (typeof value === "function") return `[function ${value.name}]`;
   if (typeof value !== "object" || value === null || value instanceof RegExp) return String(value);
   if (value instanceof Error) return explain(value).trace;
-  if (value instanceof Date) return String(value.toJSON());
+  if (value instanceof Date || isCalendarValue(value)) return String(value.toJSON());
   if (value instanceof Uint8Array) return `b"${escapeAscii(value)}"`;
   if (depth === DEPTH_MAX) return "…";
   const inner = (item: unknown) => inspect(item, depth + 1);

@@ -5,7 +5,7 @@ import { toBytes } from "../bytes";
 import { declaredName } from "../calls/callee";
 import { planOf } from "../codec/plan";
 import type { PluginOptions } from "../plugin";
-import type { Shape } from "../shape";
+import { type Shape, isPlainInteger } from "../shape";
 import type { Installed } from "./dispatch";
 
 /** What package.json says. */
@@ -50,7 +50,7 @@ export function describe(plugin: PluginOptions, commands: Installed[], manifest:
 }
 
 function describeArgument({ name, kind, keyword, key, secret, shape }: Parameter) {
-  const isNumber = shape.kind === "integer" && shape.name !== "time" && shape.name !== "duration";
+  const isNumber = isPlainInteger(shape);
   const value = isNumber ? "integer" : shape.kind === "float" ? "double" : shape.kind === "bytes" ? "bytes" : "text";
   return { name, kind, keyword, key, secret, value };
 }

@@ -28,7 +28,7 @@ export interface Table<Row, Key, I> extends ReadTable<Row, Key, I> {
   insert(row: Row): void;
   /** Adds or replaces a row. Rejects with `duplicate` if another row has its values in a unique index. */
   put(row: Row): void;
-  /** Lets a function change a row, stores it and returns it. Rejects with `not_found`. A row that gets another key moves. */
+  /** Lets a function change a row in place, stores it and returns it. Rejects with `not_found`. A row that gets another key moves. */
   update(key: Single<Key>, change: (row: Row) => void): Row;
   /** Removes a row, and returns it if there was one. */
   delete(key: Single<Key>): Row | undefined;
@@ -58,6 +58,8 @@ export interface TableOptions<K, I, U> {
   unique?: U;
   /** Whether clients may watch and read the rows without being admins. */
   watchable?: boolean;
+  /** Whether `insert`, `put` and `update` throw for every undeclared property. By default they do for misspelt names. */
+  strict?: boolean;
 }
 
 /** Declares a table whose rows are stored under this name. List it in the plugin's `tables`. */

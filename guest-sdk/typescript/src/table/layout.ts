@@ -1,6 +1,7 @@
 // Where a table's rows and index entries are in the state: see "Tables in the state" in docs/schema.md.
 
 import { concat, hash, littleEndian, utf8 } from "../bytes";
+import { CalendarDate, Timestamp } from "../calendar";
 import { encodeKey, isSortable, keyText } from "../codec/key";
 import { collectionKey } from "../codec/packed";
 import { keyPlan } from "../codec/plan";
@@ -13,6 +14,11 @@ import { type Field, type RecordShape, type Shape, checkObject } from "../shape"
 export const ROW = 6;
 const INDEX = 7;
 export const SEQUENCE = 8;
+
+function isSameDate(one: unknown, other: unknown): boolean {
+  if (one instanceof Timestamp) return other instanceof Timestamp && one.equals(other);
+  return one instanceof CalendarDate && other instanceof CalendarDate && one.equals(other);
+}
 
 /** An order of rows: the primary key, or an index. */
 export class Order {
@@ -37,7 +43,8 @@ export class Order {
     for (let index = 0; index < this.fields.length; index++) {
       const { name } = this.fields[index]!;
       const value = (one as Record<string, unknown>)[name];
-      if (typeof value === "object" || !Object.is(value, (other as Record<string, unknown>)[name])) return false;
+      const otherValue = (other as Record<string, unknown>)[name];
+      if (!(typeof value === "object" ? isSameDate(value, otherValue) : Object.is(value, otherValue))) return false;
     }
     return true;
   }
@@ -65,14 +72,16 @@ export class Layout {
   readonly row: RecordShape;
   readonly primary: Order;
   readonly indexes: Index[];
+  readonly isStrict: boolean;
 
   constructor(
     readonly name: string,
     row: Shape,
-    options: { key: readonly string[]; indexes?: Indexes; unique?: Indexes },
+    options: { key: readonly string[]; indexes?: Indexes; unique?: Indexes; strict?: boolean },
   ) {
     if (row.kind !== "record") throw new TypeError(`the rows of the table '${name}' must be records`);
     this.row = row;
+    this.isStrict = options.strict ?? false;
     this.primary = new Order(name, collectionKey(ROW, name), this.fields(options.key));
     for (const { name: field, shape, secret } of this.primary.fields) {
       if (secret || shape.kind === "option" || shape.kind === "float") {
@@ -141,6 +150,6 @@ export class Layout {
 
   /** A row's key for a message. */
   text(rowKey: Uint8Array): string {
-    return keyText(this.primaryKey(rowKey));
+    return keyText(this.primaryKey(rowKey), this.primary.fields);
   }
 }

@@ -10,24 +10,20 @@ import { Rejection } from "../rejection";
 import { checkArray } from "../shape";
 import { StoredCounter } from "../state";
 import { type Index, type Layout, SEQUENCE } from "./layout";
+import { type Check, PropertyChecks, checkResult } from "./lost";
 import { Walk } from "./query";
 
 const { compare, deleteKey, getRow, putEntry, putRow } = native;
-
-/** The type of `update` admits functions whose changes would be lost: those that are async, or return a changed copy. */
-function checkChangedInPlace(result: object, before: object, row: object): void {
-  if (result instanceof Promise) throw new TypeError("the function of `update` cannot be async; await before you call it");
-  // An assignment returns its value, which can look like a row.
-  if (Object.keys(before).every((name) => name in result) && !Object.values(row).includes(result)) {
-    throw new TypeError("the function of `update` must change the row that it gets; store a changed copy with `put`");
-  }
-}
 
 /** `Table` of ./index.ts, without its types. */
 export class Rows {
   /** `get` and `put` are closures, because the interpreter reads their variables faster than properties. */
   readonly get: (key: unknown) => object | undefined;
   readonly put: (row: object) => void;
+  /** `put` without the check of properties. */
+  private readonly write: (row: object) => void;
+  private readonly checkNew: Check | undefined;
+  private readonly checkUpdated: Check;
   private readonly rowPlan: Plan;
   private readonly encodedKeyPlan: Plan;
   /** Of a primary key without the prefix. */
@@ -48,10 +44,14 @@ export class Rows {
       return row === null ? this.read(this.rowKey(key)) : row;
     };
     const isDirect = rowPlan !== 0 && layout.indexes.length === 0;
-    this.put = (row) => {
+    this.write = (row) => {
       const isStored = isDirect ? putRow(primaryPlan, rowPlan, row) : this.storeByPlans(row, this.stored(row));
       if (!isStored) this.replace(layout.primary.keyOf(row), row);
     };
+    const checks = new PropertyChecks(layout.name, layout.isStrict);
+    const checkNew = (this.checkNew = checks.of(layout.row));
+    this.checkUpdated = checks.ofRecord(layout.row);
+    this.put = checkNew ? (row) => (checkNew(row), this.write(row)) : this.write;
   }
 
   has(key: unknown): boolean {
@@ -75,6 +75,7 @@ export class Rows {
   }
 
   insert(row: object): void {
+    this.checkNew?.(row);
     if (this.stored(row) === undefined && this.storeByPlans(row, undefined)) return;
     const key = this.layout.primary.keyOf(row);
     this.checkFree(key);
@@ -87,8 +88,11 @@ export class Rows {
     if (!row) throw Rejection.notFound(`the table '${name}' has no row '${this.layout.text(this.rowKey(key))}'`);
     const before = { ...row };
     const result = change(row);
-    if (typeof result === "object" && result !== null && result !== row) checkChangedInPlace(result, before, row);
-    if (primary.isSame(before, row)) this.put(row);
+    if (typeof result === "object" && result !== null && result !== row) {
+      checkResult(result, row, this.layout.row, () => this.isStored(key, row));
+    }
+    this.checkUpdated(row, before);
+    if (primary.isSame(before, row)) this.write(row);
     else this.replace(primary.keyOf(row), row, this.rowKey(key));
     return row;
   }
@@ -104,6 +108,12 @@ export class Rows {
 
   nextId(): bigint {
     return this.sequence.add(1n);
+  }
+
+  /** Whether the row at a key has these values. It is encoded again, because an older version may have stored it. */
+  private isStored(key: unknown, row: object): boolean {
+    const stored = this.get(key);
+    return stored !== undefined && compare(this.layout.encode(stored), this.layout.encode(row)) === 0;
   }
 
   /** The stored row that has the key of this one, or `null` if the glue cannot tell. */
@@ -192,7 +202,7 @@ export class Rows {
       }
       const owner = layout.isExclusive(index, row) && native.get(entry);
       if (owner) {
-        const place = `the row '${keyText(owner)}' of the table '${layout.name}'`;
+        const place = `the row '${keyText(owner, layout.primary.fields)}' of the table '${layout.name}'`;
         throw new Rejection("duplicate", `${place} has the same values in the unique index '${index.name}'`);
       }
       if (oldEntry) removed.push(oldEntry);
