@@ -133,6 +133,7 @@ func exportMigrate(from, address, size uint32) unsafe.Pointer {
 //go:wasmexport migrate-key
 func exportMigrateKey(from, key, keySize, value, valueSize uint32) unsafe.Pointer {
 	old := Pair{host.Import(key, keySize), host.Import(value, valueSize)}
+	host.SkipFirstSeed()
 	begin()
 	pairs, err := migrateKey(from, old)
 	host.Settle()

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"hostd.local/sdk/internal/codec"
+	"hostd.local/sdk/internal/host"
 )
 
 // Pair is a key of the state with its value.
@@ -20,52 +21,89 @@ type conversion struct {
 	// For a table or a job, the schema has its kind, its name, and the type as which the old values are read.
 	kind, name string
 	old        *codec.Type
-	convert    func(old Pair) ([]Pair, error)
+	// For a table, it also has the new table, the joined tables, and the declared losses.
+	into        string
+	join, drops []string
+	convert     func(old Pair) ([]Pair, error)
+}
+
+// TableMigration is the conversion that [MigrateTable] has declared.
+type TableMigration struct{ conversion *conversion }
+
+// Drops declares what the conversion loses on purpose; hostd stops a migration that loses anything else. The name of an old
+// table, such as "users", lets it remove rows. A path, such as "users.address.zip", lets it drop the values of that field.
+func (m TableMigration) Drops(names ...string) TableMigration {
+	declare("a migration")
+	m.conversion.drops = append(m.conversion.drops, names...)
+	return m
+}
+
+// Join merges other old tables by primary key. For each, the old row gets an optional field with the table's name, such as
+// `Bodies *OldBody` for "bodies". It holds the row of that table that has the same key.
+func (m TableMigration) Join(tables ...string) TableMigration {
+	declare("a migration")
+	m.conversion.join = append(m.conversion.join, tables...)
+	return m
+}
+
+// Migration is the function that [Migrate] or [MigrateKeys] has declared.
+type Migration struct{}
+
+// Drops declares what the function loses on purpose, as [TableMigration.Drops] does.
+func (m Migration) Drops(names ...string) Migration {
+	declare("a migration")
+	declared.drops = append(declared.drops, names...)
+	return m
 }
 
 func (c *conversion) converts(version uint32) bool {
 	return len(c.from) == 0 || slices.Contains(c.from, version)
 }
 
-func addConversion(c conversion) {
+func addConversion(c conversion) *conversion {
 	declare("a migration")
 	declared.conversions = append(declared.conversions, &c)
+	return &c
 }
 
 // MigrateTable converts the rows of the table with this name into rows of a table of this version, while the old version
-// goes on serving reads and writes. Old is any struct that can read the old rows. A nil row is removed. The new row is
-// stored under its own primary key, and hostd builds the indexes.
+// goes on serving reads and writes. Old is any struct that can read the old rows. The new row is stored under its own
+// primary key, and hostd builds the indexes. A nil row is removed, which needs [TableMigration.Drops].
+//
+// Several conversions of one table split it: each gets every row, and each new table gets the sequence of [Table.NextID].
+// Several old tables can be converted into one.
 //
 // The result must depend only on the old row, and two rows must not get the same key. The function converts the schema
 // versions in from, or without them all of [Plugin.Migrates]. Data that no function converts stay as they are.
-func MigrateTable[Old, K, R any](name string, into *Table[K, R], convert func(old Old) (*R, error), from ...uint32) {
+func MigrateTable[Old, K, R any](name string, into *Table[K, R], convert func(old Old) (*R, error), from ...uint32) TableMigration {
 	oldType, prefix, t := codec.Stored(reflect.TypeFor[Old](), "the migration of "+name), codec.Prefix(tagRow, name), &into.table
-	addConversion(conversion{from, prefix, "table", name, oldType, func(pair Pair) ([]Pair, error) {
+	convertRow := func(pair Pair) ([]Pair, error) {
 		var old Old
 		if !oldType.Decode(pair.Value, codec.Pointer(&old)) {
 			return nil, unreadable("the row '"+codec.KeyText(pair.Key[len(prefix):])+"' of the table '"+name+"'", oldType)
 		}
+		host.Reseed()
 		row, err := convert(old)
 		if row == nil || err != nil {
 			return nil, err
 		}
 		return []Pair{{t.appendKey(nil, t.key, codec.Pointer(row)), t.row.Append(nil, codec.Pointer(row))}}, nil
-	}})
-	// Otherwise a renamed table would give out the ids of its rows again.
-	addConversion(conversion{from: from, prefix: codec.Prefix(tagSequence, name), convert: func(pair Pair) ([]Pair, error) {
-		return []Pair{{codec.Prefix(tagSequence, t.name), pair.Value}}, nil
-	}})
+	}
+	return TableMigration{addConversion(conversion{
+		from: from, prefix: prefix, kind: "table", name: name, old: oldType, into: t.name, convert: convertRow,
+	})}
 }
 
 // MigrateJob converts the state of each job of this kind, as [MigrateTable] converts rows.
 func MigrateJob[Old, K, S any](kind *Job[K, S], convert func(old Old) (S, error), from ...uint32) {
 	j := &kind.job
 	oldType := jobState(reflect.TypeFor[Old](), "the migration of "+j.name)
-	addConversion(conversion{from, j.prefix, "job", j.name, oldType, func(pair Pair) ([]Pair, error) {
+	addConversion(conversion{from: from, prefix: j.prefix, kind: "job", name: j.name, old: oldType, convert: func(pair Pair) ([]Pair, error) {
 		var old Old
 		if len(pair.Value) < tokenSize || !oldType.DecodeJobState(pair.Value[tokenSize:], codec.Pointer(&old)) {
 			return nil, unreadable("the state of a job '"+j.name+"'", oldType)
 		}
+		host.Reseed()
 		state, err := convert(old)
 		if err != nil {
 			return nil, err
@@ -80,6 +118,7 @@ func MigrateCounter(counter Counter, convert func(old int64) (int64, error), fro
 		if len(pair.Value) != 8 {
 			return nil, Reject("unreadable", "the counter '%s' has a value that is no number", counter)
 		}
+		host.Reseed()
 		value, err := convert(int64(binary.LittleEndian.Uint64(pair.Value)))
 		if value == 0 || err != nil {
 			return nil, err
@@ -90,12 +129,13 @@ func MigrateCounter(counter Counter, convert func(old int64) (int64, error), fro
 
 // MigrateKeys converts each key that no other function converts, also those of tables, into any number of keys. The result
 // must depend only on the parameters.
-func MigrateKeys(convert func(from uint32, old Pair) ([]Pair, error)) {
+func MigrateKeys(convert func(from uint32, old Pair) ([]Pair, error)) Migration {
 	declare("hostd.MigrateKeys")
 	if declared.migrateKeys != nil {
 		codec.Mistake("hostd.MigrateKeys", "a plugin has one such function")
 	}
 	declared.migrateKeys = convert
+	return Migration{}
 }
 
 // Migrate converts a copy of the data as a whole, while writes wait. It cannot be combined with the other functions for
@@ -103,12 +143,13 @@ func MigrateKeys(convert func(from uint32, old Pair) ([]Pair, error)) {
 //
 // The function is called in steps, each with the fuel of a command. The cursor is empty in the first step, and then what
 // the step before returned. It returns nil when it is done.
-func Migrate(step func(ctx *Context, from uint32, cursor []byte) (next []byte, err error)) {
+func Migrate(step func(ctx *Context, from uint32, cursor []byte) (next []byte, err error)) Migration {
 	declare("hostd.Migrate")
 	if declared.migrate != nil {
 		codec.Mistake("hostd.Migrate", "a plugin has one such function")
 	}
 	declared.migrate = step
+	return Migration{}
 }
 
 func unreadable(what string, old *codec.Type) error {
@@ -117,13 +158,36 @@ func unreadable(what string, old *codec.Type) error {
 
 func migratesByKey() bool { return len(declared.conversions) > 0 || declared.migrateKeys != nil }
 
+func (c *conversion) hasSequence(key []byte) bool {
+	return c.kind == "table" && len(key) > 0 && key[0] == tagSequence && bytes.Equal(key[1:], c.prefix[1:])
+}
+
 func migrateKey(from uint32, old Pair) ([]Pair, error) {
+	var all []Pair
+	isConverted := false
 	for _, c := range declared.conversions {
-		if c.converts(from) && bytes.HasPrefix(old.Key, c.prefix) {
-			return c.convert(old)
+		switch {
+		case !c.converts(from):
+		case bytes.HasPrefix(old.Key, c.prefix):
+			// A copy, because a function may change the bytes of its row, which the next one also reads.
+			pairs, err := c.convert(Pair{old.Key, bytes.Clone(old.Value)})
+			if err != nil {
+				return nil, err
+			}
+			all, isConverted = append(all, pairs...), true
+		case c.hasSequence(old.Key):
+			// Otherwise the new table would give out the ids of its rows again.
+			key := codec.Prefix(tagSequence, c.into)
+			if !slices.ContainsFunc(all, func(pair Pair) bool { return bytes.Equal(pair.Key, key) }) {
+				all, isConverted = append(all, Pair{key, old.Value}), true
+			}
 		}
 	}
+	if isConverted {
+		return all, nil
+	}
 	if declared.migrateKeys != nil {
+		host.Reseed()
 		return declared.migrateKeys(from, old)
 	}
 	return []Pair{old}, nil
@@ -148,7 +212,8 @@ func checkMigrations() {
 		}
 		for _, other := range declared.conversions[:i] {
 			bothConvert := func(version uint32) bool { return c.converts(version) && other.converts(version) }
-			if bytes.Equal(c.prefix, other.prefix) && slices.ContainsFunc(migrates, bothConvert) {
+			// Several conversions of a table split it.
+			if c.kind != "table" && bytes.Equal(c.prefix, other.prefix) && slices.ContainsFunc(migrates, bothConvert) {
 				codec.Mistake("the migration of "+string(c.prefix[1:len(c.prefix)-2]), "two functions convert the same schema version")
 			}
 		}

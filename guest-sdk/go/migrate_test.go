@@ -99,3 +99,27 @@ func TestMigrateKeysGetsWhatNoOtherFunctionConverts(t *testing.T) {
 	checkMigration(t, 2, counter)
 	checkRefusal(t, Pair{Key: []byte("plain")}, "error")
 }
+
+func TestAllConversionsOfATableRunAndAreInTheSchema(t *testing.T) {
+	resetDeclarations(t)
+	declared.plugin.Migrates = []uint32{1}
+	type row = keyed[[]byte]
+	old, left, right := NewTable[int, row]("old"), NewTable[int, row]("left"), NewTable[int, row]("right")
+	MigrateTable("old", left, func(r row) (*row, error) { r.Value[0]++; return &r, nil }).Join("more")
+	MigrateTable("old", right, func(r row) (*row, error) { return &r, nil }).Drops("old.phone")
+	MigrateTable("old", right, func(row) (*row, error) { return nil, nil })
+	MigrateKeys(func(uint32, Pair) ([]Pair, error) { return nil, nil }).Drops("notes")
+	checkMigrations()
+	checkMigration(t, 1, pairOf(old, row{1, []byte{5}}), pairOf(left, row{1, []byte{6}}), pairOf(right, row{1, []byte{5}}))
+	sequence := func(name string) Pair { return Pair{codec.Prefix(tagSequence, name), []byte("12345678")} }
+	checkMigration(t, 1, sequence("old"), sequence("left"), sequence("right"))
+	for _, part := range []string{
+		`{"from":[],"tables":["old","more"],"into":"left","old":`,
+		`{"from":[],"table":"old","into":"right","drops":["old.phone"],"old":`,
+		`{"drops":["notes"]}`,
+	} {
+		if !strings.Contains(schema(), part) {
+			t.Errorf("%s is not in %s", part, schema())
+		}
+	}
+}

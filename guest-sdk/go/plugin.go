@@ -39,6 +39,8 @@ type declarations struct {
 	conversions []*conversion
 	migrateKeys func(from uint32, pair Pair) ([]Pair, error)
 	migrate     func(ctx *Context, from uint32, cursor []byte) ([]byte, error)
+	// drops has the declared losses of migrateKeys or migrate.
+	drops []string
 	// isComplete is set when hostd first calls the plugin.
 	isComplete bool
 }

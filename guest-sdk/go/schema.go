@@ -67,24 +67,34 @@ func (t *table) schema(types *codec.Types) string {
 
 func conversionsSchema(types *codec.Types) string {
 	var all []string
-	add := func(from []uint32, kind, name, old string) {
-		versions := codec.Array(from, func(version uint32) string { return strconv.Itoa(int(version)) })
-		all = append(all, codec.Object("from", versions, kind, codec.Quote(name), "old", old))
-	}
 	for _, c := range declared.conversions {
 		if c.old != nil {
-			add(c.from, c.kind, c.name, types.Describe(c.old))
+			all = append(all, c.schema(types.Describe(c.old)))
 		}
 	}
 	// A migration that works on bytes may convert the jobs that no other function does.
 	if declared.migrate != nil || declared.migrateKeys != nil {
 		for _, j := range declared.jobs {
 			if from := j.versionsWithoutConversion(); len(from) > 0 {
-				add(from, "job", j.name, `"any"`)
+				all = append(all, (&conversion{from: from, kind: "job", name: j.name}).schema(`"any"`))
 			}
 		}
 	}
+	if len(declared.drops) > 0 {
+		all = append(all, codec.Object("drops", codec.Array(declared.drops, codec.Quote)))
+	}
 	return "[" + strings.Join(all, ",") + "]"
+}
+
+func (c *conversion) schema(old string) string {
+	versions := codec.Array(c.from, func(version uint32) string { return strconv.Itoa(int(version)) })
+	kind, name := c.kind, codec.Quote(c.name)
+	if len(c.join) > 0 {
+		// Without "table", a hostd that cannot join does not take this for the table's conversion.
+		kind, name = "tables", codec.Array(append([]string{c.name}, c.join...), codec.Quote)
+	}
+	return codec.Object("from", versions, kind, name, "into", codec.If(c.into != "", codec.Quote(c.into)),
+		"drops", codec.If(len(c.drops) > 0, codec.Array(c.drops, codec.Quote)), "old", old)
 }
 
 func (j *job) versionsWithoutConversion() []uint32 {

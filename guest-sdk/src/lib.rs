@@ -217,7 +217,7 @@ pub mod __private {
     pub use crate::memory::memcmp;
     pub use crate::plugin::{Commands, Migrated, MigratedKey, Plugin, exported, finish, wake_id};
     pub use crate::replies::{IntoReply, RawReply, ReplyBuffer};
-    pub use crate::state::{ConversionInfo, ConversionName};
+    pub use crate::state::{ConversionInfo, ConversionName, ConversionSubject, target_table};
     pub use crate::state::{EncodeValue, StateValue};
     pub use crate::table::key::{write_primary, write_text};
     pub use crate::value::parts::{read_child, read_fields, read_tag, write_child, write_tag};

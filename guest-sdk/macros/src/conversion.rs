@@ -9,6 +9,7 @@ use syn::{
 };
 
 use crate::methods::{Methods, stored_parameters};
+use crate::plugin::list;
 
 /// The kinds of collections, as the attribute and the SDK's `Collection` name them.
 const KINDS: [&str; 6] = ["map", "cell", "counter", "list", "table", "job"];
@@ -22,6 +23,10 @@ pub(crate) struct Conversion {
     name: Expr,
     /// The layouts that it converts. Empty if the attribute names none.
     from: Vec<Expr>,
+    /// The old tables whose rows hostd adds to each row.
+    join: Vec<Expr>,
+    /// The old tables and fields whose data it may lose.
+    drops: Vec<Expr>,
     takes_key: bool,
     /// The type as which it reads old values.
     old: Type,
@@ -30,9 +35,10 @@ pub(crate) struct Conversion {
 impl Conversion {
     pub(crate) fn parse(method: &mut ImplItemFn, attribute: &Attribute) -> Result<Self> {
         let expected = "expected one of `map`, `cell`, `counter`, `list`, `table` and `job` with a name, such as \
-                        `map = \"users\"`, and optionally `from = 1`";
+                        `map = \"users\"`, and optionally `from = 1`, `join = [\"profiles\"]` and \
+                        `drops = [\"users.phone\"]`";
         let mut collection: Option<(Ident, Expr)> = None;
-        let mut from = Vec::new();
+        let (mut from, mut join, mut drops) = (Vec::new(), Vec::new(), Vec::new());
         attribute.parse_nested_meta(|meta| {
             let word = meta.path.require_ident()?;
             if word == "from" {
@@ -40,6 +46,10 @@ impl Conversion {
                     Expr::Array(versions) => from.extend(versions.elems),
                     version => from.push(version),
                 }
+            } else if word == "join" {
+                join.extend(list::<Expr>(&meta)?);
+            } else if word == "drops" {
+                drops.extend(list::<Expr>(&meta)?);
             } else if collection.is_none() && KINDS.iter().any(|kind| word == kind) {
                 collection = Some((word.clone(), meta.value()?.parse()?));
             } else {
@@ -48,6 +58,10 @@ impl Conversion {
             Ok(())
         })?;
         let (kind, name) = collection.ok_or_else(|| Error::new_spanned(attribute, expected))?;
+        if let Some(name) = join.first().or(drops.first()).filter(|_| kind != "table") {
+            let message = format!("`join` and `drops` are for tables; remove this for a {kind}");
+            return Err(Error::new_spanned(name, message));
+        }
         let is_map = kind == "map";
         let (takes_key, old) = match stored_parameters(method, 0)?.as_slice() {
             [old] => (false, old.clone()),
@@ -64,6 +78,8 @@ impl Conversion {
             kind,
             name,
             from,
+            join,
+            drops,
             takes_key,
             old,
         })
@@ -74,21 +90,26 @@ impl Conversion {
     }
 
     /// Its `ConversionInfo`, if the schema has this kind of collection.
-    fn info(&self) -> Option<TokenStream> {
+    fn info(&self, owner: &Ident) -> Option<TokenStream> {
         let Self {
-            name, from, old, ..
+            method,
+            name,
+            from,
+            join,
+            drops,
+            old,
+            ..
         } = self;
-        let name = quote!(Some(::hostd_sdk::__private::ConversionName(#name).text()));
-        let (table, job, old) = if self.kind == "table" {
+        let name = quote!(::hostd_sdk::__private::ConversionName(#name).text());
+        let (subject, old) = if self.kind == "table" {
+            let into = quote_spanned!(method.span() => ::hostd_sdk::__private::target_table(#owner::#method));
             (
-                name,
-                quote!(None),
+                quote!(Table { name: #name, join: &[#(#join),*], into: #into }),
                 quote!(<#old as ::hostd_sdk::Value>::value_type),
             )
         } else if self.kind == "job" {
             (
-                quote!(None),
-                name,
+                quote!(Job(#name)),
                 quote!(<#old as ::hostd_sdk::state::StateValue>::stored_type),
             )
         } else {
@@ -96,13 +117,13 @@ impl Conversion {
         };
         Some(quote!(::hostd_sdk::__private::ConversionInfo {
             from: &[#(#from),*],
-            table: ::core::option::Option::#table,
-            job: ::core::option::Option::#job,
+            subject: ::hostd_sdk::__private::ConversionSubject::#subject,
+            drops: &[#(#drops),*],
             old: #old,
         }))
     }
 
-    /// Code that returns the new rows if the old one belongs to this method.
+    /// Code that adds to `converted` if the old row belongs to this method.
     fn branch(&self, owner: &Ident) -> TokenStream {
         let Self {
             method,
@@ -125,10 +146,26 @@ impl Conversion {
             let collection =
                 ::hostd_sdk::state::Collection::#kind(::core::convert::AsRef::<[u8]>::as_ref(&#name));
             if #version_fits collection.has(&key) {
-                return collection.#convert((key, value), #function);
+                let rows = collection.#convert((key.clone(), value.clone()), #function)?;
+                converted = ::core::option::Option::Some(collection.combine(converted, rows)?);
             }
         }
     }
+}
+
+/// The `drops` of a method that works on bytes. It is an error if the attribute has anything else.
+pub(crate) fn only_drops(attribute: &Attribute) -> Result<Vec<Expr>> {
+    let mut drops = Vec::new();
+    if !matches!(attribute.meta, syn::Meta::Path(_)) {
+        attribute.parse_nested_meta(|meta| {
+            if !meta.path.is_ident("drops") {
+                return Err(meta.error("expected `drops = [\"users.phone\"]`"));
+            }
+            drops.extend(list::<Expr>(&meta)?);
+            Ok(())
+        })?;
+    }
+    Ok(drops)
 }
 
 /// Refuses results that can be read in two ways. A migration cannot be undone, so the macro does not guess.
@@ -188,7 +225,10 @@ pub(crate) fn check(methods: &Methods, migrates: &[Expr]) -> Result<()> {
             let both = |version| one.converts(version) && other.converts(version);
             other.kind == one.kind && other.name == one.name && migrates.iter().any(both)
         };
-        if let Some(other) = conversions[..index].iter().find(overlaps) {
+        // Several conversions of a table split it.
+        if one.kind != "table"
+            && let Some(other) = conversions[..index].iter().find(overlaps)
+        {
             let message = format!(
                 "the method `{}` converts this {} already",
                 other.method, one.kind
@@ -233,7 +273,10 @@ fn check_versions(conversion: &Conversion, migrates: &[Expr]) -> Result<()> {
 
 /// An expression of the type `&'static [ConversionInfo]`, for the schema.
 pub(crate) fn describe(methods: &Methods) -> TokenStream {
-    let infos = methods.conversions.iter().filter_map(Conversion::info);
+    let infos = methods
+        .conversions
+        .iter()
+        .filter_map(|one| one.info(&methods.owner));
     quote!(const { &[#(#infos),*] })
 }
 
@@ -256,8 +299,10 @@ pub(crate) fn migrate_key(methods: &Methods) -> Option<TokenStream> {
             key: ::std::vec::Vec<u8>,
             value: ::std::vec::Vec<u8>,
         ) -> ::hostd_sdk::Result<::std::vec::Vec<(::std::vec::Vec<u8>, ::std::vec::Vec<u8>)>> {
+            #[allow(unused_mut, reason = "there may be no typed conversion")]
+            let mut converted = ::core::option::Option::None;
             #(#branches)*
-            #others
+            converted.map_or_else(|| #others, ::core::result::Result::Ok)
         }
     })
 }
@@ -284,6 +329,9 @@ mod tests {
                 "(old: A) -> B",
                 "expected one of `map`",
             ),
+            ("map = A, join = [B]", "(old: A) -> B", "are for tables"),
+            ("job = A, drops = [B]", "(old: A) -> B", "are for tables"),
+            ("drops = [B]", "(old: A) -> B", "name what this method"),
             ("map = A", "() -> B", "(old_value) or (key, old_value)"),
             ("cell = A", "(key: K, old: A) -> B", "takes (old_value)"),
             ("map = A", "(key: &str, old: A) -> B", "by value"),

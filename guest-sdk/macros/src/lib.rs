@@ -238,10 +238,16 @@ pub fn response(_: TokenStream, item: TokenStream) -> TokenStream {
 /// - `table` names a table. The function takes any [`Record`](derive@Record) that can read the old rows, and returns a
 ///   row of a table in `tables`, or `Change::Keep` of it, or `Change::Remove`. The new row is stored under its own
 ///   primary key, and hostd builds the indexes. If its table has another name, the sequence of `next_id` moves there.
+/// - Several functions for one table split it: each gets every row, and each new table gets the sequence. Several old
+///   tables can be converted into one.
+/// - `join = ["bodies"]` merges tables by primary key. The old row gets an optional field `bodies`, with the row of that
+///   table that has the same key.
+/// - hostd stops a migration that loses rows or values, unless it declares that: `drops = ["users"]` lets it remove rows
+///   of this old table, and `drops = ["users.phone", "users.address.zip"]` the values of these fields.
 /// - If `migrates` has several versions, `from = 1` or `from = [1, 2]` says which the function converts. Each function
 ///   converts directly to this version's layout.
 ///
-/// One function can have the attribute without arguments. It gets all rows that no other function converts, as bytes:
+/// One function can have the attribute without arguments, or with only `drops`. It gets all other rows, as bytes:
 /// `fn migrate_key(from_version: u32, key: Vec<u8>, value: Vec<u8>) -> Vec<(Vec<u8>, Vec<u8>)>`. It may also return a
 /// pair, an `Option` of a pair, or a `Result` of any of these. If a plugin has only this form and [`macro@migrate`], it
 /// uses this one.
@@ -260,6 +266,8 @@ pub fn migrate_key(_: TokenStream, item: TokenStream) -> TokenStream {
 /// Commands that write wait until it is done. If it can take more fuel than one command may use, do it in steps:
 /// `fn migrate(ctx: &Context, from_version: u32, cursor: Vec<u8>) -> Option<Vec<u8>>` is called with an empty cursor
 /// first, then with the cursor that it returned, until it returns `None`.
+///
+/// `#[migrate(drops = ["users.phone"])]` declares losses, as for [`macro@migrate_key`].
 ///
 /// It may also return a `Result` of that. An error or a panic ends the migration, and the older version continues with
 /// the state as it was. Timers do not change. A migration that has succeeded cannot be undone.

@@ -7,11 +7,11 @@ use quote::format_ident;
 use syn::ext::IdentExt as _;
 use syn::spanned::Spanned as _;
 use syn::{
-    Attribute, Error, FnArg, Ident, ImplItem, ImplItemFn, ItemImpl, LitStr, Path, Result, Type,
-    TypePath, parse_quote,
+    Attribute, Error, Expr, FnArg, Ident, ImplItem, ImplItemFn, ItemImpl, LitStr, Path, Result,
+    Type, TypePath, parse_quote,
 };
 
-use crate::conversion::Conversion;
+use crate::conversion::{Conversion, only_drops};
 use crate::help::{self, Help};
 use crate::parameter::{self, Parameter};
 use crate::plugin;
@@ -31,6 +31,8 @@ pub(crate) struct Methods {
     pub(crate) migrate_key: Option<Ident>,
     /// The methods with `#[migrate_key(…)]` for one collection.
     pub(crate) conversions: Vec<Conversion>,
+    /// The `drops` of `migrate` and `migrate_key`.
+    pub(crate) drops: Vec<Expr>,
     pub(crate) steps: Vec<Step>,
     pub(crate) responses: Vec<Response>,
 }
@@ -84,6 +86,7 @@ impl Methods {
             migrate: None,
             migrate_key: None,
             conversions: Vec::new(),
+            drops: Vec::new(),
             steps: Vec::new(),
             responses: Vec::new(),
         };
@@ -133,7 +136,7 @@ impl Methods {
                 self.responses
                     .push(Response::parse(method, &attribute, &self.responses)?);
             }
-            Role::MigrateKey if !matches!(attribute.meta, syn::Meta::Path(_)) => {
+            Role::MigrateKey if only_drops(&attribute).is_err() => {
                 self.conversions
                     .push(Conversion::parse(method, &attribute)?);
             }
@@ -151,13 +154,15 @@ impl Methods {
                          `(from_version: u32, key: Vec<u8>, value: Vec<u8>)`",
                     ));
                 }
+                self.drops.extend(only_drops(&attribute)?);
                 self.migrate_key = Some(method.sig.ident.clone());
             }
             Role::Wake | Role::Migrate => {
-                attribute.meta.require_path_only()?;
                 let (slot, shapes) = if role == Role::Wake {
+                    attribute.meta.require_path_only()?;
                     (&mut self.wake, ["(ctx)", "(ctx, id)", ""])
                 } else {
+                    self.drops.extend(only_drops(&attribute)?);
                     let steps = "(ctx, from_version, cursor)";
                     (&mut self.migrate, ["", "(ctx, from_version)", steps])
                 };

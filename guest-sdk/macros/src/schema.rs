@@ -37,6 +37,7 @@ pub(crate) fn data(arguments: &Arguments, methods: &Methods) -> TokenStream {
     );
     let (calls, handlers) = (&arguments.calls, response::describe(methods));
     let conversions = conversion::describe(methods);
+    let drops = &methods.drops;
     let migrates_bytes = methods.migrate.is_some() || methods.migrate_key.is_some();
     quote! {
         ::hostd_sdk::schema::DataInfo {
@@ -48,6 +49,7 @@ pub(crate) fn data(arguments: &Arguments, methods: &Methods) -> TokenStream {
             handlers: #handlers,
             conversions: #conversions,
             migrates_bytes: #migrates_bytes,
+            drops: &[#(#drops),*],
         }
     }
 }

@@ -5,6 +5,7 @@ use super::{JobInfo, Type, Types, stored};
 use crate::Watched;
 use crate::arguments::{ArgumentType, Errors};
 use crate::describe::{ArgumentInfo, CommandInfo, Kind, PluginInfo};
+use crate::state::ConversionSubject;
 use crate::table::TableInfo;
 
 /// The schema as JSON.
@@ -162,7 +163,8 @@ fn conversions(json: &mut Json, types: &mut Types, plugin: &PluginInfo) {
         conversion(
             json,
             info.from,
-            [("table", info.table), ("job", info.job)],
+            info.subject,
+            info.drops,
             &(info.old)(types),
         );
     }
@@ -173,11 +175,18 @@ fn conversions(json: &mut Json, types: &mut Types, plugin: &PluginInfo) {
                 conversion(
                     json,
                     &from,
-                    [("table", None), ("job", Some(job.name))],
+                    ConversionSubject::Job(job.name),
+                    &[],
                     &Type::Any,
                 );
             }
         }
+    }
+    if !plugin.data.drops.is_empty() {
+        json.raw("{")
+            .key("drops")
+            .texts(plugin.data.drops)
+            .append("}");
     }
     json.append("]");
 }
@@ -186,21 +195,38 @@ fn conversions(json: &mut Json, types: &mut Types, plugin: &PluginInfo) {
 fn versions_without_conversion(plugin: &PluginInfo, job: &JobInfo) -> Vec<u32> {
     let is_converted = |version: &u32| {
         plugin.data.conversions.iter().any(|info| {
-            info.job == Some(job.name) && (info.from.is_empty() || info.from.contains(version))
+            info.subject == ConversionSubject::Job(job.name)
+                && (info.from.is_empty() || info.from.contains(version))
         })
     };
     let versions = plugin.migrates.iter().copied();
     versions.filter(|version| !is_converted(version)).collect()
 }
 
-fn conversion(json: &mut Json, from: &[u32], subjects: [(&str, Option<&str>); 2], old: &Type) {
+fn conversion(
+    json: &mut Json,
+    from: &[u32],
+    subject: ConversionSubject,
+    drops: &[&str],
+    old: &Type,
+) {
     json.raw("{").key("from").array(from, |json, version| {
         json.number(*version);
     });
-    for (key, name) in subjects {
-        if let Some(name) = name {
-            json.key(key).text(name);
+    match subject {
+        ConversionSubject::Job(name) => json.key("job").text(name),
+        ConversionSubject::Table { name, join, into } => {
+            if join.is_empty() {
+                json.key("table").text(name);
+            } else {
+                // Without `table`, a hostd that cannot join does not take this for the table's conversion.
+                json.key("tables").texts(&[&[name], join].concat());
+            }
+            json.key("into").text(into)
         }
+    };
+    if !drops.is_empty() {
+        json.key("drops").texts(drops);
     }
     json.key("old").ty(old).append("}");
 }

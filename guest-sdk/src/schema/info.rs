@@ -24,6 +24,8 @@ pub struct DataInfo {
     pub conversions: &'static [ConversionInfo],
     /// Whether it has a migration that works on bytes, and so may convert anything.
     pub migrates_bytes: bool,
+    /// The old tables and fields whose data that migration may lose.
+    pub drops: &'static [&'static str],
 }
 
 /// A topic with typed payloads.

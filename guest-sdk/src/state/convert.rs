@@ -81,12 +81,33 @@ impl<T: Converted, E: Into<Rejection>> Converted for Result<T, E> {
 pub struct ConversionInfo {
     /// The state versions that it converts; empty for all.
     pub from: &'static [u32],
-    /// The table, unless it converts jobs.
-    pub table: Option<&'static str>,
-    /// The kind of jobs, unless it converts a table.
-    pub job: Option<&'static str>,
+    /// What it converts.
+    pub subject: ConversionSubject,
+    /// The old tables and fields whose data it may lose.
+    pub drops: &'static [&'static str],
     /// The type as which it reads the old rows or states.
     pub old: fn(&mut Types) -> Type,
+}
+
+/// What a function with `#[migrate_key]` converts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ConversionSubject {
+    /// The rows of a table.
+    Table {
+        /// The old table.
+        name: &'static str,
+        /// The old tables whose rows hostd adds to each row.
+        join: &'static [&'static str],
+        /// The new table.
+        into: &'static str,
+    },
+    /// The states of this kind of jobs.
+    Job(&'static str),
+}
+
+/// The name of the table whose rows a function returns.
+pub const fn target_table<V, R: Converted<Value: Declared>>(_: fn(V) -> R) -> &'static str {
+    R::Value::TABLE.name
 }
 
 /// The name in `#[migrate_key]`, which can be text or bytes. A constant cannot call the methods of a trait.
@@ -175,6 +196,22 @@ impl<'name> Collection<'name> {
     fn is_sequence(&self, key: &[u8]) -> bool {
         self.prefix[0] == Tag::Row as u8
             && key.split_first() == Some((&(Tag::Sequence as u8), &self.prefix[1..]))
+    }
+
+    /// Adds the rows of one function to those that earlier functions have made of the same old row.
+    pub fn combine(&self, earlier: Option<Vec<Pair>>, mut rows: Vec<Pair>) -> Result<Vec<Pair>> {
+        let Some(mut all) = earlier else {
+            return Ok(rows);
+        };
+        // The macro refuses this, unless different constants have the same name as their value.
+        if self.prefix[0] != Tag::Row as u8 {
+            let message = format!("two functions with #[migrate_key] convert {self}; remove one");
+            return Err(Rejection::new("converted_twice", message));
+        }
+        // Two functions can fill one table, which has one sequence.
+        rows.retain(|row| row.0[0] != Tag::Sequence as u8 || !all.contains(row));
+        all.append(&mut rows);
+        Ok(all)
     }
 
     /// Converts a row of a table.

@@ -24,7 +24,7 @@ mod value;
 pub use cell::Cell;
 pub use convert::{Change, SameKey};
 #[doc(hidden)]
-pub use convert::{Collection, ConversionInfo, ConversionName};
+pub use convert::{Collection, ConversionInfo, ConversionName, ConversionSubject, target_table};
 pub use counter::Counter;
 #[doc(hidden)]
 pub use job::DueJob;

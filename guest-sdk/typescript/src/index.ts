@@ -10,7 +10,14 @@ export type { Argument, Reply } from "./calls/untyped";
 export { type Awaitable, type Command, type CommandOptions, read, write } from "./command";
 export type { Context, View } from "./context";
 export { type Job, type JobKind, type JobOptions, type JobStatus, type ReadJob, job } from "./job";
-export { type Conversion, type ConversionOptions, type Pair, convertJob, convertTable } from "./migration";
+export {
+  type Conversion,
+  type ConversionOptions,
+  type Pair,
+  type TableConversionOptions,
+  convertJob,
+  convertTable,
+} from "./migration";
 export type { Endpoint, Method, Path, RequestOptions } from "./outbox/endpoint";
 export { type Handler, type HandlerOptions, handler } from "./outbox/handler";
 export type { HttpResponse, Outcome, Undelivered } from "./outbox/response";

@@ -20,8 +20,9 @@ export type Pair = readonly [key: Bytes, value: Bytes];
 export interface Conversion {
   /** @internal Empty for all versions. */
   readonly from: readonly number[];
-  /** @internal */
-  readonly subject: { table: string } | { job: string };
+  /** @internal Its properties in the schema. */
+  readonly subject:
+    (({ table: string } | { tables: string[] }) & { into: string; drops?: readonly string[] }) | { job: string };
   /** @internal */
   readonly old: Shape;
   /** @internal Returns `undefined` for a key that is not its own. */
@@ -38,6 +39,22 @@ export interface ConversionOptions<Old, New> {
   convert(this: void, old: Old): New;
 }
 
+/** How the rows of an old table become new ones. */
+export interface TableConversionOptions<Old, New> extends ConversionOptions<Old, New> {
+  /** The name of the old table, if that was another. */
+  oldName?: string;
+  /**
+   * Other old tables to merge by primary key. For each, the old row gets an optional field with the table's name. It holds
+   * the row of that table that has the same key.
+   */
+  join?: readonly string[];
+  /**
+   * What it loses on purpose; hostd stops a migration that loses anything else. The name of an old table, such as `users`,
+   * lets it remove rows. A path, such as `users.address.zip`, lets it drop the values of that field.
+   */
+  drops?: readonly string[];
+}
+
 function unreadable(what: string): Rejection {
   return new Rejection(
     "unreadable",
@@ -47,7 +64,8 @@ function unreadable(what: string): Rejection {
 
 /**
  * Converts the rows of a table. Each new row is stored under its own primary key, and `undefined` removes a row. hostd
- * builds the indexes. `oldName` is the name of the old table, if that was another.
+ * builds the indexes. Several conversions of one old table split it: each gets every row, and each new table gets the
+ * sequence. Several old tables can be converted into one.
  */
 export function convertTable<Old, Row>(
   table: TableDefinition<Row>,
@@ -56,7 +74,9 @@ export function convertTable<Old, Row>(
     old,
     convert,
     oldName = table.layout.name,
-  }: ConversionOptions<Old, NoInfer<Row> | undefined> & { oldName?: string },
+    join = [],
+    drops = [],
+  }: TableConversionOptions<Old, NoInfer<Row> | undefined>,
 ): Conversion {
   const { layout } = table;
   const shape = plain(old, "`old`");
@@ -64,7 +84,12 @@ export function convertTable<Old, Row>(
   const sequence = collectionKey(SEQUENCE, oldName);
   return {
     from,
-    subject: { table: oldName },
+    subject: {
+      // Without `table`, a hostd that cannot join does not take this for the table's conversion.
+      ...(join.length > 0 ? { tables: [oldName, ...join] } : { table: oldName }),
+      into: layout.name,
+      ...(drops.length > 0 && { drops }),
+    },
     old: shape,
     apply(key, value) {
       if (native.compare(key, sequence) === 0) return [[collectionKey(SEQUENCE, layout.name), value]];
@@ -93,4 +118,33 @@ export function convertJob<Old, K, S>(
       return [[key, concat(value.subarray(0, TOKEN_BYTES), packJobState(kind, state))]];
     },
   };
+}
+
+function converts({ from }: Conversion, version: number): boolean {
+  return from.length === 0 || from.includes(version);
+}
+
+/** What all conversions make of a key, or `undefined` if none has it. */
+export function convertKey(
+  conversions: readonly Conversion[],
+  version: number,
+  key: Uint8Array,
+  value: Uint8Array,
+): Pair[] | undefined {
+  let all: Pair[] | undefined;
+  for (const conversion of conversions) {
+    const pairs = converts(conversion, version) && conversion.apply(key, value);
+    if (pairs) (all ??= []).push(...pairs);
+  }
+  // Two conversions can fill one table, which has one sequence.
+  return all && key[0] === SEQUENCE ? [...new Map(all.map((pair) => [String(pair[0]), pair])).values()] : all;
+}
+
+/** Refuses conversions that would overwrite each other. */
+export function checkConversions(conversions: readonly Conversion[], migrates: readonly number[]): void {
+  for (const version of migrates) {
+    const jobs = conversions.flatMap((one) => (converts(one, version) && "job" in one.subject ? one.subject.job : []));
+    const twice = jobs.find((name, index) => jobs.indexOf(name) !== index);
+    if (twice) throw new TypeError(`the job '${twice}' has two conversions from state version ${version}; remove one`);
+  }
 }

@@ -5,7 +5,7 @@ import type { Callee } from "./calls/callee";
 import type { Awaitable, Command } from "./command";
 import type { Context } from "./context";
 import type { JobKind } from "./job";
-import type { Conversion, Pair } from "./migration";
+import { type Conversion, type Pair, checkConversions } from "./migration";
 import type { Handler } from "./outbox/handler";
 import type { TableDefinition } from "./table";
 import type { Wake } from "./timer";
@@ -51,6 +51,8 @@ export interface PluginOptions {
    * first gets an empty one.
    */
   migrate?(this: void, context: Context, from: number, cursor: Uint8Array): Awaitable<Bytes | undefined | void>;
+  /** What `migrate` or `migrateKey` loses on purpose, as `drops` of `convertTable`. */
+  drops?: readonly string[];
 }
 
 /** A plugin. It is the default export of the module that `main` in package.json names. */
@@ -67,6 +69,10 @@ export function plugin(options: PluginOptions): Plugin {
   if (migrates.length > 0 !== (isByKey || migrate !== undefined)) {
     throw new TypeError("a migration needs both `migrates`, and one of `conversions`, `migrateKey` and `migrate`");
   }
+  if (options.drops?.length && !migrate && !migrateKey) {
+    throw new TypeError("`drops` of a plugin is for `migrate` and `migrateKey`; move it into `convertTable`");
+  }
+  checkConversions(conversions, migrates);
   const names = (options.handlers ?? []).map(({ name }) => name);
   const twice = names.find((name, index) => names.indexOf(name) !== index);
   if (twice) throw new TypeError(`two handlers have the name '${twice}'`);

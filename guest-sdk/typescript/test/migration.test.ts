@@ -5,6 +5,8 @@ import { test } from "node:test";
 
 import { convertJob, convertTable, job, plugin, t, table } from "../src";
 import { concat } from "../src/bytes";
+import { convertKey } from "../src/migration";
+import { describe } from "../src/runtime/describe";
 import { dispatch, install } from "../src/runtime/dispatch";
 import { hex, unhex } from "./vectors";
 
@@ -20,6 +22,7 @@ const { options } = plugin({
     convertTable(pages, {
       oldName: "old",
       old: Old,
+      drops: ["old"],
       convert: ({ name, visits }) => (visits > 0 ? { path: `/${name}`, visits: BigInt(visits) } : undefined),
     }),
     convertJob(sweep, { from: [1], old: t.u8, convert: BigInt }),
@@ -59,4 +62,39 @@ test("a row of another type fails the migration", () => {
     () => migrate(1, old.primary.keyOf({ name: "a" }), concat([1, 2])),
     (rejection: unknown[]) => rejection[1] === "unreadable" && String(rejection[2]).includes("has a row 'a'"),
   );
+});
+
+const names = table("names", t.record({ name: t.text }), { key: ["name"] });
+const split = [
+  options.conversions![0]!,
+  convertTable(names, { oldName: "old", join: ["more"], old: Old, convert: ({ name }) => ({ name }) }),
+  convertTable(names, { oldName: "old", old: Old, convert: () => undefined }),
+];
+
+test("all conversions of a table run, and each new table gets the sequence once", () => {
+  const keys = (key: Uint8Array, value: Uint8Array) => convertKey(split, 1, key, value)?.map(([key]) => key);
+  assert.deepEqual(keys(old.primary.keyOf({ name: "a" }), old.encode({ name: "a", visits: 3 })), [
+    pages.layout.primary.keyOf({ path: "/a" }),
+    names.layout.primary.keyOf({ name: "a" }),
+  ]);
+  assert.deepEqual(keys(unhex("086f6c640000"), unhex("07")), ["0870616765730000", "086e616d65730000"].map(unhex));
+});
+
+test("the schema has targets, joins and losses", () => {
+  const declared = plugin({ ...options, conversions: split, migrateKey: () => [], drops: ["notes"] });
+  const schema = JSON.stringify(describe(declared.options, [], { name: "a" }).schema);
+  for (const part of [
+    '{"from":[],"table":"old","into":"pages","drops":["old"],"old":',
+    '{"from":[],"tables":["old","more"],"into":"names","old":',
+    '{"drops":["notes"]}',
+  ]) {
+    assert.ok(schema.includes(part), schema);
+  }
+});
+
+test("a job has one conversion for each state version", () => {
+  const adding = (from: number[]) =>
+    plugin({ ...options, conversions: [...options.conversions!, convertJob(sweep, { from, old: t.u8, convert: BigInt })] });
+  adding([2]);
+  assert.throws(() => adding([]), /'sweep' has two conversions from state version 1/);
 });

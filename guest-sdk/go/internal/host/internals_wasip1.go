@@ -18,6 +18,11 @@ var globalRand struct {
 	next, count uint32
 }
 
+// mathRand is the generator of math/rand, which the package makes when it is nil. It buffers bytes for rand.Read.
+//
+//go:linkname mathRand math/rand.globalRandGenerator
+var mathRand unsafe.Pointer
+
 // mainThread stands for the only thread. Only its address is used.
 //
 //go:linkname mainThread runtime.m0
@@ -45,9 +50,10 @@ func canReseed() bool {
 	return bootstrapRand() == globalRand.buffer[(globalRand.next-1)%32]
 }
 
-// reseed seeds the generator of math/rand and of maps from the command's generator. The runtime has seeded it before
+// Reseed seeds the generator of math/rand and of maps from the command's generator. The runtime has seeded it before
 // the first command, where every instance gets the same numbers.
-func reseed() {
+func Reseed() {
+	mathRand = nil
 	for i := range 4 {
 		globalRand.buffer[i] = Random()
 	}

@@ -44,3 +44,6 @@ func Export(content string) uint32 {
 }
 
 func Import(address, size uint32) []byte { return memory[address : address+size : address+size] }
+
+// Reseed does nothing outside of a plugin.
+func Reseed() {}

@@ -5,6 +5,8 @@ package host
 // A plain `go build` cannot link to the runtime's private parts. Its module compiles, and [Check] refuses it.
 
 func canReseed() bool      { return false }
-func reseed()              {}
 func exitAfterCrash() bool { return false }
 func isInRuntime() bool    { return false }
+
+// Reseed does nothing.
+func Reseed() {}

@@ -95,6 +95,7 @@ function schema(plugin: PluginOptions, commands: Installed[]): object {
     conversions: [
       ...conversions.map(({ from, subject, old }) => ({ from, ...subject, old: types.of(old) })),
       ...convertedAsBytes(plugin),
+      ...(plugin.drops?.length ? [{ drops: plugin.drops }] : []),
     ],
     types: Object.fromEntries(types.definitions),
   };

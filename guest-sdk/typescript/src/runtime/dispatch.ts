@@ -6,6 +6,7 @@ import { Reader } from "../codec/reader";
 import type { Command } from "../command";
 import { context } from "../context";
 import { StoredJob, dueJob } from "../job";
+import { type Pair, convertKey } from "../migration";
 import { native } from "../native";
 import { type Ended, respond } from "../outbox/handler";
 import { parseWord, wanted } from "../parse";
@@ -155,10 +156,7 @@ function migrate(from: number, cursor: Uint8Array): Uint8Array[] {
 
 /** Returns keys and values in turn. */
 function migrateKey(from: number, key: Uint8Array, value: Uint8Array): Uint8Array[] {
-  let pairs;
-  for (const conversion of plugin.conversions ?? []) {
-    if (conversion.from.length === 0 || conversion.from.includes(from)) pairs ??= conversion.apply(key, value);
-  }
+  let pairs: readonly Pair[] | undefined = convertKey(plugin.conversions ?? [], from, key, value);
   pairs ??= plugin.migrateKey ? plugin.migrateKey(from, key, value) : [[key, value] as const];
   settle(undefined);
   return pairs.flatMap(([key, value]) => [toBytes(key, "key"), toBytes(value, "value")]);
