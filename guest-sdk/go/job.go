@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"iter"
+	"math"
 	"reflect"
 	"slices"
 	"time"
@@ -20,6 +21,10 @@ import (
 // a job that has failed.
 const tokenSize = 16
 
+// stepping is the time of a job's timer while its step runs, so that the step sees its job as running. If the timer has
+// changed afterwards, the step has started or cancelled its own job. It is not the last time, at which long delays end.
+const stepping = math.MaxUint64 - 1
+
 // Job is a kind of work that is done in steps. There is one job for each key of the type K, with a state of the type S.
 type Job[K, S any] struct{ job job }
 
@@ -27,7 +32,7 @@ type job struct {
 	name       string
 	prefix     []byte
 	key, state *codec.Type
-	step       func(row, state []byte) error
+	step       func(timer string, row, state []byte) error
 }
 
 // JobStatus says whether a job runs.
@@ -45,20 +50,22 @@ const (
 
 // NewJob declares a kind of jobs. The function does a bounded piece of the work, changes the state for the next step, and
 // says whether the job is done. Each step is atomic and has the fuel of a command; other commands run between the steps.
+// If a step starts or cancels its own job, as with [Job.StartAfter] for a periodic one, that replaces its state and done.
 //
 // K is [None], a string, bytes, an integer, a bool, a [Time] or a [Tuple] of those. S is any type that can be stored, with
 // maps only inside structs. The name and both types are part of the stored data.
 func NewJob[K, S any](name string, step func(ctx *Context, key K, state *S) (done bool, err error)) *Job[K, S] {
 	j := new(Job[K, S])
 	j.job.declare(name, reflect.TypeFor[K](), reflect.TypeFor[S]())
-	j.job.step = func(row, stored []byte) error {
+	j.job.step = func(timer string, row, stored []byte) error {
 		var key K
 		var state S
 		j.job.decodeKey(row, codec.Pointer(&key))
 		j.job.decodeState(stored, codec.Pointer(&state))
+		host.SetTimer(timer, stepping)
 		done, err := step(&current, key, &state)
-		switch {
-		case err != nil:
+		switch due, isSet := host.Timer(timer); {
+		case err != nil, !isSet, due != stepping:
 		case done:
 			cancelJob(row)
 		default:
@@ -196,9 +203,7 @@ func runStep(id []byte) (isJob bool, err error) {
 	}
 	for _, j := range declared.jobs {
 		if bytes.HasPrefix(row, j.prefix) {
-			// Without its timer, the step would see its own job as failed.
-			host.SetTimer(string(id), 0)
-			return true, j.step(row, state)
+			return true, j.step(string(id), row, state)
 		}
 	}
 	name, _, _ := bytes.Cut(row[1:], []byte{0, 0})

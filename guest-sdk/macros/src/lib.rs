@@ -165,8 +165,8 @@ pub fn wake(_: TokenStream, item: TokenStream) -> TokenStream {
 /// ```
 ///
 /// The method takes `(ctx, key, state)`, with one job for each key, or `(ctx, state)` for a single job. It returns the
-/// state for the next step, or `None` when the job is done, or a `Result` of that. Its result also decides if the step
-/// has started or cancelled its own job.
+/// state for the next step, or `None` when the job is done, or a `Result` of that. If the step starts or cancels its
+/// own job, as with `start_after` for a periodic one, that replaces what it returns.
 ///
 /// The macro adds a constant with the method's name in capitals, for `Context::job` and `View::job`. Jobs are stored
 /// under the method's name; after renaming it, keep the old one with `#[step(name = "…")]`.

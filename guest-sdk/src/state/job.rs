@@ -20,6 +20,10 @@ use crate::{Access, Context, Random, ReadOnly, ReadWrite, Rejection, Result, Tim
 /// Length of the token. A job's row has the token, then the state.
 pub(super) const TOKEN_BYTES: usize = 16;
 
+/// The time of a job's timer while its step runs, so that the step sees its job as running. If the timer has changed
+/// afterwards, the step has started or cancelled its own job. It is not the last time, at which long delays end.
+const STEPPING: Time = Time::from_nanos(u64::MAX - 1);
+
 /// The jobs of one method with [`#[step]`](macro@crate::step), with keys of type `K` and states of type `S`. The macro
 /// makes a constant of it: `Self::PURGE` for `fn purge`.
 pub struct JobKind<K, S> {
@@ -143,6 +147,8 @@ impl<S: StateValue> Job<'_, S, ReadWrite> {
     /// Starts the job. Its first step gets `state`, and runs after this command. If the job runs already or has failed,
     /// it continues with this state instead of its own.
     ///
+    /// A step can start or cancel its own job. That replaces what it returns.
+    ///
     /// Like a timer, a job cannot be started or cancelled during a migration, by a method with `#[migrate]`.
     pub fn start<Q: EncodeValue + ?Sized>(&self, state: &Q)
     where
@@ -182,11 +188,6 @@ impl<S: StateValue> Job<'_, S, ReadWrite> {
         self.timer(&token).cancel();
         self.state.delete(&self.row);
         true
-    }
-
-    fn schedule(&self, token: &[u8]) {
-        // A time in the past counts as the next nanosecond: after all timers that are due.
-        self.timer(token).set(Time::EPOCH);
     }
 }
 
@@ -275,9 +276,13 @@ impl<'id> DueJob<'id> {
         step: impl FnOnce(K, S) -> R,
     ) -> Result<()> {
         let job = Job::<S>::at(self.row.to_vec());
-        // Without its timer, the step would see its own job as failed.
-        job.schedule(self.token);
-        match step(kind.key(self.row), job.decode(self.state)).into_outcome()? {
+        let timer = job.timer(self.token);
+        timer.set(STEPPING);
+        let next = step(kind.key(self.row), job.decode(self.state)).into_outcome()?;
+        if timer.due() != Some(STEPPING) {
+            return Ok(());
+        }
+        match next {
             Some(next) => job.start::<S>(&next),
             None => _ = job.cancel(),
         }

@@ -16,6 +16,12 @@ import { type Type, plain, t } from "./types";
 export const JOB = 5;
 export const TOKEN_BYTES = 16;
 
+/**
+ * The time of a job's timer while its step runs, so that the step sees its job as running. If the timer has changed
+ * afterwards, the step has started or cancelled its own job. It is not the last time, at which long delays end.
+ */
+const STEPPING = 2n ** 64n - 2n;
+
 /** Whether a job runs. A failed job keeps the state that its failed step got. */
 export type JobStatus<S> = { tag: "idle" } | { tag: "running" | "failed"; state: S };
 
@@ -43,7 +49,10 @@ export interface JobOptions<K, S> {
   key?: Type<K>;
   /** What one step hands to the next. It cannot be `undefined`, which ends the job. */
   state: Type<S>;
-  /** Does a bounded piece of the work. Returns the state for the next step, or `undefined` when the job is done. */
+  /**
+   * Does a bounded piece of the work. Returns the state for the next step, or `undefined` when the job is done. If it
+   * starts or cancels its own job, as with `startAfter` for a periodic one, that replaces what it returns.
+   */
   step(this: void, context: Context, key: K, state: S): Awaitable<NoInfer<S> | undefined | void>;
 }
 
@@ -156,9 +165,10 @@ export class StoredJob implements Job<unknown> {
 
   /** Runs the step that is due. `settle` waits for a promise. */
   step(context: Context, stored: Uint8Array, settle: (value: unknown) => unknown): void {
-    // The host has removed the timer. With it, the step sees its own job as running.
-    native.setTimer(this.timer(stored), 0n);
+    const timer = this.timer(stored);
+    native.setTimer(timer, STEPPING);
     const next = settle(this.kind.options.step(context, keyOf(this.kind, this.row), this.stateIn(stored)));
+    if (native.getTimer(timer) !== STEPPING) return;
     if (next === undefined) this.cancel();
     else this.start(next);
   }
