@@ -15,7 +15,7 @@ use hostd_schema::{CommandSpec, Dates, ResolvedCommand, Schema};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
-use crate::cluster_version::VERSION_SCHEMA;
+use crate::cluster_version::{VERSION_SCHEMA, VERSION_UNHANDLED_TIMERS};
 use crate::databases::Database;
 use crate::prefetch::KeyPatterns;
 use crate::sandbox::{Blueprint, CompileError, Engine, InstancePool, Plugin, UsageMetrics};
@@ -459,6 +459,16 @@ impl Catalogue {
             let number = databases.position(|database| database.timers == timers)?;
             Some((installed, number as u32))
         })
+    }
+
+    /// The plugin that keeps the timers of a number. `None` if they are to be dropped.
+    pub(crate) fn timer_owner(&self, timers: u32, cluster_version: u32) -> Option<&Record> {
+        if let Some((installed, _)) = self.by_timers(timers) {
+            return Some(&installed.record);
+        }
+        let has = |record: &&Record| record.databases().iter().any(|one| one.timers == timers);
+        let removed = self.removed.values().find(has);
+        removed.filter(|_| cluster_version >= VERSION_UNHANDLED_TIMERS)
     }
 
     /// The databases of an installed plugin, or the one that `name` selects, each with the number of its timers.

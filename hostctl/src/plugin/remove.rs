@@ -19,7 +19,7 @@ const PAGES_MAX: usize = 10;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Without --purge the cluster keeps the state, and the plugin has it again once it is installed again. Timers that \
-were due in between do not run.
+were due in between run then.
 
 If other plugins call it, or it has requests in the outbox, hostctl says what would break and ends with 4, unless you \
 add --allow-breaking.")]

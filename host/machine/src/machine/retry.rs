@@ -53,7 +53,8 @@ impl Machine {
 
     /// Does the next step of a sweep, if there is one.
     pub(super) fn sweep_timers(&mut self, moment: &Moment<'_>) -> Result<(), Fault> {
-        let exists = |number| self.state.catalogue.by_timers(number).is_some();
+        let version = self.cluster_version();
+        let exists = |number| self.state.catalogue.timer_owner(number, version).is_some();
         match self.state.failed.next_to_sweep(exists) {
             Some(number) => self.sweep_some(moment, number, !exists(number)),
             None => Ok(()),

@@ -1,4 +1,4 @@
-//! Fires due timers, and keeps those whose handlers fail.
+//! Fires due timers, and keeps those whose handlers fail or are missing.
 
 use hostd_planted::{self as planted, Bug};
 use hostd_protocol::{Access, Outcome, Rejection, RejectionCode, Reply, TimeNs};
@@ -7,10 +7,10 @@ use super::call::Origin;
 use super::{Called, Machine};
 use crate::Fault;
 use crate::catalogue::Installed;
-use crate::cluster_version::VERSION_FAILED_TIMERS;
+use crate::cluster_version::{VERSION_FAILED_TIMERS, VERSION_UNHANDLED_TIMERS};
 use crate::failed_timers::Failure;
 use crate::moment::Moment;
-use crate::sandbox::Event;
+use crate::sandbox::{Event, Finished};
 use crate::store::Writes;
 use crate::timers::{self, Timer};
 
@@ -46,6 +46,9 @@ impl Machine {
                 .is_some_and(|(installed, _)| self.state.writes_wait(installed.id));
             let attempts = timers::attempts(&self.state.layers, &timer)?;
             self.remove_timer(moment, &timer, attempts, waits)?;
+            if owner.is_none() {
+                self.keep_for_removed(moment, &timer, attempts)?;
+            }
             let Some((installed, database)) = owner.filter(|_| !waits) else {
                 continue;
             };
@@ -68,7 +71,8 @@ impl Machine {
                 }
                 Err(rejection) => {
                     let attempts = attempts.saturating_add(1);
-                    self.keep_failed(&firing, &installed, &timer, attempts, &rejection)?;
+                    let version = &installed.plugin.description().version;
+                    self.keep_failed(&firing, version, &timer, attempts, &rejection)?;
                 }
             }
         }
@@ -93,11 +97,34 @@ impl Machine {
         self.state.write(removal, moment.revision)
     }
 
+    /// Keeps a timer of a plugin that was removed without its data. It runs when the plugin is installed again, as all
+    /// failed timers do.
+    fn keep_for_removed(
+        &mut self,
+        moment: &Moment<'_>,
+        timer: &Timer,
+        attempts: u32,
+    ) -> Result<(), Fault> {
+        let catalogue = &self.state.catalogue;
+        let Some(record) = catalogue.timer_owner(timer.plugin, self.cluster_version()) else {
+            return Ok(());
+        };
+        let version = record.kept.last().map(|kept| kept.version.clone());
+        let rejection = no_handler("it was due while the plugin was removed");
+        self.keep_failed(
+            moment,
+            &version.unwrap_or_default(),
+            timer,
+            attempts,
+            &rejection,
+        )
+    }
+
     /// Brings back a timer whose handler was rejected: for later, or as one that has failed.
     fn keep_failed(
         &mut self,
         moment: &Moment<'_>,
-        installed: &Installed,
+        version: &str,
         timer: &Timer,
         attempts: u32,
         rejection: &Rejection,
@@ -111,7 +138,6 @@ impl Machine {
             let later = moment.now + (NO_SPACE_WAIT_NS << (attempts - 1));
             timers::insert(&mut writes, timer.plugin, &timer.id, later, attempts);
         } else {
-            let version = &installed.plugin.description().version;
             let failure = Failure::new((timer.due, moment.now), attempts, version, rejection);
             timers::insert_failed(&mut writes, timer, &failure);
         }
@@ -129,13 +155,25 @@ impl Machine {
     ) -> Result<Outcome, Fault> {
         let called = self.recorder.is_some().then(|| Called::Timer(id.to_vec()));
         let fuel_before = self.state.system.running.fuel;
+        let schema = installed.plugin.schema();
+        let lacks_handler = self.cluster_version() >= VERSION_UNHANDLED_TIMERS
+            && schema.declared
+            && schema.timer.is_none();
         let outcome = self.run(
             moment,
             origin,
             installed,
             Access::Write,
             events,
-            |instance, task| instance.wake(task, id.to_vec()),
+            |instance, task| {
+                let mut finished = instance.wake(task, id.to_vec());
+                // Only the plugin knows whether the timer is a job's. A step always writes.
+                if lacks_handler && did_nothing(&finished) {
+                    let message = "the plugin has no handler for this timer; upgrade to a version that has one";
+                    finished.outcome = Ok(Err(no_handler(message)));
+                }
+                finished
+            },
         )?;
         if let Some(called) = called {
             let came_to = (&outcome, self.state.system.running.fuel - fuel_before);
@@ -155,4 +193,16 @@ impl Machine {
         }
         Ok(outcome)
     }
+}
+
+/// Whether a run has succeeded without any effect.
+fn did_nothing(finished: &Finished) -> bool {
+    matches!(finished.outcome, Ok(Ok(_)))
+        && finished.writes.is_empty()
+        && finished.events.is_empty()
+        && !finished.databases.is_changed
+}
+
+fn no_handler(message: &str) -> Rejection {
+    Rejection::new(RejectionCode::Rejected("no_handler".into()), message)
 }

@@ -24,7 +24,8 @@ impl View {
 
     /// Whether failed timers are still to be retried or dropped by [`hostd_protocol::Command::Work`].
     pub fn sweeps_timers(&self) -> bool {
-        let exists = |number| self.catalogue.by_timers(number).is_some();
+        let version = self.cluster_version();
+        let exists = |number| self.catalogue.timer_owner(number, version).is_some();
         self.failed.next_to_sweep(exists).is_some()
     }
 

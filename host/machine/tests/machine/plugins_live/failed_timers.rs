@@ -6,7 +6,7 @@ use hostd_protocol::{
 };
 
 use super::cluster::{Cluster, activate, change, result};
-use crate::common::{Log, Rig, code, hostile, integer};
+use crate::common::{Log, Rig, code, component, hostile, integer};
 
 /// More timers than one step retries.
 const MANY: usize = 600;
@@ -181,18 +181,56 @@ fn neither_a_retry_nor_an_upgrade_runs_timers_that_are_being_dropped() {
     assert_eq!(failed(&cluster.rig), []);
 }
 
+fn at_version(component: Vec<u8>, version: u32) -> Cluster {
+    let log = Log::bootstrapped(vec![component]).with_cluster_version(version);
+    let (mut rig, time) = (Rig::new(), 2_000_000);
+    rig.follow(&log);
+    Cluster { rig, log, time }
+}
+
 #[test]
-fn a_removed_plugin_leaves_no_failed_timers() {
-    for purge in [false, true] {
-        let mut cluster = with_many_failed();
+fn a_removed_plugin_keeps_its_due_and_failed_timers_unless_it_is_purged() {
+    for (version, purge, kept) in [(13, false, MANY), (13, true, 0), (12, false, 0)] {
+        let mut cluster = at_version(hostile(), version);
+        for id in 0..MANY {
+            if id == MANY / 2 {
+                wake(&mut cluster);
+            }
+            cluster.call(&format!("timer gated-{id} 0")).unwrap();
+        }
+        for id in 0..MANY {
+            cluster.call(&format!("put gated-{id} open")).unwrap();
+        }
         let plugin = "hostile".into();
         let remove = change(PluginChange::Remove { plugin, purge });
         cluster.one(remove).unwrap();
-        assert!(cluster.rig.machine.views().latest().sweeps_timers());
+        assert_eq!(wake(&mut cluster), MANY as i64 / 2);
         cluster.work();
+        cluster.checkpoint();
+        cluster.rig = cluster.rig.restart();
         cluster.upgrade(&hostile()).unwrap();
-        assert_eq!(wake(&mut cluster), 0);
-        assert_eq!(cluster.rig.machine.views().latest().plugins()[0].timers, 0);
+        cluster.work();
+        assert_eq!(wake(&mut cluster), kept as i64);
+        assert_eq!(cluster.rig.query("woken"), Ok(Reply::Integer(kept as i64)));
+        assert_eq!(cluster.info().timers, 0);
+    }
+}
+
+#[test]
+fn a_timer_without_a_handler_fails_and_runs_with_a_version_that_has_one() {
+    for (version, codes) in [(13, &["no_handler"][..]), (12, &[])] {
+        let poll = component("tests/fixtures/poll");
+        let mut cluster = at_version(poll.clone(), version);
+        cluster.call("remind tea").unwrap();
+        cluster
+            .upgrade(&component("tests/fixtures/poll-typed"))
+            .unwrap();
+        assert_eq!(wake(&mut cluster), 1);
+        let timers = failed(&cluster.rig).into_iter();
+        assert_eq!(timers.map(|timer| timer.code).collect::<Vec<_>>(), codes);
+        cluster.one(activate(&poll)).unwrap();
+        assert_eq!(wake(&mut cluster), codes.len() as i64);
+        assert_eq!(failed(&cluster.rig), []);
     }
 }
 
