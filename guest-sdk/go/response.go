@@ -106,7 +106,8 @@ func (r Response) Header(name string) string {
 	return ""
 }
 
-// Err returns nil if the status is 2xx, and otherwise a rejection with the code "bad_status".
+// Err returns nil if the status is 2xx, and otherwise a rejection with the code "bad_status". If a handler returns that,
+// hostd keeps the request, and an operator can send it again with the same idempotency key.
 func (r Response) Err() error {
 	if r.Status/100 == 2 {
 		return nil

@@ -50,7 +50,7 @@ await buyBoth(11);
 await Promise.all([app.hostctl("plugin", "upgrade", second), buyBoth(12)]);
 await buyBoth(13);
 
-// The sixth charge gets no answer. Unless this machine is slow, the leader dies before it has sent that one again.
+// The sixth charge takes long. Unless this machine is slow, the next leader sends it again while it runs, and gets 409.
 console.log("Selling while the leader is killed");
 const leader = (await ask("status")).find((node: { leader: boolean }) => node.leader);
 await until("the sixth charge has arrived", async () => app.payments.accepted.size === 6);
@@ -78,6 +78,8 @@ for (const records of [audit, [...app.payments.accepted.values()], [...app.crm.a
   assert.deepEqual(sorted(records.map((record: { order: number }) => record.order)), ids);
 }
 assert.ok(app.payments.attempts > sold.length, "some charges were sent twice");
+assert.ok(orders.every((order) => !order.declined));
+console.log(`${app.payments.attempts} attempts at ${sold.length} charges; ${app.payments.conflicts} got 409`);
 const emailOf = (seat: number) => orders.find((order) => order.seat === seat).email;
 assert.deepEqual([emailOf(11) ?? null, emailOf(14)], [null, "ada@example.com"]);
 

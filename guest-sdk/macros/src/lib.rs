@@ -194,7 +194,8 @@ pub fn step(_: TokenStream, item: TokenStream) -> TokenStream {
 ///
 /// The method is atomic, can do all that a write command can, and takes effect exactly once for each request. If it
 /// returns an error, panics or runs out of fuel, it has no effect, and hostd keeps the request as a failed one.
-/// `hostctl outbox retry` then runs the method again with the same response, or sends an undelivered request again.
+/// `hostctl outbox retry` then runs the method again with the same response, or sends the request again if it was
+/// undelivered or the error was `bad_status`.
 #[proc_macro_attribute]
 pub fn response(_: TokenStream, item: TokenStream) -> TokenStream {
     misplaced("response", item)

@@ -20,7 +20,13 @@
 //!
 //!     #[response]
 //!     fn charged(ctx: &Context, order: u64, response: Result<Response, Undelivered>) -> Result<()> {
-//!         ctx.map::<u64, bool>("paid").insert(&order, &response?.is_success());
+//!         // Only 402 is a decline. After any other failure the card may be charged, so an error keeps the request.
+//!         let response = response?;
+//!         let is_declined = response.status() == 402;
+//!         if !is_declined {
+//!             response.error_for_status()?;
+//!         }
+//!         ctx.map::<u64, bool>("paid").insert(&order, &!is_declined);
 //!         Ok(())
 //!     }
 //! }

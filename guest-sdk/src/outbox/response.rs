@@ -33,7 +33,8 @@ impl Response {
         (200..300).contains(&self.0.status)
     }
 
-    /// The response if its status is 2xx, and otherwise the rejection `bad_status`.
+    /// The response if its status is 2xx, and otherwise the rejection `bad_status`. If a handler fails with that, hostd
+    /// keeps the request, and an operator can send it again with the same idempotency key.
     pub fn error_for_status(self) -> Result<Self> {
         if self.is_success() {
             return Ok(self);

@@ -70,6 +70,9 @@ pub fn arguments_max(version: u32) -> usize {
 /// From this version on, there is an outbox.
 pub const VERSION_OUTBOX: u32 = hostd_protocol::outbox::CLUSTER_VERSION;
 
+/// From this version on, a retry sends a request again if its handler has failed with `bad_status`.
+pub(crate) const VERSION_BAD_STATUS: u32 = 13;
+
 /// The first version in which a trap costs all fuel if the engine does not know how much was used.
 pub(crate) const VERSION_TRAP_FUEL: u32 = 10;
 

@@ -19,7 +19,8 @@ use crate::sender::{Context, Message, Orders, Sender};
 use crate::transport::Transport;
 
 /// How long attempts under way get to be logged before this node gives up leadership. The next leader repeats the others.
-const DRAIN_MAX: Duration = Duration::from_secs(1);
+/// It leaves time for the handover within the 10 s that `hostctl` and `docker stop` wait by default.
+const DRAIN_MAX: Duration = Duration::from_secs(7);
 
 /// Pause after the leader could not catch up, or not read the endpoints.
 const RETRY: Duration = Duration::from_millis(200);
@@ -88,9 +89,9 @@ impl Dispatcher {
         self.outbox.clone()
     }
 
-    /// Gives the attempts under way a moment to be logged, and stops.
+    /// Gives the attempts under way a few seconds to be logged, and stops.
     pub async fn shutdown(mut self) {
-        let _hold = self.outbox.drain().await;
+        let _hold = self.outbox.drain(DRAIN_MAX).await;
         self.task.shutdown().await;
     }
 }
@@ -129,6 +130,7 @@ impl Outbox {
         while !replica.catch_up_as_leader().await {
             sleep(RETRY).await;
         }
+        let inherited = replica.views().latest().outbox_version().ready;
         loop {
             let view = replica.views().latest();
             let known = view.outbox_version().settings;
@@ -136,6 +138,8 @@ impl Outbox {
                 let queue = Arc::new(Replicated {
                     replica: replica.clone(),
                     endpoint: orders.endpoint.name.clone(),
+                    term,
+                    inherited,
                 });
                 let sender = Sender::new(context.clone(), queue, term, orders.clone(), measures);
                 let (orders, orders_given) = watch::channel(orders);
@@ -187,9 +191,9 @@ impl Outbox {
         let (answering, draining) = (self.clone(), self.clone());
         OutboxHooks {
             answer: Box::new(move |question| Box::pin(answering.clone().answer(question))),
-            drain: Box::new(move || -> BoxFuture<'static, Box<dyn Send>> {
+            drain: Box::new(move |within| -> BoxFuture<'static, Box<dyn Send>> {
                 let outbox = draining.clone();
-                Box::pin(async move { Box::new(outbox.drain().await) as Box<dyn Send> })
+                Box::pin(async move { Box::new(outbox.drain(within).await) as Box<dyn Send> })
             }),
         }
     }
@@ -216,13 +220,17 @@ impl Outbox {
         answer
     }
 
-    /// Stops new attempts, and waits a moment for those under way.
-    async fn drain(&self) -> Hold {
+    /// Stops new attempts, and waits until the responses of those under way are logged, at most for [`DRAIN_MAX`].
+    async fn drain(&self, within: Duration) -> Hold {
         self.0.holds.send_modify(|holds| *holds += 1);
         let hold = Hold(self.clone());
         let names = self.names();
         let drained = join_all(names.iter().map(|name| self.ask(name, Message::Drain)));
-        drop(timeout(DRAIN_MAX, drained).await);
+        if timeout(within.min(DRAIN_MAX), drained).await.is_err() {
+            tracing::warn!(
+                "attempts of the outbox are still under way; the next leader repeats them"
+            );
+        }
         hold
     }
 

@@ -3,12 +3,19 @@
 use std::time::{Duration, SystemTime};
 
 use hostd_protocol::outbox::{Endpoint, HttpResponse, Undelivered, UndeliveredCode};
+use serde_json::Value;
+
+use crate::transport::CANNOT_CONNECT;
 
 /// The longest pause after a request's first attempt. It doubles with each further one.
 pub(crate) const BACKOFF_FIRST: Duration = Duration::from_millis(100);
 
 /// The longest pause that an endpoint can ask for.
 const RETRY_AFTER_MAX: Duration = Duration::from_hours(1);
+
+/// The status with which a service says that another attempt with the same key is still running
+/// (draft-ietf-httpapi-idempotency-key-header). It is also the status of ordinary conflicts.
+pub(crate) const CONFLICT: u16 = 409;
 
 /// An attempt that is worth repeating.
 #[derive(Debug)]
@@ -18,11 +25,14 @@ pub(crate) struct Setback {
     pub(crate) retry_after: Duration,
     /// The pause is meant for all requests.
     pub(crate) is_overload: bool,
+    /// The endpoint has certainly not begun to carry out this attempt.
+    pub(crate) never_began: bool,
 }
 
 impl Setback {
     pub(crate) fn new(code: UndeliveredCode, message: String) -> Self {
         Self {
+            never_began: message.starts_with(CANNOT_CONNECT),
             why: Undelivered { code, message },
             retry_after: Duration::ZERO,
             is_overload: false,
@@ -30,37 +40,59 @@ impl Setback {
     }
 }
 
-/// Returns the response if it ends its request. `date` is asked only for a `Retry-After` that needs it.
+/// Returns the response if it ends its request. A request is *in doubt* if it may have had another attempt, whose outcome
+/// is unknown. `date` is asked only for a `Retry-After` that needs it.
 pub(crate) fn judge(
     response: HttpResponse,
+    is_in_doubt: bool,
     date: impl FnOnce() -> SystemTime,
 ) -> Result<HttpResponse, Setback> {
     let status = response.status;
-    if !matches!(status, 408 | 425 | 429 | 500..=599) {
-        return Ok(response);
-    }
-    let message = format!("the endpoint answered {status}");
+    let message = match status {
+        408 | 425 | 429 | 500..=599 => format!("the endpoint answered {status}"),
+        CONFLICT if is_in_doubt && !is_final_conflict(&response) => {
+            format!("the endpoint answered {status}: an earlier attempt may still be running")
+        }
+        _ => return Ok(response),
+    };
     let retry_after = retry_after(&response, date).unwrap_or_default();
     Err(Setback {
         retry_after: retry_after.min(RETRY_AFTER_MAX),
         is_overload: matches!(status, 429 | 503),
+        // A 5xx can come from a proxy, behind which the service goes on.
+        never_began: matches!(status, 408 | 425 | 429),
         ..Setback::new(UndeliveredCode::Status, message)
     })
 }
 
+/// Whether a 409 shows that it is the request's outcome: it is a stored response, marked as Stripe does, or an error of
+/// hostd, which lets a repetition wait for the first attempt. Released versions have no header that names hostd.
+fn is_final_conflict(response: &HttpResponse) -> bool {
+    if header(response, "idempotent-replayed").is_some_and(|it| it.eq_ignore_ascii_case("true")) {
+        return true;
+    }
+    let error: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+    match error["code"].as_str() {
+        Some("rejected") => error["plugin_code"].is_string(),
+        Some("session_expired" | "reply_forgotten" | "not_a_member") => true,
+        _ => false,
+    }
+}
+
+fn header<'a>(response: &'a HttpResponse, wanted: &str) -> Option<&'a str> {
+    let found = response.headers.iter().find(|(name, _)| name == wanted);
+    found.map(|(_, value)| value.trim())
+}
+
 /// Reads `Retry-After`: seconds, or a date (RFC 9110, section 10.2.3).
 fn retry_after(response: &HttpResponse, date: impl FnOnce() -> SystemTime) -> Option<Duration> {
-    let header = |wanted: &str| {
-        let found = response.headers.iter().find(|(name, _)| name == wanted);
-        found.map(|(_, value)| value.trim())
-    };
-    let value = header("retry-after")?;
+    let value = header(response, "retry-after")?;
     if let Ok(seconds) = value.parse::<f64>() {
         return Duration::try_from_secs_f64(seconds.clamp(0.0, RETRY_AFTER_MAX.as_secs_f64())).ok();
     }
     let until = httpdate::parse_http_date(value).ok()?;
     // The endpoint's clock may differ from the cluster's.
-    let sent = header("date").and_then(|sent| httpdate::parse_http_date(sent).ok());
+    let sent = header(response, "date").and_then(|sent| httpdate::parse_http_date(sent).ok());
     until.duration_since(sent.unwrap_or_else(date)).ok()
 }
 
@@ -99,7 +131,36 @@ mod tests {
             truncated: false,
         };
         let date = || httpdate::parse_http_date("Sun, 06 Nov 1994 08:49:00 GMT").unwrap();
-        judge(response, date)
+        judge(response, false, date)
+    }
+
+    #[test]
+    fn a_conflict_ends_a_request_in_doubt_only_if_it_is_the_outcome() {
+        let ends = |replayed: &str, body: &str| {
+            let response = HttpResponse {
+                status: CONFLICT,
+                headers: vec![("idempotent-replayed".into(), replayed.into())],
+                body: body.as_bytes().to_vec().into(),
+                truncated: false,
+            };
+            judge(response, true, || SystemTime::UNIX_EPOCH).is_ok()
+        };
+        for running in [
+            "",
+            "[]",
+            r#"{"error":{"code":"idempotency_key_in_use"}}"#,
+            r#"{"title":"A request is outstanding for this Idempotency-Key"}"#,
+            r#"{"code":"rejected","message":"in progress"}"#,
+        ] {
+            assert!(!ends("false", running), "{running}");
+        }
+        for of_hostd in [
+            r#"{"code":"rejected","message":"this seat is taken","plugin_code":"taken"}"#,
+            r#"{"code":"reply_forgotten","message":"it ran"}"#,
+        ] {
+            assert!(ends("false", of_hostd), "{of_hostd}");
+        }
+        assert!(ends("true", "the name is taken"));
     }
 
     #[test]

@@ -4,12 +4,13 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures_util::future::BoxFuture;
 use hostd_machine::{Fault, ReadyRequest};
+use hostd_planted::{self as planted, Bug};
 use hostd_protocol::outbox::{HttpRequest, RequestId};
 use hostd_protocol::{Command, Failure, Outcome};
 use hostd_replica::Replica;
 use tokio::time::Instant;
 
-/// How long a proposal of responses may take.
+/// How long a proposal of responses may take, or the confirmation that this node leads.
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The requests of one endpoint. Each function reads the newest state.
@@ -19,6 +20,10 @@ pub(crate) trait Queue: Send + Sync {
 
     /// What to send; `None` unless the request is ready.
     fn request(&self, id: RequestId) -> Result<Option<HttpRequest>, Fault>;
+
+    /// Whether nobody but this sender can have sent a request: no earlier or later leader, and no sender before an operator
+    /// queued it again. `false` if that cannot be found out.
+    fn is_only_sender(&self, request: ReadyRequest) -> BoxFuture<'_, bool>;
 
     /// The version of the operators' settings; `None` if this node's state cannot be trusted.
     fn settings_version(&self) -> Option<u64>;
@@ -39,6 +44,10 @@ pub(crate) type Results = Vec<Result<Outcome, Failure>>;
 pub(crate) struct Replicated {
     pub(crate) replica: Replica,
     pub(crate) endpoint: String,
+    /// The term in which this node leads.
+    pub(crate) term: u64,
+    /// The last position that was ready under an earlier leader, or before a restart.
+    pub(crate) inherited: u64,
 }
 
 impl Queue for Replicated {
@@ -49,6 +58,22 @@ impl Queue for Replicated {
 
     fn request(&self, id: RequestId) -> Result<Option<HttpRequest>, Fault> {
         self.replica.views().latest().request(&self.endpoint, id)
+    }
+
+    fn is_only_sender(&self, request: ReadyRequest) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            if request.position <= self.inherited && !planted::active(Bug::ForgetEarlierLeaders) {
+                return false;
+            }
+            // A leader that is cut off does not know of its successor, which sends the same requests.
+            let deadline = Instant::now() + PROPOSAL_TIMEOUT;
+            let is_current = self.replica.read_barrier(deadline).await.is_ok();
+            let leadership = self.replica.leadership();
+            let view = self.replica.views().latest();
+            is_current
+                && leadership.borrow().term == self.term
+                && matches!(view.was_requeued(&self.endpoint, request.id), Ok(false))
+        })
     }
 
     fn settings_version(&self) -> Option<u64> {

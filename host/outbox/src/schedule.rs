@@ -35,6 +35,8 @@ pub(crate) struct Tracked {
     pub(crate) attempts: u32,
     /// Why the last attempt failed.
     pub(crate) error: Option<String>,
+    /// Attempts of unknown outcome, with the one that is under way.
+    pub(crate) open_attempts: u32,
     first_attempt: Option<Instant>,
     /// The end of its `Retry-After`.
     not_before: Instant,
@@ -50,6 +52,8 @@ pub(crate) struct Schedule {
     unsent: VecDeque<ReadyRequest>,
     /// No forgotten request is before this position.
     forgotten: Option<u64>,
+    /// No request after this position was ever forgotten.
+    last_forgotten: Option<u64>,
     /// Sent before all others, without any pause.
     urgent: VecDeque<u64>,
     suspects: BTreeSet<u64>,
@@ -75,6 +79,7 @@ impl Schedule {
             is_at_end: false,
             unsent: VecDeque::new(),
             forgotten: None,
+            last_forgotten: None,
             urgent: VecDeque::new(),
             suspects: BTreeSet::new(),
             suspects_due: BTreeSet::new(),
@@ -234,6 +239,7 @@ impl Schedule {
             id: request.id,
             attempts: 0,
             error: None,
+            open_attempts: u32::from(Some(request.position) <= self.last_forgotten),
             first_attempt: None,
             not_before: now,
         });
@@ -245,10 +251,16 @@ impl Schedule {
         self.urgent.push_back(position);
     }
 
+    /// A request that was taken.
+    pub(crate) fn taken(&self, position: u64) -> &Tracked {
+        &self.tracked[&position]
+    }
+
     /// Counts an attempt. Returns its number, and the index of its URL.
     pub(crate) fn begin(&mut self, position: u64, urls: usize, now: Instant) -> (u32, usize) {
         let tracked = self.tracked.get_mut(&position).expect("it was taken");
         tracked.attempts = tracked.attempts.saturating_add(1);
+        tracked.open_attempts = tracked.open_attempts.saturating_add(1);
         tracked.first_attempt.get_or_insert(now);
         self.url %= urls;
         (tracked.attempts, self.url)
@@ -287,6 +299,7 @@ impl Schedule {
         }
         let tracked = self.tracked.get_mut(&position).expect("it was taken");
         let is_first = tracked.error.replace(setback.why.message.clone()).is_none();
+        tracked.open_attempts -= u32::from(setback.never_began);
         tracked.not_before = now + setback.retry_after;
         if setback.is_overload && (is_first || self.suspects.contains(&position)) {
             // Limited, because the pause may be meant for this request alone.
@@ -307,6 +320,7 @@ impl Schedule {
             self.suspects_due.insert(retry);
         } else if is_first && self.others_due.len() >= WINDOW {
             self.tracked.remove(&position);
+            self.last_forgotten = self.last_forgotten.max(Some(position));
             self.forgotten = Some(self.forgotten.map_or(position, |from| from.min(position)));
         } else {
             self.others_due.insert(retry);

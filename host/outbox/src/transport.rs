@@ -6,13 +6,18 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use hostd_protocol::outbox::{Endpoint, Header, HttpResponse};
 
+/// How the error of a [`Client`] begins if nothing was sent. After any other error, the request may have arrived.
+pub(crate) const CANNOT_CONNECT: &str = "cannot connect";
+
 /// Makes the clients of endpoints.
 pub trait Transport: Send + Sync {
     /// A client with connections of its own. After an error, which is a line for operators, the requests wait.
     fn client(&self, settings: ClientSettings) -> BoxFuture<'static, Result<Client, String>>;
 }
 
-/// Makes one attempt. Dropping the future aborts it, which the sender does at the endpoint's timeout. An error says why there
+/// Makes one attempt, which sends the request once at most.
+///
+/// Dropping the future aborts it, which the sender does at the endpoint's timeout. An error says why there
 /// is no response. Plugins can see it, so it has no URL and no header.
 pub type Client =
     Arc<dyn Fn(Attempt) -> BoxFuture<'static, Result<HttpResponse, String>> + Send + Sync>;

@@ -183,8 +183,8 @@ async fn a_body_that_trickles_is_waited_for_until_the_attempt_is_aborted() {
 }
 
 #[tokio::test]
-async fn a_connection_that_is_closed_at_its_next_use_costs_no_attempt() {
-    let (port, _) = serve(async |mut stream| {
+async fn an_attempt_is_not_sent_again_when_a_reused_connection_closes() {
+    let (port, connections) = serve(async |mut stream| {
         if head(&mut stream).await.is_some() {
             stream.write_all(OK).await.unwrap();
             head(&mut stream).await;
@@ -197,7 +197,9 @@ async fn a_connection_that_is_closed_at_its_next_use_costs_no_attempt() {
     for _ in 0..10 {
         tokio::task::yield_now().await;
     }
-    assert_eq!(*client(post("http", port)).await.unwrap().body, b"ok");
+    let error = client(post("http", port)).await.unwrap_err();
+    assert!(error.starts_with("no response"), "{error}");
+    assert_eq!(connections.load(Ordering::SeqCst), 1);
 }
 
 type Ca = CertifiedIssuer<'static, KeyPair>;

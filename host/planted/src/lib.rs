@@ -173,6 +173,10 @@ pub enum Bug {
     KeyOfTheTerm,
     /// The leader sends a request before the one with the same ordering key has ended.
     IgnoreOrderingKey,
+    /// A 409 ends a request although the leader's own earlier attempt may still be running.
+    ForgetOpenAttempts,
+    /// A 409 ends a request although an earlier leader's attempt may still be running.
+    ForgetEarlierLeaders,
     /// Live queries do not run again when a row is removed.
     LiveMissesRemovals,
     /// Live queries do not run again when databases are swapped or flushed, or when a plugin is upgraded.
@@ -187,7 +191,7 @@ pub enum Bug {
 
 impl Bug {
     /// Every bug with its name on the command line.
-    pub const ALL: [(Bug, &'static str); 86] = [
+    pub const ALL: [(Bug, &'static str); 88] = [
         (Bug::AckBeforeFsync, "ack-before-fsync"),
         (Bug::SkipSync, "skip-sync"),
         (Bug::ReuseJournal, "reuse-journal"),
@@ -269,6 +273,8 @@ impl Bug {
         (Bug::RespondTwice, "respond-twice"),
         (Bug::KeyOfTheTerm, "key-of-the-term"),
         (Bug::IgnoreOrderingKey, "ignore-ordering-key"),
+        (Bug::ForgetOpenAttempts, "forget-open-attempts"),
+        (Bug::ForgetEarlierLeaders, "forget-earlier-leaders"),
         (Bug::LiveMissesRemovals, "live-misses-removals"),
         (Bug::LiveMissesSwaps, "live-misses-swaps"),
         (Bug::LiveWithoutBarrier, "live-without-barrier"),

@@ -24,7 +24,7 @@ FILE is the name of a file in the directory that `hostd --endpoint-secrets` name
 only that name.
 
 A request is tried again after no connection, a timeout, and the statuses 408, 425, 429 and 5xx. Redirects are not \
-followed.
+followed. 409 is retried if an earlier attempt may still be running.
 
 Adding the same endpoint again changes nothing. With --replace, options that you leave out go back to their defaults; \
 the endpoint's requests stay, and are sent with the new settings.")]

@@ -156,6 +156,7 @@ fn nested_calls_and_the_outbox_withstand_faults() {
     for what in [
         "commands with nested calls",
         "HTTP requests acknowledged",
+        "HTTP attempts answered with 409",
         "outbox paused",
         "outbox paused in a new cluster",
     ] {
@@ -173,6 +174,8 @@ fn planted_bugs_of_nested_calls_and_the_outbox_are_found() {
         ("respond-twice", "the handler of the request"),
         ("key-of-the-term", "has two keys"),
         ("ignore-ordering-key", "has overtaken"),
+        ("forget-open-attempts", "ended with 409"),
+        ("forget-earlier-leaders", "ended with 409"),
     ] {
         let outcome = one(&[&CALLS_AND_OUTBOX[..], &["--plant", bug]].concat());
         let violation = outcome["violation"].as_str().unwrap_or_default();

@@ -9,6 +9,9 @@ const SEATS: u32 = 48;
 const PRICE_CENTS: u32 = 2_500;
 const HOLD_TIME: Duration = Duration::from_mins(5);
 
+/// The status with which the payment service declines a card.
+const DECLINED: u16 = 402;
+
 /// So that nobody can block the whole hall.
 const UNPAID_MAX: usize = 4;
 
@@ -134,7 +137,8 @@ impl Shop {
     fn charged(ctx: &Context, id: u64, response: Result<Response, Undelivered>) -> Result<()> {
         let orders = ctx.table::<Order>();
         // Without a response nobody knows whether the card was charged. The error leaves that to an operator.
-        if !response?.is_success() {
+        let response = response?;
+        if response.status() == DECLINED {
             let order = orders.update(id, |order| {
                 order.status = Status::Held;
                 order.declined = true;
@@ -143,6 +147,8 @@ impl Shop {
             ctx.job(Self::EXPIRE, &id).start_at(expiry, &());
             return Ok(());
         }
+        // Any other failure, such as 401, can follow an attempt that has charged the card. So nobody may pay again.
+        response.error_for_status()?;
         let ticket: i64 = ctx.call("ticket.ticket", ())?;
         let order = orders.update(id, |order| {
             order.status = Status::Paid;

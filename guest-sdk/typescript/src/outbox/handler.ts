@@ -14,7 +14,10 @@ import { HttpResponse, type Outcome, type Undelivered } from "./response";
 export interface HandlerOptions<C> {
   /** What the command passes to the handler, such as an id. It is stored with the request, and not sent. */
   context?: Type<C>;
-  /** Runs once for each request, as a write. If it throws, the request is kept as failed. */
+  /**
+   * Runs once for each request, as a write. If it throws, the request is kept as failed. Throw the rejection `bad_status`
+   * for a status that decides nothing, such as 401: then an operator's retry sends the request again.
+   */
   run(this: void, ctx: Context, context: C, outcome: Outcome): Awaitable<void>;
 }
 

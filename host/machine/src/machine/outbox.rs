@@ -151,7 +151,10 @@ impl Machine {
                 queue.remove_failed(id);
                 Ok(done)
             }
-            Handled::Failed(error) => {
+            Handled::Failed { error, must_resend } => {
+                if must_resend {
+                    failed.response = None;
+                }
                 failed.error = error;
                 queue.keep_failed(id, &failed).map(|()| done)
             }

@@ -14,7 +14,7 @@ use super::call::Origin;
 use super::commit::overlay_is_full;
 use super::{Called, Machine};
 use crate::Fault;
-use crate::cluster_version::VERSION_OUTBOX;
+use crate::cluster_version::{VERSION_BAD_STATUS, VERSION_OUTBOX};
 use crate::moment::Moment;
 use crate::outbox::Queue;
 use crate::outbox::rows::{Failed, Request};
@@ -24,11 +24,18 @@ use crate::store::Writes;
 /// Characters that are kept of why a request has failed. Fixed by the cluster version.
 const ERROR_CHARS_MAX: usize = 300;
 
+/// The code with which a handler says that a response's status is a failure of the delivery, such as 401.
+const BAD_STATUS: &str = "bad_status";
+
 /// What has become of a request's handler.
 pub(super) enum Handled {
     Done,
-    /// The request is kept as a failed one, for this reason.
-    Failed(String),
+    /// The request is kept as a failed one.
+    Failed {
+        error: String,
+        /// A retry sends the request again, so its response is not kept.
+        must_resend: bool,
+    },
     /// It cannot run now, and has had no effect.
     Later(Rejection),
 }
@@ -71,10 +78,10 @@ impl Machine {
                 queue.dequeue(id, &request)?;
                 Ok(Ok(Reply::Integer(1)))
             }
-            Handled::Failed(error) => {
+            Handled::Failed { error, must_resend } => {
                 queue.dequeue(id, &request)?;
                 let failed = Failed {
-                    response: outcome.ok().filter(|_| !request.handler.is_empty()),
+                    response: outcome.ok().filter(|_| !must_resend),
                     request,
                     attempts,
                     error,
@@ -98,15 +105,20 @@ impl Machine {
         outcome: &Result<HttpResponse, Undelivered>,
         events: &mut Vec<Event>,
     ) -> Result<Handled, Fault> {
+        let is_success = matches!(outcome, Ok(response) if (200..300).contains(&response.status));
+        let mut must_resend = true;
         let mut error = match outcome {
             _ if !request.handler.is_empty() => {
                 match self.run_handler(moment, (endpoint, id), request, outcome, events)? {
                     Ok(_) => return Ok(Handled::Done),
                     Err(later) if self.passes(&later) => return Ok(Handled::Later(later)),
-                    Err(rejection) => format!("the handler failed: {rejection}"),
+                    Err(rejection) => {
+                        must_resend = !is_success && self.is_bad_status(&rejection);
+                        format!("the handler failed: {rejection}")
+                    }
                 }
             }
-            Ok(response) if (200..300).contains(&response.status) => return Ok(Handled::Done),
+            Ok(_) if is_success => return Ok(Handled::Done),
             Ok(response) => format!("the endpoint answered {}", response.status),
             Err(_) => "it has no handler".to_owned(),
         };
@@ -126,7 +138,12 @@ impl Machine {
                 "a request of the outbox has failed"
             );
         }
-        Ok(Handled::Failed(error))
+        Ok(Handled::Failed { error, must_resend })
+    }
+
+    fn is_bad_status(&self, rejection: &Rejection) -> bool {
+        self.cluster_version() >= VERSION_BAD_STATUS
+            && matches!(&rejection.code, RejectionCode::Rejected(code) if code == BAD_STATUS)
     }
 
     /// Whether a handler's rejection goes away by itself. Writes that do not fit into a half-empty overlay may never fit.

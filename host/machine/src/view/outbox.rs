@@ -115,6 +115,12 @@ impl View {
         Ok(request.map(|request| request.http))
     }
 
+    /// Whether a pending request had failed, and an operator has queued it again.
+    pub fn was_requeued(&self, endpoint: &str, id: RequestId) -> Result<bool, Fault> {
+        let request = Queue::new(&self.layers, &mut Writes::new(), endpoint).pending(id)?;
+        Ok(request.is_some_and(|request| request.queued != id))
+    }
+
     /// A page of requests, without what only the leader knows. Large requests make it shorter than asked for.
     pub fn outbox(&self, query: &OutboxQuery) -> Result<Result<OutboxPage, Rejection>, Fault> {
         let endpoint = &query.endpoint;

@@ -2,7 +2,6 @@
 
 use std::error::Error;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -30,7 +29,6 @@ const KEEPALIVE: Duration = Duration::from_secs(30);
 pub(super) struct Connector {
     https: HttpsConnector<HttpConnector<Resolver>>,
     opening: Arc<Semaphore>,
-    opened: Arc<AtomicU64>,
 }
 
 impl Connector {
@@ -49,13 +47,7 @@ impl Connector {
                 .enable_all_versions()
                 .wrap_connector(tcp),
             opening: Arc::new(Semaphore::new(endpoint.concurrency as usize)),
-            opened: Arc::default(),
         }
-    }
-
-    /// The number of connections that were opened so far.
-    pub(super) fn opened(&self) -> u64 {
-        self.opened.load(Ordering::Relaxed)
     }
 }
 
@@ -72,9 +64,7 @@ impl Service<Uri> for Connector {
         let mut connector = self.clone();
         let connect = async move {
             let _permit = connector.opening.acquire().await?;
-            let stream = connector.https.call(uri).await?;
-            connector.opened.fetch_add(1, Ordering::Relaxed);
-            Ok(stream)
+            connector.https.call(uri).await
         };
         Box::pin(async move {
             let connected = tokio::time::timeout(CONNECT_TIMEOUT, connect).await;

@@ -24,7 +24,8 @@ use hyper_util::rt::{TokioExecutor, TokioTimer};
 
 use self::connector::Connector;
 use self::resolver::Resolver;
-use crate::transport::{Attempt, Client, ClientSettings, Transport};
+use crate::policy::CONFLICT;
+use crate::transport::{Attempt, CANNOT_CONNECT, Client, ClientSettings, Transport};
 
 /// How long an unused connection stays open. Most servers and load balancers wait longer.
 const IDLE_MAX: Duration = Duration::from_secs(50);
@@ -32,6 +33,9 @@ const IDLE_MAX: Duration = Duration::from_secs(50);
 /// The silence after which an HTTP/2 connection in use gets a ping, and the time for the answer. Without pings, all
 /// attempts would go on using a dead connection.
 const PING_AFTER: Duration = Duration::from_secs(20);
+
+/// Bytes of a 409 that are read even if the endpoint's limit is lower, because its body can show that it ends the request.
+const CONFLICT_BYTES: usize = 64 << 10;
 
 /// Characters of an error.
 const ERROR_CHARS_MAX: usize = 200;
@@ -73,10 +77,9 @@ impl Transport for HttpTransport {
                 .http2_max_header_list_size(2 * RESPONSE_HEADER_BYTES_MAX as u32)
                 .http2_keep_alive_interval(PING_AFTER)
                 .http2_keep_alive_timeout(PING_AFTER)
-                .build(connector.clone());
+                .build(connector);
             let client = Arc::new(HttpClient {
                 pool,
-                connector,
                 body_bytes_max: endpoint.response_bytes_max as usize,
             });
             let client: Client = Arc::new(move |attempt| Box::pin(client.clone().send(attempt)));
@@ -87,25 +90,16 @@ impl Transport for HttpTransport {
 
 struct HttpClient {
     pool: legacy::Client<Connector, Full<Bytes>>,
-    connector: Connector,
     body_bytes_max: usize,
 }
 
 impl HttpClient {
     async fn send(self: Arc<Self>, attempt: Attempt) -> Result<HttpResponse, String> {
-        let connections = self.connector.opened();
-        let mut response = self.pool.request(request(&attempt)?).await;
-        // A server may close an idle connection just when it is used again. That says nothing about the server, and the
-        // idempotency key makes it safe to send again.
-        if let Err(error) = &response
-            && is_closed(error)
-            && self.connector.opened() == connections
-        {
-            response = self.pool.request(request(&attempt)?).await;
-        }
+        // The pool takes another connection only if it has written nothing to a closed one.
+        let response = self.pool.request(request(&attempt)?).await;
         let response = response.map_err(|error| {
             if error.is_connect() {
-                describe("cannot connect", &error)
+                describe(CANNOT_CONNECT, &error)
             } else {
                 describe("no response", &error)
             }
@@ -116,11 +110,15 @@ impl HttpClient {
     /// The rest of a body that is too long is never read: its connection, or its stream, is closed.
     async fn read(&self, response: Response<Incoming>) -> Result<HttpResponse, String> {
         let (head, mut incoming) = response.into_parts();
+        let bytes_max = match head.status.as_u16() {
+            CONFLICT => self.body_bytes_max.max(CONFLICT_BYTES),
+            _ => self.body_bytes_max,
+        };
         let (mut body, mut truncated) = (Vec::new(), false);
         while !truncated && let Some(frame) = incoming.frame().await {
             let frame = frame.map_err(|error| describe("the response broke off", &error))?;
             if let Some(data) = frame.data_ref() {
-                let taken = data.len().min(self.body_bytes_max - body.len());
+                let taken = data.len().min(bytes_max - body.len());
                 body.extend_from_slice(&data[..taken]);
                 truncated = taken < data.len();
             }
@@ -163,12 +161,6 @@ fn kept_headers(headers: &HeaderMap) -> Vec<Header> {
         (name.as_str().to_owned(), value.into_owned())
     })
     .collect()
-}
-
-/// Whether an open connection has ended without an answer.
-fn is_closed(error: &legacy::Error) -> bool {
-    let cause = error.source().and_then(|it| it.downcast_ref());
-    !error.is_connect() && !cause.is_some_and(hyper::Error::is_parse)
 }
 
 /// Names the deepest cause: the others only say which layer has passed it on.

@@ -15,18 +15,20 @@ use futures_util::future::{BoxFuture, OptionFuture};
 use futures_util::stream::FuturesUnordered;
 use hostd_machine::{Fault, OutboxVersion, ReadyRequest};
 use hostd_planted::{self as planted, Bug};
-use hostd_protocol::outbox::{Delivery, Endpoint, HttpResponse, RequestId, UndeliveredCode};
+use hostd_protocol::outbox::{
+    Delivery, Endpoint, HttpResponse, RequestId, Undelivered, UndeliveredCode,
+};
 use hostd_replica::{Entropy, Tried};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use self::health::Health;
 use crate::measures::Attempts;
-use crate::policy::{self, Setback};
+use crate::policy::{self, CONFLICT, Setback};
 use crate::prepared::{Prepared, SECRETS_TTL};
 use crate::queue::Queue;
 use crate::responses::Responses;
-use crate::schedule::Schedule;
+use crate::schedule::{Schedule, Tracked};
 use crate::transport::Transport;
 
 /// Size of the bodies under way from which on no attempt begins.
@@ -83,6 +85,8 @@ struct Ended {
     number: u32,
     url: usize,
     began: Instant,
+    /// See [`policy::judge`]. Other senders count only for a 409.
+    is_in_doubt: bool,
     result: Result<HttpResponse, Setback>,
 }
 
@@ -227,12 +231,15 @@ impl Sender {
             http.idempotency_key = format!("{}-{}", http.idempotency_key, self.term);
         }
         let endpoint = &self.orders.endpoint;
+        let mut is_in_doubt = self.schedule.taken(position).open_attempts > 0
+            && !planted::active(Bug::ForgetOpenAttempts);
         let (number, url) = self.schedule.begin(position, endpoint.urls.len(), now);
         self.bodies.insert(position, http.body.len());
         self.bodies_bytes += http.body.len();
         let attempt = prepared.attempt(http, url, || self.queue.date());
         let limit = Duration::from_millis(endpoint.timeout_ms);
         let response = timeout(limit, (prepared.client)(attempt));
+        let queue = Arc::clone(&self.queue);
         self.attempts.push(Box::pin(async move {
             let result = if let Ok(result) = response.await {
                 result.map_err(|why| Setback::new(UndeliveredCode::Unreachable, why))
@@ -240,11 +247,15 @@ impl Sender {
                 let why = format!("no complete response within {limit:?}");
                 Err(Setback::new(UndeliveredCode::Timeout, why))
             };
+            if !is_in_doubt && result.as_ref().is_ok_and(|it| it.status == CONFLICT) {
+                is_in_doubt = !queue.is_only_sender(request).await;
+            }
             Ended {
                 request,
                 number,
                 url,
                 began: now,
+                is_in_doubt,
                 result,
             }
         }));
@@ -256,12 +267,16 @@ impl Sender {
         let ReadyRequest { position, id } = ended.request;
         let (endpoint, now) = (&self.orders.endpoint, Instant::now());
         self.bodies_bytes -= self.bodies.remove(&position).unwrap_or_default();
-        let judge = |response| policy::judge(response, || self.queue.date());
-        let result = ended.result.and_then(judge);
+        let judge = |response| policy::judge(response, ended.is_in_doubt, || self.queue.date());
+        let mut result = ended.result.and_then(judge);
         let counted = result.as_ref().map_err(|setback| &setback.why);
         self.measures.count(counted, now - ended.began);
-        match &result {
-            Ok(_) => {
+        match &mut result {
+            Ok(response) => {
+                // The transport reads more of a 409.
+                let bytes_max = endpoint.response_bytes_max as usize;
+                response.truncated |= response.body.len() > bytes_max;
+                response.body.truncate(bytes_max);
                 self.health.recovered(&endpoint.name);
                 self.schedule.answered(ended.url, now);
             }
@@ -329,11 +344,7 @@ impl Sender {
     fn obey(&mut self, orders: Orders) {
         let before = std::mem::replace(&mut self.orders, orders);
         if self.orders.is_paused {
-            self.attempts.clear();
-            self.bodies_bytes = 0;
-            for position in std::mem::take(&mut self.bodies).into_keys() {
-                self.schedule.put_back(position);
-            }
+            self.abort_attempts();
         }
         self.schedule.forget_dropped(&*self.queue);
         let is_changed = self.orders.endpoint != before.endpoint;
@@ -342,6 +353,30 @@ impl Sender {
         }
         if is_changed || (before.is_paused && !self.orders.is_paused) {
             self.schedule.restart(Instant::now());
+        }
+    }
+
+    /// An aborted attempt may have arrived, so it counts: a request whose last one it was is undelivered.
+    fn abort_attempts(&mut self) {
+        self.attempts.clear();
+        self.bodies_bytes = 0;
+        let endpoint = &self.orders.endpoint;
+        for position in std::mem::take(&mut self.bodies).into_keys() {
+            let Tracked { id, attempts, .. } = *self.schedule.taken(position);
+            if endpoint.attempts_max.is_none_or(|max| attempts < max) {
+                self.schedule.put_back(position);
+                continue;
+            }
+            let delivery = Delivery {
+                endpoint: endpoint.name.clone(),
+                id,
+                attempts,
+                outcome: Err(Undelivered {
+                    code: UndeliveredCode::Unreachable,
+                    message: "a pause has aborted the last attempt".into(),
+                }),
+            };
+            self.responses.push(position, delivery);
         }
     }
 

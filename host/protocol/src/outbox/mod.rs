@@ -327,8 +327,8 @@ pub enum RequestState {
     Waiting,
     /// Its handler has failed with a response. A retry runs the handler, and sends nothing.
     HandlerFailed,
-    /// It was not delivered and no handler has dealt with that, or it has no handler and its status was not 2xx. A retry
-    /// sends it again.
+    /// It was not delivered and no handler has dealt with that, or its status was not 2xx and it has no handler or one that
+    /// failed with `bad_status`. A retry sends it again.
     DeliveryFailed,
 }
 

@@ -12,7 +12,7 @@ use super::{
     members::{in_sync, invalid, is_voter, keep_a_voter, known},
     propose::{CHECK_INTERVAL, OWN_CHANGE_TIMEOUT, propose, turn},
     replace::{number_in_use, remove_vote, replace},
-    transfer::transfer,
+    transfer::{drain_outbox, transfer, transfer_drained},
 };
 use crate::{
     messages::{Joiner, PeerRequest, Refusal},
@@ -255,11 +255,12 @@ async fn demote(replica: &Replica, id: NodeId, deadline: Instant) -> Result<(), 
         keep_a_voter(replica, id)?;
         changes.push(ChangeMembers::RemoveVoters([id].into()));
     }
+    let _hold = drain_outbox(replica, id, deadline).await;
     propose(replica, ChangeMembers::Batch(changes), deadline).await?;
     drop(turn);
     // openraft lets a learner lead; hostd does not.
     if id == replica.id() {
-        transfer(replica, None, deadline).await?;
+        transfer_drained(replica, None, deadline).await?;
     }
     Ok(())
 }
@@ -269,6 +270,7 @@ async fn remove(replica: &Replica, id: NodeId, deadline: Instant) -> Result<(), 
     let Some(node) = replica.member(id) else {
         return Ok(());
     };
+    let _hold = drain_outbox(replica, id, deadline).await;
     // In two steps: first it loses its vote and is told so, then it is gone.
     remove_vote(replica, id, node, deadline).await?;
     propose(replica, ChangeMembers::RemoveNodes([id].into()), deadline).await

@@ -39,17 +39,38 @@ pub(crate) async fn transfer(
     if to == Some(replica.id()) {
         return Ok(());
     }
-    let (mut outbox, mut _drained) = (replica.inner().hooks.outbox.get(), None);
+    // A transfer that is refused does not hold up the outbox.
+    ready_voter(replica, to, deadline).await?;
+    let _hold = drain_outbox(replica, replica.id(), deadline).await;
+    transfer_drained(replica, to, deadline).await
+}
+
+/// If `leaving` is this node, waits for the outbox's attempts under way, which the next leader would repeat. No other begins
+/// until the result is dropped. Most of the time is left for the handover, so an urgent one hardly waits.
+pub(super) async fn drain_outbox(
+    replica: &Replica,
+    leaving: NodeId,
+    deadline: Instant,
+) -> Option<Box<dyn Send>> {
+    if leaving != replica.id() {
+        return None;
+    }
+    let outbox = replica.inner().hooks.outbox.get()?;
+    let left = deadline.saturating_duration_since(Instant::now());
+    Some((outbox.drain)(left / 4).await)
+}
+
+/// As [`transfer`], after [`drain_outbox`].
+pub(super) async fn transfer_drained(
+    replica: &Replica,
+    to: Option<NodeId>,
+    deadline: Instant,
+) -> Result<(), Refusal> {
     loop {
         let target = ready_voter(replica, to, deadline).await?;
         let Some(target) = target else {
             return Ok(());
         };
-        // The next leader would send the requests again whose responses are not logged. The target needs these entries too.
-        if let Some(outbox) = outbox.take() {
-            _drained = Some((outbox.drain)().await);
-            continue;
-        }
         // A node that is about to stop does not take over. Then another one may.
         let time_limit = replica.inner().config.timing.election_max * 3;
         let attempt = match to {

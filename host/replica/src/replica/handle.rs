@@ -6,6 +6,7 @@ use std::{
         Arc, OnceLock,
         atomic::{AtomicBool, AtomicU64},
     },
+    time::Duration,
 };
 
 use futures_util::future::BoxFuture;
@@ -141,9 +142,9 @@ pub type CertificateWarner = Arc<dyn Fn() -> Vec<CertificateWarning> + Send + Sy
 pub struct OutboxHooks {
     /// Answers with what this node knows as the leader.
     pub answer: Box<dyn Fn(OutboxQuestion) -> BoxFuture<'static, OutboxAnswer> + Send + Sync>,
-    /// Waits a moment for the attempts under way, before leadership is handed over. No other begins until the result is
-    /// dropped.
-    pub drain: Box<dyn Fn() -> BoxFuture<'static, Box<dyn Send>> + Send + Sync>,
+    /// Waits at most so long for the attempts under way, before leadership is handed over. No other begins until the
+    /// result is dropped.
+    pub drain: Box<dyn Fn(Duration) -> BoxFuture<'static, Box<dyn Send>> + Send + Sync>,
 }
 
 /// Functions of the node, for what this crate must not know: queries of plugins, the CA, certificates, and HTTP.

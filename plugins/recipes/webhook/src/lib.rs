@@ -1,5 +1,5 @@
 //! Posts events to other services through the outbox. hostd retries each until it is answered, also after a change of
-//! leader.
+//! leader. An event that the receiver does not accept, as with 401, is kept: `hostctl outbox retry` sends it again.
 //!
 //! An operator says where an endpoint is, and which file on the nodes has the secret that it shares with the receiver:
 //!
@@ -14,10 +14,13 @@
 
 use hostd_sdk::prelude::*;
 
-/// The counter of all responses.
+/// The counter of responses with 2xx.
 const DELIVERED: &str = "delivered";
-/// The counter of responses whose status is not 2xx.
+/// The counter of responses with [`GONE`].
 const REFUSED: &str = "refused";
+
+/// The status with which a receiver says that it wants no more events.
+const GONE: u16 = 410;
 
 struct Webhook;
 
@@ -49,27 +52,25 @@ impl Webhook {
         endpoint: String,
         response: Result<Response, Undelivered>,
     ) -> Result<()> {
-        // If the retries have ended, the error keeps the request, for `hostctl outbox retry`.
+        // Each error keeps the request, for `hostctl outbox retry`.
         let response = response?;
-        ctx.counter(DELIVERED).add(1);
-        // hostd has retried what can get better, such as 429 and 5xx. Any other status is the receiver's last word.
-        if !response.is_success() {
+        if response.status() == GONE {
             ctx.counter(REFUSED).add(1);
-            warn!(
-                "{endpoint} refused an event with status {}",
-                response.status()
-            );
+            warn!("{endpoint} wants no more events");
+            return Ok(());
         }
+        response.error_for_status()?;
+        ctx.counter(DELIVERED).add(1);
         Ok(())
     }
 
-    /// Counts the events that were answered, with any status.
+    /// Counts the events that were accepted, with 2xx.
     #[read(example = "delivered")]
     fn delivered(view: &View) -> i64 {
         view.counter(DELIVERED).get()
     }
 
-    /// Counts the events that were answered with a status other than 2xx.
+    /// Counts the events that were refused for good, with 410 Gone.
     #[read(example = "refused")]
     fn refused(view: &View) -> i64 {
         view.counter(REFUSED).get()

@@ -75,14 +75,11 @@ fn requests_survive_unreliable_endpoints_and_a_dead_one_delays_no_other() {
         for body in bodies {
             notify(cluster, "hooks", body)?;
         }
-        wait_backlog(cluster, "hooks", 0, 0)?;
+        // The redirect is a response, with which the event is kept.
+        wait_backlog(cluster, "hooks", 0, 1)?;
         wait_backlog(cluster, "impatient", 0, 0)?;
 
-        ensure!(delivered(cluster)? == bodies.len() + 1);
-        ensure!(
-            cluster.hostctl().call(&["refused"])? == "1",
-            "the redirect is a response"
-        );
+        ensure!(delivered(cluster)? == bodies.len());
         ensure!(elsewhere.requests().is_empty(), "a redirect was followed");
         let attempts = by_body(&mock)?;
         for body in ["slow", "429", "500", "close", "cut off"] {

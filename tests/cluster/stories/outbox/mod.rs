@@ -1,6 +1,7 @@
 //! The outbox, with the recipe `webhook` and a mock as its endpoint.
 
 mod delivery;
+mod in_doubt;
 mod operating;
 mod secrets;
 mod two_clusters;
@@ -30,7 +31,7 @@ fn notify(cluster: &Cluster, endpoint: &str, body: &str) -> Result<()> {
     Ok(())
 }
 
-/// How often the handler of `webhook` has taken effect.
+/// How many events `webhook` counts as delivered.
 fn delivered(cluster: &Cluster) -> Result<usize> {
     Ok(cluster.hostctl().call(&["delivered"])?.parse()?)
 }

@@ -1,6 +1,10 @@
 //! The HTTP service that the outbox sends to. It is slow, refuses requests and loses answers, as the seed decides. Every
 //! node reaches it, also one that is cut off from the others.
+//!
+//! It carries a request out once, also if the sender has gone. A repetition gets 409 while that runs, and the stored response
+//! afterwards, as the IETF draft for `Idempotency-Key` says.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -11,8 +15,8 @@ use hostd_protocol::outbox::HttpResponse;
 use crate::chance::Chance;
 use crate::trace::Counters;
 
-/// Longer than an attempt may take.
-const STUCK_MS: u64 = 2 * TIMEOUT_MS;
+/// Longer than an attempt may take, and than an election.
+const SLOW_MS: u64 = 8 * TIMEOUT_MS;
 
 /// The time for an attempt that the endpoint is configured with.
 pub(crate) const TIMEOUT_MS: u64 = 500;
@@ -38,6 +42,9 @@ pub(crate) struct Service {
 struct Inner {
     chance: Chance,
     received: Vec<Received>,
+    now: Duration,
+    /// The simulated time at which the work for each key ends.
+    ends: BTreeMap<String, Duration>,
 }
 
 impl Transport for Service {
@@ -53,11 +60,18 @@ impl Service {
         let inner = Inner {
             chance: Chance::new(seed, "HTTP service"),
             received: Vec::new(),
+            now: Duration::ZERO,
+            ends: BTreeMap::new(),
         };
         Self {
             inner: Arc::new(Mutex::new(inner)),
             counters,
         }
+    }
+
+    /// Sets the service's clock. Each node has its own, so `Instant`s cannot be compared.
+    pub(super) fn advance(&self, now_ms: u64) {
+        self.lock().now = Duration::from_millis(now_ms);
     }
 
     /// All attempts so far, in the order of their arrival.
@@ -86,20 +100,31 @@ impl Service {
             (chance.below(40), chance.below(150), chance.below(25))
         };
         tokio::time::sleep(Duration::from_millis(there_ms)).await;
-        let (has_acted, status, back_ms) = match fate {
-            0 => return None,
-            1 => (false, Some(429), back_ms),
-            2 => (false, Some(500), back_ms),
-            3 => (true, Some(500), back_ms),
-            4 => (true, None, back_ms),
-            5 => (true, Some(200), STUCK_MS),
-            _ => (true, Some(200), back_ms),
+        let now = self.lock().now;
+        let end = self.lock().ends.get(&key).copied();
+        let (work_ms, status, back_ms) = match (fate, end) {
+            (0, _) => return None,
+            (1, _) => (None, Some(429), back_ms),
+            (2, _) => (None, Some(503), back_ms),
+            (_, Some(end)) if now < end => {
+                self.counters.add("HTTP attempts answered with 409", 1);
+                (None, Some(409), back_ms)
+            }
+            (_, Some(_)) => (None, Some(200), back_ms),
+            // A proxy gives up, or the connection breaks, and the work goes on.
+            (3, None) => (Some(SLOW_MS), Some(504), back_ms),
+            (4, None) => (Some(SLOW_MS), None, back_ms),
+            (5, None) => (Some(SLOW_MS), Some(200), SLOW_MS),
+            (_, None) => (Some(back_ms), Some(200), back_ms),
         };
+        if let Some(work) = work_ms.map(Duration::from_millis) {
+            self.lock().ends.insert(key.clone(), now + work);
+        }
         self.counters.add("HTTP attempts received", 1);
         self.lock().received.push(Received {
             key,
             body,
-            has_acted,
+            has_acted: work_ms.is_some(),
         });
         tokio::time::sleep(Duration::from_millis(back_ms)).await;
         status

@@ -185,6 +185,11 @@ fn check_effects(posts: &[Post], received: &[Received], handled: &str) -> Result
         let start = format!("{body}=");
         let runs = handled.split(' ');
         let runs: Vec<&str> = runs.filter_map(|run| run.strip_prefix(&start)).collect();
+        if runs.contains(&"409") {
+            return Err(format!(
+                "the request {body} ended with 409 while it was being carried out"
+            ));
+        }
         let expected: &[&str] = if is_due { &["200"] } else { &[] };
         if runs != expected {
             return Err(format!(

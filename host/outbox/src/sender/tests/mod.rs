@@ -2,7 +2,7 @@
 
 mod rig;
 
-use self::rig::Answer::{Hang, Refuse, RetryAfter, Status};
+use self::rig::Answer::{Close, Hang, Refuse, RetryAfter, Status};
 use self::rig::{Answer, Rig};
 use super::*;
 use crate::responses::UNLOGGED_MAX;
@@ -263,4 +263,83 @@ async fn requests_wait_for_a_missing_secret_and_follow_its_rotation() {
     rig.add(1, "/");
     pass(10).await;
     assert_eq!(rig.header("authorization").unwrap(), "Bearer new");
+}
+
+/// The status that ends the only request if the endpoint now answers 409 for a minute, and then 201.
+async fn status_after_conflicts(rig: &Rig) -> u16 {
+    rig.world().answer = |_| Status(409);
+    pass(60_000).await;
+    rig.world().answer = |_| Status(201);
+    pass(60_000).await;
+    rig.world().logged[0].outcome.as_ref().unwrap().status
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_conflict_is_retried_only_after_an_attempt_of_unknown_outcome() {
+    let after = async |first: fn(&str) -> Answer| {
+        let rig = Rig::start(endpoint(), first);
+        rig.add(1, "/");
+        pass(10).await;
+        status_after_conflicts(&rig).await
+    };
+    assert_eq!(after(|_| Hang).await, 201);
+    assert_eq!(after(|_| Close).await, 201);
+    assert_eq!(after(|_| Status(504)).await, 201);
+    assert_eq!(after(|_| Status(409)).await, 409);
+    assert_eq!(after(|_| Status(429)).await, 409);
+    assert_eq!(after(|_| Refuse).await, 409);
+}
+
+#[tokio::test(start_paused = true)]
+async fn conflicts_with_another_sender_end_as_undelivered() {
+    let settings = Endpoint {
+        attempts_max: Some(3),
+        ..endpoint()
+    };
+    let rig = Rig::start(settings, |_| Status(409));
+    rig.world().is_only_sender = false;
+    rig.add(1, "/");
+    pass(1_000).await;
+    assert_eq!(rig.counts(), (3, 1));
+    assert!(rig.world().logged[0].outcome.is_err());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_forgotten_request_stays_in_doubt() {
+    let settings = Endpoint {
+        attempts_max: Some(8),
+        ..endpoint()
+    };
+    let rig = Rig::start(settings, by_path);
+    for _ in 0..2 * WINDOW {
+        rig.add(1, "/bad");
+        rig.add(1, "/good");
+    }
+    pass(1_000).await;
+    rig.world().answer = |_| Status(409);
+    pass(36_000_000).await;
+    let world = rig.world();
+    let undelivered = world.logged.iter().filter(|it| it.outcome.is_err());
+    assert_eq!(undelivered.count(), 2 * WINDOW);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_attempt_that_a_pause_aborts_counts_and_has_an_unknown_outcome() {
+    let resumed = async |attempts_max| {
+        let settings = Endpoint {
+            attempts_max,
+            ..endpoint()
+        };
+        let rig = Rig::start(settings, |_| Hang);
+        rig.add(1, "/");
+        for is_paused in [true, false] {
+            pass(10).await;
+            rig.order(|orders| orders.is_paused = is_paused);
+        }
+        rig
+    };
+    assert_eq!(status_after_conflicts(&resumed(None).await).await, 201);
+    let rig = resumed(Some(1)).await;
+    pass(60_000).await;
+    assert_eq!(rig.counts(), (1, 1));
 }

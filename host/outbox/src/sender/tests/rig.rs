@@ -19,6 +19,7 @@ pub(super) enum Answer {
     Status(u16),
     RetryAfter(u16, &'static str),
     Refuse,
+    Close,
     Hang,
 }
 
@@ -31,6 +32,7 @@ pub(super) struct World {
     pub(super) sent: Vec<(Instant, Attempt)>,
     /// The machine refuses the responses to these paths for now.
     pub(super) is_migrating: fn(&str) -> bool,
+    pub(super) is_only_sender: bool,
     pub(super) proposals: usize,
     pub(super) logged: Vec<Delivery>,
     pub(super) reads: usize,
@@ -55,6 +57,10 @@ impl Queue for Fake {
             body: b"{}".to_vec().into(),
             idempotency_key: format!("key-{id}"),
         }))
+    }
+
+    fn is_only_sender(&self, _: ReadyRequest) -> BoxFuture<'_, bool> {
+        Box::pin(async { self.0.lock().is_only_sender })
     }
 
     fn settings_version(&self) -> Option<u64> {
@@ -109,6 +115,7 @@ impl Fake {
                 (status, vec![("retry-after".into(), pause.into())])
             }
             Answer::Refuse => return Err("cannot connect".into()),
+            Answer::Close => return Err("no response".into()),
             Answer::Hang => std::future::pending().await,
         };
         Ok(HttpResponse {
@@ -137,6 +144,7 @@ impl Rig {
             answer,
             sent: Vec::new(),
             is_migrating: |_| false,
+            is_only_sender: true,
             proposals: 0,
             logged: Vec::new(),
             reads: 0,

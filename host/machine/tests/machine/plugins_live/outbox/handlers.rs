@@ -5,7 +5,7 @@ use hostd_protocol::outbox::{RESPONSE_BYTES_MAX, RequestState};
 
 use super::super::cluster::{activate, change, result, tally_steps};
 use super::*;
-use crate::common::{call, integer};
+use crate::common::{Log, call, integer};
 
 fn failures(rig: &Rig) -> Vec<(RequestId, RequestState, String)> {
     let failed = listed(rig, true).into_iter();
@@ -58,6 +58,28 @@ fn a_failed_handler_runs_again_with_the_same_response_and_sends_nothing() {
         (failed[1..].to_vec(), vec![])
     );
     cluster.others_agree_after("post api - c");
+}
+
+#[test]
+fn a_request_with_a_bad_status_is_sent_again_from_cluster_version_13_on() {
+    for (version, state, resent) in [
+        (12, RequestState::HandlerFailed, vec![]),
+        (13, RequestState::DeliveryFailed, vec![1]),
+    ] {
+        let mut rig = Rig::new();
+        let log = Log::bootstrapped(vec![component("plugins/recipes/webhook")]);
+        rig.follow(&log.with_cluster_version(version));
+        let api = Endpoint {
+            plugins: ["webhook".to_owned()].into(),
+            ..endpoint("api")
+        };
+        for command in [set(api), call("notify api event"), respond(1, 401)] {
+            rig.command(2_000_000, command).unwrap();
+        }
+        assert_eq!(failures(&rig)[0].1, state);
+        rig.command(2_000_000, retry(&[1])).unwrap();
+        assert_eq!(ready(&rig), resent);
+    }
 }
 
 #[test]
