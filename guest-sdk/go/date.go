@@ -55,6 +55,13 @@ func (d Date) AddDays(days int) (Date, error) {
 	return checkedDate(calendar.FromUnixDays(d.value.UnixDays() + int64(days)))
 }
 
+// AddMonths returns the same day after a number of months, which may be negative. It fails if that month has no such day.
+func (d Date) AddMonths(months int) (Date, error) {
+	year, month, day := d.Start().Time().Date()
+	total := 12*year + int(month) - 1 + months
+	return NewDate(total/12, time.Month(total%12+1), day)
+}
+
 // DaysSince returns how many days after another date this one is. It is negative if this one is earlier.
 func (d Date) DaysSince(other Date) int { return int(d.value - other.value) }
 

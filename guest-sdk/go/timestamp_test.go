@@ -52,6 +52,18 @@ func TestTimestampsAgreeWithPackageTimeAndSortAsKeys(t *testing.T) {
 	}
 }
 
+func TestDatesAndTimestampsCountAcross1970(t *testing.T) {
+	day := must(NewDate(1969, time.December, 31))
+	later := must(day.AddMonths(1))
+	if later.String() != "1970-01-31" || later.DaysSince(day) != 31 || !day.Before(later) || day.Weekday() != time.Wednesday {
+		t.Error(day, later)
+	}
+	noon := must(day.Start().Add(12*time.Hour + 1)).Truncate(time.Second)
+	if must(day.Start().Sub(noon)) != -12*time.Hour || !noon.After(day.Start()) {
+		t.Error(noon)
+	}
+}
+
 func TestATimestampIsATimeWithTheCorrectionOfTheClock(t *testing.T) {
 	setClock(t)
 	if now := current.Timestamp(); now.Time().UnixNano() != 1.7e18-3e9 || must(current.ToTime(now)) != current.Now() {

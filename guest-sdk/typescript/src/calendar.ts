@@ -170,6 +170,12 @@ export class CalendarDate {
     return new CalendarDate(this.epochDays + days);
   }
 
+  /** The same day so many months later, or earlier if they are negative. Throws if that month has no such day. */
+  addMonths(months: number): CalendarDate {
+    const total = 12 * this.year + this.month - 1 + months;
+    return CalendarDate.of(Math.floor(total / 12), (total % 12) + 1, this.day);
+  }
+
   /** How many days after another date this one is. It is negative if this one is earlier. */
   daysSince(other: CalendarDate): number {
     return this.epochDays - other.epochDays;

@@ -2,6 +2,7 @@
 // row's key and the token. So no timer that a client names can be taken for a job's.
 
 import { concat, escapeAscii, startsWith } from "./bytes";
+import type { Timestamp } from "./calendar";
 import { collectionKey, isPackedKey, packKey, packState, unpackKey, unpackState } from "./codec/packed";
 import { Reader, decoding } from "./codec/reader";
 import type { Awaitable } from "./command";
@@ -10,7 +11,7 @@ import { within } from "./misfit";
 import { native } from "./native";
 import type { Shape } from "./shape";
 import { rangeOf, scan } from "./state";
-import { checkNanos, timeAfter } from "./time";
+import { dueTime, timeAfter } from "./time";
 import { type Type, plain, t } from "./types";
 
 export const JOB = 5;
@@ -38,14 +39,14 @@ export interface Job<S> extends ReadJob<S> {
   /** Starts it, with the first step after so many nanoseconds. */
   startAfter(delay: bigint, state: S): void;
   /** Starts it, with the first step at this time. */
-  startAt(time: bigint, state: S): void;
+  startAt(time: bigint | Timestamp, state: S): void;
   /** Ends it, and returns whether it existed. What its steps have done stays. */
   cancel(): boolean;
 }
 
 /** A kind of jobs with the key `K` and the state `S`. */
 export interface JobOptions<K, S> {
-  /** There is one job for each key: an integer, time, bool, text, bytes, or a tuple of these. Without it there is one job. */
+  /** There is one job for each key: an integer, timestamp, date, time, bool, text, bytes, or a tuple of these. Without it there is one job. */
   key?: Type<K>;
   /** What one step hands to the next. It cannot be `undefined`, which ends the job. */
   state: Type<S>;
@@ -77,7 +78,7 @@ export class JobKind<K = unknown, S = unknown> {
     this.state = plain(options.state, "the state of a job");
     if (!isPackedKey(this.key)) {
       throw new TypeError(
-        `the key of the job '${name}' must be an integer, time, bool, text, bytes, or a tuple of these`,
+        `the key of the job '${name}' must be an integer, timestamp, date, time, bool, text, bytes, or a tuple of these`,
       );
     }
     if (this.state.kind === "option") {
@@ -147,8 +148,8 @@ export class StoredJob implements Job<unknown> {
     this.startAt(timeAfter(delay), state);
   }
 
-  startAt(time: bigint, state: unknown): void {
-    checkNanos(time, "time");
+  startAt(at: bigint | Timestamp, state: unknown): void {
+    const time = dueTime(at);
     const packed = packJobState(this.kind, state);
     const token = native.get(this.row)?.subarray(0, TOKEN_BYTES) ?? native.randomBytes(TOKEN_BYTES);
     native.put(this.row, concat(token, packed));

@@ -96,6 +96,7 @@ export function convertTable<Old, Row>(
       if (!startsWith(key, prefix)) return undefined;
       const explain = () => unreadable(`the table '${oldName}' has a row '${keyText(key.subarray(prefix.length))}'`);
       const row = convert(decoding(() => decodeValue(shape, value) as Old, explain));
+      if (row) table.rows?.checkNew?.(row);
       return row === undefined ? [] : [[layout.primary.keyOf(row), layout.encode(row)]];
     },
   };

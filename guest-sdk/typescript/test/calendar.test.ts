@@ -20,6 +20,7 @@ test("timestamps and dates compare and count, also before 1970", () => {
   assert.ok(last.toCalendarDate().equals(day) && !last.equals(day.start()));
   assert.deepEqual([Timestamp.compare(last, day.start()), CalendarDate.compare(day, day.addDays(9))], [1, -1]);
   assert.deepEqual([day.year, day.month, day.day, day.dayOfWeek, day.addDays(4).dayOfWeek], [1969, 12, 31, 3, 7]);
+  assert.equal([day.addMonths(1), day.addMonths(-12)].join(), "1970-01-31,1968-12-31");
   assert.equal(last.since(day.start()), duration("1d") - 1n);
   assert.deepEqual(last.truncate(duration("1ms")).toDate(), new Date(-1));
   assert.equal(JSON.stringify([Timestamp.fromDate(new Date(-1)), day]), '["1969-12-31T23:59:59.999Z","1969-12-31"]');
@@ -39,6 +40,7 @@ test("a value that does not fit is an error and not the nearest one", () => {
     () => CalendarDate.of(2041, 2, 29),
     () => CalendarDate.of(9999, 12, 31).addDays(1),
     () => day.addDays(0.5),
+    () => day.addMonths(2),
     () => context.timeOf(new Date("1965-03-04")),
     () => context.timeOf(new Date("2600-01-01")),
     () => context.call("a.b", new Date("1965-03-04")),

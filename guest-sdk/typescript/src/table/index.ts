@@ -58,7 +58,7 @@ export interface TableOptions<K, I, U> {
   unique?: U;
   /** Whether clients may watch and read the rows without being admins. */
   watchable?: boolean;
-  /** Whether `insert`, `put` and `update` throw for every undeclared property. By default they do for misspelt names. */
+  /** Whether every undeclared property of a written row is an exception. By default only a misspelt name is. */
   strict?: boolean;
 }
 

@@ -20,9 +20,10 @@ export class Rows {
   /** `get` and `put` are closures, because the interpreter reads their variables faster than properties. */
   readonly get: (key: unknown) => object | undefined;
   readonly put: (row: object) => void;
+  /** Throws for a property of a new row that would be lost. */
+  readonly checkNew: Check | undefined;
   /** `put` without the check of properties. */
   private readonly write: (row: object) => void;
-  private readonly checkNew: Check | undefined;
   private readonly checkUpdated: Check;
   private readonly rowPlan: Plan;
   private readonly encodedKeyPlan: Plan;
