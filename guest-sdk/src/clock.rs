@@ -14,9 +14,16 @@ use crate::bindings::system::wasi::clocks::{monotonic_clock, wall_clock};
 /// For the date in UTC use [`View::date`](crate::View::date). In most clusters the nanoseconds are the same, but not if
 /// clocks were wrong when the cluster was founded. Times that are shown, or taken as arguments, are dates already.
 ///
-/// Arithmetic stops at the ends of its range (the years 1970 and 2554) instead of wrapping.
+/// Its date moves when the clock is corrected, so store dates as a [`Timestamp`](crate::Timestamp).
+///
+/// Its range is the years 1970 to 2554. `+` and `-` stop at the ends, where a deadline has always passed or never comes.
+/// [`Time::checked_add`] and [`Time::checked_sub`] fail there.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Time(u64);
+
+/// The panic for a date that is no [`Time`].
+pub(crate) const OUT_OF_RANGE: &str =
+    "a Time must be in the years 1970 to 2554; use a Timestamp for dates";
 
 impl Time {
     /// The earliest time: the Unix epoch.
@@ -46,9 +53,12 @@ impl Time {
         nanos.wrapping_sub(clock::now()) as i64
     }
 
-    /// The time that has this date, given the [`Time::date_offset`].
-    pub(crate) fn of_date(date: Duration, offset: i64) -> Self {
-        Time(nanos(date).saturating_add_signed(offset.saturating_neg()))
+    /// The time that has this date, given the [`Time::date_offset`]. The first and the last date stand for "always" and
+    /// "never", so they fit with any offset.
+    pub(crate) fn of_date(date: Duration, offset: i64) -> Option<Self> {
+        let date = u64::try_from(date.as_nanos()).ok()?;
+        let end = matches!(date, 0 | u64::MAX).then_some(date);
+        date.checked_sub_signed(offset).or(end).map(Time)
     }
 
     /// Its date as the time since the Unix epoch, in UTC.
@@ -62,13 +72,19 @@ impl Time {
     }
 
     /// A time in milliseconds since the Unix epoch.
+    ///
+    /// # Panics
+    /// After the year 2554.
     pub const fn from_millis(millis: u64) -> Self {
-        Time(millis.saturating_mul(1_000_000))
+        Time(millis.checked_mul(1_000_000).expect(OUT_OF_RANGE))
     }
 
     /// A time in seconds since the Unix epoch.
+    ///
+    /// # Panics
+    /// After the year 2554.
     pub const fn from_secs(secs: u64) -> Self {
-        Time(secs.saturating_mul(1_000_000_000))
+        Time(secs.checked_mul(1_000_000_000).expect(OUT_OF_RANGE))
     }
 
     /// Nanoseconds since the Unix epoch.
@@ -86,10 +102,32 @@ impl Time {
         self.0 / 1_000_000_000
     }
 
+    /// `None` after the year 2554.
+    pub fn checked_add(self, duration: Duration) -> Option<Time> {
+        self.0
+            .checked_add(duration.as_nanos().try_into().ok()?)
+            .map(Time)
+    }
+
+    /// `None` before the year 1970.
+    pub fn checked_sub(self, duration: Duration) -> Option<Time> {
+        self.0
+            .checked_sub(duration.as_nanos().try_into().ok()?)
+            .map(Time)
+    }
+
     /// How long after `earlier` this is; zero when it is not after it.
     pub const fn since(self, earlier: Time) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
     }
+}
+
+/// The nanoseconds as which a duration is stored. It panics if they do not fit, which undoes the command.
+pub(crate) fn stored_nanos(duration: Duration) -> u64 {
+    let Ok(nanos) = duration.as_nanos().try_into() else {
+        panic!("a Duration of more than 584 years cannot be stored; use an Option for \"forever\"");
+    };
+    nanos
 }
 
 /// A duration in nanoseconds, or as many as there are.
@@ -154,7 +192,30 @@ mod tests {
         assert_eq!(Time::MAX + second, Time::MAX);
         assert_eq!(Time::from_secs(3) - Time::from_secs(1), second * 2);
         assert_eq!(Time::from_secs(1) - Time::from_secs(3), Duration::ZERO);
-        assert_eq!(Time::from_secs(u64::MAX), Time::MAX);
+    }
+
+    #[test]
+    fn a_value_that_does_not_fit_is_not_replaced_by_the_nearest() {
+        use crate::state::EncodeValue as _;
+        use crate::table::KeyField as _;
+        use crate::{Value as _, View};
+
+        const SECOND: Duration = Duration::from_secs(1);
+        assert_eq!(Time::MAX.checked_add(SECOND), None);
+        assert_eq!(Time::EPOCH.checked_sub(SECOND), None);
+        let attempts: [fn(); 7] = [
+            || _ = Time::from_secs(u64::MAX),
+            || _ = Time::from_millis(u64::MAX),
+            || _ = View::new().time_of(Duration::MAX),
+            || _ = View::new().time_at(SystemTime::UNIX_EPOCH - SECOND),
+            || Duration::MAX.encode(&mut Vec::new()),
+            || Duration::MAX.write_key(&mut Vec::new()),
+            || Duration::MAX.encode_value(&mut Vec::new()),
+        ];
+        assert_eq!(
+            attempts.map(|attempt| std::panic::catch_unwind(attempt).is_err()),
+            [true; 7]
+        );
     }
 
     #[test]
@@ -162,8 +223,9 @@ mod tests {
         let time = Time::from_secs(100);
         let date = time.date(-40_000_000_000);
         assert_eq!(date, Duration::from_mins(1));
-        assert_eq!(Time::of_date(date, -40_000_000_000), time);
-        assert_eq!(Time::of_date(date, 70_000_000_000), Time::EPOCH);
+        assert_eq!(Time::of_date(date, -40_000_000_000), Some(time));
+        assert_eq!(Time::of_date(date, 70_000_000_000), None);
+        assert_eq!(Time::of_date(Duration::ZERO, 1), Some(Time::EPOCH));
     }
 
     #[test]

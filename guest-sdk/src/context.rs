@@ -5,6 +5,7 @@ use core::ops::Deref;
 use core::time::Duration;
 
 use crate::bindings::hostd::plugin::{caller, claims, deadlines};
+use crate::clock::OUT_OF_RANGE;
 use crate::state::{Cell, Counter, List, Map, State, StateKey, StateValue};
 use crate::value::Value;
 use crate::{Databases, Random, ReadOnly, Time, Timer, Topic, TopicKind, events};
@@ -80,11 +81,19 @@ impl View {
     }
 
     /// The time that has a date, given as the time since the Unix epoch in UTC.
+    ///
+    /// # Panics
+    /// Outside the clock's range, which is the years 1970 to 2554.
     pub fn time_of(&self, date: Duration) -> Time {
+        self.checked_time_of(date).expect(OUT_OF_RANGE)
+    }
+
+    /// As [`View::time_of`], but `None` outside the clock's range.
+    pub fn checked_time_of(&self, date: Duration) -> Option<Time> {
         Time::of_date(date, self.date_offset())
     }
 
-    fn date_offset(&self) -> i64 {
+    pub(crate) fn date_offset(&self) -> i64 {
         self.date_offset.get().unwrap_or_else(|| {
             let offset = Time::date_offset();
             self.date_offset.set(Some(offset));

@@ -38,7 +38,8 @@
 //! | `text: String`, `&str` | text in UTF-8 |
 //! | `value: Vec<u8>`, `&[u8]` | any bytes |
 //! | `age: Duration` | a duration, such as `90s` or `7d` |
-//! | `since: Time` | a point in time, such as `now`, `-5m` or `2025-01-31T12:00:00Z` |
+//! | `at: Timestamp`, `born: Date` | a [`Timestamp`] such as `2025-01-31T12:00:00Z`, a [`Date`] such as `1965-03-14` |
+//! | `since: Time` | a point on the cluster's clock, such as `now`, `-5m` or `2025-01-31T12:00:00Z` |
 //! | `limit: Option<u32>` | may be left out |
 //! | `keys: Vec<Key>` | one or more |
 //! | `#[names("key", "value")] pairs: Vec<(Key, Vec<u8>)>` | one or more pairs |
@@ -140,6 +141,7 @@ mod access;
 mod arguments;
 #[doc(hidden)]
 pub mod bindings;
+mod calendar;
 pub mod calls;
 mod clock;
 mod context;
@@ -167,6 +169,7 @@ mod watched;
 
 pub use access::{Access, ReadOnly, ReadWrite};
 pub use arguments::{Argument, ArgumentType, Key, parse_integer};
+pub use calendar::{Date, Timestamp, Weekday};
 pub use clock::Time;
 pub use context::{Context, View};
 pub use databases::Databases;
@@ -194,6 +197,7 @@ pub use watched::{Pieces, Tail, Watched};
 pub type Result<T, E = Rejection> = core::result::Result<T, E>;
 
 /// The names that nearly every plugin uses.
+// Not `Date` and `Timestamp`: they would be ambiguous in a plugin that imports its own with `*`.
 pub mod prelude {
     pub use crate::outbox::{Response, Undelivered};
     pub use crate::{
@@ -231,5 +235,6 @@ pub mod __private {
         pub use crate::from_reply::{Fields, items, unknown_variant, variant};
         pub use crate::plugin::Unit;
         pub use crate::redis::RedisInfo;
+        pub use crate::table::key::FieldText;
     }
 }

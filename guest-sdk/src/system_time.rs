@@ -2,6 +2,7 @@
 
 use std::time::SystemTime;
 
+use crate::clock::OUT_OF_RANGE;
 use crate::{Time, View};
 
 impl View {
@@ -15,10 +16,10 @@ impl View {
     /// for a date.
     ///
     /// # Panics
-    /// `chrono` and `time` panic when they convert a date before 1970 in a plugin.
+    /// Outside the clock's range, which is the years 1970 to 2554. [`View::to_time`] returns an error instead.
     pub fn time_at(&self, date: impl Into<SystemTime>) -> Time {
         let date = date.into().duration_since(SystemTime::UNIX_EPOCH);
-        self.time_of(date.unwrap_or_default())
+        self.time_of(date.expect(OUT_OF_RANGE))
     }
 }
 

@@ -146,7 +146,11 @@ impl Argument for Duration {
     fn parse(bytes: Vec<u8>) -> Result<Self, &'static str> {
         let text = str::from_utf8(&bytes).ok();
         let duration = text.and_then(|text| humantime::parse_duration(text).ok());
-        duration.ok_or("a duration, such as 90s or 7d")
+        match duration {
+            Some(duration) if duration <= Duration::from_nanos(u64::MAX) => Ok(duration),
+            Some(_) => Err("a duration of at most 584 years"),
+            None => Err("a duration, such as 90s or 7d"),
+        }
     }
 
     fn argument_type(_: &mut Types) -> Option<Type> {
@@ -175,19 +179,19 @@ fn parse_time(bytes: &[u8]) -> Option<Time> {
     }
     if let Some(nanos) = parse_integer(bytes) {
         let date = Duration::from_nanos(nanos.try_into().ok()?);
-        return Some(Time::of_date(date, Time::date_offset()));
+        return Time::of_date(date, Time::date_offset());
     }
     let text = str::from_utf8(bytes).ok()?;
     if let Some(ago) = text.strip_prefix('-') {
         let ago = humantime::parse_duration(ago).ok()?;
-        return Some(Time::now() - ago);
+        return Time::now().checked_sub(ago);
     }
     if let Ok(ahead) = humantime::parse_duration(text) {
-        return Some(Time::now() + ahead);
+        return Time::now().checked_add(ahead);
     }
     let date = humantime::parse_rfc3339_weak(text).ok()?;
     let since_epoch = date.duration_since(SystemTime::UNIX_EPOCH).ok()?;
-    Some(Time::of_date(since_epoch, Time::date_offset()))
+    Time::of_date(since_epoch, Time::date_offset())
 }
 
 /// Reads a decimal number in its only form: no plus sign, no spaces, no leading zeros. Redis's
@@ -296,7 +300,7 @@ mod tests {
         let duration = |text: &str| Duration::parse(text.into()).ok();
         assert_eq!(duration("1h30m"), Some(Duration::from_mins(90)));
         assert_eq!(duration("1500ms"), Some(Duration::from_millis(1500)));
-        for text in ["", "5", "-5m", "soon"] {
+        for text in ["", "5", "-5m", "soon", "585y"] {
             assert_eq!(duration(text), None, "{text}");
         }
         // Times that depend on the present time are tested in the scripts of plugins, because they need a clock.
@@ -306,7 +310,14 @@ mod tests {
             time("2025-01-01T00:00:00Z"),
             Some(Time::from_secs(1_735_689_600))
         );
-        for text in ["", "soon", "-1", "-soon", "1960-01-01T00:00:00Z"] {
+        for text in [
+            "",
+            "soon",
+            "-1",
+            "-soon",
+            "1960-01-01T00:00:00Z",
+            "2555-01-01T00:00:00Z",
+        ] {
             assert_eq!(time(text), None, "{text}");
         }
     }

@@ -152,6 +152,8 @@ fn tag(ty: &Type) -> &'static str {
         Type::Bytes => "bytes",
         Type::Time => "time",
         Type::Duration => "duration",
+        Type::Timestamp => "timestamp",
+        Type::Date => "date",
         Type::FixedBytes(..) => "fixed_bytes",
         Type::Option(..) => "option",
         Type::List(..) => "list",

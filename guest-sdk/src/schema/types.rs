@@ -32,6 +32,10 @@ pub enum Type {
     Time,
     /// A length of time.
     Duration,
+    /// An instant of the years 1 to 9999.
+    Timestamp,
+    /// A day of the years 1 to 9999.
+    Date,
     /// A value or none.
     Option(Box<Type>),
     /// Any number of values.

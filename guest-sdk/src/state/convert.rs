@@ -189,7 +189,10 @@ impl<'name> Collection<'name> {
             return Ok(vec![(collection_key(Tag::Sequence, name), value)]);
         }
         let old = V::decode(&value).ok_or_else(|| {
-            self.unreadable::<V>(&format!("row '{}'", KeyText(&key[self.prefix.len()..])))
+            self.unreadable::<V>(&format!(
+                "row '{}'",
+                KeyText(&key[self.prefix.len()..], &[])
+            ))
         })?;
         Ok(match convert(old).into_change()? {
             Change::Keep(new) => vec![(row_key(&new), new.to_bytes())],

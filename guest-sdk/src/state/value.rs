@@ -3,6 +3,7 @@
 use core::time::Duration;
 use std::borrow::Cow;
 
+use crate::clock::stored_nanos;
 use crate::schema::{Type, Types};
 use crate::{Key, Time};
 
@@ -204,11 +205,10 @@ impl StateValue for Time {
     }
 }
 
-/// Stored in nanoseconds. A duration that does not fit into 64 bits is stored as the longest one
-/// that does.
+/// Stored in nanoseconds. Storing a duration that does not fit into 64 bits (584 years) panics.
 impl EncodeValue for Duration {
     fn encode_value(&self, out: &mut Vec<u8>) {
-        (Time::EPOCH + *self).encode_value(out);
+        stored_nanos(*self).encode_value(out);
     }
 }
 

@@ -3,6 +3,7 @@
 use core::fmt;
 use core::time::Duration;
 
+use crate::clock::stored_nanos;
 use crate::{Key, Time, Value};
 
 const NONE: u8 = 0x00;
@@ -10,21 +11,29 @@ const BYTES: u8 = 0x01;
 const TEXT: u8 = 0x02;
 /// Other integers add their number of bytes to this code, or subtract it if they are negative.
 const ZERO: u8 = 0x14;
+/// An integer of this many bytes has its length after the code, in one's complement if it is negative.
+const LONG: u8 = 9;
 const FLOAT: u8 = 0x21;
 const FALSE: u8 = 0x26;
 const TRUE: u8 = 0x27;
 /// Sorts after the first byte of every field.
 pub(super) const AFTER_ALL: u8 = 0xff;
 
-/// A type that a field of an index can have: `bool`, numbers, text, bytes, [`Time`], `Duration`, enums without values,
-/// and newtypes and `Option`s of these.
+/// A type that a field of an index can have: `bool`, numbers, text, bytes, timestamps, dates, [`Time`], `Duration`,
+/// enums without values, and newtypes and `Option`s of these.
 ///
 /// Text sorts by its bytes, an enum by the names of its variants, and `None` first.
 #[diagnostic::on_unimplemented(
     message = "rows cannot be sorted by `{Self}`",
-    note = "keys and indexes take bool, numbers, text, bytes, times, durations, enums without values, and newtypes of these"
+    note = "keys and indexes take bool, numbers, text, bytes, timestamps, dates, times, durations, enums without values, and newtypes of these"
 )]
 pub trait KeyField: Value {
+    /// How messages show it. The encoding does not tell a date from a number.
+    #[doc(hidden)]
+    fn take_key_text(key: &mut &[u8]) -> Option<String> {
+        field_text(key)
+    }
+
     /// Appends the encoding.
     fn write_key(&self, out: &mut Vec<u8>);
 
@@ -37,7 +46,7 @@ pub trait KeyField: Value {
 /// A type that a field with `#[key]` can have: a [`KeyField`] that is not optional and not a float.
 #[diagnostic::on_unimplemented(
     message = "a field with #[key] cannot be `{Self}`",
-    note = "primary keys take bool, integers, text, bytes, times, durations, enums without values, and newtypes of these"
+    note = "primary keys take bool, integers, text, bytes, timestamps, dates, times, durations, enums without values, and newtypes of these"
 )]
 pub trait PrimaryKeyField: KeyField {}
 
@@ -82,6 +91,38 @@ fn write_integer(is_negative: bool, magnitude: u64, out: &mut Vec<u8>) {
     out.truncate(end);
 }
 
+/// Appends an integer whose magnitude has at most 72 bits.
+pub(crate) fn write_wide(number: i128, out: &mut Vec<u8>) {
+    let magnitude = number.unsigned_abs();
+    if let Ok(magnitude) = u64::try_from(magnitude) {
+        return write_integer(number < 0, magnitude, out);
+    }
+    let (head, bits) = if number < 0 {
+        ([ZERO - LONG, !LONG], !magnitude)
+    } else {
+        ([ZERO + LONG, LONG], magnitude)
+    };
+    out.extend_from_slice(&head);
+    out.extend_from_slice(&bits.to_be_bytes()[usize::from(16 - LONG)..]);
+}
+
+/// The reverse of [`write_wide`].
+pub(crate) fn take_wide(input: &mut &[u8]) -> Option<i128> {
+    let code = *input.split_off_first()?;
+    let (sign, flipped) = if code < ZERO { (-1, 0xff) } else { (1, 0) };
+    let length = Some(code.abs_diff(ZERO)).filter(|length| *length <= LONG)?;
+    if length == LONG {
+        *input = input.strip_prefix(&[LONG ^ flipped])?;
+    }
+    let shift_in = |number: i128, byte: &u8| number << 8 | i128::from(byte ^ flipped);
+    Some(
+        sign * input
+            .split_off(..usize::from(length))?
+            .iter()
+            .fold(0, shift_in),
+    )
+}
+
 macro_rules! primary {
     ($($type:ty),* => |$value:ident, $out:ident| $write:expr) => {$(
         impl KeyField for $type {
@@ -100,7 +141,7 @@ primary!(u64 => |number, out| write_integer(false, *number, out));
 primary!(i64 => |number, out| write_integer(*number < 0, number.unsigned_abs(), out));
 primary!(u8, u16, u32, i8, i16, i32 => |number, out| i64::from(*number).write_key(out));
 primary!(Time => |time, out| time.as_nanos().write_key(out));
-primary!(Duration => |duration, out| (Time::EPOCH + *duration).write_key(out));
+primary!(Duration => |duration, out| stored_nanos(*duration).write_key(out));
 primary!(String => |text, out| write_text(text, out));
 primary!(Vec<u8>, Key => |bytes, out| write_bytes(bytes, out));
 
@@ -143,16 +184,21 @@ impl<T: KeyField> KeyField for Option<T> {
     }
 }
 
-/// Shows an encoded primary key in a message: `42`, `row-a/7`.
-pub(crate) struct KeyText<'key>(pub(crate) &'key [u8]);
+/// Takes one field off the front of a key, and returns its text.
+pub type FieldText = fn(&mut &[u8]) -> Option<String>;
+
+/// Shows an encoded primary key in a message: `42`, `row-a/7`. It has the [`KeyField::take_key_text`] of the key's fields, if they
+/// are known.
+pub(crate) struct KeyText<'key>(pub(crate) &'key [u8], pub(crate) &'static [FieldText]);
 
 impl fmt::Display for KeyText<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut rest = self.0;
         let mut separator = "";
+        let mut known = self.1.iter().copied();
         while !rest.is_empty() {
             let before = rest;
-            let Some(field) = field_text(&mut rest) else {
+            let Some(field) = known.next().unwrap_or(field_text)(&mut rest) else {
                 return write!(f, "{separator}{}", before.escape_ascii());
             };
             write!(f, "{separator}{field}")?;
@@ -223,8 +269,11 @@ mod tests {
     fn messages_show_the_fields_of_a_key() {
         let text = key(&"a\0é".to_owned());
         let fields = [text, key(&-256), key(&0), key(&[0, 0xff]), key(&true)];
-        let shown = KeyText(&fields.concat()).to_string();
+        let shown = KeyText(&fields.concat(), &[]).to_string();
         assert_eq!(shown, "a\0é/-256/0/\\x00\\xff/true");
-        assert_eq!(KeyText(b"\x15\x07\x16\x01").to_string(), "7/\\x16\\x01");
+        assert_eq!(
+            KeyText(b"\x15\x07\x16\x01", &[]).to_string(),
+            "7/\\x16\\x01"
+        );
     }
 }

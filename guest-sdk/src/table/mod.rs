@@ -11,7 +11,7 @@
 //!     #[key]
 //!     id: u64,
 //!     customer: String,
-//!     created: Time,
+//!     created: hostd_sdk::Timestamp,
 //!     ticket: Option<i64>,
 //! }
 //!
@@ -24,7 +24,7 @@
 //!     fn order(ctx: &Context, customer: String) -> Result<u64> {
 //!         let orders = ctx.table::<Order>();
 //!         let id = orders.next_id();
-//!         orders.insert(&Order { id, customer, created: ctx.now(), ticket: None })?;
+//!         orders.insert(&Order { id, customer, created: ctx.timestamp(), ticket: None })?;
 //!         Ok(id)
 //!     }
 //!
@@ -122,6 +122,10 @@ pub trait Row: Value {
     #[doc(hidden)]
     const PREFIX: &'static [u8];
 
+    /// How messages show the fields of the primary key.
+    #[doc(hidden)]
+    const KEY_TEXTS: &'static [key::FieldText] = &[];
+
     #[doc(hidden)]
     fn write_primary_key(&self, out: &mut Vec<u8>);
 
@@ -152,7 +156,24 @@ pub struct TableInfo {
     pub row: fn(&mut Types) -> Type,
 }
 
-impl TableInfo {
+/// A table, for the code that all types of rows share.
+struct AnyTable {
+    name: &'static str,
+    indexes: &'static [IndexInfo],
+    key_texts: &'static [key::FieldText],
+}
+
+impl AnyTable {
+    fn of<R: Row>() -> &'static Self {
+        const {
+            &Self {
+                name: R::TABLE.name,
+                indexes: R::TABLE.indexes,
+                key_texts: R::KEY_TEXTS,
+            }
+        }
+    }
+
     /// The part of a row's key after the tag, the table's name and the two bytes that end it.
     fn primary_key<'key>(&self, row_key: &'key [u8]) -> &'key [u8] {
         &row_key[1 + self.name.len() + 2..]
@@ -275,8 +296,8 @@ impl<R: Row> Table<'_, R, ReadWrite> {
     /// Adds a row. Fails with the code `duplicate` if another row has its primary key, or its values in a unique index.
     pub fn insert(&self, row: &R) -> Result<()> {
         let keys = Keys::of(row);
-        write::check_free(&R::TABLE, &keys.row)?;
-        write::store(&R::TABLE, None, &keys, &row.to_bytes())
+        write::check_free(AnyTable::of::<R>(), &keys.row)?;
+        write::store(AnyTable::of::<R>(), None, &keys, &row.to_bytes())
     }
 
     /// Adds a row, or replaces the one with its primary key. Fails with the code `duplicate` if another row has its
@@ -288,7 +309,7 @@ impl<R: Row> Table<'_, R, ReadWrite> {
         } else {
             self.stored_keys(&keys.row)
         };
-        write::store(&R::TABLE, old.as_ref(), &keys, &row.to_bytes())
+        write::store(AnyTable::of::<R>(), old.as_ref(), &keys, &row.to_bytes())
     }
 
     /// Changes the row with this primary key, and returns it as it is then. If `change` sets another primary key, the
@@ -297,7 +318,9 @@ impl<R: Row> Table<'_, R, ReadWrite> {
     /// Fails with `not_found` if there is no such row, and with `duplicate` as [`Table::insert`] does.
     pub fn update(&self, key: impl Lookup<R::Key>, change: impl FnOnce(&mut R)) -> Result<R> {
         let key = Self::key(&key);
-        let mut row = self.read(&key).ok_or_else(|| missing(&R::TABLE, &key))?;
+        let mut row = self
+            .read(&key)
+            .ok_or_else(|| missing(AnyTable::of::<R>(), &key))?;
         let mut old = Some(Keys::of(&row));
         let writes = write::writes();
         change(&mut row);
@@ -307,9 +330,9 @@ impl<R: Row> Table<'_, R, ReadWrite> {
         }
         let keys = Keys::of(&row);
         if old.is_none() {
-            write::check_free(&R::TABLE, &keys.row)?;
+            write::check_free(AnyTable::of::<R>(), &keys.row)?;
         }
-        write::store(&R::TABLE, old.as_ref(), &keys, &row.to_bytes())?;
+        write::store(AnyTable::of::<R>(), old.as_ref(), &keys, &row.to_bytes())?;
         Ok(row)
     }
 
@@ -346,17 +369,18 @@ pub(crate) fn row_key<R: Row>(row: &R) -> Vec<u8> {
 }
 
 fn decode_row<R: Row>(key: &[u8], row: &[u8]) -> R {
-    R::decode(row).unwrap_or_else(|| unreadable(&R::TABLE, key, "does not have the table's type"))
+    R::decode(row)
+        .unwrap_or_else(|| unreadable(AnyTable::of::<R>(), key, "does not have the table's type"))
 }
 
 #[cold]
-fn unreadable(table: &TableInfo, key: &[u8], problem: &str) -> ! {
-    let key = KeyText(table.primary_key(key));
+fn unreadable(table: &AnyTable, key: &[u8], problem: &str) -> ! {
+    let key = KeyText(table.primary_key(key), table.key_texts);
     panic!("the row '{key}' of the table '{}' {problem}", table.name);
 }
 
 #[cold]
-fn missing(table: &TableInfo, key: &[u8]) -> Rejection {
-    let key = KeyText(table.primary_key(key));
+fn missing(table: &AnyTable, key: &[u8]) -> Rejection {
+    let key = KeyText(table.primary_key(key), table.key_texts);
     Rejection::not_found(format!("the table '{}' has no row '{key}'", table.name))
 }

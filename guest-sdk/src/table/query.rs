@@ -6,7 +6,7 @@ use core::ops::Bound;
 use std::vec;
 
 use super::key::AFTER_ALL;
-use super::{Bounds, Cursor, Fields, Lookup, Page, Row, decode_row, unreadable};
+use super::{AnyTable, Bounds, Cursor, Fields, Lookup, Page, Row, decode_row, unreadable};
 use crate::ReadOnly;
 use crate::state::{KeyRange, Scan, State};
 
@@ -227,7 +227,11 @@ fn fetch_rows<R: Row>(walk: &mut Walk) -> Vec<R> {
     let rows = State::<ReadOnly>::new().get_many(&keys);
     let decode = |(key, row): (&[u8], Option<Vec<u8>>)| match row {
         Some(row) => decode_row(key, &row),
-        None => unreadable(&R::TABLE, key, "is in an index, but does not exist"),
+        None => unreadable(
+            AnyTable::of::<R>(),
+            key,
+            "is in an index, but does not exist",
+        ),
     };
     keys.into_iter().zip(rows).map(decode).collect()
 }

@@ -8,7 +8,7 @@ use serde_json::{Value as Json, json};
 use super::write::Keys;
 use super::{KeyField, Lookup, Row};
 use crate::prelude::*;
-use crate::{Argument, Value};
+use crate::{Argument, Date, Timestamp, Value};
 
 #[derive(Debug, PartialEq, Record)]
 enum Status {
@@ -166,6 +166,38 @@ fn scalars_match_the_vectors() {
     let later = NOON + Duration::from_nanos(123_456_789);
     values("time", &[Time::EPOCH, NOON, later]);
     values("duration", &[0, 5_400_000, 1500].map(Duration::from_millis));
+}
+
+/// Reads the values of a type from the text of its vectors.
+fn by_text<T: KeyField + Argument + Debug>(ty: &str, count: usize) {
+    let parse = |vector: &Json| {
+        let text = vector["json"].as_str().unwrap();
+        let value = T::parse(text.into()).unwrap();
+        let mut key = Vec::new();
+        value.write_key(&mut key);
+        assert_eq!(T::take_key_text(&mut &key[..]).unwrap(), text);
+        value
+    };
+    let all: Vec<T> = vectors("values", "/type", &ty.into(), count)
+        .iter()
+        .map(parse)
+        .collect();
+    values(ty, &all);
+    keys(ty, &all);
+}
+
+#[test]
+fn timestamps_and_dates_match_the_vectors() {
+    by_text::<Timestamp>("timestamp", 10);
+    by_text::<Date>("date", 5);
+    for vector in vectors("arguments", "/type", &"timestamp".into(), 17) {
+        let parsed = vector["given"].as_str().unwrap().parse::<Timestamp>();
+        assert_eq!(
+            json!(parsed.ok().map(|at| at.to_string())),
+            vector["canonical"],
+            "{vector}"
+        );
+    }
 }
 
 #[test]

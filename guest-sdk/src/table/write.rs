@@ -2,7 +2,7 @@
 
 use core::sync::atomic::{AtomicU32, Ordering};
 
-use super::{IndexInfo, KeyText, Row, TableInfo, row_key};
+use super::{AnyTable, IndexInfo, KeyText, Row, row_key};
 use crate::state::State;
 use crate::{ReadWrite, Rejection, Result};
 
@@ -48,7 +48,7 @@ impl Keys {
 }
 
 /// Writes a row in the place of `old`. If it is a duplicate, nothing is written.
-pub(super) fn store(table: &TableInfo, old: Option<&Keys>, new: &Keys, row: &[u8]) -> Result<()> {
+pub(super) fn store(table: &AnyTable, old: Option<&Keys>, new: &Keys, row: &[u8]) -> Result<()> {
     let state = State::<ReadWrite>::new();
     let moved = old.filter(|old| old.row != new.row);
     if new.entries.is_empty() && moved.is_none() {
@@ -91,21 +91,21 @@ pub(super) fn remove(old: &Keys) {
 }
 
 /// Fails if there is a row with this key.
-pub(super) fn check_free(table: &TableInfo, key: &[u8]) -> Result<()> {
+pub(super) fn check_free(table: &AnyTable, key: &[u8]) -> Result<()> {
     if !State::<ReadWrite>::new().contains(key) {
         return Ok(());
     }
-    let (name, key) = (table.name, KeyText(table.primary_key(key)));
+    let (name, key) = (table.name, KeyText(table.primary_key(key), table.key_texts));
     let message = format!("the table '{name}' has a row with the key '{key}' already");
     Err(Rejection::new("duplicate", message))
 }
 
 /// The message leaves the values out: they may be secret.
 #[cold]
-fn duplicate_in_index(table: &TableInfo, index: usize, owner: &[u8]) -> Rejection {
+fn duplicate_in_index(table: &AnyTable, index: usize, owner: &[u8]) -> Rejection {
     let message = format!(
         "the row '{}' of the table '{}' has the same values in the unique index '{}'",
-        KeyText(owner),
+        KeyText(owner, table.key_texts),
         table.name,
         table.indexes[index].name
     );

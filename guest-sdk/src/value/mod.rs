@@ -6,6 +6,8 @@ mod containers;
 pub(crate) mod parts;
 mod scalars;
 
+pub(crate) use scalars::{decode_wide, encode_wide};
+
 use crate::replies::ReplyBuffer;
 use crate::schema::{Type, Types};
 use crate::{FromReply, Result};
@@ -17,7 +19,8 @@ use crate::{FromReply, Result};
 /// | `()`, `bool`, `u8` to `u64`, `i8` to `i64`, `f32`, `f64` | the same |
 /// | `String` | text |
 /// | `Vec<u8>`, [`Key`](crate::Key), `[u8; N]` | bytes |
-/// | [`Time`](crate::Time), `Duration` | time, duration; up to 2⁶⁴ − 1 nanoseconds |
+/// | [`Timestamp`](crate::Timestamp), [`Date`](crate::Date) | timestamp, date |
+/// | [`Time`](crate::Time), `Duration` | time, duration; up to 2⁶⁴ − 1 nanoseconds. Encoding a longer duration panics |
 /// | `Option`, `Vec`, tuples of 2 to 6, `BTreeMap` | option, list, tuple, map |
 /// | `Box<T>` | as `T` |
 #[diagnostic::on_unimplemented(

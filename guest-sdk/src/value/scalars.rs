@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use super::Value;
+use crate::clock::stored_nanos;
 use crate::replies::ReplyBuffer;
 use crate::schema::{Type, Types};
 use crate::{IntoReply as _, Key, Result, Time};
@@ -61,7 +62,7 @@ scalar!(Key, Bytes, |key, out| out.extend_from_slice(key), |bytes| {
 scalar!(
     Duration,
     Duration,
-    |duration, out| (Time::EPOCH + *duration).encode(out),
+    |duration, out| stored_nanos(*duration).encode(out),
     |bytes| u64::decode(bytes).map(Duration::from_nanos)
 );
 
@@ -82,6 +83,23 @@ fn decode_signed(bytes: &[u8]) -> Option<i64> {
     };
     let shift_in = |number: i64, byte: &u8| number << 8 | i64::from(*byte);
     (rest.len() < 8).then(|| rest.iter().rfold(i64::from(*last as i8), shift_in))
+}
+
+/// Appends an integer of at most 72 bits.
+pub(crate) fn encode_wide(number: i128, out: &mut Vec<u8>) {
+    match i64::try_from(number) {
+        Ok(number) => encode_signed(number, out),
+        Err(_) => out.extend_from_slice(&number.to_le_bytes()[..9]),
+    }
+}
+
+pub(crate) fn decode_wide(bytes: &[u8]) -> Option<i128> {
+    match bytes.split_first_chunk() {
+        Some((low, [high])) => {
+            Some(i128::from(*high as i8) << 64 | i128::from(u64::from_le_bytes(*low)))
+        }
+        _ => decode_signed(bytes).map(i128::from),
+    }
 }
 
 impl Value for () {

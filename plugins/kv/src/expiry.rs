@@ -84,6 +84,15 @@ impl Expiry {
     }
 }
 
+/// The time that has a date. A date outside the clock's range gives that end of it, so it has passed or never comes.
+pub(crate) fn deadline_at(view: &View, date: Duration) -> Time {
+    match view.checked_time_of(date) {
+        Some(time) => time,
+        None if date < view.date(view.now()) => Time::EPOCH,
+        None => Time::MAX,
+    }
+}
+
 fn whole_millis(duration: Duration) -> i64 {
     duration.as_nanos().div_ceil(1_000_000) as i64
 }
@@ -142,7 +151,7 @@ impl Given {
         let time = match (is_from_now, millis < 0) {
             (true, false) => view.now() + distance,
             (true, true) => view.now() - distance,
-            (false, false) => view.time_of(distance),
+            (false, false) => deadline_at(view, distance),
             (false, true) => Time::EPOCH,
         };
         // A time after the end of the clock's range becomes the end itself.

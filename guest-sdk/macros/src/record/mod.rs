@@ -108,6 +108,10 @@ fn make_transparent(input: &DeriveInput, inner: &Type, parts: &mut Parts) {
             ::hostd_sdk::table::KeyField::write_key(&self.0, out);
         }
 
+        fn take_key_text(key: &mut &[u8]) -> ::core::option::Option<::std::string::String> {
+            <#inner as ::hostd_sdk::table::KeyField>::take_key_text(key)
+        }
+
         fn is_absent(&self) -> bool {
             ::hostd_sdk::table::KeyField::is_absent(&self.0)
         }

@@ -160,6 +160,9 @@ impl<'fields> Table<'fields> {
         let key_writes = self.key.iter().map(|Field { member, ty, .. }| {
             quote_spanned!(ty.span() => ::hostd_sdk::__private::write_primary::<#ty>(&self.#member, out);)
         });
+        let key_texts = self.key.iter().map(|Field { ty, .. }| {
+            quote_spanned!(ty.span() => <#ty as ::hostd_sdk::table::KeyField>::take_key_text)
+        });
         let infos = self.indexes.iter().map(Index::info);
         let places = 0..self.indexes.len();
         let index_writes = self.indexes.iter().map(Index::write);
@@ -175,6 +178,7 @@ impl<'fields> Table<'fields> {
                     row: <Self as ::hostd_sdk::Value>::value_type,
                 };
                 const PREFIX: &'static [u8] = #prefix;
+                const KEY_TEXTS: &'static [::hostd_sdk::__private::__sdk::FieldText] = &[#(#key_texts),*];
                 #[allow(unused_parens, reason = "a key of one field is not a tuple")]
                 type Key = (#(#key_types),*);
                 type KeyFields = #key_fields;

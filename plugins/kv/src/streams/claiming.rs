@@ -8,6 +8,7 @@ use super::ids::Id;
 use super::options::Words;
 use super::pending::Pending;
 use super::{errors, integer};
+use crate::expiry::deadline_at;
 use crate::store::Elements;
 
 /// How many pending entries `XAUTOCLAIM` looks at for each that it may return, and how many at most.
@@ -104,7 +105,7 @@ fn time_before(ctx: &Context, idle_millis: i64) -> Time {
 fn time_at(ctx: &Context, date_millis: i64) -> Time {
     let now = ctx.now();
     match u64::try_from(date_millis) {
-        Ok(date) => ctx.time_of(Duration::from_millis(date)).min(now),
+        Ok(date) => deadline_at(ctx, Duration::from_millis(date)).min(now),
         Err(_) => now,
     }
 }
