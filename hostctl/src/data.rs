@@ -1,12 +1,12 @@
 //! `hostctl data`: lists the tables of a plugin, and prints their rows.
 
 use std::io;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use hostd_client::Client;
 use hostd_protocol::TableQuery;
 use hostd_protocol::text::one_line;
-use hostd_schema::{Index, Schema, Type, parse_duration};
+use hostd_schema::{Dates, Index, Schema, Type, parse_duration};
 use serde_json::{Value, json};
 
 use crate::args::{Format, Global, Read};
@@ -129,13 +129,13 @@ fn date_relative_times(schema: &Schema, query: &mut TableQuery, now: SystemTime)
     let mut indexes = table.indexes.iter();
     let index = indexes.find(|index| Some(&index.name) == query.index.as_ref());
     let sorted_by = index.map_or(&table.key, |index| &index.fields);
-    let is_time = |position: usize| {
+    let type_at = |position: usize| {
         let field = fields
             .iter()
             .find(|field| Some(&field.name) == sorted_by.get(position));
-        field.is_some_and(|field| match schema.resolve(&field.ty) {
-            Type::Option(inner) => *schema.resolve(inner) == Type::Time,
-            ty => *ty == Type::Time,
+        field.map(|field| match schema.resolve(&field.ty) {
+            Type::Option(inner) => schema.resolve(inner),
+            ty => ty,
         })
     };
     let next = query.key.len();
@@ -145,23 +145,32 @@ fn date_relative_times(schema: &Schema, query: &mut TableQuery, now: SystemTime)
         .chain(&mut query.to)
         .map(|bound| (next, bound));
     for (position, text) in query.key.iter_mut().enumerate().chain(bounds) {
-        if let Some(nanos) = relative_time(text, now).filter(|_| is_time(position)) {
-            *text = nanos.to_string();
+        if let Some(date) = type_at(position).and_then(|ty| absolute(ty, text, now)) {
+            *text = date;
         }
     }
 }
 
-/// Nanoseconds since the Unix epoch, if the text is `now` or a duration before or after it.
-fn relative_time(text: &str, now: SystemTime) -> Option<u128> {
-    let now = now.duration_since(UNIX_EPOCH).ok()?;
-    let time = match text.strip_prefix('-') {
-        Some(ago) => now.saturating_sub(parse_duration(ago)?),
+/// A time, timestamp or date as the node reads it, if the text is `now` or a duration before or after it.
+fn absolute(ty: &Type, text: &str, now: SystemTime) -> Option<String> {
+    let nanos = |duration: Duration| duration.as_nanos().cast_signed();
+    let now = nanos(now.duration_since(UNIX_EPOCH).ok()?);
+    let unix_ns = match text.strip_prefix('-') {
+        Some(ago) => now - nanos(parse_duration(ago)?),
         None if text == "now" => now,
         // It is a duration too, but means the epoch.
         None if text == "0" => return None,
-        None => now.checked_add(parse_duration(text)?)?,
+        None => now + nanos(parse_duration(text)?),
     };
-    Some(time.as_nanos())
+    let stored = match ty {
+        // No time is before 1970, so this bound selects the same rows.
+        Type::Time => unix_ns.max(0),
+        Type::Timestamp => unix_ns,
+        Type::Date => unix_ns.div_euclid(nanos(Duration::from_hours(24))),
+        _ => return None,
+    };
+    let json = Schema::default().value_json(ty, &stored.to_le_bytes(), Dates::default());
+    json.ok().as_ref().map(cell)
 }
 
 /// Reads pages until there are as many rows as the query's limit. Returns them, and the cursor after them.
@@ -259,6 +268,15 @@ fn cell(value: &Value) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_relative_bound_has_the_type_of_its_field() {
+        let hour_ago = |ty| absolute(&ty, "-1h", UNIX_EPOCH);
+        assert_eq!(hour_ago(Type::Timestamp).unwrap(), "1969-12-31T23:00:00Z");
+        assert_eq!(hour_ago(Type::Date).unwrap(), "1969-12-31");
+        assert_eq!(hour_ago(Type::Time).unwrap(), "1970-01-01T00:00:00Z");
+        assert_eq!(hour_ago(Type::Duration), None);
+    }
 
     #[test]
     fn a_row_is_one_line_in_the_order_of_the_fields() {

@@ -55,6 +55,14 @@ pub(crate) async fn are_supported(client: &Client) -> Result<Option<bool>, CallE
     }
 }
 
+/// Prints the warnings about a plugin that was just activated. It runs, so a schema that cannot be read is no error.
+pub(crate) async fn warn(client: &Client, plugin: &str) {
+    let schema = client.schema(plugin, Consistency::Linearizable).await;
+    for warning in schema.iter().flat_map(Schema::warnings) {
+        crate::output::warn(&warning);
+    }
+}
+
 /// The schema of a running plugin.
 pub(crate) async fn fetch(
     client: &Client,

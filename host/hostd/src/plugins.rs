@@ -101,6 +101,9 @@ pub(crate) async fn install(replica: &Replica, files: Vec<PluginFile>) {
     let view = replica.views().latest();
     for file in &files {
         let plugin = &file.plugin.description().name;
+        for warning in file.plugin.schema().warnings() {
+            tracing::warn!(plugin, "{warning}");
+        }
         for finding in view.call_warnings(plugin).findings {
             tracing::warn!(plugin, "{finding}");
         }

@@ -30,6 +30,7 @@ mod tests;
 mod time;
 mod validate;
 mod value;
+mod warnings;
 mod watch;
 
 pub use arguments::ABSENT;

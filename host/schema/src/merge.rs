@@ -85,7 +85,7 @@ impl Schema {
     }
 
     fn mark_secret_arguments(&mut self) {
-        let secret_types = types_with_secrets(&self.types);
+        let secret_types = types_containing(&self.types, has_secret_field);
         for argument in self
             .commands
             .iter_mut()
@@ -190,15 +190,18 @@ fn has_secret_field(ty: &Type) -> bool {
     matches!(ty, Type::Record(fields) | Type::PackedRecord(fields) if fields.iter().any(|field| field.secret))
 }
 
-/// The named types that contain a secret field, at any depth. Each reference is followed once, backwards.
-fn types_with_secrets(types: &BTreeMap<String, Type>) -> BTreeSet<&str> {
+/// The named types that contain a wanted type, at any depth. Each reference is followed once, backwards.
+pub(crate) fn types_containing(
+    types: &BTreeMap<String, Type>,
+    is_wanted: fn(&Type) -> bool,
+) -> BTreeSet<&str> {
     let mut users: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     let mut pending = Vec::new();
     for (name, named) in types {
         for ty in named.descendants() {
             match ty {
                 Type::Ref(used) => users.entry(used).or_default().push(name),
-                _ if has_secret_field(ty) => pending.push(name.as_str()),
+                _ if is_wanted(ty) => pending.push(name.as_str()),
                 _ => {}
             }
         }

@@ -211,6 +211,9 @@ pub(super) async fn activate(
                 output::notes(&checked.page(false).text().lines().collect::<Vec<_>>());
             }
             checked.note_unchecked();
+            if activation.result != "migrating" {
+                crate::schemas::warn(client, &activation.plugin).await;
+            }
         }
         None if how.replace => note_unsupported(),
         _ => {}

@@ -221,3 +221,17 @@ fn a_running_plugin_has_the_schema_of_its_file() {
         Ok(())
     });
 }
+
+#[test]
+fn check_and_install_warn_of_a_stored_time() {
+    story_with(&["ticket"], 1, |cluster| {
+        let hostctl = cluster.hostctl();
+        let file = Artifacts::locate()?.plugin("orders")?;
+        let file = file.to_string_lossy();
+        let warning = "warning: table orders stores a time in `created`";
+        ensure!(hostctl.ok(["plugin", "check", &file])?.contains(warning));
+        let told = hostctl.run(["plugin", "install", &file])?;
+        ensure!(told.stderr.contains(warning), "{told:?}");
+        told.ok().map(drop)
+    });
+}

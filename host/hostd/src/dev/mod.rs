@@ -146,7 +146,7 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
     for source in &sources {
         take_up(&node, source).await;
     }
-    warn_of_calls(&views.latest());
+    warn_of_plugins(&views.latest());
     print::ready(node.address(), &data);
     loop {
         tokio::select! {
@@ -155,7 +155,7 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
             changed = changes.recv() => match changed.and_then(|at| sources.get(at)) {
                 Some(source) => {
                     take_up(&node, source).await;
-                    warn_of_calls(&views.latest());
+                    warn_of_plugins(&views.latest());
                 }
                 None => break,
             },
@@ -192,11 +192,16 @@ async fn take_up(node: &Node, source: &Source) {
     }
 }
 
-/// Names the declared calls that would fail, such as those of a plugin that is not among the options.
-fn warn_of_calls(view: &View) {
+/// Names the declared calls that would fail, such as those of a plugin that is not among the options, and the
+/// tables that store a time.
+fn warn_of_plugins(view: &View) {
     for plugin in view.plugins() {
         let warnings = view.call_warnings(&plugin.name);
         warnings.findings.iter().for_each(print::unmet_call);
+        let schema = view.catalogue().schema(&plugin.name);
+        for warning in schema.iter().flat_map(|schema| schema.warnings()) {
+            print::warning(plugin.name.as_ref(), &warning);
+        }
     }
 }
 

@@ -21,7 +21,7 @@ use crate::plugin::calls::Relations;
 pub(crate) struct Report {
     problems: Vec<Problem>,
     /// What the author should know about a file that nodes run.
-    warnings: Vec<&'static str>,
+    warnings: Vec<String>,
     plugin: Option<Facts>,
     schema: Option<Schema>,
 }
@@ -62,9 +62,15 @@ impl Report {
             }
         };
         report.limit("the component", &component, bytes_max);
-        report.warnings = Plugin::warnings(&component);
+        report.warnings = Plugin::warnings(&component)
+            .into_iter()
+            .map(String::from)
+            .collect();
         let found = engine.inspect(&component).map_err(unable)?;
         report.take(found.problems, &component);
+        report
+            .warnings
+            .extend(found.schema.iter().flat_map(Schema::warnings));
         report.schema = found.schema;
         report.plugin = found.description.map(|description| Facts {
             description,

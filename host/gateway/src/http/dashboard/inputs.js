@@ -7,7 +7,7 @@ import { isBytes, isNumber } from "./types.js";
 /** @typedef {{element: HTMLElement, control: HTMLElement, read: () => any}} Input */
 /** @typedef {{initial?: any, optional?: boolean, secret?: boolean, tagged?: boolean}} Options `tagged` bytes are `{"base64": …}` */
 
-const EXAMPLES = { time: "2030-01-31T12:00:00Z", duration: "1h30m" };
+const EXAMPLES = { timestamp: "2030-01-31T12:00:00Z", date: "2030-01-31", time: "2030-01-31T12:00:00Z", duration: "1h30m" };
 
 /** Enter submits the form, as in other fields, and Shift+Enter begins a new line. @param {KeyboardEvent} event */
 function submitOnEnter(event) {

@@ -1,0 +1,58 @@
+//! What the author of a valid schema should know about it.
+
+use crate::merge::types_containing;
+use crate::{Schema, Type};
+
+impl Schema {
+    /// One sentence for each table that stores a `time`, at any depth.
+    pub fn warnings(&self) -> Vec<String> {
+        let named = types_containing(&self.types, |ty| *ty == Type::Time);
+        let is_time = |ty: &Type| match ty {
+            Type::Ref(name) => named.contains(name.as_str()),
+            _ => *ty == Type::Time,
+        };
+        let mut warnings = Vec::new();
+        for table in &self.tables {
+            let Type::Record(fields) = self.resolve(&table.row) else {
+                continue;
+            };
+            let timed = fields
+                .iter()
+                .filter(|field| field.ty.descendants().any(is_time));
+            let names: Vec<_> = timed.map(|field| format!("`{}`", field.name)).collect();
+            if !names.is_empty() {
+                warnings.push(format!(
+                    "table {} stores a time in {}, whose date moves when the cluster's clock is corrected; unless it is a \
+                     deadline, make it a timestamp, and the upgrade converts the rows",
+                    table.name,
+                    names.join(", ")
+                ));
+            }
+        }
+        warnings
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_table_is_named_with_its_fields_that_contain_a_time() {
+        let at = json!({"name": "at", "type": "timestamp"});
+        let schema = json!({
+            "tables": [
+                {"name": "slots", "row": {"record": [at]}},
+                {"name": "orders", "row": {"record": [
+                    at, {"name": "paid", "type": {"option": "time"}}, {"name": "steps", "type": {"ref": "Steps"}},
+                ]}},
+            ],
+            "types": {"Steps": {"list": {"ref": "Step"}}, "Step": {"tuple": [{"ref": "Steps"}, "time"]}},
+        });
+        let warnings = serde_json::from_value::<Schema>(schema).unwrap().warnings();
+        assert_eq!(warnings.len(), 1);
+        assert!(warnings[0].starts_with("table orders stores a time in `paid`, `steps`, whose"));
+    }
+}
