@@ -15,6 +15,7 @@ use crate::sandbox::{Callee, Caller, Directory, Named};
 
 /// The parts of the state that decide about a call. None of them changes while a command runs.
 pub(crate) struct Callees {
+    pub(crate) cluster_version: u32,
     pub(crate) catalogue: Arc<Catalogue>,
     pub(crate) policy: Arc<Policy>,
     pub(crate) migrations: Arc<Migrations>,
@@ -70,7 +71,11 @@ impl Directory for Callees {
             spec: &target.spec,
             key_patterns: &target.key_patterns,
             identity,
-            encoded: target.typed_arguments(&arguments, caller.dates)?,
+            encoded: target.typed_arguments(
+                &arguments,
+                (caller.now, caller.dates),
+                self.cluster_version,
+            )?,
             arguments,
         })
     }

@@ -15,7 +15,7 @@ use hostd_schema::{CommandSpec, Dates, ResolvedCommand, Schema};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
-use crate::cluster_version::VERSION_SCHEMA;
+use crate::cluster_version::{VERSION_SCHEMA, VERSION_TIMESTAMPS};
 use crate::databases::Database;
 use crate::prefetch::KeyPatterns;
 use crate::sandbox::{Blueprint, CompileError, Engine, InstancePool, Plugin, UsageMetrics};
@@ -131,10 +131,18 @@ impl Target {
     pub(crate) fn typed_arguments(
         &self,
         arguments: &[ByteBuf],
-        dates: Dates,
+        (now, dates): (u64, Dates),
+        cluster_version: u32,
     ) -> Result<Option<Vec<ByteBuf>>, Rejection> {
         let schema = self.installed.plugin.schema();
-        schema.check_arguments(self.spec.declared(), self.description(), arguments, dates)
+        let exact_at = (cluster_version >= VERSION_TIMESTAMPS).then_some(now);
+        schema.check_arguments(
+            self.spec.declared(),
+            self.description(),
+            arguments,
+            dates,
+            exact_at,
+        )
     }
 }
 

@@ -86,7 +86,8 @@ pub(crate) const VERSION_PACKED_CALLS: u32 = 12;
 /// From this version on, the numbers of a restored cluster's sessions skip as its log indexes do.
 pub(crate) const VERSION_SKIPPED_SESSIONS: u32 = 12;
 
-/// From this version on, schemas can have timestamps and calendar dates.
+/// From this version on, schemas can have timestamps and calendar dates, and an argument that does not fit into a time or
+/// a duration is refused.
 pub const VERSION_TIMESTAMPS: u32 = 13;
 
 /// From this version on, a migration accounts for rows and values before it takes over, and can be cancelled.

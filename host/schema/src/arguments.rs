@@ -15,12 +15,16 @@ impl Schema {
     /// another form: JSON in the value encoding, or a time with an offset in UTC.
     ///
     /// Unknown and repeated keywords are left to the guest.
+    ///
+    /// `exact_at` is the time of the call. With it, a time or a duration is refused if the nearest one would have to stand
+    /// for it. It is `None` before cluster version 13.
     pub fn check_arguments(
         &self,
         command: &Command,
         description: &CommandDescription,
         arguments: &[ByteBuf],
         dates: Dates,
+        exact_at: Option<u64>,
     ) -> Result<Option<Vec<ByteBuf>>, Rejection> {
         let declared = &command.arguments;
         if declared.iter().all(|argument| argument.unchecked) {
@@ -30,12 +34,12 @@ impl Schema {
             .iter()
             .all(|argument| argument.kind == Kind::Required)
         {
-            self.check_each(declared.iter().map(Some), arguments, dates)
+            self.check_each(declared.iter().map(Some), arguments, dates, exact_at)
         } else {
             let places = description
                 .indexes(arguments)
                 .map(|index| declared.get(index?));
-            self.check_each(places, arguments, dates)
+            self.check_each(places, arguments, dates, exact_at)
         };
         checked.map_err(|invalid| {
             let message = format!("{invalid}; usage: {}", description.usage());
@@ -48,9 +52,11 @@ impl Schema {
         places: impl Iterator<Item = Option<&'a Argument>>,
         arguments: &[ByteBuf],
         dates: Dates,
+        exact_at: Option<u64>,
     ) -> Result<Option<Vec<ByteBuf>>, Invalid> {
         // All arguments share one limit on steps.
         let mut codec = Codec::new(self, dates);
+        codec.exact_at = exact_at;
         let mut rewritten = None;
         for (position, (place, bytes)) in places.zip(arguments).enumerate() {
             let Some(argument) = place.filter(|argument| !argument.unchecked) else {
@@ -73,7 +79,9 @@ impl<'a> Codec<'a> {
     fn check(&mut self, argument: &'a Argument, bytes: &[u8]) -> Result<Option<Vec<u8>>, Invalid> {
         let ty = self.schema.resolve(&argument.ty);
         if !self.schema.is_compound(ty) {
-            return scalar::check_argument(ty, bytes);
+            let rewritten = scalar::check_argument(ty, bytes)?;
+            self.check_exact(ty, bytes)?;
+            return Ok(rewritten);
         }
         // A variant without a value is its plain name, also once the enum has got variants with values.
         let json = match (ty, scalar::parse(ty, bytes, self.dates)) {

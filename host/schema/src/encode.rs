@@ -64,7 +64,7 @@ impl<'a> Codec<'a> {
             }
             (ty, _) => {
                 scalar_of(ty, json, self.dates)?.encode(out);
-                Ok(())
+                self.check_exact(ty, json.as_str().unwrap_or_default().as_bytes())
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Scalars as text: in arguments, in strings of JSON and in keys. The syntax of numbers and the texts of errors are those
 //! of `guest-sdk/src/arguments.rs`.
 
-use crate::value::{not_a_value, push_integer, tag};
+use crate::value::{Codec, not_a_value, push_integer, tag};
 use crate::{Dates, Invalid, Type, Variant, calendar, time};
 
 /// A scalar that was read from text.
@@ -51,11 +51,9 @@ pub(crate) fn parse<'a>(ty: &Type, bytes: &'a [u8], dates: Dates) -> Result<Scal
         Type::Time => text()
             .and_then(|text| time::exactly(text, parse_date))
             .map(|date| Scalar::Integer(dates.time_of(date).into())),
-        Type::Duration => {
-            let duration = text().and_then(time::parse_duration);
-            let nanos = duration.and_then(|duration| u64::try_from(duration.as_nanos()).ok());
-            nanos.map(|nanos| Scalar::Integer(nanos.into()))
-        }
+        Type::Duration => text()
+            .and_then(duration_ns)
+            .map(|nanos| Scalar::Integer(nanos.into())),
         Type::Timestamp => text()
             .and_then(calendar::parse_timestamp)
             .map(Scalar::Integer),
@@ -167,7 +165,7 @@ pub(crate) fn check_argument(ty: &Type, bytes: &[u8]) -> Result<Option<Vec<u8>>,
     let text = || str::from_utf8(bytes).ok();
     match ty {
         Type::Time => text().ok_or_else(not_a_time).and_then(check_time),
-        // An argument may be longer than a duration that is stored.
+        // Before cluster version 13, an argument may be longer than a duration that is stored.
         Type::Duration => text()
             .and_then(time::parse_duration)
             .map(|_| None)
@@ -192,4 +190,38 @@ fn check_time(text: &str) -> Result<Option<Vec<u8>>, Invalid> {
 
 fn not_a_time() -> Invalid {
     Invalid::must_be("a time: now, -5m, 2025-01-31T12:00:00Z, or nanoseconds since the Unix epoch")
+}
+
+impl Codec<'_> {
+    /// Refuses a time or a duration whose syntax is right, but which its type cannot hold.
+    pub(crate) fn check_exact(&self, ty: &Type, bytes: &[u8]) -> Result<(), Invalid> {
+        let text = || str::from_utf8(bytes).unwrap_or_default();
+        match (ty, self.exact_at) {
+            (Type::Time, Some(now)) if !is_exact_time(text(), self.dates, now) => Err(mismatch(ty)),
+            (Type::Duration, Some(_)) if duration_ns(text()).is_none() => {
+                Err(Invalid::must_be("a duration of at most 584 years"))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+fn is_exact_time(text: &str, dates: Dates, now: u64) -> bool {
+    // An argument and typed JSON have different parsers.
+    let date = time::exactly(text, |text| {
+        time::parse_date(text).or_else(|| parse_date(text))
+    });
+    if let Some(date) = date {
+        return dates.has_time(date) && !calendar::would_be_rounded(text);
+    }
+    let time = match text.strip_prefix('-') {
+        Some(ago) => duration_ns(ago).and_then(|ago| now.checked_sub(ago)),
+        None if text == "now" => Some(now),
+        None => duration_ns(text).and_then(|ahead| now.checked_add(ahead)),
+    };
+    time.is_some()
+}
+
+fn duration_ns(text: &str) -> Option<u64> {
+    time::parse_duration(text)?.as_nanos().try_into().ok()
 }

@@ -16,6 +16,12 @@ impl Dates {
         show_date(time_ns.saturating_add_signed(self.0))
     }
 
+    /// Whether the clock has a time with this date. The first and the last date stand for "always" and "never", so they
+    /// fit with any correction.
+    pub(crate) fn has_time(self, date_ns: u64) -> bool {
+        matches!(date_ns, 0 | u64::MAX) || date_ns.checked_sub_signed(self.0).is_some()
+    }
+
     /// The time that has this date.
     pub(crate) fn time_of(self, date_ns: u64) -> u64 {
         date_ns.saturating_add_signed(self.0.saturating_neg())
@@ -27,7 +33,7 @@ pub(crate) fn show_date(date_ns: u64) -> String {
     humantime::format_rfc3339(SystemTime::UNIX_EPOCH + Duration::from_nanos(date_ns)).to_string()
 }
 
-/// Reads RFC 3339 with any offset, from 1970 on. Dates after the year 2554 become the latest time, as in the SDK.
+/// Reads RFC 3339 with any offset, from 1970 on. Dates after the year 2554 become the latest time: see [`exactly`].
 pub(crate) fn parse_date(text: &str) -> Option<u64> {
     let nanos = OffsetDateTime::parse(text, &Rfc3339)
         .ok()?

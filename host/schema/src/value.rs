@@ -30,6 +30,8 @@ pub(crate) fn tag(name: &str) -> Tag {
 pub(crate) struct Codec<'a> {
     pub(crate) schema: &'a Schema,
     pub(crate) dates: Dates,
+    /// As in [`Schema::check_arguments`].
+    pub(crate) exact_at: Option<u64>,
     steps_left: usize,
     /// How many bytes of JSON may still go into absent fields. Then they are left out, which means the same.
     pub(crate) absent_bytes_left: usize,
@@ -40,6 +42,7 @@ impl<'a> Codec<'a> {
         Self {
             schema,
             dates,
+            exact_at: None,
             steps_left: STEPS_MAX,
             absent_bytes_left: 0,
         }

@@ -159,7 +159,8 @@ impl Machine {
             return Ok(Err(rejection));
         }
         if cluster_version >= VERSION_SCHEMA {
-            match target.typed_arguments(&arguments, self.schema_dates(moment)) {
+            let clock = (moment.now, self.schema_dates(moment));
+            match target.typed_arguments(&arguments, clock, cluster_version) {
                 Ok(Some(encoded)) => arguments = encoded,
                 Ok(None) => {}
                 Err(rejection) => return Ok(Err(rejection)),
@@ -299,6 +300,7 @@ impl Machine {
     /// Lends a command what it needs to call other plugins.
     fn begin_nesting(&mut self) -> Box<Nesting> {
         let callees = Callees {
+            cluster_version: self.cluster_version(),
             catalogue: Arc::clone(&self.state.catalogue),
             policy: Arc::clone(&self.state.policy),
             migrations: Arc::clone(&self.state.migrations),

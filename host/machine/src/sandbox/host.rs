@@ -200,6 +200,11 @@ impl CommandTime {
         used.deadline = used.deadline.into_iter().chain(other.deadline).min();
     }
 
+    /// The command's time, for the host: it does not count as a use by the plugin.
+    pub(super) fn peek(&self) -> TimeNs {
+        self.now
+    }
+
     /// What turns times into dates.
     pub(super) fn schema_dates(&self) -> hostd_schema::Dates {
         hostd_schema::Dates(self.dates.correction_at(self.now))

@@ -54,6 +54,7 @@ pub(crate) struct Caller<'a> {
     pub(crate) name: &'a str,
     /// That of its running command.
     pub(crate) access: Access,
+    pub(crate) now: u64,
     pub(crate) dates: Dates,
 }
 
@@ -132,6 +133,7 @@ fn call(
     let caller = Caller {
         name: &task.plugin_name,
         access: task.access,
+        now: task.time.peek(),
         dates: task.time.schema_dates(),
     };
     let admitted = nesting

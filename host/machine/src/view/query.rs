@@ -252,7 +252,8 @@ impl View {
             let message = format!("'{}' is a write command", description.name);
             return refused(Rejection::new(RejectionCode::ReadOnly, message));
         }
-        let encoded = match target.typed_arguments(query.arguments, self.schema_dates()) {
+        let clock = (self.time, self.schema_dates());
+        let encoded = match target.typed_arguments(query.arguments, clock, self.cluster_version()) {
             Ok(encoded) => encoded,
             Err(rejection) => return refused(rejection),
         };
@@ -353,6 +354,7 @@ impl View {
     /// What a query needs to call other plugins.
     fn nesting(&self, instances: QueryInstances) -> Box<Nesting> {
         let callees = Arc::new(Callees {
+            cluster_version: self.cluster_version(),
             catalogue: Arc::clone(&self.catalogue),
             policy: Arc::clone(&self.policy),
             migrations: Arc::clone(&self.migrations),

@@ -6,7 +6,7 @@ use serde_bytes::ByteBuf;
 use serde_json::{Value, json};
 
 use super::{UTC, description, record};
-use crate::{ABSENT, Schema};
+use crate::{ABSENT, Dates, Schema};
 
 struct Run(Schema, CommandDescription);
 
@@ -31,9 +31,9 @@ impl Run {
     }
 
     fn check(&self, given: &[&[u8]]) -> Result<Option<Vec<ByteBuf>>, String> {
-        let checked = self
-            .0
-            .check_arguments(&self.0.commands[0], &self.1, &words(given), UTC);
+        let checked =
+            self.0
+                .check_arguments(&self.0.commands[0], &self.1, &words(given), UTC, None);
         checked.map_err(|rejection| rejection.message)
     }
 
@@ -211,4 +211,69 @@ fn a_plain_name_stays_valid_when_an_enum_gets_a_variant_with_a_value() {
     let as_json = run.check(&[br#""open""#]).unwrap();
     assert_eq!(run.check(&[b"open"]), Ok(as_json));
     assert!(run.check(&[b"lost"]).is_err());
+}
+
+#[test]
+fn a_timestamp_reaches_the_plugin_as_in_the_vectors() {
+    let vectors: Value = serde_json::from_str(include_str!("../../vectors.json")).unwrap();
+    for vector in vectors["arguments"].as_array().unwrap() {
+        let run = Run::new(&[("at", Required, vector["type"].clone())]);
+        let checked = run.check(&[vector["given"].as_str().unwrap().as_bytes()]);
+        let canonical = vector["canonical"]
+            .as_str()
+            .map(|text| Some(words(&[text.as_bytes()])));
+        assert_eq!(checked.ok(), canonical, "{vector}");
+        assert!(run.0.needs_version_13());
+    }
+}
+
+#[test]
+fn a_time_or_duration_that_does_not_fit_is_refused_only_by_the_exact_check() {
+    let (dates, now) = (Dates(3_000_000_000), 1_800_000_000_000_000_000);
+    let cases: [(Value, &[&str], &[&str]); 3] = [
+        (
+            json!("time"),
+            &[
+                "0",
+                "now",
+                "-50y",
+                "500y",
+                "1970-01-01 00:00:03",
+                "2554-07-21T23:34:33.709551615Z",
+            ],
+            &[
+                "1",
+                "-60y",
+                "550y",
+                "9999-01-01T00:00:00Z",
+                "2555-01-01T00:00:00+01:00",
+                "2016-12-31T23:59:60Z",
+            ],
+        ),
+        (json!("duration"), &["584y"], &["585y"]),
+        (
+            json!({"list": "time"}),
+            &[r#"["2040-06-01t09:00:00z"]"#],
+            &[
+                r#"["1970-01-01T00:00:02Z"]"#,
+                r#"["2040-06-01T09:00:00.0000000001Z"]"#,
+            ],
+        ),
+    ];
+    for (ty, fitting, others) in cases {
+        let Run(schema, description) = Run::new(&[("value", Required, ty)]);
+        for text in fitting.iter().chain(others) {
+            let (command, given) = (&schema.commands[0], words(&[text.as_bytes()]));
+            let passes = |exact_at| {
+                schema
+                    .check_arguments(command, &description, &given, dates, exact_at)
+                    .is_ok()
+            };
+            assert_eq!(
+                [None, Some(now)].map(passes),
+                [true, fitting.contains(text)],
+                "{text}"
+            );
+        }
+    }
 }

@@ -32,13 +32,19 @@ fn run(bytes: &[u8]) {
     let ty = &command.arguments[0].ty;
     drop(schema.value_json(ty, data, DATES));
     let arguments = [ByteBuf::from(data)];
-    drop(schema.check_arguments(command, &description.commands[0], &arguments, DATES));
+    drop(schema.check_arguments(
+        command,
+        &description.commands[0],
+        &arguments,
+        DATES,
+        Some(1 << 60),
+    ));
     if let Ok(json) = serde_json::from_slice::<Value>(data) {
         check_value(&schema, ty, &json);
         let named = [("value".to_owned(), json)].into_iter().collect();
         if let Ok(arguments) = schema.positional(command, &named) {
             let checked =
-                schema.check_arguments(command, &description.commands[0], &arguments, DATES);
+                schema.check_arguments(command, &description.commands[0], &arguments, DATES, None);
             checked.expect("what is valid by name is valid by position");
         }
     }

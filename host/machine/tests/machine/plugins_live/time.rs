@@ -5,7 +5,7 @@ use std::sync::Arc;
 use hostd_machine::{Budget, CORRECTION_NS, Query, QueryTime};
 use hostd_protocol::{Command, Outcome, Reply};
 
-use super::cluster::{Cluster, tally};
+use super::cluster::{Cluster, activate, tally, upload};
 use crate::common::{Disk, Log, Rig, component, engine, integer};
 
 const SECOND: u64 = 1_000_000_000;
@@ -101,4 +101,45 @@ fn dates_are_corrected_equally_on_every_node_and_not_under_older_cluster_version
     rig.command(10, Command::Dates { correction: HOUR })
         .unwrap();
     assert_eq!(rig.machine.views().latest().dates().correction(), 0);
+}
+
+fn at_version(cluster_version: u32, components: Vec<Vec<u8>>) -> Rig {
+    let mut rig = Rig::new();
+    rig.follow(&Log::bootstrapped(components).with_cluster_version(cluster_version));
+    rig
+}
+
+#[test]
+fn cluster_version_12_refuses_timestamps_as_a_schema_that_it_cannot_parse() {
+    let tables = component("tests/fixtures/tables");
+    let [mut old, mut new] = [12, 13].map(|version| {
+        let mut rig = at_version(version, Vec::new());
+        for piece in upload(&tables) {
+            rig.command(SECOND, piece).unwrap();
+        }
+        rig
+    });
+    new.command(SECOND, activate(&tables)).unwrap();
+    for message in [
+        "the plugin's schema cannot be used; see hostctl plugin check FILE",
+        "the cluster has no component with this digest; upload it again",
+    ] {
+        assert_eq!(
+            old.command(SECOND, activate(&tables)).unwrap_err().message,
+            message
+        );
+    }
+}
+
+#[test]
+fn the_host_refuses_a_time_that_does_not_fit_from_cluster_version_13() {
+    for (version, by_host) in [(12, false), (13, true)] {
+        let mut rig = at_version(version, vec![component("plugins/timeseries")]);
+        let write = rig.call(SECOND, "write cpu 9999-01-01T00:00:00Z load=1");
+        for outcome in [write, rig.query("query cpu -60y now 10")] {
+            // The SDK refuses it too, in other words.
+            let message = outcome.unwrap_err().message;
+            assert_eq!(message.contains("from 1970 to 2554"), by_host, "{message}");
+        }
+    }
 }
