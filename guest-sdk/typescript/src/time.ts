@@ -33,7 +33,7 @@ const ifInRange = (nanos: bigint) => (nanos >= 0n && nanos <= MAX ? nanos : unde
 
 function checkTime(time: bigint | undefined): bigint {
   if (time !== undefined) return time;
-  throw new RangeError("a time on the cluster's clock must be in the years 1970 to 2554; use t.timestamp for dates");
+  throw new RangeError("a time on the cluster's clock must be in the years 1970 to 2554; store other dates as timestamps");
 }
 
 /** The nanoseconds of a duration such as `"90s"`, `"1h30m"` or `"7d"`. */
