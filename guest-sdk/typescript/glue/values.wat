@@ -124,6 +124,22 @@
     (select (local.get $left-size) (local.get $right-size) (i32.lt_u (local.get $left-size) (local.get $right-size)))))
   (i64.extend_i32_u (select (local.get $order) (i32.sub (local.get $left-size) (local.get $right-size)) (local.get $order))))
 
+(func (export "native:hasOnly") (param i32 i64 i32) (param $arguments i32) (result i64)
+  (local $names i32) (local $count i32) (local $left i32)
+  ;; 17 selects the enumerable properties whose names are strings. Each entry has 8 bytes, and ends with its atom.
+  (if (call $JS_GetOwnPropertyNames (global.get $context)
+      (global.get $returned) (i32.add (global.get $returned) (i32.const 4)) (i64.load (local.get $arguments)) (i32.const 17))
+    (then (return (global.get $EXCEPTION))))
+  (call $span (global.get $returned)) (local.set $left (local.tee $count)) (local.set $names)
+  (block $done
+    (loop $next
+      (br_if $done (i32.lt_s (local.tee $left (i32.sub (local.get $left) (i32.const 1))) (i32.const 0)))
+      (br_if $next (i64.eq (global.get $TRUE)
+        (call $JS_GetProperty (global.get $context) (i64.load offset=8 (local.get $arguments))
+          (i32.load offset=4 (i32.add (local.get $names) (i32.shl (local.get $left) (i32.const 3)))))))))
+  (call $JS_FreePropertyEnum (global.get $context) (local.get $names) (local.get $count))
+  (call $boolean (i32.lt_s (local.get $left) (i32.const 0))))
+
 ;; Joins an array of parts. Each is a Uint8Array, or an array of small integers.
 (func (export "native:join") (param i32 i64 i32) (param $arguments i32) (result i64)
   (local $parts i64) (local $part i64) (local $count i32) (local $index i32) (local $size i32) (local $at i32)

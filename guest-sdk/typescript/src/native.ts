@@ -21,6 +21,8 @@ export interface Native {
   toText(this: void, bytes: Uint8Array): string;
   join(this: void, parts: readonly (Uint8Array | readonly number[])[]): Uint8Array;
   compare(this: void, left: Uint8Array, right: Uint8Array): number;
+  /** Whether all of `Object.keys(object)` are in `names`. */
+  hasOnly(this: void, object: object, names: Record<string, true>): boolean;
 
   /** Keeps bytes forever, and returns their address. */
   plan(this: void, bytes: Uint8Array): number;

@@ -25,6 +25,7 @@ const native: Partial<Native> = {
   runJobs: () => undefined,
   parseWord: (_text, index) => words[index],
   compare: Buffer.compare,
+  hasOnly: (object, names) => Object.keys(object).every((name) => names[name]),
   call: (target, args) => host.call(target, args),
   send: (parts) => host.send(parts),
   get: (key) => state.get(key.join()),

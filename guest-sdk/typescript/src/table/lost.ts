@@ -1,7 +1,13 @@
 // Finds what a write of a row would lose, where the type checker cannot: undeclared properties, and changes that the
 // function of `update` returns instead of making them.
 
+import { native } from "../native";
 import type { RecordShape, Shape } from "../shape";
+
+const { hasOnly } = native;
+
+/** How many undeclared names a record type remembers as harmless. Names can come from clients, so there is a limit. */
+const HARMLESS_MAX = 64;
 
 type Properties = Record<string, unknown>;
 
@@ -50,7 +56,7 @@ function isMisspelt(one: string, other: string): boolean {
 }
 
 /** `before` is the row as the function of `update` got it. */
-export type Check = (value: object, before?: object) => void;
+export type Check = (value: unknown, before?: object) => void;
 
 /**
  * Makes the checks of a table's rows for undeclared properties. Plugins rely on those being left out, as in
@@ -79,33 +85,45 @@ export class PropertyChecks {
   }
 
   ofRecord({ fields }: RecordShape): Check {
-    const declared: Record<string, Check | null> = Object.create(null);
-    for (const { name, shape } of fields) declared[name] = this.of(shape) ?? null;
-    const names = fields.map(({ name }) => name);
+    const own = this.ofNames(fields.map(({ name }) => name));
+    const inner = fields.map(({ name, shape }) => ({ name, check: this.of(shape) })).filter(({ check }) => check);
+    if (inner.length === 0) return own;
     return (record, before) => {
-      for (const name in record) {
-        const check = declared[name];
-        if (check) run(check, (record as Properties)[name]);
-        else if (check === undefined) this.undeclared(name, names, record as Properties, before as Properties);
-      }
+      if (!record) return;
+      own(record, before);
+      for (let at = 0; at < inner.length; at++) inner[at]!.check!((record as Properties)[inner[at]!.name]);
     };
   }
 
-  private undeclared(property: string, fields: string[], record: Properties, before: Properties | undefined): void {
+  private ofNames(fields: string[]): Check {
+    const spellings = fields.map(normalized);
+    const accepted: Record<string, true> = Object.create(null);
+    for (const field of fields) accepted[field] = true;
+    let harmless = 0;
+    const examine = (record: Properties, before: Properties | undefined) => {
+      for (const property of Object.keys(record)) {
+        if (accepted[property]) continue;
+        const spelling = normalized(property);
+        const similar = fields.filter((_, index) => isMisspelt(spellings[index]!, spelling));
+        if (this.isStrict || similar.length > 0) this.undeclared(property, similar, record, before);
+        else if (harmless++ < HARMLESS_MAX) accepted[property] = true;
+      }
+    };
+    return (record, before) => {
+      if (typeof record === "object" && record && !hasOnly(record, accepted))
+        examine(record as Properties, before as Properties);
+    };
+  }
+
+  private undeclared(property: string, similar: string[], record: Properties, before: Properties | undefined): void {
     if (record[property] === undefined) return;
-    const meant = fields.find(
-      (field) =>
-        (before ? record[field] === before[field] && record[field] !== record[property] : !(field in record)) &&
-        isMisspelt(normalized(field), normalized(property)),
+    const meant = similar.find((field) =>
+      before ? record[field] === before[field] && record[field] !== record[property] : !(field in record),
     );
     if (meant === undefined && !this.isStrict) return;
     const advice = meant === undefined ? "declare it" : `name it \`${meant}\``;
     throw new TypeError(`the table '${this.table}' would lose the property \`${property}\`; ${advice}, or leave it out`);
   }
-}
-
-function run(check: Check | undefined, value: unknown): void {
-  if (check && typeof value === "object" && value !== null) check(value);
 }
 
 /** `parts` has the checks of `partsOf(shape)`. */
@@ -114,18 +132,18 @@ function ofContainer(shape: Shape, parts: (Check | undefined)[]): Check {
     case "list":
     case "tuple":
       return (items) => {
-        if (Array.isArray(items)) items.forEach((item, index) => run(parts[shape.kind === "list" ? 0 : index], item));
+        if (Array.isArray(items)) items.forEach((item, index) => parts[shape.kind === "list" ? 0 : index]?.(item));
       };
     case "map":
       return (map) => {
-        if (map instanceof Map) for (const entry of map) entry.forEach((part, index) => run(parts[index], part));
+        if (map instanceof Map) for (const entry of map) entry.forEach((part, index) => parts[index]?.(part));
       };
     case "union": {
       const tags: unknown[] = shape.variants.filter(({ shape }) => shape).map(({ name }) => name);
-      return (union) => run(parts[tags.indexOf((union as Properties).tag)], (union as Properties).value);
+      return (union) => parts[tags.indexOf((union as Properties | undefined)?.tag)]?.((union as Properties).value);
     }
     default:
-      return (value) => run(parts[0], value);
+      return (value) => value && parts[0]?.(value);
   }
 }
 
@@ -145,16 +163,18 @@ function contains(row: object, part: object): boolean {
  * as `(row) => (row.address = { … })` and `(row) => row.items.pop()` do.
  */
 export function checkResult(result: object, row: object, shape: RecordShape, isUnchanged: () => boolean): void {
+  if (Object.values(row).includes(result)) return;
   const kind = Object.prototype.toString.call(result);
   if (kind === "[object Promise]")
     throw new TypeError("the function of `update` cannot be async; await before you call it");
   if (kind.endsWith("Generator]")) throw new TypeError("the function of `update` cannot be a generator");
-  if (kind !== "[object Object]" || contains(row, result)) return;
+  if (kind !== "[object Object]") return;
   const names = Object.keys(result);
   if (names.every((name) => Object.is((result as Properties)[name], (row as Properties)[name]))) return;
   const fits = ({ fields }: RecordShape) => names.every((name) => fields.some((field) => field.name === name));
   const isCopy = Object.keys(row).every((name) => name in result);
-  if (((isCopy || fits(shape)) && !recordsIn(partsOf(shape)).some(fits)) || isUnchanged()) {
+  const isChange = ((isCopy || fits(shape)) && !recordsIn(partsOf(shape)).some(fits)) || isUnchanged();
+  if (isChange && !contains(row, result)) {
     throw new TypeError(
       "the function of `update` must change the row that it gets, not return changes; use `Object.assign(row, changes)`",
     );
