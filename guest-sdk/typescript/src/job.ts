@@ -2,6 +2,7 @@
 // row's key and the token. So no timer that a client names can be taken for a job's.
 
 import { concat, escapeAscii, startsWith } from "./bytes";
+import type { Timestamp } from "./calendar";
 import { collectionKey, isPackedKey, packKey, packState, unpackKey, unpackState } from "./codec/packed";
 import { Reader, decoding } from "./codec/reader";
 import type { Awaitable } from "./command";
@@ -10,11 +11,17 @@ import { within } from "./misfit";
 import { native } from "./native";
 import type { Shape } from "./shape";
 import { rangeOf, scan } from "./state";
-import { checkNanos, timeAfter } from "./time";
+import { dueTime, timeAfter } from "./time";
 import { type Type, plain, t } from "./types";
 
 export const JOB = 5;
 export const TOKEN_BYTES = 16;
+
+/**
+ * The time of a job's timer while its step runs, so that the step sees its job as running. If the timer has changed
+ * afterwards, the step has started or cancelled its own job. It is not the last time, at which long delays end.
+ */
+const STEPPING = 2n ** 64n - 2n;
 
 /** Whether a job runs. A failed job keeps the state that its failed step got. */
 export type JobStatus<S> = { tag: "idle" } | { tag: "running" | "failed"; state: S };
@@ -32,18 +39,21 @@ export interface Job<S> extends ReadJob<S> {
   /** Starts it, with the first step after so many nanoseconds. */
   startAfter(delay: bigint, state: S): void;
   /** Starts it, with the first step at this time. */
-  startAt(time: bigint, state: S): void;
+  startAt(time: bigint | Timestamp, state: S): void;
   /** Ends it, and returns whether it existed. What its steps have done stays. */
   cancel(): boolean;
 }
 
 /** A kind of jobs with the key `K` and the state `S`. */
 export interface JobOptions<K, S> {
-  /** There is one job for each key: an integer, time, bool, text, bytes, or a tuple of these. Without it there is one job. */
+  /** There is one job for each key: an integer, timestamp, date, time, bool, text, bytes, or a tuple of these. Without it there is one job. */
   key?: Type<K>;
   /** What one step hands to the next. It cannot be `undefined`, which ends the job. */
   state: Type<S>;
-  /** Does a bounded piece of the work. Returns the state for the next step, or `undefined` when the job is done. */
+  /**
+   * Does a bounded piece of the work. Returns the state for the next step, or `undefined` when the job is done. If it
+   * starts or cancels its own job, as with `startAfter` for a periodic one, that replaces what it returns.
+   */
   step(this: void, context: Context, key: K, state: S): Awaitable<NoInfer<S> | undefined | void>;
 }
 
@@ -68,7 +78,7 @@ export class JobKind<K = unknown, S = unknown> {
     this.state = plain(options.state, "the state of a job");
     if (!isPackedKey(this.key)) {
       throw new TypeError(
-        `the key of the job '${name}' must be an integer, time, bool, text, bytes, or a tuple of these`,
+        `the key of the job '${name}' must be an integer, timestamp, date, time, bool, text, bytes, or a tuple of these`,
       );
     }
     if (this.state.kind === "option") {
@@ -138,8 +148,8 @@ export class StoredJob implements Job<unknown> {
     this.startAt(timeAfter(delay), state);
   }
 
-  startAt(time: bigint, state: unknown): void {
-    checkNanos(time, "time");
+  startAt(at: bigint | Timestamp, state: unknown): void {
+    const time = dueTime(at);
     const packed = packJobState(this.kind, state);
     const token = native.get(this.row)?.subarray(0, TOKEN_BYTES) ?? native.randomBytes(TOKEN_BYTES);
     native.put(this.row, concat(token, packed));
@@ -156,9 +166,10 @@ export class StoredJob implements Job<unknown> {
 
   /** Runs the step that is due. `settle` waits for a promise. */
   step(context: Context, stored: Uint8Array, settle: (value: unknown) => unknown): void {
-    // The host has removed the timer. With it, the step sees its own job as running.
-    native.setTimer(this.timer(stored), 0n);
+    const timer = this.timer(stored);
+    native.setTimer(timer, STEPPING);
     const next = settle(this.kind.options.step(context, keyOf(this.kind, this.row), this.stateIn(stored)));
+    if (native.getTimer(timer) !== STEPPING) return;
     if (next === undefined) this.cancel();
     else this.start(next);
   }

@@ -21,11 +21,15 @@ export interface Native {
   toText(this: void, bytes: Uint8Array): string;
   join(this: void, parts: readonly (Uint8Array | readonly number[])[]): Uint8Array;
   compare(this: void, left: Uint8Array, right: Uint8Array): number;
+  /** Whether all of `Object.keys(object)` are in `names`. */
+  hasOnly(this: void, object: object, names: Record<string, true>): boolean;
 
   /** Keeps bytes forever, and returns their address. */
   plan(this: void, bytes: Uint8Array): number;
   /** The engine's number for a property's name. */
   atom(this: void, name: string): number;
+  /** Where an object is. The caller keeps it alive. */
+  address(this: void, object: object): number;
   // These return `undefined` (encoders), `false` (writes) or `null` (decoders) if they leave the work to TypeScript.
   encode(this: void, plan: Plan, value: unknown): Uint8Array | undefined;
   encodeKey(this: void, plan: Plan, source: unknown): Uint8Array | undefined;

@@ -33,6 +33,7 @@ mod tests;
 mod time;
 mod validate;
 mod value;
+mod warnings;
 mod watch;
 
 pub use advice::Language;
