@@ -14,7 +14,9 @@ use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use hostd_protocol::{Call, CallError, Failure, FailureCode, Request, Response, SnapshotRequest};
+use hostd_protocol::{
+    Call, CallError, Failure, FailureCode, Once, Request, Response, SnapshotRequest,
+};
 use hostd_quic::{Ended, transfer_time};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
@@ -108,6 +110,8 @@ pub(crate) fn send<'a>(
         let mut attempts = Attempts {
             cluster,
             plan,
+            has_key: matches!(request, Request::Call(call) | Request::Block { call, .. }
+                if matches!(call.once, Some(Once::Key(_)))),
             begun,
             deadline,
             pending: Vec::new(),
@@ -155,6 +159,8 @@ pub(crate) fn send<'a>(
 struct Attempts<'a> {
     cluster: &'a Arc<Cluster>,
     plan: Plan,
+    /// Whether the request is a call with an idempotency key.
+    has_key: bool,
     begun: Instant,
     deadline: Instant,
     /// Nodes that are asked and have not answered.
@@ -286,7 +292,9 @@ impl Attempts<'_> {
     ) -> Option<Result<Response, CallError>> {
         let CallError::Failed(Failure { code, leader, .. }) = &error else {
             // The cluster does not remember this refusal, so an earlier attempt may still run once there is room.
-            if error.code() == "session_full" && self.is_open() {
+            let is_forgotten =
+                error.code() == "session_full" || (self.has_key && error.code() == "no_space");
+            if is_forgotten && self.is_open() {
                 let unknown = self.timed_out(self.begun.elapsed(), true);
                 return self.pending.is_empty().then_some(Err(unknown));
             }

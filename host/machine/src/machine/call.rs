@@ -13,14 +13,14 @@ use super::commit::Ran;
 use super::{Called, Machine};
 use crate::callees::Callees;
 use crate::catalogue::{Catalogue, Installed, Target};
-use crate::cluster_version::VERSION_SCHEMA;
+use crate::cluster_version::{VERSION_REQUEST_SCOPE, VERSION_SCHEMA};
 use crate::databases::{Database, Selection};
 use crate::moment::Moment;
 use crate::sandbox::{
     Blueprint, CommandTime, Event, Finished, Generator, Instance, Instances, Messages, Nesting,
     Plugin, Published, Purpose, Task, Writer, out_of_fuel,
 };
-use crate::sessions::{Admission, fingerprint};
+use crate::sessions::{Admission, CallIdentity};
 use crate::state::State;
 use crate::{Fault, policy};
 
@@ -69,21 +69,19 @@ impl Machine {
         let Some(once) = once else {
             return self.call_and_record(moment, call, events);
         };
-        let call_hash = matches!(once, Once::Key(_) | Once::KeyAttempt(_)).then(|| {
-            // The same words in another database are another call.
-            match self.state.catalogue.locate(call.plugin, call.command) {
-                Ok((_, database @ 1..)) => {
-                    fingerprint(&format!("@{database} {}", call.command), &call.arguments)
-                }
-                _ => fingerprint(call.command, &call.arguments),
-            }
+        let has_key = matches!(once, Once::Key(_) | Once::KeyAttempt(_));
+        let identity = has_key.then(|| {
+            let located = self.state.catalogue.locate(call.plugin, call.command).ok();
+            let resolved = located.map(|(target, database)| (&*target.installed.name, database));
+            let written = (call.plugin, call.command);
+            CallIdentity::new(written, resolved, &call.arguments, self.cluster_version())
         });
         let principal = call.principal;
         let steady = self.state.system.running.steady;
         match self
             .state
             .sessions
-            .admit(once, call_hash, principal, steady, &self.state.limits)
+            .admit(once, identity, principal, steady, &self.state.limits)
         {
             Ok(Admission::Run) => {}
             Ok(Admission::Replay(outcome)) => return Ok(outcome),
@@ -96,14 +94,21 @@ impl Machine {
         if once.is_attempt() && planted::active(Bug::ForgetAttempt) {
             return Ok(outcome);
         }
-        // A call that has to wait or is not allowed did not run. A retry may run.
-        let did_not_run = matches!(&outcome, Err(rejection)
-            if rejection.code.is_for_now() || rejection.code == RejectionCode::PermissionDenied);
-        if !did_not_run {
+        let may_run_later = match outcome.as_ref().map_err(|rejection| &rejection.code) {
+            Ok(_) => false,
+            Err(RejectionCode::PermissionDenied) => true,
+            // A caller repeats the call with the same key. In a session it gets a new number, so the old one keeps its
+            // refusal: otherwise a delayed copy could take effect as well.
+            Err(RejectionCode::NoSpace) => {
+                has_key && self.cluster_version() >= VERSION_REQUEST_SCOPE
+            }
+            Err(code) => code.is_for_now(),
+        };
+        if !may_run_later {
             let steady = self.state.system.running.steady;
             self.state.sessions.record(
                 once,
-                call_hash,
+                identity,
                 principal,
                 &outcome,
                 steady,

@@ -2,14 +2,14 @@
 
 use hostd_protocol::{Limits, ONCE_KEY_BYTES_MAX, Once, Rejection, RejectionCode, TimeNs};
 
-use super::{Admission, Fingerprint, OnceKey, Ran, RequestId, Sessions};
+use super::{Admission, CallIdentity, OnceKey, Ran, RequestId, Sessions};
 
 impl Sessions {
     /// Decides whether a command runs.
     pub(crate) fn admit(
         &mut self,
         once: &Once,
-        of: Option<Fingerprint>,
+        of: Option<CallIdentity>,
         principal: &str,
         now: TimeNs,
         limits: &Limits,
@@ -133,7 +133,7 @@ impl Sessions {
 
     fn admit_key(
         &mut self,
-        (key, of): (&str, Option<Fingerprint>),
+        (key, of): (&str, Option<CallIdentity>),
         principal: &str,
         now: TimeNs,
         limits: &Limits,
@@ -148,7 +148,10 @@ impl Sessions {
             key: key.to_owned(),
         };
         if let Some(ran) = self.keys.get(&key) {
-            if ran.of.is_some_and(|before| of != Some(before)) {
+            if ran
+                .of
+                .is_some_and(|before| !of.is_some_and(|call| call.matches(before)))
+            {
                 let message = format!(
                     "the idempotency key '{}' was used for another command; \
                      use a new key for each command",

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use hostd_protocol::principal::JWT_PREFIX;
 use hostd_protocol::{Limits, Once, Outcome, RejectionCode, TimeNs};
 
-use super::{Fingerprint, Holder, Kept, OnceKey, Ran, RequestId, Session, Sessions};
+use super::{CallIdentity, Holder, Kept, OnceKey, Ran, RequestId, Session, Sessions};
 
 impl Sessions {
     /// Keeps the outcome of an admitted command.
     pub(crate) fn record(
         &mut self,
         once: &Once,
-        of: Option<Fingerprint>,
+        of: Option<CallIdentity>,
         principal: &str,
         outcome: &Outcome,
         now: TimeNs,
@@ -22,7 +22,7 @@ impl Sessions {
         let mut ran = Ran {
             time: now,
             outcome: Some(outcome.clone()),
-            of,
+            of: of.map(CallIdentity::fingerprint),
             saved: false,
         };
         match once {

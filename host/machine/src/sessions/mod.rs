@@ -11,6 +11,7 @@
 //! They must not know: plugins, and what a command does.
 
 mod admit;
+mod fingerprint;
 mod keep;
 mod rows;
 mod shares;
@@ -23,10 +24,10 @@ use std::sync::Arc;
 use hostd_protocol::principal::JWT_PREFIX;
 use hostd_protocol::{Limits, Outcome, TimeNs};
 use serde::{Deserialize, Serialize};
-use serde_bytes::ByteBuf;
 
+pub(crate) use self::fingerprint::CallIdentity;
+use self::fingerprint::Fingerprint;
 use self::shares::Shares;
-use crate::store::encode;
 
 /// A client's session.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -53,15 +54,6 @@ struct Ran {
     /// Whether the last checkpoint has a row for it, which must then be removed with it.
     #[serde(skip)]
     saved: bool,
-}
-
-/// Identifies a command: the beginning of a hash of its name and arguments. The plugin's name is not part of it.
-pub(crate) type Fingerprint = [u8; 16];
-
-pub(crate) fn fingerprint(command: &str, arguments: &[ByteBuf]) -> Fingerprint {
-    let name = command.rsplit('.').next().unwrap_or_default();
-    let hash = blake3::hash(&encode(&(name.to_ascii_lowercase(), arguments)));
-    *hash.as_bytes().first_chunk().expect("a hash has 32 bytes")
 }
 
 /// A command of a session: the session's number and the command's sequence.
@@ -137,6 +129,13 @@ impl Sessions {
 
     fn is_end_user(&self, principal: &str) -> bool {
         self.has_end_users && principal.starts_with(JWT_PREFIX)
+    }
+
+    /// Ends all sessions.
+    pub(crate) fn close_all(&mut self) {
+        while let Some((&number, _)) = self.open.first_key_value() {
+            self.remove_session(number);
+        }
     }
 
     /// Ends a session. This is no error if it does not exist any more.

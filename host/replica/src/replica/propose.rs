@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use hostd_planted::{self as planted, Bug};
-use hostd_protocol::{Command, Failure, FailureCode, Outcome, PluginChange, RejectionCode};
+use hostd_protocol::{Command, Failure, FailureCode, Once, Outcome, PluginChange, RejectionCode};
 use hostd_quic::transfer_time;
 use tokio::time::{Instant, timeout_at};
 
@@ -72,7 +72,7 @@ impl Replica {
             };
             let results = outcomes.into_iter().map(|outcome| match outcome {
                 Ok(outcome) if may_have_run && !planted::active(Bug::HideRepeat) => {
-                    of_repeat(outcome)
+                    of_repeat(commands, outcome)
                 }
                 Ok(outcome) => Ok(outcome),
                 Err(refusal) => Err(self.with_leader(refusal.failure)),
@@ -226,9 +226,23 @@ fn payload_bytes(command: &Command) -> usize {
 
 /// The result of a command that was proposed again after an attempt of unknown outcome. If its session refuses it, that
 /// says nothing of the earlier attempt. A caller that has sent it once would take the refusal as proof that it has not run.
-fn of_repeat(outcome: Outcome) -> Result<Outcome, Failure> {
-    use RejectionCode::{SessionExpired, SessionFull};
+fn of_repeat(commands: &[Command], outcome: Outcome) -> Result<Outcome, Failure> {
+    use RejectionCode::{NoSpace, SessionExpired, SessionFull};
+    let has_key = matches!(
+        commands,
+        [Command::Call {
+            once: Some(Once::Key(_) | Once::KeyAttempt(_)),
+            ..
+        }]
+    );
     match outcome {
+        // A key does not keep this refusal, so the earlier attempt may still run.
+        Err(rejection) if has_key && rejection.code == NoSpace => Err(Failure::new(
+            FailureCode::Timeout,
+            format!(
+                "the leader was lost, so the outcome is unknown; repeat the call with the same key. The last attempt got {rejection}"
+            ),
+        )),
         Err(rejection) if matches!(rejection.code, SessionExpired | SessionFull) => {
             Err(Failure::new(
                 FailureCode::Timeout,
