@@ -9,7 +9,7 @@ use futures_util::{Stream, StreamExt};
 use hostd_gateway::Caller;
 use hostd_machine::Views;
 use hostd_protocol::{CallError, Policy, Start, Watch, WatchItem};
-use hostd_replica::Replica;
+use hostd_replica::{Replica, is_far_ahead};
 use tokio::time::Instant;
 
 use crate::access::{check_credential, permit_watch};
@@ -32,7 +32,7 @@ impl Watching {
     /// Starts a watch on this node.
     ///
     /// Without a revision it starts after all writes that were acknowledged before. With a revision that this node has not
-    /// applied yet, it waits for that.
+    /// applied yet, it waits for that, unless the revision is of another cluster.
     pub(crate) async fn begin(
         replica: &Replica,
         caller: &Caller,
@@ -44,8 +44,8 @@ impl Watching {
         let views = replica.views();
         // The plugin may be newer than this node's state.
         let is_unknown = |plugin: &str| views.latest().database_count(plugin).is_none();
-        let caught_up =
-            !matches!(watch.start, Start::From(_)) || watch.scope().0.is_some_and(is_unknown);
+        let is_in_reach = matches!(watch.start, Start::From(from) if !is_far_ahead(from, replica.applied_index()));
+        let caught_up = !is_in_reach || watch.scope().0.is_some_and(is_unknown);
         if caught_up {
             replica.read_barrier(Instant::now() + CATCH_UP).await?;
         }

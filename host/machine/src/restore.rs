@@ -1,5 +1,5 @@
 //! Makes a new cluster's state from a snapshot. Only the rows that name the cluster, its members and their target are
-//! replaced, and the outbox is paused.
+//! replaced, sessions end, and the outbox is paused.
 //!
 //! It must not know: where the snapshot comes from.
 
@@ -11,8 +11,8 @@ use redb::StorageBackend;
 use crate::machine::Machine;
 use crate::outbox::endpoints::PAUSES;
 use crate::sandbox::Engine;
-use crate::store::{InstallError, Row, StateDigest, Table, read_rows};
-use crate::system::{BOOTSTRAP, ENGINE, MEMBERSHIP};
+use crate::store::{InstallError, Revision, Row, StateDigest, Table, decode, encode, read_rows};
+use crate::system::{BOOTSTRAP, ENGINE, MEMBERSHIP, RUNNING, Running};
 use crate::{Fault, OpenError, Position};
 
 /// Sums of the rows of a snapshot.
@@ -22,8 +22,8 @@ pub struct SnapshotSum {
     pub rows: u64,
     /// Digest of the state.
     pub digest: [u8; 32],
-    /// Digest of all rows except those that name the cluster, its members and their engine, and that pause its
-    /// outbox. It is equal for a state and a state restored from it.
+    /// Digest of all rows except those that name the cluster, its members and their engine, its sessions, and the pauses
+    /// of its outbox. It is equal for a state and a state restored from it.
     pub contents: [u8; 32],
 }
 
@@ -36,8 +36,19 @@ pub fn check_snapshot(
     chunks: impl Iterator<Item = io::Result<Vec<u8>>>,
 ) -> Result<SnapshotSum, InstallError> {
     let mut contents = StateDigest::default();
+    let running_key = Table::System.key(&[RUNNING]);
     let summed = read_rows(expected, chunks, |key, row| {
-        if !is_of_the_cluster(key) {
+        if *running_key == *key {
+            let running = Running {
+                next_session: 0,
+                ..decode(&Row::decode(key, row)?.0.value)?
+            };
+            let row = Row {
+                revision: Revision::default(),
+                value: encode(&running).into(),
+            };
+            contents.add(&row.encode(key).1);
+        } else if !is_of_the_cluster(key) {
             contents.add(&Row::decode(key, row)?.1);
         }
         Ok(())
@@ -77,11 +88,12 @@ pub fn restore(
     Ok(machine.begin_anew(begin, cluster, membership)?)
 }
 
-/// Whether a row names the cluster, its members or their engine, or pauses its outbox. Only these rows can differ between a state and a
-/// state restored from it.
+/// Whether a row names the cluster, its members or their engine, is of a session, or pauses its outbox. Only these rows, and
+/// the number of the next session, can differ between a state and a state restored from it.
 fn is_of_the_cluster(key: &[u8]) -> bool {
     let system = |name: &[u8]| Table::System.key(&[name]);
-    [ENGINE, BOOTSTRAP, MEMBERSHIP, PAUSES]
-        .iter()
-        .any(|name| *system(name) == *key)
+    key.first() == Some(&(Table::Session as u8))
+        || [ENGINE, BOOTSTRAP, MEMBERSHIP, PAUSES]
+            .iter()
+            .any(|name| *system(name) == *key)
 }

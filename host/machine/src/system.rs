@@ -81,7 +81,7 @@ pub(crate) const BOOTSTRAP: &[u8] = b"founding";
 const POLICY: &[u8] = b"policy";
 const REMOVALS: &[u8] = b"removals";
 const REVOKED: &[u8] = b"revoked";
-const RUNNING: &[u8] = b"running";
+pub(crate) const RUNNING: &[u8] = b"running";
 pub(crate) const MEMBERSHIP: &[u8] = b"membership";
 
 fn key(name: &[u8]) -> Key {
@@ -131,6 +131,12 @@ impl System {
         if !self.removals.is_empty() {
             layers.set_value(key(REMOVALS), &self.removals, revision);
         }
+    }
+
+    /// Lets new sessions have numbers above `last`.
+    pub(crate) fn skip_sessions(&mut self, last: u64, layers: &mut Layers, revision: Revision) {
+        self.running.next_session = self.running.next_session.max(last);
+        layers.set_value(key(RUNNING), &self.running, revision);
     }
 
     pub(crate) fn set_limits(&mut self, limits: Limits, layers: &mut Layers, revision: Revision) {

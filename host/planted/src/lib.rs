@@ -99,6 +99,12 @@ pub enum Bug {
     PrefixRules,
     /// A restored cluster starts with another time.
     RestoreForgetsTime,
+    /// All clusters that are restored from one state begin at the same log index.
+    RestoresBeginAlike,
+    /// A restored cluster accepts the sessions of the old one.
+    RestoreKeepsSessions,
+    /// A watch waits for a revision of another cluster.
+    WatchAwaitsForeignRevision,
     /// `hostd recover-cluster` leaves out the log after the last checkpoint of the node that is left.
     SurvivorWithoutLog,
     /// After a restart, watchers are not sent the changes before the last checkpoint.
@@ -187,7 +193,7 @@ pub enum Bug {
 
 impl Bug {
     /// Every bug with its name on the command line.
-    pub const ALL: [(Bug, &'static str); 86] = [
+    pub const ALL: [(Bug, &'static str); 89] = [
         (Bug::AckBeforeFsync, "ack-before-fsync"),
         (Bug::SkipSync, "skip-sync"),
         (Bug::ReuseJournal, "reuse-journal"),
@@ -230,6 +236,12 @@ impl Bug {
         (Bug::ClusterVersionUnasked, "rules-unasked"),
         (Bug::BlameTheRight, "blame-the-right"),
         (Bug::RestoreForgetsTime, "restore-forgets-time"),
+        (Bug::RestoresBeginAlike, "restores-begin-alike"),
+        (Bug::RestoreKeepsSessions, "restore-keeps-sessions"),
+        (
+            Bug::WatchAwaitsForeignRevision,
+            "watch-awaits-foreign-revision",
+        ),
         (Bug::SurvivorWithoutLog, "survivor-without-log"),
         (Bug::PolicyOnlyInFrontend, "policy-only-in-frontend"),
         (Bug::PrefixRules, "prefix-rules"),

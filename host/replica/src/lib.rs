@@ -82,7 +82,7 @@ pub use raft::{
     state_machine::{ReceivedSnapshot, SnapshotData},
 };
 pub use replica::{CertificateWarner, Enroller, Leadership, OutboxHooks, Reader, Replica};
-pub use watch::Watching;
+pub use watch::{Watching, is_far_ahead};
 
 // Names that the crate `hostd` has released.
 #[doc(hidden)]

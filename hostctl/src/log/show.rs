@@ -163,12 +163,15 @@ async fn last_lines(
 
 fn text(commands: &[Tree], with_header: bool) -> io::Result<()> {
     let is_wide = output::width().is_none_or(|width| width >= WIDE_COLUMNS);
+    // A restored cluster has long indexes. Three more columns are for the position in the entry.
+    let last = commands.last().map_or(0, |tree| tree.command.index);
+    let width = (last.to_string().len() + 3).max(if is_wide { 10 } else { 7 });
     let mut page = Page::default();
     let mut row = |index: &str, time: &str, who: &str, fuel: &str, what: &str| {
         page.line(&if is_wide {
-            format!("{index:>10}  {time:<27}  {who:<12}  {fuel:>12}  {what}")
+            format!("{index:>width$}  {time:<27}  {who:<12}  {fuel:>12}  {what}")
         } else {
-            format!("{index:>7}  {time:<14}  {who:<8}  {what}")
+            format!("{index:>width$}  {time:<14}  {who:<8}  {what}")
         });
     };
     if with_header {

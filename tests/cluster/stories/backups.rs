@@ -119,26 +119,45 @@ fn a_restored_cluster_has_the_saved_state_and_others_can_join() {
 }
 
 #[test]
-fn a_client_of_the_old_cluster_does_not_get_the_session_of_a_new_one() {
+fn sessions_and_revisions_are_valid_only_in_their_own_cluster() {
     story(1, |cluster| {
         let file = cluster.directory().join("backup.snapshot");
-        save(cluster, &file)?;
+        let mut revision = save(cluster, &file)?["index"]
+            .as_u64()
+            .context("no index")?
+            + 2;
         runtime()?.block_on(async {
             let old = connect(cluster).await?;
             old.call("incr", ["lost"]).await?;
-            cluster.stop()?;
-            fs::remove_dir_all(cluster.data().join("node-1"))?;
-            cluster.node(1)?.launch.flags = vec!["--restore".into(), file.to_string_lossy().into()];
-            cluster.restart(1)?;
+            for clients in [1, 4] {
+                cluster.stop()?;
+                fs::remove_dir_all(cluster.data().join("node-1"))?;
+                cluster.node(1)?.launch.flags =
+                    vec!["--restore".into(), file.to_string_lossy().into()];
+                cluster.restart(1)?;
 
-            let new = connect(cluster).await?;
-            for _ in 0..2 {
-                new.call("incr", ["new"]).await?;
+                // Enough sessions to reach the number that the old client has.
+                let mut others = Vec::new();
+                for _ in 0..clients {
+                    let new = connect(cluster).await?;
+                    new.call("incr", ["new"]).await?;
+                    new.call("incr", ["new"]).await?;
+                    others.push(new);
+                }
+                // A read first, so that the write is not sent on the connection that has ended.
+                old.call("get", ["old"]).await?;
+                old.call("set", ["old", "written"]).await?;
+                ensure!(cluster.hostctl().call(&["get", "old"])? == "written");
+
+                // The revisions of another cluster can be lower or higher.
+                for from in [revision, 1 << 52] {
+                    let watch = format!("/v1/watch/kv?from={from}");
+                    let told = Resp::to(cluster, 1)?.ask(&["SUBSCRIBE", &watch])?;
+                    ensure!(told.starts_with("-ERR compacted"), "{told}");
+                }
+                let log = cluster.hostctl().json(&["log", "show", "--count", "1"])?;
+                revision = log[0]["index"].as_u64().context("no index")?;
             }
-            // A read first, so that the write is not sent on the connection that has ended.
-            old.call("get", ["old"]).await?;
-            old.call("set", ["old", "written"]).await?;
-            ensure!(cluster.hostctl().call(&["get", "old"])? == "written");
             Ok(())
         })
     });

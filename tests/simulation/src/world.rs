@@ -81,6 +81,8 @@ pub(crate) struct World {
     violation: Option<Violation>,
     /// The last saved snapshot.
     pub(crate) saved: Option<crate::operations::Saved>,
+    /// A session of each cluster that was restored or recovered from this one.
+    pub(crate) restored_sessions: Vec<u64>,
     /// Nodes with a damaged disk. They may refuse to start.
     damaged: BTreeMap<u64, &'static str>,
     /// Nodes that are recovering, and whether their disk has been emptied.
@@ -171,6 +173,7 @@ impl World {
             deeds_made: 0,
             violation: None,
             saved: None,
+            restored_sessions: Vec::new(),
             damaged: BTreeMap::new(),
             recovering: BTreeMap::new(),
             leaving: BTreeSet::new(),

@@ -180,6 +180,27 @@ fn planted_bugs_of_nested_calls_and_the_outbox_are_found() {
     }
 }
 
+#[test]
+fn planted_bugs_of_restored_clusters_are_found() {
+    let flags = [
+        "--seed",
+        "2",
+        "--load",
+        "tickets",
+        "--only",
+        "snapshot-restore",
+    ];
+    for (bug, finding) in [
+        ("restores-begin-alike", "accepts session 1000"),
+        ("restore-keeps-sessions", "accepts session"),
+        ("watch-awaits-foreign-revision", "a watch begins"),
+    ] {
+        let outcome = one(&[&flags[..], &["--plant", bug]].concat());
+        let violation = outcome["violation"].as_str().unwrap_or_default();
+        assert!(violation.contains(finding), "{bug}: {violation:?}");
+    }
+}
+
 /// Subscribers of live queries, while nodes are cut off and killed.
 const LIVE: [&str; 6] = ["--seed", "2", "--load", "live", "--only", "isolate,kill"];
 

@@ -112,6 +112,8 @@ impl Machine {
     }
 
     /// Changes the cluster to which this state belongs, its position in the log, and its target to that of the engine.
+    /// All sessions end. Idempotency keys stay, because they say which calls this state includes.
+    ///
     /// Call it right after a durable checkpoint, and apply nothing afterwards: the new state is on disk, and has to be
     /// opened again.
     ///
@@ -122,7 +124,12 @@ impl Machine {
         cluster: &str,
         membership: &[u8],
     ) -> Result<bool, Fault> {
-        let State { system, layers, .. } = &mut self.state;
+        let State {
+            system,
+            layers,
+            sessions,
+            ..
+        } = &mut self.state;
         let bootstrap = system.bootstrap.as_deref().cloned();
         let bootstrap = bootstrap.ok_or_else(|| {
             Fault::Corrupt("the state is of a cluster that was not founded".into())
@@ -134,8 +141,14 @@ impl Machine {
         let revision = Revision::start_of(position.index);
         if planted::active(Bug::RestoreForgetsTime) {
             system.running.time = 0;
-            system.save(layers, revision);
         }
+        // The client of an old session may have had writes acknowledged that this state lacks. This is no log entry, so it
+        // is the same in every cluster version.
+        if !planted::active(Bug::RestoreKeepsSessions) {
+            sessions.close_all();
+            sessions.save(layers, revision)?;
+        }
+        system.skip_sessions(position.index, layers, revision);
         system.rename(bootstrap, layers, revision);
         if let Some(runs) = system.engine().cloned() {
             let own = self.engine.with_own_target(&runs);

@@ -17,6 +17,16 @@ const SCAN_MAX: usize = 1024;
 /// Commands whose changes a watcher takes from `past` at once.
 const AHEAD_MAX: usize = 64;
 
+/// Log entries by which the start of a watch may be in the future.
+const FUTURE_ENTRIES_MAX: u64 = 1_000_000;
+
+/// Whether a revision is so far after the entry at `applied` that it is of another cluster, unless this node lags. A watch
+/// that waited for it would miss all changes.
+pub fn is_far_ahead(revision: Revision, applied: u64) -> bool {
+    revision.index.saturating_sub(applied) > FUTURE_ENTRIES_MAX
+        && !planted::active(Bug::WatchAwaitsForeignRevision)
+}
+
 /// The newest changes, which all watches of this node share.
 #[derive(Debug)]
 pub(crate) struct Hub {
@@ -166,6 +176,9 @@ impl Hub {
         let start = start.unwrap_or(state.next);
         if start < state.from {
             return Err(compacted(state.from));
+        }
+        if is_far_ahead(start, state.next.index) {
+            return Err(foreign(start, state.from));
         }
         state.last_watcher += 1;
         let number = state.last_watcher;
@@ -359,6 +372,16 @@ fn compacted(first: Revision) -> Failure {
         FailureCode::Compacted(first),
         format!(
             "first={first}: this node no longer has older changes. Read the present state, and watch from there"
+        ),
+    )
+}
+
+fn foreign(start: Revision, first: Revision) -> Failure {
+    Failure::new(
+        FailureCode::Compacted(first),
+        format!(
+            "first={first}: the revision {start} is not of this cluster, which may have been restored from a snapshot. Read the \
+             present state, and watch from there"
         ),
     )
 }

@@ -5,6 +5,7 @@ mod demote;
 mod dry_run;
 mod failed_timer;
 mod free_space;
+mod histories;
 mod hostd_upgrade;
 mod join;
 mod large_write;

@@ -11,7 +11,7 @@ use crate::faults::Fault;
 use crate::workloads::check_is_paused;
 use crate::world::{Violation, World};
 
-/// The restored state must equal the saved one, except for the identity and members of the cluster.
+/// The restored state must equal the saved one, except for the identity, members and sessions of the cluster.
 pub(crate) struct Restore;
 
 impl Fault for Restore {
@@ -31,7 +31,7 @@ impl Fault for Restore {
     }
 }
 
-fn compare(world: &World, saved: &Saved, chance: &mut Chance) -> Result<(), String> {
+fn compare(world: &mut World, saved: &Saved, chance: &mut Chance) -> Result<(), String> {
     let text = |error: &dyn std::fmt::Display| format!("{}: {error}", saved.file.display());
     let mut number = [0; 8];
     chance.fill(&mut number);
@@ -65,6 +65,7 @@ fn compare(world: &World, saved: &Saved, chance: &mut Chance) -> Result<(), Stri
         ));
     }
     check_is_paused(world, &machine)?;
+    super::histories::check(world, machine)?;
     world.counters.add("snapshots restored", 1);
     Ok(())
 }

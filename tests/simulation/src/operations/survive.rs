@@ -12,9 +12,6 @@ use crate::faults::Fault;
 use crate::workloads::check_is_paused;
 use crate::world::{Violation, World};
 
-/// The number of log indexes that a new cluster skips.
-const SKIPPED: u64 = 1_000_000_000;
-
 /// Each new cluster must have all data of the node's disk. If both nodes have the same log, the new clusters must have
 /// the same state, even if their last checkpoints differ.
 pub(crate) struct Survive;
@@ -60,7 +57,7 @@ impl Fault for Survive {
 
 /// Returns the node's last entry, and a digest of the new cluster's state.
 fn begin_anew(
-    world: &World,
+    world: &mut World,
     id: u64,
     chance: &mut Chance,
 ) -> Result<((u64, u64), [u8; 32]), String> {
@@ -91,20 +88,23 @@ fn begin_anew(
         return Err("the new cluster still has the identity of the old one".into());
     }
     // A checkpoint follows the last entry.
-    let has = position.index - SKIPPED - 1;
-    if has < survivor.last {
+    let checkpoint = hostd_machine::Position {
+        index: survivor.last + 1,
+        ..position
+    };
+    if position != checkpoint.restored_as(&restoration.cluster) {
         return Err(format!(
-            "the node had entries up to {}, but the new cluster has them only up to {has}",
+            "the node had entries up to {}, but the new cluster does not begin with all of them",
             survivor.last
         ));
     }
     std::fs::remove_dir_all(&root).map_err(|error| text(&error))?;
     world.counters.add("clusters begun anew", 1);
-    Ok(((position.term, has), contents))
+    Ok(((position.term, survivor.last), contents))
 }
 
 fn read(
-    world: &World,
+    world: &mut World,
     directory: &Path,
 ) -> Result<(hostd_machine::Position, [u8; 32], Option<String>), String> {
     let text = |error: &dyn std::fmt::Display| error.to_string();
@@ -119,5 +119,6 @@ fn read(
     let sum = check_snapshot(position, chunks).map_err(|error| text(&error))?;
     let cluster = machine.views().latest().cluster().map(str::to_owned);
     check_is_paused(world, &machine)?;
+    super::histories::check(world, machine)?;
     Ok((position, sum.contents, cluster))
 }

@@ -8,6 +8,7 @@ mod failed_timers;
 mod migrations;
 mod outbox;
 mod quotas;
+mod request_ids;
 mod schemas;
 mod time;
 mod uploads;

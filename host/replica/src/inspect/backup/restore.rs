@@ -58,14 +58,6 @@ pub struct Restored {
 pub const OUTBOX_PAUSED: &str = "The outbox is paused, because the old cluster may have sent its requests already. Look \
     at them with `hostctl outbox list`, then send them with `hostctl outbox resume`.";
 
-/// Where the log of a new cluster begins that has the state at `position`.
-pub(super) fn begin_behind(position: Position) -> Position {
-    Position {
-        index: position.index + Position::SKIPPED_BY_RESTORE,
-        ..position
-    }
-}
-
 impl Restoration {
     /// The membership of the new cluster, encoded: its only node, as of the entry at `begin`.
     pub(super) fn membership(&self, begin: Position) -> io::Result<Vec<u8>> {
@@ -193,7 +185,7 @@ fn restore_into(
 ) -> Result<Restored, SnapshotError> {
     let (path, header) = (snapshot.path().to_owned(), snapshot.header().clone());
     let position = header.position();
-    let begin = begin_behind(position);
+    let begin = position.restored_as(&restoration.cluster);
     let membership = restoration
         .membership(begin)
         .map_err(SnapshotError::io("restore", &path))?;

@@ -16,7 +16,7 @@ use hostd_protocol::{Entry, NodeId, TimeNs, codec};
 use openraft::EntryPayload;
 use redb::StorageBackend;
 
-use super::restore::{Restoration, STATE_GROWTH_BYTES, begin_behind};
+use super::restore::{Restoration, STATE_GROWTH_BYTES};
 use crate::{
     files::{LOG_FILE, LogDisk, STATE_FILE, Untouched, open_database},
     inspect::history::{Content, History, HistoryError, content},
@@ -131,7 +131,7 @@ pub fn begin_from_survivor(
     let mut history = open(state, directory, restoration.node, engine)?;
     let mut machine = history.take_machine()?;
     let last = apply_rest(&history, &mut machine)?;
-    let begin = begin_behind(last);
+    let begin = last.restored_as(&restoration.cluster);
     let membership = restoration.membership(begin)?;
     let is_outbox_paused = machine.begin_anew(begin, &restoration.cluster, &membership)?;
     restoration.begin_log(LogDisk::open(into, true)?, begin)?;
