@@ -80,7 +80,9 @@ type callee struct {
 }
 
 func newCallee(target string, arguments, reply reflect.Type) callee {
-	declareCall(target)
+	if name := declareCall(target); hasSecret(arguments, reply) {
+		declared.secretCalls = append(declared.secretCalls, name)
+	}
 	c := callee{target: target, reply: codec.Of(reply, "the reply of "+target)}
 	switch {
 	case arguments.Kind() != reflect.Struct:
@@ -95,16 +97,17 @@ func newCallee(target string, arguments, reply reflect.Type) callee {
 }
 
 // declareCall adds a command to the schema's calls, which have no databases.
-func declareCall(target string) {
+func declareCall(target string) (name string) {
 	declare("call " + target)
 	plugin, command, _ := strings.Cut(target, ".")
 	plugin, _, _ = strings.Cut(plugin, "@")
 	if plugin == "" || command == "" {
 		codec.Mistake("call "+target, "name a plugin and its command, such as \"ticket.ticket\"")
 	}
-	if name := plugin + "." + command; !slices.Contains(declared.calls, name) {
+	if name = plugin + "." + command; !slices.Contains(declared.calls, name) {
 		declared.calls = append(declared.calls, name)
 	}
+	return name
 }
 
 func (c callee) inDatabase(number uint32) callee {

@@ -49,7 +49,7 @@ func describeArgument(a argument) record {
 	if a.Options.Has("key") {
 		packed |= 1 << 8
 	}
-	if a.Options.Has("secret") {
+	if a.Options.Has("secret") || a.value == nil && hasSecret(a.goType) {
 		packed |= 1 << 16
 	}
 	return record{}.text(a.Name).with(record{uint32(a.kind)}).text(a.keyword).with(record{packed})

@@ -35,6 +35,7 @@ type declarations struct {
 	jobs        []*job
 	timer       *timerHandler
 	calls       []string
+	secretCalls []string
 	handlers    []*handler
 	conversions []*conversion
 	migrateKeys func(from uint32, pair Pair) ([]Pair, error)

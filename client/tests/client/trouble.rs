@@ -329,6 +329,21 @@ async fn a_full_session_says_nothing_of_an_attempt_without_an_answer() {
 }
 
 #[tokio::test]
+async fn no_space_under_a_key_says_nothing_of_an_attempt_without_an_answer() {
+    let world = World::new(2).await;
+    let client = world.client(&[1, 2]).await;
+    client.prepare().await.unwrap();
+    world.node(1).seen.stuck.store(true, Ordering::Relaxed);
+    let options = CallOptions {
+        key: Some("over-quota".into()),
+        timeout: Some(Duration::from_secs(2)),
+        ..CallOptions::default()
+    };
+    let answer = client.call_with("ticket", NONE, &options).await;
+    assert_eq!(answer.unwrap_err().code(), "timeout");
+}
+
+#[tokio::test]
 async fn a_change_of_members_is_not_sent_twice() {
     let world = World::new(2).await;
     let attempt_timeout = Duration::from_millis(20);

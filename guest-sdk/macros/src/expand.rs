@@ -353,6 +353,15 @@ mod tests {
     }
 
     #[test]
+    fn the_id_of_a_timer_cannot_be_secret() {
+        let wake = quote!(
+            #[wake]
+            fn wake(ctx: &Context, #[secret] id: &str) {}
+        );
+        assert!(error(quote!(impl Plugin { #wake })).contains("can be secret"));
+    }
+
+    #[test]
     fn mistakes_are_explained() {
         assert!(
             error(quote!(

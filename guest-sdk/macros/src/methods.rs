@@ -265,9 +265,15 @@ impl Handler {
                 format!("this method takes {}", wanted.join(" or ")),
             ));
         }
+        let parameters = parameters(method, 1)?;
+        if let Some(secret) = parameters.iter().find(|parameter| parameter.secret) {
+            let message = "only an argument of a command can be secret; tools show keys and the ids of timers, so keep \
+                           the secret in a #[secret] field of a record";
+            return Err(Error::new(secret.span, message));
+        }
         Ok(Self {
             method: method.sig.ident.clone(),
-            parameters: parameters(method, 1)?,
+            parameters,
         })
     }
 }

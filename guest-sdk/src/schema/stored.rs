@@ -19,7 +19,7 @@ pub struct StoredType {
 static LAST: Mutex<Option<&'static StoredType>> = Mutex::new(None);
 
 impl StoredType {
-    /// One that is not registered yet.
+    /// One that is not registered yet. With an empty name it is only defined in `types`, so that hostd knows its secret fields.
     pub const fn new(
         name: &'static str,
         module: &'static str,
@@ -47,14 +47,15 @@ impl StoredType {
 pub(super) fn all(types: &mut Types) -> impl Iterator<Item = (String, Type)> {
     let last = *LAST.lock().unwrap_or_else(PoisonError::into_inner);
     let all = move || core::iter::successors(last, |one| one.earlier.get().copied());
-    all().map(move |one| {
+    all().filter_map(move |one| {
         let is_shared = all().filter(|other| other.name == one.name).count() > 1;
         let module = if is_shared {
             [one.module, "::"].concat()
         } else {
             String::new()
         };
-        (module + one.name, (one.describe)(types))
+        let ty = (one.describe)(types);
+        (!one.name.is_empty()).then(|| (module + one.name, ty))
     })
 }
 

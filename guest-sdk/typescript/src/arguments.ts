@@ -47,6 +47,7 @@ function parametersOf(property: string, { shape, marks }: Type): Parameter[] {
     );
   }
   const { flag, keyword, repeated, key = false, secret = false } = marks;
+  if (flag && secret) throw new TypeError(`the flag \`${property}\` has no value that could be secret; use t.bool`);
   const isOptional = shape.kind === "option";
   const kind = flag ? "flag" : repeated ? "repeated" : keyword ? "keyword" : isOptional ? "optional" : "required";
   checkProperty(property, isOptional || kind === "flag");

@@ -4,6 +4,7 @@ import { type Bytes, toBytes } from "./bytes";
 import type { Awaitable } from "./command";
 import type { Context } from "./context";
 import { native } from "./native";
+import { hasSecret } from "./secret";
 import type { Shape } from "./shape";
 import { checkNanos, timeAfter } from "./time";
 import { type Type, plain } from "./types";
@@ -37,6 +38,7 @@ export interface Wake {
 
 /** Declares the function that is called when a timer is due. It gets the timer's id, parsed as an argument of this type. */
 export function wake<Id>(id: Type<Id>, run: (context: Context, id: Id) => Awaitable<void>): Wake {
+  if (hasSecret(id)) throw new TypeError("the id of a timer cannot be secret; keep the secret in a row or a job");
   return { id: plain(id, "the id of a timer"), run };
 }
 

@@ -33,7 +33,7 @@ export class Type<T = unknown> {
     return this.shape.kind === "option" ? this : new Type({ kind: "option", item: this.shape }, this.marks);
   }
 
-  /** Logs, watches and dry runs hide this argument or field. Replies keep it. */
+  /** Logs, watches and dry runs hide this argument, field or reply. Callers still get it. */
   secret(): Type<T> {
     return new Type(this.shape, { ...this.marks, secret: true });
   }

@@ -546,6 +546,11 @@ impl Catalogue {
         Some(self.get(&name)?.plugin.schema())
     }
 
+    /// The replies and calls that a running plugin declares secret.
+    pub fn secrets(&self, plugin: &str) -> Option<&hostd_schema::Secrets> {
+        Some(&self.get(plugin)?.plugin.secrets)
+    }
+
     /// The command that a caller means, for a frontend: `command` of `plugin`, `plugin.command`, or a command's name alone
     /// where only one plugin has it. Case does not matter.
     pub fn command(

@@ -23,6 +23,7 @@ mod pieces;
 mod redis;
 mod reply;
 mod scalar;
+mod secrets;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -45,5 +46,6 @@ pub use redis::{
     BlockedCall, Blocking, CallKeys, KeyRange, Keys, Latest, Locator, Options, Queue, RedisReply,
     ReplyShape, ScanFallback, ScanItems, Source, Timeout, WaitQueue,
 };
+pub use secrets::Secrets;
 pub use table::{COUNTER_TAG, INDEX_TAG, JOB_TAG, ROW_TAG, SEQUENCE_TAG};
 pub use time::{Dates, parse_duration};

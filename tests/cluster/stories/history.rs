@@ -33,6 +33,8 @@ fn the_log_shows_callers_and_commands_without_secrets() {
         hostctl.call(&["set", "greeting", "two words"])?;
         hostctl.call(&["ticket"])?;
         hostctl.call(&["hide", "/path", "a-secret-value"])?;
+        ensure!(hostctl.call(&["pin"])? == "4711");
+        ensure!(hostctl.call(&["card"])?.contains("a-secret-value"));
         let refused = hostctl.run(["call", "incr", "greeting"])?;
         refused.refused(4, "rejected")?;
 
@@ -54,6 +56,9 @@ fn the_log_shows_callers_and_commands_without_secrets() {
             ensure!(hidden[0]["arguments"] == serde_json::json!(["/path", null]));
             let text = hostctl.ok(["log", "show"])?;
             ensure!(text.contains("scripted.hide /path (secret)"), "{text}");
+            let reply = |command| calls(&all, command)[0]["outcome"]["ok"].to_string();
+            ensure!(reply("pin").contains("not shown"), "{text}");
+            ensure!(reply("card").contains("ada"), "{text}");
             ensure!(!text.contains("a-secret-value"), "{text}");
 
             // Indexes rise, and are the same on all nodes.

@@ -225,6 +225,9 @@ impl State {
                     self.repeated += 1;
                     return outcome.clone();
                 }
+                if key == "over-quota" {
+                    return Err(Rejection::new(RejectionCode::NoSpace, "by the quota"));
+                }
                 let outcome = self.run(call);
                 self.keys.insert(key.clone(), outcome.clone());
                 outcome

@@ -26,7 +26,7 @@ pub(crate) struct Parameter {
     /// `#[optional]`: a repeated argument may have no values.
     pub(crate) is_optional: bool,
     /// `#[secret]`.
-    secret: bool,
+    pub(crate) secret: bool,
     pub(crate) span: Span,
 }
 

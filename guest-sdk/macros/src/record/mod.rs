@@ -46,7 +46,24 @@ pub(crate) fn derive(item: TokenStream) -> Result<TokenStream> {
     };
     let (value, others) = (value(&input, &parts), traits_from_value(&input));
     let more_items = parts.more_items;
-    Ok(quote!(#value #others #more_items))
+    let registration = register_secrets(&input);
+    Ok(quote!(#value #others #more_items #registration))
+}
+
+/// Puts a type with a secret field into the schema, also if only a map or an untyped reply holds it.
+fn register_secrets(input: &DeriveInput) -> Option<TokenStream> {
+    let has_secret = |fields: &Fields| {
+        let mut attributes = fields.iter().flat_map(|field| &field.attrs);
+        attributes.any(|attribute| attribute.path().is_ident("secret"))
+    };
+    let is_needed = match &input.data {
+        Data::Struct(data) => has_secret(&data.fields),
+        Data::Enum(data) => data.variants.iter().any(|one| has_secret(&one.fields)),
+        Data::Union(_) => false,
+    };
+    let ident = &input.ident;
+    (is_needed && input.generics.params.is_empty())
+        .then(|| quote!(::hostd_sdk::__register_stored_type!(#ident, "");))
 }
 
 fn struct_parts(input: &DeriveInput, fields: &Fields) -> Result<Parts> {

@@ -42,12 +42,14 @@ export class Callee<P extends unknown[] = never, R = unknown, Writes extends boo
     readonly encode: (values: readonly unknown[]) => Tokens,
     /** @internal */
     readonly reply: Shape,
+    /** @internal The types of its arguments and its reply, with their marks. */
+    readonly types: readonly Type[] = [],
   ) {}
 
   /** The same command in another of the plugin's databases. Declaring one covers all. */
   inDatabase(database: number): Callee<P, R, Writes> {
     const target = this.target.replace(/(@\d+)?\./, `@${database}.`);
-    return new Callee(target, this.writes, this.encode, this.reply);
+    return new Callee(target, this.writes, this.encode, this.reply, this.types);
   }
 }
 
@@ -113,7 +115,8 @@ function declarer<Writes extends boolean>(writes: Writes) {
     { args, reply }: CalleeOptions<A, R> = {},
   ): Callee<Given<A>, R, Writes> => {
     const encode = !args || Array.isArray(args) ? byPosition(args ?? []) : byName(args as Fields);
-    return new Callee(target, writes, encode, (reply ?? t.unit).shape);
+    const types = [...Object.values<Type>(args ?? []), reply ?? t.unit];
+    return new Callee(target, writes, encode, (reply ?? t.unit).shape, types);
   };
 }
 

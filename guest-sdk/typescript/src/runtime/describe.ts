@@ -5,6 +5,7 @@ import { toBytes } from "../bytes";
 import { declaredName } from "../calls/callee";
 import { planOf } from "../codec/plan";
 import type { PluginOptions } from "../plugin";
+import { hasSecret } from "../secret";
 import type { Shape } from "../shape";
 import type { Installed } from "./dispatch";
 
@@ -71,6 +72,7 @@ function schema(plugin: PluginOptions, commands: Installed[]): object {
       name,
       arguments: args.parameters.map(({ shape }) => ({ type: types.of(shape) })),
       reply: command.reply ? types.of(command.reply.shape) : "unit",
+      ...(command.reply?.marks.secret && { secret_reply: true }),
       rejections: [
         ...new Set([...(command.rejects ?? []), ...(command.writes && tables.length > 0 ? ["duplicate"] : [])]),
       ],
@@ -90,6 +92,7 @@ function schema(plugin: PluginOptions, commands: Installed[]): object {
     topics: topics.map(({ name, payload }) => ({ name, payload: types.of(payload) })),
     jobs: jobs.map(({ name, key, state }) => ({ name, key: types.of(key), state: types.of(state) })),
     timer: wake && types.of(wake.id),
+    secret_calls: calls.filter((call) => typeof call !== "string" && call.types.some(hasSecret)).map(declaredName),
     calls: [...new Set(calls.map(declaredName))],
     handlers: handlers.map(({ name, context }) => ({ name, context: types.of(context) })),
     conversions: [

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use hostd_protocol::database::DATABASES_MAX;
 use hostd_protocol::{PluginDescription, codec};
-use hostd_schema::{CommandSpec, Schema};
+use hostd_schema::{CommandSpec, Schema, Secrets};
 use wasmtime::component::{Component, InstancePre, Lift};
 use wit_component::ComponentEncoder;
 
@@ -114,6 +114,7 @@ impl Engine {
                 names.truncate(COMMANDS_MAX);
                 Ok(names)
             })?;
+        let secrets = self.declared(&code, name, "schema", |text: String| Secrets::new(&text))?;
         schema.declare_blocking(&blocking);
         let schema = Arc::new(schema);
         let asks_caller = has(imports::caller::INTERFACE);
@@ -134,6 +135,7 @@ impl Engine {
             shapes: Shape::all_of(&schema),
             schema,
             schema_problem,
+            secrets,
             database_count: database_count.max(1),
             asks_caller,
             asks_claims,

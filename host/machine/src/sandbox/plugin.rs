@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use hostd_protocol::PluginDescription;
-use hostd_schema::{CommandSpec, Schema};
+use hostd_schema::{CommandSpec, Schema, Secrets};
 use thiserror::Error;
 use wasmtime::component::InstancePre;
 
@@ -18,6 +18,7 @@ pub struct Plugin {
     pub(super) schema: Arc<Schema>,
     /// Why its export `schema` cannot be used. Older cluster versions ignore the export, so the plugin still compiles.
     pub(super) schema_problem: Option<PluginError>,
+    pub(crate) secrets: Secrets,
     pub(super) shapes: Vec<Shape>,
     pub(super) watched: Arc<Parts>,
     pub(super) database_count: u32,

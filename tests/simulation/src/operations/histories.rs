@@ -5,13 +5,11 @@ use hostd_protocol::{
     Batch, Command, Entry, Once, Outcome, RejectionCode, Reply, Revision, Start, Watch,
 };
 
+use crate::fixtures::CLIENT;
 use crate::world::{Violation, World};
 
 /// The first sessions of the simulated cluster, which are tried in each new one.
 const OLD_SESSIONS: u64 = 500;
-
-/// The identity of the simulated clients.
-const PRINCIPAL: &str = "admin";
 
 /// Opens a session in a new cluster, and tries those of all others there. Then asks the old cluster for a watch from a
 /// revision of the new one.
@@ -20,7 +18,7 @@ pub(super) fn check(world: &mut World, mut machine: Machine) -> Result<(), Strin
     let foreign: Vec<u64> = (1..=OLD_SESSIONS)
         .chain(world.restored_sessions.iter().copied())
         .collect();
-    let principal = PRINCIPAL.to_owned();
+    let principal = CLIENT.to_owned();
     let mut commands = vec![Command::OpenSession { principal }];
     commands.extend(foreign.iter().copied().map(write));
     let outcomes = apply(&mut machine, begin, commands)?;
@@ -40,7 +38,7 @@ pub(super) fn check(world: &mut World, mut machine: Machine) -> Result<(), Strin
 
 fn write(session: u64) -> Command {
     Command::Call {
-        principal: PRINCIPAL.to_owned(),
+        principal: CLIENT.to_owned(),
         plugin: None,
         command: "ticket".to_owned(),
         arguments: Vec::new(),

@@ -4,9 +4,9 @@
 //! plugin is entered twice, that also tells its depth. So clients that know no nested calls can decode them.
 
 use hostd_machine::{CallRecord, Called, Catalogue, NestedCall};
-use hostd_protocol::{LogLine, Logged, Outcome, database, show_bytes};
+use hostd_protocol::{LogLine, Logged, Outcome, Reply, database, show_bytes};
 
-use super::secrets::without_secret_fields;
+use super::secrets::{HIDDEN, handles_secret, replies_secret, without_secrets};
 use super::words::{SHOWN_BYTES, call, line_bytes, own, shown_outcome, takes_secret};
 
 /// Lines that are shown below one command.
@@ -80,14 +80,15 @@ pub(super) fn logged(plugins: &Catalogue, record: &CallRecord) -> Logged {
 }
 
 /// The nested calls without secrets, each with its outcome and its fuel. A plugin can pass a secret argument on in any
-/// form, so all arguments below such a call are hidden.
+/// form, so all arguments below such a call are hidden. So are all arguments and replies if plugins exchange a secret.
 pub(super) fn nested<'a>(
     plugins: &'a Catalogue,
     record: &'a CallRecord,
 ) -> impl Iterator<Item = (Logged, Outcome, u64)> {
     let hides_outcomes = has_secret(plugins, record);
     let outermost = record.plugin.as_deref().unwrap_or_default();
-    let outermost = (outermost, is_given_secret(plugins, record));
+    let is_exchanged = exchanges_secret(plugins, record);
+    let outermost = (outermost, is_exchanged || is_given_secret(plugins, record));
     let is_secret = |call: &NestedCall| takes_secret(plugins, Some(&call.plugin), &call.command);
     with_callers(outermost, &record.nested, is_secret).map(
         move |(inner, (caller, knows_secret))| {
@@ -97,7 +98,10 @@ pub(super) fn nested<'a>(
             if knows_secret && let Logged::Call { arguments, .. } = &mut logged {
                 arguments.fill(None);
             }
-            let outcome = without_secret_fields(plugins, plugin, command, inner.outcome.clone());
+            let outcome = match &inner.outcome {
+                Ok(_) if is_exchanged => Ok(Reply::Text(HIDDEN.into())),
+                outcome => without_secrets(plugins, plugin, command, outcome.clone()),
+            };
             (logged, shown_outcome(outcome, hides_outcomes), inner.fuel)
         },
     )
@@ -133,11 +137,22 @@ pub(super) fn involves(record: &CallRecord, plugin: &str) -> bool {
         || nested.any(|call| call.plugin == plugin || callee(call) == plugin)
 }
 
-/// Whether the command or one of its nested calls has a secret argument. Any of their outcomes and writes may contain it.
+/// Whether the command or one of its nested calls has a secret. Any of their outcomes and writes may contain it.
 pub(super) fn has_secret(plugins: &Catalogue, record: &CallRecord) -> bool {
     let mut nested = record.nested.iter();
     is_given_secret(plugins, record)
+        || exchanges_secret(plugins, record)
         || nested.any(|call| takes_secret(plugins, Some(&call.plugin), &call.command))
+}
+
+/// Whether a nested call has a secret reply, or its caller declares it secret.
+fn exchanges_secret(plugins: &Catalogue, record: &CallRecord) -> bool {
+    let outermost = (record.plugin.as_deref().unwrap_or_default(), false);
+    with_callers(outermost, &record.nested, |_| false).any(|(call, (caller, _))| {
+        let declared = plugins.secrets(caller);
+        replies_secret(plugins, Some(&call.plugin), &call.command)
+            || declared.is_some_and(|secrets| secrets.has_call(callee(call), &call.command))
+    })
 }
 
 /// The plugin in which a command is looked up; `None` if the client has put it into the name, as in `kv.get`.
@@ -153,14 +168,18 @@ pub(super) fn scope<'a>(
 fn is_given_secret(plugins: &Catalogue, record: &CallRecord) -> bool {
     match &record.called {
         Called::Command { name, .. } => takes_secret(plugins, scope(plugins, record, name), name),
-        Called::Timer(_) | Called::Handler { .. } => false,
+        Called::Timer(_) | Called::Handler { .. } => {
+            let schema = record
+                .plugin
+                .as_deref()
+                .and_then(|name| plugins.schema(name));
+            schema.is_some_and(|schema| handles_secret(schema, &record.called))
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use hostd_protocol::Reply;
-
     use super::*;
 
     #[test]

@@ -10,7 +10,7 @@ use hostd_schema::Dates;
 
 use super::effects::{self, Compared};
 use super::inner;
-use super::secrets::without_secret_fields;
+use super::secrets::without_secrets;
 use super::words::{SHOWN_BYTES, shown_outcome};
 use super::writes::{self, WRITES_MAX, Writes, around_difference};
 
@@ -60,7 +60,7 @@ impl Run {
         match &self.record.called {
             Called::Command { name, .. } => {
                 let plugin = inner::scope(&self.plugins, &self.record, name);
-                without_secret_fields(&self.plugins, plugin, name, outcome)
+                without_secrets(&self.plugins, plugin, name, outcome)
             }
             Called::Timer(_) | Called::Handler { .. } => outcome,
         }

@@ -3,8 +3,8 @@
 use hostd_machine::{Applied, CallRecord, Catalogue};
 use hostd_protocol::{Command, Entry, LogLine, LogPage, Logged, TimeNs, database};
 
-use super::secrets::without_secret_fields;
-use super::words::{holds_secret, line_bytes, logged, members, own, shown_outcome};
+use super::secrets::without_secrets;
+use super::words::{holds_secret, line_bytes, logged, makes_calls, members, own, shown_outcome};
 use super::{Content, History, HistoryError, apply, content, inner};
 use crate::types::LogEntry;
 
@@ -145,13 +145,16 @@ fn command_lines(
                 .enumerate()
                 .map(|(offset, command)| {
                     let mut ran = of_command(records, offset as u32).iter();
+                    // A retry runs nothing, so it is not known from which nested calls its outcome has come.
+                    let is_retry = ran.len() == 0;
                     let secret = holds_secret(plugins, &command)
+                        || (is_retry && makes_calls(plugins, &command))
                         || ran.any(|record| inner::has_secret(plugins, record));
                     let time = batch.time + offset as u64;
                     let outcome = outcomes.next().map(|outcome| match &command {
                         Command::Call {
                             plugin, command, ..
-                        } => without_secret_fields(plugins, plugin.as_deref(), command, outcome),
+                        } => without_secrets(plugins, plugin.as_deref(), command, outcome),
                         _ => outcome,
                     });
                     LogLine {

@@ -7,6 +7,8 @@ use hostd_protocol::{
 };
 use serde_bytes::ByteBuf;
 
+use super::secrets::{HIDDEN, replies_secret};
+
 /// Bytes of an argument, or of a reply, that are shown.
 pub(super) const SHOWN_BYTES: usize = 1 << 10;
 
@@ -174,7 +176,7 @@ pub(super) fn call(
     }
 }
 
-/// Whether a command has a secret argument. Its outcome may then contain the secret.
+/// Whether a command has a secret argument or reply. Its outcome may then contain the secret.
 pub(super) fn holds_secret(plugins: &Catalogue, command: &Command) -> bool {
     match command {
         Command::Call {
@@ -184,25 +186,39 @@ pub(super) fn holds_secret(plugins: &Catalogue, command: &Command) -> bool {
     }
 }
 
-pub(super) fn takes_secret(plugins: &Catalogue, plugin: Option<&str>, command: &str) -> bool {
-    plugins
-        .described(plugin, command)
-        .is_some_and(|(_, description)| {
-            description.arguments.iter().any(|argument| argument.secret)
-        })
+/// Whether a command's plugin calls others.
+pub(super) fn makes_calls(plugins: &Catalogue, command: &Command) -> bool {
+    let Command::Call {
+        plugin, command, ..
+    } = command
+    else {
+        return false;
+    };
+    let described = plugins.described(plugin.as_deref(), command);
+    let schema = described.and_then(|(plugin, _)| plugins.schema(plugin));
+    schema.is_some_and(|schema| !schema.calls.is_empty())
 }
 
-/// An outcome. If a secret argument was given, everything that may contain it is left out.
+pub(super) fn takes_secret(plugins: &Catalogue, plugin: Option<&str>, command: &str) -> bool {
+    replies_secret(plugins, plugin, command)
+        || plugins
+            .described(plugin, command)
+            .is_some_and(|(_, description)| {
+                description.arguments.iter().any(|argument| argument.secret)
+            })
+}
+
+/// An outcome. If the call had a secret, everything that may contain it is left out.
 pub(super) fn shown_outcome(outcome: Outcome, secret: bool) -> Outcome {
     match outcome {
-        Ok(Reply::Text(_) | Reply::Bytes(_) | Reply::Array(_) | Reply::Map(_)) if secret => Ok(
-            Reply::Text("(not shown: the call had a secret argument)".into()),
-        ),
+        Ok(Reply::Text(_) | Reply::Bytes(_) | Reply::Array(_) | Reply::Map(_)) if secret => {
+            Ok(Reply::Text(HIDDEN.into()))
+        }
         Ok(reply) if reply.size_bytes() > SHOWN_BYTES => {
             Ok(Reply::Text(format!("({} bytes)", reply.size_bytes())))
         }
         Err(mut rejection) if secret => {
-            rejection.message = "(not shown: the call had a secret argument)".into();
+            rejection.message = HIDDEN.into();
             Err(rejection)
         }
         outcome => outcome,

@@ -10,7 +10,7 @@ use hostd_schema::{Dates, Schema, Table};
 use serde_bytes::ByteBuf;
 use serde_json::Value;
 
-use super::secrets::revealing;
+use super::secrets::{HIDDEN, revealing, stores_secret};
 
 /// The most changes that are reported for one call.
 pub(super) const WRITES_MAX: usize = 20;
@@ -31,6 +31,8 @@ struct Write<'a> {
     value: Option<&'a [u8]>,
     /// For a row of a table.
     row: Option<(&'a Schema, &'a Table)>,
+    /// Whether it is no row, and may contain a secret field.
+    is_secret: bool,
 }
 
 /// The first keys and timers that the versions wrote differently.
@@ -74,6 +76,7 @@ impl<'a> Writes<'a> {
             let write = Write {
                 value: change.value.as_deref(),
                 row: row.map(|(schema, (table, _))| (schema, table)),
+                is_secret: row.is_none() && schema.is_some_and(|schema| stores_secret(schema, key)),
             };
             Some((
                 (change.subject, name.unwrap_or_else(|| change.key.clone())),
@@ -147,7 +150,15 @@ fn remove_nulls(json: &mut Value) {
 }
 
 fn written(writes: [Option<&Write<'_>>; 2], dates: Dates) -> [Written; 2] {
-    let shown = |with_nulls| writes.map(|write| write?.shown(dates, with_nulls));
+    let is_secret = writes.iter().flatten().any(|write| write.is_secret);
+    let hide = |value| {
+        if is_secret {
+            HIDDEN.as_bytes().to_vec()
+        } else {
+            value
+        }
+    };
+    let shown = |with_nulls| writes.map(|write| write?.shown(dates, with_nulls).map(hide));
     let is_row = writes.iter().flatten().all(|write| write.row.is_some());
     let mut values = shown(true);
     let is_whole = is_row
@@ -215,6 +226,23 @@ mod tests {
         let [present, candidate] = [&found[0].present, &found[0].candidate].map(text);
         assert!(present.starts_with("...x") && present.contains("xoldx"));
         assert!(candidate.contains("xnewx") && candidate.len() < 300);
+    }
+
+    #[test]
+    fn the_state_of_a_job_with_a_secret_field_is_compared_but_not_shown() {
+        let state = json!({"record": [{"name": "pin", "type": "text", "secret": true}]});
+        let schema = json!({"jobs": [{"name": "charge", "state": state}]});
+        let schema: Schema = serde_json::from_value(schema).unwrap();
+        let changes = [b"1111", b"2222"].map(|pin| [put(&schema.jobs[0].prefix(), pin)]);
+        let [one, other] = [0, 1].map(|side| Writes {
+            changes: &changes[side],
+            schema: Some(&schema),
+        });
+        let found = differences(one, other, Dates::default());
+        assert_eq!(
+            [&found[0].present, &found[0].candidate].map(text),
+            [HIDDEN; 2]
+        );
     }
 
     /// How a row differs from `{"id": 1, "total": 5, "card": "4242"}`, if the version that writes it has the fields in
