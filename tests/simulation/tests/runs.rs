@@ -186,7 +186,7 @@ fn planted_bugs_of_restored_clusters_are_found() {
         "--seed",
         "2",
         "--load",
-        "tickets",
+        "calls",
         "--only",
         "snapshot-restore",
     ];
