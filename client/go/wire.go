@@ -144,6 +144,15 @@ func appendArgument(b []byte, arg any) ([]byte, error) {
 	if value.Kind() == reflect.Pointer && value.IsNil() {
 		return nil, fmt.Errorf("the %T is nil", arg)
 	}
+	if t, isPointer := arg.(*time.Time); isPointer {
+		arg = *t
+	}
+	if t, isTime := arg.(time.Time); isTime {
+		// RFC 3339 drops the seconds of an offset, which most zones have for early dates. That would be another instant.
+		if _, offset := t.Zone(); offset%60 != 0 {
+			arg = t.UTC()
+		}
+	}
 	switch arg := arg.(type) {
 	case time.Duration:
 		// With its unit, so that a command that expects a number of seconds refuses it.

@@ -22,6 +22,7 @@ func TestArgumentsKeepTheirExactValues(t *testing.T) {
 		`true`:                   true,
 		`"1000000000ns"`:         time.Second,
 		`"1970-01-01T00:00:00Z"`: time.Unix(0, 0).UTC(),
+		`"1900-01-01T11:40:28Z"`: time.Date(1900, 1, 1, 12, 0, 0, 0, time.FixedZone("AMT", 19*60+32)),
 	} {
 		got, err := appendArgument(nil, arg)
 		equal(t, err, nil)

@@ -73,6 +73,9 @@ func decode(parsed any, target reflect.Value) *mismatch {
 	case *time.Time:
 		*known, err = time.Parse(time.RFC3339Nano, text)
 		return unless(err == nil, target)
+	case *Date:
+		*known, err = ParseDate(text)
+		return unless(err == nil, target)
 	case *time.Duration:
 		*known, err = time.ParseDuration(text)
 		return unless(err == nil, target)

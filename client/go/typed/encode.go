@@ -27,6 +27,8 @@ func encode(value reflect.Value, depth int) (any, error) {
 		return known, nil
 	case time.Time:
 		return known.UTC().Format(time.RFC3339Nano), nil
+	case Date:
+		return known.String(), nil
 	case time.Duration:
 		if known%time.Second == 0 {
 			return fmt.Sprintf("%ds", known/time.Second), nil

@@ -1,7 +1,7 @@
 // Package typed converts between Go values and the typed JSON of a plugin's schema. The code that
 // "hostctl plugin client --lang go" writes rests on it.
 //
-// Programs meet [Some], [WatchOptions], [RowEvent], [Message] and [ErrMismatch]. The rest is for generated code.
+// Programs meet [Some], [Date], [WatchOptions], [RowEvent], [Message] and [ErrMismatch]. The rest is for generated code.
 //
 // A record is a struct whose fields have their names in the tag "hostd". A struct without tags is a tuple, struct{} is
 // unit, and a pointer is an option. An enum is a string type with the method IsKnown, or a struct that embeds [OneOf].

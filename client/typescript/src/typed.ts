@@ -2,15 +2,18 @@
  * Converts between JavaScript's values and the typed JSON of a plugin's schema. The code that
  * `hostctl plugin client --lang typescript` writes rests on it.
  *
- * Programs meet {@link MismatchError} and the types of watches. The rest is for generated code.
+ * Programs meet {@link MismatchError}, the types of watches, `formatTime` and `parseTime`. The rest is for generated code.
  */
 
 import type { Client } from "./client.js";
 import { type ErrorDetails, failure, HostdError, RejectedError } from "./errors.js";
 import { decodeReply, encode } from "./json.js";
 import type { Live } from "./live.js";
+import { formatTime, readTime, withExactJson } from "./time.js";
 import type { Json, LiveOptions, Reply, RequestOptions, WatchEvent, WatchOptions as UntypedOptions } from "./types.js";
 import type { Watch as UntypedWatch } from "./watch.js";
+
+export { formatTime, parseTime } from "./time.js";
 
 /** A value from the plugin does not have the type for which the client was generated. A write has taken effect. */
 export class MismatchError extends HostdError {
@@ -110,13 +113,20 @@ export const word: Codec<string | Uint8Array> = {
   decode: text.decode,
 };
 
+/** `JSON.stringify` writes three decimals of it: released programs rely on that. */
 export const time: Codec<Date> = {
-  encode: (value) => value.toISOString(),
-  decode(json) {
-    // The standard's format has three decimals.
-    const date = new Date(typeof json === "string" ? json.replace(/(\.\d{3})\d+/, "$1") : NaN);
-    return Number.isNaN(date.getTime()) ? isNot("a time") : date;
-  },
+  encode: formatTime,
+  decode: (json) => (typeof json === "string" ? readTime(json) : undefined) ?? isNot("a time"),
+};
+
+export const timestamp: Codec<Date> = { encode: formatTime, decode: (json) => withExactJson(time.decode(json)) };
+
+/** A day as `YYYY-MM-DD`. It is no `Date`, whose day depends on the time zone. */
+export type CalendarDate = string;
+
+export const date: Codec<CalendarDate> = {
+  encode: (value) => (typeof value === "string" ? value : mustBe('a date as text, such as "1965-03-14"')),
+  decode: (json) => (typeof json === "string" && readTime(`${json}T00:00:00Z`) ? json : isNot("a date")),
 };
 
 const DURATION = /^(?=.)(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?(?:(\d+)ms)?(?:(\d+)us)?(?:(\d+)ns)?$/;
@@ -124,15 +134,26 @@ const DURATION = /^(?=.)(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?(?:(\d+)ms)?(?:(\d+)us)
 /** A duration, which may have decimals. */
 export type Milliseconds = number;
 
+/** From here on, after about 99 days, a `number` cannot tell all nanoseconds apart. */
+const INEXACT_FROM_MS = 2 ** 33;
+
 export const duration: Codec<Milliseconds> = {
   encode(value) {
+    if (value >= INEXACT_FROM_MS && value % 1 > 0) {
+      const problem = "a number cannot hold the nanoseconds of a duration of more than 99 days";
+      throw failure("invalid_argument", `${problem}; use Math.round, or pass the duration as text to callTyped`);
+    }
     const nanos = Math.round((value % 1000) * 1e6);
     return `${Math.trunc(value / 1000)}s${nanos === 0 ? "" : `${nanos}ns`}`;
   },
   decode(json) {
     const counts = (typeof json === "string" ? DURATION.exec(json) : null) ?? isNot("a duration");
     const [h = 0, m = 0, s = 0, ms = 0, us = 0, ns = 0] = counts.slice(1).map((count) => Number(count ?? 0));
-    return ((h * 60 + m) * 60 + s) * 1000 + ms + (us * 1000 + ns) / 1e6;
+    const nanos = us * 1000 + ns;
+    const value = ((h * 60 + m) * 60 + s) * 1000 + ms + nanos / 1e6;
+    // A duration that was rounded must not look whole, or `encode` would send it back changed.
+    const hasLostFraction = nanos % 1e6 !== 0 && Number.isInteger(value);
+    return hasLostFraction ? value * (1 + Number.EPSILON) : value;
   },
 };
 

@@ -1,9 +1,10 @@
 """What the code of `hostctl plugin client --lang python` rests on: a client with a plugin's own types.
 
-Programs meet `MismatchError` and the types of watches. The rest is for generated code.
+Programs meet `MismatchError`, the types of watches, and times with nanoseconds. The rest is for generated code.
 """
 
 from ._plugin import AsyncPlugin, Plugin
+from ._time import NanoDatetime, NanoTimedelta, format_time, parse_time
 from ._values import MismatchError, Variant, encode
 from ._watch import AsyncWatch, Marker, Message, Removed, Row, RowEvent, Watch
 
@@ -13,6 +14,8 @@ __all__ = [
     "Marker",
     "Message",
     "MismatchError",
+    "NanoDatetime",
+    "NanoTimedelta",
     "Plugin",
     "Removed",
     "Row",
@@ -20,4 +23,6 @@ __all__ = [
     "Variant",
     "Watch",
     "encode",
+    "format_time",
+    "parse_time",
 ]

@@ -8,17 +8,15 @@ import dataclasses
 import enum
 import functools
 import math
-import re
 import types
 import typing
 from collections.abc import Callable, Mapping, Sequence
-from datetime import UTC, datetime, timedelta
+from datetime import date, datetime, timedelta
 from typing import Any, ClassVar
 
 from .._errors import Error
 from .._request import decode_reply
-
-_DURATION = re.compile(r"(?=.)(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?(?:(\d+)ms)?(?:(\d+)us)?(?:(\d+)ns)?")
+from ._time import format_duration, format_time, parse_duration, parse_time
 
 
 class MismatchError(Error):
@@ -55,13 +53,12 @@ def encode(value: object, annotation: Any = Any) -> Any:
                 raise TypeError("the plugin does not take bytes here; if they are text, convert them with .decode()")
             text = base64.b64encode(value).decode()
             return {"base64": text} if str in choices else text
-        case datetime() if value.utcoffset() is None:
-            raise ValueError("a datetime needs a time zone, as in datetime.now(UTC)")
         case datetime():
-            return value.astimezone(UTC).isoformat().replace("+00:00", "Z")
+            return format_time(value)
+        case date():
+            return value.isoformat()
         case timedelta():
-            seconds = value // timedelta(seconds=1)
-            return f"{seconds}s{value.microseconds}us" if value.microseconds else f"{seconds}s"
+            return format_duration(value)
         case Variant():
             content = _encode_fields(value)
             return {value.schema_name: content["value"]} if content else value.schema_name
@@ -151,13 +148,6 @@ def _variant(choices: Sequence[type[Variant]], json: Any, path: str) -> Variant:
     raise _mismatch(path, f"has the unknown variant {name!r}")
 
 
-def _duration(text: str) -> timedelta:
-    if not (terms := _DURATION.fullmatch(text)):
-        raise ValueError
-    h, m, s, ms, us, _ = (int(count) for count in terms.groups("0"))
-    return timedelta(hours=h, minutes=m, seconds=s, milliseconds=ms, microseconds=us)
-
-
 # For each scalar, the types that it has in JSON and its conversion.
 _SCALARS: dict[type, tuple[tuple[type, ...], Callable[[Any], object]]] = {
     bool: ((bool,), bool),
@@ -165,8 +155,9 @@ _SCALARS: dict[type, tuple[tuple[type, ...], Callable[[Any], object]]] = {
     float: ((int, float, str), float),
     str: ((str,), str),
     bytes: ((str,), functools.partial(base64.b64decode, validate=True)),
-    datetime: ((str,), datetime.fromisoformat),
-    timedelta: ((str,), _duration),
+    datetime: ((str,), parse_time),
+    date: ((str,), date.fromisoformat),
+    timedelta: ((str,), parse_duration),
 }
 
 
