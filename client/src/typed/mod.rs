@@ -3,6 +3,7 @@
 //! Programs meet [`Error`], [`Live`], [`RowEvent`] and [`Message`]. The rest is for generated code. `docs/schema.md` specifies the
 //! conversions.
 
+mod calendar;
 mod call;
 mod decode;
 mod encode;
@@ -19,6 +20,8 @@ pub use call::{Call, Plugin};
 pub use decode::{Decode, Fields, Input, Mismatch};
 pub use encode::{Encode, Json};
 pub use live::Live;
+/// A timestamp is a [`time::OffsetDateTime`], and a calendar date a [`time::Date`].
+pub use time;
 pub use watch::{Message, RowEvent, TableWatcher, TopicWatcher};
 
 /// Why a typed call or watch has no value.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::gofmt::{Member, comment, members};
 use super::model::{Argument, Command, Definition, Model, Shape, Type};
-use super::names::{Case, Scope};
+use super::names::{Case, Name, Scope};
 use super::text::{self, Escape, MARKER, emit};
 
 const KEYWORDS: &str = "break case chan const continue default defer else fallthrough for func go goto if import interface \
@@ -50,10 +50,10 @@ pub(super) fn package(model: &Model) -> String {
 
 pub(super) fn source(model: &Model) -> String {
     let mut scope = Scope::new(&[GLOBALS]);
-    let errors = model.rejections.iter().map(|code| format!("err {code}"));
+    let errors = model.rejections.iter().map(|code| Name::join("err", code));
     let mut go = Go {
         model,
-        types: scope.take_all(Case::GoPascal, model.definitions.iter().map(|d| &d.name)),
+        types: scope.take_all(Case::GoPascal, model.type_names()),
         errors: scope.take_all(Case::GoPascal, errors),
         scope,
         imports: BTreeSet::new(),
@@ -62,8 +62,10 @@ pub(super) fn source(model: &Model) -> String {
     let mut body = String::new();
     go.errors(&mut body);
     go.client(&mut body);
+    let constants = model.variant_names(&go.types, |shape| matches!(shape, Shape::Names(_)));
+    let constants = go.scope.take_groups(Case::GoPascal, constants);
     for (index, definition) in model.definitions.iter().enumerate() {
-        go.definition(&mut body, index, definition);
+        go.definition(&mut body, index, definition, &constants[index]);
     }
     for length in &go.tuples {
         tuple(&mut body, *length);
@@ -121,57 +123,70 @@ func New(client *hostd.Client) *Client {{
             quote(&model.name)
         );
         let mut methods = Scope::new(&[METHODS]);
+        let names = methods.take_all(Case::GoPascal, model.command_names());
+        let watches = methods.take_groups(Case::GoPascal, model.watch_names());
+        // These come last, so that a command such as `live-find` keeps its name.
+        let live = methods.take_some(
+            Case::GoPascal,
+            model.commands.iter().map(Command::live_name),
+        );
+        let options = model.commands.iter().zip(&names);
+        let options = options.map(|(command, method)| command.options_name(method));
+        let options = self.scope.take_some(Case::GoPascal, options);
         let mut reads = Vec::new();
-        for command in &model.commands {
-            let method = methods.take(Case::GoPascal, &command.name);
-            let signature = self.signature(out, method, command);
+        for (index, (command, method)) in model.commands.iter().zip(names).enumerate() {
+            let signature = self.signature(out, method, options[index].as_deref(), command);
             self.command(out, &signature, command);
-            if !command.writes {
-                reads.push((signature, &command.name));
+            if let Some(method) = &live[index] {
+                reads.push((method, signature, &command.name));
             }
         }
-        for table in &model.tables {
+        for (table, method) in model.tables.iter().zip(&watches[0]) {
             let types = format!("{}, {}", self.ty(&table.key), self.ty(&table.row));
             self.watch(
                 out,
-                &mut methods,
+                method,
                 &table.name,
                 ["table", "WatchTable", "RowEvent"],
                 &types,
             );
         }
-        for topic in &model.topics {
+        for (topic, method) in model.topics.iter().zip(&watches[1]) {
             let types = self.ty(&topic.payload);
             self.watch(
                 out,
-                &mut methods,
+                method,
                 &topic.name,
                 ["topic", "WatchTopic", "Message"],
                 &types,
             );
         }
-        // These come last, so that a command such as `live-find` keeps its name.
-        for (signature, name) in reads {
-            let method = methods.take(Case::GoPascal, &format!("live {name}"));
-            self.live_query(out, &method, &signature, name);
+        for (method, signature, name) in reads {
+            self.live_query(out, method, &signature, name);
         }
     }
 
     /// Writes the struct of the optional arguments, if there are any.
-    fn signature(&mut self, out: &mut String, method: String, command: &Command) -> Signature {
+    fn signature(
+        &mut self,
+        out: &mut String,
+        method: String,
+        options_type: Option<&str>,
+        command: &Command,
+    ) -> Signature {
         self.imports.insert("context");
         let (options, required): (Vec<_>, Vec<_>) =
             command.arguments.iter().partition(|a| a.is_option());
-        let mut scope = Scope::new(&[KEYWORDS, LOCALS]);
+        let names = required.iter().map(|argument| argument.parameter_name());
+        let names = Scope::new(&[KEYWORDS, LOCALS]).take_all(Case::GoCamel, names);
         let (mut parameters, mut entries) = (vec!["ctx context.Context".to_owned()], Vec::new());
-        for argument in required {
-            let name = scope.take(Case::GoCamel, &argument.label);
+        for (argument, name) in required.iter().zip(names) {
             parameters.push(format!("{name} {}", self.ty(&argument.parameter_type())));
             entries.push(format!("{}: {name}", quote(&argument.name)));
         }
         let mut args = format!("typed.Args{{{}}}", entries.join(", "));
-        if !options.is_empty() {
-            let ty = self.options(out, &method, &options);
+        if let Some(ty) = options_type {
+            self.options(out, ty, &method, &options);
             parameters.push(format!("options *{ty}"));
             args.push_str(".With(options)");
         }
@@ -239,14 +254,11 @@ func New(client *hostd.Client) *Client {{
         );
     }
 
-    /// Writes the struct of a method's optional arguments, and returns its name.
-    fn options(&mut self, out: &mut String, method: &str, options: &[&Argument]) -> String {
-        let ty = self
-            .scope
-            .take(Case::GoPascal, &format!("{method} options"));
-        let mut scope = Scope::new(&["String"]);
-        let fields = options.iter().map(|argument| {
-            let name = scope.take(Case::GoPascal, &argument.label);
+    /// Writes the struct of a method's optional arguments.
+    fn options(&mut self, out: &mut String, ty: &str, method: &str, options: &[&Argument]) {
+        let names = options.iter().map(|argument| argument.parameter_name());
+        let names = Scope::new(&["String"]).take_all(Case::GoPascal, names);
+        let fields = options.iter().zip(names).map(|(argument, name)| {
             let help = argument.keyword().map(|word| format!("{name} is {word}."));
             let ty = self.ty(&argument.parameter_type());
             Member {
@@ -261,24 +273,15 @@ func New(client *hostd.Client) *Client {{
         );
         structure(
             out,
-            &ty,
+            ty,
             &fields,
             options.iter().any(|argument| argument.secret),
         );
-        ty
     }
 
-    fn watch(
-        &mut self,
-        out: &mut String,
-        methods: &mut Scope,
-        name: &str,
-        words: [&str; 3],
-        types: &str,
-    ) {
+    fn watch(&mut self, out: &mut String, method: &str, name: &str, words: [&str; 3], types: &str) {
         self.imports.extend(["context", "iter"]);
         let [subject, function, item] = words;
-        let method = methods.take(Case::GoPascal, &format!("watch {name}"));
         emit!(out);
         comment(
             out,
@@ -294,7 +297,13 @@ func New(client *hostd.Client) *Client {{
         );
     }
 
-    fn definition(&mut self, out: &mut String, index: usize, definition: &Definition) {
+    fn definition(
+        &mut self,
+        out: &mut String,
+        index: usize,
+        definition: &Definition,
+        constants: &[String],
+    ) {
         let ty = self.types[index].clone();
         let what = match definition.shape {
             Shape::Record(_) => "a record of the plugin",
@@ -303,16 +312,13 @@ func New(client *hostd.Client) *Client {{
         };
         emit!(out);
         comment(out, "", &format!("{ty} is {what}. {}", definition.summary));
-        let mut scope = Scope::new(&["OneOf String"]);
+        let identifiers =
+            Scope::new(&["OneOf String"]).take_all(Case::GoPascal, definition.shape.members());
         match &definition.shape {
             Shape::Record(fields) => {
-                let lines = fields.iter().map(|field| Member {
+                let lines = fields.iter().zip(identifiers).map(|(field, name)| Member {
                     help: field.summary.clone(),
-                    cells: vec![
-                        scope.take(Case::GoPascal, &field.name),
-                        self.ty(&field.ty),
-                        tag(&field.name, field.secret),
-                    ],
+                    cells: vec![name, self.ty(&field.ty), tag(&field.name, field.secret)],
                 });
                 structure(
                     out,
@@ -321,17 +327,20 @@ func New(client *hostd.Client) *Client {{
                     fields.iter().any(|field| field.secret),
                 );
             }
-            Shape::Names(names) => self.names(out, &ty, names),
+            Shape::Names(names) => Self::names(out, &ty, names, constants),
             Shape::Union(variants) => {
-                let lines = variants.iter().map(|variant| Member {
-                    help: String::new(),
-                    cells: vec![
-                        scope.take(Case::GoPascal, &variant.name),
-                        (variant.ty.as_ref())
-                            .map_or("bool".into(), |ty| format!("*{}", self.ty(ty))),
-                        tag(&variant.name, false),
-                    ],
-                });
+                let lines = variants
+                    .iter()
+                    .zip(identifiers)
+                    .map(|(variant, name)| Member {
+                        help: String::new(),
+                        cells: vec![
+                            name,
+                            (variant.ty.as_ref())
+                                .map_or("bool".into(), |ty| format!("*{}", self.ty(ty))),
+                            tag(&variant.name, false),
+                        ],
+                    });
                 emit!(out, "type {ty} struct {{\n\ttyped.OneOf\n");
                 members(out, &lines.collect::<Vec<_>>());
                 emit!(out, "}}");
@@ -339,9 +348,7 @@ func New(client *hostd.Client) *Client {{
         }
     }
 
-    fn names(&mut self, out: &mut String, ty: &str, names: &[String]) {
-        let constants = names.iter().map(|name| format!("{ty} {name}"));
-        let constants = self.scope.take_all(Case::GoPascal, constants);
+    fn names(out: &mut String, ty: &str, names: &[String], constants: &[String]) {
         let lines = constants.iter().zip(names).map(|(constant, name)| Member {
             help: String::new(),
             cells: vec![constant.clone(), format!("{ty} = {}", quote(name))],
@@ -378,7 +385,7 @@ func (v {ty}) IsKnown() bool {{
     }
 
     fn ty(&mut self, ty: &Type) -> String {
-        if matches!(ty, Type::Time | Type::Duration) {
+        if matches!(ty, Type::Time | Type::Timestamp | Type::Duration) {
             self.imports.insert("time");
         }
         match ty {
@@ -394,7 +401,8 @@ func (v {ty}) IsKnown() bool {{
             Type::Text | Type::Word => "string".into(),
             Type::Bytes => "[]byte".into(),
             Type::FixedBytes(length) => format!("[{length}]byte"),
-            Type::Time => "time.Time".into(),
+            Type::Time | Type::Timestamp => "time.Time".into(),
+            Type::Date => "typed.Date".into(),
             Type::Duration => "time.Duration".into(),
             Type::Option(content) => format!("*{}", self.ty(content)),
             Type::List(item) => format!("[]{}", self.ty(item)),

@@ -184,3 +184,67 @@ fn check_replaceable(file: &Path) -> Result<(), Exit> {
         file.display()
     )))
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::Value;
+
+    use super::*;
+
+    /// A schema in which names of every kind are similar. `order` arranges each list.
+    fn similar_names(order: fn(&mut [Value])) -> Model {
+        let each = |make: &dyn Fn(&str) -> Value| {
+            let mut items = ["a+", "a", "a-b", "a_b", "b"].map(make);
+            order(&mut items);
+            json!(items)
+        };
+        let fields = each(&|name| json!({ "name": name, "type": { "enum": [{ "name": name }] } }));
+        let command = |name: &str| {
+            json!({
+                "name": name,
+                "arguments": each(&|name| json!({ "name": name, "type": "date", "kind": { "keyword": name } })),
+                "reply": { "tuple": [{ "enum": each(&|name| json!({ "name": name })) }, { "enum": fields }] },
+            })
+        };
+        let schema = json!({
+            "commands": each(&command),
+            "tables": each(&|name| json!({ "name": name, "row": { "ref": "Row" }, "key": ["a"], "watchable": true })),
+            "topics": each(&|name| json!({ "name": name, "payload": "timestamp" })),
+            "types": { "Row": { "record": fields } },
+        });
+        Model::of(&serde_json::from_value(schema).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn no_generated_name_depends_on_the_order_of_the_schema() {
+        let sources = [
+            go::source,
+            python::source,
+            rust::source,
+            typescript::source,
+            in_plugin::go::source,
+            in_plugin::rust::source,
+            in_plugin::typescript::source,
+        ];
+        let models = [similar_names(|_| {}), similar_names(<[_]>::reverse)];
+        for source in sources {
+            // A line joins an identifier and the plugin's name for it. Lines and lists follow the schema's order.
+            let [forward, backward] = models.each_ref().map(|model| {
+                let source = source(model);
+                let mut lines: Vec<_> = source.lines().map(sorted_words).collect();
+                lines.sort();
+                lines
+            });
+            for (forward, backward) in forward.iter().zip(&backward) {
+                assert_eq!(forward, backward);
+            }
+        }
+    }
+
+    fn sorted_words(line: &str) -> String {
+        let words = line.split(|c: char| !c.is_alphanumeric() && !"+-_".contains(c));
+        let mut words: Vec<_> = words.filter(|word| !word.is_empty()).collect();
+        words.sort_unstable();
+        words.join(" ")
+    }
+}

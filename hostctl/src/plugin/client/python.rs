@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::model::{Argument, Command, Definition, Field, Model, Shape, Type, Variant};
-use super::names::{Case, Scope};
+use super::names::{Case, Name, Scope};
 use super::text::{self, Escape, MARKER, comment_lines, emit, list};
 
 const KEYWORDS: &str = "False None True and as assert async await break class continue def del elif else except finally for \
@@ -16,7 +16,6 @@ const BODY: &str = "        ";
 
 struct Python<'a> {
     model: &'a Model,
-    scope: Scope,
     types: Vec<String>,
     errors: Vec<String>,
     /// The names of fields, methods and parameters. A method `list` hides that type in its class.
@@ -39,20 +38,24 @@ struct Signature {
 
 pub(super) fn source(model: &Model) -> String {
     let mut scope = Scope::new(&[KEYWORDS, TAKEN]);
-    let client = scope.take(Case::Pascal, &model.client_name());
-    let async_client = scope.take(Case::Pascal, &format!("async {client}"));
-    let errors = model.rejections.iter().map(|code| format!("{code} error"));
+    let client = scope.take_only(Case::Pascal, &model.client_name());
+    let async_client = scope.take_only(Case::Pascal, &format!("async {client}"));
+    let errors = model
+        .rejections
+        .iter()
+        .map(|code| Name::join(code, "error"));
     let mut python = Python {
         model,
-        types: scope.take_all(Case::Pascal, model.definitions.iter().map(|d| &d.name)),
+        types: scope.take_all(Case::Pascal, model.type_names()),
         errors: scope.take_all(Case::Pascal, errors),
-        scope,
         members: member_names(model),
         imports: BTreeSet::new(),
     };
+    let classes = model.variant_names(&python.types, |shape| matches!(shape, Shape::Union(_)));
+    let classes = scope.take_groups(Case::Pascal, classes);
     let mut body = String::new();
     for (index, definition) in model.definitions.iter().enumerate() {
-        python.definition(&mut body, index, definition);
+        python.definition(&mut body, index, definition, &classes[index]);
     }
     python.errors(&mut body);
     python.client(&mut body, &client, "");
@@ -95,24 +98,25 @@ fn member_names(model: &Model) -> BTreeSet<String> {
 }
 
 impl Python<'_> {
-    fn definition(&mut self, out: &mut String, index: usize, definition: &Definition) {
+    fn definition(
+        &mut self,
+        out: &mut String,
+        index: usize,
+        definition: &Definition,
+        classes: &[String],
+    ) {
         let ty = self.types[index].clone();
         match &definition.shape {
             Shape::Record(fields) => self.record(out, &ty, &definition.summary, fields),
             Shape::Names(names) => {
                 self.imports.insert("enum");
                 emit!(out, "\n\nclass {ty}(enum.StrEnum):");
-                let mut scope = Scope::new(&[TAKEN]);
-                for name in names {
-                    emit!(
-                        out,
-                        "    {} = {}",
-                        scope.take(Case::Shouty, name),
-                        quote(name)
-                    );
+                let constants = Scope::new(&[TAKEN]).take_all(Case::Shouty, names);
+                for (name, constant) in names.iter().zip(constants) {
+                    emit!(out, "    {constant} = {}", quote(name));
                 }
             }
-            Shape::Union(variants) => self.union(out, &ty, variants),
+            Shape::Union(variants) => self.union(out, &ty, variants, classes),
         }
     }
 
@@ -128,9 +132,9 @@ impl Python<'_> {
             (false, false) => emit!(out),
             _ => {}
         }
-        let mut scope = Scope::new(&[KEYWORDS, TAKEN]);
-        for field in fields {
-            let name = scope.take(Case::Snake, &field.name);
+        let names = fields.iter().map(|field| &field.name);
+        let names = Scope::new(&[KEYWORDS, TAKEN]).take_all(Case::Snake, names);
+        for (field, name) in fields.iter().zip(names) {
             let settings = [
                 matches!(field.ty, Type::Option(_)).then(|| "default=None".to_owned()),
                 field.secret.then(|| "repr=False".into()),
@@ -148,13 +152,9 @@ impl Python<'_> {
         }
     }
 
-    fn union(&mut self, out: &mut String, ty: &str, variants: &[Variant]) {
+    fn union(&mut self, out: &mut String, ty: &str, variants: &[Variant], classes: &[String]) {
         self.imports.extend(["dataclasses", "typing"]);
-        let classes = variants
-            .iter()
-            .map(|variant| format!("{ty} {}", variant.name));
-        let classes = self.scope.take_all(Case::Pascal, classes);
-        for (variant, class) in variants.iter().zip(&classes) {
+        for (variant, class) in variants.iter().zip(classes) {
             emit!(out, "\n\n@dataclasses.dataclass(frozen=True)");
             emit!(
                 out,
@@ -198,43 +198,43 @@ impl Python<'_> {
             quote(&model.name)
         );
         let mut methods = Scope::new(&[KEYWORDS, TAKEN]);
+        let names = methods.take_all(Case::Snake, model.command_names());
+        let watches = methods.take_groups(Case::Snake, model.watch_names());
+        // These come last, so that a command such as `live-find` keeps its name.
+        let live = methods.take_some(Case::Snake, model.commands.iter().map(Command::live_name));
         let mut reads = Vec::new();
-        for command in &model.commands {
-            let method = methods.take(Case::Snake, &command.name);
+        for ((command, method), live) in model.commands.iter().zip(names).zip(live) {
             let signature = self.signature(command);
             signature.command(out, &method, command, !flavour.is_empty());
-            if !command.writes {
-                reads.push((signature, method, &command.name));
-            }
+            reads.extend(live.map(|live| (signature, method, live)));
         }
-        self.watches(out, &mut methods, flavour);
-        // These come last, so that a command such as `live-find` keeps its name.
-        for (signature, read, name) in reads {
-            let method = methods.take(Case::Snake, &format!("live {name}"));
+        self.watches(out, &watches, flavour);
+        for (signature, read, method) in reads {
             signature.live_query(out, &method, &read, flavour);
         }
     }
 
-    fn watches(&mut self, out: &mut String, methods: &mut Scope, flavour: &str) {
+    fn watches(&mut self, out: &mut String, methods: &[Vec<String>], flavour: &str) {
         let (model, text) = (self.model, self.builtin("str"));
         let from = format!("from_revision: {text} | None = None");
-        let mut watch =
-            |name: &str, subject: &str, parameters: &[String], item: String, arguments: String| {
-                let open = format!(
-                    "def {}(",
-                    methods.take(Case::Snake, &format!("watch {name}"))
-                );
-                let parameters = [&["self".into(), "*".into()], parameters].concat();
-                let close = format!(") -> typed.{flavour}Watch[typed.{item}]:");
-                emit!(out, "\n{}", list(STEP, STEP, &open, &parameters, &close));
-                docstring(out, BODY, &format!("Watches the {subject} `{name}`."));
-                emit!(
-                    out,
-                    "        return self._plugin.watch_{subject}({}, {arguments}, from_revision)",
-                    quote(name)
-                );
-            };
-        for table in &model.tables {
+        let mut watch = |method: &str,
+                         name: &str,
+                         subject: &str,
+                         parameters: &[String],
+                         item: String,
+                         arguments: String| {
+            let open = format!("def {method}(");
+            let parameters = [&["self".into(), "*".into()], parameters].concat();
+            let close = format!(") -> typed.{flavour}Watch[typed.{item}]:");
+            emit!(out, "\n{}", list(STEP, STEP, &open, &parameters, &close));
+            docstring(out, BODY, &format!("Watches the {subject} `{name}`."));
+            emit!(
+                out,
+                "        return self._plugin.watch_{subject}({}, {arguments}, from_revision)",
+                quote(name)
+            );
+        };
+        for (table, method) in model.tables.iter().zip(&methods[0]) {
             let types = format!("{}, {}", self.ty(&table.key), self.ty(&table.row));
             let parameters = [
                 format!("prefix: {text} = \"\""),
@@ -242,6 +242,7 @@ impl Python<'_> {
                 from.clone(),
             ];
             watch(
+                method,
                 &table.name,
                 "table",
                 &parameters,
@@ -249,9 +250,10 @@ impl Python<'_> {
                 format!("{types}, prefix, present"),
             );
         }
-        for topic in &model.topics {
+        for (topic, method) in model.topics.iter().zip(&methods[1]) {
             let payload = self.ty(&topic.payload);
             watch(
+                method,
                 &topic.name,
                 "topic",
                 std::slice::from_ref(&from),
@@ -265,8 +267,9 @@ impl Python<'_> {
         let mut scope = Scope::new(&[KEYWORDS, TAKEN, "self options"]);
         let (mut parameters, mut options) = (vec!["self".to_owned()], vec!["*".to_owned()]);
         let (mut entries, mut notes) = (Vec::new(), Vec::new());
-        for argument in &command.arguments {
-            let name = scope.take(Case::Snake, &argument.label);
+        let names = command.arguments.iter().map(Argument::parameter_name);
+        let names = scope.take_all(Case::Snake, names);
+        for (argument, name) in command.arguments.iter().zip(names) {
             let list = if argument.is_option() {
                 &mut options
             } else {
@@ -295,7 +298,7 @@ impl Python<'_> {
         );
 
         let reply = self.ty(&command.reply);
-        let local = scope.take(Case::Snake, "arguments");
+        let local = scope.take_only(Case::Snake, "arguments");
         let (encoding, arguments) = if entries.is_empty() {
             (String::new(), "{}".into())
         } else {
@@ -353,7 +356,8 @@ impl Python<'_> {
             Type::Text => self.builtin("str"),
             Type::Bytes | Type::FixedBytes(_) => self.builtin("bytes"),
             Type::Word => format!("{} | {}", self.builtin("str"), self.builtin("bytes")),
-            Type::Time => self.imported("datetime", "datetime"),
+            Type::Time | Type::Timestamp => self.imported("datetime", "datetime"),
+            Type::Date => self.imported("datetime", "date"),
             Type::Duration => self.imported("datetime", "timedelta"),
             Type::Option(content) if **content == Type::Unit => "None".into(),
             Type::Option(content) => format!("{} | None", self.ty(content)),

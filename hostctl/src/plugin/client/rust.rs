@@ -22,10 +22,10 @@ struct Rust<'a> {
 
 pub(super) fn source(model: &Model) -> String {
     let mut scope = Scope::new(&[KEYWORDS, TYPES]);
-    let client = scope.take(Case::Pascal, &model.client_name());
+    let client = scope.take_only(Case::Pascal, &model.client_name());
     let mut rust = Rust {
         model,
-        types: scope.take_all(Case::Pascal, model.definitions.iter().map(|d| &d.name)),
+        types: scope.take_all(Case::Pascal, model.type_names()),
         errors: Scope::new(&[KEYWORDS, "Call Mismatch"]).take_all(Case::Pascal, &model.rejections),
         scope,
     };
@@ -89,28 +89,28 @@ impl {client} {{
         let mut methods = Scope::new(&[KEYWORDS, "new with clone"]);
         let mut options = String::new();
         // Commands get their names first, also one that is called `live-seats`.
-        let names = methods.take_all(Case::Snake, model.commands.iter().map(|one| &one.name));
-        for (command, name) in model.commands.iter().zip(&names) {
-            let live = format!("live {}", command.name);
-            let live = (!command.writes).then(|| methods.take(Case::Snake, &live));
-            self.command(out, &mut options, name, live.as_deref(), command);
+        let names = methods.take_all(Case::Snake, model.command_names());
+        let live = methods.take_some(Case::Snake, model.commands.iter().map(Command::live_name));
+        let watches = methods.take_groups(Case::Snake, model.watch_names());
+        let types = model.commands.iter().map(|one| one.options_name(&one.name));
+        let types = self.scope.take_some(Case::Pascal, types);
+        for (index, command) in model.commands.iter().enumerate() {
+            let (live, ty) = (live[index].as_deref(), types[index].as_deref());
+            self.command(out, &mut options, &names[index], live, ty, command);
         }
         let parameters = ["&self".into(), "start: hostd_client::Start".into()];
-        let mut watch = |name: &str, help: String, watcher: String, body: String| {
-            let open = format!(
-                "pub fn {}(",
-                methods.take(Case::Snake, &format!("watch {name}"))
-            );
+        let mut watch = |method: &str, help: String, watcher: String, body: String| {
+            let open = format!("pub fn {method}(");
             emit!(out);
             comment(out, "    ///", &help);
             let close = format!(") -> typed::{watcher} {{");
             emit!(out, "{}", list(STEP, STEP, &open, &parameters, &close));
             emit!(out, "        self.0.{body}\n    }}");
         };
-        for table in &model.tables {
+        for (table, method) in model.tables.iter().zip(&watches[0]) {
             let fields: Vec<_> = table.key_fields.iter().map(|name| quote(name)).collect();
             watch(
-                &table.name,
+                method,
                 format!("Watches the table `{}`.", table.name),
                 format!(
                     "TableWatcher<{}, {}>",
@@ -124,9 +124,9 @@ impl {client} {{
                 ),
             );
         }
-        for topic in &model.topics {
+        for (topic, method) in model.topics.iter().zip(&watches[1]) {
             watch(
-                &topic.name,
+                method,
                 format!("Watches the topic `{}`, and those under it.", topic.name),
                 format!("TopicWatcher<{}>", self.ty(&topic.payload)),
                 format!("topic({}, start)", quote(&topic.name)),
@@ -138,14 +138,15 @@ impl {client} {{
 
     /// Writes the method `name`, and perhaps `live`, to `out`, and the struct of their optional arguments to `structs`.
     fn command(
-        &mut self,
+        &self,
         out: &mut String,
         structs: &mut String,
         name: &str,
         live: Option<&str>,
+        options_type: Option<&str>,
         command: &Command,
     ) {
-        let labels = command.arguments.iter().map(|argument| &argument.label);
+        let labels = command.arguments.iter().map(Argument::parameter_name);
         let names = Scope::new(&[KEYWORDS, "options"]).take_all(Case::Snake, labels);
         let arguments: Vec<_> = command.arguments.iter().zip(&names).collect();
         let (options, required): (Vec<_>, Vec<_>) = arguments
@@ -160,11 +161,8 @@ impl {client} {{
                 self.borrowed(&argument.parameter_type())
             ));
         }
-        if !options.is_empty() {
-            let ty = self
-                .scope
-                .take(Case::Pascal, &format!("{} options", command.name));
-            self.options(structs, &ty, name, &options);
+        if let Some(ty) = options_type {
+            self.options(structs, ty, name, &options);
             parameters.push(format!("options: {ty}"));
         }
         let errors = command.rejections.iter();
@@ -309,14 +307,12 @@ impl {client} {{
     }
 
     fn enumeration(&self, out: &mut String, index: usize, variants: &[Variant]) {
-        let mut scope = Scope::new(&[KEYWORDS]);
+        let names = variants.iter().map(|variant| &variant.name);
+        let names = Scope::new(&[KEYWORDS]).take_all(Case::Pascal, names);
         let mut members = Vec::new();
         emit!(out, "pub enum {} {{", self.types[index]);
-        for variant in variants {
-            let (name, literal) = (
-                scope.take(Case::Pascal, &variant.name),
-                quote(&variant.name),
-            );
+        for (variant, name) in variants.iter().zip(names) {
+            let literal = quote(&variant.name);
             if let Some(ty) = &variant.ty {
                 emit!(out, "    {name}({}),", self.member(ty, Some(index)));
                 members.push(format!("{name}(value) = {literal}"));
@@ -405,6 +401,8 @@ impl std::error::Error for Error {{}}"
             Type::FixedBytes(length) => format!("[u8; {length}]"),
             Type::Time => "SystemTime".into(),
             Type::Duration => "Duration".into(),
+            Type::Timestamp => "typed::time::OffsetDateTime".into(),
+            Type::Date => "typed::time::Date".into(),
             Type::Option(content) => format!("Option<{}>", self.member(content, owner)),
             Type::List(item) => format!("Vec<{}>", self.ty(item)),
             Type::Tuple(items) => {

@@ -1,7 +1,7 @@
 //! The client in TypeScript: one module, on top of `@hostd/client/typed`.
 
 use super::model::{Command, Definition, Field, Model, Shape, Type, Variant};
-use super::names::{Case, Scope};
+use super::names::{Case, Name, Scope};
 use super::text::{self, Escape, MARKER, comment_lines, emit, list};
 
 /// What cannot name a parameter.
@@ -35,9 +35,12 @@ struct Signature {
 
 pub(super) fn source(model: &Model) -> String {
     let mut scope = Scope::new(&[GLOBALS]);
-    let client = scope.take(Case::Pascal, &model.client_name());
-    let types = scope.take_all(Case::Pascal, model.definitions.iter().map(|d| &d.name));
-    let errors = model.rejections.iter().map(|code| format!("{code} error"));
+    let client = scope.take_only(Case::Pascal, &model.client_name());
+    let types = scope.take_all(Case::Pascal, model.type_names());
+    let errors = model
+        .rejections
+        .iter()
+        .map(|code| Name::join(code, "error"));
     let mut typescript = TypeScript {
         model,
         errors: scope.take_all(Case::Pascal, errors),
@@ -96,10 +99,11 @@ impl TypeScript<'_> {
             emit!(out, "export type {ty} = Record<never, never>;");
             return Vec::new();
         }
-        let (mut scope, mut members) = (Scope::new(&[PROPERTIES]), Vec::new());
+        let names = fields.iter().map(|field| &field.name);
+        let names = Scope::new(&[PROPERTIES]).take_all(Case::Camel, names);
+        let mut members = Vec::new();
         emit!(out, "export interface {ty} {{");
-        for field in fields {
-            let name = scope.take(Case::Camel, &field.name);
+        for (field, name) in fields.iter().zip(names) {
             self.property(
                 out,
                 &name,
@@ -151,9 +155,12 @@ impl TypeScript<'_> {
         let model = self.model;
         let (mut body, mut methods) = (String::new(), Scope::new(&[PROPERTIES, "live"]));
         let mut queries = String::new();
-        for command in &model.commands {
-            let name = methods.take(Case::Camel, &command.name);
-            let signature = self.signature(out, name, command);
+        let names = methods.take_all(Case::Camel, model.command_names());
+        let options = model.commands.iter().zip(&names);
+        let options = options.map(|(command, method)| command.options_name(method));
+        let options = self.scope.take_some(Case::Pascal, options);
+        for ((command, name), options) in model.commands.iter().zip(names).zip(options) {
+            let signature = self.signature(out, name, options, command);
             self.method(&mut body, &signature, command);
             if !command.writes {
                 self.live_query(&mut queries, &signature, command);
@@ -165,56 +172,8 @@ impl TypeScript<'_> {
             comment(&mut body, STEP, help);
             emit!(body, "  readonly live = {{\n{queries}  }};");
         }
-        let mut watch = |name: &str, subject: &str, options: &str, item: &str, types: &[&Type]| {
-            let open = format!("{}(", methods.take(Case::Camel, &format!("watch {name}")));
-            let codecs: Vec<_> = types.iter().map(|ty| self.codec(ty)).collect();
-            let types: Vec<_> = types.iter().map(|ty| self.ty(ty)).collect();
-            let close = format!(
-                "): Promise<typed.Watch<typed.{item}<{}>>> {{",
-                types.join(", ")
-            );
-            emit!(body);
-            let help = format!(
-                "Watches the {} `{name}`. Resolves when the watch has begun.",
-                subject.to_lowercase()
-            );
-            comment(&mut body, STEP, &help);
-            emit!(
-                body,
-                "{}",
-                list(
-                    STEP,
-                    STEP,
-                    &open,
-                    &[format!("options: {options} = {{}}")],
-                    &close
-                )
-            );
-            emit!(
-                body,
-                "    return this.#plugin.watch{subject}({}, {}, options);\n  }}",
-                quote(name),
-                codecs.join(", ")
-            );
-        };
-        for table in &model.tables {
-            watch(
-                &table.name,
-                "Table",
-                "typed.WatchOptions",
-                "RowEvent",
-                &[&table.key, &table.row],
-            );
-        }
-        for topic in &model.topics {
-            watch(
-                &topic.name,
-                "Topic",
-                "Omit<typed.WatchOptions, \"prefix\" | \"present\">",
-                "Message",
-                &[&topic.payload],
-            );
-        }
+        let watches = methods.take_groups(Case::Camel, model.watch_names());
+        self.watches(&mut body, &watches);
 
         emit!(out);
         comment(out, "", &model.summary);
@@ -245,26 +204,93 @@ impl TypeScript<'_> {
         emit!(out, "  }}\n{body}}}");
     }
 
+    fn watches(&self, body: &mut String, methods: &[Vec<String>]) {
+        let model = self.model;
+        let mut watch = |method: &str,
+                         name: &str,
+                         subject: &str,
+                         options: &str,
+                         item: &str,
+                         types: &[&Type]| {
+            let open = format!("{method}(");
+            let codecs: Vec<_> = types.iter().map(|ty| self.codec(ty)).collect();
+            let types: Vec<_> = types.iter().map(|ty| self.ty(ty)).collect();
+            let close = format!(
+                "): Promise<typed.Watch<typed.{item}<{}>>> {{",
+                types.join(", ")
+            );
+            emit!(body);
+            let help = format!(
+                "Watches the {} `{name}`. Resolves when the watch has begun.",
+                subject.to_lowercase()
+            );
+            comment(body, STEP, &help);
+            emit!(
+                body,
+                "{}",
+                list(
+                    STEP,
+                    STEP,
+                    &open,
+                    &[format!("options: {options} = {{}}")],
+                    &close
+                )
+            );
+            emit!(
+                body,
+                "    return this.#plugin.watch{subject}({}, {}, options);\n  }}",
+                quote(name),
+                codecs.join(", ")
+            );
+        };
+        for (table, method) in model.tables.iter().zip(&methods[0]) {
+            watch(
+                method,
+                &table.name,
+                "Table",
+                "typed.WatchOptions",
+                "RowEvent",
+                &[&table.key, &table.row],
+            );
+        }
+        for (topic, method) in model.topics.iter().zip(&methods[1]) {
+            watch(
+                method,
+                &topic.name,
+                "Topic",
+                "Omit<typed.WatchOptions, \"prefix\" | \"present\">",
+                "Message",
+                &[&topic.payload],
+            );
+        }
+    }
+
     /// Writes the interface of the optional arguments to `interfaces`.
     fn signature(
-        &mut self,
+        &self,
         interfaces: &mut String,
         method: String,
+        options: Option<String>,
         command: &Command,
     ) -> Signature {
-        let mut locals = Scope::new(&[KEYWORDS, "args options typed"]);
-        let mut properties = Scope::new(&[PROPERTIES, "key signal stale timeoutMs"]);
+        let names = |reserved: &[&'static str], is_option: bool| {
+            let all = command.arguments.iter();
+            let names = all.map(|one| (one.is_option() == is_option).then(|| one.parameter_name()));
+            Scope::new(reserved).take_some(Case::Camel, names)
+        };
+        let locals = names(&[KEYWORDS, "args options typed"], false);
+        let properties = names(&[PROPERTIES, "key signal stale timeoutMs"], true);
+        let names = locals.into_iter().zip(properties);
+        let names = names.filter_map(|(local, property)| local.or(property));
         let (mut parameters, mut entries, mut optional) = (Vec::new(), Vec::new(), String::new());
-        for argument in &command.arguments {
+        for (argument, name) in command.arguments.iter().zip(names) {
             let mut ty = argument.parameter_type();
             let value = if argument.is_option() {
-                let name = properties.take(Case::Camel, &argument.label);
                 let help = argument.keyword().map(|word| format!("`{word}`"));
                 ty = Type::Option(argument.ty.clone().into());
                 self.property(&mut optional, &name, &ty, &help.unwrap_or_default(), true);
                 format!("options.{name}")
             } else {
-                let name = locals.take(Case::Camel, &argument.label);
                 let readonly = if matches!(ty, Type::List(_)) {
                     "readonly "
                 } else {
@@ -288,8 +314,7 @@ impl TypeScript<'_> {
                 ),
             });
         }
-        let options = (!optional.is_empty()).then(|| {
-            let options = self.scope.take(Case::Pascal, &format!("{method} options"));
+        if let Some(options) = &options {
             emit!(
                 interfaces,
                 "\n/** The optional arguments of `{method}`, and the options of any call. */"
@@ -298,8 +323,7 @@ impl TypeScript<'_> {
                 interfaces,
                 "export interface {options} extends hostd.RequestOptions {{\n{optional}}}"
             );
-            options
-        });
+        }
 
         let mut help = command.help.clone();
         let errors = command.rejections.iter();
@@ -387,7 +411,8 @@ impl TypeScript<'_> {
             Type::Text => "string".into(),
             Type::Bytes | Type::FixedBytes(_) => "Uint8Array".into(),
             Type::Word => "string | Uint8Array".into(),
-            Type::Time => "Date".into(),
+            Type::Time | Type::Timestamp => "Date".into(),
+            Type::Date => "typed.CalendarDate".into(),
             Type::Duration => "typed.Milliseconds".into(),
             Type::Option(content) if **content == Type::Unit => "undefined".into(),
             Type::Option(content) => format!("{} | undefined", self.ty(content)),
@@ -416,6 +441,8 @@ impl TypeScript<'_> {
             Type::Word => ("word", vec![]),
             Type::Time => ("time", vec![]),
             Type::Duration => ("duration", vec![]),
+            Type::Timestamp => ("timestamp", vec![]),
+            Type::Date => ("date", vec![]),
             Type::Option(content) => ("option", vec![content]),
             Type::List(item) => ("list", vec![item]),
             Type::Tuple(items) => ("tuple", items.iter().collect()),

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use super::super::go::package;
 use super::super::gofmt::comment;
-use super::super::model::{Command, Definition, Model, Shape, Type};
-use super::super::names::{Case, Scope};
+use super::super::model::{Argument, Command, Definition, Model, Shape, Type};
+use super::super::names::{Case, Name, Scope};
 use super::super::text::{self, Escape, MARKER, emit};
 use super::{help, target};
 
@@ -13,7 +13,6 @@ const GLOBALS: &str =
     "Tuple1 Tuple2 Tuple3 Tuple4 Tuple5 Tuple6 Tuple7 Tuple8 Tuple9 Tuple10 Tuple11 Tuple12";
 
 struct Go {
-    scope: Scope,
     types: Vec<String>,
     /// Go refuses an import that is not used.
     uses_time: bool,
@@ -24,17 +23,23 @@ struct Go {
 pub(in super::super) fn source(model: &Model) -> String {
     let mut scope = Scope::new(&[GLOBALS]);
     let mut go = Go {
-        types: scope.take_all(Case::GoPascal, model.definitions.iter().map(|d| &d.name)),
-        scope,
+        types: scope.take_all(Case::GoPascal, model.type_names()),
         uses_time: false,
         tuples: BTreeSet::new(),
     };
+    let names = scope.take_all(Case::GoPascal, model.command_names());
+    let structs = model.commands.iter().zip(&names).map(|(command, name)| {
+        (!command.arguments.is_empty()).then(|| Name::join(name, "arguments"))
+    });
+    let structs = scope.take_some(Case::GoPascal, structs);
+    let constants = model.variant_names(&go.types, |shape| matches!(shape, Shape::Names(_)));
+    let constants = scope.take_groups(Case::GoPascal, constants);
     let mut body = String::new();
-    for command in &model.commands {
-        go.command(&mut body, model, command);
+    for ((command, name), arguments) in model.commands.iter().zip(&names).zip(&structs) {
+        go.command(&mut body, model, command, name, arguments.as_deref());
     }
     for (index, definition) in model.definitions.iter().enumerate() {
-        go.definition(&mut body, index, definition);
+        go.definition(&mut body, index, definition, &constants[index]);
     }
     for length in go.tuples {
         let types: Vec<_> = (0..length).map(|index| format!("T{index}")).collect();
@@ -52,23 +57,27 @@ pub(in super::super) fn source(model: &Model) -> String {
 }
 
 impl Go {
-    fn command(&mut self, out: &mut String, model: &Model, command: &Command) {
-        let name = self.scope.take(Case::GoPascal, &command.name);
-        let mut arguments = "hostd.None".to_owned();
-        if !command.arguments.is_empty() {
-            arguments = self
-                .scope
-                .take(Case::GoPascal, &format!("{name} arguments"));
-            let (mut names, mut fields) = (Scope::new(&[]), Vec::new());
-            for argument in &command.arguments {
-                let identifier = names.take(Case::GoPascal, &argument.label);
+    fn command(
+        &mut self,
+        out: &mut String,
+        model: &Model,
+        command: &Command,
+        name: &str,
+        arguments: Option<&str>,
+    ) {
+        if let Some(arguments) = arguments {
+            let names = command.arguments.iter().map(Argument::parameter_name);
+            let names = Scope::new(&[]).take_all(Case::GoPascal, names);
+            let mut fields = Vec::new();
+            for (argument, identifier) in command.arguments.iter().zip(names) {
                 let ty = self.ty(&argument.parameter_type());
                 let help = argument.keyword().unwrap_or_default();
                 fields.push(field(help, &identifier, &ty, &argument.name, false));
             }
             emit!(out, "\n// {arguments} are the arguments of [{name}].");
-            structure(out, &arguments, &fields);
+            structure(out, arguments, &fields);
         }
+        let arguments = arguments.unwrap_or("hostd.None");
         emit!(out);
         comment(out, "", &help(model, command));
         let kind = if command.writes { "Write" } else { "Read" };
@@ -79,24 +88,29 @@ impl Go {
         );
     }
 
-    fn definition(&mut self, out: &mut String, index: usize, definition: &Definition) {
-        let (name, mut names) = (self.types[index].clone(), Scope::new(&["OneOf"]));
+    fn definition(
+        &mut self,
+        out: &mut String,
+        index: usize,
+        definition: &Definition,
+        constants: &[String],
+    ) {
+        let name = self.types[index].clone();
+        let names = Scope::new(&["OneOf"]).take_all(Case::GoPascal, definition.shape.members());
         let mut members = Vec::new();
         emit!(out);
         comment(out, "", &definition.summary);
         match &definition.shape {
             Shape::Record(fields) => {
-                for one in fields {
-                    let (identifier, ty) =
-                        (names.take(Case::GoPascal, &one.name), self.ty(&one.ty));
+                for (one, identifier) in fields.iter().zip(names) {
+                    let ty = self.ty(&one.ty);
                     members.push(field(&one.summary, &identifier, &ty, &one.name, one.secret));
                 }
                 structure(out, &name, &members);
             }
             Shape::Union(variants) => {
                 members.push("\thostd.OneOf\n".into());
-                for variant in variants {
-                    let identifier = names.take(Case::GoPascal, &variant.name);
+                for (variant, identifier) in variants.iter().zip(names) {
                     let ty = variant.ty.as_ref();
                     let ty = ty.map_or("bool".into(), |ty| format!("*{}", self.ty(ty)));
                     members.push(field("", &identifier, &ty, &variant.name, false));
@@ -105,10 +119,7 @@ impl Go {
             }
             Shape::Names(variants) => {
                 emit!(out, "type {name} string\n");
-                for variant in variants {
-                    let constant = self
-                        .scope
-                        .take(Case::GoPascal, &format!("{name} {variant}"));
+                for (variant, constant) in variants.iter().zip(constants) {
                     emit!(out, "const {constant} {name} = {}", quote(variant));
                     members.push(quote(variant));
                 }
@@ -134,6 +145,8 @@ impl Go {
             Type::Bytes | Type::Word => "[]byte".into(),
             Type::FixedBytes(length) => format!("[{length}]byte"),
             Type::Time => "hostd.Time".into(),
+            Type::Timestamp => "hostd.Timestamp".into(),
+            Type::Date => "hostd.Date".into(),
             Type::Duration => {
                 self.uses_time = true;
                 "time.Duration".into()

@@ -23,17 +23,15 @@ use hostd_sdk::{Context, Record, Reply, Result, Time, View};
 
 struct Rust<'a> {
     model: &'a Model,
-    scope: Scope,
     types: Vec<String>,
     untyped: Untyped,
 }
 
 pub(in super::super) fn source(model: &Model) -> String {
     let mut scope = Scope::new(&[KEYWORDS, TYPES]);
-    let mut rust = Rust {
+    let rust = Rust {
         model,
-        types: scope.take_all(Case::Pascal, model.definitions.iter().map(|d| &d.name)),
-        scope,
+        types: scope.take_all(Case::Pascal, model.type_names()),
         untyped: Untyped::new(model, is_lacking),
     };
     let mut out = format!("// {MARKER}\n\n");
@@ -43,8 +41,11 @@ pub(in super::super) fn source(model: &Model) -> String {
     );
     comment(&mut out, "//!", &title);
     out.push_str(HEAD);
-    for command in &model.commands {
-        rust.command(&mut out, command);
+    let functions = scope.take_all(Case::Snake, model.command_names());
+    let options = model.commands.iter().map(|one| one.options_name(&one.name));
+    let options = scope.take_some(Case::Pascal, options);
+    for ((command, function), options) in model.commands.iter().zip(&functions).zip(&options) {
+        rust.command(&mut out, command, function, options.as_deref());
     }
     // A derived `Debug` would print secret fields, also those of a record inside.
     let has_secrets = model.definitions.iter().any(
@@ -64,14 +65,19 @@ fn is_lacking(ty: &Type) -> bool {
 }
 
 impl Rust<'_> {
-    fn command(&mut self, out: &mut String, command: &Command) {
-        let function = self.scope.take(Case::Snake, &command.name);
+    fn command(
+        &self,
+        out: &mut String,
+        command: &Command,
+        function: &str,
+        options_type: Option<&str>,
+    ) {
         let context = if command.writes { "Context" } else { "View" };
         let mut parameters = vec![format!("ctx: &{context}")];
         let (mut options, mut arguments) = (String::new(), String::new());
-        let mut names = Scope::new(&[KEYWORDS, "ctx options"]);
-        for argument in &command.arguments {
-            let name = names.take(Case::Snake, &argument.label);
+        let names = command.arguments.iter().map(Argument::parameter_name);
+        let names = Scope::new(&[KEYWORDS, "ctx options"]).take_all(Case::Snake, names);
+        for (argument, name) in command.arguments.iter().zip(names) {
             let (ty, step) = self.argument(argument, &name);
             if argument.is_option() {
                 if let Some(keyword) = argument.keyword() {
@@ -83,9 +89,7 @@ impl Rust<'_> {
             }
             arguments.extend(["\n        ", &step]);
         }
-        if !options.is_empty() {
-            let ty = format!("{} options", command.name);
-            let ty = self.scope.take(Case::Pascal, &ty);
+        if let Some(ty) = options_type {
             emit!(out, "\n/// The optional arguments of `{function}`.");
             emit!(
                 out,
@@ -129,11 +133,11 @@ impl Rust<'_> {
     }
 
     fn definition(&self, out: &mut String, index: usize, of: &Definition, has_secrets: bool) {
-        let (ty, mut scope) = (&self.types[index], Scope::new(&[KEYWORDS]));
+        let ty = &self.types[index];
+        let identifiers = |case| Scope::new(&[KEYWORDS]).take_all(case, of.shape.members());
         let debug = if has_secrets { "" } else { "Debug, " };
         // Returns the identifier, after the attribute that keeps the callee's name.
-        let mut member = |out: &mut String, case: Case, name: &str| {
-            let identifier = scope.take(case, name);
+        let member = |out: &mut String, identifier: String, name: &str| {
             if identifier != name {
                 emit!(out, "    #[rename({})]", quote(name));
             }
@@ -147,20 +151,20 @@ impl Rust<'_> {
                     out,
                     "#[derive(Clone, {debug}PartialEq, Record)]\npub struct {ty} {{"
                 );
-                for field in fields {
+                for (field, identifier) in fields.iter().zip(identifiers(Case::Snake)) {
                     comment(out, "    ///", &field.summary);
                     if field.secret {
                         emit!(out, "    #[secret]");
                     }
-                    let name = member(out, Case::Snake, &field.name);
+                    let name = member(out, identifier, &field.name);
                     emit!(out, "    pub {name}: {},", self.ty(&field.ty, Some(index)));
                 }
             }
             Shape::Names(names) => {
                 let derives = "Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd, Record";
                 emit!(out, "#[derive({derives})]\npub enum {ty} {{");
-                for name in names {
-                    let name = member(out, Case::Pascal, name);
+                for (name, identifier) in names.iter().zip(identifiers(Case::Pascal)) {
+                    let name = member(out, identifier, name);
                     emit!(out, "    {name},");
                 }
             }
@@ -169,8 +173,8 @@ impl Rust<'_> {
                     out,
                     "#[derive(Clone, {debug}PartialEq, Record)]\npub enum {ty} {{"
                 );
-                for variant in variants {
-                    let name = member(out, Case::Pascal, &variant.name);
+                for (variant, identifier) in variants.iter().zip(identifiers(Case::Pascal)) {
+                    let name = member(out, identifier, &variant.name);
                     if let Some(ty) = &variant.ty {
                         emit!(out, "    {name}({}),", self.ty(ty, Some(index)));
                     } else {
@@ -197,6 +201,9 @@ impl Rust<'_> {
             Type::FixedBytes(length) => format!("[u8; {length}]"),
             Type::Time => "Time".into(),
             Type::Duration => "Duration".into(),
+            // With their paths, since the callee may have types of these names.
+            Type::Timestamp => "hostd_sdk::Timestamp".into(),
+            Type::Date => "hostd_sdk::Date".into(),
             Type::Option(content) => format!("Option<{}>", self.ty(content, owner)),
             Type::List(item) => format!("Vec<{}>", self.ty(item, None)),
             Type::Tuple(items) => {

@@ -20,7 +20,7 @@ pub(in super::super) fn source(model: &Model) -> String {
     let mut scope = Scope::new(&[KEYWORDS, "Map Uint8Array sdk t"]);
     let typescript = TypeScript {
         model,
-        types: scope.take_all(Case::Pascal, model.definitions.iter().map(|d| &d.name)),
+        types: scope.take_all(Case::Pascal, model.type_names()),
         untyped: Untyped::new(model, |ty| *ty == Type::Any),
     };
     let mut out = format!("// {MARKER}\n\nimport * as sdk from \"@hostd/sdk\";\n\n");
@@ -35,8 +35,9 @@ pub(in super::super) fn source(model: &Model) -> String {
     for index in names.into_iter().chain(others) {
         typescript.definition(&mut out, index);
     }
-    for command in &model.commands {
-        typescript.command(&mut out, &scope.take(Case::Camel, &command.name), command);
+    let functions = scope.take_all(Case::Camel, model.command_names());
+    for (command, name) in model.commands.iter().zip(&functions) {
+        typescript.command(&mut out, name, command);
     }
     out
 }
@@ -166,6 +167,8 @@ impl TypeScript<'_> {
             Type::FixedBytes(length) => plain("Uint8Array", &format!("fixedBytes({length})")),
             Type::Time => plain("bigint", "time"),
             Type::Duration => plain("bigint", "duration"),
+            Type::Timestamp => plain("sdk.Timestamp", "timestamp"),
+            Type::Date => plain("sdk.CalendarDate", "date"),
             Type::Option(content) => {
                 let (ty, codec) = self.ty(content);
                 (format!("{ty} | undefined"), format!("{codec}.optional()"))

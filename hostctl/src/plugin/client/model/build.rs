@@ -2,10 +2,11 @@
 //! watches.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
-use std::ptr;
+use std::{iter, ptr};
 
 use hostd_schema::{self as schema, Kind, Schema};
 
+use super::super::names::Name;
 use super::{Argument, Command, Definition, Field, Model, Shape, Table, Topic, Type, Variant};
 
 /// Rust implements its standard traits for tuples up to this length.
@@ -40,11 +41,16 @@ impl Model {
         let tables = tables.map(|table| builder.table(table)).collect();
         let topics = schema.topics.iter().map(|topic| Topic {
             name: topic.name.clone(),
-            payload: builder.ty(&topic.payload, &format!("{} payload", topic.name), true, 0),
+            payload: builder.ty(
+                &topic.payload,
+                &Name::join(&topic.name, "payload").at("topic"),
+                true,
+                0,
+            ),
         });
         let topics = topics.collect();
-        while let Some((index, ty, watched)) = builder.pending.pop() {
-            builder.define(index, ty, watched);
+        while let Some((index, ty, owner, watched)) = builder.pending.pop() {
+            builder.define(index, ty, &owner, watched);
         }
         (builder.types <= TYPES_MAX).then(|| Self {
             name: schema.name.clone(),
@@ -65,7 +71,7 @@ struct Builder<'a> {
     /// The definition of each record and enum of the schema, by its address and by whether it is seen in a watch.
     known: HashMap<(*const schema::Type, bool), usize>,
     /// Definitions whose members are still missing. With this list, a long chain of records needs no deep recursion.
-    pending: Vec<(usize, &'a schema::Type, bool)>,
+    pending: Vec<(usize, &'a schema::Type, Name, bool)>,
     /// The references that are being expanded.
     aliases: Vec<&'a str>,
     types: usize,
@@ -81,7 +87,12 @@ impl<'a> Builder<'a> {
             writes: command.writes,
             help: format!("{}\n\n{}", command.summary, command.details),
             arguments: arguments.collect(),
-            reply: self.ty(&command.reply, &format!("{} reply", command.name), false, 0),
+            reply: self.ty(
+                &command.reply,
+                &Name::join(&command.name, "reply").at("command"),
+                false,
+                0,
+            ),
             rejections: (rejections.filter_map(|code| codes.binary_search(code).ok())).collect(),
         }
     }
@@ -92,7 +103,7 @@ impl<'a> Builder<'a> {
             Bytes | FixedBytes(_) => argument.key || argument.unchecked,
             ty => argument.unchecked && self.schema.is_compound(ty),
         };
-        let hint = format!("{} {}", command.name, argument.name);
+        let hint = Name::join(&command.name, &argument.name).at("argument");
         let ty = (!is_word).then(|| self.ty(&argument.ty, &hint, false, 0));
         // The SDK calls this argument `duration`, which says nothing without its keyword.
         let is_wait = command.blocks.is_some() && argument.kind == Kind::Keyword("WAIT".into());
@@ -114,10 +125,15 @@ impl<'a> Builder<'a> {
             schema::Type::Record(fields) => fields.as_slice(),
             _ => &[],
         };
-        let name = format!("{} key", table.name);
+        let name = Name::join(&table.name, "key").at("table");
+        let row = Name::join(&table.name, "row").at("table");
+        // The type of a key's field is named after the row, which other tables and commands may share.
+        let owner = self
+            .declared_name(&table.row)
+            .map_or_else(|| row.clone(), Name::from);
         let key = table.key.iter();
         let key = key.filter_map(|name| fields.iter().find(|field| field.name == *name));
-        let key = key.map(|field| self.field(field, &name, false)).collect();
+        let key = key.map(|field| self.field(field, &owner, false)).collect();
         self.definitions.push(Definition {
             name,
             summary: format!("The primary key of the table `{}`.", table.name),
@@ -127,18 +143,28 @@ impl<'a> Builder<'a> {
             name: table.name.clone(),
             key_fields: table.key.clone(),
             key: Type::Named(self.definitions.len() - 1),
-            row: self.ty(&table.row, &format!("{} row", table.name), true, 0),
+            row: self.ty(&table.row, &row, true, 0),
         }
     }
 
+    /// The last name in a chain of references.
+    fn declared_name(&self, ty: &'a schema::Type) -> Option<&'a String> {
+        let name_of = |ty: &'a schema::Type| match ty {
+            schema::Type::Ref(name) => Some(name),
+            _ => None,
+        };
+        let names = iter::successors(name_of(ty), |name| name_of(self.schema.types.get(*name)?));
+        names.take(DEPTH_MAX).last()
+    }
+
     /// `hint` names a record or an enum that has no name. What is `watched` lacks secret fields.
-    fn ty(&mut self, ty: &'a schema::Type, hint: &str, watched: bool, depth: usize) -> Type {
+    fn ty(&mut self, ty: &'a schema::Type, hint: &Name, watched: bool, depth: usize) -> Type {
         use schema::Type as T;
         self.types += 1;
         if depth > DEPTH_MAX || self.types > TYPES_MAX {
             return Type::Any;
         }
-        let mut child = |ty| self.ty(ty, hint, watched, depth + 1);
+        let mut child = |ty, hint: &Name| self.ty(ty, hint, watched, depth + 1);
         let integer = |signed, bits| Type::Integer { signed, bits };
         match ty {
             T::Any | T::U128 | T::I128 | T::PackedRecord(_) | T::PackedEnum(_) => Type::Any,
@@ -154,22 +180,26 @@ impl<'a> Builder<'a> {
             T::I64 => integer(true, 64),
             T::F32 => Type::Float { bits: 32 },
             T::F64 => Type::Float { bits: 64 },
-            T::Text | T::Timestamp | T::Date => Type::Text,
+            T::Text => Type::Text,
             T::FixedBytes(length) if *length <= ARRAY_BYTES_MAX => Type::FixedBytes(*length),
             T::Bytes | T::FixedBytes(_) => Type::Bytes,
             T::Time => Type::Time,
             T::Duration => Type::Duration,
-            T::Option(content) => match child(content) {
+            T::Timestamp => Type::Timestamp,
+            T::Date => Type::Date,
+            T::Option(content) => match child(content, hint) {
                 content @ (Type::Any | Type::Option(_)) => content,
                 content => Type::Option(content.into()),
             },
-            T::List(item) => Type::List(as_item(child(item)).into()),
+            T::List(item) => Type::List(as_item(child(item, hint)).into()),
             T::Tuple(items) if (1..=TUPLE_MAX).contains(&items.len()) => {
-                Type::Tuple(items.iter().map(child).collect())
+                let items = items.iter().enumerate();
+                let items = items.map(|(at, item)| child(item, &hint.at(&at.to_string())));
+                Type::Tuple(items.collect())
             }
             T::Tuple(_) => Type::List(Type::Any.into()),
             T::Map(key, value) => {
-                let (key, value) = (child(key), child(value));
+                let (key, value) = (child(key, &hint.at("key")), child(value, &hint.at("value")));
                 let is_names =
                     |index: usize| matches!(self.definitions[index].shape, Shape::Names(_));
                 match key {
@@ -183,7 +213,7 @@ impl<'a> Builder<'a> {
             T::Ref(name) => match self.schema.types.get(name) {
                 Some(target) if !self.aliases.contains(&name.as_str()) => {
                     self.aliases.push(name);
-                    let expanded = self.ty(target, name, watched, depth + 1);
+                    let expanded = self.ty(target, &name.into(), watched, depth + 1);
                     self.aliases.pop();
                     expanded
                 }
@@ -192,7 +222,7 @@ impl<'a> Builder<'a> {
         }
     }
 
-    fn named(&mut self, ty: &'a schema::Type, name: &str, watched: bool) -> Type {
+    fn named(&mut self, ty: &'a schema::Type, name: &Name, watched: bool) -> Type {
         let address = ptr::from_ref(ty);
         if let Some(index) = self.known.get(&(address, watched)) {
             return Type::Named(*index);
@@ -200,13 +230,15 @@ impl<'a> Builder<'a> {
         if watched && !self.has_secrets(ty) {
             return self.named(ty, name, false);
         }
-        // Names of nested types grow with their depth.
-        let name: String = name.chars().take(100).collect();
+        let owner = name.shortened();
         let (name, summary) = if watched {
-            let summary = format!("`{name}` as watches show it: without secret fields.");
-            (format!("watched {name}"), summary)
+            let summary = format!(
+                "`{}` as watches show it: without secret fields.",
+                owner.words
+            );
+            (Name::join("watched", owner.clone()), summary)
         } else {
-            (name, String::new())
+            (owner.clone(), String::new())
         };
         let index = self.definitions.len();
         let shape = match ty {
@@ -217,7 +249,7 @@ impl<'a> Builder<'a> {
                     .collect(),
             ),
             _ => {
-                self.pending.push((index, ty, watched));
+                self.pending.push((index, ty, owner, watched));
                 Shape::Record(Vec::new())
             }
         };
@@ -230,12 +262,7 @@ impl<'a> Builder<'a> {
         Type::Named(index)
     }
 
-    fn define(&mut self, index: usize, ty: &'a schema::Type, watched: bool) {
-        let owner = self.definitions[index].name.clone();
-        let owner = owner
-            .strip_prefix("watched ")
-            .filter(|_| watched)
-            .unwrap_or(&owner);
+    fn define(&mut self, index: usize, ty: &'a schema::Type, owner: &Name, watched: bool) {
         self.definitions[index].shape = match ty {
             schema::Type::Record(fields) => {
                 let shown = fields.iter().filter(|field| !(watched && field.secret));
@@ -247,7 +274,7 @@ impl<'a> Builder<'a> {
             }
             schema::Type::Enum(variants) => {
                 let variants = variants.iter().map(|variant| {
-                    let hint = format!("{owner} {} value", variant.name);
+                    let hint = Name::join(Name::join(owner.clone(), &variant.name), "value");
                     Variant {
                         name: variant.name.clone(),
                         ty: variant.ty.as_ref().map(|ty| self.ty(ty, &hint, watched, 0)),
@@ -259,10 +286,15 @@ impl<'a> Builder<'a> {
         };
     }
 
-    fn field(&mut self, field: &'a schema::Field, owner: &str, watched: bool) -> Field {
+    fn field(&mut self, field: &'a schema::Field, owner: &Name, watched: bool) -> Field {
         Field {
             name: field.name.clone(),
-            ty: self.ty(&field.ty, &format!("{owner} {}", field.name), watched, 0),
+            ty: self.ty(
+                &field.ty,
+                &Name::join(owner.clone(), &field.name),
+                watched,
+                0,
+            ),
             summary: field.summary.clone(),
             secret: field.secret,
         }

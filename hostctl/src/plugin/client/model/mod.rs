@@ -8,7 +8,7 @@ use std::collections::HashSet;
 
 use hostd_schema::Kind;
 
-use super::names::Case;
+use super::names::{Case, Name};
 
 pub(super) struct Model {
     pub name: String,
@@ -42,6 +42,8 @@ pub(super) enum Type {
     Word,
     Time,
     Duration,
+    Timestamp,
+    Date,
     Option(Box<Type>),
     List(Box<Type>),
     Tuple(Vec<Type>),
@@ -53,7 +55,7 @@ pub(super) enum Type {
 
 /// A record or an enum.
 pub(super) struct Definition {
-    pub name: String,
+    pub name: Name,
     pub summary: String,
     pub shape: Shape,
 }
@@ -113,7 +115,36 @@ pub(super) struct Topic {
     pub payload: Type,
 }
 
+impl Shape {
+    /// The names of the fields or variants.
+    pub(super) fn members(&self) -> Vec<&String> {
+        match self {
+            Self::Record(fields) => fields.iter().map(|field| &field.name).collect(),
+            Self::Names(names) => names.iter().collect(),
+            Self::Union(variants) => variants.iter().map(|variant| &variant.name).collect(),
+        }
+    }
+}
+
+impl Command {
+    /// The name of the type of its optional arguments, if it has any. It begins with `stem`.
+    pub(super) fn options_name(&self, stem: &str) -> Option<Name> {
+        let has_options = self.arguments.iter().any(Argument::is_option);
+        has_options.then(|| Name::join(stem, "options"))
+    }
+
+    /// The name of its live query, if it only reads.
+    pub(super) fn live_name(&self) -> Option<Name> {
+        (!self.writes).then(|| Name::join("live", &self.name))
+    }
+}
+
 impl Argument {
+    /// The name of the parameter. Two arguments can have the same label.
+    pub(super) fn parameter_name(&self) -> Name {
+        Name::from(&self.label).at(&self.name)
+    }
+
     /// Whether callers may leave it out.
     pub(super) fn is_option(&self) -> bool {
         !matches!(self.kind, Kind::Required | Kind::Repeated)
@@ -142,6 +173,44 @@ impl Model {
     /// The name of the client's type, such as `OrdersClient`.
     pub(super) fn client_name(&self) -> String {
         Case::Pascal.apply(&format!("{} client", self.name))
+    }
+
+    pub(super) fn type_names(&self) -> impl Iterator<Item = Name> {
+        self.definitions.iter().map(|one| one.name.clone())
+    }
+
+    pub(super) fn command_names(&self) -> impl Iterator<Item = &String> {
+        self.commands.iter().map(|command| &command.name)
+    }
+
+    /// The names of the watches of tables, and of those of topics.
+    pub(super) fn watch_names(&self) -> [Vec<Name>; 2] {
+        let name = |name: &str, subject| Name::join("watch", name).at(subject);
+        [
+            self.tables
+                .iter()
+                .map(|one| name(&one.name, "table"))
+                .collect(),
+            self.topics
+                .iter()
+                .map(|one| name(&one.name, "topic"))
+                .collect(),
+        ]
+    }
+
+    /// For each definition that `is_chosen`, the names of its variants after its identifier in `types`. For languages
+    /// in which variants share one scope with the types.
+    pub(super) fn variant_names(
+        &self,
+        types: &[String],
+        is_chosen: fn(&Shape) -> bool,
+    ) -> Vec<Vec<Name>> {
+        let groups = self.definitions.iter().zip(types).map(|(definition, ty)| {
+            let members = definition.shape.members().into_iter();
+            let chosen = members.filter(|_| is_chosen(&definition.shape));
+            chosen.map(|name| Name::join(ty, name)).collect()
+        });
+        groups.collect()
     }
 
     /// Whether a value of the definition `outer` can hold one of `inner` other than in a list or a map. If that goes in
