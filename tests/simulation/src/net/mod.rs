@@ -237,6 +237,7 @@ impl Net {
         {
             let mut inner = self.lock();
             inner.now_ms += 1;
+            self.service.advance(inner.now_ms);
             let next = (inner.now_ms + 1, 0);
             let later = inner.under_way.split_off(&next);
             let arriving = std::mem::replace(&mut inner.under_way, later);
