@@ -2,6 +2,7 @@
 
 #![forbid(unsafe_code)]
 
+use hostd_sdk::Timestamp;
 use hostd_sdk::prelude::*;
 use hostd_sdk::serde_json::json;
 
@@ -31,7 +32,7 @@ struct Order {
     customer: String,
     seat: u32,
     status: Status,
-    created: Time,
+    created: Timestamp,
     /// Whether the last payment was declined.
     declined: bool,
     ticket: Option<i64>,
@@ -100,7 +101,7 @@ impl Shop {
             customer,
             seat,
             status: Status::Held,
-            created: ctx.now(),
+            created: ctx.timestamp(),
             declined: false,
             ticket: None,
             #[cfg(feature = "v2")]
@@ -112,7 +113,11 @@ impl Shop {
 
     #[step]
     fn expire(ctx: &Context, id: u64, _state: ()) -> Option<()> {
-        ctx.table::<Order>().delete(id);
+        let orders = ctx.table::<Order>();
+        // While a payment is under way, its response decides.
+        if orders.get(id)?.status == Status::Held {
+            orders.delete(id);
+        }
         None
     }
 
@@ -125,7 +130,6 @@ impl Shop {
             return Err(Rejection::not_found("you hold no such seat"));
         }
         orders.update(id, |order| order.status = Status::Paying)?;
-        ctx.job(Self::EXPIRE, &id).cancel();
         let charge = json!({ "order": id, "customer": customer, "cents": PRICE_CENTS });
         let request = ctx.endpoint("payments").post("/charges");
         request.json(&charge).then(Self::CHARGED, &id);
@@ -138,17 +142,21 @@ impl Shop {
         let orders = ctx.table::<Order>();
         // Without a response nobody knows whether the card was charged. The error leaves that to an operator.
         let response = response?;
+        let expiry = ctx.job(Self::EXPIRE, &id);
         if response.status() == DECLINED {
-            let order = orders.update(id, |order| {
-                order.status = Status::Held;
-                order.declined = true;
-            })?;
-            let expiry = order.created + HOLD_TIME;
-            ctx.job(Self::EXPIRE, &id).start_at(expiry, &());
+            if expiry.is_running() {
+                orders.update(id, |order| {
+                    order.status = Status::Held;
+                    order.declined = true;
+                })?;
+            } else {
+                orders.delete(id);
+            }
             return Ok(());
         }
         // Any other failure, such as 401, can follow an attempt that has charged the card. So nobody may pay again.
         response.error_for_status()?;
+        expiry.cancel();
         let ticket: i64 = ctx.call("ticket.ticket", ())?;
         let order = orders.update(id, |order| {
             order.status = Status::Paid;
