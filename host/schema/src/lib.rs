@@ -8,6 +8,7 @@
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
 mod arguments;
+mod calendar;
 mod call;
 mod compare;
 mod decode;
@@ -29,6 +30,7 @@ mod tests;
 mod time;
 mod validate;
 mod value;
+mod warnings;
 mod watch;
 
 pub use arguments::ABSENT;
