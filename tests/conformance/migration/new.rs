@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use hostd_sdk::Argument as _;
-use hostd_sdk::bindings::hostd::plugin::random;
 use hostd_sdk::prelude::*;
 use hostd_sdk::state::Change;
 use hostd_sdk::table::Cursor;
@@ -67,7 +66,7 @@ struct Tracker;
 impl Tracker {
     #[migrate_key(table = "users", drops = ["users.fax"])]
     fn member(old: User) -> Member {
-        let (id, login, token) = (old.id, old.name, random::next().to_string());
+        let (id, login, token) = (old.id, old.name, rand::random::<u64>().to_string());
         Member { id, login, token }
     }
 

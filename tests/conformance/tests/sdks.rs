@@ -193,6 +193,10 @@ fn tables_are_split_and_merged_online_and_jobs_go_on_in_all_languages() -> Resul
     }
     let place = TempDir::new()?;
     let old = tracker(place.path(), "rust", "src/lib.rs", "old.rs")?;
+    let manifest = place.path().join("rust/Cargo.toml");
+    let with_rand =
+        std::fs::read_to_string(&manifest)? + "[dependencies.rand]\nversion = \"0.10\"\n";
+    std::fs::write(manifest, with_rand)?;
     for (language, source, file) in [
         ("rust", "src/lib.rs", "new.rs"),
         (GO.name, GO.source, "new.go"),
