@@ -27,6 +27,9 @@ use crate::service::{ReadSink, Service};
 use crate::start_error::StartError;
 use crate::{endpoint_secrets, enroll, plugins, policy, recover, replication, restore};
 
+/// How long a node that stops waits for its checkpoint.
+const STOP_CHECKPOINT: Duration = Duration::from_secs(2);
+
 /// How long a node that stops waits for another one to take over leadership, and again for requests under way.
 const STOP_GRACE: Duration = Duration::from_secs(5);
 
@@ -375,6 +378,8 @@ impl Node {
 
     async fn stop(self) {
         self.outbox.shutdown().await;
+        // Before the handover: if all nodes stop at once, there is no next leader to log it.
+        self.replica.checkpoint_before_stop(STOP_CHECKPOINT).await;
         self.replica.hand_over(STOP_GRACE).await;
         self.gateway.shutdown(STOP_GRACE).await;
         self.replica.shutdown().await;

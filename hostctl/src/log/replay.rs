@@ -26,12 +26,12 @@ const LINE_BYTES_MAX: u64 = ARGUMENTS_BYTES_MAX as u64;
 #[command(after_help = "\
 Examples:
   hostctl log show                                      lists the entries
-  cp -r data copy                                       of a stopped node
+  cp -r data copy                                       of a paused (SIGSTOP) or stopped node
   hostctl log replay --until 1200 --data copy get greeting
   hostctl log replay --until 1200 --data copy < calls   one call a line
 
 Needs no server and does not change the copy. It starts from the last checkpoint in the copy; for an entry \
-before that, use an older copy. Only commands that read can be called.")]
+before that, use an older copy. A node makes a checkpoint on SIGTERM. Only commands that read can be called.")]
 pub(crate) struct Replay {
     /// Index of the last entry to apply [default: the last one in the log]
     #[arg(long, value_name = "INDEX")]

@@ -22,7 +22,8 @@ fn prepare(cluster: &mut Cluster) -> Result<()> {
     cluster.make_checkpoint_due()?;
     cluster.compare_digests()?;
     set_keys(cluster, 100..200)?;
-    cluster.stop()
+    // SIGTERM would make another checkpoint.
+    cluster.node(1)?.kill()
 }
 
 fn set_keys(cluster: &Cluster, numbers: std::ops::Range<u32>) -> Result<()> {

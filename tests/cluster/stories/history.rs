@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Artifacts, Hostctl, WAIT_TIMEOUT};
+use cluster_tests::{Artifacts, Hostctl, Signal};
 use serde_json::Value;
 
 use crate::support::{copy_directory, story};
@@ -134,7 +134,7 @@ fn a_copy_of_the_files_has_the_state_at_any_entry() {
             .iter()
             .map(|line| line["index"].to_string())
             .collect();
-        cluster.node(1)?.stop(WAIT_TIMEOUT)?;
+        cluster.node(1)?.signal(Signal::Stop)?;
         let copy: PathBuf = cluster.directory().join("copy");
         copy_directory(&cluster.data(), &copy)?;
         let copy = copy.to_string_lossy().into_owned();

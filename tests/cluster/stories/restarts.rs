@@ -2,12 +2,14 @@
 
 use std::net::UdpSocket;
 use std::os::unix::net::UnixDatagram;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::ensure;
 use cluster_tests::{Signal, WAIT_TIMEOUT, wait_for};
+use hostd_machine::{Engine, Machine};
 
-use crate::support::{Load, story};
+use crate::support::{Load, story, story_with};
 
 #[test]
 fn a_rolling_restart_under_load_is_not_noticed() {
@@ -47,6 +49,48 @@ fn sigterm_hands_leadership_over_first() {
         cluster.restart(leader)?;
         cluster.wait_voters(3)?;
         record.check(cluster)
+    });
+}
+
+#[test]
+fn a_stopping_node_has_a_logged_checkpoint_of_what_it_applied() {
+    story_with(&["ticket"], 3, |cluster| {
+        let leader = cluster.wait_leader()?;
+        let follower = cluster.follower()?;
+        for id in [follower, leader] {
+            cluster.hostctl().call(&["ticket"])?;
+            let rows = cluster.wait_status("all have applied the write", |rows| {
+                rows.iter().all(|row| row.applied == rows[0].applied)
+            })?;
+            let node = cluster.node(id)?;
+            node.stop(WAIT_TIMEOUT)?;
+            let state = node.launch.directory().join("state.redb");
+            let state = hostd_replica::open_database(&state, true, 1 << 20)?;
+            let position = Machine::open(Arc::new(Engine::new()?), state)?.position();
+            // A busy disk may take longer than the node waits.
+            ensure!(
+                position.is_some_and(|position| position.index >= rows[0].applied)
+                    || node
+                        .log_since_start()
+                        .contains("not waiting for a checkpoint"),
+                "node {id} has stopped with the state at {position:?}: {rows:?}"
+            );
+            cluster.restart(id)?;
+            cluster.wait_equal_digests(rows[0].applied)?;
+        }
+        // Without a majority there is no checkpoint. The node stops all the same, and its log has the write.
+        cluster.hostctl().call(&["ticket"])?;
+        let leader = cluster.wait_leader()?;
+        for id in (1..=3).filter(|id| *id != leader) {
+            cluster.node(id)?.kill()?;
+        }
+        cluster.node(leader)?.stop(WAIT_TIMEOUT)?;
+        for id in 1..=3 {
+            cluster.node(id)?.spawn()?;
+        }
+        cluster.wait_voters(3)?;
+        ensure!(cluster.hostctl().call(&["ticket"])? == "4");
+        Ok(())
     });
 }
 

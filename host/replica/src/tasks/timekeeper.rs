@@ -202,6 +202,33 @@ impl Replica {
         })
     }
 
+    /// Asks for a checkpoint of all entries that this node has applied, and waits until it is on this node's disk or
+    /// `within` has passed. The next start, perhaps of another hostd, then does not run these entries again.
+    ///
+    /// The checkpoint goes through the log: it resets the plugins' memory, which all nodes must do at the same entry.
+    #[inline(never)]
+    pub fn checkpoint_before_stop(&self, within: Duration) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let progress = &self.inner().progress;
+            let applied = self.applied_index();
+            if !progress.dirty.load(Ordering::Relaxed) || self.other_leader().is_err() {
+                return;
+            }
+            let deadline = Instant::now() + within;
+            let reason = tokio::select! {
+                biased;
+                // Any checkpoint will do, also that of another node that stops.
+                _ = progress.durable_at(applied) => return,
+                Err(failure) = self.checkpoint(deadline) => failure.message,
+                () = tokio::time::sleep_until(deadline) => format!("it takes more than {within:?}"),
+            };
+            tracing::info!(
+                reason,
+                "not waiting for a checkpoint; the next start replays the log"
+            );
+        })
+    }
+
     pub(crate) async fn checkpoint_here(&self) -> Result<u64, Refusal> {
         make_checkpoint(self).await?;
         Ok(*self.inner().progress.checkpoint.borrow())
