@@ -6,16 +6,21 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use cluster_tests::{Cluster, WAIT_TIMEOUT, wait_for};
+use hostd_machine::Engine;
 use ruzstd::decoding::StreamingDecoder;
 
 use crate::support::{Resp, story_with};
 
-/// Starts three nodes on the data that a commit wrote until its nodes were killed under load. Their certificates end in
-/// December 2028. The members know each other by their ports, which follow `port`.
-fn start_on_data_of(cluster: &mut Cluster, commit: &str, port: u16) -> Result<()> {
+/// Unpacks the data that a commit wrote until its three nodes were killed under load. Their certificates end in December 2028.
+fn unpack(cluster: &Cluster, commit: &str) -> Result<()> {
     let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("stories/data");
     let archive = File::open(data.join(format!("{commit}.tar.zst")))?;
     tar::Archive::new(StreamingDecoder::new(archive)?).unpack(cluster.directory())?;
+    Ok(())
+}
+
+/// Starts the nodes on the unpacked data. They know each other by their ports, which follow `port`.
+fn start(cluster: &mut Cluster, port: u16) -> Result<()> {
     for id in 1..=3 {
         let mut launch = cluster.launch(id)?;
         launch.listen = ([127, 0, 0, 1], port + id as u16).into();
@@ -38,7 +43,8 @@ fn upgrade_kv(cluster: &Cluster) -> Result<()> {
 #[test]
 fn data_and_idempotency_keys_of_af22b3f_are_still_valid() {
     story_with(&[], 0, |cluster| {
-        start_on_data_of(cluster, "af22b3f", 28_000)?;
+        unpack(cluster, "af22b3f")?;
+        start(cluster, 28_000)?;
         let hostctl = cluster.hostctl();
         for key in [1, 200, 400] {
             let value = hostctl.call(&["get", &format!("key:{key}")])?;
@@ -376,7 +382,8 @@ impl Writers {
 #[test]
 fn data_of_831100d_is_whole_before_and_after_an_upgrade_of_kv() {
     story_with(&[], 0, |cluster| {
-        start_on_data_of(cluster, "831100d", 28_010)?;
+        unpack(cluster, "831100d")?;
+        start(cluster, 28_010)?;
         let mut kv = Resp::to(cluster, 1)?;
         check_values_of_831100d(cluster, &mut kv)?;
         let long = LongElements::write(&mut kv)?;
@@ -392,6 +399,65 @@ fn data_of_831100d_is_whole_before_and_after_an_upgrade_of_kv() {
         // The old kv would take labels for parts of members.
         let rollback = cluster.hostctl().run(["plugin", "rollback", "kv"])?;
         ensure!(rollback.stderr.contains("state_version"), "{rollback:?}");
+        cluster.compare_digests()?;
+        Ok(())
+    });
+}
+
+/// Calls on the data of a8cfe39, with their replies on the nodes' directories and on the backup. `shop` is the box office;
+/// `vgo` and `vts` are the templates in Go and TypeScript.
+const VALUES_OF_A8CFE39: &[(&str, [&str; 2])] = &[
+    ("bank.balance ada", ["88", "95"]),
+    ("vgo.top", ["home 13 über 7", "über 7 home 3"]),
+    ("vts.top", ["home 13 über 7", "über 7 home 3"]),
+    ("vgo.visit home", ["14", "4"]),
+    ("vts.visit home", ["14", "4"]),
+    ("queue.take mails 1m", ["receipt: 2 job: two"; 2]),
+    ("kv.strlen wide", ["300003"; 2]),
+    ("kv.hstrlen long f", ["9000"; 2]),
+    ("kv.zcard jobs", ["1"; 2]),
+    ("kv.llen list", ["1999", "2000"]),
+];
+
+fn check_values_of_a8cfe39(cluster: &Cluster, is_backup: bool) -> Result<()> {
+    let hostctl = cluster.hostctl().timeout("2m");
+    wait_for("the cluster version rises", WAIT_TIMEOUT, || {
+        let status = hostctl.json(&["status"]);
+        status.is_ok_and(|rows| rows[0]["engine"]["rules"] == Engine::identity().rules)
+    })?;
+    for (call, expected) in VALUES_OF_A8CFE39 {
+        let reply = hostctl.call(&call.split(' ').collect::<Vec<_>>())?;
+        let expected = expected[usize::from(is_backup)].split(' ');
+        ensure!(
+            reply.split_whitespace().eq(expected),
+            "{call} answers {reply:?}"
+        );
+    }
+    let orders = hostctl.ok(["data", "shop", "orders"])?;
+    ensure!(orders.matches("paying").count() == 2, "{orders}");
+    let hold = hostctl.run(["call", "shop.hold", "eve", "14"])?;
+    ensure!(hold.stderr.contains("taken"), "{hold:?}");
+    // The outbox is paused. A request that got another idempotency key would be charged again.
+    let requests = hostctl.json(&["outbox", "list"])?.to_string();
+    ensure!(requests.contains("25-0-1-508a92a9f6c7aa21"), "{requests}");
+    Ok(())
+}
+
+#[test]
+fn data_and_backup_of_a8cfe39_are_whole() {
+    story_with(&[], 0, |cluster| {
+        unpack(cluster, "a8cfe39")?;
+        // The backup is first: one node compiles the plugins, and the other three find them compiled.
+        let mut restored = Cluster::empty(&[])?;
+        let mut launch = restored.launch(1)?;
+        let backup = cluster.directory().join("backup.hostd");
+        launch.flags = vec!["--restore".into(), backup.display().to_string()];
+        restored.start(launch)?;
+        check_values_of_a8cfe39(&restored, true)?;
+        drop(restored);
+
+        start(cluster, 28_020)?;
+        check_values_of_a8cfe39(cluster, false)?;
         cluster.compare_digests()?;
         Ok(())
     });
