@@ -9,7 +9,7 @@ use crate::{plugins, run};
 
 /// The profile of everything that is tested: it compiles in a fraction of the time that `release`
 /// takes, which is for use and for measurements.
-const QUICK: &str = "quick";
+pub(crate) const QUICK: &str = "quick";
 
 /// The profile that compiles in the shortest time.
 const DEMO: &str = "demo";
@@ -23,7 +23,7 @@ pub(crate) fn quick_directory() -> PathBuf {
 }
 
 /// Settings that undo the optimisation of hostd's own crates in that profile.
-const UNOPTIMISED: &str = ".cargo/unoptimised.toml";
+pub(crate) const UNOPTIMISED: &str = ".cargo/unoptimised.toml";
 
 /// What most tests start, and the smallest test: see [`Build::cargo`].
 pub(crate) const PROGRAMS: [&str; 3] = ["--bin=hostd", "--bin=hostctl", "--test=exchanges"];

@@ -1,4 +1,4 @@
-//! hostd's chores: `cargo xtask demo`, `box-office`, `test`, `build`, `plugins`, `sim`, `nemesis`, `fuzz`, `bench`.
+//! hostd's chores: `cargo xtask demo`, `box-office`, `test`, `compat`, `build`, `plugins`, `sim`, `nemesis`, `fuzz`, `bench`.
 
 #![forbid(unsafe_code)]
 
@@ -6,6 +6,7 @@ mod bench;
 mod box_office;
 mod build;
 mod check;
+mod compat;
 mod demo;
 mod fuzz;
 mod nemesis;
@@ -34,6 +35,8 @@ enum Chore {
     BoxOffice,
     /// Runs the tests that need only Rust; with --long all others; or one test by its name
     Test(check::Options),
+    /// Checks this tree against a release: its Rust API, its examples, and rolling upgrades from its programs
+    Compat(compat::Options),
     /// Builds hostd, hostctl (release) and the plugins
     Build,
     /// Makes an archive and a Debian package with tuned programs and the plugins
@@ -59,6 +62,7 @@ fn main() -> ExitCode {
         Chore::Demo(options) => demo::run(&options),
         Chore::BoxOffice => box_office::run(),
         Chore::Test(options) => check::run(&options),
+        Chore::Compat(options) => compat::run(&options),
         Chore::Build => build::release(),
         Chore::Package(options) => package::run(&options),
         Chore::Plugins(options) => plugins::run(&options),

@@ -6,6 +6,7 @@
 
 #![forbid(unsafe_code)]
 
+mod adapter;
 mod artifacts;
 mod clocks;
 mod cluster;
@@ -24,6 +25,7 @@ mod tickets;
 mod tools;
 mod wait;
 
+pub use adapter::{Adapter, Pending};
 pub use artifacts::{Artifacts, target_directory, workspace_root};
 pub use clocks::Clocks;
 pub use cluster::Cluster;

@@ -1,8 +1,6 @@
 //! The clients for Go, Python and TypeScript. Each is installed from its directory as its README says, runs the example of
 //! that README, and passes the one scenario with faults.
 
-#[path = "sockets/adapter.rs"]
-mod adapter;
 #[path = "sockets/scenario.rs"]
 mod scenario;
 mod support;

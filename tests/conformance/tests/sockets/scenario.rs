@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Cluster, Node, Signal, WAIT_TIMEOUT, free_address, wait_for, wait_for_value};
+use cluster_tests::{
+    Adapter, Cluster, Node, Pending, Signal, WAIT_TIMEOUT, free_address, wait_for, wait_for_value,
+};
 use serde_json::{Value, json};
-
-use crate::adapter::{Adapter, Pending};
 
 /// Callers that write at the same time.
 const WRITERS: usize = 8;

@@ -15,27 +15,29 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{WAIT_TIMEOUT, wait_for_value};
 use serde_json::{Value, json};
+
+use crate::{WAIT_TIMEOUT, wait_for_value};
 
 /// Where the lines of each request go. `None` once the adapter's output has ended.
 type Routes = Arc<Mutex<Option<HashMap<u64, Sender<Value>>>>>;
 
 /// A running adapter.
-pub(crate) struct Adapter {
+pub struct Adapter {
     process: Child,
     input: Mutex<Option<ChildStdin>>,
     routes: Routes,
 }
 
 /// A request under way.
-pub(crate) struct Pending {
+pub struct Pending {
     request: Value,
     lines: Receiver<Value>,
 }
 
 impl Adapter {
-    pub(crate) fn start(command: &mut Command) -> Result<Self> {
+    /// Starts the program.
+    pub fn start(command: &mut Command) -> Result<Self> {
         let mut process = command
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -62,7 +64,8 @@ impl Adapter {
         })
     }
 
-    pub(crate) fn begin(&self, mut request: Value) -> Result<Pending> {
+    /// Sends a request.
+    pub fn begin(&self, mut request: Value) -> Result<Pending> {
         let (sender, lines) = channel();
         {
             let mut routes = self.routes.lock().unwrap();
@@ -76,7 +79,7 @@ impl Adapter {
     }
 
     /// Begins a call. It has as much time as a busy machine needs, unless `options` say otherwise.
-    pub(crate) fn begin_call(&self, command: &str, args: Value, options: Value) -> Result<Pending> {
+    pub fn begin_call(&self, command: &str, args: Value, options: Value) -> Result<Pending> {
         let mut request = options;
         request["do"] = "call".into();
         request["command"] = command.into();
@@ -87,20 +90,23 @@ impl Adapter {
         self.begin(request)
     }
 
-    pub(crate) fn call(&self, command: &str, args: Value) -> Result<Value> {
+    /// Makes a call, which must succeed.
+    pub fn call(&self, command: &str, args: Value) -> Result<Value> {
         self.begin_call(command, args, json!({}))?.result()
     }
 
-    pub(crate) fn live(&self, command: &str, args: &Value) -> Result<Pending> {
+    /// Begins a live query.
+    pub fn live(&self, command: &str, args: &Value) -> Result<Pending> {
         self.begin(json!({ "do": "live", "command": command, "args": args }))
     }
 
-    pub(crate) fn cancel(&self, pending: &Pending) -> Result<()> {
+    /// Cancels a request.
+    pub fn cancel(&self, pending: &Pending) -> Result<()> {
         self.write(&json!({ "id": pending.request["id"], "do": "cancel" }))
     }
 
     /// Ends the input, after which the client must close and let its program end.
-    pub(crate) fn close(mut self) -> Result<()> {
+    pub fn close(mut self) -> Result<()> {
         self.input.lock().unwrap().take();
         let ended = || self.process.try_wait().ok()?;
         let status = wait_for_value("the adapter's end", WAIT_TIMEOUT, ended)?;
@@ -124,19 +130,22 @@ impl Drop for Adapter {
 }
 
 impl Pending {
-    pub(crate) fn next(&self) -> Result<Value> {
+    /// Waits for the next line.
+    pub fn next(&self) -> Result<Value> {
         let line = self.lines.recv_timeout(WAIT_TIMEOUT);
         line.with_context(|| format!("no answer to {}", self.request))
     }
 
-    pub(crate) fn result(&self) -> Result<Value> {
+    /// The result in the next line, which must not be an error.
+    pub fn result(&self) -> Result<Value> {
         let mut line = self.next()?;
         let has_failed = line["error"].is_object() || line["rejected"].is_object();
         ensure!(!has_failed, "{} got {line}", self.request);
         Ok(line["result"].take())
     }
 
-    pub(crate) fn error(&self) -> Result<Value> {
+    /// The error in the next line.
+    pub fn error(&self) -> Result<Value> {
         let mut line = self.next()?;
         ensure!(line["error"].is_object(), "{} got {line}", self.request);
         Ok(line["error"].take())
