@@ -18,13 +18,12 @@ type Time uint64
 
 const timeOutOfRange = "a hostd.Time must be in the years 1970 to 2554; use hostd.Timestamp for dates"
 
-// Add returns the time after a duration. It panics outside the years 1970 to 2554.
+// Add returns the time after a duration. It stops at the ends of the range, in the years 1970 and 2554.
 func (t Time) Add(d time.Duration) Time {
-	sum, fits := t.add(d)
-	if !fits {
-		panic(timeOutOfRange)
+	if d < 0 {
+		return t - min(t, Time(-d))
 	}
-	return sum
+	return t + min(math.MaxUint64-t, Time(d))
 }
 
 func (t Time) add(d time.Duration) (sum Time, fits bool) {
@@ -32,13 +31,12 @@ func (t Time) add(d time.Duration) (sum Time, fits bool) {
 	return sum, (sum < t) == (d < 0)
 }
 
-// Sub returns how long after another time this one is. It is negative if this one is earlier, and panics beyond 292 years.
+// Sub returns how long after another time this one is, up to 292 years. It is negative if this one is earlier.
 func (t Time) Sub(other Time) time.Duration {
-	d := time.Duration(t - other)
-	if (d < 0) != (t < other) {
-		panic("two times are more than the 292 years of a time.Duration apart; compare them with < instead")
+	if t < other {
+		return -other.Sub(t)
 	}
-	return d
+	return time.Duration(min(t-other, math.MaxInt64))
 }
 
 // Now returns the command's time. It is the same on every node, and later than that of every earlier command.

@@ -3,7 +3,6 @@ package hostd
 import (
 	"bytes"
 	"encoding/json"
-	"math"
 	"math/rand/v2"
 	"reflect"
 	"strings"
@@ -97,9 +96,6 @@ func TestAValueThatDoesNotFitIsNotTheNearestOne(t *testing.T) {
 	for name, mistake := range map[string]func(){
 		"TimeOf 1965":      func() { current.TimeOf(born.Start().Time()) },
 		"ToTime 2554":      func() { must(current.ToTime(must(ParseTimestamp("2554-07-21T23:34:30.8Z")))) },
-		"before a Time":    func() { Time(1).Add(-2) },
-		"after a Time":     func() { Time(math.MaxUint64).Add(1) },
-		"between Times":    func() { Time(math.MaxUint64).Sub(0) },
 		"before year 1":    func() { must(Timestamp{}.Add(-1)) },
 		"between instants": func() { must(born.Start().Sub(Timestamp{})) },
 		"February 29":      func() { must(NewDate(1900, time.February, 29)) },
