@@ -146,11 +146,7 @@ impl Argument for Duration {
     fn parse(bytes: Vec<u8>) -> Result<Self, &'static str> {
         let text = str::from_utf8(&bytes).ok();
         let duration = text.and_then(|text| humantime::parse_duration(text).ok());
-        match duration {
-            Some(duration) if duration <= Duration::from_nanos(u64::MAX) => Ok(duration),
-            Some(_) => Err("a duration of at most 584 years"),
-            None => Err("a duration, such as 90s or 7d"),
-        }
+        duration.ok_or("a duration, such as 90s or 7d")
     }
 
     fn argument_type(_: &mut Types) -> Option<Type> {
@@ -179,19 +175,26 @@ fn parse_time(bytes: &[u8]) -> Option<Time> {
     }
     if let Some(nanos) = parse_integer(bytes) {
         let date = Duration::from_nanos(nanos.try_into().ok()?);
-        return Time::of_date(date, Time::date_offset());
+        return Some(bound_at(date));
     }
     let text = str::from_utf8(bytes).ok()?;
     if let Some(ago) = text.strip_prefix('-') {
         let ago = humantime::parse_duration(ago).ok()?;
-        return Time::now().checked_sub(ago);
+        return Some(Time::now() - ago);
     }
     if let Ok(ahead) = humantime::parse_duration(text) {
-        return Time::now().checked_add(ahead);
+        return Some(Time::now() + ahead);
     }
     let date = humantime::parse_rfc3339_weak(text).ok()?;
     let since_epoch = date.duration_since(SystemTime::UNIX_EPOCH).ok()?;
-    Time::of_date(since_epoch, Time::date_offset())
+    Some(bound_at(since_epoch))
+}
+
+/// The time of a date, or the end of the clock's range beyond which it lies. hostd passes such a date only to a read, in
+/// which it is a bound.
+fn bound_at(date: Duration) -> Time {
+    let time = date.as_nanos().cast_signed() - i128::from(Time::date_offset());
+    Time::from_nanos(time.clamp(0, u64::MAX.into()) as u64)
 }
 
 /// Reads a decimal number in its only form: no plus sign, no spaces, no leading zeros. Redis's
@@ -300,7 +303,7 @@ mod tests {
         let duration = |text: &str| Duration::parse(text.into()).ok();
         assert_eq!(duration("1h30m"), Some(Duration::from_mins(90)));
         assert_eq!(duration("1500ms"), Some(Duration::from_millis(1500)));
-        for text in ["", "5", "-5m", "soon", "585y"] {
+        for text in ["", "5", "-5m", "soon"] {
             assert_eq!(duration(text), None, "{text}");
         }
         // Times that depend on the present time are tested in the scripts of plugins, because they need a clock.
@@ -310,14 +313,7 @@ mod tests {
             time("2025-01-01T00:00:00Z"),
             Some(Time::from_secs(1_735_689_600))
         );
-        for text in [
-            "",
-            "soon",
-            "-1",
-            "-soon",
-            "1960-01-01T00:00:00Z",
-            "2555-01-01T00:00:00Z",
-        ] {
+        for text in ["", "soon", "-1", "-soon", "1960-01-01T00:00:00Z"] {
             assert_eq!(time(text), None, "{text}");
         }
     }

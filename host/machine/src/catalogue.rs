@@ -135,7 +135,9 @@ impl Target {
         cluster_version: u32,
     ) -> Result<Option<Vec<ByteBuf>>, Rejection> {
         let schema = self.installed.plugin.schema();
-        let exact_at = (cluster_version >= VERSION_TIMESTAMPS).then_some(now);
+        // A read stores nothing, and callers give bounds such as `-100y` to get everything.
+        let exact_at =
+            (cluster_version >= VERSION_TIMESTAMPS && self.spec.declared().writes).then_some(now);
         schema.check_arguments(
             self.spec.declared(),
             self.description(),

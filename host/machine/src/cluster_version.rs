@@ -89,7 +89,7 @@ pub(crate) const VERSION_PACKED_CALLS: u32 = 12;
 /// From this version on, the numbers of a restored cluster's sessions skip as its log indexes do.
 pub(crate) const VERSION_SKIPPED_SESSIONS: u32 = 12;
 
-/// From this version on, schemas can have timestamps and calendar dates, and an argument that does not fit into a time or
+/// From this version on, schemas can have timestamps and calendar dates, and a write's argument that does not fit into a time or
 /// a duration is refused.
 pub const VERSION_TIMESTAMPS: u32 = 13;
 

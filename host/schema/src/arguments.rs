@@ -17,7 +17,7 @@ impl Schema {
     /// Unknown and repeated keywords are left to the guest.
     ///
     /// `exact_at` is the time of the call. With it, a time or a duration is refused if the nearest one would have to stand
-    /// for it. It is `None` before cluster version 13.
+    /// for it. It is `None` for a read, and before cluster version 13.
     pub fn check_arguments(
         &self,
         command: &Command,

@@ -132,14 +132,12 @@ fn cluster_version_12_refuses_timestamps_as_a_schema_that_it_cannot_parse() {
 }
 
 #[test]
-fn the_host_refuses_a_time_that_does_not_fit_from_cluster_version_13() {
+fn the_host_refuses_to_write_a_time_that_does_not_fit_from_cluster_version_13() {
     for (version, by_host) in [(12, false), (13, true)] {
         let mut rig = at_version(version, vec![component("plugins/timeseries")]);
         let write = rig.call(SECOND, "write cpu 9999-01-01T00:00:00Z load=1");
-        for outcome in [write, rig.query("query cpu -60y now 10")] {
-            // The SDK refuses it too, in other words.
-            let message = outcome.unwrap_err().message;
-            assert_eq!(message.contains("from 1970 to 2554"), by_host, "{message}");
-        }
+        let is_refused = write.is_err_and(|refused| refused.message.contains("from 1970 to 2554"));
+        assert_eq!(is_refused, by_host);
+        rig.query("query cpu -60y 9999-01-01T00:00:00Z 10").unwrap();
     }
 }
