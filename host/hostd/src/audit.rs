@@ -17,7 +17,7 @@ use std::time::SystemTime;
 
 use hostd_files::rename_durably;
 use hostd_gateway::Caller;
-use hostd_protocol::migration::MigrationRequest;
+use hostd_protocol::migration::{MigrationChange, MigrationRequest};
 use hostd_protocol::{
     CallError, MemberChange, PluginChange, PolicyChange, Request, Rule, SnapshotRequest,
     TokenChange, TokenRequest, hex, text,
@@ -208,10 +208,14 @@ pub(crate) fn subject(request: &Request) -> Option<String> {
         Request::Log { .. } => "log show".into(),
         Request::DryRun { .. } => "plugin upgrade --dry-run".into(),
         Request::Migration { request, .. } => match &**request {
-            MigrationRequest::Change(change) => {
-                let (what, detail) = change.words();
-                format!("plugin {what} {detail}")
-            }
+            MigrationRequest::Change(change) => match change {
+                &MigrationChange::Activate {
+                    digest,
+                    replace,
+                    options,
+                } => plugin(&PluginChange::Activate { digest, replace }) + &options.flags(),
+                MigrationChange::Cancel { plugin } => format!("plugin cancel {plugin}"),
+            },
             MigrationRequest::DryRun { .. } => "plugin upgrade --dry-run".into(),
             MigrationRequest::Report { .. } => return None,
         },

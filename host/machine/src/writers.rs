@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use hostd_protocol::migration::UpgradeOptions;
 use hostd_schema::{
     COUNTER_TAG, INDEX_TAG, JOB_TAG, Language, ROW_TAG, Report, SEQUENCE_TAG, Schema, Upgrade,
 };
@@ -157,15 +158,16 @@ pub(crate) fn last_schema(
     Ok(Arc::new(kept.transpose()?.unwrap_or_default()))
 }
 
-/// Compares a version with the one that runs, and with all that have written rows that may still exist. `accounts` says
-/// whether its migration accounts for the data.
+/// Compares a version with the one that runs, and with all that have written rows that may still exist. `options` are
+/// those of a migration that accounts for the data.
 pub(crate) fn check(
     layers: &Layers,
     catalogue: &Catalogue,
     next: &Plugin,
     migrates: bool,
-    accounts: bool,
+    options: Option<UpgradeOptions>,
 ) -> Result<Report, Fault> {
+    let accounts = options.is_some();
     let name = &next.description().name;
     let Some(record) = catalogue.record(name) else {
         return Ok(Report::default());
@@ -186,6 +188,7 @@ pub(crate) fn check(
         state_version: record.state_version,
         migrates,
         accounts,
+        erases: options.is_some_and(|options| !options.keep_old_values),
         // Older nodes know only this one, and a refusal is part of the state.
         language: if accounts {
             next.language()

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{DryRun, Failure, hex};
+use crate::{DryRun, Failure};
 
 /// The first cluster version whose nodes know these messages.
 pub const CLUSTER_VERSION: u32 = 13;
@@ -17,6 +17,23 @@ pub struct UpgradeOptions {
     pub allow_data_loss: bool,
     /// A field or table with the name of a removed one gets what is left of that.
     pub keep_old_values: bool,
+    /// The migration also fails if a conversion removes a field and leaves a new one empty, as a rename does that does not
+    /// copy the value.
+    pub check_renames: bool,
+}
+
+impl UpgradeOptions {
+    /// The flags of `hostctl` with which an operator has consented, each after a space.
+    pub fn flags(self) -> String {
+        let flags = [
+            (self.allow_data_loss, " --allow-data-loss"),
+            (self.keep_old_values, " --keep-old-values"),
+        ];
+        flags
+            .into_iter()
+            .filter_map(|(is_set, flag)| is_set.then_some(flag))
+            .collect()
+    }
 }
 
 /// A log entry about an upgrade. Repeating one has no effect.
@@ -36,27 +53,6 @@ pub enum MigrationChange {
         /// The plugin's name.
         plugin: String,
     },
-}
-
-impl MigrationChange {
-    /// What is done and to what, for the log and the audit log.
-    pub fn words(&self) -> (&'static str, String) {
-        match self {
-            Self::Activate {
-                digest, options, ..
-            } => {
-                let mut subject = format!("component {}", hex(digest));
-                if options.allow_data_loss {
-                    subject.push_str(" --allow-data-loss");
-                }
-                if options.keep_old_values {
-                    subject.push_str(" --keep-old-values");
-                }
-                ("activate", subject)
-            }
-            Self::Cancel { plugin } => ("cancel", plugin.clone()),
-        }
-    }
 }
 
 /// A request about an upgrade.
@@ -144,6 +140,10 @@ pub struct Counts {
     pub zeroed: i64,
     /// Values that were not zero, false or empty, and still are not.
     pub nonzero: i64,
+    /// Values of the old version that are not zero, false or empty.
+    pub nonzero_before: i64,
+    /// Such values of the new version.
+    pub nonzero_after: i64,
 }
 
 /// A row and what a migration makes of it.

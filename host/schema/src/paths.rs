@@ -20,8 +20,9 @@ pub(crate) type Typed<'a> = (&'a Schema, &'a Type);
 pub(crate) struct Found<'a> {
     pub(crate) path: Cow<'a, str>,
     pub(crate) bytes: &'a [u8],
-    /// Whether it is zero, false or empty: what Go puts into a field that nobody sets.
+    /// Whether it is zero, false, empty or the first day of the year 1: what Go puts into a field that nobody sets.
     pub(crate) is_zero: bool,
+    pub(crate) is_optional: bool,
     pub(crate) is_secret: bool,
 }
 
@@ -116,6 +117,13 @@ pub(crate) fn values<'a>((schema, ty): Typed<'a>, row: &'a [u8]) -> Vec<Found<'a
     found
 }
 
+fn is_zero(ty: &Type, bytes: &[u8]) -> bool {
+    let is_first =
+        || value::integer(ty, bytes).ok() == ty.stored_integers().map(|range| *range.start());
+    bytes.iter().all(|byte| *byte == 0)
+        || (matches!(ty, Type::Timestamp | Type::Date) && is_first())
+}
+
 #[derive(Clone, Copy, Default)]
 struct Place<'a> {
     path: &'a str,
@@ -155,12 +163,13 @@ fn collect<'a>(
                     continue;
                 };
                 let field = &fields[number];
-                let (ty, _) = schema.without_option(&field.ty);
+                let (ty, is_optional) = schema.without_option(&field.ty);
                 let is_secret = at.is_secret || field.secret;
                 found.push(Found {
                     path: join(at.path, field.name.as_str().into()),
                     bytes: value,
-                    is_zero: value.iter().all(|byte| *byte == 0),
+                    is_zero: is_zero(ty, value),
+                    is_optional,
                     is_secret,
                 });
                 enter(&field.name, ty, value, is_secret, found)?;

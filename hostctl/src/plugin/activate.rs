@@ -197,11 +197,16 @@ pub(super) async fn activate(
         };
         return Err(refused);
     }
+    let mut options = how.consent.options(checked.as_ref());
+    if options.check_renames {
+        // An older cluster takes no options, and nobody has asked for this one.
+        let engine = client.node_status().await?.engine;
+        options.check_renames =
+            engine.is_some_and(|engine| engine.rules >= hostd_machine::VERSION_ACCOUNTING);
+    }
     let progress = Progress::start("the nodes compile the plugin");
     let activated = client
-        .activate_with(digest, how.replace, how.consent.options(), |report| {
-            progress.set(report)
-        })
+        .activate_with(digest, how.replace, options, |report| progress.set(report))
         .await;
     drop(progress);
     if matches!(&activated, Err(CallError::Rejected(it)) if it.code == RejectionCode::Rejected("removed_values".into()))

@@ -39,8 +39,10 @@ pub(crate) struct Consent {
 
 impl Consent {
     /// The part that the cluster enforces.
-    pub(super) fn options(self) -> UpgradeOptions {
+    pub(super) fn options(self, checked: Option<&Compatibility>) -> UpgradeOptions {
         let mut options = UpgradeOptions::default();
+        options.check_renames =
+            !self.allow_breaking && checked.is_some_and(|checked| !checked.0.tables.is_empty());
         options.allow_data_loss = self.allow_data_loss;
         options.keep_old_values = self.keep_old_values;
         options

@@ -63,7 +63,7 @@ async fn compare(
     let progress =
         Progress::start("a node compiles the new version, and repeats the last calls on both");
     let (run, migration) = match client
-        .dry_run_with(component.clone(), last, consent.options())
+        .dry_run_with(component.clone(), last, consent.options(checked.as_ref()))
         .await
     {
         Ok(run) => (run.calls.map_err(Into::into), run.report),

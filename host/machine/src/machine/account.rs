@@ -36,7 +36,17 @@ impl Machine {
             new: next.schema(),
             from: migrates.then_some(record.state_version),
         };
-        let leftovers = transition.leftovers(&writers::in_use(layers, record, None)?);
+        let writers = writers::in_use(layers, record, None)?;
+        if let Some(place) = transition
+            .unread_leftover(&writers)
+            .filter(|_| !options.allow_data_loss)
+        {
+            return Ok(Err(format!(
+                "{place} may have values from before it was removed, and the conversion's old type lacks it. Add it there and \
+                 take them over with --keep-old-values, or erase them with --allow-data-loss"
+            )));
+        }
+        let leftovers = transition.leftovers(&writers);
         // A rollback is the way to undo a removal.
         options.keep_old_values |= record.keeps(&next.digest()) && !options.allow_data_loss;
         let tables = old.tables.iter().map(|table| table.name.clone());
@@ -163,8 +173,14 @@ impl Machine {
         let transition = moving.transition(installed);
         transition.complete(&mut report, moving.row.phase == Phase::Steps);
         self.put_report(moment, installed.id, Some(&report))?;
+        let language = moving.plugin.language();
+        let rename = || {
+            transition
+                .incomplete_rename(&report, language)
+                .filter(|_| accounting.options.check_renames)
+        };
         if !accounting.options.allow_data_loss
-            && let Some(reason) = transition.refusal(&report, moving.plugin.language())
+            && let Some(reason) = transition.refusal(&report, language).or_else(rename)
             && !planted::active(Bug::AcceptLoss)
         {
             return Err(reason.into());

@@ -293,9 +293,11 @@ impl Machine {
         let is_copied = moving.row.phase != Phase::Indexes;
         // The old version may have written to a table that was empty when the migration began.
         let migrates = moving.transition(installed).from.is_some();
-        if let Some(reason) =
-            self.misreads(&moving.plugin, migrates, moving.row.accounting.is_some())?
-        {
+        if let Some(reason) = self.misreads(
+            &moving.plugin,
+            migrates,
+            moving.row.accounting.as_ref().map(|it| it.options),
+        )? {
             return Err(reason.into());
         }
         self.settle(moment, installed, &moving)?;

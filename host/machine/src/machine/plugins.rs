@@ -280,16 +280,18 @@ impl Machine {
             );
             return refuse(RejectionCode::Rejected("state_version".into()), message);
         }
-        if let Some(reason) = self.misreads(&plugin, !reads, accounts)? {
+        let accounting = match self.plan_accounting(moment, &record, (&plugin, !reads), options)? {
+            Ok(accounting) => accounting,
+            Err(reason) => return refuse(RejectionCode::Rejected("removed_values".into()), reason),
+        };
+        if let Some(reason) =
+            self.misreads(&plugin, !reads, accounting.as_ref().map(|it| it.options))?
+        {
             return refuse(
                 RejectionCode::Rejected("incompatible_schema".into()),
                 reason,
             );
         }
-        let accounting = match self.plan_accounting(moment, &record, (&plugin, !reads), options)? {
-            Ok(accounting) => accounting,
-            Err(reason) => return refuse(RejectionCode::Rejected("removed_values".into()), reason),
-        };
         let fills = reads && self.lacks_indexes(&record, &plugin)?;
         let mut rewrites = false;
         for table in accounting.iter().flat_map(|it| &it.rewritten) {

@@ -5,6 +5,7 @@
 //! half of one, and the host adds their entries to its writes.
 
 use hostd_planted::{self as planted, Bug};
+use hostd_protocol::migration::UpgradeOptions;
 use hostd_schema::Severity;
 
 use super::Machine;
@@ -28,7 +29,7 @@ impl Machine {
         &self,
         next: &Plugin,
         migrates: bool,
-        accounts: bool,
+        options: Option<UpgradeOptions>,
     ) -> Result<Option<String>, Fault> {
         if self.cluster_version() < VERSION_SCHEMA || planted::active(Bug::AcceptMisread) {
             return Ok(None);
@@ -38,7 +39,7 @@ impl Machine {
             &self.state.catalogue,
             next,
             migrates,
-            accounts,
+            options,
         )?;
         let found = report.of(Severity::Misreads).take(NAMED_MAX);
         let found: Vec<_> = found.map(ToString::to_string).collect();

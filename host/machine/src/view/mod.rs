@@ -27,6 +27,7 @@ use std::sync::atomic::AtomicU64;
 
 use arc_swap::ArcSwap;
 use hostd_planted::{self as planted, Bug};
+use hostd_protocol::migration::UpgradeOptions;
 use hostd_protocol::{
     Access, Command, CommandDescription, EngineIdentity, Limits, PluginDescription, PluginInfo,
     Policy, Rejection, TimeNs,
@@ -278,7 +279,22 @@ impl View {
                 && next.migrates_state_versions.contains(&record.state_version)
         });
         let accounts = self.cluster_version() >= crate::VERSION_ACCOUNTING;
-        let mut report = writers::check(&self.layers, &self.catalogue, plugin, migrates, accounts)?;
+        let check = |keep_old_values| {
+            let mut options = UpgradeOptions::default();
+            options.keep_old_values = keep_old_values;
+            writers::check(
+                &self.layers,
+                &self.catalogue,
+                plugin,
+                migrates,
+                accounts.then_some(options),
+            )
+        };
+        // The operator has not chosen yet what becomes of removed values, so one way that works is enough.
+        let mut report = check(true)?;
+        if report.has(hostd_schema::Severity::Misreads) {
+            report = check(false)?;
+        }
         self.with_plugins(|plugins| plugins.check(plugin.schema(), &mut report));
         Ok(report)
     }

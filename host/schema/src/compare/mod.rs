@@ -42,6 +42,8 @@ pub struct Upgrade<'a> {
     pub has_other_rows: bool,
     /// Whether a migration accounts for the data, and hostd converts times and joins rows: from cluster version 13 on.
     pub accounts: bool,
+    /// Whether hostd erases the leftovers of earlier removals that the next version would read.
+    pub erases: bool,
     /// The language of the advice.
     pub language: Language,
 }

@@ -8,9 +8,20 @@ use crate::{Conversion, Field, Job, Language, Schema, Table, Transition, Type, V
 
 impl Upgrade<'_> {
     pub(super) fn compare_stored(&self, report: &mut Report) {
+        let erasing = self.transition().filter(|_| self.erases);
+        let erased = erasing
+            .map(|it| it.leftovers(self.writers))
+            .unwrap_or_default();
         for writer in self.writers {
             for table in &writer.tables {
-                self.table(writer, table, report);
+                if erased.iter().all(|leftover| leftover.table != table.name) {
+                    self.table(writer, table, report);
+                } else if let Some(running) = self.running
+                    && let Some(table) = running.table(&table.name)
+                {
+                    // Without their leftovers, the rows are as the running version sees them.
+                    self.table(running, table, report);
+                }
             }
             for job in &writer.jobs {
                 self.job(writer, job, report);
@@ -202,7 +213,7 @@ impl Upgrade<'_> {
         let is_it = difference.is_time_to_timestamp()
             && self.transition().zip(table).is_some_and(is_converted);
         if is_it {
-            let advice = "hostd converts rows, keys and indexes; that cannot be undone, so save a snapshot first";
+            let advice = "hostd converts rows, keys and indexes, and erases what is left of removed fields; that cannot be undone, so save a snapshot first";
             report.add_difference(Severity::Safe, at, difference, advice);
         }
         is_it

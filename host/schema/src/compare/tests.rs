@@ -47,6 +47,7 @@ fn upgrade<'a>(running: &'a Schema, next: &'a Schema, writers: &'a [Schema]) -> 
         has_requests: false,
         has_other_rows: false,
         accounts: true,
+        erases: false,
         language: crate::Language::Rust,
     }
 }

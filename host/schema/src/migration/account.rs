@@ -45,12 +45,19 @@ impl<'a> Row<'a> {
         &rest[..rest.partition_point(|one| one.path == path)]
     }
 
-    /// Adds the row and its values to one column of the report.
-    fn count(&self, report: &mut MigrationReport, sign: i64, column: fn(&mut Counts) -> &mut i64) {
+    /// Adds the row and its values to one side of the report: to all, and to those that are not zero.
+    fn count(
+        &self,
+        report: &mut MigrationReport,
+        sign: i64,
+        column: fn(&mut Counts) -> [&mut i64; 2],
+    ) {
         let table = entry(&mut report.tables, &self.table.name);
-        *column(&mut table.rows) += sign;
+        *column(&mut table.rows)[0] += sign;
         for values in self.fields() {
-            *column(field_entry(table, &values[0].path)) += sign * values.len() as i64;
+            let [all, nonzero] = column(field_entry(table, &values[0].path));
+            *all += sign * values.len() as i64;
+            *nonzero += sign * count_nonzero(values);
         }
     }
 }
@@ -66,6 +73,10 @@ fn entry<'a, T: Default>(map: &'a mut BTreeMap<String, T>, name: &str) -> &'a mu
 fn field_entry<'a>(table: &'a mut TableCounts, path: &str) -> &'a mut Counts {
     let fits = table.fields.len() < FIELDS_MAX || table.fields.contains_key(path);
     entry(&mut table.fields, if fits { path } else { "(others)" })
+}
+
+fn count_nonzero(values: &[Found<'_>]) -> i64 {
+    values.iter().filter(|value| !value.is_zero).count() as i64
 }
 
 fn are_equal(one: &[Found<'_>], other: &[Found<'_>]) -> bool {
@@ -104,7 +115,9 @@ impl Transition<'_> {
             .filter_map(|pair| Row::of(self.new, *pair))
             .collect();
         for row in &rows {
-            row.count(report, sign, |counts| &mut counts.after);
+            row.count(report, sign, |counts| {
+                [&mut counts.after, &mut counts.nonzero_after]
+            });
         }
         report.other_keys.after += sign * (new.len() - rows.len()) as i64;
         let Some((first, joined)) = old.split_first() else {
@@ -117,7 +130,9 @@ impl Transition<'_> {
             others.changed += sign * i64::from(!new.is_empty() && new != [*first]);
             return false;
         };
-        row.count(report, sign, |counts| &mut counts.before);
+        row.count(report, sign, |counts| {
+            [&mut counts.before, &mut counts.nonzero_before]
+        });
         let name = &row.table.name;
         let table = entry(&mut report.tables, name);
         if rows.is_empty() {
@@ -163,7 +178,7 @@ impl Transition<'_> {
     /// What has become of the values of one field.
     fn fate(self, old: &Row<'_>, values: &[Found<'_>], new: &[Row<'_>]) -> Counts {
         let (table, path, count) = (&old.table.name, &*values[0].path, values.len() as i64);
-        let nonzero = values.iter().filter(|value| !value.is_zero).count() as i64;
+        let nonzero = count_nonzero(values);
         let mut fate = Counts::default();
         if new.iter().any(|row| are_equal(values, row.field(path))) {
             fate.nonzero = nonzero;
@@ -178,12 +193,20 @@ impl Transition<'_> {
             let is_renamed = |now: &[Found<'_>]| {
                 are_equal(values, now) && !are_equal(now, old.field(&now[0].path))
             };
+            let is_read = self.reads(table, path);
+            let is_renamed = is_read && new.iter().flat_map(Row::fields).any(is_renamed);
             if new
                 .iter()
                 .any(|row| paths::has((self.new, &row.table.row), path))
             {
-                fate.lost = count;
-            } else if new.iter().flat_map(Row::fields).any(is_renamed) {
+                fate.lost = match (is_renamed && nonzero > 0, is_read && !values[0].is_optional) {
+                    (true, _) => 0,
+                    // Where a field was required, an empty value has stood for none.
+                    (_, true) => nonzero,
+                    _ => count,
+                };
+                fate.changed = count - fate.lost;
+            } else if is_renamed {
                 fate.nonzero = nonzero;
             } else if self.still_has(table, path) {
                 // A split may leave out the part that would be empty.
@@ -222,6 +245,14 @@ impl Transition<'_> {
                 if is_whole && table.rows.lost == 0 && self.still_has(name, path) {
                     field.lost = field.lost.max(missing(field));
                 }
+                if is_whole
+                    && table.rows.after > 0
+                    && field.nonzero_after == 0
+                    && table.rows.changed > 0
+                    && self.still_has(name, path)
+                {
+                    field.lost = field.lost.max(field.nonzero_before - field.zeroed);
+                }
                 // One zero can be a result. Nothing but zeros is a field that the conversion has not set.
                 if field.nonzero == 0 {
                     field.lost += field.zeroed;
@@ -230,6 +261,32 @@ impl Transition<'_> {
                 field.declared = field.lost > 0 && self.drops(name, path);
             }
         }
+    }
+
+    /// Why a complete report looks like that of a rename that does not copy its values, if it does.
+    pub fn incomplete_rename(self, report: &MigrationReport, language: Language) -> Option<String> {
+        let mut converted = report
+            .tables
+            .iter()
+            .filter(|(name, _)| self.is_converted(name));
+        converted.find_map(|(name, table)| {
+            let (path, field) = table.fields.iter().find(|(path, field)| {
+                field.removed > 0 && field.nonzero_before > 0 && field.nonzero == 0 && !self.drops(name, path)
+            })?;
+            let empty = table.into.iter().find_map(|target| {
+                let row = &self.new.table(target)?.row;
+                let was_there = |path: &str| [name, target].into_iter().filter_map(|name| self.old.table(name)).any(|old| paths::has((self.old, &old.row), path));
+                let mut fields = report.tables.get(target)?.fields.iter();
+                let (path, _) = fields.find(|(path, field)| field.nonzero_after == 0 && paths::has((self.new, row), path) && !was_there(path))?;
+                Some(format!("{target}.{path}"))
+            })?;
+            Some(format!(
+                "the migration would remove {} values of {name}.{path}, and leave the new field {empty} empty. If that is a \
+                 rename, copy the value; otherwise declare the removal with {}, or upgrade with --allow-breaking",
+                field.removed,
+                language.drops(&[format!("{name}.{path}")])
+            ))
+        })
     }
 
     /// Why the new version must not take over, if a complete report has losses that the plugin does not declare.

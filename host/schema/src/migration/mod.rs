@@ -178,6 +178,36 @@ impl<'a> Transition<'a> {
             .collect()
     }
 
+    /// A leftover that a conversion would lose although the new version has its field. The report cannot count it, because
+    /// the running version has no type for it.
+    pub fn unread_leftover(self, writers: &[Schema]) -> Option<String> {
+        let tables = writers
+            .iter()
+            .flat_map(|writer| writer.tables.iter().map(move |table| (writer, table)));
+        for (writer, written) in tables {
+            let name = &written.name;
+            let is_counted = |path: &str| {
+                self.old
+                    .table(name)
+                    .is_some_and(|old| paths::has((self.old, &old.row), path))
+            };
+            for old_type in self.old_types(name) {
+                for path in paths::find([(writer, &written.row), (self.new, old_type)], |types| {
+                    types[1].is_none()
+                }) {
+                    if !is_counted(&path)
+                        && !self.reads(name, &path)
+                        && self.still_has(name, &path)
+                        && !self.drops(name, &path)
+                    {
+                        return Some(format!("{name}.{path}"));
+                    }
+                }
+            }
+        }
+        None
+    }
+
     /// The keys of the rows that are joined to an old row.
     pub fn joined_to(self, key: &[u8]) -> Vec<Vec<u8>> {
         self.related(

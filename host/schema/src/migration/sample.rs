@@ -62,11 +62,16 @@ impl Transition<'_> {
     }
 }
 
+/// Very few bytes occur in other values by chance.
+fn contains(value: &[u8], secret: &[u8]) -> bool {
+    value == secret || (secret.len() >= 4 && value.windows(secret.len()).any(|part| part == secret))
+}
+
 /// A row without the fields that have the name or the value of a secret of either version.
 fn shown(schema: &Schema, row: &Row<'_>, secrets: &[&Found<'_>], dates: Dates) -> SampleRow {
     let reveals = |value: &&Found<'_>| {
         let is_it = |secret: &&Found<'_>| {
-            secret.path == value.path || (secret.bytes == value.bytes && !value.is_zero)
+            secret.path == value.path || (!secret.is_zero && contains(value.bytes, secret.bytes))
         };
         !value.is_secret && secrets.iter().any(is_it)
     };

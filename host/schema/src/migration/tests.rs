@@ -178,6 +178,7 @@ fn a_misspelt_field_of_a_rename_is_breaking_and_advice_is_in_the_language_of_the
             has_requests: false,
             has_other_rows: false,
             accounts: true,
+            erases: false,
             language,
         };
         upgrade
@@ -207,4 +208,59 @@ fn a_misspelt_field_of_a_rename_is_breaking_and_advice_is_in_the_language_of_the
             "{said}"
         );
     }
+}
+
+#[test]
+fn dates_that_all_become_the_zero_of_go_are_lost() {
+    let fields = json!({"born": "date", "seen": "timestamp"});
+    let rows = json!([[
+        {"id": 1, "born": "1965-03-14", "seen": "2040-06-01T09:00:00Z"},
+        {"id": 1, "born": "0001-01-01", "seen": "0001-01-01T00:00:00Z"},
+    ]]);
+    assert!(refusal(&fields, &fields, &rows).contains(r#"("t.born", "t.seen")"#));
+}
+
+#[test]
+fn an_empty_value_that_becomes_none_and_a_value_that_moves_are_not_lost() {
+    let (before, text) = (json!({"note": "text"}), json!({"option": "text"}));
+    let (old, new) = (
+        &schema(before.clone(), None),
+        &schema(json!({"note": text, "old_note": text}), Some(before)),
+    );
+    let transition = Transition {
+        old,
+        new,
+        from: Some(1),
+    };
+    let rows = json!([
+        [{"id": 1, "note": ""}, {"id": 1}],
+        [{"id": 2, "note": "moved"}, {"id": 2, "old_note": "moved"}],
+        [{"id": 3, "note": "lost"}, {"id": 3}],
+    ]);
+    let note = report(transition, &rows).tables["t"].fields["note"];
+    assert_eq!((note.changed, note.lost), (2, 1));
+}
+
+#[test]
+fn a_rename_that_does_not_copy_its_values_is_named() {
+    let before = json!({"phone": "text"});
+    let (old, new) = (
+        &schema(before.clone(), None),
+        &schema(json!({"mobile": "text"}), Some(before)),
+    );
+    let transition = Transition {
+        old,
+        new,
+        from: Some(1),
+    };
+    let said = |mobile: &str| {
+        let rows = json!([[{"id": 1, "phone": "555"}, {"id": 1, "mobile": mobile}]]);
+        transition.incomplete_rename(&report(transition, &rows), Language::Go)
+    };
+    assert_eq!([said("555"), said("+1 555")], [None, None]);
+    assert!(
+        said("")
+            .unwrap()
+            .contains("t.phone, and leave the new field t.mobile empty")
+    );
 }

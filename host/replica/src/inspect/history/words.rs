@@ -1,6 +1,7 @@
 //! Commands and outcomes in the words of `hostctl log show`, without secrets.
 
 use hostd_machine::Catalogue;
+use hostd_protocol::migration::MigrationChange;
 use hostd_protocol::outbox::Delivery;
 use hostd_protocol::{
     Command, LogLine, Logged, Outcome, PluginChange, PolicyChange, Reply, Rule, TokenChange,
@@ -77,10 +78,16 @@ pub(super) fn logged(plugins: &Catalogue, command: Command) -> Logged {
             &change.verb().replace(' ', "-"),
             change.subject(),
         ),
-        Command::Migration { principal, change } => {
-            let (what, detail) = change.words();
-            own(&principal, what, detail)
-        }
+        Command::Migration { principal, change } => match change {
+            MigrationChange::Activate {
+                digest, options, ..
+            } => own(
+                &principal,
+                "activate",
+                format!("component {}{}", hex(&digest), options.flags()),
+            ),
+            MigrationChange::Cancel { plugin } => own(&principal, "cancel", plugin),
+        },
         Command::Respond(delivery) => own("", "response", delivery_words(&delivery)),
         Command::Token { principal, change } => {
             let (what, detail) = token_words(&change);

@@ -39,6 +39,7 @@ fn report(plugins: Plugins<'_>, next: &Schema) -> Report {
         has_requests: false,
         has_other_rows: false,
         accounts: true,
+        erases: false,
         language: crate::Language::Rust,
     };
     let mut report = upgrade.check();

@@ -296,3 +296,52 @@ fn a_cancelled_index_build_leaves_no_entry() {
         (before.keys, before.digest)
     );
 }
+
+#[test]
+fn an_erased_field_can_return_with_another_type_but_not_as_a_required_one() {
+    let with = |number, ty| version(number, with_field(record(&[]), "code", ty));
+    let mut app = App::new(&with(1, json!("text")));
+    app.put('a', &json!({"id": 1, "code": "pin"}));
+    app.upgrade(&version(2, record(&[])), options(false, false))
+        .unwrap();
+    let number = with(4, json!({"option": "u32"}));
+    for (next, options) in [
+        (&with(3, json!("text")), options(true, false)),
+        (&number, options(false, true)),
+    ] {
+        let reason = app.upgrade(next, options).unwrap_err();
+        assert!(reason.contains("would misread"), "{reason}");
+    }
+    app.upgrade(&number, options(true, false)).unwrap();
+    assert_eq!(app.rows('a'), [json!({"id": 1, "code": null})]);
+}
+
+#[test]
+fn a_conversion_must_read_the_old_values_that_are_to_be_kept() {
+    let mut app = with_phones(1);
+    app.upgrade(&version(3, record(&[])), options(false, false))
+        .unwrap();
+    let reads = with_token("(call $random)");
+    let mut forgets = reads.clone();
+    forgets.conversions[0]["old"] = record(&[]);
+    let reason = app.upgrade(&forgets, options(false, true)).unwrap_err();
+    assert!(reason.starts_with("a.phone may have values"), "{reason}");
+    app.upgrade(&reads, options(false, true)).unwrap();
+    assert_eq!(app.rows('a')[0]["phone"], "555-1");
+}
+
+#[test]
+fn a_migration_as_a_whole_that_moves_rows_must_not_empty_a_field() {
+    let mut app = with_phones(1);
+    let [key, _] = app.encode('a', &json!({"id": 1}));
+    let next = Version {
+        state_version: 2,
+        writes: vec![
+            [key, Vec::new()],
+            app.encode('a', &json!({"id": 2, "phone": ""})),
+        ],
+        ..version(2, record(&["phone"]))
+    };
+    let reason = app.upgrade(&next, options(false, false)).unwrap_err();
+    assert!(reason.contains("lose 1 of 1 values of a.phone"), "{reason}");
+}
