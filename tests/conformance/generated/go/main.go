@@ -40,6 +40,7 @@ func main() {
 	client := must(hostd.Connect(ctx, hostd.Config{Timeout: time.Minute}))
 	defer client.Close()
 	values(ctx, zoo.New(client))
+	dates(ctx, zoo.New(client))
 	arguments(ctx, zoo.New(client))
 	writes(ctx, zoo.New(client))
 	liveQueries(ctx, zoo.New(client))
@@ -76,6 +77,27 @@ func values(ctx context.Context, z *zoo.Client) {
 	got := must(z.EchoScalars(ctx, sample.Most, math.Inf(1), true, sample.Bytes, sample.BornAt, sample.Nap, zoo.DietRawMeat))
 	equal([]any{got.V0.V0, got.V0.V1, got.V0.V2, got.V1, got.V2.V0, got.V2.V1, got.V3},
 		[]any{sample.Most, math.Inf(1), true, sample.Bytes, sample.BornAt, sample.Nap, zoo.DietRawMeat})
+}
+
+func dates(ctx context.Context, z *zoo.Client) {
+	booked := time.Unix(1_700_000_000, 3316).UTC()
+	for _, text := range []string{"0001-01-01T00:00:00Z", "1965-03-14T23:59:59.000000001Z", "9999-12-31T23:59:59.999999999Z"} {
+		at := must(time.Parse(time.RFC3339, text))
+		day := typed.DateOf(at)
+		visit := zoo.Visit{Day: day, At: at, Booked: booked, Stay: 1, Earlier: []zoo.Tuple2[typed.Date, time.Time]{{V0: day, V1: at}}}
+		book := func() { equal(z.Book(ctx, visit), nil) }
+		for event, err := range z.WatchVisits(ctx, typed.WatchOptions{OnBegin: book}) {
+			if must(event, err).Type == hostd.EventPut {
+				equal(event.Row, visit)
+				equal(must(z.Visit(ctx, event.Key.Day, event.Key.At, event.Key.Booked)), &visit)
+				break
+			}
+		}
+	}
+	_, err := z.Visit(ctx, typed.Date{Year: 2040, Month: time.February, Day: 30}, booked, booked)
+	equal(strings.Contains(err.Error(), "must be a date"), true)
+	_, err = z.Visit(ctx, typed.DateOf(booked), booked.AddDate(8000, 0, 0), booked)
+	equal(strings.Contains(err.Error(), "must be a timestamp"), true)
 }
 
 func arguments(ctx context.Context, z *zoo.Client) {

@@ -5,7 +5,7 @@ import dataclasses
 import math
 from collections.abc import Iterator
 from contextlib import contextmanager
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, date, datetime, timedelta
 from typing import Any
 
 import awkward_client as awkward
@@ -73,6 +73,25 @@ def values(z: zoo.ZooClient) -> None:
             z.echo(dataclasses.replace(sample, **fields))
 
 
+def dates(z: zoo.ZooClient) -> None:
+    booked = typed.parse_time("2040-06-01T09:00:00.000003316Z")
+    with z.watch_visits() as events:
+        for text in ["0001-01-01T00:00:00Z", "1965-03-14T23:59:59.000000001Z", "9999-12-31T23:59:59.999999999Z"]:
+            day, at = date.fromisoformat(text[:10]), typed.parse_time(text)
+            stay = booked - datetime(2030, 1, 1, tzinfo=UTC)
+            visit = zoo.Visit(day=day, at=at, booked=booked, stay=stay, earlier=[(day, at)])
+            z.book(visit)
+            event = next(events)
+            assert isinstance(event, typed.Row)
+            assert typed.format_time(event.key.at) == text
+            assert z.visit(event.key.day, event.key.at, event.key.booked) == event.row == visit
+            with raises(zoo.DuplicateError, "duplicate"):
+                z.book(event.row)
+    # Type checkers accept a datetime as a date.
+    with raises(hostd.Error, "must be a date"):
+        z.visit(booked, booked, booked)
+
+
 def arguments(z: zoo.ZooClient) -> None:
     assert z.describe("a", options={"stale": True}) == "[97] None None None false"
     assert z.describe(b"\xff", second="b", time=timedelta(seconds=1), loud=True) == '[255] None Some("b") Some(1s) true'
@@ -126,6 +145,7 @@ async def live_queries(z: zoo.ZooClient, concurrent: zoo.AsyncZooClient) -> None
 
 
 def older_client(older: awkward.AwkwardClient) -> None:
+    assert [awkward.Client.A_PLUS.value, awkward.Client.A.value] == ["A+", "A"]
     assert older.find("a/b", MOST) == awkward.FindReply(id=MOST)
     with raises(typed.MismatchError, "unknown variant 'zoo'"):
         older.echo_origin(awkward.EchoOriginOriginZoo("a"))
@@ -143,6 +163,7 @@ def without_schema(k: kv.KvClient) -> None:
 async def main() -> None:
     with hostd.Client(timeout=60) as client:
         values(zoo.ZooClient(client))
+        dates(zoo.ZooClient(client))
         arguments(zoo.ZooClient(client))
         async with hostd.AsyncClient(timeout=60) as async_client:
             await writes(zoo.ZooClient(client), zoo.AsyncZooClient(async_client))

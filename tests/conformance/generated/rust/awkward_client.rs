@@ -76,7 +76,7 @@ impl AwkwardClient {
     /// @ts-expect-error
     ///
     /// # Errors
-    /// The plugin may reject it with [`Error::Call_`], [`Error::AB`], [`Error::AB2`], [`Error::Unnamed`].
+    /// The plugin may reject it with [`Error::Call_`], [`Error::ABXab628b`], [`Error::ABX06bf65`], [`Error::U0022U007bU007dU000aStarSlash`].
     pub async fn new_(
         &self,
         self_: &str,
@@ -102,23 +102,23 @@ impl AwkwardClient {
             .send().await
     }
 
-    pub async fn a_b(&self) -> Result<Option<()>, Error> {
+    pub async fn a_b_xab628b(&self) -> Result<Option<()>, Error> {
         self.0.call("a-b").send().await
     }
 
-    /// The result of [`Self::a_b`] now, and again whenever it changes.
-    pub fn live_a_b(&self) -> typed::Live<Option<()>, Error> {
+    /// The result of [`Self::a_b_xab628b`] now, and again whenever it changes.
+    pub fn live_a_b_x8266e0(&self) -> typed::Live<Option<()>, Error> {
         self.0.call("a-b").live()
     }
 
-    pub async fn a_b2(
+    pub async fn a_b_x06bf65(
         &self,
     ) -> Result<((hostd_client::Reply,), Vec<hostd_client::Reply>, (), hostd_client::Reply), Error> {
         self.0.call("a_b").send().await
     }
 
-    /// The result of [`Self::a_b2`] now, and again whenever it changes.
-    pub fn live_a_b2(
+    /// The result of [`Self::a_b_x06bf65`] now, and again whenever it changes.
+    pub fn live_a_b_x126301(
         &self,
     ) -> typed::Live<((hostd_client::Reply,), Vec<hostd_client::Reply>, (), hostd_client::Reply), Error> {
         self.0.call("a_b").live()
@@ -198,7 +198,7 @@ impl AwkwardClient {
     }
 
     /// Watches the table `type`.
-    pub fn watch_type2(
+    pub fn watch_type_x59cfdd(
         &self,
         start: hostd_client::Start,
     ) -> typed::TableWatcher<TypeKey, WatchedError> {
@@ -206,7 +206,10 @@ impl AwkwardClient {
     }
 
     /// Watches the topic `type`, and those under it.
-    pub fn watch_type3(&self, start: hostd_client::Start) -> typed::TopicWatcher<Option<u8>> {
+    pub fn watch_type_x20effb(
+        &self,
+        start: hostd_client::Start,
+    ) -> typed::TopicWatcher<Option<u8>> {
         self.0.topic("type", start)
     }
 }
@@ -263,9 +266,9 @@ pub struct Error_ {
     pub datetime: SystemTime,
     pub string: String,
     pub to_string: Option<String>,
-    pub proto: bool,
-    pub proto2: bool,
-    pub unnamed: (),
+    pub proto_x2e1fed: bool,
+    pub proto_xb58a01: bool,
+    pub u0060_u0022_u000a: (),
 }
 
 impl fmt::Debug for Error_ {
@@ -275,9 +278,9 @@ impl fmt::Debug for Error_ {
             .field("int", &self.int)
             .field("datetime", &self.datetime)
             .field("to_string", &self.to_string)
-            .field("proto", &self.proto)
-            .field("proto2", &self.proto2)
-            .field("unnamed", &self.unnamed)
+            .field("proto_x2e1fed", &self.proto_x2e1fed)
+            .field("proto_xb58a01", &self.proto_xb58a01)
+            .field("u0060_u0022_u000a", &self.u0060_u0022_u000a)
             .finish_non_exhaustive()
     }
 }
@@ -288,26 +291,32 @@ typed::record!(Error_ {
     datetime = "datetime",
     string = "string",
     to_string = "toString",
-    proto = "__proto__",
-    proto2 = "proto",
-    unnamed = "\u{60}\"\u{a}",
+    proto_x2e1fed = "__proto__",
+    proto_xb58a01 = "proto",
+    u0060_u0022_u000a = "\u{60}\"\u{a}",
 });
 
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialOrd, PartialEq)]
 pub enum Client {
-    Self_,
-    Self2,
+    SelfXefec39,
+    SelfXb8d8f0,
     N1,
     GrE,
     None,
+    APlus,
+    A,
+    AMinus,
 }
 
 typed::variants!(Client {
-    Self_ = "self",
-    Self2 = "Self",
+    SelfXefec39 = "self",
+    SelfXb8d8f0 = "Self",
     N1 = "1",
     GrE = "gr\u{f6}\u{df}e\"\\",
     None = "None",
+    APlus = "A+",
+    A = "A",
+    AMinus = "A-",
 });
 
 #[derive(Clone, Debug, PartialEq)]
@@ -357,9 +366,9 @@ pub struct WatchedError {
     pub int: Option<i16>,
     pub datetime: SystemTime,
     pub to_string: Option<String>,
-    pub proto: bool,
-    pub proto2: bool,
-    pub unnamed: (),
+    pub proto_x2e1fed: bool,
+    pub proto_xb58a01: bool,
+    pub u0060_u0022_u000a: (),
 }
 
 typed::record!(WatchedError {
@@ -367,9 +376,9 @@ typed::record!(WatchedError {
     int = "int",
     datetime = "datetime",
     to_string = "toString",
-    proto = "__proto__",
-    proto2 = "proto",
-    unnamed = "\u{60}\"\u{a}",
+    proto_x2e1fed = "__proto__",
+    proto_xb58a01 = "proto",
+    u0060_u0022_u000a = "\u{60}\"\u{a}",
 });
 
 /// Why a call has no reply.
@@ -377,11 +386,11 @@ typed::record!(WatchedError {
 pub enum Error {
     /// The plugin's rejection \`"{}
     /// */\`, with its message.
-    Unnamed(String),
+    U0022U007bU007dU000aStarSlash(String),
     /// The plugin's rejection `a-b`, with its message.
-    AB(String),
+    ABXab628b(String),
     /// The plugin's rejection `a_b`, with its message.
-    AB2(String),
+    ABX06bf65(String),
     /// The plugin's rejection `call`, with its message.
     Call_(String),
     /// Another refusal, such as `not_found`, or a failure of the cluster.
@@ -393,9 +402,9 @@ pub enum Error {
 impl From<typed::Error> for Error {
     fn from(error: typed::Error) -> Self {
         match error.rejection() {
-            Some(("\"{}\u{a}*/", message)) => Self::Unnamed(message.into()),
-            Some(("a-b", message)) => Self::AB(message.into()),
-            Some(("a_b", message)) => Self::AB2(message.into()),
+            Some(("\"{}\u{a}*/", message)) => Self::U0022U007bU007dU000aStarSlash(message.into()),
+            Some(("a-b", message)) => Self::ABXab628b(message.into()),
+            Some(("a_b", message)) => Self::ABX06bf65(message.into()),
             Some(("call", message)) => Self::Call_(message.into()),
             _ => match error {
                 typed::Error::Call(error) => Self::Call(error),
@@ -408,9 +417,9 @@ impl From<typed::Error> for Error {
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Unnamed(message) => write!(f, "{}: {message}", "\"{}\u{a}*/"),
-            Self::AB(message) => write!(f, "{}: {message}", "a-b"),
-            Self::AB2(message) => write!(f, "{}: {message}", "a_b"),
+            Self::U0022U007bU007dU000aStarSlash(message) => write!(f, "{}: {message}", "\"{}\u{a}*/"),
+            Self::ABXab628b(message) => write!(f, "{}: {message}", "a-b"),
+            Self::ABX06bf65(message) => write!(f, "{}: {message}", "a_b"),
             Self::Call_(message) => write!(f, "{}: {message}", "call"),
             Self::Call(error) => fmt::Display::fmt(error, f),
             Self::Mismatch(mismatch) => fmt::Display::fmt(mismatch, f),

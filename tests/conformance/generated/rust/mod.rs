@@ -8,15 +8,18 @@ use std::time::{Duration, SystemTime};
 use anyhow::Result;
 use awkward_client::{AwkwardClient, EchoOriginOrigin, FindReply};
 use hostd_client::typed::RowEvent;
+use hostd_client::typed::time::format_description::well_known::Rfc3339;
+use hostd_client::typed::time::{Date, OffsetDateTime};
 use hostd_client::{CallOptions, Client, Start};
 use zoo_client::{
     Animal, AnimalsKey, DescribeOptions, Diet, Error, Keeper, Origin, OriginBredValue, Pedigree,
-    Sample, WatchedAnimal, WatchedKeeper, ZooClient,
+    Sample, Visit, WatchedAnimal, WatchedKeeper, ZooClient,
 };
 
 pub(crate) async fn run(client: &Client) -> Result<()> {
     let zoo = ZooClient::new(client);
     values(&zoo).await?;
+    dates(&zoo).await?;
     arguments(&zoo).await?;
     writes(&zoo).await?;
     live(&zoo).await?;
@@ -73,6 +76,41 @@ async fn values(zoo: &ZooClient) -> Result<()> {
     );
     let too_early = echo(SystemTime::UNIX_EPOCH - nap).await;
     assert!(matches!(too_early, Err(Error::Call(error)) if error.code() == "invalid_argument"));
+    Ok(())
+}
+
+async fn dates(zoo: &ZooClient) -> Result<()> {
+    let booked = SystemTime::UNIX_EPOCH + Duration::new(1_700_000_000, 3316);
+    let mut events = zoo.watch_visits(Start::Now);
+    assert_eq!(events.next().await?, RowEvent::Begin);
+    for text in [
+        "0001-01-01T00:00:00Z",
+        "1965-03-14T23:59:59.000000001+02:00",
+        "9999-12-31T23:59:59.999999999Z",
+    ] {
+        let at = OffsetDateTime::parse(text, &Rfc3339)?;
+        let visit = Visit {
+            day: at.date(),
+            at,
+            booked,
+            stay: Duration::from_nanos(1),
+            earlier: vec![(at.date(), at)],
+        };
+        zoo.book(&visit).await?;
+        let RowEvent::Put { key, row, .. } = events.next().await? else {
+            panic!("the watch has missed the visit");
+        };
+        assert_eq!(row, visit);
+        assert_eq!(zoo.visit(key.day, key.at, key.booked).await?, Some(visit));
+    }
+    let (valid, too_early) = (
+        OffsetDateTime::UNIX_EPOCH,
+        Date::MIN.midnight().assume_utc(),
+    );
+    for (day, at) in [(too_early.date(), valid), (valid.date(), too_early)] {
+        let refused = zoo.visit(day, at, booked).await;
+        assert!(matches!(refused, Err(Error::Call(error)) if error.code() == "invalid_argument"));
+    }
     Ok(())
 }
 

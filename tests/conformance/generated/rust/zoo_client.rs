@@ -179,12 +179,56 @@ impl ZooClient {
             .send().await
     }
 
+    /// Stores a visit.
+    ///
+    /// # Errors
+    /// The plugin may reject it with [`Error::Duplicate`].
+    pub async fn book(&self, visit: &Visit) -> Result<(), Error> {
+        self.0.call("book").required("visit", visit).send().await
+    }
+
+    /// Returns the visit that has exactly this key.
+    pub async fn visit(
+        &self,
+        day: typed::time::Date,
+        at: typed::time::OffsetDateTime,
+        booked: SystemTime,
+    ) -> Result<Option<Visit>, Error> {
+        self.0.call("visit")
+            .required("day", day)
+            .required("at", at)
+            .required("booked", booked)
+            .send().await
+    }
+
+    /// The result of [`Self::visit`] now, and again whenever it changes.
+    pub fn live_visit(
+        &self,
+        day: typed::time::Date,
+        at: typed::time::OffsetDateTime,
+        booked: SystemTime,
+    ) -> typed::Live<Option<Visit>, Error> {
+        self.0.call("visit")
+            .required("day", day)
+            .required("at", at)
+            .required("booked", booked)
+            .live()
+    }
+
     /// Watches the table `animals`.
     pub fn watch_animals(
         &self,
         start: hostd_client::Start,
     ) -> typed::TableWatcher<AnimalsKey, WatchedAnimal> {
         self.0.table("animals", &["house", "id"], start)
+    }
+
+    /// Watches the table `visits`.
+    pub fn watch_visits(
+        &self,
+        start: hostd_client::Start,
+    ) -> typed::TableWatcher<VisitsKey, Visit> {
+        self.0.table("visits", &["day", "at", "booked"], start)
     }
 
     /// Watches the topic `arrived`, and those under it.
@@ -297,6 +341,23 @@ typed::record!(Animal {
     chip = "chip",
 });
 
+#[derive(Clone, Debug, PartialEq)]
+pub struct Visit {
+    pub day: typed::time::Date,
+    pub at: typed::time::OffsetDateTime,
+    pub booked: SystemTime,
+    pub stay: Duration,
+    pub earlier: Vec<(typed::time::Date, typed::time::OffsetDateTime)>,
+}
+
+typed::record!(Visit {
+    day = "day",
+    at = "at",
+    booked = "booked",
+    stay = "stay",
+    earlier = "earlier",
+});
+
 /// The primary key of the table `animals`.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialOrd, PartialEq)]
 pub struct AnimalsKey {
@@ -316,6 +377,16 @@ pub struct WatchedAnimal {
 }
 
 typed::record!(WatchedAnimal { house = "house", id = "id", diet = "diet", keeper = "keeper" });
+
+/// The primary key of the table `visits`.
+#[derive(Clone, Debug, Eq, Hash, Ord, PartialOrd, PartialEq)]
+pub struct VisitsKey {
+    pub day: typed::time::Date,
+    pub at: typed::time::OffsetDateTime,
+    pub booked: SystemTime,
+}
+
+typed::record!(VisitsKey { day = "day", at = "at", booked = "booked" });
 
 /// `Keeper` as watches show it: without secret fields.
 #[derive(Clone, Debug, PartialEq)]

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 
 import { connect, NotFoundError } from "@hostd/client";
-import { MismatchError } from "@hostd/client/typed";
+import { formatTime, MismatchError, parseTime } from "@hostd/client/typed";
 
 import { AwkwardClient } from "./awkward_client.js";
 import { KvClient } from "./kv_client.js";
@@ -44,6 +44,24 @@ async function values(zoo: ZooClient): Promise<void> {
   const { bytes, bornAt, nap } = sample;
   const scalars = await zoo.echoScalars(MOST, Infinity, true, bytes, bornAt, nap, "raw_meat");
   assert.deepEqual(scalars, [[MOST, Infinity, true], bytes, [bornAt, nap], "raw_meat"]);
+}
+
+async function dates(zoo: ZooClient): Promise<void> {
+  const booked = "2040-06-01T09:00:00.000003316Z";
+  const events = await zoo.watchVisits();
+  for (const text of ["0001-01-01T00:00:00.000Z", "1965-03-14T23:59:59.000000001Z", "9999-12-31T23:59:59.999999999Z"]) {
+    const [day, at] = [text.slice(0, 10), parseTime(text)];
+    await zoo.book({ day, at, booked: parseTime(booked), stay: 1e-6, earlier: [[day, at]] });
+    const { value: event } = await events.next();
+    assert(event?.type === "put");
+    const found = await zoo.visit(event.key.day, event.key.at, event.key.booked);
+    assert(found);
+    assert.deepEqual([found.day, formatTime(found.at), formatTime(found.booked), found.stay], [day, text, booked, 1e-6]);
+    assert.equal(JSON.stringify(found.earlier), JSON.stringify([[day, text]]));
+    await assert.rejects(zoo.book(event.row), DuplicateError);
+  }
+  events.close();
+  await assert.rejects(zoo.visit("2040-02-30", new Date(), new Date()), { code: "invalid_argument" });
 }
 
 async function arguments_(zoo: ZooClient): Promise<void> {
@@ -114,6 +132,7 @@ async function withoutSchema(kv: KvClient): Promise<void> {
 
 const client = await connect({ timeoutMs: 60_000 });
 await values(new ZooClient(client));
+await dates(new ZooClient(client));
 await arguments_(new ZooClient(client));
 await writes(new ZooClient(client));
 await liveQueries(new ZooClient(client));
