@@ -155,7 +155,7 @@ fn a_copy_of_the_files_has_the_state_at_any_entry() {
         let nowhere = ["log", "replay", "--data", "/nowhere", "get", "key"];
         hostctl.run(nowhere)?.refused(3, "invalid_argument")?;
         // The node itself is not affected.
-        cluster.restart(1)?;
+        cluster.node(1)?.signal(Signal::Continue)?;
         ensure!(cluster.hostctl().call(&["get", "key"])? == "three");
         Ok(())
     });
