@@ -223,9 +223,6 @@ pub(super) async fn activate(
                 output::notes(&checked.page(false).text().lines().collect::<Vec<_>>());
             }
             checked.note_unchecked();
-            if activation.result != "migrating" {
-                crate::schemas::warn(client, &activation.plugin).await;
-            }
         }
         None if how.replace => note_unsupported(),
         _ => {}
@@ -236,7 +233,7 @@ pub(super) async fn activate(
         migration = report::fetch(client, &activation.plugin).await;
         match (&migration, global.output) {
             (Some(it), Format::Text) => {
-                output::notes(&report::page(it).text().lines().collect::<Vec<_>>())
+                output::notes(&report::page(it).text().lines().collect::<Vec<_>>());
             }
             (Some(_), Format::Json) if followed.is_err() => {
                 activation.result = "refused".into();
@@ -252,6 +249,9 @@ pub(super) async fn activate(
         }
         followed?;
         activation.result = "migrated".into();
+    }
+    if checked.is_some() && !matches!(&*activation.result, "migrating" | "unchanged") {
+        crate::schemas::warn(client, &activation.plugin).await;
     }
     print(
         &activation,
