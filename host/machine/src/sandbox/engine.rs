@@ -12,7 +12,7 @@ use super::compiled::Compiled;
 use super::errors::own_failure;
 use super::host::{HostState, TYPED_TABLE_ELEMENTS_MAX};
 use super::slots::{QUERY_INSTANCES_MAX, Slots};
-use super::{Plugin, address_space, imports};
+use super::{Plugin, address_space, imports, instruction_costs};
 use crate::Fault;
 use crate::cluster_version::supported;
 
@@ -276,6 +276,7 @@ pub(super) fn config() -> wasmtime::Result<Config> {
     config
         .cranelift_nan_canonicalization(true)
         .consume_fuel(true)
+        .operator_cost(instruction_costs::COSTS)
         .max_wasm_stack(WASM_STACK_BYTES)
         .concurrency_support(false)
         .wasm_relaxed_simd(false)
@@ -332,7 +333,7 @@ mod tests {
         };
         let all = versions(&engine);
         assert!(all.is_sorted_by(|one, next| one < next), "{all:?}");
-        // If you update wasmtime: check that it computes the same as the version before, and add a line.
+        // To update wasmtime, follow "Change the engine" in docs/determinism.md.
         let newest = engine.honours().last().unwrap();
         assert_eq!(newest.wasmtime, env!("HOSTD_WASMTIME_VERSION"));
         let [.., before, newest] = engine.honours() else {

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `compile`, `compile_cost`, `inspect` | make a [`Plugin`] of a component, or say what is wrong with it |
 //! | `parts`, `shapes` | what follows from its declarations: what watchers see, and how it stores rows |
-//! | `engine`, `compiled`, `code_cache` | wasmtime with the settings that all nodes share, and compiled code |
+//! | `engine`, `instruction_costs`, `compiled`, `code_cache` | wasmtime with the settings that all nodes share, and compiled code |
 //! | `instance` | calls a plugin |
 //! | `nested`, `target` | runs a command of another plugin inside the running one |
 //! | `instances`, `instance_pool` | where commands and queries get instances; idle ones for the next query |
@@ -31,6 +31,7 @@ mod inspect;
 mod instance;
 mod instance_pool;
 mod instances;
+mod instruction_costs;
 mod nested;
 mod output;
 mod parts;

@@ -11,6 +11,7 @@ mod inspect;
 mod limits;
 mod plugins_live;
 mod policy;
+mod recorded;
 mod replay;
 mod replicas;
 mod revoked;

@@ -1,6 +1,6 @@
 //! Plugins are uploaded, activated, migrated, rolled back and removed. A node that was away reaches the same state.
 
-mod cluster;
+pub(crate) mod cluster;
 
 mod calls;
 mod databases;

@@ -1,0 +1,107 @@
+//! Logs that released versions of hostd have applied, with their results. This build must compute the same, or its nodes
+//! would be quarantined during a rolling upgrade.
+//!
+//! A recording contains its plugins, so it depends on no SDK or compiler. Never record one again to make this test pass:
+//! put the change behind a new cluster version. `docs/determinism.md` says how a new release is recorded.
+
+mod instructions;
+mod scenario;
+
+use std::io::Read as _;
+use std::sync::Arc;
+
+use hostd_protocol::{Command, Entry, Outcome, codec, hex, show};
+use ruzstd::decoding::StreamingDecoder;
+use serde::{Deserialize, Serialize};
+
+use crate::common::{Disk, Rig, engine};
+
+/// Each is named after the commit that made it.
+const RECORDINGS: &[&str] = &["a8cfe39"];
+
+/// The name of the target is part of the state. No recorded result depends on the real one.
+const TARGET: &str = "x86_64-unknown-linux-gnu";
+
+/// An entry and its results.
+#[derive(Serialize, Deserialize)]
+struct Step {
+    entry: Entry,
+    outcomes: Vec<Outcome>,
+    fuel: Vec<u64>,
+    /// Of the state at the last checkpoint.
+    digest: [u8; 32],
+}
+
+impl Step {
+    fn apply(rig: &mut Rig, entry: Entry) -> Self {
+        let applied = rig.apply(&entry);
+        Self {
+            entry,
+            outcomes: applied.outcomes,
+            fuel: applied.fuel,
+            digest: rig.digest().digest,
+        }
+    }
+
+    fn describe(&self) -> String {
+        let Entry::Batch(batch) = &self.entry else {
+            return format!("checkpoint {}", hex(&self.digest));
+        };
+        let commands = batch.commands.iter().map(|command| match command {
+            Command::Call {
+                command, arguments, ..
+            } => {
+                let words = arguments.iter().map(|word| String::from_utf8_lossy(word));
+                format!("{command} {}", words.collect::<Vec<_>>().join(" "))
+            }
+            other => format!("{other:?}").chars().take(60).collect(),
+        });
+        let commands = commands.collect::<Vec<_>>().join("; ");
+        let outcomes: Vec<_> = self.outcomes.iter().map(show).collect();
+        format!("{commands} => {outcomes:?}, fuel {:?}", self.fuel)
+    }
+}
+
+fn open(disk: Disk) -> Rig {
+    Rig::with_engine(Arc::new(engine().with_target_name(TARGET)), disk)
+}
+
+fn read(commit: &str) -> Vec<Step> {
+    let package = env!("CARGO_MANIFEST_DIR");
+    let path = format!("{package}/tests/machine/recorded/{commit}.log.zst");
+    let mut file = StreamingDecoder::new(std::fs::File::open(path).unwrap()).unwrap();
+    let mut bytes = Vec::new();
+    file.read_to_end(&mut bytes).unwrap();
+    codec::decode(&bytes).expect("entries and outcomes keep their encoding")
+}
+
+#[test]
+fn released_logs_replay_with_equal_outcomes_fuel_and_digests() {
+    if let Some(file) = std::env::var_os("HOSTD_RECORD") {
+        return std::fs::write(file, codec::encode(&scenario::record())).unwrap();
+    }
+    for commit in RECORDINGS {
+        // The second node restarts at each checkpoint, so it also reads the rows that the release writes.
+        let mut nodes = [open(Disk::default()), open(Disk::default())];
+        for (index, recorded) in (1..).zip(read(commit)) {
+            // A failed test shows these lines, and so the entries before a checkpoint that differs.
+            println!("{index}: {}", recorded.describe());
+            for (node, name) in nodes.iter_mut().zip(["a node", "a restarted node"]) {
+                let step = Step::apply(node, recorded.entry.clone());
+                assert!(
+                    (&step.outcomes, &step.fuel, step.digest)
+                        == (&recorded.outcomes, &recorded.fuel, recorded.digest),
+                    "entry {index} differs at {name}; make the change depend on a new cluster version\n\
+                     {commit}: {}\n    now: {}",
+                    recorded.describe(),
+                    step.describe()
+                );
+            }
+            if matches!(recorded.entry, Entry::Checkpoint { .. }) {
+                let [running, Rig { machine, disk }] = nodes;
+                drop(machine);
+                nodes = [running, open(disk)];
+            }
+        }
+    }
+}
