@@ -176,7 +176,7 @@ fn collect<'a>(
             }
         }
         Type::Option(inner) if !bytes.is_empty() => {
-            enter("", inner, &bytes[1..], at.is_secret, found)?
+            enter("", inner, &bytes[1..], at.is_secret, found)?;
         }
         Type::Enum(variants) => {
             let (variant, value) = value::variant(variants, bytes)?;

@@ -59,7 +59,7 @@ impl Schema {
                     names.extend(secrets.map(|field| field.name.as_str()));
                 }
                 Type::Ref(name) if visited.insert(Some(name)) => {
-                    pending.extend(self.types.get(name))
+                    pending.extend(self.types.get(name));
                 }
                 Type::Any if visited.insert(None) => pending.extend(self.types.values()),
                 _ => {}

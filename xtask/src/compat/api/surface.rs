@@ -214,7 +214,7 @@ impl Walk<'_> {
         match kind.as_str() {
             "module" => self.members(path, &item.children(&inner["items"]))?,
             "struct" | "enum" | "trait" | "variant" => {
-                self.definition_of_type(path, item, kind, inner)?
+                self.definition_of_type(path, item, kind, inner)?;
             }
             "function" => {
                 let signature = self.render(item, inner);

@@ -80,12 +80,13 @@ pub(super) fn logged(plugins: &Catalogue, command: Command) -> Logged {
         ),
         Command::Migration { principal, change } => match change {
             MigrationChange::Activate {
-                digest, options, ..
-            } => own(
-                &principal,
-                "activate",
-                format!("component {}{}", hex(&digest), options.flags()),
-            ),
+                digest,
+                replace,
+                options,
+            } => {
+                let (what, detail) = change_words(&PluginChange::Activate { digest, replace });
+                own(&principal, what, detail + &options.flags())
+            }
             MigrationChange::Cancel { plugin } => own(&principal, "cancel", plugin),
         },
         Command::Respond(delivery) => own("", "response", delivery_words(&delivery)),

@@ -22,6 +22,7 @@ pub(super) struct Rule {
 
 /// A version that migrates from the state version before its own, if it has rules or writes.
 #[derive(Clone, Debug, Default)]
+#[expect(clippy::struct_field_names, reason = "the name in a description")]
 pub(super) struct Version {
     pub(super) number: usize,
     pub(super) state_version: u32,
