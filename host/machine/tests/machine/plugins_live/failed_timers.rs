@@ -212,7 +212,7 @@ fn a_removed_plugin_keeps_its_due_and_failed_timers_unless_it_is_purged() {
         cluster.work();
         assert_eq!(wake(&mut cluster), kept as i64);
         assert_eq!(cluster.rig.query("woken"), Ok(Reply::Integer(kept as i64)));
-        assert_eq!(cluster.info().timers, 0);
+        assert_eq!(cluster.rig.machine.views().latest().plugins()[0].timers, 0);
     }
 }
 
