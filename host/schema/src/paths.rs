@@ -19,6 +19,7 @@ pub(crate) type Typed<'a> = (&'a Schema, &'a Type);
 /// A value in a row.
 pub(crate) struct Found<'a> {
     pub(crate) path: Cow<'a, str>,
+    pub(crate) ty: &'a Type,
     pub(crate) bytes: &'a [u8],
     /// Whether it is zero, false, empty or the first day of the year 1: what Go puts into a field that nobody sets.
     pub(crate) is_zero: bool,
@@ -167,6 +168,7 @@ fn collect<'a>(
                 let is_secret = at.is_secret || field.secret;
                 found.push(Found {
                     path: join(at.path, field.name.as_str().into()),
+                    ty,
                     bytes: value,
                     is_zero: is_zero(ty, value),
                     is_optional,

@@ -26,7 +26,7 @@ const LINE_BYTES_MAX: u64 = ARGUMENTS_BYTES_MAX as u64;
 #[command(after_help = "\
 Examples:
   hostctl log show                                      lists the entries
-  cp -r data copy                                       of a paused (SIGSTOP) or stopped node
+  cp -r data copy                                       of a paused node
   hostctl log replay --until 1200 --data copy get greeting
   hostctl log replay --until 1200 --data copy < calls   one call a line
 

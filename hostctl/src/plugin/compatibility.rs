@@ -29,10 +29,10 @@ pub(crate) struct Consent {
     /// Go on although the version has breaking changes
     #[arg(long)]
     allow_breaking: bool,
-    /// Go on although the migration loses rows or values. Erases what is left of a removed field or table whose name is used again
+    /// Go on although the migration loses rows or values. Without --keep-old-values, erases what is left of a removed field or table whose name is used again
     #[arg(long)]
     allow_data_loss: bool,
-    /// Give a field or table the values that are left of a removed one with its name, as a rollback does
+    /// Give a field or table the values that are left of a removed one with its name, also secret ones, as a rollback does
     #[arg(long)]
     keep_old_values: bool,
 }

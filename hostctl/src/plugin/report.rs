@@ -73,6 +73,10 @@ pub(super) fn page(report: &MigrationReport) -> Page {
 }
 
 fn row(name: String, counts: &Counts, changed: &str, mut notes: Vec<String>) -> Vec<String> {
+    let moved = counts.before - counts.lost - counts.removed - counts.changed;
+    if notes.is_empty() && counts.after == 0 && moved > 0 {
+        notes.push(format!("{moved} moved"));
+    }
     let lost = if counts.declared {
         "dropped as declared"
     } else {

@@ -97,7 +97,9 @@ fn page(plugin: &PluginInfo, relations: &Relations, failed_timers: u64) -> Page 
             ),
         );
     }
-    if let Some(failed) = &plugin.failed {
+    if let Some(failed) = &plugin.failed
+        && plugin.migration.is_none()
+    {
         line(
             "",
             &format!(

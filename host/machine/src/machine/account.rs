@@ -51,15 +51,15 @@ impl Machine {
         options.keep_old_values |= record.keeps(&next.digest()) && !options.allow_data_loss;
         let tables = old.tables.iter().map(|table| table.name.clone());
         let mut rewritten: Vec<_> = tables
-            .filter(|name| !transition.times(name).is_empty())
+            .filter(|name| transition.converts_times(name))
             .collect();
         if !options.keep_old_values {
             if let Some(Leftover { place, version, .. }) =
                 leftovers.first().filter(|_| !options.allow_data_loss)
             {
                 return Ok(Err(format!(
-                    "{place} was removed, and what version {version} has stored in it would come back. Choose another name, \
-                     or erase the old values with --allow-data-loss, or take them over with --keep-old-values"
+                    "{place} was removed, and what version {version} has stored in it would come back, even if it was secret. \
+                     Choose another name, or erase the old values with --allow-data-loss, or take them over with --keep-old-values"
                 )));
             }
             rewritten.extend(leftovers.into_iter().map(|leftover| leftover.table));
@@ -89,7 +89,7 @@ impl Machine {
         if accounting
             .rewritten
             .iter()
-            .any(|table| !transition.times(table).is_empty())
+            .any(|table| transition.converts_times(table))
         {
             report.time_correction_ns = Some(accounting.correction().0);
         }
@@ -144,8 +144,20 @@ impl Machine {
                 let [old, before] =
                     [&old, &before].map(|row| row.as_ref().map(|row| (own, &*row.value)));
                 let after = write.as_deref().map(|value| (own, value));
-                transition.count(&mut report, old.as_slice(), before.as_slice(), -1);
-                let loses = transition.count(&mut report, old.as_slice(), after.as_slice(), 1);
+                transition.count(
+                    &mut report,
+                    old.as_slice(),
+                    before.as_slice(),
+                    -1,
+                    accounting.correction(),
+                );
+                let loses = transition.count(
+                    &mut report,
+                    old.as_slice(),
+                    after.as_slice(),
+                    1,
+                    accounting.correction(),
+                );
                 if accounting.takes_samples {
                     transition.sample(
                         &mut report,

@@ -252,7 +252,13 @@ impl<'a> Converter<'a> {
             _ => self.translate(database, &input)?,
         };
         let (before, after) = (borrowed(old), borrowed(&new));
-        let loses = transition.count(&mut self.report, &before, &after, sign);
+        let loses = transition.count(
+            &mut self.report,
+            &before,
+            &after,
+            sign,
+            accounting.correction(),
+        );
         if accounting.takes_samples && sign > 0 {
             transition.sample(
                 &mut self.report,

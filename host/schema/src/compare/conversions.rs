@@ -68,6 +68,20 @@ impl<'a> Upgrade<'a> {
     /// A misspelt or forgotten field of an old type does not keep a row from being read.
     fn unread_fields(&self, transition: Transition<'_>, table: &Table, report: &mut Report) {
         let name = &table.name;
+        for (field, _) in paths::members((transition.old, &table.row)) {
+            if transition.reads(name, &field)
+                && !transition.still_has(name, &field)
+                && !transition.drops(name, &field)
+            {
+                let change = "is not in the new version, so its values are gone unless the conversion copies them";
+                report.add(
+                    Severity::Warning,
+                    format!("table {name}, field {field}"),
+                    change,
+                    "",
+                );
+            }
+        }
         for old_type in transition.old_types(name) {
             let types = [(transition.old, &table.row), (self.next, old_type)];
             for path in paths::find(types, |types| types[1].is_none()) {

@@ -181,6 +181,11 @@ impl Upgrade<'_> {
                 report.add_difference(Severity::Misreads, (place, &path), &difference, &advice);
             } else if difference == Difference::Unknown {
                 report.add_difference(Severity::Unchecked, (place, &path), &difference, "");
+            } else if difference == Difference::FieldRemoved && table.is_none() && self.accounts {
+                // The report does not look into the states of jobs.
+                let advice =
+                    "pending jobs lose its values, unless the conversion's old type has it";
+                report.add_difference(Severity::Breaks, (place, &path), &difference, advice);
             }
         }
     }
@@ -208,7 +213,7 @@ impl Upgrade<'_> {
             // Of a leftover, hostd does not know the type.
             let running = transition.old.table(&table.name);
             running.is_some_and(|running| paths::has((transition.old, &running.row), at.1))
-                && !transition.times(&table.name).is_empty()
+                && transition.converts_times(&table.name)
         };
         let is_it = difference.is_time_to_timestamp()
             && self.transition().zip(table).is_some_and(is_converted);

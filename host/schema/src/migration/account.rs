@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use hostd_protocol::migration::{Counts, MigrationReport, TableCounts};
 
+use super::rewrite::timestamp_of;
 use super::{Pair, Transition};
 use crate::paths::{self, Found};
-use crate::{Language, Schema, Table};
+use crate::{Dates, Language, Schema, Table, Type, value};
 
 /// The most fields that are counted singly in one table. Recursive types can have any number of paths.
 const FIELDS_MAX: usize = 2_048;
@@ -79,10 +80,15 @@ fn count_nonzero(values: &[Found<'_>]) -> i64 {
     values.iter().filter(|value| !value.is_zero).count() as i64
 }
 
-fn are_equal(one: &[Found<'_>], other: &[Found<'_>]) -> bool {
-    one.iter()
-        .map(|one| one.bytes)
-        .eq(other.iter().map(|other| other.bytes))
+/// A time is equal to the timestamp of its date.
+fn are_equal(old: &[Found<'_>], new: &[Found<'_>], dates: Dates) -> bool {
+    let is_equal = |(old, new): (&Found<'_>, &Found<'_>)| match (old.ty, new.ty) {
+        (Type::Time, Type::Timestamp) => {
+            timestamp_of(old.bytes, dates) == value::integer(new.ty, new.bytes)
+        }
+        _ => old.bytes == new.bytes,
+    };
+    old.len() == new.len() && old.iter().zip(new).all(is_equal)
 }
 
 impl Transition<'_> {
@@ -109,6 +115,7 @@ impl Transition<'_> {
         old: &[Pair<'_>],
         new: &[Pair<'_>],
         sign: i64,
+        dates: Dates,
     ) -> bool {
         let rows: Vec<_> = new
             .iter()
@@ -141,20 +148,27 @@ impl Transition<'_> {
             table.rows.removed += sign * i64::from(!is_lost);
             return is_lost;
         }
-        let mut loses = self.compare(table, &row, &rows, sign);
+        let mut loses = self.compare(table, &row, &rows, sign, dates);
         for row in joined.iter().filter_map(|pair| Row::of(self.old, *pair)) {
             if self.is_absorbed(&row.table.name) {
                 let table = entry(&mut report.tables, &row.table.name);
                 // By itself it becomes no row, and counts as lost. So those stay that are joined to nothing.
                 table.rows.lost -= sign;
-                loses |= self.compare(table, &row, &rows, sign);
+                loses |= self.compare(table, &row, &rows, sign, dates);
             }
         }
         loses
     }
 
     /// Counts what has become of an old row's values in these new rows. Returns whether any is lost.
-    fn compare(self, table: &mut TableCounts, old: &Row<'_>, new: &[Row<'_>], sign: i64) -> bool {
+    fn compare(
+        self,
+        table: &mut TableCounts,
+        old: &Row<'_>,
+        new: &[Row<'_>],
+        sign: i64,
+        dates: Dates,
+    ) -> bool {
         table.rows.changed += sign * i64::from(new.iter().any(|row| row.primary != old.primary));
         for row in new {
             if !table.into.contains(&row.table.name) {
@@ -163,7 +177,7 @@ impl Transition<'_> {
         }
         let mut loses = false;
         for values in old.fields() {
-            let fate = self.fate(old, values, new);
+            let fate = self.fate(old, values, new, dates);
             let counts = field_entry(table, &values[0].path);
             counts.changed += sign * fate.changed;
             counts.removed += sign * fate.removed;
@@ -176,11 +190,14 @@ impl Transition<'_> {
     }
 
     /// What has become of the values of one field.
-    fn fate(self, old: &Row<'_>, values: &[Found<'_>], new: &[Row<'_>]) -> Counts {
+    fn fate(self, old: &Row<'_>, values: &[Found<'_>], new: &[Row<'_>], dates: Dates) -> Counts {
         let (table, path, count) = (&old.table.name, &*values[0].path, values.len() as i64);
         let nonzero = count_nonzero(values);
         let mut fate = Counts::default();
-        if new.iter().any(|row| are_equal(values, row.field(path))) {
+        if new
+            .iter()
+            .any(|row| are_equal(values, row.field(path), dates))
+        {
             fate.nonzero = nonzero;
             return fate;
         }
@@ -191,7 +208,7 @@ impl Transition<'_> {
             .unwrap_or_default();
         if now.is_empty() {
             let is_renamed = |now: &[Found<'_>]| {
-                are_equal(values, now) && !are_equal(now, old.field(&now[0].path))
+                are_equal(values, now, dates) && !are_equal(old.field(&now[0].path), now, dates)
             };
             let is_read = self.reads(table, path);
             let is_renamed = is_read && new.iter().flat_map(Row::fields).any(is_renamed);
@@ -312,7 +329,9 @@ impl Transition<'_> {
                 {
                     continue;
                 }
-                let why = if self.reads(name, path) {
+                let why = if field.lost == field.zeroed {
+                    ", which all become zero or empty"
+                } else if self.reads(name, path) {
                     ""
                 } else {
                     ", which the conversion's old type lacks"

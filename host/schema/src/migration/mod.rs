@@ -127,15 +127,31 @@ impl<'a> Transition<'a> {
         })
     }
 
-    /// The fields of an old table that hostd converts from `time` to `timestamp`. With several readers there are none,
-    /// because all get the same row.
-    pub fn times(self, table: &str) -> Vec<String> {
-        let (Some(old), &[reader]) = (self.old.table(table), &self.readers(table)[..]) else {
-            return Vec::new();
+    /// Whether hostd converts fields of an old table from `time` to `timestamp`. All readers get the same row, so none may
+    /// take such a field as a time.
+    pub fn converts_times(self, table: &str) -> bool {
+        let (Some(old), readers) = (self.old.table(table), self.readers(table)) else {
+            return false;
         };
-        paths::find([(self.old, &old.row), (self.new, reader)], |types| {
-            matches!(types, [Some(Type::Time), Some(Type::Timestamp)])
-        })
+        let any_pair = |is_it: fn([Option<&Type>; 3]) -> bool| {
+            let has = |one: &'a Type, other: &'a Type| {
+                !paths::find(
+                    [(self.old, &old.row), (self.new, one), (self.new, other)],
+                    is_it,
+                )
+                .is_empty()
+            };
+            readers
+                .iter()
+                .any(|&one| readers.iter().any(|&other| has(one, other)))
+        };
+        any_pair(|types| matches!(types, [Some(Type::Time), Some(Type::Timestamp), _]))
+            && !any_pair(|types| {
+                matches!(
+                    types,
+                    [Some(Type::Time), Some(Type::Timestamp), Some(Type::Time)]
+                )
+            })
     }
 
     /// The leftovers that the new version would read. `writers` has the shapes in which the existing rows were written.

@@ -14,10 +14,6 @@ impl Transition<'_> {
         dates: Dates,
         keeps_leftovers: bool,
     ) -> Result<(Vec<u8>, Vec<u8>, i64), Invalid> {
-        let reader = match self.readers(&table.name)[..] {
-            [only] => Some(only),
-            _ => None,
-        };
         let mut rewriter = Rewriter {
             transition: self,
             dates,
@@ -25,7 +21,7 @@ impl Transition<'_> {
             erased: 0,
         };
         let mut new = Vec::with_capacity(row.len());
-        rewriter.value((&table.row, reader), row, 0, &mut new)?;
+        rewriter.value((&table.row, &self.readers(&table.name)), row, 0, &mut new)?;
         let mut key = table.prefix();
         for name in &table.key {
             let missing = || Invalid::missing(name);
@@ -53,6 +49,12 @@ impl Transition<'_> {
     }
 }
 
+/// The date that callers see of a stored time, also of the first and the last one.
+pub(super) fn timestamp_of(time: &[u8], dates: Dates) -> Result<i128, Invalid> {
+    let time = value::integer(&Type::Time, time)? as u64;
+    Ok(time.saturating_add_signed(dates.0).into())
+}
+
 struct Rewriter<'a> {
     transition: Transition<'a>,
     dates: Dates,
@@ -60,13 +62,13 @@ struct Rewriter<'a> {
     erased: i64,
 }
 
-/// A value's type in the old version, and the one as which the new version reads it, if that is known.
-type Types<'a> = (&'a Type, Option<&'a Type>);
+/// A value's type in the old version, and those as which the new version reads it.
+type Types<'a, 'b> = (&'a Type, &'b [&'a Type]);
 
 impl<'a> Rewriter<'a> {
     fn value(
         &mut self,
-        (old, new): Types<'a>,
+        (old, new): Types<'a, '_>,
         mut bytes: &[u8],
         depth: usize,
         out: &mut Vec<u8>,
@@ -75,37 +77,42 @@ impl<'a> Rewriter<'a> {
             return Err(Invalid::new("is nested too deeply"));
         }
         let (schema, depth) = (self.transition.new, depth + 1);
-        let new = new.map(|new| schema.without_option(new).0);
+        let new: Vec<_> = new
+            .iter()
+            .map(|&new| schema.without_option(new).0)
+            .collect();
         match self.transition.old.resolve(old) {
-            Type::Time if new == Some(&Type::Timestamp) => {
-                let time = value::integer(&Type::Time, bytes)?;
-                // The date that callers see of it, also of the first and the last time.
-                value::push_integer(
-                    (time as u64).saturating_add_signed(self.dates.0).into(),
-                    out,
-                );
+            Type::Time if new.contains(&&Type::Timestamp) => {
+                value::push_integer(timestamp_of(bytes, self.dates)?, out);
             }
-            Type::Record(fields) => self.record(fields, new, bytes, depth, out)?,
+            Type::Record(fields) => self.record(fields, &new, bytes, depth, out)?,
             Type::Option(inner) if !bytes.is_empty() => {
                 out.push(bytes[0]);
-                self.value((inner, new), &bytes[1..], depth, out)?;
+                self.value((inner, &new), &bytes[1..], depth, out)?;
             }
             Type::Enum(variants) => {
                 let (variant, value) = value::variant(variants, bytes)?;
                 out.extend(tag(&variant.name));
                 if let Some(old) = &variant.ty {
-                    let new = new.and_then(|new| paths::member((schema, new), &variant.name));
-                    self.value((old, new), value, depth, out)?;
+                    let new: Vec<_> = new
+                        .iter()
+                        .filter_map(|&new| paths::member((schema, new), &variant.name))
+                        .collect();
+                    self.value((old, &new), value, depth, out)?;
                 }
             }
             old @ (Type::List(_) | Type::Map(..) | Type::Tuple(_)) => {
-                let new = new.map(Type::children).unwrap_or_default();
+                let new: Vec<_> = new.into_iter().map(Type::children).collect();
                 for (number, old) in old.children().into_iter().enumerate().cycle() {
                     if bytes.is_empty() {
                         break;
                     }
-                    let (types, item) = ((old, new.get(number).copied()), take_child(&mut bytes)?);
-                    push_child(out, |out| self.value(types, item, depth, out))?;
+                    let new: Vec<_> = new
+                        .iter()
+                        .filter_map(|new| new.get(number).copied())
+                        .collect();
+                    let item = take_child(&mut bytes)?;
+                    push_child(out, |out| self.value((old, &new), item, depth, out))?;
                 }
             }
             _ => out.extend(bytes),
@@ -117,7 +124,7 @@ impl<'a> Rewriter<'a> {
     fn record(
         &mut self,
         old: &'a [Field],
-        new: Option<&'a Type>,
+        new: &[&'a Type],
         mut bytes: &[u8],
         depth: usize,
         out: &mut Vec<u8>,
@@ -130,13 +137,12 @@ impl<'a> Rewriter<'a> {
                     .find(|one| tag(&one.name) == stored)
                     .map(|one| &one.ty)
             };
-            let (new, is_read) = match new {
-                Some(Type::Record(fields)) => {
-                    let new = find(fields);
-                    (new, new.is_some())
-                }
-                _ => (None, true),
-            };
+            let records = new.iter().filter_map(|&new| match new {
+                Type::Record(fields) => find(fields),
+                _ => None,
+            });
+            let new: Vec<_> = records.collect();
+            let (new, is_read) = (&new[..], !new.is_empty());
             let old = match find(old) {
                 Some(old) if is_read => self.transition.old.without_option(old).0,
                 Some(_) => continue,
@@ -160,14 +166,17 @@ impl<'a> Rewriter<'a> {
     /// Rewrites a leftover that the new version gets. Only that version has a type for it.
     fn revived(
         &mut self,
-        new: Option<&'a Type>,
+        new: &[&'a Type],
         bytes: &[u8],
         depth: usize,
         out: &mut Vec<u8>,
     ) -> Result<(), Invalid> {
         let schema = self.transition.new;
         let old = std::mem::replace(&mut self.transition.old, schema);
-        let ty = new.map_or(&Type::Any, |new| schema.without_option(new).0);
+        let ty = match new {
+            [only] => schema.without_option(only).0,
+            _ => &Type::Any,
+        };
         let written = self.value((ty, new), bytes, depth, out);
         self.transition.old = old;
         written

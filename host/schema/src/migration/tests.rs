@@ -47,7 +47,13 @@ fn report(transition: Transition<'_>, rows: &Value) -> MigrationReport {
             encode(transition.old, &pair[0]),
             encode(transition.new, &pair[1]),
         );
-        transition.count(&mut report, &[(&old.0, &old.1)], &[(&new.0, &new.1)], 1);
+        transition.count(
+            &mut report,
+            &[(&old.0, &old.1)],
+            &[(&new.0, &new.1)],
+            1,
+            Dates::default(),
+        );
     }
     transition.complete(&mut report, false);
     report
@@ -86,7 +92,10 @@ fn some_zeros_are_results_and_only_zeros_are_a_loss() {
     let fields = json!({"credit": "u32"});
     let rows = |last: u32| json!([[{"id": 1, "credit": 5}, {"id": 1, "credit": 0}], [{"id": 2, "credit": 500}, {"id": 2, "credit": last}]]);
     assert_eq!(refusal(&fields, &fields, &rows(5)), "");
-    assert!(refusal(&fields, &fields, &rows(0)).contains("2 of 2 values of t.credit."));
+    assert!(
+        refusal(&fields, &fields, &rows(0))
+            .contains("2 of 2 values of t.credit, which all become zero")
+    );
 }
 
 #[test]
@@ -263,4 +272,29 @@ fn a_rename_that_does_not_copy_its_values_is_named() {
             .unwrap()
             .contains("t.phone, and leave the new field t.mobile empty")
     );
+}
+
+#[test]
+fn times_are_converted_for_a_split_if_its_conversions_agree() {
+    let old = &schema(json!({"at": "time", "n": "u32"}), None);
+    let fields = json!({"at": "timestamp", "n": "u32"});
+    let row = |at: &str| json!({"id": 1, "at": at, "n": 2});
+    for (other, agrees) in [(json!({"n": "u32"}), true), (json!({"at": "time"}), false)] {
+        let mut new = schema(fields.clone(), Some(other));
+        new.conversions
+            .extend(schema(json!({}), Some(json!({"at": "timestamp"}))).conversions);
+        let transition = Transition {
+            old,
+            new: &new,
+            from: Some(1),
+        };
+        assert_eq!(transition.converts_times("t"), agrees);
+        if agrees {
+            let (_, stored) = encode(old, &row("2040-06-01T09:00:03Z"));
+            let (_, rewritten, _) = transition
+                .rewrite(&old.tables[0], &stored, Dates(-3_000_000_000), false)
+                .unwrap();
+            assert_eq!(rewritten, encode(&new, &row("2040-06-01T09:00:00Z")).1);
+        }
+    }
 }

@@ -194,6 +194,7 @@ fn times_become_timestamps_in_rows_keys_and_indexes_with_one_correction() {
     app.0.work();
     assert_eq!(app.report().time_correction_ns, Some(-3_000_000_000));
     assert_eq!(app.report().tables["a"].rows.after, 1_099);
+    assert_eq!(app.report().tables["a"].fields["paid"].changed, 0);
     // Only the field that is still a time has moved with the clock.
     assert_eq!(app.rows('a')[0], row(1, 8));
     for (index, second) in [(None, 1_099), (Some("by_paid".into()), 1_100)] {
