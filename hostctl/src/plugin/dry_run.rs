@@ -1,6 +1,7 @@
 //! `hostctl plugin upgrade --dry-run`: repeats the last calls on a new version, without any effect, and shows differences.
 
 use std::path::Path;
+use std::time::Duration;
 
 use hostd_client::Client;
 use hostd_protocol::json::{of_outcome, of_reply};
@@ -19,6 +20,9 @@ use crate::log::call_words;
 use crate::output::{self, Page};
 use crate::progress::Progress;
 
+/// The node migrates all rows before it answers.
+const REPLAY_TIMEOUT_MIN: Duration = Duration::from_hours(1);
+
 /// Bytes that are shown of a reply or a value.
 const SHOWN_BYTES: usize = 60;
 
@@ -36,7 +40,15 @@ pub(super) async fn run(
         )
     })?;
     let client = connect_with_long_timeout(global).await?;
-    let done = compare(&client, global.output, component, last, consent).await;
+    let checked = Compatibility::of(&client, Candidate::Component(component.clone())).await;
+    client.close().await;
+    let checked = checked?;
+    let builder = crate::connect::builder(global)?.one_shot();
+    let client = builder
+        .timeout(global.timeout.max(REPLAY_TIMEOUT_MIN))
+        .connect()
+        .await?;
+    let done = compare(&client, global.output, checked, component, last, consent).await;
     client.close().await;
     done
 }
@@ -44,11 +56,11 @@ pub(super) async fn run(
 async fn compare(
     client: &Client,
     format: Format,
+    checked: Option<Compatibility>,
     component: Vec<u8>,
     last: u32,
     consent: Consent,
 ) -> Result<(), Exit> {
-    let checked = Compatibility::of(client, Candidate::Component(component.clone())).await?;
     if let Some(checked) = &checked {
         match format {
             Format::Text => checked.page(true).print()?,
@@ -61,7 +73,7 @@ async fn compare(
         }
     }
     let progress =
-        Progress::start("a node compiles the new version, and repeats the last calls on both");
+        Progress::start("a node tries the upgrade, and repeats the last calls on both versions");
     let (run, migration) = match client
         .dry_run_with(component.clone(), last, consent.options(checked.as_ref()))
         .await
@@ -82,7 +94,7 @@ async fn compare(
     match (&migration, &checked, format) {
         (Some(migration), _, Format::Text) => report::page(migration).print()?,
         (Some(_), Some(checked), Format::Json) if run.is_err() => {
-            print_json(checked.refused_json())?
+            print_json(checked.refused_json())?;
         }
         _ => {}
     }
