@@ -175,7 +175,7 @@ fn parse_time(bytes: &[u8]) -> Option<Time> {
     }
     if let Some(nanos) = parse_integer(bytes) {
         let date = Duration::from_nanos(nanos.try_into().ok()?);
-        return Some(Time::of_date(date, Time::date_offset()));
+        return Some(bound_at(date));
     }
     let text = str::from_utf8(bytes).ok()?;
     if let Some(ago) = text.strip_prefix('-') {
@@ -187,7 +187,14 @@ fn parse_time(bytes: &[u8]) -> Option<Time> {
     }
     let date = humantime::parse_rfc3339_weak(text).ok()?;
     let since_epoch = date.duration_since(SystemTime::UNIX_EPOCH).ok()?;
-    Some(Time::of_date(since_epoch, Time::date_offset()))
+    Some(bound_at(since_epoch))
+}
+
+/// The time of a date, or the end of the clock's range beyond which it lies. hostd passes such a date only to a read, in
+/// which it is a bound.
+fn bound_at(date: Duration) -> Time {
+    let time = date.as_nanos().cast_signed() - i128::from(Time::date_offset());
+    Time::from_nanos(time.clamp(0, u64::MAX.into()) as u64)
 }
 
 /// Reads a decimal number in its only form: no plus sign, no spaces, no leading zeros. Redis's

@@ -15,7 +15,7 @@ use hostd_schema::{CommandSpec, Dates, ResolvedCommand, Schema};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
-use crate::cluster_version::VERSION_SCHEMA;
+use crate::cluster_version::{VERSION_SCHEMA, VERSION_TIMESTAMPS, VERSION_UNHANDLED_TIMERS};
 use crate::databases::Database;
 use crate::prefetch::KeyPatterns;
 use crate::sandbox::{Blueprint, CompileError, Engine, InstancePool, Plugin, UsageMetrics};
@@ -131,10 +131,20 @@ impl Target {
     pub(crate) fn typed_arguments(
         &self,
         arguments: &[ByteBuf],
-        dates: Dates,
+        (now, dates): (u64, Dates),
+        cluster_version: u32,
     ) -> Result<Option<Vec<ByteBuf>>, Rejection> {
         let schema = self.installed.plugin.schema();
-        schema.check_arguments(self.spec.declared(), self.description(), arguments, dates)
+        // A read stores nothing, and callers give bounds such as `-100y` to get everything.
+        let exact_at =
+            (cluster_version >= VERSION_TIMESTAMPS && self.spec.declared().writes).then_some(now);
+        schema.check_arguments(
+            self.spec.declared(),
+            self.description(),
+            arguments,
+            dates,
+            exact_at,
+        )
     }
 }
 
@@ -461,6 +471,16 @@ impl Catalogue {
         })
     }
 
+    /// The plugin that keeps the timers of a number. `None` if they are to be dropped.
+    pub(crate) fn timer_owner(&self, timers: u32, cluster_version: u32) -> Option<&Record> {
+        if let Some((installed, _)) = self.by_timers(timers) {
+            return Some(&installed.record);
+        }
+        let has = |record: &&Record| record.databases().iter().any(|one| one.timers == timers);
+        let removed = self.removed.values().find(has);
+        removed.filter(|_| cluster_version >= VERSION_UNHANDLED_TIMERS)
+    }
+
     /// The databases of an installed plugin, or the one that `name` selects, each with the number of its timers.
     pub(crate) fn timer_numbers(&self, name: &str) -> Result<Vec<(u32, u32)>, Rejection> {
         let (plugin, selected) = hostd_protocol::database::split(name);
@@ -544,6 +564,11 @@ impl Catalogue {
     pub fn schema(&self, plugin: &str) -> Option<&Arc<Schema>> {
         let name = database::split(plugin).0.to_ascii_lowercase();
         Some(self.get(&name)?.plugin.schema())
+    }
+
+    /// The replies and calls that a running plugin declares secret.
+    pub fn secrets(&self, plugin: &str) -> Option<&hostd_schema::Secrets> {
+        Some(&self.get(plugin)?.plugin.secrets)
     }
 
     /// The command that a caller means, for a frontend: `command` of `plugin`, `plugin.command`, or a command's name alone

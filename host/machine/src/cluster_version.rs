@@ -70,6 +70,9 @@ pub fn arguments_max(version: u32) -> usize {
 /// From this version on, there is an outbox.
 pub const VERSION_OUTBOX: u32 = hostd_protocol::outbox::CLUSTER_VERSION;
 
+/// From this version on, a retry sends a request again if its handler has failed with `bad_status`.
+pub(crate) const VERSION_BAD_STATUS: u32 = 13;
+
 /// The first version in which a trap costs all fuel if the engine does not know how much was used.
 pub(crate) const VERSION_TRAP_FUEL: u32 = 10;
 
@@ -86,11 +89,12 @@ pub(crate) const VERSION_PACKED_CALLS: u32 = 12;
 /// From this version on, the numbers of a restored cluster's sessions skip as its log indexes do.
 pub(crate) const VERSION_SKIPPED_SESSIONS: u32 = 12;
 
-/// From this version on, schemas can have timestamps and calendar dates.
+/// From this version on, schemas can have timestamps and calendar dates, and a write's argument that does not fit into a time or
+/// a duration is refused.
 pub const VERSION_TIMESTAMPS: u32 = 13;
 
 /// From this version on, a migration accounts for rows and values before it takes over, and can be cancelled.
-pub const VERSION_ACCOUNTING: u32 = 13;
+pub const VERSION_ACCOUNTING: u32 = hostd_protocol::migration::CLUSTER_VERSION;
 
 /// From this version on, a due timer that nothing handles is kept.
 pub const VERSION_UNHANDLED_TIMERS: u32 = 13;

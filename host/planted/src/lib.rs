@@ -65,6 +65,10 @@ pub enum Bug {
     ForgetMirror,
     /// A version that would misread stored rows is accepted.
     AcceptMisread,
+    /// A migration takes over although it loses values.
+    AcceptLoss,
+    /// A migration goes on after it was cancelled.
+    IgnoreCancel,
     /// Writes while an index is filled get no entries in it.
     ForgetEntries,
     /// A plugin's quota is not looked at.
@@ -99,6 +103,12 @@ pub enum Bug {
     PrefixRules,
     /// A restored cluster starts with another time.
     RestoreForgetsTime,
+    /// All clusters that are restored from one state begin at the same log index.
+    RestoresBeginAlike,
+    /// A restored cluster accepts the sessions of the old one.
+    RestoreKeepsSessions,
+    /// A watch waits for a revision of another cluster.
+    WatchAwaitsForeignRevision,
     /// `hostd recover-cluster` leaves out the log after the last checkpoint of the node that is left.
     SurvivorWithoutLog,
     /// After a restart, watchers are not sent the changes before the last checkpoint.
@@ -173,6 +183,10 @@ pub enum Bug {
     KeyOfTheTerm,
     /// The leader sends a request before the one with the same ordering key has ended.
     IgnoreOrderingKey,
+    /// A 409 ends a request although the leader's own earlier attempt may still be running.
+    ForgetOpenAttempts,
+    /// A 409 ends a request although an earlier leader's attempt may still be running.
+    ForgetEarlierLeaders,
     /// Live queries do not run again when a row is removed.
     LiveMissesRemovals,
     /// Live queries do not run again when databases are swapped or flushed, or when a plugin is upgraded.
@@ -187,7 +201,7 @@ pub enum Bug {
 
 impl Bug {
     /// Every bug with its name on the command line.
-    pub const ALL: [(Bug, &'static str); 86] = [
+    pub const ALL: [(Bug, &'static str); 93] = [
         (Bug::AckBeforeFsync, "ack-before-fsync"),
         (Bug::SkipSync, "skip-sync"),
         (Bug::ReuseJournal, "reuse-journal"),
@@ -215,6 +229,8 @@ impl Bug {
         (Bug::ForgetOpen, "forget-open"),
         (Bug::ForgetMirror, "forget-mirror"),
         (Bug::AcceptMisread, "accept-misread"),
+        (Bug::AcceptLoss, "accept-loss"),
+        (Bug::IgnoreCancel, "ignore-cancel"),
         (Bug::ForgetEntries, "forget-entries"),
         (Bug::IgnoreQuota, "ignore-quota"),
         (Bug::KeepInstance, "keep-instance"),
@@ -230,6 +246,12 @@ impl Bug {
         (Bug::ClusterVersionUnasked, "rules-unasked"),
         (Bug::BlameTheRight, "blame-the-right"),
         (Bug::RestoreForgetsTime, "restore-forgets-time"),
+        (Bug::RestoresBeginAlike, "restores-begin-alike"),
+        (Bug::RestoreKeepsSessions, "restore-keeps-sessions"),
+        (
+            Bug::WatchAwaitsForeignRevision,
+            "watch-awaits-foreign-revision",
+        ),
         (Bug::SurvivorWithoutLog, "survivor-without-log"),
         (Bug::PolicyOnlyInFrontend, "policy-only-in-frontend"),
         (Bug::PrefixRules, "prefix-rules"),
@@ -269,6 +291,8 @@ impl Bug {
         (Bug::RespondTwice, "respond-twice"),
         (Bug::KeyOfTheTerm, "key-of-the-term"),
         (Bug::IgnoreOrderingKey, "ignore-ordering-key"),
+        (Bug::ForgetOpenAttempts, "forget-open-attempts"),
+        (Bug::ForgetEarlierLeaders, "forget-earlier-leaders"),
         (Bug::LiveMissesRemovals, "live-misses-removals"),
         (Bug::LiveMissesSwaps, "live-misses-swaps"),
         (Bug::LiveWithoutBarrier, "live-without-barrier"),

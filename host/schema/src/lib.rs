@@ -7,7 +7,9 @@
 #![forbid(unsafe_code)]
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
+mod advice;
 mod arguments;
+mod calendar;
 mod call;
 mod compare;
 mod decode;
@@ -17,20 +19,25 @@ mod invalid;
 mod key;
 mod lookup;
 mod merge;
+mod migration;
 mod named;
 mod nested;
+mod paths;
 mod pieces;
 mod redis;
 mod reply;
 mod scalar;
+mod secrets;
 mod table;
 #[cfg(test)]
 mod tests;
 mod time;
 mod validate;
 mod value;
+mod warnings;
 mod watch;
 
+pub use advice::Language;
 pub use arguments::ABSENT;
 pub use call::{CommandSpec, ResolvedCall, ResolvedCommand, arguments_bytes};
 pub use compare::{Finding, Plugins, Report, Severity, Upgrade};
@@ -40,10 +47,12 @@ pub use document::{
 };
 pub use invalid::Invalid;
 pub use merge::SCHEMA_BYTES_MAX;
+pub use migration::{Leftover, Pair, Transition};
 pub use pieces::{Pieces, Reference};
 pub use redis::{
     BlockedCall, Blocking, CallKeys, KeyRange, Keys, Latest, Locator, Options, Queue, RedisReply,
     ReplyShape, ScanFallback, ScanItems, Source, Timeout, WaitQueue,
 };
-pub use table::{COUNTER_TAG, INDEX_TAG, JOB_TAG, ROW_TAG, SEQUENCE_TAG};
+pub use secrets::Secrets;
+pub use table::{COUNTER_TAG, INDEX_TAG, JOB_TAG, ROW_TAG, SEQUENCE_TAG, table_prefix};
 pub use time::{Dates, parse_duration};

@@ -156,6 +156,7 @@ fn nested_calls_and_the_outbox_withstand_faults() {
     for what in [
         "commands with nested calls",
         "HTTP requests acknowledged",
+        "HTTP attempts answered with 409",
         "outbox paused",
         "outbox paused in a new cluster",
     ] {
@@ -173,8 +174,31 @@ fn planted_bugs_of_nested_calls_and_the_outbox_are_found() {
         ("respond-twice", "the handler of the request"),
         ("key-of-the-term", "has two keys"),
         ("ignore-ordering-key", "has overtaken"),
+        ("forget-open-attempts", "ended with 409"),
+        ("forget-earlier-leaders", "ended with 409"),
     ] {
         let outcome = one(&[&CALLS_AND_OUTBOX[..], &["--plant", bug]].concat());
+        let violation = outcome["violation"].as_str().unwrap_or_default();
+        assert!(violation.contains(finding), "{bug}: {violation:?}");
+    }
+}
+
+#[test]
+fn planted_bugs_of_restored_clusters_are_found() {
+    let flags = [
+        "--seed",
+        "2",
+        "--load",
+        "calls",
+        "--only",
+        "snapshot-restore",
+    ];
+    for (bug, finding) in [
+        ("restores-begin-alike", "accepts session 1000"),
+        ("restore-keeps-sessions", "accepts session"),
+        ("watch-awaits-foreign-revision", "a watch begins"),
+    ] {
+        let outcome = one(&[&flags[..], &["--plant", bug]].concat());
         let violation = outcome["violation"].as_str().unwrap_or_default();
         assert!(violation.contains(finding), "{bug}: {violation:?}");
     }
@@ -230,6 +254,27 @@ fn planted_bugs_of_handovers_and_declared_limits_are_found() {
     ] {
         let outcome = one(&[&KV[..], &["--plant", bug]].concat());
         assert_eq!(outcome["check"], check, "{bug}");
+    }
+}
+
+#[test]
+fn migrations_lose_nothing_and_their_planted_bugs_are_found() {
+    let run = [
+        "--seed",
+        "1",
+        "--load",
+        "calls",
+        "--only",
+        "lossy-migration,kill",
+    ];
+    assert!(one(&run)["violation"].is_null());
+    for (bug, finding) in [
+        ("accept-loss", "without the address"),
+        ("ignore-cancel", "after it was cancelled"),
+    ] {
+        let outcome = one(&[&run[..], &["--plant", bug]].concat());
+        let violation = outcome["violation"].as_str().unwrap_or_default();
+        assert!(violation.contains(finding), "{bug}: {violation:?}");
     }
 }
 

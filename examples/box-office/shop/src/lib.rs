@@ -2,12 +2,16 @@
 
 #![forbid(unsafe_code)]
 
+use hostd_sdk::Timestamp;
 use hostd_sdk::prelude::*;
 use hostd_sdk::serde_json::json;
 
 const SEATS: u32 = 48;
 const PRICE_CENTS: u32 = 2_500;
 const HOLD_TIME: Duration = Duration::from_mins(5);
+
+/// The status with which the payment service declines a card.
+const DECLINED: u16 = 402;
 
 /// So that nobody can block the whole hall.
 const UNPAID_MAX: usize = 4;
@@ -28,7 +32,7 @@ struct Order {
     customer: String,
     seat: u32,
     status: Status,
-    created: Time,
+    created: Timestamp,
     /// Whether the last payment was declined.
     declined: bool,
     ticket: Option<i64>,
@@ -97,7 +101,7 @@ impl Shop {
             customer,
             seat,
             status: Status::Held,
-            created: ctx.now(),
+            created: ctx.timestamp(),
             declined: false,
             ticket: None,
             #[cfg(feature = "v2")]
@@ -109,7 +113,11 @@ impl Shop {
 
     #[step]
     fn expire(ctx: &Context, id: u64, _state: ()) -> Option<()> {
-        ctx.table::<Order>().delete(id);
+        let orders = ctx.table::<Order>();
+        // While a payment is under way, its response decides.
+        if orders.get(id)?.status == Status::Held {
+            orders.delete(id);
+        }
         None
     }
 
@@ -122,7 +130,6 @@ impl Shop {
             return Err(Rejection::not_found("you hold no such seat"));
         }
         orders.update(id, |order| order.status = Status::Paying)?;
-        ctx.job(Self::EXPIRE, &id).cancel();
         let charge = json!({ "order": id, "customer": customer, "cents": PRICE_CENTS });
         let request = ctx.endpoint("payments").post("/charges");
         request.json(&charge).then(Self::CHARGED, &id);
@@ -134,15 +141,22 @@ impl Shop {
     fn charged(ctx: &Context, id: u64, response: Result<Response, Undelivered>) -> Result<()> {
         let orders = ctx.table::<Order>();
         // Without a response nobody knows whether the card was charged. The error leaves that to an operator.
-        if !response?.is_success() {
-            let order = orders.update(id, |order| {
-                order.status = Status::Held;
-                order.declined = true;
-            })?;
-            let expiry = order.created + HOLD_TIME;
-            ctx.job(Self::EXPIRE, &id).start_at(expiry, &());
+        let response = response?;
+        let expiry = ctx.job(Self::EXPIRE, &id);
+        if response.status() == DECLINED {
+            if expiry.is_running() {
+                orders.update(id, |order| {
+                    order.status = Status::Held;
+                    order.declined = true;
+                })?;
+            } else {
+                orders.delete(id);
+            }
             return Ok(());
         }
+        // Any other failure, such as 401, can follow an attempt that has charged the card. So nobody may pay again.
+        response.error_for_status()?;
+        expiry.cancel();
         let ticket: i64 = ctx.call("ticket.ticket", ())?;
         let order = orders.update(id, |order| {
             order.status = Status::Paid;

@@ -5,7 +5,8 @@ import { toBytes } from "../bytes";
 import { declaredName } from "../calls/callee";
 import { planOf } from "../codec/plan";
 import type { PluginOptions } from "../plugin";
-import type { Shape } from "../shape";
+import { hasSecret } from "../secret";
+import { type Shape, isPlainInteger } from "../shape";
 import type { Installed } from "./dispatch";
 
 /** What package.json says. */
@@ -50,7 +51,7 @@ export function describe(plugin: PluginOptions, commands: Installed[], manifest:
 }
 
 function describeArgument({ name, kind, keyword, key, secret, shape }: Parameter) {
-  const isNumber = shape.kind === "integer" && shape.name !== "time" && shape.name !== "duration";
+  const isNumber = isPlainInteger(shape);
   const value = isNumber ? "integer" : shape.kind === "float" ? "double" : shape.kind === "bytes" ? "bytes" : "text";
   return { name, kind, keyword, key, secret, value };
 }
@@ -71,6 +72,7 @@ function schema(plugin: PluginOptions, commands: Installed[]): object {
       name,
       arguments: args.parameters.map(({ shape }) => ({ type: types.of(shape) })),
       reply: command.reply ? types.of(command.reply.shape) : "unit",
+      ...(command.reply?.marks.secret && { secret_reply: true }),
       rejections: [
         ...new Set([...(command.rejects ?? []), ...(command.writes && tables.length > 0 ? ["duplicate"] : [])]),
       ],
@@ -90,11 +92,13 @@ function schema(plugin: PluginOptions, commands: Installed[]): object {
     topics: topics.map(({ name, payload }) => ({ name, payload: types.of(payload) })),
     jobs: jobs.map(({ name, key, state }) => ({ name, key: types.of(key), state: types.of(state) })),
     timer: wake && types.of(wake.id),
+    secret_calls: calls.filter((call) => typeof call !== "string" && call.types.some(hasSecret)).map(declaredName),
     calls: [...new Set(calls.map(declaredName))],
     handlers: handlers.map(({ name, context }) => ({ name, context: types.of(context) })),
     conversions: [
       ...conversions.map(({ from, subject, old }) => ({ from, ...subject, old: types.of(old) })),
       ...convertedAsBytes(plugin),
+      ...(plugin.drops?.length ? [{ drops: plugin.drops }] : []),
     ],
     types: Object.fromEntries(types.definitions),
   };

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use hostd_protocol::database::DATABASES_MAX;
 use hostd_protocol::{PluginDescription, codec};
-use hostd_schema::{CommandSpec, Schema};
+use hostd_schema::{CommandSpec, Language, Schema, Secrets};
 use wasmtime::component::{Component, InstancePre, Lift};
 use wit_component::ComponentEncoder;
 
@@ -14,7 +14,7 @@ use super::instance::{ask, describe};
 use super::types::WatchedPart;
 use super::{CompileError, Engine, Parts, Plugin, PluginError, Shape, compile_cost, imports, wasi};
 use crate::Fault;
-use crate::cluster_version::{VERSION_DATABASES, VERSION_SCHEMA};
+use crate::cluster_version::{VERSION_DATABASES, VERSION_SCHEMA, VERSION_TIMESTAMPS};
 
 /// Limits for the code that runs while a plugin is checked, before it is part of a cluster.
 pub(super) const DESCRIBE_FUEL: u64 = 50_000_000;
@@ -114,6 +114,7 @@ impl Engine {
                 names.truncate(COMMANDS_MAX);
                 Ok(names)
             })?;
+        let secrets = self.declared(&code, name, "schema", |text: String| Secrets::new(&text))?;
         schema.declare_blocking(&blocking);
         let schema = Arc::new(schema);
         let asks_caller = has(imports::caller::INTERFACE);
@@ -122,11 +123,24 @@ impl Engine {
         let asks_claims = has(imports::claims::INTERFACE);
         let asks_more = asks_claims || has(imports::deadlines::INTERFACE);
         let cluster_version_min = match (is_typed || reaches_out || asks_more, is_extended) {
+            _ if schema.needs_version_13() => VERSION_TIMESTAMPS,
             (true, _) => VERSION_SCHEMA,
             (false, true) => VERSION_DATABASES,
             (false, false) => 0,
         };
+        // The SDKs for Go and TypeScript each import their own few parts of WASI. Other toolchains import more, or none of these.
+        let wasi = [
+            "wasi:cli/exit@0.2.0",
+            "wasi:cli/stdout@0.2.0",
+            "wasi:cli/environment@0.2.0",
+        ];
+        let language = match wasi.map(has) {
+            [true, true, false] => Language::Go,
+            [true, false, false] => Language::TypeScript,
+            _ => Language::Rust,
+        };
         Ok(Plugin {
+            language,
             digest,
             commands: CommandSpec::all_of(&description, &schema),
             description,
@@ -134,6 +148,7 @@ impl Engine {
             shapes: Shape::all_of(&schema),
             schema,
             schema_problem,
+            secrets,
             database_count: database_count.max(1),
             asks_caller,
             asks_claims,
@@ -156,7 +171,7 @@ impl Engine {
             let schema = Schema::new(description, Some(&*text).filter(|text| !text.is_empty()))?;
             if schema.needs_host() && !is_typed {
                 return Err(format!(
-                    "it has tables, topics or compound arguments, so the component must import {}",
+                    "it has tables, topics, compound arguments, timestamps or dates, so the component must import {}",
                     imports::typed::INTERFACE
                 ));
             }

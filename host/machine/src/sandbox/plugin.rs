@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use hostd_protocol::PluginDescription;
-use hostd_schema::{CommandSpec, Schema};
+use hostd_schema::{CommandSpec, Language, Schema, Secrets};
 use thiserror::Error;
 use wasmtime::component::InstancePre;
 
@@ -18,6 +18,8 @@ pub struct Plugin {
     pub(super) schema: Arc<Schema>,
     /// Why its export `schema` cannot be used. Older cluster versions ignore the export, so the plugin still compiles.
     pub(super) schema_problem: Option<PluginError>,
+    pub(super) language: Language,
+    pub(crate) secrets: Secrets,
     pub(super) shapes: Vec<Shape>,
     pub(super) watched: Arc<Parts>,
     pub(super) database_count: u32,
@@ -90,6 +92,10 @@ impl PluginError {
     /// Also for an import that the cluster version in force does not have, because an older hostd says so.
     pub(crate) const UNKNOWN_IMPORT: &str = "the component imports what hostd does not provide";
 
+    /// Also for a schema that needs a newer cluster version, for the same reason.
+    pub(crate) const UNUSABLE_SCHEMA: &str =
+        "the plugin's schema cannot be used; see hostctl plugin check FILE";
+
     /// A text for replicated outcomes: no part of it comes from a library, whose wording can change.
     pub(crate) fn kind(&self) -> &'static str {
         match self {
@@ -102,9 +108,7 @@ impl PluginError {
                 "the component was made for another world"
             }
             PluginError::Description(_) => "the plugin's description cannot be used",
-            PluginError::Schema(_) => {
-                "the plugin's schema cannot be used; see hostctl plugin check FILE"
-            }
+            PluginError::Schema(_) => Self::UNUSABLE_SCHEMA,
             PluginError::Resources(_) => "the component needs more than a plugin may have",
         }
     }
@@ -124,6 +128,11 @@ impl Plugin {
     /// What is wrong with the schema that it exports. Clusters that read schemas refuse it then.
     pub fn schema_problem(&self) -> Option<&PluginError> {
         self.schema_problem.as_ref()
+    }
+
+    /// The language in which advice names its code.
+    pub(crate) fn language(&self) -> Language {
+        self.language
     }
 
     /// How it stores its tables and jobs.
@@ -157,7 +166,7 @@ impl Plugin {
         asked.unwrap_or_default().to_owned()
     }
 
-    /// The oldest cluster version that has all of its imports.
+    /// The oldest cluster version that has all of its imports, and all that its schema uses.
     pub fn cluster_version_min(&self) -> u32 {
         self.cluster_version_min
     }

@@ -37,6 +37,10 @@ pub(super) enum Difference {
 }
 
 impl Difference {
+    pub(super) fn is_time_to_timestamp(&self) -> bool {
+        matches!(self, Self::Retyped { old, new } if *old == name(&Type::Time) && *new == name(&Type::Timestamp))
+    }
+
     pub(super) fn describe(&self) -> String {
         match self {
             Self::OptionalFieldAdded => "is new, and optional".into(),
@@ -299,6 +303,8 @@ pub(super) fn name(ty: &Type) -> String {
         Type::Bytes => "bytes",
         Type::Time => "time",
         Type::Duration => "duration",
+        Type::Timestamp => "timestamp",
+        Type::Date => "date",
         Type::Record(_) => "a record",
         Type::Enum(_) => "an enum",
         Type::PackedRecord(_) => "a record that is stored by position",

@@ -46,6 +46,9 @@ fn upgrade<'a>(running: &'a Schema, next: &'a Schema, writers: &'a [Schema]) -> 
         has_timers: false,
         has_requests: false,
         has_other_rows: false,
+        accounts: true,
+        erases: false,
+        language: crate::Language::Rust,
     }
 }
 
@@ -146,7 +149,10 @@ fn a_removed_field_needs_consent_once_and_cannot_return_with_another_type() {
     // The second version has written rows without the field.
     assert_eq!(
         lines(&upgrade(&second, &first, &writers)),
-        ["Misreads: table t, field x is new, and not optional"]
+        [
+            "Misreads: table t, field x is new, and not optional",
+            "Warning: table t, field x was removed, and may still have values that version 1 has stored"
+        ]
     );
 }
 

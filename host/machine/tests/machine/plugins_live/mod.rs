@@ -2,12 +2,14 @@
 
 pub(crate) mod cluster;
 
+mod accounting;
 mod calls;
 mod databases;
 mod failed_timers;
 mod migrations;
 mod outbox;
 mod quotas;
+mod request_ids;
 mod schemas;
 mod time;
 mod uploads;

@@ -1,11 +1,14 @@
 //! Commands and outcomes in the words of `hostctl log show`, without secrets.
 
 use hostd_machine::Catalogue;
+use hostd_protocol::migration::MigrationChange;
 use hostd_protocol::outbox::Delivery;
 use hostd_protocol::{
     Command, LogLine, Logged, Outcome, PluginChange, PolicyChange, Reply, Rule, TokenChange,
 };
 use serde_bytes::ByteBuf;
+
+use super::secrets::{HIDDEN, replies_secret};
 
 /// Bytes of an argument, or of a reply, that are shown.
 pub(super) const SHOWN_BYTES: usize = 1 << 10;
@@ -75,6 +78,17 @@ pub(super) fn logged(plugins: &Catalogue, command: Command) -> Logged {
             &change.verb().replace(' ', "-"),
             change.subject(),
         ),
+        Command::Migration { principal, change } => match change {
+            MigrationChange::Activate {
+                digest,
+                replace,
+                options,
+            } => {
+                let (what, detail) = change_words(&PluginChange::Activate { digest, replace });
+                own(&principal, what, detail + &options.flags())
+            }
+            MigrationChange::Cancel { plugin } => own(&principal, "cancel", plugin),
+        },
         Command::Respond(delivery) => own("", "response", delivery_words(&delivery)),
         Command::Token { principal, change } => {
             let (what, detail) = token_words(&change);
@@ -174,7 +188,7 @@ pub(super) fn call(
     }
 }
 
-/// Whether a command has a secret argument. Its outcome may then contain the secret.
+/// Whether a command has a secret argument or reply. Its outcome may then contain the secret.
 pub(super) fn holds_secret(plugins: &Catalogue, command: &Command) -> bool {
     match command {
         Command::Call {
@@ -184,25 +198,39 @@ pub(super) fn holds_secret(plugins: &Catalogue, command: &Command) -> bool {
     }
 }
 
-pub(super) fn takes_secret(plugins: &Catalogue, plugin: Option<&str>, command: &str) -> bool {
-    plugins
-        .described(plugin, command)
-        .is_some_and(|(_, description)| {
-            description.arguments.iter().any(|argument| argument.secret)
-        })
+/// Whether a command's plugin calls others.
+pub(super) fn makes_calls(plugins: &Catalogue, command: &Command) -> bool {
+    let Command::Call {
+        plugin, command, ..
+    } = command
+    else {
+        return false;
+    };
+    let described = plugins.described(plugin.as_deref(), command);
+    let schema = described.and_then(|(plugin, _)| plugins.schema(plugin));
+    schema.is_some_and(|schema| !schema.calls.is_empty())
 }
 
-/// An outcome. If a secret argument was given, everything that may contain it is left out.
+pub(super) fn takes_secret(plugins: &Catalogue, plugin: Option<&str>, command: &str) -> bool {
+    replies_secret(plugins, plugin, command)
+        || plugins
+            .described(plugin, command)
+            .is_some_and(|(_, description)| {
+                description.arguments.iter().any(|argument| argument.secret)
+            })
+}
+
+/// An outcome. If the call had a secret, everything that may contain it is left out.
 pub(super) fn shown_outcome(outcome: Outcome, secret: bool) -> Outcome {
     match outcome {
-        Ok(Reply::Text(_) | Reply::Bytes(_) | Reply::Array(_) | Reply::Map(_)) if secret => Ok(
-            Reply::Text("(not shown: the call had a secret argument)".into()),
-        ),
+        Ok(Reply::Text(_) | Reply::Bytes(_) | Reply::Array(_) | Reply::Map(_)) if secret => {
+            Ok(Reply::Text(HIDDEN.into()))
+        }
         Ok(reply) if reply.size_bytes() > SHOWN_BYTES => {
             Ok(Reply::Text(format!("({} bytes)", reply.size_bytes())))
         }
         Err(mut rejection) if secret => {
-            rejection.message = "(not shown: the call had a secret argument)".into();
+            rejection.message = HIDDEN.into();
             Err(rejection)
         }
         outcome => outcome,
