@@ -138,7 +138,7 @@ impl Target {
         // A read stores nothing, and callers give bounds such as `-100y` to get everything.
         let exact_at =
             (cluster_version >= VERSION_TIMESTAMPS && self.spec.declared().writes).then_some(now);
-        schema.check_arguments(
+        schema.check_arguments_at(
             self.spec.declared(),
             self.description(),
             arguments,

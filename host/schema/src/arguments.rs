@@ -15,10 +15,21 @@ impl Schema {
     /// another form: JSON in the value encoding, or a time with an offset in UTC.
     ///
     /// Unknown and repeated keywords are left to the guest.
+    pub fn check_arguments(
+        &self,
+        command: &Command,
+        description: &CommandDescription,
+        arguments: &[ByteBuf],
+        dates: Dates,
+    ) -> Result<Option<Vec<ByteBuf>>, Rejection> {
+        self.check_arguments_at(command, description, arguments, dates, None)
+    }
+
+    /// As [`Schema::check_arguments`].
     ///
     /// `exact_at` is the time of the call. With it, a time or a duration is refused if the nearest one would have to stand
     /// for it. It is `None` for a read, and before cluster version 13.
-    pub fn check_arguments(
+    pub fn check_arguments_at(
         &self,
         command: &Command,
         description: &CommandDescription,

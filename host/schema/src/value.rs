@@ -30,7 +30,7 @@ pub(crate) fn tag(name: &str) -> Tag {
 pub(crate) struct Codec<'a> {
     pub(crate) schema: &'a Schema,
     pub(crate) dates: Dates,
-    /// As in [`Schema::check_arguments`].
+    /// As in [`Schema::check_arguments_at`].
     pub(crate) exact_at: Option<u64>,
     steps_left: usize,
     /// How many bytes of JSON may still go into absent fields. Then they are left out, which means the same.

@@ -33,7 +33,7 @@ impl Run {
     fn check(&self, given: &[&[u8]]) -> Result<Option<Vec<ByteBuf>>, String> {
         let checked =
             self.0
-                .check_arguments(&self.0.commands[0], &self.1, &words(given), UTC, None);
+                .check_arguments_at(&self.0.commands[0], &self.1, &words(given), UTC, None);
         checked.map_err(|rejection| rejection.message)
     }
 
@@ -266,7 +266,7 @@ fn a_time_or_duration_that_does_not_fit_is_refused_only_by_the_exact_check() {
             let (command, given) = (&schema.commands[0], words(&[text.as_bytes()]));
             let passes = |exact_at| {
                 schema
-                    .check_arguments(command, &description, &given, dates, exact_at)
+                    .check_arguments_at(command, &description, &given, dates, exact_at)
                     .is_ok()
             };
             assert_eq!(

@@ -31,7 +31,7 @@ fn words(arguments: &[(&str, ArgumentKind, Value)], value: Reply) -> String {
         Ok(words) => words,
         Err(invalid) => return invalid.to_string(),
     };
-    let checked = schema.check_arguments(command, description, &words, DATES, Some(1 << 60));
+    let checked = schema.check_arguments_at(command, description, &words, DATES, Some(1 << 60));
     assert_eq!(checked.map(drop), Ok(()));
     let shown = words.iter().map(|word| match &word[..] {
         ABSENT => "-".into(),

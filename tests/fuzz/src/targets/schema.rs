@@ -32,7 +32,7 @@ fn run(bytes: &[u8]) {
     let ty = &command.arguments[0].ty;
     drop(schema.value_json(ty, data, DATES));
     let arguments = [ByteBuf::from(data)];
-    drop(schema.check_arguments(
+    drop(schema.check_arguments_at(
         command,
         &description.commands[0],
         &arguments,
@@ -43,8 +43,13 @@ fn run(bytes: &[u8]) {
         check_value(&schema, ty, &json);
         let named = [("value".to_owned(), json)].into_iter().collect();
         if let Ok(arguments) = schema.positional(command, &named) {
-            let checked =
-                schema.check_arguments(command, &description.commands[0], &arguments, DATES, None);
+            let checked = schema.check_arguments_at(
+                command,
+                &description.commands[0],
+                &arguments,
+                DATES,
+                None,
+            );
             checked.expect("what is valid by name is valid by position");
         }
     }
