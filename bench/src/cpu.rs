@@ -109,7 +109,8 @@ pub(crate) async fn settle(pids: &[u32]) -> Result<()> {
     Ok(())
 }
 
-fn each(pids: &[u32]) -> Result<Vec<f64>> {
+/// The CPU time of each process since its start, with that of its children.
+pub(crate) fn each(pids: &[u32]) -> Result<Vec<f64>> {
     pids.iter().map(|pid| of(*pid)).collect()
 }
 

@@ -38,12 +38,6 @@ impl Machine {
     }
 }
 
-/// Memory that is available without swapping.
-pub(crate) fn free_memory_bytes() -> u64 {
-    let text = fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    kib(&text, "MemAvailable").map_or(0, |kib| kib << 10)
-}
-
 /// Load averages of 1, 5 and 15 minutes now.
 pub(crate) fn load_average() -> String {
     let text = fs::read_to_string("/proc/loadavg").unwrap_or_default();

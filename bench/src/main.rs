@@ -10,6 +10,7 @@
 mod accounts;
 mod case;
 mod cpu;
+mod figures;
 mod fsync;
 mod listener;
 mod load;
@@ -31,6 +32,7 @@ mod systems;
 mod targets;
 mod tool;
 mod turns;
+mod usage;
 
 use std::process::ExitCode;
 
@@ -61,7 +63,7 @@ fn start(options: &Options) -> Result<()> {
     let report = runtime.block_on(async {
         // In either case, dropping the run stops all servers and removes their data.
         tokio::select! {
-            report = run::run(options) => report,
+            report = Box::pin(run::run(options)) => report,
             () = interrupted() => bail!("interrupted; everything is stopped"),
         }
     })?;

@@ -89,28 +89,40 @@ pub(crate) struct Options {
     #[arg(long, value_name = "FILE")]
     pub(crate) chart: Option<PathBuf>,
 
-    /// growth: numbers of rows
+    /// growth: numbers of orders
     #[arg(
         long,
         value_name = "N",
         value_delimiter = ',',
-        default_value = "10000,1000000,10000000"
+        default_value = "300000,3000000"
     )]
     #[arg(value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) rows: Vec<u64>,
 
-    /// growth: sizes of the rows' values
+    /// growth: sizes of an order, without its key and its index entries
     #[arg(
         long,
         value_name = "BYTES",
         value_delimiter = ',',
-        default_value = "100,10240"
+        default_value = "300"
     )]
     pub(crate) value_bytes: Vec<usize>,
 
-    /// mixed: how long
-    #[arg(long, value_name = "N", default_value = "2", value_parser = minutes)]
-    pub(crate) minutes: Duration,
+    /// growth: only these phases, after insert [default: all]
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    phases: Vec<Phase>,
+
+    /// growth: updates of the phase update [default: as many as orders]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) updates: Option<u64>,
+
+    /// growth: updates a second beside each phase, of which the longest is reported
+    #[arg(long, value_name = "N", default_value = "100", value_parser = clap::value_parser!(u32).range(1..=100_000))]
+    pub(crate) writes: u32,
+
+    /// mixed: how long [default: 2]. growth: the longest wait for free space [default: 10]
+    #[arg(long, value_name = "N", value_parser = minutes)]
+    pub(crate) minutes: Option<Duration>,
 
     /// outbox: requests that wait for an endpoint that is down [default: 1000000, quick: 10000]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
@@ -124,7 +136,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "N")]
     pub(crate) rounds: Option<usize>,
 
-    /// Measured seconds of one load in one round [default: 3, transfer: 0.8, outbox: 1, quick: 1]
+    /// Measured seconds of one load in one round [default: 3, transfer: 0.8, outbox: 1, growth: 10, quick: 1]
     #[arg(long, value_name = "SECONDS", value_parser = seconds)]
     pub(crate) seconds: Option<Duration>,
 
@@ -140,6 +152,15 @@ pub(crate) struct Options {
     /// The hostd binary [default: target/release/hostd]
     #[arg(long, value_name = "FILE")]
     pub(crate) hostd: Option<PathBuf>,
+
+    /// Further flags for every hostd node, such as '--memory 1GiB'
+    #[arg(
+        long,
+        value_name = "FLAGS",
+        value_delimiter = ' ',
+        allow_hyphen_values = true
+    )]
+    pub(crate) node_flags: Vec<String>,
 
     /// Directory of the built plugins [default: target/plugins]
     #[arg(long, value_name = "DIR")]
@@ -170,7 +191,7 @@ pub(crate) enum Scenario {
     Resp,
     /// redis-benchmark's whole default list, from PING_INLINE to MSET, on Redis, on one hostd node and on three
     Commands,
-    /// One hostd node and Redis with more and larger rows: speed, memory, disk, restart
+    /// One node with more and more orders: CPU, written bytes, disk and memory, in the --phases
     Growth,
     /// Writes, reads, watches and checkpoints together, interval by interval
     Mixed,
@@ -186,6 +207,27 @@ pub(crate) enum Scenario {
     Idle,
     /// Memory when empty and over a million commands
     Memory,
+}
+
+/// A part of the scenario `growth`. They run in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Phase {
+    /// Insert the orders
+    Insert,
+    /// Update random orders
+    Update,
+    /// Reads and short scans with empty caches
+    Read,
+    /// Add a third index
+    Index,
+    /// SIGKILL under full load, and a start
+    Restart,
+    /// Take a snapshot
+    Snapshot,
+    /// A second node joins
+    Join,
+    /// Delete 90 % of the orders, and wait for the disk space
+    Delete,
 }
 
 /// A system under load.
@@ -260,6 +302,11 @@ impl Options {
                 value_bytes: *value_bytes,
             })
         })
+    }
+
+    /// Whether this phase of `growth` runs.
+    pub(crate) fn wants_phase(&self, phase: Phase) -> bool {
+        phase == Phase::Insert || self.phases.is_empty() || self.phases.contains(&phase)
     }
 
     /// Whether loads of this shape are selected.

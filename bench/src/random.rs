@@ -1,5 +1,6 @@
 //! Random numbers to choose keys, by a generator that takes hardly any time.
 
+use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use rand_xoshiro::SplitMix64;
@@ -26,6 +27,14 @@ impl Random {
     pub(crate) fn fraction(&mut self) -> f64 {
         const STEPS: u64 = 1 << f64::MANTISSA_DIGITS;
         self.below(STEPS) as f64 / STEPS as f64
+    }
+
+    /// Text of so many of these ASCII characters.
+    pub(crate) fn text(&mut self, alphabet: RangeInclusive<u8>, length: usize) -> String {
+        let (first, size) = (*alphabet.start(), alphabet.len() as u64);
+        (0..length)
+            .map(|_| char::from(first + self.below(size) as u8))
+            .collect()
     }
 
     /// A number below `bound`, which is not 0. The bias of the multiplication is far below what a

@@ -8,18 +8,17 @@ use anyhow::{Context, Result, ensure};
 use tempfile::TempDir;
 
 use crate::case::{Case, Contender};
+use crate::figures::Figures;
 use crate::machine::{self, Machine, load_average};
 use crate::notes::kept;
 use crate::options::{Options, Scenario, System};
 use crate::paths::sub;
 use crate::progress::say;
 use crate::report::Report;
-use crate::report::format::count;
 use crate::sample::Series;
 use crate::scenario::commands::{self, Rates};
-use crate::scenario::growth::{self, Growth};
 use crate::scenario::transfer::{self, Transfers};
-use crate::scenario::{self, failover, idle, live, log, memory, mixed, outbox};
+use crate::scenario::{self, failover, growth, idle, live, log, memory, mixed, outbox};
 use crate::system::clients::Generator;
 use crate::system::hostd::{Binaries, Hostd, NODES};
 use crate::system::redis::Redis;
@@ -71,7 +70,7 @@ pub(crate) async fn run(options: &Options) -> Result<Report> {
     let commands = commands(options, binaries, dir.path(), &mut notes).await?;
     let log = log(options, binaries, dir.path()).await?;
     let failover = failover(options, binaries, dir.path()).await?;
-    let growth = growth(options, binaries, dir.path(), &mut notes).await?;
+    let growth = growth(options, binaries, dir.path()).await?;
     let mixed = mixed(options, binaries, dir.path()).await?;
     let (outbox, live) = applications(options, binaries, dir.path(), &mut notes).await?;
     let transfer_loads = transfers.as_ref().map_or(&[][..], |it| &it.loads);
@@ -304,23 +303,14 @@ async fn growth(
     options: &Options,
     binaries: Option<&Binaries>,
     base: &Path,
-    notes: &mut Vec<String>,
-) -> Result<Vec<Growth>> {
+) -> Result<Vec<Figures>> {
     let mut all = Vec::new();
-    for rows in options.sizes().filter(|_| options.wants(Scenario::Growth)) {
-        say(&format!(
-            "{} rows of {} bytes",
-            count(rows.count as f64),
-            rows.value_bytes
-        ));
-        if let Some(reason) = growth::too_large(rows) {
-            say(&reason);
-            notes.push(reason);
-            continue;
+    if let Some(binaries) = binaries.filter(|_| options.wants(Scenario::Growth)) {
+        for rows in options.sizes() {
+            let dir = own(base)?;
+            let grown = Box::pin(growth::run(options, binaries, dir.path(), rows)).await;
+            all.push(grown.context("growth")?);
         }
-        let dir = own(base)?;
-        let grown = growth::run(options, binaries, dir.path(), rows).await;
-        all.extend(grown.context("growth")?);
     }
     Ok(all)
 }
@@ -335,7 +325,8 @@ async fn mixed(
     };
     say("writes, reads and watches together");
     let dir = own(base)?;
-    let mixed = mixed::run(binaries, dir.path(), options.minutes).await;
+    let length = options.minutes.unwrap_or(Duration::from_mins(2));
+    let mixed = mixed::run(binaries, dir.path(), length).await;
     Ok(Some(mixed.context("mixed")?))
 }
 

@@ -19,6 +19,7 @@ pub(crate) struct Options {
 /// Builds what is measured, then measures.
 pub(crate) fn run(options: &Options) -> Result<()> {
     build::release()?;
+    plugins::build_for_bench()?;
     // Only then, because they need Go and Node.js.
     if options.arguments.iter().any(|it| it == "--languages") {
         plugins::build_named(&["bank-go", "bank-typescript"])?;

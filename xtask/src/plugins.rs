@@ -25,6 +25,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     if options.names.is_empty() {
         return build(&crates);
     }
+    crates.extend(crates_in("bench/plugins")?);
     let mut chosen = Vec::new();
     for name in &options.names {
         if let Some(path) = crates.iter().find(|path| path.ends_with(name)) {
@@ -85,6 +86,11 @@ pub(crate) fn build_all() -> Result<()> {
         names: Vec::new(),
         all: true,
     })
+}
+
+/// Builds the plugins that only the benchmark uses.
+pub(crate) fn build_for_bench() -> Result<()> {
+    build(&crates_in("bench/plugins")?)
 }
 
 fn build(crates: &[PathBuf]) -> Result<()> {

@@ -13,6 +13,17 @@ pub(crate) fn count(value: f64) -> String {
     grouped
 }
 
+/// A number with at least three digits: `1.25`, `36.4`, `19 600`.
+pub(crate) fn figure(value: f64) -> String {
+    if value < 10.0 {
+        format!("{value:.2}")
+    } else if value < 100.0 {
+        format!("{value:.1}")
+    } else {
+        count(value)
+    }
+}
+
 /// Microseconds in a fitting unit: `430 µs`, `5.6 ms`.
 pub(crate) fn micros(value: f64) -> String {
     if value < 1_000.0 {

@@ -3,6 +3,7 @@
 mod beside;
 mod chart;
 mod clients;
+mod columns;
 mod commands;
 pub(crate) mod format;
 mod live;
@@ -17,12 +18,12 @@ use anyhow::{Result, bail};
 use serde::Serialize;
 
 use crate::case::{Case, Contender};
+use crate::figures::Figures;
 use crate::fsync::{Fsync, Latency};
 use crate::machine::Machine;
 use crate::sample::{Series, find};
 use crate::scenario::commands::Rates;
 use crate::scenario::failover::Failover;
-use crate::scenario::growth::Growth;
 use crate::scenario::idle::Idle;
 use crate::scenario::live::Live;
 use crate::scenario::log::Log;
@@ -75,7 +76,7 @@ pub(crate) struct Report {
     pub(crate) commands: Vec<Rates>,
     /// More and larger rows.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) growth: Vec<Growth>,
+    pub(crate) growth: Vec<Figures>,
     /// Everything together.
     pub(crate) mixed: Option<Mixed>,
     /// The outbox, and calls between plugins.
@@ -138,7 +139,7 @@ impl Report {
         section("Beside others", beside::table(&self.loads));
         section("Clients", clients::table(&self.loads));
         section("Redis's commands", commands::table(&self.commands));
-        section("Growth", stories::growth(&self.growth));
+        section("Growth", columns::table(&self.growth));
         if let Some(mixed) = &self.mixed {
             section("Everything together", stories::mixed(mixed));
             section("The same, interval by interval", stories::intervals(mixed));

@@ -1,37 +1,8 @@
-//! Tables of the scenarios that run once and not in rounds: growth, and a mixed load.
+//! Tables of the mixed load, which runs once and not in rounds.
 
-use super::format::{count, micros, seconds};
+use super::format::{count, micros};
 use super::table::Table;
-use crate::scenario::growth::Growth;
 use crate::scenario::mixed::{Mixed, Spread, Stretch};
-
-/// A row for each server and size.
-pub(crate) fn growth(all: &[Growth]) -> Table {
-    let header = [
-        "rows",
-        "value",
-        "server",
-        "SET a second",
-        "GET a second",
-        "memory per row",
-        "disk per byte stored",
-        "restart",
-    ];
-    let mut table = Table::new(3, header);
-    for growth in all {
-        table.row(vec![
-            count(growth.rows as f64),
-            format!("{} B", growth.value_bytes),
-            growth.contender.name(),
-            count(growth.sets_per_second),
-            count(growth.gets_per_second),
-            format!("{} B", count(growth.memory_per_row)),
-            format!("{:.1}", growth.disk_per_byte),
-            seconds(growth.restart_seconds),
-        ]);
-    }
-    table
-}
 
 /// The time with checkpoints beside the time without.
 pub(crate) fn mixed(mixed: &Mixed) -> Table {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use cluster_tests::{Launch, Node, Process};
 use hostd_client::{Client, Credentials, NodeStatus};
-use hostd_protocol::{Health, Reply, Role};
+use hostd_protocol::{Health, PluginInfo, Reply, Role};
 use tokio::time::{Instant, sleep};
 
 use super::{Rows, Work, key, resp};
@@ -20,14 +20,15 @@ use crate::shape::Shape;
 /// Nodes of a cluster, unless a scenario has another number.
 pub(crate) const NODES: usize = 3;
 
-/// A node that starts more slowly than this counts as broken. One with ten million rows needs a while.
-const START_WITHIN: Duration = Duration::from_mins(5);
+/// A node that starts more slowly than this counts as broken. One that copies millions of rows needs a while.
+const START_WITHIN: Duration = Duration::from_mins(30);
 
 /// The programs and plugins to measure.
 #[derive(Clone, Debug)]
 pub(crate) struct Binaries {
     hostd: PathBuf,
     plugins: Vec<PathBuf>,
+    flags: Vec<String>,
 }
 
 impl Binaries {
@@ -51,7 +52,15 @@ impl Binaries {
                 file.display()
             );
         }
-        Ok(Self { hostd, plugins })
+        let mut flags = options.node_flags.clone();
+        if !flags.iter().any(|flag| flag.starts_with("--log-level")) {
+            flags.extend(["--log-level".into(), "warn".into()]);
+        }
+        Ok(Self {
+            hostd,
+            plugins,
+            flags,
+        })
     }
 
     /// The same hostd with this plugin and no other.
@@ -61,20 +70,23 @@ impl Binaries {
 
     /// The same hostd with these plugins and no others.
     pub(crate) fn with(&self, plugins: &[&str]) -> Result<Self> {
-        let beside = self.plugins.first().context("no plugin is known")?;
-        let find = |plugin: &&str| {
-            let file = beside.with_file_name(format!("{plugin}.wasm"));
-            ensure!(
-                file.is_file(),
-                "{} is missing: `cargo xtask plugins {plugin}` builds it",
-                file.display()
-            );
-            Ok(file)
-        };
+        let files = plugins.iter().map(|name| self.plugin(name));
         Ok(Self {
-            hostd: self.hostd.clone(),
-            plugins: plugins.iter().map(find).collect::<Result<_>>()?,
+            plugins: files.collect::<Result<_>>()?,
+            ..self.clone()
         })
+    }
+
+    /// The file of a plugin.
+    pub(crate) fn plugin(&self, name: &str) -> Result<PathBuf> {
+        let beside = self.plugins.first().context("no plugin is known")?;
+        let file = beside.with_file_name(format!("{name}.wasm"));
+        ensure!(
+            file.is_file(),
+            "{} is missing: `cargo xtask plugins {name}` builds it",
+            file.display()
+        );
+        Ok(file)
     }
 
     /// The hostd of `--baseline`, if there is one, with its builds of the same plugins.
@@ -95,7 +107,11 @@ impl Binaries {
                 file.display()
             );
         }
-        Ok(Some(Self { hostd, plugins }))
+        Ok(Some(Self {
+            hostd,
+            plugins,
+            ..self.clone()
+        }))
     }
 }
 
@@ -122,20 +138,52 @@ impl Hostd {
             dir: dir.to_owned(),
             nodes: Vec::new(),
         };
-        for id in 1..=nodes as u64 {
-            let first = cluster.nodes.iter().take(1);
-            let launch = Launch {
-                join: first.map(|node| node.launch.address()).collect(),
-                plugins: binaries.plugins.clone(),
-                flags: vec!["--log-level".into(), "warn".into()],
-                is_test: false,
-                ..Launch::new(id, dir.join("data"))?
-            };
-            cluster.nodes.push(Node::new(launch, &binaries.hostd, dir));
-            cluster.start_node(id).await?;
+        for _ in 0..nodes {
+            cluster.add_node(binaries).await?;
         }
         cluster.wait_whole().await?;
         Ok(cluster)
+    }
+
+    /// Starts one more node, waits until it is a voter and in sync, and returns its number.
+    pub(crate) async fn join(&mut self, binaries: &Binaries) -> Result<u64> {
+        let id = self.add_node(&binaries.with(&[])?).await?;
+        self.wait_whole().await?;
+        Ok(id)
+    }
+
+    async fn add_node(&mut self, binaries: &Binaries) -> Result<u64> {
+        let (id, first) = (self.nodes.len() as u64 + 1, self.nodes.iter().take(1));
+        let launch = Launch {
+            join: first.map(|node| node.launch.address()).collect(),
+            plugins: binaries.plugins.clone(),
+            flags: binaries.flags.clone(),
+            is_test: false,
+            ..Launch::new(id, self.dir.join("data"))?
+        };
+        self.nodes
+            .push(Node::new(launch, &binaries.hostd, &self.dir));
+        self.start_node(id).await?;
+        Ok(id)
+    }
+
+    /// The first plugin, with the size of its state.
+    pub(crate) async fn plugin(&self) -> Result<PluginInfo> {
+        let client = self.client().await?;
+        let listed = client.plugins().await;
+        client.close().await;
+        listed?.0.into_iter().next().context("hostd has no plugin")
+    }
+
+    /// Disk space of the first node, without its log and snapshots.
+    pub(crate) fn state_bytes(&self) -> u64 {
+        crate::usage::disk_bytes(&self.nodes[0].launch.directory(), &["log", "snapshots"])
+    }
+
+    /// The last lines of each node's log.
+    pub(crate) fn logs(&self) -> String {
+        let tail = |node: &Node| format!("the log of node {}:\n{}", node.launch.id, node.tail(10));
+        self.nodes.iter().map(tail).collect::<Vec<_>>().join("\n")
     }
 
     /// The nodes' process ids.
@@ -211,13 +259,16 @@ impl Hostd {
     /// Waits until every node has a durable checkpoint of all writes, for a minute at most.
     pub(crate) async fn rest(&self) -> Result<()> {
         let deadline = Instant::now() + Duration::from_mins(1);
+        // One connection for all requests: handshakes would count as the nodes' work.
+        let client = self.client().await?;
         while Instant::now() < deadline {
-            let status = self.status().await?;
+            let status = client.status().await?;
             if status.iter().all(|row| row.checkpoint == row.last_log) {
                 break;
             }
             sleep(Duration::from_millis(300)).await;
         }
+        client.close().await;
         Ok(())
     }
 

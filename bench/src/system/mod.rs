@@ -72,11 +72,6 @@ impl Rows {
         count: 100_000,
         value_bytes: 64,
     };
-
-    /// Bytes of all keys and values.
-    pub(crate) fn bytes(self) -> u64 {
-        self.count * (key(0).len() + self.value_bytes) as u64
-    }
 }
 
 /// The key of a row, as redis-benchmark writes it.

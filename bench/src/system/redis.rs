@@ -3,12 +3,12 @@
 //! Snapshots and rewrites of the append-only file are off, so Redis does less in the background than by default.
 
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use cluster_tests::{Memory, Process, free_address};
+use cluster_tests::{Process, free_address};
 use tokio::time::{Instant, sleep};
 
 use super::key;
@@ -21,8 +21,6 @@ const START_WITHIN: Duration = Duration::from_mins(5);
 /// A running Redis server.
 #[derive(Debug)]
 pub(crate) struct Redis {
-    program: PathBuf,
-    dir: PathBuf,
     server: Process,
     /// Where it listens.
     pub(crate) address: SocketAddr,
@@ -41,8 +39,6 @@ impl Redis {
         let mut redis = Self {
             version: tool::version(&program).await?,
             server: spawn(&program, dir, address)?,
-            program,
-            dir: dir.to_owned(),
             address,
         };
         redis.wait_ready().await?;
@@ -52,22 +48,6 @@ impl Redis {
     /// The server's process id.
     pub(crate) fn pids(&self) -> Vec<u32> {
         vec![self.server.pid()]
-    }
-
-    /// The server's memory.
-    pub(crate) fn memory(&self) -> Result<Memory> {
-        self.server.memory()
-    }
-
-    /// Kills the server with SIGKILL.
-    pub(crate) fn kill(&mut self) -> Result<()> {
-        self.server.kill()
-    }
-
-    /// Starts the killed server again, and waits until it has loaded its file.
-    pub(crate) async fn restart(&mut self) -> Result<()> {
-        self.server = spawn(&self.program, &self.dir, self.address)?;
-        self.wait_ready().await
     }
 
     /// Waits until the server answers GET, which it refuses while it loads.
