@@ -158,6 +158,7 @@ impl Replica {
             raft = raft => raft.map_err(|error| OpenError::Raft(error.to_string()))?,
             never = log_progress(&progress.applied_next, committed) => match never {},
         };
+        database.finish_start();
         lease.follow(raft.metrics());
 
         let node = Node {

@@ -198,6 +198,11 @@ impl LogDatabase {
         self.journal.settle(last, space.end())
     }
 
+    /// Frees the journal's entries, which stay in memory after opening so that a start reads them only once.
+    pub(crate) fn finish_start(&self) {
+        self.journal.drop_scanned();
+    }
+
     /// Random number made with this log.
     pub(crate) fn incarnation(&self) -> u64 {
         self.identity.incarnation

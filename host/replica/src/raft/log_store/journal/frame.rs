@@ -218,11 +218,17 @@ pub(super) fn read(key: u64, position: u64, number: u64, bytes: &[u8]) -> Option
     })
 }
 
-/// Searches the whole ring for a frame with this number or a later one, and returns its number.
-pub(super) fn find(key: u64, number: u64, ring: &[u8]) -> Option<u64> {
-    let sectors = ring.chunks(SECTOR_BYTES as usize);
-    let mut headers = sectors.filter_map(|sector| Header::read(key, number, sector));
-    headers.next().map(|header| header.number)
+/// The length of frame `number`, if `bytes` begin with its header.
+pub(super) fn length(key: u64, number: u64, bytes: &[u8]) -> Option<u64> {
+    let header = Header::read(key, number, bytes)?;
+    Some(HEADER_BYTES as u64 + u64::from(header.rows_bytes) + u64::from(header.contents_bytes))
+}
+
+/// Searches a piece of the ring for frames with this number or a later one, and returns the highest number.
+pub(super) fn newest(key: u64, number: u64, piece: &[u8]) -> Option<u64> {
+    let sectors = piece.chunks(SECTOR_BYTES as usize);
+    let headers = sectors.filter_map(|sector| Header::read(key, number, sector));
+    headers.map(|header| header.number).max()
 }
 
 fn narrow(length: usize) -> u32 {

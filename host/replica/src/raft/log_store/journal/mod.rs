@@ -15,6 +15,7 @@
 
 mod frame;
 mod index;
+mod scan;
 mod space;
 
 use std::{collections::BTreeSet, io};
@@ -22,7 +23,9 @@ use std::{collections::BTreeSet, io};
 pub(crate) use frame::Frame;
 use frame::SECTOR_BYTES;
 pub(crate) use index::{GroupIndex, JournalIndex, RowLocation};
+use parking_lot::Mutex;
 use redb::StorageBackend;
+use scan::Scan;
 use serde::{Deserialize, Serialize};
 pub(crate) use space::{Boundary, Space};
 
@@ -44,6 +47,8 @@ pub(crate) struct Journal {
     file: Box<dyn StorageBackend>,
     key: u64,
     ring_bytes: u64,
+    /// What [`Journal::replay`] has read, and the position up to which that stays true.
+    scanned: Mutex<Option<(Scan, u64)>>,
 }
 
 /// The content of a journal when it is opened.
@@ -65,6 +70,7 @@ impl Journal {
             file,
             key: start.key,
             ring_bytes: start.ring_bytes,
+scanned: Mutex::default(),
         }
     }
 
@@ -129,10 +135,18 @@ impl Journal {
 
     /// Reads an entry's row. Decoding it verifies it.
     pub(crate) fn read(&self, location: RowLocation) -> io::Result<Vec<u8>> {
+if let Some((scan, end)) = &mut *self.scanned.lock() && location.position < *end {
+return scan.read(&*self.file, location.position, location.bytes.into());
+}
         let mut row = vec![0; location.bytes as usize];
         self.file
             .read(location.position % self.ring_bytes, &mut row)?;
         Ok(row)
+    }
+
+    /// Frees the entries that [`Journal::replay`] has kept in memory.
+    pub(crate) fn drop_scanned(&self) {
+        *self.scanned.lock() = None;
     }
 
     /// Reads every frame from `from` on, and applies it to `journal_index`. Fails with [`io::ErrorKind::InvalidData`] if an
@@ -142,8 +156,7 @@ impl Journal {
         from: Boundary,
         journal_index: &mut JournalIndex,
     ) -> io::Result<Replayed> {
-        let mut ring = vec![0; self.file.len()?.min(self.ring_bytes) as usize];
-        self.file.read(0, &mut ring)?;
+let mut scan = Scan::new(self.start(from), self.file.len()?);
         let mut replayed = Replayed {
             space: Space::new(self.ring_bytes, from),
             meta: None,
@@ -154,19 +167,20 @@ impl Journal {
         loop {
             let space = &mut replayed.space;
             let number = space.end().number + 1;
-            let Some((position, frame)) = self.find(space.next(), number, &ring) else {
+            let Some((position, frame)) = self.find(space.next(), number, &mut scan)? else {
                 break;
             };
             let end = position + frame.length;
             if !frame.damaged.is_empty() {
                 let next = [end, end.next_multiple_of(self.ring_bytes)];
-                if self.find(next, number + 1, &ring).is_none() {
+                if self.find(next, number + 1, &mut scan)?.is_none() {
                     // It is the last one, and was interrupted.
                     break;
                 }
                 damaged.extend(&frame.damaged);
             }
             journal_index.apply(position, &frame.steps, &frame.meta);
+scan.drop_before(journal_index.needed().unwrap_or(position));
             space.take(Boundary {
                 position: end,
                 number,
@@ -175,7 +189,8 @@ impl Journal {
             replayed.meta = Some(frame.meta);
         }
         let missing = replayed.space.end().number + 1;
-        if let Some(later) = frame::find(self.key, missing + 1, &ring) {
+        let later = scan.newest(&*self.file)?;
+if later > missing {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidData,
                 format!("write {missing} is missing or damaged, though write {later} is there"),
@@ -184,20 +199,26 @@ impl Journal {
         if !damaged.is_empty() {
             check(&damaged, journal_index)?;
         }
-        replayed.last = LastFrame(last.map(|(position, length)| {
-            let offset = position % self.ring_bytes;
-            (offset, ring[offset as usize..][..length as usize].to_vec())
-        }));
+if let Some((position, length)) = last {
+let bytes = scan.read(&*self.file, position, length)?;
+replayed.last = LastFrame(Some((position % self.ring_bytes, bytes)));
+}
+*self.scanned.lock() = Some((scan, replayed.space.end().position));
         Ok(replayed)
     }
 
     /// The frame with this number, at one of two positions in the ring.
-    fn find(&self, positions: [u64; 2], number: u64, ring: &[u8]) -> Option<(u64, frame::Read)> {
-        positions.into_iter().find_map(|position| {
-            let bytes = ring.get((position % self.ring_bytes) as usize..)?;
-            Some((position, frame::read(self.key, position, number, bytes)?))
-        })
-    }
+    fn find(&self, positions: [u64; 2], number: u64, scan: &mut Scan) -> io::Result<Option<(u64, frame::Read)>> {
+for position in positions {
+let header = scan.read(&*self.file, position, SECTOR_BYTES)?;
+let Some(length) = frame::length(self.key, number, &header) else { continue; };
+let bytes = scan.read(&*self.file, position, length)?;
+if let Some(frame) = frame::read(self.key, position, number, &bytes) {
+return Ok(Some((position, frame)));
+}
+}
+Ok(None)
+}
 
     /// Makes sure that the frames that were found are on disk, and that the next start finds the same ones.
     ///
