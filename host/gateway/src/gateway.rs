@@ -17,7 +17,7 @@ use tracing::warn;
 
 use crate::admission::{Handshakes, reap_slow_clients};
 use crate::context::{Settings, Shared};
-use crate::tcp::TcpFrontend;
+use crate::tcp::{StartingNode, StartingPort, TcpFrontend};
 use crate::wait_queues::WaitQueues;
 use crate::{Load, PeerHandler, Require, Service, quic, tcp};
 
@@ -111,6 +111,20 @@ impl Listeners {
                 source,
             })?;
         Ok(Self { quic, tcp: None })
+    }
+}
+
+impl StartingPort {
+    /// Opens TCP at `address`.
+    pub fn bind(address: SocketAddr, node: StartingNode) -> io::Result<Self> {
+        Self::new(listen(address)?, node)
+    }
+
+    /// Opens UDP at the same address. Health checks go on being answered.
+    pub fn into_listeners(self, credentials: &Credentials) -> Result<Listeners, BindError> {
+        let quic = Listeners::bind_quic(self.address(), credentials)?.quic;
+        let tcp = Some(self.into_frontend(credentials)?);
+        Ok(Listeners { quic, tcp })
     }
 }
 

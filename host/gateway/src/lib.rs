@@ -51,4 +51,4 @@ pub use service::{
     CallResult, Catalogue, Check, ClusterInfo, CommandStats, Mode, PeerHandler, Redirection,
     Service, Submission, Submitted,
 };
-pub use tcp::{Connector, Require, TcpFrontend};
+pub use tcp::{Connector, Require, StartingNode, StartingPort, TcpFrontend};

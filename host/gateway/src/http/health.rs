@@ -6,11 +6,11 @@ use std::sync::Arc;
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use hostd_protocol::text::one_line;
-use hyper::StatusCode;
+use hyper::{StatusCode, Uri};
 
 use crate::context::Shared;
 use crate::parse::pairs;
-use crate::{Check, Service};
+use crate::{Check, Proxies, Service};
 
 /// Checks that are only warnings: an operator should act, but the node still serves clients. Such a problem often
 /// concerns all nodes at the same time, and a load balancer must not drop all of them.
@@ -45,6 +45,45 @@ pub(super) async fn ready<S: Service>(
         StatusCode::SERVICE_UNAVAILABLE
     };
     (status, report(&checks, ready)).into_response()
+}
+
+/// A health check that reaches a node while it starts, and has no router yet.
+#[derive(Clone, Copy)]
+pub(crate) struct Probe {
+    asks_ready: bool,
+    wants_body: bool,
+}
+
+impl Probe {
+    /// `None` if this is not the request line of a health check.
+    pub(crate) fn parse(line: &[u8], proxies: &Proxies) -> Option<Self> {
+        let words: Vec<_> = str::from_utf8(line).ok()?.trim_end().splitn(3, ' ').collect();
+        let [method @ ("GET" | "HEAD"), target, "HTTP/1.0" | "HTTP/1.1"] = words[..] else {
+            return None;
+        };
+        let target: Uri = target.parse().ok()?;
+        let route = target.path().strip_prefix(proxies.prefix_of(target.path()))?;
+        matches!(route, "/livez" | "/readyz").then_some(Self {
+            asks_ready: route == "/readyz",
+            wants_body: method == "GET",
+        })
+    }
+
+    /// The whole response of a node that is busy with `activity`.
+    pub(crate) fn answer(self, activity: &str) -> String {
+        let (status, body) = if self.asks_ready {
+            let started = Check { name: "started", problem: Some(format!("the node is {activity}")) };
+            (StatusCode::SERVICE_UNAVAILABLE, report(&[started], false))
+        } else {
+            (StatusCode::OK, "ok\n".to_owned())
+        };
+        format!(
+            "HTTP/1.1 {status}\r\nconnection: close\r\ncache-control: no-store\r\n\
+             content-type: text/plain; charset=utf-8\r\ncontent-length: {}\r\n\r\n{}",
+            body.len(),
+            if self.wants_body { &body } else { "" }
+        )
+    }
 }
 
 fn is_ready(checks: &[Check]) -> bool {

@@ -38,3 +38,4 @@ mod watch;
 mod whoami;
 
 pub(crate) use connection::Frontend;
+pub(crate) use health::Probe;

@@ -9,6 +9,7 @@ mod listener;
 mod prefixed;
 mod proxy_header;
 mod sniff;
+mod starting;
 
 use std::io;
 use std::net::SocketAddr;
@@ -18,10 +19,10 @@ use std::time::Duration;
 use bytes::{Buf as _, BytesMut};
 use hostd_pki::{Credentials, Identity, PkiError, ServerNames, issued_at};
 use hostd_protocol::enroll::ALPN_ENROLL;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt};
 use tokio::net::TcpListener;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::rustls::server::Acceptor;
@@ -39,6 +40,8 @@ use listener::{Listener, Stream};
 pub(crate) use prefixed::Prefixed;
 use proxy_header::ProxyHeader;
 use sniff::{Protocol, sniff};
+use starting::Waiting;
+pub use starting::{StartingNode, StartingPort};
 
 /// Pause after a connection could not be accepted, for example because the process has too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
@@ -48,6 +51,8 @@ const VISIT_MAX: Duration = Duration::from_secs(5);
 
 /// Connections that are accepted beyond all limits, while those that they replace are being closed.
 const CLOSING_MAX: usize = 32;
+
+const TLS_REQUIRED: &str = "this port requires TLS; with redis-cli add --tls --cacert ca.pem, with curl use https://";
 
 /// What RESP and HTTP clients must use at least.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -69,6 +74,8 @@ pub struct TcpFrontend {
     /// For new connections. Replaced when the node gets other certificates.
     tls: Arc<RwLock<Tls>>,
     require: Require,
+    /// The connections of a [`StartingPort`].
+    waiting: Arc<Mutex<Option<Waiting>>>,
 }
 
 impl TcpFrontend {
@@ -99,6 +106,7 @@ impl TcpFrontend {
             listener,
             tls: Arc::new(RwLock::new(Tls::new(credentials)?)),
             require,
+waiting: Arc::default(),
         })
     }
 
@@ -166,13 +174,42 @@ struct Server<S> {
     resp: resp::Frontend,
 }
 
+/// A connection that is not served yet.
+struct Arrival {
+    from: SocketAddr,
+    /// The bytes that were read from `wire` while the node started.
+    read: BytesMut,
+    wire: Wire,
+}
+
+enum Wire {
+    Plain(Stream),
+    /// The handshake was done while the node started.
+    Tls(ProxyHeader, Box<Handshake>),
+}
+
+/// The result of [`Tls::accept`].
+type Handshake = io::Result<(TlsStream<Prefixed<Stream>>, bool)>;
+
+async fn next_arrival(listener: &Listener, waiting: Option<&mut mpsc::Receiver<Arrival>>) -> io::Result<Arrival> {
+    let (stream, from) = tokio::select! {
+        biased;
+        Some(arrival) = async { waiting?.recv().await } => return Ok(arrival),
+        accepted = listener.accept() => accepted?,
+    };
+    let (read, wire) = (BytesMut::new(), Wire::Plain(stream));
+    Ok(Arrival { from, read, wire })
+}
+
 /// Accepts connections until the node stops.
 pub(crate) async fn accept<S: Service>(listener: TcpFrontend, shared: Arc<Shared<S>>) {
     let TcpFrontend {
         listener,
         tls,
         require,
+waiting,
     } = listener;
+let mut waiting = waiting.lock().take().map(Waiting::take_over);
     let mut stop = shared.stop.clone();
     // A burst of clients must not take the files that the log needs. It waits in the listen queue.
     let files_max = shared
@@ -191,7 +228,7 @@ pub(crate) async fn accept<S: Service>(listener: TcpFrontend, shared: Arc<Shared
         let next = async {
             (
                 Arc::clone(&files).acquire_owned().await.ok(),
-                listener.accept().await,
+                next_arrival(&listener, waiting.as_mut()).await,
             )
         };
         let (file, accepted) = tokio::select! {
@@ -199,9 +236,9 @@ pub(crate) async fn accept<S: Service>(listener: TcpFrontend, shared: Arc<Shared
             _ = stop.wait_for(|stop| *stop) => return,
         };
         match accepted {
-            Ok((stream, from)) => {
+            Ok(arrival) => {
                 let tls = tls.read().clone();
-                tokio::spawn(serve(stream, from, tls, Arc::clone(&server), file));
+                tokio::spawn(serve(arrival, tls, Arc::clone(&server), file));
             }
             Err(error) => {
                 warn!(%error, "a connection could not be accepted");
@@ -212,8 +249,7 @@ pub(crate) async fn accept<S: Service>(listener: TcpFrontend, shared: Arc<Shared
 }
 
 async fn serve<S: Service>(
-    stream: Stream,
-    from: SocketAddr,
+Arrival { from, read, wire }: Arrival,
     tls: Tls,
     server: Arc<Server<S>>,
     _file: Option<OwnedSemaphorePermit>,
@@ -236,23 +272,34 @@ async fn serve<S: Service>(
         }
     };
     tokio::select! {
-        () = negotiate(stream, peer, tls, &server) => {}
+        () = negotiate(wire, read, peer, tls, &server) => {}
         () = permit.evicted() => info!(%from, "connection closed: the limit of connections is reached, and a new one took its place"),
         () = visit => debug!(%from, "connection closed: the limit of connections is reached"),
     }
 }
 
 async fn negotiate<S: Service>(
-    mut stream: Stream,
+wire: Wire, read: BytesMut,
     mut peer: TcpClient,
     tls: Tls,
     server: &Server<S>,
 ) {
     let (from, shared) = (peer.from, &server.shared);
+let mut stream = match wire {
+Wire::Plain(stream) => stream,
+Wire::Tls(header, handshake) => {
+note_proxy(&header, &mut peer, &shared.proxies);
+let secured = Box::pin(after_handshake(handshake, read, peer, shared)).await;
+if let Some((protocol, prefix, stream, peer)) = secured {
+dispatch(protocol, prefix, stream, peer, server).await;
+}
+return;
+}
+};
     let mut stop = shared.stop.clone();
     let time_limit = shared.limits.idle_timeout;
     let detected = async {
-        let prefix = read_proxy_header(&mut stream, &mut peer, &shared.proxies).await?;
+        let prefix = read_proxy_header(&mut stream, read, &mut peer, &shared.proxies).await?;
         detect_protocol(&mut stream, prefix, &shared.limits).await
     };
     let detected = tokio::select! {
@@ -275,8 +322,7 @@ async fn negotiate<S: Service>(
         _ if server.require > Require::Nothing => {
             let noted = "the client does not use TLS";
             audit_refusal(&shared.service, peer.from, "", "connect", noted);
-            let reason = "this port requires TLS; with redis-cli add --tls --cacert ca.pem, with curl use https://";
-            refuse(protocol, &mut stream, reason).await;
+refuse(protocol, &mut stream, TLS_REQUIRED).await;
         }
         protocol => dispatch(protocol, prefix, Box::new(stream), peer, server).await,
     }
@@ -285,16 +331,23 @@ async fn negotiate<S: Service>(
 /// Does the TLS handshake, and finds out the protocol within. `None` if nothing more is to be served.
 async fn secure<S: Service>(
     stream: Prefixed<Stream>,
-    mut peer: TcpClient,
+    peer: TcpClient,
     tls: Tls,
     shared: &Arc<Shared<S>>,
 ) -> Option<(Protocol, BytesMut, Box<dyn Io>, TcpClient)> {
     let from = peer.from;
-    let note = |reason: &str| audit_refusal(&shared.service, from, "", "connect", reason);
-    let handshake = timeout(shared.limits.handshake_timeout, tls.accept(stream)).await;
-    let (mut stream, enrolls) = handshake
+    let handshake = timeout(shared.limits.handshake_timeout, tls.accept(stream)).await
         .inspect_err(|_| debug!(%from, "TLS handshake took too long"))
-        .ok()?
+        .ok()?;
+    after_handshake(Box::new(handshake), BytesMut::new(), peer, shared).await
+}
+
+/// The rest of [`secure`]. `read` has the bytes that were read within TLS already.
+async fn after_handshake<S: Service>(handshake: Box<Handshake>, read: BytesMut, mut peer: TcpClient, shared: &Arc<Shared<S>>,
+) -> Option<(Protocol, BytesMut, Box<dyn Io>, TcpClient)> {
+    let from = peer.from;
+    let note = |reason: &str| audit_refusal(&shared.service, from, "", "connect", reason);
+    let (mut stream, enrolls) = (*handshake)
         .inspect_err(|error| {
             if is_about_certificate(error) {
                 note(&error.to_string());
@@ -311,7 +364,7 @@ async fn secure<S: Service>(
         .inspect_err(|reason| note(reason))
         .ok()?;
     let mut stop = shared.stop.clone();
-    let detected = detect_protocol(&mut stream, BytesMut::new(), &shared.limits);
+    let detected = detect_protocol(&mut stream, read, &shared.limits);
     let detected = tokio::select! {
         detected = timeout(shared.limits.idle_timeout, detected) => detected,
         _ = stop.wait_for(|stop| *stop) => return None,
@@ -392,20 +445,22 @@ async fn dispatch<S: Service>(
 /// Reads a header of the PROXY protocol, if there is one, and notes it in `peer`. Returns the other bytes that were read.
 async fn read_proxy_header(
     stream: &mut impl Io,
+mut prefix: BytesMut,
     peer: &mut TcpClient,
     proxies: &Proxies,
 ) -> io::Result<BytesMut> {
-    let mut prefix = BytesMut::new();
-    match read_until(stream, &mut prefix, proxy_header::parse).await? {
-        ProxyHeader::Absent => {}
-        ProxyHeader::Invalid => return Err(io::Error::other("invalid PROXY protocol header")),
-        ProxyHeader::Present { length, client } => {
-            prefix.advance(length);
-            let believed = client.filter(|_| proxies.trusts(peer.from.ip()));
-            peer.forward_for(believed.unwrap_or(peer.from), true);
-        }
-    }
-    Ok(prefix)
+let header = read_until(stream, &mut prefix, proxy_header::parse).await?;
+if matches!(header, ProxyHeader::Invalid) { return Err(io::Error::other("invalid PROXY protocol header")); }
+prefix.advance(header.length());
+note_proxy(&header, peer, proxies);
+Ok(prefix)
+}
+
+fn note_proxy(header: &ProxyHeader, peer: &mut TcpClient, proxies: &Proxies) {
+if let ProxyHeader::Present { client, .. } = header {
+let believed = client.filter(|_| proxies.trusts(peer.from.ip()));
+peer.forward_for(believed.unwrap_or(peer.from), true);
+}
 }
 
 /// Finds out the protocol of a connection that begins with `prefix`. Returns it with all bytes that were read for that.

@@ -28,6 +28,16 @@ pub(crate) enum ProxyHeader {
     },
 }
 
+impl ProxyHeader {
+    /// Bytes before those of the client.
+    pub(super) fn length(&self) -> usize {
+        match self {
+            Self::Present { length, .. } => *length,
+            Self::Absent | Self::Invalid => 0,
+        }
+    }
+}
+
 /// Reads the header at the start of a connection; `None` if more bytes are needed.
 pub(crate) fn parse(bytes: &[u8]) -> Option<ProxyHeader> {
     let may_be = |start: &[u8]| bytes.starts_with(start) || start.starts_with(bytes);

@@ -14,6 +14,7 @@ mod requests;
 mod resp;
 mod sizes;
 mod socket;
+mod starting;
 mod support;
 mod typed;
 mod watches;
