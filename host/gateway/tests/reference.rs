@@ -289,7 +289,7 @@ fn what_clients_may_take_is_as_the_table_says() {
             "answers to the reads between these writes",
             vec![
                 between("REPLIES_BYTES_MAX"),
-                between("ALL_REPLIES_BYTES_MAX"),
+                constant("host/hostd/src/memory.rs", "PIPELINES_BYTES_MAX"),
                 between("REPLIES_BYTES_MIN"),
                 gateway("resp/connection/batch_size", "LARGE_BYTES"),
             ],

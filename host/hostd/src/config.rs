@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use hostd_gateway::{IpNetwork, Limits, Origin, PublicUrl, Require};
+use hostd_gateway::{IpNetwork, Limits, Origin, Proxies, PublicUrl, Require};
 use hostd_pki::{
     CA_FILE, Credentials, PkiError, ServerNames, certificate_file, key_file, node_stem,
 };
@@ -83,9 +83,22 @@ pub struct ExtendedConfig {
     pub trusted_proxies: Vec<IpNetwork>,
     /// The issuers whose tokens this node accepts, besides that of [`Config::jwt`].
     pub jwt_providers: Vec<hostd_jwt::Provider>,
+    /// The budget for all caches and buffers, 256 MiB or more. `None`: half of the machine's memory, and at most three quarters
+    /// of a control group's limit. It also lowers [`Config::watch_bytes`] and [`Config::client_memory_bytes`] if they have
+    /// their defaults.
+    pub memory_bytes: Option<usize>,
+    /// `--watch-history` is given, so it counts even if it equals the default.
+    pub(crate) is_watch_history_set: bool,
 }
 
 impl ExtendedConfig {
+    pub(crate) fn proxies(&self) -> Proxies {
+        Proxies {
+            public_urls: self.public_urls.clone(),
+            trusted: self.trusted_proxies.clone(),
+        }
+    }
+
     /// The provider of [`Config::jwt`], and the others.
     pub(crate) fn all_jwt_providers(&self) -> Vec<hostd_jwt::Provider> {
         let short = self.jwt.iter().cloned().map(hostd_jwt::Provider::from);
@@ -100,6 +113,8 @@ impl From<Config> for ExtendedConfig {
             public_urls: Vec::new(),
             trusted_proxies: Vec::new(),
             jwt_providers: Vec::new(),
+            memory_bytes: None,
+            is_watch_history_set: false,
         }
     }
 }

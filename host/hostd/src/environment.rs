@@ -15,10 +15,11 @@ use hostd_replica::{
 };
 
 use crate::audit::AuditLog;
-use crate::config::{Config, Pki};
+use crate::config::{Config, ExtendedConfig, Pki};
 use crate::data_dir::{DataDir, STATE_FILE};
+use crate::memory::Budget;
 use crate::start_error::StartError;
-use crate::{memory, uptime};
+use crate::uptime;
 
 /// The steps in which the state's file grows.
 const STATE_GROWTH_BYTES: u64 = 1 << 20;
@@ -54,7 +55,7 @@ pub struct Environment {
 impl Environment {
     /// The operating system's files, clock and entropy.
     pub(crate) async fn of_system(
-        config: &Config,
+        config: &ExtendedConfig,
         engine: Arc<Engine>,
         credentials: CurrentCredentials,
         doors: Listeners,
@@ -77,7 +78,7 @@ impl Environment {
         let backend = once_free(|| open_database(&state_file, config.sync, STATE_GROWTH_BYTES))
             .await
             .map_err(|error| damaged(OpenError::Storage(error.to_string())))?;
-        set_row_cache_bytes(memory::for_rows());
+        set_row_cache_bytes(Budget::of(config).state());
         let machine = Machine::open_compacted(engine, backend).map_err(damaged)?;
         let log = once_free(|| LogDisk::open(data.path(), config.sync))
             .await
@@ -95,7 +96,7 @@ impl Environment {
             entropy: system_entropy(),
             room: measure_room(data.path()),
             mode: WriterMode::Thread,
-            checkpoint: CheckpointPolicy::default(),
+            checkpoint: Budget::of(config).checkpoint,
             audit: AuditLog::open(data.path())?,
             directory: data.path().to_owned(),
         })

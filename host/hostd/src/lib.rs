@@ -37,6 +37,7 @@ mod restore;
 mod service;
 mod snapshots;
 mod start_error;
+mod starting;
 pub mod supervisor;
 mod uptime;
 mod values;

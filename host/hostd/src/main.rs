@@ -6,6 +6,7 @@
 use std::convert::Infallible;
 use std::io::{self, Write};
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::time::Duration;
 
 use hostd::dev::{self, DevOptions};
@@ -14,7 +15,8 @@ use hostd::recover_cluster::{self, RecoverClusterError, RecoverClusterOptions};
 use hostd::{Node, StartError, logging, open_files, supervisor};
 use mimalloc::MiMalloc;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::time::sleep;
+use tokio::sync::Notify;
+use tokio::time::timeout;
 
 /// A request makes many small allocations that other threads free. With the C library's allocator that takes a fifth of the
 /// processor time.
@@ -24,8 +26,9 @@ static ALLOCATOR: MiMalloc = MiMalloc;
 /// A bad flag or file.
 const EXIT_USAGE: u8 = 2;
 
-/// systemd is told that the node is ready after this time even if it still waits for other members. `systemctl start` waits
-/// for that, and somebody who starts the nodes of a stopped cluster one after the other must get to the second one.
+/// systemd is told that the node is ready after this time without progress, even if it still waits for other members.
+/// `systemctl start` waits for that, and somebody who starts the nodes of a stopped cluster one after the other must get to
+/// the second one.
 const SUPERVISOR_TIMEOUT: Duration = Duration::from_secs(15);
 
 fn main() -> ExitCode {
@@ -80,11 +83,13 @@ async fn serve(options: ExtendedOptions) -> ExitCode {
     log_panics();
     open_files::raise_limit();
     supervisor::status("Starting. The log says what it waits for");
-    let time_limit = tokio::spawn(async {
-        sleep(SUPERVISOR_TIMEOUT).await;
-        supervisor::ready();
-    });
-    let started = Node::start_extended(config).await;
+    let advanced = Arc::new(Notify::new());
+    let time_limit = tokio::spawn(ready_once_idle(Arc::clone(&advanced)));
+    let started = Node::start_with_progress(config, move |step| {
+        supervisor::status(&format!("Starting: {step}"));
+        advanced.notify_one();
+    })
+    .await;
     early_stop.abort();
     let node = match started {
         Ok(node) => node,
@@ -106,6 +111,19 @@ async fn serve(options: ExtendedOptions) -> ExitCode {
     supervisor::stopping();
     node.shutdown().await;
     ExitCode::SUCCESS
+}
+
+/// Keeps systemd waiting for as long as the start advances.
+async fn ready_once_idle(advanced: Arc<Notify>) {
+    loop {
+        supervisor::extend_timeout(2 * SUPERVISOR_TIMEOUT);
+        if timeout(SUPERVISOR_TIMEOUT, advanced.notified())
+            .await
+            .is_err()
+        {
+            return supervisor::ready();
+        }
+    }
 }
 
 /// Ends the process when it is stopped during its start. This is a task of its own, because the start blocks the main thread,

@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use hostd_gateway::{
-    Authenticator as _, Caller, Catalogue as _, Gateway, Limits, Listeners, Proxies, Settings,
-    Submission,
+    Authenticator as _, Caller, Catalogue as _, Gateway, Limits, Listeners, Settings, Submission,
 };
 use hostd_machine::Engine;
 use hostd_outbox::{Dispatcher, HttpTransport, Offline, Transport};
@@ -17,7 +16,7 @@ use hostd_protocol::{
     Call, CallError, Consistency, Failure, FailureCode, NodeId, PluginChange, Rejection,
     RejectionCode, Reply, UPLOAD_CHUNK_BYTES,
 };
-use hostd_replica::WriterMode;
+use hostd_replica::{JOURNAL_FILE, WriterMode};
 use hostd_schema::ResolvedCall;
 use tokio::time::Instant;
 
@@ -25,10 +24,12 @@ use crate::certificates::{self, Upkeep};
 use crate::config::{Config, ExtendedConfig};
 use crate::data_dir::{self, DataDir};
 use crate::environment::{self, Environment};
+use crate::memory::{self, Budget};
 use crate::plugins::PluginFile;
 use crate::reload::{Hangup, Reload};
 use crate::service::{ReadSink, Service};
 use crate::start_error::StartError;
+use crate::starting::Progress;
 use crate::{endpoint_secrets, enroll, plugins, policy, recover, replication, restore};
 
 /// How long a node that stops waits for its checkpoint.
@@ -75,40 +76,69 @@ impl Node {
     /// As [`Node::start`], with all settings.
     #[inline(never)]
     pub fn start_extended(config: ExtendedConfig) -> BoxFuture<'static, Result<Self, StartError>> {
-        Box::pin(Self::open(config))
+        Self::start_with_progress(config, |_| {})
     }
 
-    async fn open(mut config: ExtendedConfig) -> Result<Self, StartError> {
+    /// As [`Node::start_extended`]. While long work on the node's own files advances, `advanced` gets a line about it every few
+    /// seconds.
+    ///
+    /// That work blocks the thread that polls the future. Reports and health checks need another thread of the runtime.
+    pub fn start_with_progress(
+        config: ExtendedConfig,
+        advanced: impl Fn(&str) + Send + 'static,
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
+        Self::start_boxed(config, Box::new(advanced))
+    }
+
+    #[inline(never)]
+    fn start_boxed(
+        config: ExtendedConfig,
+        advanced: Box<dyn Fn(&str) + Send>,
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
+        Box::pin(async { Self::open(config, Progress::report(advanced)).await })
+    }
+
+    async fn open(mut config: ExtendedConfig, progress: Progress) -> Result<Self, StartError> {
         let hangup = Hangup::listen();
         config.check_addresses(crate::data_dir::has_state(&config.data, config.node_id))?;
         endpoint_secrets::check(&config)?;
         crate::browsers::check_providers(&config)?;
+        memory::resolve(&mut config)?;
+        let port = progress.open_port(&config);
         let engine = Engine::new()?.keep_compiled(data_dir::compiled(&config.data));
         let engine = Arc::new(match config.rules_max {
             Some(newest) => engine.up_to_cluster_version(newest),
             None => engine,
         });
-        let files = plugins::load_with_progress(&engine, &config.plugins).await?;
-        restore::check(&config)?;
+        let files = plugins::load_with_progress(&engine, &config.plugins, &progress).await?;
+        restore::check(&config, &progress)?;
+        progress.wait("waiting for the clock to be set");
         certificates::until_clock_is_set().await;
+        progress.wait("getting its certificate");
         enroll::enroll(&config).await?;
         let credentials = environment::credentials(&config)?;
         let data = DataDir::open(&config.data, config.node_id)?;
-        let doors = Listeners::bind(config.listen, &credentials, config.require).await?;
+        let doors = match port.or_else(|| progress.open_port(&config)) {
+            Some(port) => port.into_listeners(&credentials)?,
+            None => Listeners::bind(config.listen, &credentials, config.require).await?,
+        };
         let credentials = CurrentCredentials::from(credentials);
         let reload = Reload::start(&config, hangup, credentials.clone(), doors.clone());
-        restore::restore(&config, &data, &engine, doors.quic.local_addr()?)?;
+        restore::restore(&config, &data, &engine, doors.quic.local_addr()?, &progress)?;
         let credentials_to_keep = credentials.clone();
         let start = async |config: &ExtendedConfig, data: &DataDir| {
             let (engine, credentials) = (Arc::clone(&engine), credentials.clone());
+            progress.work("opening the state", &data.file(data_dir::STATE_FILE));
             let environment =
                 Environment::of_system(config, engine, credentials, doors.clone(), data).await?;
+            progress.work("replaying the log", &data.file(JOURNAL_FILE));
             let node = Box::pin(Self::start_with(
                 config.clone(),
                 files.clone(),
                 environment,
                 None,
                 None,
+                progress.clone(),
             ))
             .await?;
             recover::done(data);
@@ -154,6 +184,7 @@ impl Node {
             environment,
             None,
             None,
+            Progress::default(),
         ))
     }
 
@@ -171,6 +202,7 @@ impl Node {
             environment,
             Some(transport),
             None,
+            Progress::default(),
         ))
     }
 
@@ -180,6 +212,7 @@ impl Node {
         environment: Environment,
         transport: Option<Arc<dyn Transport>>,
         reads: Option<ReadSink>,
+        progress: Progress,
     ) -> Result<Self, StartError> {
         let config = &config;
         let transport = transport.unwrap_or_else(|| match environment.mode {
@@ -197,6 +230,7 @@ impl Node {
         let credentials = environment.credentials.get();
         let cluster_name = credentials.cluster().unwrap_or_default().to_owned();
         let replica = replication::open(config, environment, address).await?;
+        progress.wait("waiting for other nodes");
         if config.recover && replica.is_initialized() {
             if let Some(outdated) = replication::outdated(config, &replica).await {
                 replica.shutdown().await;
@@ -204,6 +238,8 @@ impl Node {
             }
             tracing::info!("--recover: this node's data is good, so nothing is set aside");
         }
+        let budget = Budget::of(config);
+        budget.log();
         let secrets = config.endpoint_secrets.clone();
         let outbox = Dispatcher::start(replica.clone(), transport, secrets, entropy);
         let mut service = Service::new(
@@ -224,16 +260,13 @@ impl Node {
                 cluster: cluster_name,
                 limits: Limits {
                     connections_max: crate::open_files::connections_max(),
-                    memory_bytes_max: config.client_memory_bytes,
+                    memory_bytes_max: budget.clients,
                     ..Limits::default()
                 },
                 host_name: config.advertised_host().map(str::to_owned),
                 redis_plugin: config.redis_plugin.clone(),
                 cors: config.cors.clone(),
-                proxies: Proxies {
-                    public_urls: config.public_urls.clone(),
-                    trusted: config.trusted_proxies.clone(),
-                },
+                proxies: config.proxies(),
             },
             service.clone(),
             Arc::new(move |id, connection| peers.accept_peer(id, connection)),

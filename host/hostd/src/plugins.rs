@@ -6,16 +6,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hostd_machine::{Engine, Plugin};
-use hostd_protocol::{Command, Limits, RejectionCode, STILL_COMPILING};
+use hostd_protocol::{Command, Limits, RejectionCode};
 use hostd_replica::Replica;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use crate::config::ConfigError;
 use crate::start_error::StartError;
-
-/// Time between two messages about a compilation that goes on.
-pub(crate) const PROGRESS_EVERY: Duration = Duration::from_secs(5);
+use crate::starting::Progress;
 
 /// How long one attempt to install may take before it is tried again.
 const ATTEMPT: Duration = Duration::from_secs(5);
@@ -66,25 +64,19 @@ pub fn load(engine: &Engine, paths: &[PathBuf]) -> Result<Vec<PluginFile>, Confi
 pub(crate) async fn load_with_progress(
     engine: &Arc<Engine>,
     paths: &[PathBuf],
+    progress: &Progress,
 ) -> Result<Vec<PluginFile>, StartError> {
     let mut files = Vec::new();
     for path in paths {
-        let (result, mut loaded) = oneshot::channel();
+        progress.work("compiling the plugin", path);
+        let (result, loaded) = oneshot::channel();
         let (engine, one) = (Arc::clone(engine), [path.clone()]);
         // Not a thread of the runtime, which would wait for it when the node is stopped.
         std::thread::Builder::new()
             .name("compile".into())
             .spawn(move || drop(result.send(load(&engine, &one))))?;
-        let begun = Instant::now();
-        let loaded = loop {
-            if let Ok(loaded) = timeout(PROGRESS_EVERY, &mut loaded).await {
-                break loaded;
-            }
-            let seconds = begun.elapsed().as_secs();
-            tracing::info!(file = %path.display(), seconds, "{STILL_COMPILING} the plugin");
-        };
         let panicked = |_| StartError::Fault("the thread that compiled has panicked".into());
-        files.extend(loaded.map_err(panicked)??);
+        files.extend(loaded.await.map_err(panicked)??);
     }
     Ok(files)
 }
@@ -129,7 +121,8 @@ async fn try_install(replica: &Replica, file: &PluginFile, version_by: Instant) 
         return true;
     }
     if view.needs_newer_cluster_version(&file.plugin) {
-        let is_late = Instant::now() > version_by;
+        // A node that is still catching up does not know the cluster's version yet.
+        let is_late = current.is_ok() && Instant::now() > version_by;
         if is_late {
             tracing::error!(
                 plugin = name,

@@ -16,9 +16,10 @@ use hostd_replica::{
 };
 use tokio::net::lookup_host;
 
-use crate::config::{self, Config, Pki};
+use crate::config::{self, Config, ExtendedConfig, Pki};
 use crate::data_dir::{SNAPSHOT_DIRECTORY, SPOOL_DIRECTORY, STATE_FILE};
 use crate::environment::Environment;
+use crate::memory::Budget;
 use crate::start_error::StartError;
 
 /// Election timeouts that a call waits for a leader and a majority. An election takes less.
@@ -26,7 +27,7 @@ const UNAVAILABLE_AFTER: u32 = 3;
 
 /// Opens the log, and takes part in the cluster that log and state belong to, if any.
 pub(crate) async fn open(
-    config: &Config,
+    config: &ExtendedConfig,
     environment: Environment,
     address: SocketAddr,
 ) -> Result<Replica, StartError> {
@@ -61,7 +62,7 @@ pub(crate) async fn open(
         state_file: directory.join(STATE_FILE),
         log_file: directory.join(LOG_FILE),
         replaces: config.recover,
-        watch_bytes: config.watch_bytes,
+        watch_bytes: Budget::of(config).watch,
         unavailable_after: timing.election_timeout() * UNAVAILABLE_AFTER,
     };
     let parts = ReplicaParts {

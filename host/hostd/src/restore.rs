@@ -12,12 +12,14 @@ use crate::data_dir::DataDir;
 use crate::environment::system_entropy;
 use crate::replication::new_cluster_id;
 use crate::start_error::StartError;
+use crate::starting::Progress;
 
 /// Checks the whole snapshot before anything is changed.
-pub(crate) fn check(config: &Config) -> Result<(), StartError> {
+pub(crate) fn check(config: &Config, progress: &Progress) -> Result<(), StartError> {
     let Some(file) = &config.restore else {
         return Ok(());
     };
+    progress.work("checking the snapshot", file);
     let checked = SnapshotFile::open(file).and_then(SnapshotFile::check);
     checked.map(drop).map_err(refusal)
 }
@@ -28,10 +30,12 @@ pub(crate) fn restore(
     data: &DataDir,
     engine: &Arc<Engine>,
     listening: SocketAddr,
+    progress: &Progress,
 ) -> Result<(), StartError> {
     let Some(file) = &config.restore else {
         return Ok(());
     };
+    progress.work("restoring the snapshot", file);
     let restoration = restoration(config.node_id, config.address(listening));
     let restored = SnapshotFile::open(file)
         .and_then(|snapshot| {

@@ -281,3 +281,27 @@ fn mistakes_about_providers_in_a_file_name_their_line() {
         assert!(!error.contains("secret"), "{error}");
     }
 }
+
+#[test]
+fn memory_is_a_size_that_is_large_enough() {
+    let read = |value: &str| {
+        let options = ExtendedOptions::from_toml(&format!("memory = {value}")).unwrap();
+        options.into_config().map_err(|error| error.to_string())
+    };
+    for value in ["'1GiB'", "'1Gi'", "1073741824"] {
+        let config = read(value).unwrap();
+        assert_eq!(config.memory_bytes, Some(1 << 30));
+        assert!(configured(&["--memory", "1GiB"]).ends_with(&format!("{config:?}")));
+    }
+    for (value, advice) in [
+        ("512", "256MiB or more"),
+        ("'50%'", "not a size"),
+        ("''", "not a size"),
+    ] {
+        let error = read(value).unwrap_err();
+        assert!(
+            error.starts_with("--memory: ") && error.contains(advice),
+            "{error}"
+        );
+    }
+}

@@ -213,6 +213,7 @@ fn a_node_reports_to_systemd_when_it_is_ready_and_when_it_stops() {
         let mut launch = cluster.launch(1)?;
         launch.through = vec!["env".into(), format!("NOTIFY_SOCKET={}", path.display())];
         cluster.start(launch.clone())?;
+        wait_for_message("EXTEND_TIMEOUT_USEC=")?;
         wait_for_message("STATUS=Serving")?;
         wait_for_message("READY=1")?;
         cluster.node(1)?.stop(WAIT_TIMEOUT)?;

@@ -16,6 +16,7 @@ use serde_json::Value;
 
 use crate::develop::Terminal;
 use crate::live_plugins::fixture;
+use crate::support::http::get;
 use crate::support::{runtime, story_with};
 
 /// Holds up every compilation of a plugin until it is dropped, on a machine of any speed. A named pipe takes the place of
@@ -121,11 +122,15 @@ fn a_starting_node_and_hostd_dev_show_progress() {
         let words = ["--plugin", &file, "--data", &data, "--listen", &listen];
         let dev = Terminal::open(&cluster.artifacts, &words)?;
         let launch = cluster.launch(1)?;
+        let address = launch.listen.to_string();
         let node = cluster.spawn(launch)?;
 
         wait_for("the node logs its progress", WAIT_TIMEOUT, || {
             node.log_since_start().contains("still compiling")
         })?;
+        ensure!(get(&address, "/livez")?.status == 200);
+        let ready = get(&address, "/readyz")?;
+        ensure!(ready.status == 503 && ready.text().contains("compiling the plugin"));
         dev.wait_for("waiting: still compiling")?;
         drop(hold);
         dev.wait_for("installed: ticket")?;

@@ -37,6 +37,8 @@ pub fn memory() -> Memory {
 /// The lowest memory limit of this process's control groups, in bytes.
 pub fn memory_limit() -> Option<u64> {
     limit_files(&read("/proc/self/cgroup"))
+        // Above `memory.high`, which only version 2 has, the kernel throttles the process.
+        .flat_map(|file| [file.with_file_name("memory.high"), file])
         .filter_map(|file| read(file).trim().parse().ok())
         .min()
 }
@@ -44,6 +46,13 @@ pub fn memory_limit() -> Option<u64> {
 /// CPU time of this process in user mode and in kernel mode.
 pub fn cpu_seconds() -> Option<[f64; 2]> {
     seconds(&read("/proc/self/stat"))
+}
+
+/// Bytes that this process has read and written, also from and to the page cache.
+pub fn io_bytes() -> Option<[u64; 2]> {
+    let io = read("/proc/self/io");
+    let count = |name| field(&io, name)?.parse().ok();
+    Some([count("rchar")?, count("wchar")?])
 }
 
 /// The highest soft limit of open files that this hard limit allows. `None` is unlimited.

@@ -44,6 +44,11 @@ pub fn cpu_seconds() -> Option<[f64; 2]> {
     None
 }
 
+/// Unknown, like the process's [`memory`].
+pub fn io_bytes() -> Option<[u64; 2]> {
+    None
+}
+
 /// The highest soft limit of open files. The hard limit is usually unlimited, but the kernel has a limit of its own.
 #[allow(clippy::unnecessary_wraps, reason = "Linux's can be unlimited")]
 pub fn open_files_max(hard: Option<u64>) -> Option<u64> {

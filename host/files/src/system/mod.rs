@@ -22,7 +22,7 @@ use linux as native;
 use macos as native;
 pub use native::{
     ACCESS_ATTRIBUTES, account_id, boot_id, cpu_seconds, create_unnamed, fold_case, inherits_group,
-    link_unnamed, memory, memory_limit, open_files_max,
+    io_bytes, link_unnamed, memory, memory_limit, open_files_max,
 };
 use rustix::fs::{Mode, RawMode, Stat};
 

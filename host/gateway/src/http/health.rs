@@ -57,12 +57,18 @@ pub(crate) struct Probe {
 impl Probe {
     /// `None` if this is not the request line of a health check.
     pub(crate) fn parse(line: &[u8], proxies: &Proxies) -> Option<Self> {
-        let words: Vec<_> = str::from_utf8(line).ok()?.trim_end().splitn(3, ' ').collect();
+        let words: Vec<_> = str::from_utf8(line)
+            .ok()?
+            .trim_end()
+            .splitn(3, ' ')
+            .collect();
         let [method @ ("GET" | "HEAD"), target, "HTTP/1.0" | "HTTP/1.1"] = words[..] else {
             return None;
         };
         let target: Uri = target.parse().ok()?;
-        let route = target.path().strip_prefix(proxies.prefix_of(target.path()))?;
+        let route = target
+            .path()
+            .strip_prefix(proxies.prefix_of(target.path()))?;
         matches!(route, "/livez" | "/readyz").then_some(Self {
             asks_ready: route == "/readyz",
             wants_body: method == "GET",
@@ -72,7 +78,10 @@ impl Probe {
     /// The whole response of a node that is busy with `activity`.
     pub(crate) fn answer(self, activity: &str) -> String {
         let (status, body) = if self.asks_ready {
-            let started = Check { name: "started", problem: Some(format!("the node is {activity}")) };
+            let started = Check {
+                name: "started",
+                problem: Some(format!("the node is {activity}")),
+            };
             (StatusCode::SERVICE_UNAVAILABLE, report(&[started], false))
         } else {
             (StatusCode::OK, "ok\n".to_owned())

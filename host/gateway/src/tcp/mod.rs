@@ -52,7 +52,8 @@ const VISIT_MAX: Duration = Duration::from_secs(5);
 /// Connections that are accepted beyond all limits, while those that they replace are being closed.
 const CLOSING_MAX: usize = 32;
 
-const TLS_REQUIRED: &str = "this port requires TLS; with redis-cli add --tls --cacert ca.pem, with curl use https://";
+const TLS_REQUIRED: &str =
+    "this port requires TLS; with redis-cli add --tls --cacert ca.pem, with curl use https://";
 
 /// What RESP and HTTP clients must use at least.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -106,7 +107,7 @@ impl TcpFrontend {
             listener,
             tls: Arc::new(RwLock::new(Tls::new(credentials)?)),
             require,
-waiting: Arc::default(),
+            waiting: Arc::default(),
         })
     }
 
@@ -191,7 +192,10 @@ enum Wire {
 /// The result of [`Tls::accept`].
 type Handshake = io::Result<(TlsStream<Prefixed<Stream>>, bool)>;
 
-async fn next_arrival(listener: &Listener, waiting: Option<&mut mpsc::Receiver<Arrival>>) -> io::Result<Arrival> {
+async fn next_arrival(
+    listener: &Listener,
+    waiting: Option<&mut mpsc::Receiver<Arrival>>,
+) -> io::Result<Arrival> {
     let (stream, from) = tokio::select! {
         biased;
         Some(arrival) = async { waiting?.recv().await } => return Ok(arrival),
@@ -207,9 +211,9 @@ pub(crate) async fn accept<S: Service>(listener: TcpFrontend, shared: Arc<Shared
         listener,
         tls,
         require,
-waiting,
+        waiting,
     } = listener;
-let mut waiting = waiting.lock().take().map(Waiting::take_over);
+    let mut waiting = waiting.lock().take().map(Waiting::take_over);
     let mut stop = shared.stop.clone();
     // A burst of clients must not take the files that the log needs. It waits in the listen queue.
     let files_max = shared
@@ -249,7 +253,7 @@ let mut waiting = waiting.lock().take().map(Waiting::take_over);
 }
 
 async fn serve<S: Service>(
-Arrival { from, read, wire }: Arrival,
+    Arrival { from, read, wire }: Arrival,
     tls: Tls,
     server: Arc<Server<S>>,
     _file: Option<OwnedSemaphorePermit>,
@@ -279,23 +283,24 @@ Arrival { from, read, wire }: Arrival,
 }
 
 async fn negotiate<S: Service>(
-wire: Wire, read: BytesMut,
+    wire: Wire,
+    read: BytesMut,
     mut peer: TcpClient,
     tls: Tls,
     server: &Server<S>,
 ) {
     let (from, shared) = (peer.from, &server.shared);
-let mut stream = match wire {
-Wire::Plain(stream) => stream,
-Wire::Tls(header, handshake) => {
-note_proxy(&header, &mut peer, &shared.proxies);
-let secured = Box::pin(after_handshake(handshake, read, peer, shared)).await;
-if let Some((protocol, prefix, stream, peer)) = secured {
-dispatch(protocol, prefix, stream, peer, server).await;
-}
-return;
-}
-};
+    let mut stream = match wire {
+        Wire::Plain(stream) => stream,
+        Wire::Tls(header, handshake) => {
+            note_proxy(&header, &mut peer, &shared.proxies);
+            let secured = Box::pin(after_handshake(handshake, read, peer, shared)).await;
+            if let Some((protocol, prefix, stream, peer)) = secured {
+                dispatch(protocol, prefix, stream, peer, server).await;
+            }
+            return;
+        }
+    };
     let mut stop = shared.stop.clone();
     let time_limit = shared.limits.idle_timeout;
     let detected = async {
@@ -322,7 +327,7 @@ return;
         _ if server.require > Require::Nothing => {
             let noted = "the client does not use TLS";
             audit_refusal(&shared.service, peer.from, "", "connect", noted);
-refuse(protocol, &mut stream, TLS_REQUIRED).await;
+            refuse(protocol, &mut stream, TLS_REQUIRED).await;
         }
         protocol => dispatch(protocol, prefix, Box::new(stream), peer, server).await,
     }
@@ -336,14 +341,19 @@ async fn secure<S: Service>(
     shared: &Arc<Shared<S>>,
 ) -> Option<(Protocol, BytesMut, Box<dyn Io>, TcpClient)> {
     let from = peer.from;
-    let handshake = timeout(shared.limits.handshake_timeout, tls.accept(stream)).await
+    let handshake = timeout(shared.limits.handshake_timeout, tls.accept(stream))
+        .await
         .inspect_err(|_| debug!(%from, "TLS handshake took too long"))
         .ok()?;
     after_handshake(Box::new(handshake), BytesMut::new(), peer, shared).await
 }
 
 /// The rest of [`secure`]. `read` has the bytes that were read within TLS already.
-async fn after_handshake<S: Service>(handshake: Box<Handshake>, read: BytesMut, mut peer: TcpClient, shared: &Arc<Shared<S>>,
+async fn after_handshake<S: Service>(
+    handshake: Box<Handshake>,
+    read: BytesMut,
+    mut peer: TcpClient,
+    shared: &Arc<Shared<S>>,
 ) -> Option<(Protocol, BytesMut, Box<dyn Io>, TcpClient)> {
     let from = peer.from;
     let note = |reason: &str| audit_refusal(&shared.service, from, "", "connect", reason);
@@ -445,22 +455,24 @@ async fn dispatch<S: Service>(
 /// Reads a header of the PROXY protocol, if there is one, and notes it in `peer`. Returns the other bytes that were read.
 async fn read_proxy_header(
     stream: &mut impl Io,
-mut prefix: BytesMut,
+    mut prefix: BytesMut,
     peer: &mut TcpClient,
     proxies: &Proxies,
 ) -> io::Result<BytesMut> {
-let header = read_until(stream, &mut prefix, proxy_header::parse).await?;
-if matches!(header, ProxyHeader::Invalid) { return Err(io::Error::other("invalid PROXY protocol header")); }
-prefix.advance(header.length());
-note_proxy(&header, peer, proxies);
-Ok(prefix)
+    let header = read_until(stream, &mut prefix, proxy_header::parse).await?;
+    if matches!(header, ProxyHeader::Invalid) {
+        return Err(io::Error::other("invalid PROXY protocol header"));
+    }
+    prefix.advance(header.length());
+    note_proxy(&header, peer, proxies);
+    Ok(prefix)
 }
 
 fn note_proxy(header: &ProxyHeader, peer: &mut TcpClient, proxies: &Proxies) {
-if let ProxyHeader::Present { client, .. } = header {
-let believed = client.filter(|_| proxies.trusts(peer.from.ip()));
-peer.forward_for(believed.unwrap_or(peer.from), true);
-}
+    if let ProxyHeader::Present { client, .. } = header {
+        let believed = client.filter(|_| proxies.trusts(peer.from.ip()));
+        peer.forward_for(believed.unwrap_or(peer.from), true);
+    }
 }
 
 /// Finds out the protocol of a connection that begins with `prefix`. Returns it with all bytes that were read for that.

@@ -35,7 +35,7 @@ pub struct StartingNode {
     pub require: Require,
     /// For the path prefixes of health checks.
     pub proxies: Proxies,
-    /// Connections that may wait. Beyond them the oldest is closed, so that health checks always get in.
+    /// Connections that may wait behind the first. Beyond them an old one is closed, so that health checks always get in.
     pub connections_max: usize,
     /// Loads the certificates, if a client needs TLS before the node has done that. It may block.
     pub credentials: Box<dyn Fn() -> Option<Credentials> + Send + Sync>,
@@ -68,7 +68,7 @@ impl Waiting {
 
 impl StartingPort {
     pub(crate) fn new(listener: TcpListener, node: StartingNode) -> io::Result<Self> {
-let address = listener.local_addr()?;
+        let address = listener.local_addr()?;
         let listener = Listener::Port(Arc::new(listener));
         let (gateway, arrivals) = mpsc::channel(1);
         let (starting, ended) = watch::channel(());
@@ -80,11 +80,18 @@ let address = listener.local_addr()?;
             ended,
         });
         tokio::spawn(accept(listener.clone(), Arc::clone(&greeter)));
-Ok(Self { address, listener, greeter, waiting: Waiting { arrivals, starting } })
-}
+        Ok(Self {
+            address,
+            listener,
+            greeter,
+            waiting: Waiting { arrivals, starting },
+        })
+    }
 
-/// The address that it listens on.
-pub fn address(&self) -> SocketAddr { self.address }
+    /// The address that it listens on.
+    pub fn address(&self) -> SocketAddr {
+        self.address
+    }
 
     pub(crate) fn into_frontend(self, credentials: &Credentials) -> Result<TcpFrontend, PkiError> {
         let frontend = TcpFrontend::of(self.listener, credentials, self.greeter.node.require)?;

@@ -22,8 +22,8 @@ use crate::config::{Config, ExtendedConfig};
 use crate::data_dir::{self, DataDir};
 use crate::environment::{self, Environment};
 use crate::node::Node;
-use crate::plugins::PROGRESS_EVERY;
 use crate::start_error::StartError;
+use crate::starting::{PROGRESS_EVERY, Progress};
 use changes::Changes;
 use source::Source;
 
@@ -143,6 +143,7 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
         data_dir::remove(&data_dir::of_node(&data, 1))?;
     }
     crate::endpoint_secrets::check(&config)?;
+    crate::memory::resolve(&mut config)?;
 
     let engine = Arc::new(Engine::new()?.keep_compiled(data_dir::compiled(&data)));
     let credentials = environment::credentials(&config)?;
@@ -160,6 +161,7 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
         environment,
         None,
         Some(Arc::new(print::read)),
+        Progress::default(),
     )
     .await?;
     let mut watched: Vec<_> = sources

@@ -37,6 +37,8 @@ pub(crate) struct Sources<'a> {
     pub(crate) calls: &'a Calls,
     pub(crate) outbox: &'a Outbox,
     pub(crate) live: LiveCounts,
+    /// The budget of `--memory`.
+    pub(crate) memory_bytes: usize,
     /// The keys for the tokens of end users, if this node has an issuer.
     pub(crate) jwt: Vec<KeyStatus>,
     pub(crate) credentials: &'a CurrentCredentials,
@@ -52,6 +54,7 @@ pub(crate) fn render(status: NodeStatus, sources: &Sources<'_>) -> String {
         calls,
         outbox,
         live,
+        memory_bytes,
         ref jwt,
         credentials,
         room,
@@ -71,6 +74,7 @@ pub(crate) fn render(status: NodeStatus, sources: &Sources<'_>) -> String {
         failed_timers: view.failed_timer_counts().into_iter().collect(),
         calls: calls.clone(),
         live,
+        memory_bytes,
         jwt: jwt.clone(),
         endpoints: outbox::Endpoints::read(view, outbox, replica.date()),
         expiries: credentials.get().expiries().collect(),
@@ -100,6 +104,7 @@ struct Snapshot {
     failed_timers: Vec<(String, u64)>,
     calls: Calls,
     live: LiveCounts,
+    memory_bytes: usize,
     jwt: Vec<KeyStatus>,
     endpoints: outbox::Endpoints,
     expiries: Vec<(CertificateKind, SystemTime)>,
@@ -246,6 +251,11 @@ impl Snapshot {
             self.expiries
                 .iter()
                 .map(|(kind, end)| ([("certificate", kind.as_str())], since_1970(end).as_secs())),
+        )?;
+        page.gauge(
+            "memory_budget_bytes",
+            "Memory for all caches and buffers: --memory, or its default",
+            self.memory_bytes as u64,
         )?;
         if let Some(room) = &self.room {
             page.gauge(

@@ -7,7 +7,7 @@ use toml::de::{DeTable, DeValue, Deserializer};
 
 use super::{Options, sources};
 use crate::config::{ConfigError, ExtendedConfig};
-use crate::{browsers, values};
+use crate::{browsers, memory, values};
 
 // A doc comment here would replace the description of `hostd` in its help.
 #[derive(Debug, Args, Deserialize)]
@@ -43,6 +43,12 @@ struct AddedOptions {
     )]
     #[serde(default, deserialize_with = "browsers::ProviderOption::list")]
     jwt_provider: Vec<browsers::ProviderOption>,
+
+    /// Memory for all caches and buffers, 256MiB or more; leave room for a quarter more [default: half of the machine's, at
+    /// most three quarters of a cgroup's limit]
+    #[arg(long, value_name = "SIZE", env = "HOSTD_MEMORY")]
+    #[serde(default, deserialize_with = "values::de::text")]
+    memory: Option<String>,
 }
 
 impl AddedOptions {
@@ -51,6 +57,7 @@ impl AddedOptions {
             public_url: sources::list(self.public_url, file.public_url),
             trusted_proxy: sources::list(self.trusted_proxy, file.trusted_proxy),
             jwt_provider: sources::list(self.jwt_provider, file.jwt_provider),
+            memory: self.memory.or(file.memory),
         }
     }
 
@@ -58,6 +65,15 @@ impl AddedOptions {
         config.public_urls = browsers::parse_all("--public-url", &self.public_url)?;
         config.trusted_proxies = browsers::parse_all("--trusted-proxy", &self.trusted_proxy)?;
         config.jwt_providers = browsers::providers(self.jwt_provider)?;
+        if let Some(text) = &self.memory {
+            let bytes = values::size(text).map_err(|_| {
+                ConfigError::flag(
+                    "--memory",
+                    format!("{text:?} is not a size; write one such as 2GiB"),
+                )
+            })?;
+            config.memory_bytes = Some(memory::check(bytes)?);
+        }
         browsers::check_providers(config)
     }
 }
@@ -172,7 +188,10 @@ impl ExtendedOptions {
     /// # Errors
     /// Names the flag and what to do about it.
     pub fn into_config(self) -> Result<ExtendedConfig, ConfigError> {
-        let mut config = self.base.into_config()?.into();
+        let mut config = ExtendedConfig {
+            is_watch_history_set: self.base.watch_history.is_some(),
+            ..self.base.into_config()?.into()
+        };
         self.added.add_to(&mut config)?;
         Ok(config)
     }

@@ -223,7 +223,8 @@ pub struct Options {
     #[arg(long, value_name = "DIR", env = "HOSTD_ENDPOINT_SECRETS")]
     pub endpoint_secrets: Option<PathBuf>,
 
-    /// How much of the newest changes is kept for watchers that reconnect, in memory and on disk [default: 32MiB]
+    /// How much of the newest changes is kept for watchers that reconnect, in memory and on disk [default: 32MiB, or a 32nd
+    /// of --memory if that is less]
     #[arg(long, value_name = "SIZE", env = "HOSTD_WATCH_HISTORY")]
     #[serde(default, deserialize_with = "values::de::text")]
     pub watch_history: Option<String>,

@@ -37,6 +37,7 @@ use crate::config::{ExtendedConfig, Redirect};
 use crate::end_users::EndUsers;
 use crate::enroll::Issuer;
 use crate::fair_queue::FairQueue;
+use crate::memory::Budget;
 use crate::metrics::Calls;
 use crate::visibility::Visibility;
 
@@ -72,6 +73,8 @@ pub(crate) struct Service {
     serving: Arc<AtomicU8>,
     long_queries: FairQueue,
     live: LiveQueries,
+    /// The budget of `--memory`.
+    memory_bytes: usize,
     calls: Calls,
     outbox: Outbox,
     sessions: Arc<sessions::Sessions>,
@@ -102,16 +105,21 @@ impl Service {
         room: MeasureDiskSpace,
         outbox: Outbox,
     ) -> Self {
+        let budget = Budget::of(config);
         let views = replica.views();
         let issuer = Issuer::open(&replica, config);
         let long_queries = FairQueue::new(LONG_QUERIES_MAX);
-        replica.answer_reads(query::pipelined_reader(long_queries.clone()));
+        replica.answer_reads(query::pipelined_reader(
+            long_queries.clone(),
+            budget.pipelines,
+        ));
         let end_users = EndUsers::start(config.all_jwt_providers(), &replica);
         let warner = certificates::warner(config, credentials.clone(), end_users.clone());
         replica.answer_certificate_warnings(warner);
         Self {
             replica,
-            live: LiveQueries::new(views.clone()),
+            live: LiveQueries::new(views.clone(), budget.live),
+            memory_bytes: budget.total,
             views,
             open_reads: config.open_reads,
             caught_up: Arc::default(),

@@ -19,9 +19,8 @@ use crate::fair_queue::FairQueue;
 /// How long reads run before other tasks get the thread.
 pub(super) const SLICE: Duration = Duration::from_micros(500);
 
-/// Memory for the replies to pipelined reads: of one pipeline, and of all.
+/// Memory for the replies to the reads of one pipeline.
 const REPLIES_BYTES_MAX: usize = 64 << 20;
-const ALL_REPLIES_BYTES_MAX: usize = 256 << 20;
 
 /// Memory that each pipeline can always use.
 const REPLIES_BYTES_MIN: usize = 64 << 10;
@@ -139,12 +138,13 @@ pub(super) fn query_fault(fault: Fault) -> CallError {
 }
 
 /// Answers the reads between the writes of pipelines. The leader does this for the clients of all nodes.
-pub(super) fn pipelined_reader(long_queries: FairQueue) -> Reader {
+pub(super) fn pipelined_reader(long_queries: FairQueue, all_bytes_max: usize) -> Reader {
     let all = Arc::<AtomicUsize>::default();
     Arc::new(move |reads, deadline| {
         let fair_queue = long_queries.clone();
         let replies = Replies {
             all: Arc::clone(&all),
+            all_bytes_max,
             bytes: 0,
         };
         Box::pin(async move { answer_all(reads, deadline, &fair_queue, replies).await })
@@ -155,6 +155,7 @@ pub(super) fn pipelined_reader(long_queries: FairQueue) -> Reader {
 struct Replies {
     /// The sum for all pipelines.
     all: Arc<AtomicUsize>,
+    all_bytes_max: usize,
     bytes: usize,
 }
 
@@ -162,7 +163,7 @@ impl Replies {
     fn has_budget(&self) -> bool {
         self.bytes < REPLIES_BYTES_MIN
             || (self.bytes < REPLIES_BYTES_MAX
-                && self.all.load(Ordering::Relaxed) < ALL_REPLIES_BYTES_MAX)
+                && self.all.load(Ordering::Relaxed) < self.all_bytes_max)
     }
 
     fn add(&mut self, bytes: usize) {

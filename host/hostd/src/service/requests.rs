@@ -112,6 +112,7 @@ impl Service {
                     calls: &self.calls,
                     outbox: &self.outbox,
                     live: self.live.counts(),
+                    memory_bytes: self.memory_bytes,
                     jwt: self.end_users.key_status(),
                     credentials: &self.credentials,
                     room: (self.room)(),

@@ -80,9 +80,9 @@ impl Service {
 }
 
 impl LiveQueries {
-    pub(super) fn new(views: Views) -> Self {
+    pub(super) fn new(views: Views, replies_bytes_max: usize) -> Self {
         Self(Arc::new(Inner {
-            registry: Mutex::new(Registry::new(views)),
+            registry: Mutex::new(Registry::new(views, replies_bytes_max)),
             budgets: Budgets::default(),
             tasks: Mutex::default(),
             awaited: AtomicU64::new(u64::MAX),

@@ -28,6 +28,8 @@ pub(super) struct Registry {
     queries: BTreeMap<Id, SharedQuery>,
     query_ids: BTreeMap<Arc<QueryKey>, Id>,
     pub(super) results: Results,
+    /// Size of the replies that are kept for further subscribers.
+    replies_bytes_max: usize,
 }
 
 struct Connection {
@@ -99,7 +101,7 @@ impl Connection {
 }
 
 impl Registry {
-    pub(super) fn new(views: Views) -> Self {
+    pub(super) fn new(views: Views, replies_bytes_max: usize) -> Self {
         Self {
             views,
             last_id: 0,
@@ -108,6 +110,7 @@ impl Registry {
             queries: BTreeMap::new(),
             query_ids: BTreeMap::new(),
             results: Results::default(),
+            replies_bytes_max,
         }
     }
 
@@ -372,7 +375,7 @@ impl Registry {
                 return false;
             }
         }
-        if self.results.insert(query, run) {
+        if self.results.insert(query, run, self.replies_bytes_max) {
             self.mark_stale(query);
         }
         true

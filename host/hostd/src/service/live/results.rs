@@ -11,9 +11,6 @@ use hostd_protocol::TimeNs;
 
 use super::run::{Run, Summary, revision_of};
 
-/// Replies that are kept for further subscribers.
-const REPLIES_BYTES_MAX: usize = 64 << 20;
-
 /// Ranges of all read sets from which on new ones are made coarse.
 const RANGES_MAX: usize = 200_000;
 
@@ -71,7 +68,7 @@ impl Results {
 
     /// Keeps the result of a run, unless it is outdated. Returns whether it replaces another outcome, as that of a query
     /// that reads the clock can.
-    pub(super) fn insert(&mut self, query: u64, run: &Run) -> bool {
+    pub(super) fn insert(&mut self, query: u64, run: &Run, replies_bytes_max: usize) -> bool {
         let summary = &run.summary;
         let known = self.valid.get(&query).map(|(known, _)| known);
         if known.is_some_and(|known| known.revision >= summary.revision) || !self.holds(summary) {
@@ -81,7 +78,7 @@ impl Results {
         self.forget(query);
         self.readers.insert(query, &summary.reads);
         self.due.extend(summary.due.map(|due| (due, query)));
-        let fits = self.replies_bytes + summary.bytes <= REPLIES_BYTES_MAX;
+        let fits = self.replies_bytes + summary.bytes <= replies_bytes_max;
         if fits {
             self.replies_bytes += summary.bytes;
         }

@@ -345,7 +345,8 @@ impl StorageBackend for Platter {
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         let bytes = self.bytes.lock().unwrap();
-self.read_bytes.fetch_add(out.len() as u64, Ordering::SeqCst);
+        self.read_bytes
+            .fetch_add(out.len() as u64, Ordering::SeqCst);
         let end = offset as usize + out.len();
         let source = bytes.get(offset as usize..end);
         out.copy_from_slice(source.ok_or(io::ErrorKind::UnexpectedEof)?);
@@ -376,17 +377,29 @@ self.read_bytes.fetch_add(out.len() as u64, Ordering::SeqCst);
 async fn a_start_reads_the_journal_once() {
     let platters = Platters::default();
     // Frames span pieces of 8 KiB, and the ring goes round.
-    let disk = || LogDisk { journal_bytes: 25 << 13, ..platters.disk() };
+    let disk = || LogDisk {
+        journal_bytes: 25 << 13,
+        ..platters.disk()
+    };
     let entries = |indexes: std::ops::Range<u64>| indexes.map(|index| entry(1, index, 9_000));
     for next in (0..30_u64).step_by(3) {
         let journal = &platters.journal;
         journal.read_bytes.store(0, Ordering::SeqCst);
-        let Opened { mut store, database, .. } = open_disk(disk(), WriterMode::Thread).unwrap();
+        let Opened {
+            mut store,
+            database,
+            ..
+        } = open_disk(disk(), WriterMode::Thread).unwrap();
         let kept = next.saturating_sub(2)..next;
         let found = database.entries(0, kept.clone()).unwrap();
         assert!(found.map(Result::unwrap).eq(entries(kept)));
-        assert_eq!(journal.read_bytes.load(Ordering::SeqCst), journal.len().unwrap());
-        append(&mut store, entries(next..next + 3).collect()).await.unwrap();
+        assert_eq!(
+            journal.read_bytes.load(Ordering::SeqCst),
+            journal.len().unwrap()
+        );
+        append(&mut store, entries(next..next + 3).collect())
+            .await
+            .unwrap();
         store.purge(log_id(1, next)).await.unwrap();
         store.save_vote(&Vote::new(next + 1, 1)).await.unwrap();
     }

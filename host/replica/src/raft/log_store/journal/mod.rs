@@ -70,7 +70,7 @@ impl Journal {
             file,
             key: start.key,
             ring_bytes: start.ring_bytes,
-scanned: Mutex::default(),
+            scanned: Mutex::default(),
         }
     }
 
@@ -135,9 +135,11 @@ scanned: Mutex::default(),
 
     /// Reads an entry's row. Decoding it verifies it.
     pub(crate) fn read(&self, location: RowLocation) -> io::Result<Vec<u8>> {
-if let Some((scan, end)) = &mut *self.scanned.lock() && location.position < *end {
-return scan.read(&*self.file, location.position, location.bytes.into());
-}
+        if let Some((scan, end)) = &mut *self.scanned.lock()
+            && location.position < *end
+        {
+            return scan.read(&*self.file, location.position, location.bytes.into());
+        }
         let mut row = vec![0; location.bytes as usize];
         self.file
             .read(location.position % self.ring_bytes, &mut row)?;
@@ -156,7 +158,7 @@ return scan.read(&*self.file, location.position, location.bytes.into());
         from: Boundary,
         journal_index: &mut JournalIndex,
     ) -> io::Result<Replayed> {
-let mut scan = Scan::new(self.start(from), self.file.len()?);
+        let mut scan = Scan::new(self.start(from), self.file.len()?);
         let mut replayed = Replayed {
             space: Space::new(self.ring_bytes, from),
             meta: None,
@@ -180,7 +182,7 @@ let mut scan = Scan::new(self.start(from), self.file.len()?);
                 damaged.extend(&frame.damaged);
             }
             journal_index.apply(position, &frame.steps, &frame.meta);
-scan.drop_before(journal_index.needed().unwrap_or(position));
+            scan.drop_before(journal_index.needed().unwrap_or(position));
             space.take(Boundary {
                 position: end,
                 number,
@@ -190,7 +192,7 @@ scan.drop_before(journal_index.needed().unwrap_or(position));
         }
         let missing = replayed.space.end().number + 1;
         let later = scan.newest(&*self.file)?;
-if later > missing {
+        if later > missing {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidData,
                 format!("write {missing} is missing or damaged, though write {later} is there"),
@@ -199,26 +201,33 @@ if later > missing {
         if !damaged.is_empty() {
             check(&damaged, journal_index)?;
         }
-if let Some((position, length)) = last {
-let bytes = scan.read(&*self.file, position, length)?;
-replayed.last = LastFrame(Some((position % self.ring_bytes, bytes)));
-}
-*self.scanned.lock() = Some((scan, replayed.space.end().position));
+        if let Some((position, length)) = last {
+            let bytes = scan.read(&*self.file, position, length)?;
+            replayed.last = LastFrame(Some((position % self.ring_bytes, bytes)));
+        }
+        *self.scanned.lock() = Some((scan, replayed.space.end().position));
         Ok(replayed)
     }
 
     /// The frame with this number, at one of two positions in the ring.
-    fn find(&self, positions: [u64; 2], number: u64, scan: &mut Scan) -> io::Result<Option<(u64, frame::Read)>> {
-for position in positions {
-let header = scan.read(&*self.file, position, SECTOR_BYTES)?;
-let Some(length) = frame::length(self.key, number, &header) else { continue; };
-let bytes = scan.read(&*self.file, position, length)?;
-if let Some(frame) = frame::read(self.key, position, number, &bytes) {
-return Ok(Some((position, frame)));
-}
-}
-Ok(None)
-}
+    fn find(
+        &self,
+        positions: [u64; 2],
+        number: u64,
+        scan: &mut Scan,
+    ) -> io::Result<Option<(u64, frame::Read)>> {
+        for position in positions {
+            let header = scan.read(&*self.file, position, SECTOR_BYTES)?;
+            let Some(length) = frame::length(self.key, number, &header) else {
+                continue;
+            };
+            let bytes = scan.read(&*self.file, position, length)?;
+            if let Some(frame) = frame::read(self.key, position, number, &bytes) {
+                return Ok(Some((position, frame)));
+            }
+        }
+        Ok(None)
+    }
 
     /// Makes sure that the frames that were found are on disk, and that the next start finds the same ones.
     ///

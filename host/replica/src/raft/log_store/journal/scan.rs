@@ -42,7 +42,12 @@ impl Scan {
     }
 
     /// The bytes at a position; fewer if the file ends.
-    pub(super) fn read(&mut self, file: &dyn StorageBackend, position: u64, length: u64) -> io::Result<Vec<u8>> {
+    pub(super) fn read(
+        &mut self,
+        file: &dyn StorageBackend,
+        position: u64,
+        length: u64,
+    ) -> io::Result<Vec<u8>> {
         let mut offset = position % self.start.ring_bytes;
         let end = (offset + length).min(self.file_bytes);
         let mut bytes = Vec::with_capacity(end.saturating_sub(offset) as usize);
