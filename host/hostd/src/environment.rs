@@ -19,10 +19,8 @@ use crate::config::{Config, ExtendedConfig, Pki};
 use crate::data_dir::{DataDir, STATE_FILE};
 use crate::memory::Budget;
 use crate::start_error::StartError;
+use crate::state_file::{self, STATE_GROWTH_BYTES};
 use crate::uptime;
-
-/// The steps in which the state's file grows.
-const STATE_GROWTH_BYTES: u64 = 1 << 20;
 
 /// Disk, network, clock, entropy and threads of a node.
 pub struct Environment {
@@ -79,7 +77,8 @@ impl Environment {
             .await
             .map_err(|error| damaged(OpenError::Storage(error.to_string())))?;
         set_row_cache_bytes(Budget::of(config).state());
-        let machine = Machine::open_compacted(engine, backend).map_err(damaged)?;
+        let options = state_file::options(config, &state_file);
+        let machine = Machine::open_with(engine, backend, options).map_err(damaged)?;
         let log = once_free(|| LogDisk::open(data.path(), config.sync))
             .await
             .map_err(|error| StartError::Log {

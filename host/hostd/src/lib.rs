@@ -38,6 +38,7 @@ mod service;
 mod snapshots;
 mod start_error;
 mod starting;
+mod state_file;
 pub mod supervisor;
 mod uptime;
 mod values;

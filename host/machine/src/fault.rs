@@ -54,7 +54,10 @@ macro_rules! storage_fault {
     ($($error:ty),*) => {$(
         impl From<$error> for Fault {
             fn from(error: $error) -> Self {
-                Fault::Storage(error.to_string())
+                match redb::Error::from(error) {
+                    redb::Error::Corrupted(detail) => Fault::Corrupt(detail),
+                    other => Fault::Storage(other.to_string()),
+                }
             }
         }
     )*};

@@ -6,7 +6,7 @@
 //!
 //! This crate must not know: clocks, entropy, threads, sockets, async runtimes, consensus. Time
 //! and seed arrive inside the entry; the disk is a [`redb::StorageBackend`] given from outside;
-//! work that may run elsewhere ([`FlushJob`], queries on a [`View`]) is handed out as values. Only compiled code is
+//! work that may run elsewhere ([`FlushJob`], [`Maintenance`], queries on a [`View`]) is handed out as values. Only compiled code is
 //! kept in files of its own ([`Engine::keep_compiled`]): nothing depends on whether they are there.
 //!
 //! Each module uses only modules of the lines above it, or of its own line, never in a circle:
@@ -75,6 +75,7 @@ pub use sandbox::{
     CALL_DEPTH_MAX, CompileError, Engine, Event, Inspection, Plugin, PluginError, UsageMetrics,
     is_name,
 };
+pub use store::{CacheMetrics, Maintenance, StateFile, StoreMetrics, StoreOptions};
 pub use store::{FlushJob, Flushed, Frozen, InstallError, SnapshotReader, set_row_cache_bytes};
 pub use store::{ReadIndex, ReadSet, WriteSet, WrittenKeys};
 pub use verification::{

@@ -14,7 +14,7 @@ use crate::machine::{Applied, CallRecord, Input, Machine};
 use crate::moment::Moment;
 use crate::sandbox::{CompileError, Engine, Plugin};
 use crate::state::State;
-use crate::store::{RetainedCheckpoints, Store};
+use crate::store::Store;
 use crate::view::View;
 use crate::{Fault, Position};
 
@@ -26,7 +26,6 @@ const STEPS_MAX: u32 = 100_000;
 pub struct ReplaySource {
     engine: Arc<Engine>,
     store: Store,
-    retained: Arc<RetainedCheckpoints>,
 }
 
 /// A copy of the machine.
@@ -43,7 +42,6 @@ impl Machine {
         ReplaySource {
             engine: Arc::clone(&self.engine),
             store: self.store.clone(),
-            retained: Arc::clone(&self.retained),
         }
     }
 }
@@ -56,15 +54,13 @@ impl ReplaySource {
 
     /// Releases checkpoints that are useless, because the log now begins at `first`.
     pub fn forget_before(&self, first: u64) {
-        self.retained.forget_before(first);
+        self.store.retained.forget_before(first);
     }
 
     /// Begins at the newest checkpoint that is before the entry at `from`, or at the oldest that is
     /// retained. One at a time: the pool of instances has room for one.
     pub fn begin(&self, from: u64) -> Result<Replay, Fault> {
-        let Some((rows, checkpoint)) = self.retained.before(from) else {
-            return Err(Fault::Misuse("no checkpoint is held".into()));
-        };
+        let (rows, checkpoint) = self.store.retained.before(from);
         let state = State::load(&self.engine, rows, &checkpoint)?;
         let (engine, store) = (Arc::clone(&self.engine), self.store.clone());
         let mut machine = Machine::new(engine, store, state, &checkpoint);

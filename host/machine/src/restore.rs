@@ -37,19 +37,19 @@ pub fn check_snapshot(
 ) -> Result<SnapshotSum, InstallError> {
     let mut contents = StateDigest::default();
     let running_key = Table::System.key(&[RUNNING]);
-    let summed = read_rows(expected, chunks, |key, row| {
+    let summed = read_rows(expected, chunks, |key, row, hash| {
         if *running_key == *key {
             let running = Running {
                 next_session: 0,
-                ..decode(&Row::decode(key, row)?.0.value)?
+                ..decode(&row.value)?
             };
             let row = Row {
                 revision: Revision::default(),
                 value: encode(&running).into(),
             };
-            contents.add(&row.encode(key).1);
+            contents.add(&row.hash(key));
         } else if !is_of_the_cluster(key) {
-            contents.add(&Row::decode(key, row)?.1);
+            contents.add(hash);
         }
         Ok(())
     })?;

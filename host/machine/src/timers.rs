@@ -177,8 +177,8 @@ mod tests {
 
     #[test]
     fn the_first_timer_is_known_after_timers_are_set_and_cancelled() {
-        let (store, _) = Store::open(redb::backends::InMemoryBackend::new()).unwrap();
-        let mut layers = Layers::new(store.base().unwrap().into());
+        let store = Store::in_memory();
+        let mut layers = Layers::new(store.base());
         let mut random = Pcg64::seed_from_u64(7);
         let mut front = Front::default();
         for step in 0..5_000 {

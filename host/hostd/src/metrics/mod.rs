@@ -4,12 +4,13 @@
 mod calls;
 mod outbox;
 mod page;
+mod store;
 
 use std::fmt;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use hostd_jwt::KeyStatus;
-use hostd_machine::View;
+use hostd_machine::{StoreMetrics, View};
 use hostd_outbox::Outbox;
 use hostd_pki::{CertificateKind, CurrentCredentials};
 use hostd_protocol::{Health, NodeStatus};
@@ -72,6 +73,7 @@ pub(crate) fn render(status: NodeStatus, sources: &Sources<'_>) -> String {
             .map(|plugin| (plugin.name, plugin.keys, plugin.data_bytes))
             .collect(),
         failed_timers: view.failed_timer_counts().into_iter().collect(),
+        store: view.store_metrics(),
         calls: calls.clone(),
         live,
         memory_bytes,
@@ -102,6 +104,7 @@ struct Snapshot {
     usage: Vec<(String, u64, u64)>,
     /// By plugin.
     failed_timers: Vec<(String, u64)>,
+    store: StoreMetrics,
     calls: Calls,
     live: LiveCounts,
     memory_bytes: usize,
@@ -123,6 +126,7 @@ impl Collector for Snapshot {
         self.server(&mut page)?;
         self.health(&mut page)?;
         self.disk_and_network(&mut page)?;
+        store::encode(&self.store, &mut page)?;
         self.plugins(&mut page)?;
         self.endpoints.encode(&mut page)?;
         self.live_queries(&mut page)?;

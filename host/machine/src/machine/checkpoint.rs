@@ -2,14 +2,18 @@
 
 use std::sync::Arc;
 
-use hostd_protocol::Revision;
+use hostd_protocol::{EngineIdentity, Revision};
 
 use super::{Durable, Machine};
+use crate::cluster_version::VERSION_RUNS;
 use crate::outbox::endpoints::Pauses;
 use crate::state::State;
-use crate::store::{Checkpoint, FlushJob, Flushed, Frozen, InstallError, SnapshotReader};
-use crate::system::Bootstrap;
-use crate::{Fault, Position, watched};
+use crate::store::{
+    Checkpoint, FlushJob, Flushed, Format, Frozen, InstallError, Key, Row, SnapshotReader, Table,
+    decode,
+};
+use crate::system::{BOOTSTRAP, Bootstrap, ENGINE};
+use crate::{Fault, Position};
 
 impl Durable {
     pub(super) fn new(checkpoint: &Checkpoint, membership: Option<Vec<u8>>) -> Self {
@@ -36,16 +40,11 @@ impl Machine {
         state.sessions.save(&mut state.layers, revision)?;
         state.system.save(&mut state.layers, revision);
         let follows = state.checkpoint.replace(position.index).unwrap_or(0);
-        let save_past = self.collector.save(follows, position.index);
+        let format = format_for(state.system.engine().map(|engine| engine.rules));
+        let past = self.collector.save(follows, position.index, format);
         self.frozen_membership.clone_from(&state.system.membership);
-        let (layers, digest) = (&mut state.layers, &self.durable.digest);
-        Ok(FlushJob::new(
-            &self.store,
-            layers,
-            position,
-            digest,
-            save_past,
-        ))
+        let layers = &mut state.layers;
+        Ok(FlushJob::new(&self.store, layers, position, format, past))
     }
 
     /// Notes that a checkpoint is on disk, and returns the memory that was frozen for it. The last view that uses it
@@ -53,9 +52,8 @@ impl Machine {
     pub fn flushed(&mut self, flushed: Flushed) -> Frozen {
         let Flushed { checkpoint, base } = flushed;
         let layers = &mut self.state.layers;
-        layers.base = Arc::new(base);
+        layers.base = base;
         let frozen = Frozen(layers.frozen.take());
-        self.retained.add(Arc::clone(&layers.base), checkpoint);
         self.durable = Durable::new(&checkpoint, self.frozen_membership.take());
         frozen
     }
@@ -66,7 +64,12 @@ impl Machine {
             return Ok(None);
         };
         // The database may already have a newer checkpoint that [`Machine::flushed`] has not taken over yet.
-        SnapshotReader::new(&self.state.layers.base, position, self.durable.digest).map(Some)
+        let rows = Arc::clone(&self.state.layers.base);
+        Ok(Some(SnapshotReader::new(
+            rows,
+            position,
+            self.durable.digest,
+        )))
     }
 
     /// Replaces the whole state by the snapshot of the checkpoint at `expected`. Its rows are written
@@ -82,25 +85,11 @@ impl Machine {
         expected: Position,
         chunks: impl Iterator<Item = std::io::Result<Vec<u8>>>,
     ) -> Result<(), InstallError> {
-        let (rows, checkpoint) = self.store.receive(expected, chunks)?;
-        let state = match State::load(&self.engine, rows.into(), &checkpoint) {
-            Ok(state) => state,
-            Err(fault) => {
-                self.store.drop_received()?;
-                return Err(fault.into());
-            }
+        let load = |rows, checkpoint: &Checkpoint| {
+            Ok((State::load(&self.engine, rows, checkpoint)?, *checkpoint))
         };
-        self.store.take_received(&checkpoint, watched::forget)?;
-        self.take_over(state, &checkpoint)?;
-        Ok(())
-    }
-
-    /// Replaces the state by one that was received.
-    fn take_over(&mut self, mut state: State, checkpoint: &Checkpoint) -> Result<(), Fault> {
-        state.layers.base = self.store.base()?.into();
-        self.retained
-            .reset_to(Arc::clone(&state.layers.base), *checkpoint);
-        self.durable = Durable::new(checkpoint, state.system.membership.clone());
+        let (state, checkpoint) = self.store.install(expected, chunks, format_of, load)?;
+        self.durable = Durable::new(&checkpoint, state.system.membership.clone());
         self.state = state;
         self.instances.clear();
         self.frozen_membership = None;
@@ -154,28 +143,50 @@ impl Machine {
         system.set_membership(membership, layers, revision);
         // The old cluster may have sent these requests, and later ones that the new one will make again.
         let is_paused = Pauses::after_restore(layers, revision)?;
+        let format = format_for(system.engine().map(|engine| engine.rules));
         // The new cluster has had no watchers.
-        FlushJob::new(&self.store, layers, position, &self.durable.digest, None).run()?;
+        FlushJob::new(&self.store, layers, position, format, None).run()?;
         Ok(is_paused)
     }
+}
+
+/// The format for a state in this cluster version.
+fn format_for(version: Option<u32>) -> Format {
+    if version >= Some(VERSION_RUNS) {
+        Format::Runs
+    } else {
+        Format::Table
+    }
+}
+
+/// The format for a snapshot that begins with these rows.
+fn format_of(rows: &[(Key, Row)]) -> Result<Format, Fault> {
+    let value = |name: &[u8]| {
+        let key = Table::System.key(&[name]);
+        rows.iter().find(|it| it.0 == key).map(|it| &it.1.value)
+    };
+    Ok(format_for(match (value(ENGINE), value(BOOTSTRAP)) {
+        (Some(engine), _) => Some(decode::<EngineIdentity>(engine)?.rules),
+        (None, Some(bootstrap)) => Some(decode::<Bootstrap>(bootstrap)?.engine.rules),
+        (None, None) => None,
+    }))
 }
 
 #[cfg(test)]
 mod tests {
     use hostd_protocol::Limits;
-    use redb::backends::InMemoryBackend;
 
     use super::*;
     use crate::sandbox::Engine;
-    use crate::store::{Layers, StateDigest, Store};
+    use crate::store::{Layers, Store};
     use crate::system::System;
 
     /// A state that another build of hostd wrote is not opened.
     #[test]
     fn a_state_of_another_engine_is_refused() {
         let open = |ahead| {
-            let (store, _) = Store::open(InMemoryBackend::new()).unwrap();
-            let mut layers = Layers::new(store.base().unwrap().into());
+            let store = Store::in_memory();
+            let mut layers = Layers::new(store.base());
             let mut engine = Engine::identity();
             engine.rules += ahead;
             let bootstrap = Bootstrap {
@@ -187,11 +198,10 @@ mod tests {
             let mut system = System::load(&layers).unwrap();
             system.bootstrap(bootstrap, &mut layers, Revision::default());
             let position = Position { term: 1, index: 1 };
-            let digest = StateDigest::default().to_bytes();
-            let job = FlushJob::new(&store, &mut layers, position, &digest, None);
+            let job = FlushJob::new(&store, &mut layers, position, Format::Runs, None);
             let checkpoint = job.run().unwrap().checkpoint;
             let engine = Engine::new().unwrap();
-            State::load(&engine, store.base().unwrap().into(), &checkpoint).map(|_| ())
+            State::load(&engine, store.base(), &checkpoint).map(|_| ())
         };
         open(0).unwrap();
         assert!(matches!(open(1), Err(Fault::Engine(_))));

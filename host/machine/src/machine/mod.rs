@@ -42,7 +42,7 @@ pub use record::{CallRecord, Called, Change, NestedCall, Sink, Subject};
 use crate::moment::Moment;
 use crate::sandbox::{Engine, Event, LogInstances};
 use crate::state::State;
-use crate::store::{Checkpoint, FlushJob, RetainedCheckpoints, Store};
+use crate::store::{Checkpoint, FlushJob, Maintenance, Store, StoreOptions};
 use crate::verification::Verifier;
 use crate::view::{View, Views};
 use crate::watched::{self, Collector, LazyChanged, Past};
@@ -109,8 +109,6 @@ pub struct Machine {
     /// Members at the checkpoint that is being written.
     frozen_membership: Option<Vec<u8>>,
     views: Views,
-    /// Checkpoints from which log entries can be replayed.
-    pub(crate) retained: Arc<RetainedCheckpoints>,
     /// Receives a record of each call, for `hostd dev` and `hostctl log show`.
     recorder: Option<Recorder>,
     /// What commands change, for watchers.
@@ -134,11 +132,10 @@ impl Machine {
     /// # Errors
     /// [`OpenError::Corrupt`] when the file is not exactly what was written.
     pub fn open(engine: Arc<Engine>, backend: impl StorageBackend) -> Result<Self, OpenError> {
-        let (store, checkpoint) = Store::open(backend)?;
-        Self::load(engine, store, &checkpoint)
+        Self::open_with(engine, backend, StoreOptions::default())
     }
 
-    /// As [`Machine::open`], for a node that starts: a file that is mostly free space, as after many deletions, is made
+    /// As [`Machine::open`], but a file that is mostly free space, as after many deletions, is made
     /// smaller first, which can take some seconds for each GiB that is in use.
     ///
     /// # Errors
@@ -147,17 +144,26 @@ impl Machine {
         engine: Arc<Engine>,
         backend: impl StorageBackend,
     ) -> Result<Self, OpenError> {
-        let length = backend
-            .len()
-            .map_err(|error| OpenError::Storage(error.to_string()))?;
-        let (mut store, checkpoint) = Store::open(backend)?;
-        store.compact(length)?;
-        Self::load(engine, store, &checkpoint)
+        let options = StoreOptions {
+            compacts: true,
+            ..StoreOptions::default()
+        };
+        Self::open_with(engine, backend, options)
     }
 
-    fn load(engine: Arc<Engine>, store: Store, checkpoint: &Checkpoint) -> Result<Self, OpenError> {
-        let state = State::load(&engine, store.base()?.into(), checkpoint)?;
-        Ok(Self::new(engine, store, state, checkpoint))
+    /// As [`Machine::open`], with these options.
+    ///
+    /// # Errors
+    /// As [`Machine::open`]. Damage that is not found here is a [`Fault`] of the read that meets it.
+    pub fn open_with(
+        engine: Arc<Engine>,
+        backend: impl StorageBackend,
+        options: StoreOptions,
+    ) -> Result<Self, OpenError> {
+        let store = Store::open(backend, options)?;
+        let (rows, checkpoint) = store.retained.newest();
+        let state = State::load(&engine, rows, &checkpoint)?;
+        Ok(Self::new(engine, store, state, &checkpoint))
     }
 
     pub(crate) fn new(
@@ -168,10 +174,6 @@ impl Machine {
     ) -> Self {
         Self {
             views: Views::new(View::new(&engine, &state, false)),
-            retained: Arc::new(RetainedCheckpoints::from(
-                Arc::clone(&state.layers.base),
-                *checkpoint,
-            )),
             durable: Durable::new(checkpoint, state.system.membership.clone()),
             engine,
             store,
@@ -190,7 +192,7 @@ impl Machine {
     /// checkpoints have saved. Call it before anything is applied.
     pub fn keep_past(&mut self, bytes_max: usize) -> Result<Past, Fault> {
         let past = match self.state.checkpoint {
-            Some(index) => watched::load(self.store.database(), index)?,
+            Some(index) => self.store.read_beside(|it| watched::load(it, index))?,
             None => Past::default(),
         };
         let from = self.state.checkpoint.map_or(0, |index| index + 1);
@@ -254,6 +256,11 @@ impl Machine {
     /// the next one.
     pub fn overlay_bytes(&self) -> u64 {
         self.state.layers.overlay_bytes()
+    }
+
+    /// The work on this machine's disk between checkpoints. It keeps the file open.
+    pub fn maintenance(&self) -> Maintenance {
+        Maintenance::new(&self.store)
     }
 
     /// Where the rows on this machine's disk can be read.

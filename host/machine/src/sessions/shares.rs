@@ -175,8 +175,8 @@ mod tests {
         }
 
         fn restart(&mut self) {
-            let (store, _) = Store::open(redb::backends::InMemoryBackend::new()).unwrap();
-            let mut layers = Layers::new(store.base().unwrap().into());
+            let store = Store::in_memory();
+            let mut layers = Layers::new(store.base());
             self.sessions
                 .save(&mut layers, Revision::default())
                 .unwrap();

@@ -218,8 +218,8 @@ fn keys_and_acknowledgements_are_checked() {
 
 #[test]
 fn commands_acknowledged_before_a_checkpoint_have_no_row() {
-    let (store, _) = crate::store::Store::open(redb::backends::InMemoryBackend::new()).unwrap();
-    let mut layers = Layers::new(store.base().unwrap().into());
+    let store = crate::store::Store::in_memory();
+    let mut layers = Layers::new(store.base());
     let mut sessions = opened();
     for sequence in 1..=100 {
         run(&mut sessions, &once(sequence, sequence - 1), 10 + sequence).unwrap();

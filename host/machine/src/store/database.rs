@@ -1,258 +1,190 @@
-//! The state database: one redb file that is written at checkpoints only.
+//! The state database: one redb file, and the one writer that commits to it.
 
-use std::panic::AssertUnwindSafe;
+use std::ops::Range;
 use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use redb::{
-    Database, DatabaseError, ReadableDatabase, ReadableTable, StorageBackend, TableDefinition,
+    Builder, Database, ReadOnlyTable, ReadTransaction, ReadableDatabase, ReadableTable,
+    TableDefinition, WriteTransaction,
 };
-use serde::{Deserialize, Serialize};
 
-use super::{Base, Row, StateDigest};
-use crate::{Fault, OpenError, Position};
+use super::caches::page_cache_bytes;
+use super::legacy::ROWS;
+use super::lsm::{DISK_PAGE_BYTES, PAGES, unwound};
+use super::options::StoreOptions;
+use super::record::{self, Checkpoint};
+use super::retained::RetainedCheckpoints;
+use super::shrink::Shrinker;
+use super::tree::Tree;
+use crate::Fault;
 
-/// The format of the file. A newer one is refused.
-const FORMAT: u32 = 1;
+/// What a node keeps beside the state: the newest changes, for watchers.
+pub(crate) const BESIDE: TableDefinition<u64, &[u8]> = TableDefinition::new("past");
 
-/// Memory that redb may use for cached pages.
-const CACHE_BYTES: usize = 32 << 20;
-
-/// A file up to this size is never compacted.
-const COMPACT_ABOVE_BYTES: u64 = 64 << 20;
-
-const META: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
-pub(super) const ROWS: TableDefinition<&[u8], &[u8]> = TableDefinition::new("rows");
-const CHECKPOINT: &str = "checkpoint";
-
-/// The record that says to which checkpoint the rows belong.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Checkpoint {
-    pub(crate) format: u32,
-    /// The log entry whose application made it; `None` before the first.
-    pub(crate) position: Option<Position>,
-    /// Digest of all rows.
-    pub(crate) digest: [u8; 32],
-}
-
-impl Checkpoint {
-    pub(crate) fn new(position: Option<Position>, digest: StateDigest) -> Self {
-        Self {
-            format: FORMAT,
-            position,
-            digest: digest.to_bytes(),
-        }
-    }
-}
+/// The most that one transaction deletes, in units.
+const DELETED_UNITS_MAX: u64 = 128;
 
 /// An open state database. Clones are handles to the same one.
 #[derive(Clone)]
 pub(crate) struct Store {
-    database: Arc<Database>,
+    writer: Arc<Mutex<Writer>>,
+    pub(crate) retained: Arc<RetainedCheckpoints>,
+}
+
+pub(super) struct Writer {
+    pub(super) database: Database,
+    pub(super) options: StoreOptions,
+    /// The newest of them is what the record on disk names. Holding it keeps its runs from being deleted.
+    pub(super) retained: Arc<RetainedCheckpoints>,
+    /// Each reader of the table of format 1 has a clone.
+    pub(super) legacy_readers: Arc<()>,
+    pub(super) shrinker: Shrinker,
+    /// Whether all of the file was verified when it was opened.
+    pub(super) was_verified: bool,
 }
 
 impl Store {
-    /// Opens or creates the database, and verifies every row against its checksum and all of
-    /// them against the checkpoint's digest, so that a damaged file is refused and never served.
-    pub(crate) fn open(backend: impl StorageBackend) -> Result<(Self, Checkpoint), OpenError> {
-        // redb panics on some damaged pages: the file is corrupt, as if it had returned an error.
-        std::panic::catch_unwind(AssertUnwindSafe(|| Self::open_checked(backend)))
-            .unwrap_or_else(|_| Err(OpenError::Corrupt("its pages contradict each other".into())))
+    pub(super) fn new(writer: Writer) -> Self {
+        Self {
+            retained: Arc::clone(&writer.retained),
+            writer: Arc::new(Mutex::new(writer)),
+        }
     }
 
-    fn open_checked(backend: impl StorageBackend) -> Result<(Self, Checkpoint), OpenError> {
-        let mut database = Database::builder()
-            .set_cache_size(CACHE_BYTES)
-            .create_with_backend(backend)
-            .map_err(open_error)?;
-        if !database.check_integrity().map_err(open_error)? {
-            tracing::info!("the state database was not closed; its page allocation was rebuilt");
-        }
-        let store = Self {
-            database: Arc::new(database),
-        };
-        let checkpoint = match store.checkpoint()? {
-            Some(checkpoint) => checkpoint,
-            None => store.initialize()?,
-        };
-        if checkpoint.format > FORMAT {
-            return Err(OpenError::NewerFormat {
-                found: checkpoint.format,
-                known: FORMAT,
-            });
-        }
-        store.verify(&checkpoint)?;
-        Ok((store, checkpoint))
+    /// Waits for the checkpoint or the step of maintenance that is under way.
+    pub(super) fn writer(&self) -> MutexGuard<'_, Writer> {
+        self.writer.lock()
     }
 
-    /// Makes a file of `length` bytes smaller if less than a third of it is in use, as after many deletions: redb cuts
-    /// off only what is free at the end. For a store that nobody reads yet.
-    pub(crate) fn compact(&mut self, length: u64) -> Result<(), OpenError> {
-        if length <= COMPACT_ABOVE_BYTES {
-            return Ok(());
-        }
-        let used = self.used_bytes().map_err(|fault| match fault {
-            // The file was read whole before, so this is the disk, which may be full.
-            Fault::Storage(detail) => OpenError::Storage(detail),
-            other => damage(other),
-        })?;
-        if used.saturating_mul(3) >= length {
-            return Ok(());
-        }
-        tracing::info!(
-            "{} MiB of the {} MiB of the state database are in use; making the file smaller",
-            used >> 20,
-            length >> 20,
-        );
-        Arc::get_mut(&mut self.database)
-            .expect("nobody else has a handle to a store that was just opened")
-            .compact()
-            .map_err(|error| OpenError::Storage(error.to_string()))?;
+    /// The rows of the last durable checkpoint.
+    #[cfg(test)]
+    pub(crate) fn base(&self) -> Arc<super::Base> {
+        self.retained.newest().0
+    }
+
+    /// Reads what is [beside](BESIDE) the state.
+    pub(crate) fn read_beside<T>(
+        &self,
+        read: impl FnOnce(&Database) -> Result<T, Fault>,
+    ) -> Result<T, Fault> {
+        unwound(|| read(&self.writer().database))
+    }
+}
+
+impl Writer {
+    /// A copy of the newest tree, to make the next one of.
+    pub(super) fn tree(&self) -> Tree {
+        Tree::clone(&self.retained.newest().0.tree.load())
+    }
+
+    /// Makes position, digest and rows durable together. Afterwards `tree` can be read, and must become the newest.
+    pub(super) fn commit(
+        &self,
+        transaction: WriteTransaction,
+        checkpoint: &Checkpoint,
+        tree: &mut Tree,
+    ) -> Result<(), Fault> {
+        record::write(&transaction, checkpoint, Some(tree))?;
+        transaction.commit()?;
+        // If the tree cannot be read, it is dropped. The record names its runs by now, so they must not be deleted.
+        self.read_last_commit(tree)
+            .inspect_err(|_| std::mem::forget(tree.partitions.clone()))
+    }
+
+    /// As [`Self::commit`], for a tree that has the rows of the newest one.
+    pub(super) fn commit_same_rows(
+        &self,
+        transaction: WriteTransaction,
+        mut tree: Tree,
+    ) -> Result<(), Fault> {
+        let (base, checkpoint) = self.retained.newest();
+        self.commit(transaction, &checkpoint, &mut tree)?;
+        base.tree.store(tree.into());
+        self.retained.trim();
         Ok(())
     }
 
-    /// Size of the pages in use.
-    fn used_bytes(&self) -> Result<u64, Fault> {
-        free_replaced(&self.database)?;
-        let transaction = self.database.begin_write()?;
-        let stats = transaction.stats()?;
-        transaction.abort()?;
-        Ok(stats.allocated_pages() * stats.page_size() as u64)
-    }
-
-    pub(crate) fn database(&self) -> &Database {
-        &self.database
-    }
-
-    /// The rows as of the last commit.
-    pub(crate) fn base(&self) -> Result<Base, Fault> {
-        Ok(Base::new(rows_table(&self.database)?))
-    }
-
-    /// The rows as of the last commit, and their checkpoint.
-    pub(crate) fn latest(&self) -> Result<(Base, Checkpoint), Fault> {
+    pub(super) fn read_last_commit(&self, tree: &mut Tree) -> Result<(), Fault> {
         let transaction = self.database.begin_read()?;
-        let checkpoint = {
-            let meta = transaction.open_table(META)?;
-            let bytes = meta
-                .get(CHECKPOINT)?
-                .ok_or_else(|| Fault::Corrupt("the checkpoint record is missing".into()))?;
-            postcard::from_bytes(bytes.value())
-                .map_err(|error| Fault::Corrupt(format!("checkpoint record: {error}")))?
-        };
-        Ok((Base::new(transaction.open_table(ROWS)?), checkpoint))
-    }
-
-    fn checkpoint(&self) -> Result<Option<Checkpoint>, OpenError> {
-        let read = || -> Result<Option<Checkpoint>, Fault> {
-            let transaction = self.database.begin_read()?;
-            let meta = match transaction.open_table(META) {
-                Err(redb::TableError::TableDoesNotExist(_)) => return Ok(None),
-                other => other?,
-            };
-            let Some(bytes) = meta.get(CHECKPOINT)? else {
-                return Ok(None);
-            };
-            // The format comes first, so that a newer file can be told apart from a damaged one.
-            let (format, _) = postcard::take_from_bytes::<u32>(bytes.value())
-                .map_err(|error| Fault::Corrupt(format!("checkpoint record: {error}")))?;
-            if format > FORMAT {
-                return Ok(Some(Checkpoint {
-                    format,
-                    position: None,
-                    digest: [0; 32],
-                }));
-            }
-            postcard::from_bytes(bytes.value())
-                .map(Some)
-                .map_err(|error| Fault::Corrupt(format!("checkpoint record: {error}")))
-        };
-        read().map_err(damage)
-    }
-
-    fn initialize(&self) -> Result<Checkpoint, OpenError> {
-        let checkpoint = Checkpoint::new(None, StateDigest::default());
-        let write = || -> Result<(), Fault> {
-            let transaction = self.database.begin_write()?;
-            transaction.open_table(ROWS)?;
-            put_checkpoint(&transaction, &checkpoint)?;
-            transaction.commit()?;
-            Ok(())
-        };
-        write().map_err(damage)?;
-        Ok(checkpoint)
-    }
-
-    fn verify(&self, checkpoint: &Checkpoint) -> Result<(), OpenError> {
-        let sum = || -> Result<StateDigest, Fault> {
-            let mut digest = StateDigest::default();
-            for item in rows_table(&self.database)?.iter()? {
-                let (key, bytes) = item?;
-                digest.add(&Row::decode(key.value(), bytes.value())?.1);
-            }
-            Ok(digest)
-        };
-        let digest = sum().map_err(damage)?;
-        if digest.to_bytes() == checkpoint.digest {
-            Ok(())
-        } else {
-            Err(OpenError::Corrupt(
-                "its rows do not add up to the digest it was written with".into(),
-            ))
+        tree.pages.set_table(optional(&transaction, PAGES)?);
+        if let Some(legacy) = &mut tree.legacy {
+            legacy.set_table(transaction.open_table(ROWS)?);
         }
+        Ok(())
     }
+
+    /// Deletes some of the pages that nobody reads any more. Returns whether there were any.
+    pub(super) fn delete_unused(&mut self) -> Result<bool, Fault> {
+        let mut tree = self.tree();
+        let mut unused = std::mem::take(&mut *tree.pages.unused.lock());
+        if unused.is_empty() {
+            return Ok(false);
+        }
+        self.shrinker.note_deleted(&unused);
+        let pages_max = (DELETED_UNITS_MAX * self.options.unit_bytes).div_ceil(DISK_PAGE_BYTES);
+        delete_pages(&self.database, &mut unused, pages_max)?;
+        tree.pages.unused.lock().append(&mut unused);
+        self.read_last_commit(&mut tree)?;
+        self.retained.newest().0.tree.store(tree.into());
+        free_replaced(&self.database)?;
+        Ok(true)
+    }
+}
+
+pub(super) fn builder() -> Builder {
+    let mut builder = Database::builder();
+    builder.set_cache_size(page_cache_bytes());
+    builder
+}
+
+/// Begins a transaction after which a start need not walk through the file to find its free pages.
+pub(super) fn begin(database: &Database) -> Result<WriteTransaction, Fault> {
+    let mut transaction = database.begin_write()?;
+    transaction.set_quick_repair(true);
+    Ok(transaction)
 }
 
 /// Frees the pages that earlier commits have replaced and that no reader has any more. redb does so in each commit, but
 /// only after that transaction has taken pages for what it writes.
 pub(super) fn free_replaced(database: &Database) -> Result<(), Fault> {
-    database.begin_write()?.commit()?;
-    Ok(())
+    Ok(begin(database)?.commit()?)
 }
 
-/// The table of rows as of the database's last commit.
-pub(super) fn rows_table(
+/// Deletes up to so many pages of these ranges, and leaves the rest in them.
+pub(super) fn delete_pages(
     database: &Database,
-) -> Result<redb::ReadOnlyTable<&'static [u8], &'static [u8]>, Fault> {
-    Ok(database.begin_read()?.open_table(ROWS)?)
-}
-
-/// The table of rows, for writing.
-pub(crate) fn rows_for_writing(
-    transaction: &redb::WriteTransaction,
-) -> Result<redb::Table<'_, &'static [u8], &'static [u8]>, Fault> {
-    Ok(transaction.open_table(ROWS)?)
-}
-
-pub(crate) fn put_checkpoint(
-    transaction: &redb::WriteTransaction,
-    checkpoint: &Checkpoint,
+    ranges: &mut Vec<Range<u64>>,
+    mut pages_max: u64,
 ) -> Result<(), Fault> {
-    let bytes = postcard::to_allocvec(checkpoint).expect("a checkpoint has a postcard encoding");
-    transaction
-        .open_table(META)?
-        .insert(CHECKPOINT, bytes.as_slice())?;
-    Ok(())
-}
-
-fn open_error(error: DatabaseError) -> OpenError {
-    match error {
-        DatabaseError::Storage(redb::StorageError::Io(io))
-            if io.kind() != std::io::ErrorKind::InvalidData
-                && io.kind() != std::io::ErrorKind::UnexpectedEof =>
-        {
-            OpenError::Storage(io.to_string())
+    let transaction = begin(database)?;
+    let mut table = transaction.open_table(PAGES)?;
+    ranges.sort_by_key(|range| range.start);
+    while let Some(range) = ranges.pop_if(|_| pages_max > 0) {
+        let first = table.range(range.clone())?.next().transpose()?;
+        let Some(first) = first.map(|(number, _)| number.value()) else {
+            continue;
+        };
+        // A damaged page must not widen the range.
+        let first = first.clamp(range.start, range.end);
+        let end = range.end.min(first.saturating_add(pages_max));
+        table.retain_in(first..end, |_, _| false)?;
+        pages_max -= end - first;
+        if end < range.end {
+            ranges.push(end..range.end);
         }
-        DatabaseError::DatabaseAlreadyOpen => {
-            OpenError::Storage("in use by another process".into())
-        }
-        other => OpenError::Corrupt(other.to_string()),
     }
+    drop(table);
+    Ok(transaction.commit()?)
 }
 
-/// A fault that would stop a running node means, while the file is being opened, that the file is damaged.
-fn damage(fault: Fault) -> OpenError {
-    match fault {
-        Fault::Storage(detail) | Fault::Corrupt(detail) => OpenError::Corrupt(detail),
-        other => OpenError::Fault(other),
+/// A table that may not have been made yet.
+pub(super) fn optional(
+    transaction: &ReadTransaction,
+    table: TableDefinition<u64, &'static [u8]>,
+) -> Result<Option<ReadOnlyTable<u64, &'static [u8]>>, Fault> {
+    match transaction.open_table(table) {
+        Err(redb::TableError::TableDoesNotExist(_)) => Ok(None),
+        table => Ok(Some(table?)),
     }
 }

@@ -50,6 +50,7 @@ fn words(hash: &[u8; 32]) -> [u64; 4] {
 }
 
 /// BLAKE3 of one row. The key's length is part of it, so that no two rows have the same input.
+#[hostd_planted::site("digest-skips-sessions")]
 pub(crate) fn row_hash(key: &[u8], revision: Revision, value: &[u8]) -> [u8; 32] {
     let mut hasher = blake3::Hasher::new();
     hasher.update(&(key.len() as u32).to_le_bytes());

@@ -4,21 +4,35 @@ use std::sync::Arc;
 
 use redb::WriteTransaction;
 
-use super::database::{Checkpoint, free_replaced, put_checkpoint, rows_for_writing, rows_table};
-use super::write::write_changes;
-use super::{Base, Changes, Layers, StateDigest, Store};
+use super::database::{Writer, begin, free_replaced};
+use super::digest::row_hash;
+use super::key::Sought;
+use super::legacy::ROWS;
+use super::lsm::{PageWriter, Partition, RunWriter, row_bytes, unwound};
+use super::tree::Tree;
+use super::versions::Change;
+use super::{Base, Changes, Checkpoint, Key, Layers, StateDigest, Store};
 use crate::{Fault, Position};
+
+/// A checkpoint does overdue merges of up to so many times its own size: more than its rows cause in the long run.
+const CATCH_UP_FACTOR: u64 = 8;
+
+/// The newest format in which rows may be written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Format {
+    /// Format 1.
+    Table,
+    /// Format 2.
+    Runs,
+}
 
 /// The frozen changes of one checkpoint, ready to be written. Run it anywhere, once, and give
 /// the result to [`crate::Machine::flushed`].
 pub struct FlushJob {
     store: Store,
     changes: Changes,
-    /// The rows before these changes.
-    before: Arc<Base>,
     position: Position,
-    /// Digest of the state before these changes.
-    digest: StateDigest,
+    format: Format,
     /// Writes what this node keeps beside the state.
     beside: Option<Beside>,
 }
@@ -29,7 +43,7 @@ pub(crate) type Beside = Box<dyn FnOnce(&WriteTransaction) -> Result<(), Fault> 
 /// A checkpoint that is on disk.
 pub struct Flushed {
     pub(crate) checkpoint: Checkpoint,
-    pub(crate) base: Base,
+    pub(crate) base: Arc<Base>,
 }
 
 /// Changes that are on disk now and no longer needed in memory. Dropping many of them takes a while, so another
@@ -47,53 +61,140 @@ impl std::fmt::Debug for FlushJob {
 }
 
 impl FlushJob {
-    /// Freezes the changes of `layers`, which are the state after the entry at `position`. `digest` is that of the last
-    /// checkpoint.
+    /// Freezes the changes of `layers`, which are the state after the entry at `position`.
     pub(crate) fn new(
         store: &Store,
         layers: &mut Layers,
         position: Position,
-        digest: &[u8; 32],
+        format: Format,
         beside: Option<Beside>,
     ) -> Self {
         Self {
             store: store.clone(),
             changes: layers.freeze(),
-            before: Arc::clone(&layers.base),
             position,
-            digest: StateDigest::from_bytes(digest),
+            format,
             beside,
         }
     }
 
     /// Writes all changes, sorted, with the applied position and the digest, in one transaction,
     /// and returns when they are on disk.
-    #[hostd_planted::site("split-checkpoint", "flush-skips-deletes", "wrong-row")]
     pub fn run(self) -> Result<Flushed, Fault> {
-        let database = self.store.database();
-        // The pages that the last checkpoint replaced take this one. Without it, the file would hold three versions of
-        // rows that change all the time, not two.
-        free_replaced(database)?;
-        let mut digest = self.digest;
+        let (store, bytes) = (self.store.clone(), self.changes.bytes());
+        let mut writer = store.writer();
+        unwound(|| {
+            let flushed = self.write(&mut writer)?;
+            writer.catch_up(CATCH_UP_FACTOR * bytes)?;
+            Ok(flushed)
+        })
+    }
+
+    #[hostd_planted::site("split-checkpoint", "flush-skips-deletes", "wrong-row")]
+    fn write(self, writer: &mut Writer) -> Result<Flushed, Fault> {
+        // The pages that the last checkpoint replaced take this one.
+        if !writer.delete_unused()? {
+            free_replaced(&writer.database)?;
+        }
+        let (before, last) = writer.retained.newest();
+        let (mut tree, mut digest) = (writer.tree(), StateDigest::from_bytes(&last.digest));
         let changes = self.changes.all();
-        let transaction = database.begin_write()?;
-        write_changes(
-            &mut rows_for_writing(&transaction)?,
-            &self.before,
-            &changes,
+        let transaction = begin(&writer.database)?;
+        if self.format == Format::Runs && tree.partitions.is_empty() {
+            tree.partitions.push(Arc::default());
+            // A new node has nothing to convert.
+            if last.position.is_none() {
+                tree.legacy = None;
+                transaction.delete_table(ROWS)?;
+            }
+        }
+        let in_runs = changes.partition_point(|(key, _)| tree.legacy_of(key).is_none());
+        let disk_bytes = tree.disk_bytes();
+        add_runs(
+            &transaction,
+            &mut tree,
+            &before,
+            &changes[..in_runs],
             &mut digest,
         )?;
-        let checkpoint = Checkpoint::new(Some(self.position), digest);
-        put_checkpoint(&transaction, &checkpoint)?;
+        writer
+            .shrinker
+            .note_checkpoint(tree.disk_bytes() - disk_bytes);
+        if let Some(legacy) = &mut tree.legacy {
+            digest.remove(&legacy.digest.to_bytes());
+            tree.released_bytes += legacy.write(&transaction, &changes[in_runs..])?;
+            digest.add(&legacy.digest.to_bytes());
+        }
         if let Some(write) = self.beside {
             write(&transaction)?;
         }
-        transaction.commit()?;
-        Ok(Flushed {
-            checkpoint,
-            base: self.before.followed_by(rows_table(database)?, &changes),
-        })
+        let checkpoint = Checkpoint::new(self.position, digest);
+        writer.commit(transaction, &checkpoint, &mut tree)?;
+        let base = before.followed_by(tree, &changes);
+        writer.retained.add(Arc::clone(&base), checkpoint);
+        Ok(Flushed { checkpoint, base })
     }
+}
+
+/// Adds a run to each partition that has some of these sorted changes, and updates the digest.
+fn add_runs(
+    transaction: &WriteTransaction,
+    tree: &mut Tree,
+    before: &Base,
+    mut changes: &[(Key, Change)],
+    digest: &mut StateDigest,
+) -> Result<(), Fault> {
+    if changes.is_empty() {
+        return Ok(());
+    }
+    let mut out = PageWriter::new(transaction, &tree.pages)?;
+    while let Some((first, _)) = changes.first() {
+        let number = tree.part_of(first);
+        let next = tree.partitions.get(number + 1);
+        let count = changes.partition_point(|(key, _)| next.is_none_or(|next| *key < next.start));
+        let partition = &mut tree.partitions[number];
+        let (mut run, mut live) = (RunWriter::new(&mut out), partition.live_bytes);
+        for (key, change) in &changes[..count] {
+            match replaced(before, partition, key)? {
+                Some((hash, bytes)) => {
+                    digest.remove(&hash);
+                    live = live.saturating_sub(bytes);
+                }
+                None if change.is_none() => continue,
+                None => {}
+            }
+            if let Some(row) = change {
+                digest.add(&row.hash(key));
+                live += row_bytes(key, Some(row.value.len()));
+            }
+            run.push(key, change.as_ref().map(|row| (row.revision, &*row.value)))?;
+        }
+        *partition = partition.with(partition.runs.len(), run.finish()?, live);
+        changes = &changes[count..];
+    }
+    Ok(())
+}
+
+/// The hash and the size of the row that a key has so far. The command that changed it has brought it into the cache.
+fn replaced(
+    before: &Base,
+    partition: &Partition,
+    key: &[u8],
+) -> Result<Option<([u8; 32], u64)>, Fault> {
+    let sum = |revision, value: &[u8]| {
+        (
+            row_hash(key, revision, value),
+            row_bytes(key, Some(value.len())),
+        )
+    };
+    if let Some(known) = before.row_cache.peek(Sought::new(key), sum) {
+        return Ok(known);
+    }
+    let Some(row) = partition.get(key)? else {
+        return Ok(None);
+    };
+    let row = row.read()?;
+    Ok(Some(sum(row.revision, &row.value)))
 }
 
 impl Flushed {
@@ -102,129 +203,5 @@ impl Flushed {
         self.checkpoint
             .position
             .expect("a flushed checkpoint has a position")
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeMap;
-    use std::os::unix::fs::MetadataExt;
-
-    use rand_core::{Rng as _, SeedableRng as _};
-    use rand_pcg::Pcg64;
-    use redb::backends::{FileBackend, InMemoryBackend};
-    use redb::{ReadableTable, StorageBackend};
-
-    use super::*;
-    use crate::store::{Revision, Row, Value};
-
-    /// A state whose changes are written to disk.
-    struct State {
-        store: Store,
-        layers: Layers,
-        checkpoint: Checkpoint,
-        index: u64,
-    }
-
-    impl State {
-        fn open(backend: impl StorageBackend) -> Self {
-            let (store, checkpoint) = Store::open(backend).unwrap();
-            let layers = Layers::new(store.base().unwrap().into());
-            Self {
-                store,
-                layers,
-                checkpoint,
-                index: 0,
-            }
-        }
-
-        fn set(&mut self, key: &[u8], value: Option<Value>) {
-            let revision = Revision {
-                index: self.index,
-                position: 0,
-            };
-            self.layers.set(key.into(), value, revision);
-        }
-
-        fn flush(&mut self) {
-            self.index += 1;
-            let position = Position {
-                term: 1,
-                index: self.index,
-            };
-            let digest = &self.checkpoint.digest;
-            let job = FlushJob::new(&self.store, &mut self.layers, position, digest, None);
-            let flushed = job.run().unwrap();
-            self.checkpoint = flushed.checkpoint;
-            self.layers = Layers::new(flushed.base.into());
-        }
-    }
-
-    /// Disk space of rows with values of this size after all of them were changed several times.
-    fn disk_of_changed_rows(rows: u32, value_bytes: usize) -> u64 {
-        let file = tempfile::tempfile().unwrap();
-        let mut state = State::open(FileBackend::new(file.try_clone().unwrap()).unwrap());
-        for round in 0..10 {
-            let value: Value = vec![round; value_bytes].into();
-            for row in 0..rows {
-                // Keys are in another order than their numbers.
-                let key = row.wrapping_mul(0x9E37_79B1).to_be_bytes();
-                state.set(&key, Some(value.clone()));
-            }
-            state.flush();
-        }
-        file.metadata().unwrap().blocks() * 512
-    }
-
-    #[test]
-    fn rows_that_change_all_the_time_take_twice_their_size_on_disk() {
-        for (rows, value_bytes) in [(1_000, 3_900), (50_000, 100)] {
-            // A row on disk has its key, its revision and a checksum.
-            let data = u64::from(rows) * (4 + 16 + value_bytes as u64);
-            let disk = disk_of_changed_rows(rows, value_bytes);
-            assert!(
-                disk * 2 < data * 5,
-                "{data} bytes of rows take {disk} bytes on disk"
-            );
-        }
-    }
-
-    #[test]
-    fn the_disk_has_the_rows_and_their_digest_however_many_change() {
-        let mut random = Pcg64::seed_from_u64(5);
-        let mut state = State::open(InMemoryBackend::new());
-        let mut model: BTreeMap<Vec<u8>, Value> = BTreeMap::new();
-        // Many rows, few of many, all of a range, large ones, and removals.
-        for (changes, keys, value_bytes, removed_percent) in [
-            (20_000, 40_000, 20, 0),
-            (30, 40_000, 20, 50),
-            (9_000, 10_000, 20, 30),
-            (200, 40_000, 9_000, 0),
-            (20_000, 40_000, 20, 90),
-            (5_000, 40_000, 60, 10),
-        ] {
-            for _ in 0..changes {
-                let key = (random.next_u32() % keys).to_be_bytes();
-                let value: Value = vec![random.next_u32() as u8; value_bytes].into();
-                if random.next_u32() % 100 < removed_percent {
-                    state.set(&key, None);
-                    model.remove(&key[..]);
-                } else {
-                    state.set(&key, Some(value.clone()));
-                    model.insert(key.to_vec(), value);
-                }
-            }
-            state.flush();
-            let mut digest = StateDigest::default();
-            let mut rows = BTreeMap::new();
-            for row in rows_table(state.store.database()).unwrap().iter().unwrap() {
-                let (key, bytes) = row.unwrap();
-                let (row, hash) = Row::decode(key.value(), bytes.value()).unwrap();
-                digest.add(&hash);
-                rows.insert(key.value().to_vec(), row.value);
-            }
-            assert_eq!(rows, model);
-            assert_eq!(digest.to_bytes(), state.checkpoint.digest);
-        }
     }
 }

@@ -32,7 +32,7 @@ impl Gap {
     }
 
     /// Adds a gap that overlaps this one, or that has no row between itself and this one.
-    fn join(&mut self, other: Self) {
+    pub(super) fn join(&mut self, other: Self) {
         self.since = self.since.max(other.since);
         if other.first < self.first {
             self.first = other.first;

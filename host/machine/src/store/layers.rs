@@ -1,137 +1,19 @@
 //! Reads rows through all layers, the newest first.
 
 use std::collections::BTreeMap;
-use std::ops::RangeBounds;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use parking_lot::Mutex;
-use redb::{AccessGuard, ReadOnlyTable};
 
 use super::changes::{Changes, change_bytes};
 use super::key::{KeyHashes, Sought};
-use super::row_cache::RowCache;
 use super::tracking::{ReadSet, WriteSet};
 use super::versions::Change;
-use super::{Key, Revision, Row, Table, Value};
+use super::{Base, Key, Revision, Row, Value};
 use crate::Fault;
 
 /// What the running command has written so far; `None` for a removed row.
 pub(crate) type Writes = BTreeMap<Key, Option<Value>>;
-
-/// The rows of one durable checkpoint: a redb read transaction, which later commits do not
-/// disturb.
-pub(crate) struct Base {
-    rows: ReadOnlyTable<&'static [u8], &'static [u8]>,
-    /// Recently used rows, in memory.
-    row_cache: Arc<RowCache>,
-    /// The checkpoint's number in `row_cache`.
-    number: u32,
-    /// The first key of the plugins' rows, or the end of their table if there are none.
-    first_data: OnceLock<Key>,
-}
-
-impl Base {
-    pub(crate) fn new(rows: ReadOnlyTable<&'static [u8], &'static [u8]>) -> Self {
-        Self {
-            rows,
-            row_cache: Arc::default(),
-            number: 0,
-            first_data: OnceLock::new(),
-        }
-    }
-
-    /// The rows of the next checkpoint, which has these changes.
-    pub(super) fn followed_by(
-        &self,
-        rows: ReadOnlyTable<&'static [u8], &'static [u8]>,
-        changes: &[(Key, Change)],
-    ) -> Self {
-        let number = self.number + 1;
-        self.row_cache.update(number, changes);
-        Self {
-            rows,
-            row_cache: Arc::clone(&self.row_cache),
-            number,
-            first_data: OnceLock::new(),
-        }
-    }
-
-    /// The rows of a range as stored, in key order.
-    pub(crate) fn stored<'a>(
-        &self,
-        range: impl RangeBounds<&'a [u8]> + 'a,
-    ) -> Result<redb::Range<'static, &'static [u8], &'static [u8]>, Fault> {
-        Ok(self.rows.range::<&[u8]>(range)?)
-    }
-
-    /// The row of a key as stored. Keys before the plugins' first row are not looked up: the search could end on the
-    /// page of a component, which has megabytes and does not stay in a full cache.
-    fn stored_at(&self, key: &[u8]) -> Result<Option<AccessGuard<'static, &'static [u8]>>, Fault> {
-        if key.first() == Some(&(Table::Data as u8)) && key < self.first_data()? {
-            return Ok(None);
-        }
-        Ok(self.rows.get(key)?)
-    }
-
-    fn first_data(&self) -> Result<&[u8], Fault> {
-        if let Some(first) = self.first_data.get() {
-            return Ok(first);
-        }
-        let (start, end) = Table::Data.bounds();
-        let first = match self.stored(&*start..&*end)?.next().transpose()? {
-            None => end,
-            Some((key, row)) if Row::decode(key.value(), row.value()).is_ok() => key.value().into(),
-            // A damaged key must not hide other rows.
-            Some(_) => start,
-        };
-        Ok(self.first_data.get_or_init(|| first))
-    }
-
-    fn get(&self, key: Sought<'_>) -> Result<Option<Row>, Fault> {
-        let copy = |revision, value: &[u8]| Row {
-            revision,
-            value: value.into(),
-        };
-        if let Some(row) = self.row_cache.get(key, self.number, copy) {
-            return Ok(row);
-        }
-        let row = match self.stored_at(key.key)? {
-            Some(bytes) => Some(Row::decode(key.key, bytes.value())?.0),
-            None => None,
-        };
-        self.row_cache.add(key, self.number, row.as_ref());
-        Ok(row)
-    }
-
-    /// Calls `read` with the row of this key if it is in memory, or else `read_stored` with its bytes on disk, whose
-    /// checksum is not verified.
-    fn read<T>(
-        &self,
-        key: Sought<'_>,
-        read: impl FnOnce(Revision, &[u8]) -> T,
-        read_stored: impl FnOnce(&[u8]) -> Option<T>,
-    ) -> Result<Option<T>, Fault> {
-        if let Some(seen) = self.row_cache.get(key, self.number, read) {
-            return Ok(seen);
-        }
-        let Some(bytes) = self.stored_at(key.key)? else {
-            self.row_cache.add(key, self.number, None);
-            return Ok(None);
-        };
-        Ok(read_stored(bytes.value()))
-    }
-
-    /// Size of the value at a key.
-    fn value_bytes(&self, key: Sought<'_>) -> Result<Option<usize>, Fault> {
-        let stored = |bytes: &[u8]| Some(Row::value_bytes(bytes));
-        self.read(key, |_, value| value.len(), stored)
-    }
-
-    /// The revision of the row at a key.
-    fn revision(&self, key: Sought<'_>) -> Result<Option<Revision>, Fault> {
-        self.read(key, |revision, _| revision, Row::stored_revision)
-    }
-}
 
 /// A consistent state: the rows of `base`, overlaid by `frozen`, overlaid by `active`.
 pub(crate) struct Layers {
@@ -258,7 +140,7 @@ impl Layers {
     fn value_bytes_then(&self, key: Sought<'_>) -> Result<Option<usize>, Fault> {
         match self.frozen(key, value_bytes) {
             Some(bytes) => Ok(bytes),
-            None => self.base.value_bytes(key),
+            None => Ok(self.base.header(key)?.map(|(_, bytes)| bytes)),
         }
     }
 
@@ -283,7 +165,7 @@ impl Layers {
         let key = Sought::new(key);
         match self.change(key, |row| row.as_ref().map(|row| row.revision)) {
             Some(revision) => Ok(revision),
-            None => self.base.revision(key),
+            None => Ok(self.base.header(key)?.map(|(revision, _)| revision)),
         }
     }
 

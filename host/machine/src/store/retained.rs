@@ -7,49 +7,79 @@ use parking_lot::Mutex;
 
 use super::{Base, Checkpoint};
 
-/// The most checkpoints that are retained. The disk cannot reuse their space, so this limits how much larger the file may
-/// be than the state.
+/// The most checkpoints that are retained.
 const RETAINED_MAX: usize = 16;
 
-/// The rows of the last checkpoints, each a read transaction.
-pub(crate) struct RetainedCheckpoints(Mutex<VecDeque<(Arc<Base>, Checkpoint)>>);
+/// The disk space that older checkpoints may keep from being reused: this part of the newest one's, or so many units.
+const RETAINED_SHARE: u64 = 16;
+const RETAINED_UNITS: u64 = 16;
+
+type Retained = (Arc<Base>, Checkpoint);
+
+/// The last checkpoints, at least one.
+pub(crate) struct RetainedCheckpoints {
+    checkpoints: Mutex<VecDeque<Retained>>,
+    unit_bytes: u64,
+}
 
 impl RetainedCheckpoints {
-    pub(crate) fn from(base: Arc<Base>, checkpoint: Checkpoint) -> Self {
-        Self(Mutex::new(VecDeque::from([(base, checkpoint)])))
+    pub(super) fn new(base: Arc<Base>, checkpoint: Checkpoint, unit_bytes: u64) -> Self {
+        Self {
+            checkpoints: Mutex::new(VecDeque::from([(base, checkpoint)])),
+            unit_bytes,
+        }
     }
 
     /// Retains a newer checkpoint too.
-    pub(crate) fn add(&self, base: Arc<Base>, checkpoint: Checkpoint) {
-        let mut retained = self.0.lock();
-        if retained.len() == RETAINED_MAX {
-            retained.pop_front();
-        }
-        retained.push_back((base, checkpoint));
+    pub(super) fn add(&self, base: Arc<Base>, checkpoint: Checkpoint) {
+        self.checkpoints.lock().push_back((base, checkpoint));
+        self.trim();
     }
 
     /// Retains only this checkpoint. Between the others and it, the log has a gap.
-    pub(crate) fn reset_to(&self, base: Arc<Base>, checkpoint: Checkpoint) {
-        *self.0.lock() = VecDeque::from([(base, checkpoint)]);
+    pub(super) fn reset_to(&self, base: Arc<Base>, checkpoint: Checkpoint) {
+        *self.checkpoints.lock() = VecDeque::from([(base, checkpoint)]);
+    }
+
+    /// Releases the oldest checkpoints while they are too many, or keep too much space.
+    pub(super) fn trim(&self) {
+        let newest = self.newest().0.tree.load_full();
+        let bytes_max =
+            (newest.disk_bytes() / RETAINED_SHARE).max(RETAINED_UNITS * self.unit_bytes);
+        self.release(|(base, _), count| {
+            let kept = newest.released_bytes - base.tree.load().released_bytes;
+            count > RETAINED_MAX || kept > bytes_max
+        });
     }
 
     /// Releases checkpoints whose next log entries were purged, except the newest checkpoint.
     pub(crate) fn forget_before(&self, first: u64) {
-        let mut retained = self.0.lock();
-        while retained.len() > 1 && retained.front().is_some_and(|(_, at)| next(at) < first) {
+        self.release(|(_, at), _| next(at) < first);
+    }
+
+    fn release(&self, is_useless: impl Fn(&Retained, usize) -> bool) {
+        let mut retained = self.checkpoints.lock();
+        while retained.len() > 1 && is_useless(&retained[0], retained.len()) {
             retained.pop_front();
         }
     }
 
+    /// The checkpoint that is on disk now.
+    pub(crate) fn newest(&self) -> Retained {
+        self.before(u64::MAX)
+    }
+
     /// The newest checkpoint from which the entry at `from` can be reached; the oldest one if there is none.
-    pub(crate) fn before(&self, from: u64) -> Option<(Arc<Base>, Checkpoint)> {
-        let retained = self.0.lock();
+    pub(crate) fn before(&self, from: u64) -> Retained {
+        let retained = self.checkpoints.lock();
         let newest = retained.iter().rev().find(|(_, at)| next(at) <= from);
-        newest.or(retained.front()).cloned()
+        newest.unwrap_or(&retained[0]).clone()
     }
 }
 
 /// Index of the first entry after a checkpoint.
 fn next(checkpoint: &Checkpoint) -> u64 {
-    checkpoint.position.map_or(0, |position| position.index + 1)
+    checkpoint
+        .position
+        .map_or(0, |position| position.index.saturating_add(1))
 }

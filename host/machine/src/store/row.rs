@@ -1,4 +1,4 @@
-//! A row's value and its form on disk.
+//! A row's value and its form in snapshots and in the table of format 1.
 
 use hostd_protocol::Revision;
 
@@ -20,11 +20,15 @@ pub(crate) struct Row {
 const HEADER_BYTES: usize = 16;
 
 impl Row {
+    /// Its part of the state's digest.
+    pub(crate) fn hash(&self, key: &[u8]) -> [u8; 32] {
+        row_hash(key, self.revision, &self.value)
+    }
+
     /// The row as stored, and its hash for the state digest. The checksum is the hash's first
     /// four bytes: one computation serves both.
-    #[hostd_planted::site("digest-skips-sessions")]
     pub(crate) fn encode(&self, key: &[u8]) -> (Vec<u8>, [u8; 32]) {
-        let hash = row_hash(key, self.revision, &self.value);
+        let hash = self.hash(key);
         let mut bytes = Vec::with_capacity(HEADER_BYTES + self.value.len());
         bytes.extend_from_slice(&self.revision.index.to_le_bytes());
         bytes.extend_from_slice(&self.revision.position.to_le_bytes());
@@ -60,7 +64,6 @@ impl Row {
         Self::verify(key, bytes).map(|(_, _, hash)| hash)
     }
 
-    #[hostd_planted::site("digest-skips-sessions")]
     fn verify<'a>(key: &[u8], bytes: &'a [u8]) -> Result<(Revision, &'a [u8], [u8; 32]), Fault> {
         let damaged = || Fault::Corrupt(format!("row {} fails its checksum", hex_start(key)));
         let (header, value) = bytes

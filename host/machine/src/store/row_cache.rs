@@ -1,24 +1,15 @@
 //! Caches recently used rows of the last checkpoint in memory, so that reads need not go to disk.
 
 use std::mem;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
 use parking_lot::{Mutex, MutexGuard};
 
+use super::caches::{CacheMetrics, cache_bytes};
 use super::key::Sought;
 use super::versions::Change;
 use super::{Key, Revision, Row, Table};
-
-/// Memory for the rows of one state.
-static BYTES_MAX: AtomicUsize = AtomicUsize::new(128 << 20);
-
-/// Sets how much memory each state in this process may use to cache rows. This changes no outcome, only how fast rows
-/// are found.
-pub fn set_row_cache_bytes(bytes_max: usize) {
-    BYTES_MAX.store(bytes_max, Ordering::Relaxed);
-}
 
 /// The cache has shards with a lock each, so that readers, the apply thread and a checkpoint seldom wait for each
 /// other. Dropping the old rows of one shard takes less than a millisecond.
@@ -44,6 +35,10 @@ struct Shard {
     old: Rows,
     /// The newest checkpoint.
     newest: u32,
+    /// Memory for `young`, and as much for `old`.
+    bytes_max: usize,
+    reads: u64,
+    hits: u64,
 }
 
 #[derive(Debug, Default)]
@@ -72,7 +67,9 @@ impl Default for RowCache {
         let shards = std::iter::repeat_with(Mutex::default)
             .take(SHARDS)
             .collect();
-        Self { shards }
+        let cache = Self { shards };
+        cache.resize(cache_bytes(0));
+        cache
     }
 }
 
@@ -88,14 +85,47 @@ impl RowCache {
     ) -> Option<Option<T>> {
         let mut shard = self.shard(key.hash);
         let known = |cached: &&CachedRow| cached.since() <= number;
+        shard.reads += 1;
         if let Some(cached) = shard.young.find(key) {
-            return Some(cached).filter(known).map(|cached| cached.read(read));
+            let seen = Some(cached).filter(known)?.read(read);
+            shard.hits += 1;
+            return Some(seen);
         }
         shard.old.find(key).filter(known)?;
+        shard.hits += 1;
         let cached = shard.old.remove(key)?;
         let seen = cached.read(read);
         shard.put(key, cached);
         Some(seen)
+    }
+
+    /// As [`Self::get`] for the newest checkpoint, but it does not count as a use of the row.
+    #[expect(clippy::option_option, reason = "that a row is missing is known too")]
+    pub(super) fn peek<T>(
+        &self,
+        key: Sought<'_>,
+        read: impl FnOnce(Revision, &[u8]) -> T,
+    ) -> Option<Option<T>> {
+        let shard = self.shard(key.hash);
+        let cached = shard.young.find(key).or_else(|| shard.old.find(key))?;
+        Some(cached.read(read))
+    }
+
+    pub(super) fn resize(&self, bytes_max: usize) {
+        for shard in &self.shards {
+            shard.lock().bytes_max = bytes_max / SHARDS / 2;
+        }
+    }
+
+    pub(super) fn metrics(&self) -> CacheMetrics {
+        let mut metrics = CacheMetrics::default();
+        for shard in self.shards.iter().map(Mutex::lock) {
+            let bytes = |rows: &Rows| (rows.bytes + rows.rows.allocation_size()) as u64;
+            metrics.hits += shard.hits;
+            metrics.misses += shard.reads - shard.hits;
+            metrics.bytes += bytes(&shard.young) + bytes(&shard.old);
+        }
+        metrics
     }
 
     /// Brings the rows of the keys with these hashes into the processor's cache.
@@ -146,7 +176,7 @@ impl Shard {
     }
 
     fn put(&mut self, key: Sought<'_>, cached: CachedRow) {
-        if self.young.is_full() {
+        if self.young.is_full(self.bytes_max) {
             self.old = mem::take(&mut self.young);
         }
         self.young.put(key, cached);
@@ -167,11 +197,10 @@ fn is_queued(key: &[u8]) -> bool {
 
 impl Rows {
     /// Whether one more row could exceed the memory limit.
-    fn is_full(&self) -> bool {
+    fn is_full(&self, bytes_max: usize) -> bool {
         let table = self.rows.allocation_size();
         let grows = self.rows.len() == self.rows.capacity();
-        self.bytes + if grows { 2 * table } else { table }
-            > BYTES_MAX.load(Ordering::Relaxed) / SHARDS / 2
+        self.bytes + if grows { 2 * table } else { table } > bytes_max
     }
 
     fn find(&self, key: Sought<'_>) -> Option<&CachedRow> {
@@ -319,12 +348,7 @@ mod tests {
                 row_cache.add(Sought::new(&key), 0, row(value_bytes).as_ref());
                 assert!(size(&row_cache, b"read", 0).is_some());
             }
-            let bytes = |rows: &Rows| rows.bytes + rows.rows.allocation_size();
-            let shards = row_cache.shards.iter().map(Mutex::lock);
-            let bytes: usize = shards
-                .map(|shard| bytes(&shard.young) + bytes(&shard.old))
-                .sum();
-            let bytes_max = BYTES_MAX.load(Ordering::Relaxed);
+            let (bytes, bytes_max) = (row_cache.metrics().bytes, cache_bytes(0) as u64);
             assert!((bytes_max / 4..=bytes_max).contains(&bytes), "{bytes}");
         }
     }

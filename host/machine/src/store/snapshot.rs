@@ -3,13 +3,13 @@
 //! Chunks are postcard-encoded [`Chunk`]s: one head, the rows in key order, one end with the
 //! digest. Neither side ever holds more than one chunk.
 
+use std::sync::Arc;
+
 use hostd_protocol::codec;
-use redb::{ReadableDatabase, TableDefinition, WriteTransaction};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use super::database::{ROWS, put_checkpoint};
-use super::{Base, Checkpoint, Row, StateDigest, Store};
+use super::{Base, Row, StateDigest};
 use crate::{Fault, Position};
 
 /// Size from which a chunk is handed over.
@@ -17,10 +17,6 @@ const CHUNK_BYTES: usize = 256 << 10;
 
 /// Version of the sequence of chunks.
 const FORMAT: u32 = 1;
-
-/// Rows of a snapshot that is being installed, until they replace [`ROWS`]. If an installation fails, they stay until
-/// the next one.
-const INCOMING: TableDefinition<&[u8], &[u8]> = TableDefinition::new("incoming");
 
 /// A row's key and its stored form.
 type Pair = (Vec<u8>, Vec<u8>);
@@ -82,12 +78,14 @@ pub enum InstallError {
     Fault(#[from] Fault),
 }
 
-/// The chunks of the last durable checkpoint, in order. Holds a read transaction, so later checkpoints can be written
-/// at the same time. Each item is one chunk's bytes.
+/// The chunks of the last durable checkpoint, in order. Later checkpoints can be written at the same time. Each item is
+/// one chunk's bytes. A clone goes on from the same chunk.
+#[derive(Clone)]
 pub struct SnapshotReader {
     position: Position,
     digest: [u8; 32],
-    rows: redb::Range<'static, &'static [u8], &'static [u8]>,
+    rows: Arc<Base>,
+    next_key: Vec<u8>,
     sent_rows: u64,
     stage: Stage,
 }
@@ -101,14 +99,15 @@ enum Stage {
 
 impl SnapshotReader {
     /// Reads the rows of the checkpoint at `position`, which has this digest.
-    pub(crate) fn new(rows: &Base, position: Position, digest: [u8; 32]) -> Result<Self, Fault> {
-        Ok(Self {
+    pub(crate) fn new(rows: Arc<Base>, position: Position, digest: [u8; 32]) -> Self {
+        Self {
             position,
             digest,
-            rows: rows.stored(..)?,
+            rows,
+            next_key: Vec::new(),
             sent_rows: 0,
             stage: Stage::Head,
-        })
+        }
     }
 
     /// The entry whose application made the checkpoint.
@@ -125,13 +124,16 @@ impl SnapshotReader {
     fn rows(&mut self) -> Result<Chunk, Fault> {
         let mut pairs = Vec::new();
         let mut bytes = 0;
+        let mut rows = self.rows.rows(&self.next_key, None);
         while bytes < CHUNK_BYTES {
-            let Some(item) = self.rows.next() else { break };
+            let Some(item) = rows.next() else { break };
             let (key, row) = item?;
-            // A damaged row must not travel.
-            Row::decode(key.value(), row.value())?;
-            bytes += key.value().len() + row.value().len();
-            pairs.push((key.value().to_vec(), row.value().to_vec()));
+            let stored = row.encode(&key).0;
+            bytes += key.len() + stored.len();
+            pairs.push((key.to_vec(), stored));
+        }
+        if let Some((last, _)) = pairs.last() {
+            self.next_key = [last.as_slice(), &[0]].concat();
         }
         self.sent_rows += pairs.len() as u64;
         if pairs.is_empty() {
@@ -171,72 +173,19 @@ impl Iterator for SnapshotReader {
     }
 }
 
-impl Store {
-    /// Writes the rows of the snapshot of the checkpoint at `expected` beside those of the state.
-    ///
-    /// # Errors
-    /// [`InstallError::Damaged`] when the chunks are not exactly this one whole snapshot.
-    pub(crate) fn receive(
-        &self,
-        expected: Position,
-        chunks: impl Iterator<Item = std::io::Result<Vec<u8>>>,
-    ) -> Result<(Base, Checkpoint), InstallError> {
-        let transaction = self.database().begin_write().map_err(Fault::from)?;
-        transaction.delete_table(INCOMING).map_err(Fault::from)?;
-        let digest = {
-            let mut table = transaction.open_table(INCOMING).map_err(Fault::from)?;
-            read_rows(expected, chunks, |key, row| {
-                table.insert(key, row)?;
-                Ok(())
-            })?
-            .digest
-        };
-        transaction.commit().map_err(Fault::from)?;
-        Ok((self.received()?, Checkpoint::new(Some(expected), digest)))
-    }
-
-    fn received(&self) -> Result<Base, Fault> {
-        let transaction = self.database().begin_read()?;
-        Ok(Base::new(transaction.open_table(INCOMING)?))
-    }
-
-    /// Replaces the rows of the state with those that were received. `beside` writes in the same transaction.
-    pub(crate) fn take_received(
-        &self,
-        checkpoint: &Checkpoint,
-        beside: impl FnOnce(&WriteTransaction) -> Result<(), Fault>,
-    ) -> Result<(), Fault> {
-        let transaction = self.database().begin_write()?;
-        transaction.delete_table(ROWS)?;
-        transaction.rename_table(INCOMING, ROWS)?;
-        beside(&transaction)?;
-        put_checkpoint(&transaction, checkpoint)?;
-        transaction.commit()?;
-        Ok(())
-    }
-
-    /// Removes the rows that were received, because they are refused.
-    pub(crate) fn drop_received(&self) -> Result<(), Fault> {
-        let transaction = self.database().begin_write()?;
-        transaction.delete_table(INCOMING)?;
-        transaction.commit()?;
-        Ok(())
-    }
-}
-
 /// What the chunks of a snapshot add up to.
 pub(crate) struct Summed {
     pub(crate) rows: u64,
     pub(crate) digest: StateDigest,
 }
 
-/// Hands every row of a snapshot over, in order, and makes sure that the chunks are exactly the one
+/// Hands every row of a snapshot over with its hash, in order, and makes sure that the chunks are exactly the one
 /// whole snapshot of `expected`.
 #[hostd_planted::site("forget-sessions", "forget-timers")]
 pub(crate) fn read_rows(
     expected: Position,
     mut chunks: impl Iterator<Item = std::io::Result<Vec<u8>>>,
-    mut take: impl FnMut(&[u8], &[u8]) -> Result<(), Fault>,
+    mut take: impl FnMut(&[u8], Row, &[u8; 32]) -> Result<(), Fault>,
 ) -> Result<Summed, InstallError> {
     let damaged = |what: &str| InstallError::Damaged(what.to_owned());
     let mut next = || -> Result<Chunk, InstallError> {
@@ -270,10 +219,10 @@ pub(crate) fn read_rows(
                     if last.as_ref().is_some_and(|last| *last >= key) {
                         return Err(damaged("its rows are out of order"));
                     }
-                    let (_, hash) = Row::decode(&key, &row)
+                    let (row, hash) = Row::decode(&key, &row)
                         .map_err(|fault| InstallError::Damaged(fault.to_string()))?;
                     summed.digest.add(&hash);
-                    take(&key, &row)?;
+                    take(&key, row, &hash)?;
                     summed.rows += 1;
                     last = Some(key);
                 }

@@ -2,7 +2,7 @@
 //! differs.
 //!
 //! The digest that a checkpoint carries is kept up to date from changed rows alone. Here every row is
-//! read again, beside apply and flushes, in a transaction that later checkpoints do not disturb.
+//! read again, beside apply and flushes, and later checkpoints do not disturb that.
 //!
 //! It must not know: other nodes, and the machine that writes the rows.
 
@@ -11,10 +11,11 @@ mod names;
 mod tests;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::store::{Base, Checkpoint, Revision, Row, StateDigest, Store};
+use crate::store::{Base, Checkpoint, Revision, StateDigest, Store};
 use crate::{Fault, Position};
 
 pub use names::{Names, RowLocation};
@@ -34,7 +35,7 @@ pub struct Verifier {
 
 /// The rows of one durable checkpoint. As long as they are held, the disk keeps them.
 pub struct Rows {
-    base: Base,
+    base: Arc<Base>,
     checkpoint: Checkpoint,
 }
 
@@ -131,7 +132,7 @@ impl Verifier {
 
     /// The rows of the checkpoint that is on disk now.
     pub fn latest(&self) -> Result<Rows, Fault> {
-        let (base, checkpoint) = self.store.latest()?;
+        let (base, checkpoint) = self.store.retained.newest();
         Ok(Rows { base, checkpoint })
     }
 }
@@ -160,11 +161,11 @@ impl Rows {
     fn tables(&self) -> Result<RowsAnswer, Fault> {
         let mut all = Adding::default();
         let mut tables: BTreeMap<u8, Adding> = BTreeMap::new();
-        for item in self.base.stored(..)? {
-            let (key, bytes) = item?;
-            let hash = Row::decode(key.value(), bytes.value())?.1;
+        for item in self.base.rows(&[], None) {
+            let (key, row) = item?;
+            let hash = row.hash(&key);
             all.add(&hash);
-            let table = key.value().first().copied().unwrap_or_default();
+            let table = key.first().copied().unwrap_or_default();
             tables.entry(table).or_default().add(&hash);
         }
         Ok(RowsAnswer::Tables {
@@ -180,15 +181,15 @@ impl Rows {
     fn pieces(&self, start: &[u8], end: &[u8], each: u64) -> Result<Vec<Piece>, Fault> {
         let mut pieces = Vec::new();
         let mut sum = Adding::default();
-        for item in self.between(start, end)? {
-            let (key, bytes) = item?;
+        for item in self.base.rows(start, Some(end)) {
+            let (key, row) = item?;
             if sum.rows >= each.max(1) && pieces.len() + 1 < PIECES_MAX {
                 pieces.push(Piece {
-                    end: key.value().to_vec(),
+                    end: key.to_vec(),
                     sum: std::mem::take(&mut sum).sum(),
                 });
             }
-            sum.add(&Row::decode(key.value(), bytes.value())?.1);
+            sum.add(&row.hash(&key));
         }
         pieces.push(Piece {
             end: end.to_vec(),
@@ -201,26 +202,25 @@ impl Rows {
         let mut sums = vec![Adding::default(); ends.len()];
         let mut piece = 0;
         let last = ends.last().map_or(start, Vec::as_slice);
-        for item in self.between(start, last)? {
-            let (key, bytes) = item?;
-            while piece + 1 < ends.len() && key.value() >= ends[piece].as_slice() {
+        for item in self.base.rows(start, Some(last)) {
+            let (key, row) = item?;
+            while piece + 1 < ends.len() && &*key >= ends[piece].as_slice() {
                 piece += 1;
             }
-            sums[piece].add(&Row::decode(key.value(), bytes.value())?.1);
+            sums[piece].add(&row.hash(&key));
         }
         Ok(sums.into_iter().map(Adding::sum).collect())
     }
 
     fn page(&self, start: &[u8], end: &[u8]) -> Result<RowsAnswer, Fault> {
         let (mut rows, mut bytes) = (Vec::new(), 0);
-        for item in self.between(start, end)? {
-            let (key, stored) = item?;
-            let key = key.value().to_vec();
+        for item in self.base.rows(start, Some(end)) {
+            let (key, row) = item?;
+            let key = key.to_vec();
             if rows.len() == PAGE_ROWS || bytes >= PAGE_BYTES {
                 return Ok(RowsAnswer::Page { rows, more: true });
             }
             bytes += key.len();
-            let row = Row::decode(&key, stored.value())?.0;
             rows.push(FoundRow {
                 key,
                 revision: row.revision,
@@ -228,15 +228,6 @@ impl Rows {
             });
         }
         Ok(RowsAnswer::Page { rows, more: false })
-    }
-
-    /// The rows of a range. A range that ends before it starts has none.
-    fn between(
-        &self,
-        start: &[u8],
-        end: &[u8],
-    ) -> Result<redb::Range<'static, &'static [u8], &'static [u8]>, Fault> {
-        self.base.stored(start.min(end)..end)
     }
 }
 

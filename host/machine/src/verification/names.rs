@@ -8,7 +8,7 @@ use super::{Rows, RowsQuestion};
 use crate::Fault;
 use crate::catalogue::Record;
 use crate::migrations::Migration;
-use crate::store::{Row, Table};
+use crate::store::Table;
 
 /// The plugins of a state, by the numbers that keys have.
 #[derive(Clone, Debug, Default)]
@@ -67,10 +67,9 @@ impl Rows {
         mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), Fault>,
     ) -> Result<(), Fault> {
         let (start, end) = table.bounds();
-        for item in self.between(&start, &end)? {
-            let (key, bytes) = item?;
-            let row = Row::decode(key.value(), bytes.value())?.0;
-            visit(&key.value()[1..], &row.value)?;
+        for item in self.base.rows(&start, Some(&end)) {
+            let (key, row) = item?;
+            visit(&key[1..], &row.value)?;
         }
         Ok(())
     }

@@ -1,34 +1,26 @@
 //! Tests of verification.
 
-use redb::backends::InMemoryBackend;
-
 use super::*;
-use crate::store::{Table, put_checkpoint, rows_for_writing};
+use crate::store::{FlushJob, Format, Layers, Row, Table, overwrite};
 
-/// A store with these rows, and the digest that a machine would have kept for them.
 fn store(rows: &[(&[u8], &str)]) -> Verifier {
-    let (store, _) = Store::open(InMemoryBackend::new()).unwrap();
-    let mut digest = StateDigest::default();
-    let transaction = store.database().begin_write().unwrap();
-    for (key, value) in rows {
-        digest.add(&put(&transaction, key, value));
-    }
-    let position = Position { term: 1, index: 7 };
-    let checkpoint = Checkpoint::new(Some(position), digest);
-    put_checkpoint(&transaction, &checkpoint).unwrap();
-    transaction.commit().unwrap();
-    Verifier::new(&store)
+    write(&Store::in_memory(), Format::Runs, rows)
 }
 
-fn put(transaction: &redb::WriteTransaction, key: &[u8], value: &str) -> [u8; 32] {
-    let row = Row {
-        revision: Revision::default(),
-        value: value.as_bytes().into(),
-    };
-    let (bytes, hash) = row.encode(key);
-    let mut table = rows_for_writing(transaction).unwrap();
-    table.insert(key, bytes.as_slice()).unwrap();
-    hash
+/// Makes a checkpoint with these changes.
+fn write(store: &Store, format: Format, rows: &[(&[u8], &str)]) -> Verifier {
+    let mut layers = Layers::new(store.base());
+    for (key, value) in rows {
+        layers.set(
+            (*key).into(),
+            Some(value.as_bytes().into()),
+            Revision::default(),
+        );
+    }
+    let position = Position { term: 1, index: 7 };
+    let job = FlushJob::new(store, &mut layers, position, format, None);
+    job.run().unwrap();
+    Verifier::new(store)
 }
 
 fn kept_and_all(verification: &Verifier) -> ([u8; 32], Sum) {
@@ -46,13 +38,16 @@ fn kept_and_all(verification: &Verifier) -> ([u8; 32], Sum) {
 
 #[test]
 fn a_row_that_no_command_wrote_is_noticed() {
-    let verification = store(&[(b"\x00a", "1"), (b"\x07b", "2"), (b"\x07c", "3")]);
+    let verification = write(
+        &Store::in_memory(),
+        Format::Table,
+        &[(b"\x00a", "1"), (b"\x07b", "2"), (b"\x07c", "3")],
+    );
     let (kept, all) = kept_and_all(&verification);
     assert_eq!((kept, 3), (all.digest, all.rows));
     // The row is whole and well formed, but no command wrote it.
-    let transaction = verification.store.database().begin_write().unwrap();
-    put(&transaction, b"\x07b", "other");
-    transaction.commit().unwrap();
+    let bytes = Row::default().encode(b"\x07b").0;
+    overwrite(&verification.store, b"\x07b", &bytes);
     let (still, all) = kept_and_all(&verification);
     assert_eq!(still, kept);
     assert_ne!(all.digest, kept);
@@ -60,14 +55,8 @@ fn a_row_that_no_command_wrote_is_noticed() {
 
 #[test]
 fn a_damaged_row_is_a_fault() {
-    let verification = store(&[(b"\x07b", "2")]);
-    let transaction = verification.store.database().begin_write().unwrap();
-    let mut table = rows_for_writing(&transaction).unwrap();
-    table
-        .insert(b"\x07b".as_slice(), [0; 20].as_slice())
-        .unwrap();
-    drop(table);
-    transaction.commit().unwrap();
+    let verification = write(&Store::in_memory(), Format::Table, &[(b"\x07b", "2")]);
+    overwrite(&verification.store, b"\x07b", &[0; 20]);
     let rows = verification.latest().unwrap();
     let told = rows.answer(&RowsQuestion::Tables);
     assert!(matches!(told, Err(Fault::Corrupt(_))), "{told:?}");
@@ -78,9 +67,7 @@ fn held_rows_do_not_change() {
     let verification = store(&[(b"\x07b", "2")]);
     let held = verification.latest().unwrap();
     let before = held.answer(&RowsQuestion::Tables).unwrap();
-    let transaction = verification.store.database().begin_write().unwrap();
-    put(&transaction, b"\x07b", "other");
-    transaction.commit().unwrap();
+    write(&verification.store, Format::Runs, &[(b"\x07b", "other")]);
     assert_eq!(held.answer(&RowsQuestion::Tables).unwrap(), before);
 }
 

@@ -394,6 +394,11 @@ impl View {
         target.is_ok_and(|target| target.description().access == Access::Read)
     }
 
+    /// What this node's store holds and has done.
+    pub fn store_metrics(&self) -> crate::StoreMetrics {
+        self.layers.base.metrics()
+    }
+
     /// Size of the changes since the last checkpoint.
     pub fn overlay_bytes(&self) -> u64 {
         self.layers.overlay_bytes()

@@ -10,5 +10,5 @@ mod pieces;
 pub(crate) use collect::Collector;
 pub use lazy::LazyChanged;
 pub use past::Past;
-pub(crate) use past::{forget, load};
+pub(crate) use past::load;
 pub(crate) use pieces::InPieces;

@@ -13,10 +13,10 @@ use serde::{Deserialize, Serialize};
 use super::LazyChanged;
 use super::collect::{Collector, Unsaved};
 use crate::Fault;
-use crate::store::Beside;
+use crate::store::{BESIDE, Beside, Format, decode_first};
 
 /// Chunks of changes by number, from 1. Under 0 is the [`Head`].
-const PAST: TableDefinition<u64, &[u8]> = TableDefinition::new("past");
+const PAST: TableDefinition<u64, &[u8]> = BESIDE;
 
 /// Size of a chunk in memory, unless a single change is larger. Stored, it takes less. redb stores a value in pages
 /// of the next power of two, so this fills 64 KiB well.
@@ -39,6 +39,7 @@ struct NewPast {
     /// Index of the previous checkpoint; 0 for none.
     follows: u64,
     unsaved: Unsaved,
+    format: Format,
 }
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -56,9 +57,13 @@ struct Head {
 
 impl Collector {
     /// Takes the changes between the checkpoint at `follows` and the one at `index`, which saves them if they are kept.
-    pub(crate) fn save(&mut self, follows: u64, index: u64) -> Option<Beside> {
+    pub(crate) fn save(&mut self, follows: u64, index: u64, format: Format) -> Option<Beside> {
         let unsaved = self.take_unsaved(index)?;
-        let new = NewPast { follows, unsaved };
+        let new = NewPast {
+            follows,
+            unsaved,
+            format,
+        };
         Some(Box::new(move |transaction| save(transaction, index, &new)))
     }
 }
@@ -66,7 +71,11 @@ impl Collector {
 /// Adds the changes between the previous checkpoint and the one at `index`, and drops the oldest above the size
 /// limit.
 fn save(transaction: &WriteTransaction, index: u64, new: &NewPast) -> Result<(), Fault> {
-    let NewPast { follows, unsaved } = new;
+    let NewPast {
+        follows,
+        unsaved,
+        format,
+    } = new;
     let continued = {
         let table = transaction.open_table(PAST)?;
         let head = head(table.get(0)?.map(|bytes| bytes.value().to_vec()).as_deref());
@@ -104,7 +113,13 @@ fn save(transaction: &WriteTransaction, index: u64, new: &NewPast) -> Result<(),
     }
     head.until = index;
     drop_oldest(&mut table, &mut head, unsaved.bytes_max)?;
-    table.insert(0, codec::encode(&head).as_slice())?;
+    let mut bytes = codec::encode(&head);
+    // A file of format 2 is not verified when it is opened.
+    if *format == Format::Runs {
+        let hash = blake3::hash(&bytes);
+        bytes.extend_from_slice(&hash.as_bytes()[..CHECK_BYTES]);
+    }
+    table.insert(0, bytes.as_slice())?;
     Ok(())
 }
 
@@ -152,12 +167,6 @@ fn drop_oldest(
     Ok(())
 }
 
-/// Removes all saved changes, because the state was replaced.
-pub(crate) fn forget(transaction: &WriteTransaction) -> Result<(), Fault> {
-    transaction.delete_table(PAST)?;
-    Ok(())
-}
-
 /// The saved changes up to the checkpoint at `index`. Empty if the table ends with another one.
 #[hostd_planted::site("watch-skips-after-restart")]
 pub(crate) fn load(database: &Database, index: u64) -> Result<Past, Fault> {
@@ -178,9 +187,18 @@ pub(crate) fn load(database: &Database, index: u64) -> Result<Past, Fault> {
         from: head.from,
         changed: Vec::new(),
     };
-    for item in table.range(1..)? {
-        let (_, chunk) = item?;
-        let Some(changed) = opened(chunk.value()) else {
+    let mut bytes = 0;
+    for number in head.first..head.next {
+        let chunk = table.get(number)?;
+        bytes += chunk.as_ref().map_or(0, |it| it.value().len() as u64);
+        // After a lost write, a chunk from before a gap can be in its place.
+        let belongs = |changed: &Vec<Changed>| {
+            changed
+                .iter()
+                .all(|it| it.revision.index >= head.from.index)
+                && (number + 1 < head.next || bytes == head.bytes)
+        };
+        let Some(changed) = chunk.and_then(|it| opened(it.value())).filter(belongs) else {
             tracing::warn!(
                 "the saved changes for watchers are damaged and were dropped; watchers cannot \
                  continue from before this start"
@@ -193,7 +211,9 @@ pub(crate) fn load(database: &Database, index: u64) -> Result<Past, Fault> {
 }
 
 fn head(bytes: Option<&[u8]>) -> Option<Head> {
-    codec::decode(bytes?).ok()
+    let (head, check) = decode_first::<Head>(bytes?).ok()?;
+    let hash = blake3::hash(&codec::encode(&head));
+    (check.is_empty() || *check == hash.as_bytes()[..CHECK_BYTES]).then_some(head)
 }
 
 fn sealed(changed: &[&LazyChanged]) -> Vec<u8> {
@@ -249,7 +269,16 @@ mod tests {
                 changed: changed.into_iter().map(LazyChanged::from).collect(),
                 from: Revision::start_of(from),
             };
-            save(&transaction, index, &NewPast { follows, unsaved }).unwrap();
+            save(
+                &transaction,
+                index,
+                &NewPast {
+                    follows,
+                    unsaved,
+                    format: Format::Runs,
+                },
+            )
+            .unwrap();
             transaction.commit().unwrap();
         }
     }

@@ -4,14 +4,16 @@
 //! [covers](Covered) them. The layers below are such a merge again, down to the rows on disk.
 
 use std::iter::Peekable;
+use std::ops::Bound;
 
 use parking_lot::Mutex;
-use redb::AccessGuard;
 
 use super::changes::{Changes, Cover};
 use super::gaps::{Gap, Run};
 use super::key::Remaining;
+use super::lsm::{Caching, KeyRange};
 use super::tracking::ReadSet;
+use super::tree::Stored;
 use super::{Base, Key, Layers, Revision, Row, Table, Writes};
 use crate::Fault;
 
@@ -21,7 +23,7 @@ pub(crate) struct Span<'a> {
     pub(crate) start: &'a [u8],
     pub(crate) end: &'a [u8],
     pub(crate) reverse: bool,
-    /// Values are not needed: those on disk are neither copied nor verified.
+    /// Values are not needed: large ones on disk are not read.
     pub(crate) keys_only: bool,
     /// Each row that was removed since the last checkpoint is a step, and no gap is used.
     pub(crate) counts_tombstones: bool,
@@ -173,7 +175,7 @@ impl Scan<'_> {
             let row = match found {
                 Found::Row(row) => Ok(row),
                 Found::Stored(_) if self.keys_only => Ok(Row::default()),
-                Found::Stored(bytes) => Row::decode(&key, bytes.value()).map(|(row, _)| row),
+                Found::Stored(stored) => stored.read(&key),
                 Found::Tombstone { is_step: true } => return Some(Ok(Step::Removed)),
                 Found::Tombstone { is_step: false } => continue,
             };
@@ -200,7 +202,7 @@ impl Iterator for Scan<'_> {
 enum Found {
     Row(Row),
     /// A row on disk. It is decoded only if no layer covers it.
-    Stored(AccessGuard<'static, &'static [u8]>),
+    Stored(Stored),
     Tombstone {
         is_step: bool,
     },
@@ -275,11 +277,24 @@ impl<'a> Stack<'a> {
             self.add_to(&mut merge, keys.clone(), Steps::None)?;
             return Ok(Box::new(merge));
         }
-        let stored = self.base.stored(bounds)?.map(|item| {
-            let (key, bytes) = item?;
-            Ok((key.value().into(), Found::Stored(bytes)))
+        let after = |key: &[u8]| Key::from([key, &[0]].concat());
+        let stored = self.base.tree.load_full().range(KeyRange {
+            start: match bounds.0 {
+                Bound::Included(key) => key.into(),
+                Bound::Excluded(key) => after(key),
+                Bound::Unbounded => Key::default(),
+            },
+            end: match bounds.1 {
+                Bound::Included(key) => Some(after(key)),
+                Bound::Excluded(key) => Some(key.into()),
+                Bound::Unbounded => None,
+            },
+            reverse: keys.reverse,
+            caching: Caching::Use,
         });
-        Ok(directed(stored, keys.reverse))
+        Ok(Box::new(stored.map(|item| {
+            item.map(|(key, row)| (key, Found::Stored(row)))
+        })))
     }
 }
 

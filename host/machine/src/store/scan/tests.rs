@@ -3,11 +3,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rand_core::{Rng as _, SeedableRng as _};
 use rand_pcg::Pcg64;
-use redb::backends::InMemoryBackend;
 
 use super::*;
 use crate::Position;
-use crate::store::{FlushJob, StateDigest, Store, WriteSet};
+use crate::store::{FlushJob, Format, Store, WriteSet};
 
 thread_local! {
     /// How many tombstones and gaps the scans of this thread have passed.
@@ -21,7 +20,6 @@ struct State {
     store: Store,
     layers: Layers,
     flush: Option<FlushJob>,
-    digest: [u8; 32],
     model: Model,
     /// The keys at the last checkpoint.
     checkpoint: BTreeSet<u16>,
@@ -29,12 +27,11 @@ struct State {
 
 impl State {
     fn with_rows(rows: u16) -> Self {
-        let (store, _) = Store::open(InMemoryBackend::new()).unwrap();
+        let store = Store::in_memory();
         let mut state = Self {
-            layers: Layers::new(store.base().unwrap().into()),
+            layers: Layers::new(store.base()),
             store,
             flush: None,
-            digest: StateDigest::default().to_bytes(),
             model: Model::new(),
             checkpoint: BTreeSet::new(),
         };
@@ -62,7 +59,7 @@ impl State {
     fn freeze(&mut self) {
         self.finish_flush();
         let position = Position { term: 1, index: 1 };
-        let job = FlushJob::new(&self.store, &mut self.layers, position, &self.digest, None);
+        let job = FlushJob::new(&self.store, &mut self.layers, position, Format::Runs, None);
         self.flush = Some(job);
         self.checkpoint = self.model.keys().copied().collect();
     }
@@ -70,8 +67,7 @@ impl State {
     fn finish_flush(&mut self) {
         if let Some(job) = self.flush.take() {
             let flushed = job.run().unwrap();
-            self.digest = flushed.checkpoint.digest;
-            self.layers.base = flushed.base.into();
+            self.layers.base = flushed.base;
             self.layers.frozen = None;
         }
     }

@@ -246,13 +246,25 @@ impl Applier {
                 // An idle node would otherwise keep the changes in memory as well.
                 self.publish_state();
             }
-            Some(Err(fault)) => {
-                let fault = ApplyFault::from(fault);
-                self.stop(&fault);
-                self.flushes.failed = Some(fault);
-            }
+            Some(Err(fault)) => self.fail_store(fault.into()),
             None => {}
         }
+    }
+
+    /// Takes a step of the store's maintenance. Returns whether there may be more.
+    pub(super) fn maintain(&mut self) -> bool {
+        if self.fault.borrow().is_some() {
+            return false;
+        }
+        self.flushes.flusher.maintain().unwrap_or_else(|fault| {
+            self.fail_store(fault.into());
+            false
+        })
+    }
+
+    fn fail_store(&mut self, fault: ApplyFault) {
+        self.stop(&fault);
+        self.flushes.failed = Some(fault);
     }
 
     fn take_flushed(&mut self, flushed: Flushed) {

@@ -29,7 +29,13 @@ impl ApplyFault {
 
 impl From<Fault> for ApplyFault {
     fn from(fault: Fault) -> Self {
-        Self::failed(fault)
+        match fault {
+            Fault::Corrupt(_) => Self::failed(format!(
+                "{fault}. Start this node again with --recover to copy the data from the other members. Without them, \
+                 restore a snapshot"
+            )),
+            other => Self::failed(other),
+        }
     }
 }
 

@@ -1,8 +1,9 @@
-//! Writes checkpoints to disk, on another thread than the one that applies.
+//! Writes checkpoints to disk and maintains the store between them, on another thread than the one that applies.
 
 use std::sync::{Arc, mpsc};
+use std::time::Duration;
 
-use hostd_machine::{Fault, FlushJob, Flushed, Frozen};
+use hostd_machine::{Fault, FlushJob, Flushed, Frozen, Maintenance};
 use tokio::{sync::Notify, time::Instant};
 
 use super::fault::ApplyFault;
@@ -21,6 +22,7 @@ pub(super) enum Flusher {
         job: Option<FlushJob>,
         wake: Arc<Notify>,
         measures: Arc<Measures>,
+        maintenance: Maintenance,
     },
 }
 
@@ -71,6 +73,14 @@ impl Flusher {
         }
     }
 
+    /// Takes a step of maintenance, unless a thread does that. Returns whether there may be more.
+    pub(super) fn maintain(&mut self) -> Result<bool, Fault> {
+        match self {
+            Flusher::Thread { .. } => Ok(false),
+            Flusher::Task { maintenance, .. } => maintenance.step(),
+        }
+    }
+
     /// A job that has just ended, or whose time has come.
     pub(super) fn finished(&mut self) -> Option<Result<Flushed, Fault>> {
         match self {
@@ -104,26 +114,40 @@ fn flush(job: FlushJob, measures: &Measures) -> Result<Flushed, Fault> {
     flushed
 }
 
-/// Does the thread's chores, and calls `flushed` after each checkpoint.
+/// Does the thread's chores, and calls `flushed` after each checkpoint and after a fault.
 pub(super) fn run(
     queue: &mpsc::Receiver<Chore>,
     results: &mpsc::Sender<Result<Flushed, Fault>>,
     flushed: impl Fn(),
     measures: &Measures,
+    mut maintenance: Maintenance,
 ) {
-    while let Ok(chore) = queue.recv() {
-        let job = match chore {
-            Chore::Write(job) => job,
-            Chore::Free(frozen) => {
+    let mut pause = Maintenance::PAUSE;
+    loop {
+        let result = match queue.recv_timeout(std::mem::replace(&mut pause, Duration::ZERO)) {
+            Ok(Chore::Write(job)) => flush(job, measures),
+            Ok(Chore::Free(frozen)) => {
                 drop(frozen);
                 continue;
             }
+            Err(mpsc::RecvTimeoutError::Timeout) => match maintenance.step() {
+                Ok(true) => continue,
+                Ok(false) => {
+                    pause = Maintenance::PAUSE;
+                    continue;
+                }
+                Err(fault) => Err(fault),
+            },
+            Err(mpsc::RecvTimeoutError::Disconnected) => return,
         };
-        let result = flush(job, measures);
+        let has_failed = result.is_err();
         // The apply thread ends before this one.
         if results.send(result).is_err() {
             return;
         }
         flushed();
+        if has_failed {
+            return;
+        }
     }
 }

@@ -15,14 +15,14 @@ mod flusher;
 use std::{
     io,
     sync::{
-        Arc,
+        Arc, Weak,
         atomic::{AtomicBool, AtomicU64, Ordering},
         mpsc,
     },
     thread::JoinHandle,
 };
 
-use hostd_machine::{Durable, Machine, OutboxVersion};
+use hostd_machine::{Durable, Machine, Maintenance, OutboxVersion};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot, watch};
 
@@ -138,6 +138,7 @@ impl ApplyHandle {
         };
         let mid_batch = progress.mid_batch.clone();
         let policy = Arc::clone(machine.policy());
+        let maintenance = machine.maintenance();
         let applier = |flusher| Applier {
             machine,
             membership,
@@ -162,8 +163,8 @@ impl ApplyHandle {
             frozen: None,
         };
         let handle = match mode {
-            WriterMode::Thread => Self::start_threads(applier, measures)?,
-            WriterMode::Task(pace) => Self::start_task(applier, pace, measures),
+            WriterMode::Thread => Self::start_threads(applier, measures, maintenance)?,
+            WriterMode::Task(pace) => Self::start_task(applier, pace, measures, maintenance),
         };
         Ok((handle, progress))
     }
@@ -171,6 +172,7 @@ impl ApplyHandle {
     fn start_threads(
         applier: impl FnOnce(Flusher) -> Applier,
         measures: &Arc<Measures>,
+        maintenance: Maintenance,
     ) -> io::Result<Arc<Self>> {
         let measures = Arc::clone(measures);
         let (jobs, queue) = mpsc::channel::<Job>();
@@ -185,7 +187,13 @@ impl ApplyHandle {
             .name("checkpoint".into())
             .spawn(move || {
                 disk_full::wait_for_space_in_this_thread(flusher_ends);
-                flusher::run(&flush_queue, &result_sender, flushed, &measures);
+                flusher::run(
+                    &flush_queue,
+                    &result_sender,
+                    flushed,
+                    &measures,
+                    maintenance,
+                );
             })?;
         let mut applier = applier(Flusher::Thread {
             chores: flush_sender,
@@ -214,10 +222,12 @@ impl ApplyHandle {
         applier: impl FnOnce(Flusher) -> Applier,
         pace: &Pace,
         measures: &Arc<Measures>,
+        maintenance: Maintenance,
     ) -> Arc<Self> {
         let wake = Arc::new(Notify::new());
         let applier = applier(Flusher::Task {
             job: None,
+            maintenance,
             wake: Arc::clone(&wake),
             measures: Arc::clone(measures),
         });
@@ -239,7 +249,21 @@ impl ApplyHandle {
                 drop(handle.run(Applier::take_finished_flush).await);
             }
         });
+        tokio::spawn(Self::maintain_in_task(Arc::downgrade(&handle)));
         handle
+    }
+
+    /// Takes steps of maintenance, with time for other work between them.
+    async fn maintain_in_task(handle: Weak<Self>) {
+        let mut has_more = false;
+        loop {
+            tokio::time::sleep(Maintenance::PAUSE / if has_more { 50 } else { 1 }).await;
+            let running = handle
+                .upgrade()
+                .filter(|it| !it.ends.load(Ordering::Relaxed));
+            let Some(handle) = running else { return };
+            has_more = handle.run(Applier::maintain).await.unwrap_or(false);
+        }
     }
 
     /// Runs a function on the machine's thread, after everything that was asked before.

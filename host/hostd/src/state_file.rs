@@ -1,0 +1,67 @@
+//! The state's file in the file system, which the machine replaces by a smaller copy after many deletions. It must not
+//! know what is in the file.
+
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use hostd_machine::{StateFile, StoreOptions};
+use hostd_replica::open_database;
+use redb::{Builder, Database, DatabaseError};
+
+use crate::config::Config;
+
+/// The steps in which the file grows.
+pub(crate) const STATE_GROWTH_BYTES: u64 = 1 << 20;
+
+/// A file up to this length is verified before the node serves, which takes a fraction of a second.
+const VERIFY_BYTES_MAX: u64 = 32 << 20;
+
+struct InFileSystem {
+    path: PathBuf,
+    copy: PathBuf,
+    sync: bool,
+}
+
+/// How a node opens the file at this path.
+pub(crate) fn options(config: &Config, path: &Path) -> StoreOptions {
+    let mut options = StoreOptions::default();
+    // To recover, a node must find the damage that has stopped it.
+    if !config.recover {
+        options.verify_bytes_max = VERIFY_BYTES_MAX;
+    }
+    // A link to another disk stays one.
+    let path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
+    options.file = Some(Box::new(InFileSystem {
+        copy: path.with_extension("copy"),
+        path,
+        sync: config.sync,
+    }));
+    options
+}
+
+impl StateFile for InFileSystem {
+    fn disk_bytes(&self) -> io::Result<u64> {
+        Ok(fs::metadata(&self.path)?.blocks() * 512)
+    }
+
+    fn free_bytes(&self) -> io::Result<u64> {
+        fs4::available_space(&self.path)
+    }
+
+    fn create_copy(&self, builder: &Builder) -> Result<Database, DatabaseError> {
+        self.remove_copy()?;
+        builder.create_with_backend(open_database(&self.copy, self.sync, STATE_GROWTH_BYTES)?)
+    }
+
+    fn replace_by_copy(&self) -> io::Result<()> {
+        hostd_files::rename_durably(&self.copy, &self.path)
+    }
+
+    fn remove_copy(&self) -> io::Result<()> {
+        match fs::remove_file(&self.copy) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            removed => removed,
+        }
+    }
+}

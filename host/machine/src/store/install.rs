@@ -1,0 +1,140 @@
+//! Writes the rows of a snapshot beside those of the state, and lets them take their place.
+
+use std::sync::Arc;
+
+use redb::{ReadableDatabase, TableDefinition};
+
+use super::database::{BESIDE, Writer, begin, optional};
+use super::legacy::{Legacy, ROWS};
+use super::lsm::{PAGES, PageWriter, Partition, RunWriter, partition_bytes, row_bytes};
+use super::tree::Tree;
+use super::{Base, Checkpoint, Format, InstallError, Key, Row, Store, Table, read_rows};
+use crate::{Fault, Position};
+
+/// Rows of format 1 that are being installed, until they replace [`ROWS`]. After a crash they stay until the next snapshot.
+const INCOMING: TableDefinition<&[u8], &[u8]> = TableDefinition::new("incoming");
+
+impl Store {
+    /// Replaces the state by the snapshot of the checkpoint at `expected`, if `load` accepts its rows. `format` is given the
+    /// first rows, which include all of [`Table::System`].
+    ///
+    /// # Errors
+    /// [`InstallError::Damaged`] when the chunks are not exactly this one whole snapshot.
+    pub(crate) fn install<T>(
+        &self,
+        expected: Position,
+        chunks: impl Iterator<Item = std::io::Result<Vec<u8>>>,
+        format: fn(&[(Key, Row)]) -> Result<Format, Fault>,
+        load: impl FnOnce(Arc<Base>, &Checkpoint) -> Result<T, Fault>,
+    ) -> Result<T, InstallError> {
+        let mut writer = self.writer();
+        // An earlier attempt may have left rows.
+        writer.drop_incoming()?;
+        let received = writer
+            .receive(expected, chunks, format)
+            .and_then(|(base, checkpoint)| {
+                Ok((load(Arc::clone(&base), &checkpoint)?, base, checkpoint))
+            });
+        let (loaded, base, checkpoint) = match received {
+            Ok(received) => received,
+            Err(error) => {
+                // The first error says more.
+                drop(writer.drop_incoming());
+                return Err(error);
+            }
+        };
+        writer.take_received(base, checkpoint)?;
+        Ok(loaded)
+    }
+}
+
+impl Writer {
+    fn receive(
+        &self,
+        expected: Position,
+        chunks: impl Iterator<Item = std::io::Result<Vec<u8>>>,
+        format_of: fn(&[(Key, Row)]) -> Result<Format, Fault>,
+    ) -> Result<(Arc<Base>, Checkpoint), InstallError> {
+        let unit = self.options.unit_bytes;
+        let mut tree = Tree {
+            partitions: Vec::new(),
+            legacy: None,
+            ..self.tree()
+        };
+        let (mut rows, mut space, mut format) = (Vec::new(), unit, None);
+        let mut write = |rows: &[(Key, Row)]| -> Result<u64, Fault> {
+            let known = format.map_or_else(|| format_of(rows), Ok)?;
+            self.write_received(&mut tree, *format.insert(known), rows)?;
+            Ok(partition_bytes(&tree.partitions, unit).max(4 * unit))
+        };
+        let summed = read_rows(expected, chunks, |key, row, _| {
+            if space == 0 && key.first() != Some(&(Table::System as u8)) {
+                space = write(&rows)?;
+                rows.clear();
+            }
+            space = space.saturating_sub(row_bytes(key, Some(row.value.len())));
+            rows.push((key.into(), row));
+            Ok(())
+        })?;
+        write(&rows)?;
+        if format == Some(Format::Table) {
+            let transaction = self.database.begin_read().map_err(Fault::from)?;
+            let table = transaction.open_table(INCOMING).map_err(Fault::from)?;
+            let readers = &self.legacy_readers;
+            tree.legacy = Some(Legacy::new(Key::default(), summed.digest, table, readers));
+        }
+        Ok((Base::new(tree), Checkpoint::new(expected, summed.digest)))
+    }
+
+    /// Commits the next rows. No record names them yet.
+    fn write_received(
+        &self,
+        tree: &mut Tree,
+        format: Format,
+        rows: &[(Key, Row)],
+    ) -> Result<(), Fault> {
+        let transaction = begin(&self.database)?;
+        if format == Format::Table {
+            let mut table = transaction.open_table(INCOMING)?;
+            for (key, row) in rows {
+                table.insert(&**key, row.encode(key).0.as_slice())?;
+            }
+        } else {
+            let mut out = PageWriter::new(&transaction, &tree.pages)?;
+            let mut run = RunWriter::new(&mut out);
+            for (key, row) in rows {
+                run.push(key, Some((row.revision, &row.value)))?;
+            }
+            let first = rows.first().filter(|_| !tree.partitions.is_empty());
+            let start = first.map(|(key, _)| key.clone()).unwrap_or_default();
+            tree.partitions.push(Partition::of(start, run.finish()?));
+        }
+        transaction.commit()?;
+        let pages = optional(&self.database.begin_read()?, PAGES)?;
+        tree.pages.set_table(pages);
+        Ok(())
+    }
+
+    fn take_received(&self, base: Arc<Base>, checkpoint: Checkpoint) -> Result<(), Fault> {
+        let mut tree = Tree::clone(&base.tree.load());
+        let transaction = begin(&self.database)?;
+        transaction.delete_table(ROWS)?;
+        transaction.delete_table(BESIDE)?;
+        if tree.legacy.is_some() {
+            transaction.rename_table(INCOMING, ROWS)?;
+        }
+        self.commit(transaction, &checkpoint, &mut tree)?;
+        base.tree.store(tree.into());
+        self.retained.reset_to(base, checkpoint);
+        Ok(())
+    }
+
+    fn drop_incoming(&mut self) -> Result<(), Fault> {
+        while self.delete_unused()? {}
+        let transaction = begin(&self.database)?;
+        if transaction.delete_table(INCOMING)? {
+            transaction.commit()?;
+        }
+        Ok(())
+    }
+}

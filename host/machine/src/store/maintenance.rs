@@ -1,0 +1,210 @@
+//! The store's work between checkpoints: merging runs, converting format 1, shrinking the file, and scrubbing.
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use super::database::{Writer, begin, free_replaced};
+use super::legacy::ROWS;
+use super::lsm::{
+    DISK_PAGE_BYTES, KeyRange, PageWriter, Partition, Run, RunWriter, Urgency, partition_bytes,
+    plan, unwound,
+};
+use super::{Key, Row, StateDigest, Store};
+use crate::Fault;
+
+/// What is scrubbed before each pause, in units.
+const SCRUB_UNITS: u64 = 16;
+
+/// Pauses from one scrub to the next: about a day.
+const SCRUB_PAUSES: u32 = 24 * 60 * 60;
+
+/// What a step of the conversion moves, and the free space that it leaves on the disk, in units.
+const CONVERSION_UNITS: u64 = 8;
+const CONVERSION_RESERVE_UNITS: u64 = 512;
+
+/// Work on a machine's disk that changes no row. Without it, checkpoints do the most urgent part themselves.
+pub struct Maintenance {
+    store: Store,
+    /// The runs that this scrub has not read yet.
+    unscrubbed: Vec<Weak<Run>>,
+    pauses_until_scrub: u32,
+    has_asked_for_space: bool,
+}
+
+impl Maintenance {
+    /// The time between a step that finds no more work and the next one, unless a checkpoint comes first.
+    pub const PAUSE: Duration = Duration::from_secs(1);
+
+    pub(crate) fn new(store: &Store) -> Self {
+        Self {
+            store: store.clone(),
+            unscrubbed: Vec::new(),
+            pauses_until_scrub: if store.writer().was_verified {
+                SCRUB_PAUSES
+            } else {
+                1
+            },
+            has_asked_for_space: false,
+        }
+    }
+
+    /// Does one piece of work, whose size is limited however large the state is. A checkpoint waits for it. Returns whether
+    /// there may be more.
+    ///
+    /// # Errors
+    /// The disk has failed, or is damaged. Nothing may be written to it afterwards.
+    pub fn step(&mut self) -> Result<bool, Fault> {
+        let mut writer = self.store.writer();
+        if unwound(|| Ok(writer.delete_unused()? || writer.improve(Urgency::DUE)?.is_some() || writer.shrink()?))? {
+            return Ok(true);
+        }
+        let (tree, unit) = (writer.tree(), writer.options.unit_bytes);
+        drop(writer);
+        let awaits_space = tree.legacy.is_some() && !tree.partitions.is_empty();
+        if awaits_space && !self.has_asked_for_space {
+            let needed = (CONVERSION_RESERVE_UNITS * unit) >> 20;
+            tracing::warn!(
+                "the state's conversion to format 2 waits until the disk has {needed} MiB free"
+            );
+        }
+        self.has_asked_for_space = awaits_space;
+        if self.pauses_until_scrub == 0 && self.unscrubbed.is_empty() {
+            self.unscrubbed = tree.runs().map(Arc::downgrade).collect();
+            self.pauses_until_scrub = SCRUB_PAUSES;
+        }
+        self.pauses_until_scrub = self.pauses_until_scrub.saturating_sub(1);
+        self.scrub(SCRUB_UNITS * unit)?;
+        Ok(false)
+    }
+
+    /// Looks for damage in rows that nobody reads, while the other nodes still have them.
+    fn scrub(&mut self, bytes_max: u64) -> Result<(), Fault> {
+        let mut bytes = 0;
+        while let Some(run) = self.unscrubbed.pop_if(|_| bytes < bytes_max) {
+            // A run that is gone was read by its merge.
+            if let Some(run) = run.upgrade() {
+                run.scrub()?;
+                bytes += run.record.bytes;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Writer {
+    /// Does work that cannot wait, on about so many bytes at most.
+    pub(super) fn catch_up(&mut self, bytes_max: u64) -> Result<(), Fault> {
+        let mut bytes = 0;
+        while bytes <= bytes_max
+            && let Some(done) = self.improve(Urgency::OVERDUE)?
+        {
+            self.delete_unused()?;
+            bytes += done;
+        }
+        Ok(())
+    }
+
+    /// Merges or converts, if that is due. Returns the size of the rows that it has read.
+    fn improve(&self, urgency: Urgency) -> Result<Option<u64>, Fault> {
+        match self.merge(urgency)? {
+            None => self.convert(),
+            done => Ok(done),
+        }
+    }
+
+    fn merge(&self, urgency: Urgency) -> Result<Option<u64>, Fault> {
+        let (mut tree, unit) = (self.tree(), self.options.unit_bytes);
+        let merges = plan(&tree.partitions, unit, urgency);
+        let written_max = merges.iter().map(|merge| merge.written_bytes_max).sum();
+        if merges.is_empty() || !self.has_space(written_max)? {
+            return Ok(None);
+        }
+        let size = partition_bytes(&tree.partitions, unit);
+        let (before, first_page) = (tree.disk_bytes(), tree.pages.next.load(Relaxed));
+        let transaction = begin(&self.database)?;
+        let mut out = PageWriter::new(&transaction, &tree.pages)?;
+        for merge in &merges {
+            let old = &tree.partitions[merge.partitions.clone()];
+            let new = match merge.kept {
+                0 => Partition::merge_all(old, size, &mut out)?,
+                kept => vec![old[0].merge_newer(kept, &mut out)?],
+            };
+            tree.partitions.splice(merge.partitions.clone(), new);
+        }
+        drop(out);
+        let written = (tree.pages.next.load(Relaxed) - first_page) * DISK_PAGE_BYTES;
+        tree.pages.merged_bytes.fetch_add(written, Relaxed);
+        tree.released_bytes += before + written - tree.disk_bytes();
+        self.commit_same_rows(transaction, tree)?;
+        Ok(Some(merges.iter().map(|merge| merge.bytes).sum()))
+    }
+
+    /// Whether so much is free on the disk or in the file. A merge that waits for space would hold up checkpoints.
+    fn has_space(&self, bytes: u64) -> Result<bool, Fault> {
+        let sizes = self
+            .options
+            .file
+            .as_ref()
+            .map(|it| (it.free_bytes(), it.disk_bytes()));
+        let Some((Ok(free), Ok(file))) = sizes else {
+            return Ok(true);
+        };
+        Ok(free.saturating_add(file.saturating_sub(self.used_bytes()?)) >= bytes)
+    }
+
+    /// Moves the first rows of the table of format 1 into a new partition. The next step reuses their space.
+    fn convert(&self) -> Result<Option<u64>, Fault> {
+        let (mut tree, unit) = (self.tree(), self.options.unit_bytes);
+        let Some(mut legacy) = tree.legacy.take().filter(|_| !tree.partitions.is_empty()) else {
+            return Ok(None);
+        };
+        let free = self
+            .options
+            .file
+            .as_ref()
+            .and_then(|it| it.free_bytes().ok());
+        if free.is_some_and(|free| free < CONVERSION_RESERVE_UNITS * unit) {
+            return Ok(None);
+        }
+        free_replaced(&self.database)?;
+        let transaction = begin(&self.database)?;
+        let mut out = PageWriter::new(&transaction, &tree.pages)?;
+        let (mut run, mut rest) = (RunWriter::new(&mut out), None);
+        for item in legacy.range(&KeyRange::bulk(&[], None))? {
+            let (key, bytes) = item?;
+            if run.bytes >= CONVERSION_UNITS * unit {
+                rest = Some(Key::from(key.value()));
+                break;
+            }
+            let (row, hash) = Row::decode(key.value(), bytes.value())?;
+            legacy.digest.remove(&hash);
+            run.push(key.value(), Some((row.revision, &row.value)))?;
+        }
+        // Pages of that table are half full, and removing rows from them takes longer than a merge.
+        let bytes = 2 * run.bytes;
+        tree.released_bytes += bytes;
+        tree.partitions.pop_if(|empty| empty.start == legacy.start);
+        tree.partitions
+            .push(Partition::of(legacy.start.clone(), run.finish()?));
+        drop(out);
+        if let Some(rest) = rest {
+            let mut table = transaction.open_table(ROWS)?;
+            table.retain_in::<&[u8], _>(..&*rest, |_, _| false)?;
+            if tree.partitions.len() % 32 == 1 {
+                let rows_left = redb::ReadableTableMetadata::len(&table)?;
+                tracing::info!(rows_left, "converting the state to format 2");
+            }
+            legacy.start = rest;
+            tree.legacy = Some(legacy);
+        } else if legacy.digest == StateDigest::default() {
+            transaction.delete_table(ROWS)?;
+            tracing::info!("the state is converted to format 2");
+        } else {
+            let detail = "the rows of format 1 do not add up to their digest";
+            return Err(Fault::Corrupt(detail.into()));
+        }
+        self.commit_same_rows(transaction, tree)?;
+        Ok(Some(bytes))
+    }
+}

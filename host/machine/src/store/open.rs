@@ -1,0 +1,218 @@
+//! Opens the state database, and refuses it if it is damaged.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use redb::{
+    Database, DatabaseError, ReadableDatabase, ReadableTable, ReadableTableMetadata, StorageBackend,
+};
+
+use super::database::{Writer, begin, builder, delete_pages, free_replaced, optional};
+use super::legacy::{Legacy, ROWS};
+use super::lsm::{DISK_PAGE_BYTES, PAGES, Pages, Partition, unwound};
+use super::options::StoreOptions;
+use super::record::{self, Checkpoint, FORMAT, Manifest, Record};
+use super::retained::RetainedCheckpoints;
+use super::shrink::Shrinker;
+use super::tree::Tree;
+use super::{Base, StateDigest, Store};
+use crate::{Fault, OpenError};
+
+/// A file up to this size is never compacted.
+const COMPACT_ABOVE_BYTES: u64 = 64 << 20;
+
+impl Store {
+    /// Opens or creates the database.
+    pub(crate) fn open(
+        backend: impl StorageBackend,
+        options: StoreOptions,
+    ) -> Result<Self, OpenError> {
+        unwound(|| Ok(open(backend, options))).map_err(damage)?
+    }
+
+    #[cfg(test)]
+    pub(crate) fn in_memory() -> Self {
+        let backend = redb::backends::InMemoryBackend::new();
+        Self::open(backend, StoreOptions::default()).unwrap()
+    }
+}
+
+fn open(backend: impl StorageBackend, options: StoreOptions) -> Result<Store, OpenError> {
+    let length = backend.len().map_err(storage)?;
+    if let Some(file) = &options.file {
+        file.remove_copy().map_err(storage)?;
+    }
+    let mut database = builder().create_with_backend(backend).map_err(open_error)?;
+    let verifies = length <= options.verify_bytes_max;
+    let read = |database: &Database| record::read(&database.begin_read()?);
+    // Only runs have checksums that lead to the record. For all else, redb has to check its own.
+    let has_only_runs =
+        || matches!(read(&database), Ok(Record::Known(_, it)) if it.legacy.is_none());
+    if verifies || !has_only_runs() {
+        database.check_integrity().map_err(open_error)?;
+    }
+    let (checkpoint, manifest) = loop {
+        match read(&database).map_err(damage)? {
+            Record::Known(checkpoint, manifest) => break (checkpoint, manifest),
+            Record::Missing => initialize(&database).map_err(storage)?,
+            Record::Newer { format } => {
+                return Err(OpenError::NewerFormat {
+                    found: format,
+                    known: FORMAT,
+                });
+            }
+        }
+    };
+    let pages = pages(&database, &manifest).map_err(damage)?;
+    if let Some(bytes) = size_to_compact(length, &options)
+        && count(&manifest.pages()) * DISK_PAGE_BYTES * 3 < bytes
+    {
+        compact(&mut database, &pages, bytes).map_err(storage)?;
+    }
+    let legacy_readers = Arc::default();
+    let base = Base::new(tree(&database, manifest, pages, &legacy_readers).map_err(damage)?);
+    if verifies {
+        verify(&base, &checkpoint).map_err(damage)?;
+    }
+    Ok(Store::new(Writer {
+        database,
+        retained: RetainedCheckpoints::new(base, checkpoint, options.unit_bytes).into(),
+        options,
+        legacy_readers,
+        shrinker: Shrinker::default(),
+        was_verified: verifies,
+    }))
+}
+
+/// A new database has format 1, since its cluster's version is not known yet.
+fn initialize(database: &Database) -> Result<(), Fault> {
+    let transaction = begin(database)?;
+    transaction.open_table(ROWS)?;
+    record::write(&transaction, &Checkpoint::default(), None)?;
+    Ok(transaction.commit()?)
+}
+
+/// The database's pages. Those that no run has are unused: they were of older checkpoints, or of a part of a snapshot.
+fn pages(database: &Database, manifest: &Manifest) -> Result<Pages, Fault> {
+    let Some(table) = optional(&database.begin_read()?, PAGES)? else {
+        return Ok(Pages::new(0));
+    };
+    let used = manifest.pages();
+    let stored_end = table
+        .last()?
+        .map_or(0, |(number, _)| number.value().saturating_add(1));
+    // So many pages take millions of terabytes, and their offsets still fit into 64 bits.
+    if stored_end > 1 << 50 || used.last().is_some_and(|last| last.end > stored_end) {
+        return Err(Fault::Corrupt("its last page has a wrong number".into()));
+    }
+    let pages = Pages::new(stored_end);
+    if table.len()? != count(&used) {
+        let starts = std::iter::once(0).chain(used.iter().map(|it| it.end));
+        let ends = used.iter().map(|it| it.start).chain([stored_end]);
+        let between = starts.zip(ends).map(|(start, end)| start..end);
+        *pages.unused.lock() = between.filter(|it| !it.is_empty()).collect();
+    }
+    Ok(pages)
+}
+
+fn count(pages: &[Range<u64>]) -> u64 {
+    pages.iter().map(|it| it.end - it.start).sum()
+}
+
+fn tree(
+    database: &Database,
+    manifest: Manifest,
+    pages: Pages,
+    legacy_readers: &Arc<()>,
+) -> Result<Tree, Fault> {
+    let (transaction, pages) = (database.begin_read()?, Arc::new(pages));
+    pages.set_table(optional(&transaction, PAGES)?);
+    let legacy = match manifest.legacy {
+        Some((start, digest)) => {
+            let (table, digest) = (
+                transaction.open_table(ROWS)?,
+                StateDigest::from_bytes(&digest),
+            );
+            Some(Legacy::new(start.into(), digest, table, legacy_readers))
+        }
+        None => None,
+    };
+    let partitions = manifest.partitions.into_iter();
+    Ok(Tree {
+        partitions: partitions.map(|it| Partition::load(it, &pages)).collect(),
+        pages,
+        legacy,
+        released_bytes: 0,
+    })
+}
+
+fn verify(base: &Base, checkpoint: &Checkpoint) -> Result<(), Fault> {
+    let mut digest = StateDigest::default();
+    for item in base.rows(&[], None) {
+        let (key, row) = item?;
+        digest.add(&row.hash(&key));
+    }
+    if digest.to_bytes() == checkpoint.digest {
+        return Ok(());
+    }
+    let detail = "its rows do not add up to the digest it was written with";
+    Err(Fault::Corrupt(detail.into()))
+}
+
+/// The size of the file, if it can shrink only now: the disk may have no space for a smaller copy.
+fn size_to_compact(length: u64, options: &StoreOptions) -> Option<u64> {
+    let bytes = match &options.file {
+        None => options.compacts.then_some(length)?,
+        Some(file) => {
+            let bytes = file.disk_bytes().ok()?;
+            (file.free_bytes().ok()? < bytes / 2).then_some(bytes)?
+        }
+    };
+    (bytes > COMPACT_ABOVE_BYTES).then_some(bytes)
+}
+
+/// Makes a file of this size smaller in place, if less than a third of it is in use.
+fn compact(database: &mut Database, pages: &Pages, bytes: u64) -> Result<(), Fault> {
+    delete_pages(database, &mut pages.unused.lock(), u64::MAX)?;
+    free_replaced(database)?;
+    let transaction = database.begin_write()?;
+    let used = transaction.stats()?.allocated_pages() * DISK_PAGE_BYTES;
+    transaction.abort()?;
+    if used * 3 < bytes {
+        tracing::info!(
+            "{} MiB of the {} MiB of the state database are in use; making the file smaller",
+            used >> 20,
+            bytes >> 20,
+        );
+        let failed = |error: redb::CompactionError| Fault::Storage(error.to_string());
+        database.compact().map_err(failed)?;
+    }
+    Ok(())
+}
+
+fn storage(error: impl ToString) -> OpenError {
+    OpenError::Storage(error.to_string())
+}
+
+fn open_error(error: DatabaseError) -> OpenError {
+    match error {
+        DatabaseError::Storage(redb::StorageError::Io(io))
+            if io.kind() != std::io::ErrorKind::InvalidData
+                && io.kind() != std::io::ErrorKind::UnexpectedEof =>
+        {
+            OpenError::Storage(io.to_string())
+        }
+        DatabaseError::DatabaseAlreadyOpen => {
+            OpenError::Storage("in use by another process".into())
+        }
+        other => OpenError::Corrupt(other.to_string()),
+    }
+}
+
+/// A fault that would stop a running node means, while the file is being opened, that the file is damaged.
+fn damage(fault: Fault) -> OpenError {
+    match fault {
+        Fault::Storage(detail) | Fault::Corrupt(detail) => OpenError::Corrupt(detail),
+        other => OpenError::Fault(other),
+    }
+}

@@ -1,0 +1,198 @@
+//! Gives disk space back while the node runs. redb reuses free pages, but can move pages only in a file that nobody reads.
+//! So the pages in use are copied to a new file, in steps between checkpoints, and that file takes the place of the old one.
+//!
+//! Pages never change and their numbers only rise, so what is written meanwhile lies ahead of the copy.
+
+use std::ops::{Bound, Range};
+
+use redb::{Database, ReadableDatabase, ReadableTableMetadata, TableDefinition, WriteTransaction};
+
+use super::database::{BESIDE, Writer, begin, builder, optional};
+use super::lsm::{DISK_PAGE_BYTES, PAGES, partition_bytes};
+use super::options::StateFile;
+use super::record;
+use super::tree::Tree;
+use crate::Fault;
+
+/// What one step copies, in units.
+const STEP_UNITS: u64 = 32;
+
+/// After so many pauses of maintenance without a checkpoint, no space is kept for the next one. A copy that has failed is
+/// tried again after as many.
+const IDLE_PAUSES: u32 = 60;
+
+#[derive(Default)]
+pub(super) struct Shrinker {
+    copy: Option<FileCopy>,
+    /// What the last checkpoint wrote, and the pauses since.
+    checkpoint_bytes: u64,
+    pauses: u32,
+    /// Pauses until the next attempt.
+    delay: u32,
+    /// What is beside the state, as it was last measured.
+    beside_bytes: u64,
+}
+
+struct FileCopy {
+    database: Database,
+    next_page: u64,
+    copied_bytes: u64,
+    /// Pages that were deleted from the old file, perhaps after they were copied.
+    deleted: Vec<Range<u64>>,
+}
+
+impl Shrinker {
+    pub(super) fn note_checkpoint(&mut self, bytes: u64) {
+        (self.checkpoint_bytes, self.pauses) = (bytes, 0);
+    }
+
+    pub(super) fn note_deleted(&mut self, pages: &[Range<u64>]) {
+        if let Some(copy) = &mut self.copy {
+            copy.deleted.extend_from_slice(pages);
+        }
+    }
+
+    /// The size from which the file is copied. Space that checkpoints and merges would soon take again stays.
+    fn bytes_max(&self, tree: &Tree, used: u64, unit: u64) -> u64 {
+        let mut bytes = (used + self.beside_bytes) * 3 / 2 + 4 * unit + 64 * DISK_PAGE_BYTES;
+        if self.pauses < IDLE_PAUSES {
+            let merge = 8 * partition_bytes(&tree.partitions, unit);
+            bytes += self.beside_bytes + 3 * self.checkpoint_bytes + merge;
+        }
+        bytes
+    }
+}
+
+impl Writer {
+    /// Takes the next step, if the file is much larger than what it holds. Returns whether there was one.
+    pub(super) fn shrink(&mut self) -> Result<bool, Fault> {
+        let Some(file) = self.options.file.take() else {
+            return Ok(false);
+        };
+        let stepped = match self.copy_some(&*file) {
+            Ok(Some(complete)) => self.replace_file(&*file, complete).map(|()| true),
+            Ok(None) => Ok(self.shrinker.copy.is_some()),
+            // The state is not affected.
+            Err(fault) => {
+                tracing::warn!("the state's file cannot be made smaller now: {fault}");
+                (self.shrinker.copy, self.shrinker.delay) = (None, IDLE_PAUSES);
+                file.remove_copy().map(|()| false).map_err(failed)
+            }
+        };
+        self.options.file = Some(file);
+        stepped
+    }
+
+    /// What the pages of all runs take, those of older checkpoints too.
+    pub(super) fn used_bytes(&self) -> Result<u64, Fault> {
+        let pages = optional(&self.database.begin_read()?, PAGES)?;
+        Ok(pages
+            .map_or(Ok(0), |it| it.len())?
+            .saturating_mul(DISK_PAGE_BYTES))
+    }
+
+    fn is_too_large(&mut self, file: &dyn StateFile) -> Result<bool, Fault> {
+        let (tree, used, unit) = (self.tree(), self.used_bytes()?, self.options.unit_bytes);
+        let shrinker = &mut self.shrinker;
+        shrinker.pauses = shrinker.pauses.saturating_add(1);
+        shrinker.delay = shrinker.delay.saturating_sub(1);
+        if shrinker.delay > 0 {
+            return Ok(false);
+        }
+        let bytes = file.disk_bytes().map_err(failed)?;
+        if bytes <= shrinker.bytes_max(&tree, used, unit) {
+            return Ok(false);
+        }
+        if let Some(beside) = optional(&self.database.begin_read()?, BESIDE)? {
+            let it = beside.stats()?;
+            shrinker.beside_bytes = it.stored_bytes() + it.metadata_bytes() + it.fragmented_bytes();
+        }
+        Ok(bytes > shrinker.bytes_max(&tree, used, unit))
+    }
+
+    /// Returns the copy once it is complete.
+    fn copy_some(&mut self, file: &dyn StateFile) -> Result<Option<FileCopy>, Fault> {
+        // A reader of format 1 has a transaction of the old file.
+        if std::sync::Arc::strong_count(&self.legacy_readers) > 1 {
+            return Ok(None);
+        }
+        let begun = self.shrinker.copy.take();
+        if begun.is_none() && !self.is_too_large(file)? {
+            return Ok(None);
+        }
+        let step = STEP_UNITS * self.options.unit_bytes;
+        let all = self.used_bytes()? + self.shrinker.beside_bytes;
+        let needed = all.saturating_sub(begun.as_ref().map_or(0, |it| it.copied_bytes)) + step;
+        if file.free_bytes().map_err(failed)? < needed {
+            return Err(Fault::Storage(format!(
+                "a copy needs {} MiB of free space. Free that much, or restart the node",
+                needed.div_ceil(1 << 20)
+            )));
+        }
+        let mut copy = match begun {
+            Some(copy) => copy,
+            None => FileCopy {
+                database: file.create_copy(&builder()).map_err(failed)?,
+                next_page: 0,
+                copied_bytes: 0,
+                deleted: Vec::new(),
+            },
+        };
+        let transaction = begin(&copy.database)?;
+        let pages = step.div_ceil(DISK_PAGE_BYTES) as usize;
+        if let Some(next) = self.copy_table(PAGES, copy.next_page, pages, &transaction)? {
+            transaction.commit()?;
+            copy.next_page = next;
+            copy.copied_bytes += step;
+            self.shrinker.copy = Some(copy);
+            return Ok(None);
+        }
+        self.copy_table(BESIDE, 0, usize::MAX, &transaction)?;
+        record::write(&transaction, &self.retained.newest().1, Some(&self.tree()))?;
+        transaction.commit()?;
+        Ok(Some(copy))
+    }
+
+    /// Copies so many values from the key `first` on. Returns the next key, if there are more.
+    fn copy_table(
+        &self,
+        table: TableDefinition<u64, &'static [u8]>,
+        first: u64,
+        count: usize,
+        to: &WriteTransaction,
+    ) -> Result<Option<u64>, Fault> {
+        let Some(old) = optional(&self.database.begin_read()?, table)? else {
+            return Ok(None);
+        };
+        let (mut values, mut new) = (old.range(first..)?, to.open_table(table)?);
+        let mut end = new.lower_bound_mut(Bound::Included(first))?;
+        for item in values.by_ref().take(count) {
+            let (key, value) = item?;
+            end.insert_before(key.value(), value.value())?;
+        }
+        end.close()?;
+        Ok(values.next().transpose()?.map(|(key, _)| key.value()))
+    }
+
+    fn replace_file(&mut self, file: &dyn StateFile, copy: FileCopy) -> Result<(), Fault> {
+        let before = file.disk_bytes().unwrap_or(0);
+        file.replace_by_copy().map_err(failed)?;
+        let old = std::mem::replace(&mut self.database, copy.database);
+        let mut tree = self.tree();
+        self.read_last_commit(&mut tree)?;
+        drop(old);
+        tree.pages.unused.lock().extend(copy.deleted);
+        let after = file.disk_bytes().unwrap_or(0);
+        // A file system that counts space in its own way must not cause one copy after another.
+        if after > before / 10 * 9 {
+            self.shrinker.delay = IDLE_PAUSES * IDLE_PAUSES;
+        }
+        let (before, after) = (before >> 20, after >> 20);
+        tracing::info!("the state's file has shrunk from {before} MiB to {after} MiB");
+        Ok(())
+    }
+}
+
+fn failed(error: impl ToString) -> Fault {
+    Fault::Storage(error.to_string())
+}

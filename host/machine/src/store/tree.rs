@@ -1,0 +1,160 @@
+//! The rows on disk as one commit has them: in partitions of runs, in the table of format 1, or during a conversion in both.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use super::legacy::{Legacy, LegacyRange, LegacyRow};
+use super::lsm::{DISK_PAGE_BYTES, KeyRange, Pages, Partition, PartitionRows, Run, RunRow};
+use super::{Key, Revision, Row};
+use crate::Fault;
+
+#[derive(Clone)]
+pub(super) struct Tree {
+    pub(super) pages: Arc<Pages>,
+    /// In the order of their keys; the first begins at the empty key. Format 1 has none.
+    pub(super) partitions: Vec<Arc<Partition>>,
+    /// The rows that are not converted yet. Their keys are after all others.
+    pub(super) legacy: Option<Legacy>,
+    /// Disk space that this commit and earlier ones have stopped using. An older tree keeps at most the difference.
+    pub(super) released_bytes: u64,
+}
+
+/// A row on disk.
+pub(super) enum Stored {
+    Run(RunRow),
+    Legacy(LegacyRow),
+}
+
+impl Stored {
+    pub(super) fn read(self, key: &[u8]) -> Result<Row, Fault> {
+        match self {
+            Self::Run(row) => row.read(),
+            Self::Legacy(bytes) => Ok(Row::decode(key, bytes.value())?.0),
+        }
+    }
+
+    /// Its revision and the size of its value, if they cost less than all of it.
+    pub(super) fn header(&self) -> Option<(Revision, usize)> {
+        match self {
+            Self::Run(row) => Some((row.revision, row.unread_bytes()?)),
+            Self::Legacy(bytes) => {
+                let bytes = bytes.value();
+                Some((Row::stored_revision(bytes)?, Row::value_bytes(bytes)))
+            }
+        }
+    }
+}
+
+impl Tree {
+    pub(super) fn get(&self, key: &[u8]) -> Result<Option<Stored>, Fault> {
+        Ok(match self.legacy_of(key) {
+            Some(legacy) => legacy.get(key)?.map(Stored::Legacy),
+            None => self.partitions[self.part_of(key)]
+                .get(key)?
+                .map(Stored::Run),
+        })
+    }
+
+    pub(super) fn legacy_of(&self, key: &[u8]) -> Option<&Legacy> {
+        self.legacy.as_ref().filter(|legacy| *legacy.start <= *key)
+    }
+
+    /// The number of a key's partition. The table of format 1 has the number after the last.
+    pub(super) fn part_of(&self, key: &[u8]) -> usize {
+        match self.legacy_of(key) {
+            Some(_) => self.partitions.len(),
+            None => self.partitions.partition_point(|it| *it.start <= *key) - 1,
+        }
+    }
+
+    pub(super) fn range(self: Arc<Self>, keys: KeyRange) -> StoredRows {
+        let parts = if keys.ends_by(&keys.start) {
+            0..0
+        } else {
+            self.part_of(&keys.start)..self.partitions.len() + 1
+        };
+        let end = keys
+            .end
+            .as_ref()
+            .filter(|_| keys.reverse && !parts.is_empty());
+        StoredRows {
+            parts: parts.start..end.map_or(parts.end, |end| self.part_of(end) + 1),
+            tree: self,
+            keys,
+            part: Part::None,
+        }
+    }
+
+    pub(super) fn runs(&self) -> impl Iterator<Item = &Arc<Run>> {
+        self.partitions.iter().flat_map(|it| &it.runs)
+    }
+
+    /// What its runs take on disk.
+    pub(super) fn disk_bytes(&self) -> u64 {
+        let pages = self.runs().map(|run| &run.record.pages);
+        pages.map(|it| (it.end - it.start) * DISK_PAGE_BYTES).sum()
+    }
+}
+
+/// The rows of a range, in order. It ends after a fault.
+pub(super) struct StoredRows {
+    tree: Arc<Tree>,
+    keys: KeyRange,
+    /// The numbers of the parts that were not begun.
+    parts: Range<usize>,
+    part: Part,
+}
+
+enum Part {
+    None,
+    Runs(PartitionRows),
+    Legacy(Box<LegacyRange>),
+}
+
+impl StoredRows {
+    fn next_row(&mut self) -> Result<Option<(Key, Stored)>, Fault> {
+        let keys = &self.keys;
+        loop {
+            let row = match &mut self.part {
+                Part::None => None,
+                Part::Runs(rows) => rows.next_row()?.map(|(key, row)| (key, Stored::Run(row))),
+                Part::Legacy(rows) => {
+                    let row = next(rows, keys.reverse).transpose()?;
+                    row.map(|(key, row)| (key.value().into(), Stored::Legacy(row)))
+                }
+            };
+            if row.is_some() {
+                return Ok(row);
+            }
+            let Some(number) = next(&mut self.parts, keys.reverse) else {
+                return Ok(None);
+            };
+            self.part = match (self.tree.partitions.get(number), &self.tree.legacy) {
+                (Some(it), _) if !keys.reverse && keys.ends_by(&it.start) => return Ok(None),
+                (Some(it), _) => Part::Runs(PartitionRows::new(it, keys.clone())?),
+                (None, Some(legacy)) => Part::Legacy(legacy.range(keys)?.into()),
+                (None, None) => Part::None,
+            };
+        }
+    }
+}
+
+fn next<T>(items: &mut impl DoubleEndedIterator<Item = T>, reverse: bool) -> Option<T> {
+    if reverse {
+        items.next_back()
+    } else {
+        items.next()
+    }
+}
+
+impl Iterator for StoredRows {
+    type Item = Result<(Key, Stored), Fault>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let row = self.next_row();
+        if row.is_err() {
+            (self.parts, self.part) = (0..0, Part::None);
+        }
+        row.transpose()
+    }
+}
