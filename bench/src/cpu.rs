@@ -1,7 +1,8 @@
 //! CPU time, from `/proc/PID/stat` and `/proc/stat`.
 
+use std::collections::HashMap;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
@@ -146,6 +147,29 @@ fn applying(pid: u32) -> f64 {
         .fold(0.0, |sum, [user, system, ..]| {
             sum + (user + system) / TICKS_PER_SECOND
         })
+}
+
+/// The CPU time of each living thread of a process, in nanoseconds: for loads that take only a few ticks.
+pub(crate) struct Threads(HashMap<PathBuf, u64>);
+
+impl Threads {
+    pub(crate) fn of(pid: u32) -> Result<Self> {
+        let threads = fs::read_dir(format!("/proc/{pid}/task"))?.flatten();
+        let time = |thread: fs::DirEntry| {
+            let stat = fs::read_to_string(thread.path().join("schedstat")).ok()?;
+            Some((thread.path(), stat.split(' ').next()?.parse::<u64>().ok()?))
+        };
+        Ok(Self(threads.filter_map(time).collect()))
+    }
+
+    pub(crate) fn seconds_since(&self, before: &Self) -> f64 {
+        let earlier = |thread: &PathBuf| before.0.get(thread).copied().unwrap_or(0);
+        let used = self
+            .0
+            .iter()
+            .map(|(thread, ns)| ns.saturating_sub(earlier(thread)));
+        used.sum::<u64>() as f64 / 1e9
+    }
 }
 
 fn own() -> Result<f64> {

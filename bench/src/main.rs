@@ -3,7 +3,8 @@
 //!
 //! `scenario` says what is measured, `system` starts and stops the systems, `load` generates the load, `rounds` lets the
 //! `systems` take turns, `target` compares the figures with what they must reach, and `report` prints them. It must not know
-//! how hostd works inside: it starts the program and uses the client library.
+//! how hostd works inside: it starts the program and uses the client library. Only `scenario/budget` has names of its
+//! threads and modules.
 
 #![forbid(unsafe_code)]
 

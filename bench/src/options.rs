@@ -21,7 +21,7 @@ use crate::system::peer::Peer;
 #[derive(Debug, Parser)]
 #[command(name = "hostd-bench", version, max_term_width = 100)]
 pub(crate) struct Options {
-    /// What to measure [default: everything but growth, mixed, outbox and live]
+    /// What to measure [default: everything but tpcc, budget, growth, mixed, outbox and live]
     pub(crate) scenarios: Vec<Scenario>,
 
     /// One short round, fewer repetitions; its ratios are rough
@@ -59,7 +59,7 @@ pub(crate) struct Options {
     #[arg(default_value = "uniform,zipf")]
     pub(crate) distributions: Vec<Distribution>,
 
-    /// transfer: the sizes of hostd's clusters
+    /// transfer, tpcc: the sizes of the clusters
     #[arg(long, value_name = "N", value_delimiter = ',', default_value = "3,1")]
     #[arg(value_parser = PossibleValuesParser::new(["1", "3"]).try_map(|it| it.parse::<usize>()))]
     pub(crate) nodes: Vec<usize>,
@@ -88,6 +88,18 @@ pub(crate) struct Options {
     /// transfer: draw the throughput as SVG into this file
     #[arg(long, value_name = "FILE")]
     pub(crate) chart: Option<PathBuf>,
+
+    /// tpcc: the number of warehouses. With --quick, each has a hundredth of its rows
+    #[arg(long, value_name = "N", default_value = "4", value_parser = clap::value_parser!(u64).range(1..=1_000))]
+    pub(crate) warehouses: u64,
+
+    /// tpcc: clients, each with one transaction in flight [default: ten for each warehouse]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=10_000))]
+    pub(crate) clients: Option<u64>,
+
+    /// tpcc: clients of PostgreSQL, which can be faster with fewer [default: as --clients]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=10_000))]
+    pub(crate) postgres_clients: Option<u64>,
 
     /// growth: numbers of orders
     #[arg(
@@ -132,15 +144,15 @@ pub(crate) struct Options {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     subscribers: Option<u32>,
 
-    /// Rounds over all loads [default: 5; transfer, outbox, live: 3; quick: 1]
+    /// Rounds over all loads [default: 5; transfer, tpcc, outbox, live: 3; quick: 1]
     #[arg(long, value_name = "N")]
     pub(crate) rounds: Option<usize>,
 
-    /// Measured seconds of one load in one round [default: 3, transfer: 0.8, outbox: 1, growth: 10, quick: 1]
+    /// Measured seconds of one load in one round [default: 3, transfer: 0.8, outbox: 1, tpcc: 20, growth: 10, quick: 1]
     #[arg(long, value_name = "SECONDS", value_parser = seconds)]
     pub(crate) seconds: Option<Duration>,
 
-    /// Seconds before each measurement [default: 1; transfer, outbox: 0.2; live: 0.3; quick: 0.4]
+    /// Seconds before each measurement [default: 1; transfer, outbox: 0.2; live: 0.3; tpcc: 0; quick: 0.4]
     #[arg(long, value_name = "SECONDS", value_parser = seconds)]
     pub(crate) warmup: Option<Duration>,
 
@@ -177,6 +189,10 @@ pub(crate) enum Scenario {
     /// A user's own logic: transfers between accounts, as a plugin, in Redis's Lua, in PL/pgSQL, by etcd's compare-and-swap
     /// and on every --peer
     Transfer,
+    /// The five transactions of TPC-C, as a plugin and in PL/pgSQL
+    Tpcc,
+    /// Instructions, allocations and system calls of a transfer and a new-order in each stage; needs valgrind and strace
+    Budget,
     /// TICKET: the smallest write
     Ticket,
     /// kv SET of 64 bytes over 10 000 keys; etcd PUT; Redis SET and INCR
@@ -262,7 +278,12 @@ impl Options {
         if self.scenarios.is_empty() {
             !matches!(
                 scenario,
-                Scenario::Growth | Scenario::Mixed | Scenario::Outbox | Scenario::Live
+                Scenario::Tpcc
+                    | Scenario::Budget
+                    | Scenario::Growth
+                    | Scenario::Mixed
+                    | Scenario::Outbox
+                    | Scenario::Live
             )
         } else {
             self.scenarios.contains(&scenario)

@@ -29,6 +29,11 @@ impl Random {
         self.below(STEPS) as f64 / STEPS as f64
     }
 
+    /// A number from `least` to `most`, both included.
+    pub(crate) fn between(&mut self, least: u64, most: u64) -> u64 {
+        least + self.below(most - least + 1)
+    }
+
     /// Text of so many of these ASCII characters.
     pub(crate) fn text(&mut self, alphabet: RangeInclusive<u8>, length: usize) -> String {
         let (first, size) = (*alphabet.start(), alphabet.len() as u64);

@@ -18,7 +18,9 @@ use crate::report::Report;
 use crate::sample::Series;
 use crate::scenario::commands::{self, Rates};
 use crate::scenario::transfer::{self, Transfers};
-use crate::scenario::{self, failover, growth, idle, live, log, memory, mixed, outbox};
+use crate::scenario::{
+    self, budget, failover, growth, idle, live, log, memory, mixed, outbox, tpcc,
+};
 use crate::system::clients::Generator;
 use crate::system::hostd::{Binaries, Hostd, NODES};
 use crate::system::redis::Redis;
@@ -70,6 +72,8 @@ pub(crate) async fn run(options: &Options) -> Result<Report> {
     let commands = commands(options, binaries, dir.path(), &mut notes).await?;
     let log = log(options, binaries, dir.path()).await?;
     let failover = failover(options, binaries, dir.path()).await?;
+    let tpcc = tpcc(options, binaries, dir.path(), &mut notes).await?;
+    let budget = budget(options, binaries, dir.path()).await?;
     let growth = growth(options, binaries, dir.path()).await?;
     let mixed = mixed(options, binaries, dir.path()).await?;
     let (outbox, live) = applications(options, binaries, dir.path(), &mut notes).await?;
@@ -95,6 +99,8 @@ pub(crate) async fn run(options: &Options) -> Result<Report> {
         transfers,
         loads,
         commands,
+        tpcc,
+        budget,
         growth,
         mixed,
         outbox,
@@ -297,6 +303,37 @@ async fn failover(
     let repetitions = if options.quick { 2 } else { 5 };
     let failover = failover::run(binaries, dir.path(), repetitions).await;
     Ok(Some(failover.context("failover")?))
+}
+
+async fn tpcc(
+    options: &Options,
+    binaries: Option<&Binaries>,
+    base: &Path,
+    notes: &mut Vec<String>,
+) -> Result<Vec<Vec<Figures>>> {
+    let mut all = Vec::new();
+    if options.wants(Scenario::Tpcc) {
+        for nodes in &options.nodes {
+            let dir = own(base)?;
+            let systems = Box::pin(tpcc::run(options, binaries, dir.path(), *nodes, notes)).await;
+            all.push(systems.context("tpcc")?);
+        }
+    }
+    Ok(all)
+}
+
+async fn budget(
+    options: &Options,
+    binaries: Option<&Binaries>,
+    base: &Path,
+) -> Result<Vec<budget::Budget>> {
+    let Some(binaries) = binaries.filter(|_| options.wants(Scenario::Budget)) else {
+        return Ok(Vec::new());
+    };
+    let dir = own(base)?;
+    budget::run(options, binaries, dir.path())
+        .await
+        .context("budget")
 }
 
 async fn growth(

@@ -1,5 +1,6 @@
 //! What servers have read, written and computed, and the space that their files take.
 
+use std::convert::Infallible;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -8,6 +9,10 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 
 use crate::cpu;
+
+/// An idle server uses less than this share of a CPU, and reads and writes less than this between two samples.
+const IDLE_SHARE: f64 = 0.05;
+const IDLE_BYTES: u64 = 64 << 10;
 
 /// Counters of some processes with their children, living or ended.
 #[derive(Clone, Copy, Debug)]
@@ -62,9 +67,16 @@ pub(crate) fn take_peak_bytes(pid: u32) -> u64 {
 
 /// Waits until the servers have finished their background work, such as merges, and returns their counters.
 pub(crate) async fn when_idle(pids: &[u32]) -> Result<Usage> {
+    when_below(pids, IDLE_SHARE).await
+}
+
+/// Waits until the servers neither read nor write. Under valgrind, an idle server uses much of a CPU.
+pub(crate) async fn when_disk_is_idle(pids: &[u32]) -> Result<()> {
+    when_below(pids, 0.5).await.map(drop)
+}
+
+async fn when_below(pids: &[u32], cpu_share: f64) -> Result<Usage> {
     const WINDOW: Duration = Duration::from_secs(2);
-    const IDLE_SHARE: f64 = 0.05;
-    const IDLE_BYTES: u64 = 64 << 10;
     const WITHIN: Duration = Duration::from_mins(30);
     let begun = Instant::now();
     loop {
@@ -73,13 +85,25 @@ pub(crate) async fn when_idle(pids: &[u32]) -> Result<Usage> {
         let now = Usage::of(pids)?;
         let used = now.since(before);
         let share = used.cpu_seconds / WINDOW.as_secs_f64() / pids.len() as f64;
-        if share < IDLE_SHARE && used.read_bytes + used.written_bytes < IDLE_BYTES {
+        if share < cpu_share && used.read_bytes + used.written_bytes < IDLE_BYTES {
             return Ok(now);
         }
         ensure!(
             begun.elapsed() < WITHIN,
             "the servers are still busy {WITHIN:?} after their load"
         );
+    }
+}
+
+/// Adds the CPU time of each idle second to `cpu_seconds`.
+pub(crate) async fn count_idling(pids: &[u32], cpu_seconds: &mut f64) -> Result<Infallible> {
+    loop {
+        let before = Usage::of(pids)?;
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        let used = Usage::of(pids)?.since(before);
+        if used.cpu_seconds < IDLE_SHARE && used.read_bytes + used.written_bytes < IDLE_BYTES {
+            *cpu_seconds += used.cpu_seconds;
+        }
     }
 }
 

@@ -1,6 +1,7 @@
 //! Prints the results: tables for a terminal, Markdown, or JSON for programs.
 
 mod beside;
+mod budget;
 mod chart;
 mod clients;
 mod columns;
@@ -22,6 +23,7 @@ use crate::figures::Figures;
 use crate::fsync::{Fsync, Latency};
 use crate::machine::Machine;
 use crate::sample::{Series, find};
+use crate::scenario::budget::Budget;
 use crate::scenario::commands::Rates;
 use crate::scenario::failover::Failover;
 use crate::scenario::idle::Idle;
@@ -74,6 +76,12 @@ pub(crate) struct Report {
     /// redis-benchmark's default list.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) commands: Vec<Rates>,
+    /// TPC-C: the systems, for each size of the clusters.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) tpcc: Vec<Vec<Figures>>,
+    /// Counts for each stage of a call.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) budget: Vec<Budget>,
     /// More and larger rows.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) growth: Vec<Figures>,
@@ -139,6 +147,10 @@ impl Report {
         section("Beside others", beside::table(&self.loads));
         section("Clients", clients::table(&self.loads));
         section("Redis's commands", commands::table(&self.commands));
+        for systems in &self.tpcc {
+            section("TPC-C", columns::table(systems));
+        }
+        section("Budget", budget::table(&self.budget));
         section("Growth", columns::table(&self.growth));
         if let Some(mixed) = &self.mixed {
             section("Everything together", stories::mixed(mixed));

@@ -1,5 +1,6 @@
 //! The scenarios, each in its own file. Some are loads, which are repeated in rounds, others run once.
 
+pub(crate) mod budget;
 pub(crate) mod clients;
 pub(crate) mod commands;
 pub(crate) mod failover;
@@ -15,6 +16,7 @@ pub(crate) mod outbox;
 pub(crate) mod resp;
 pub(crate) mod set;
 pub(crate) mod ticket;
+pub(crate) mod tpcc;
 pub(crate) mod transfer;
 
 use crate::case::Case;

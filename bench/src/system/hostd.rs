@@ -250,6 +250,13 @@ impl Hostd {
         self.wait_whole().await
     }
 
+    /// Kills a node, and starts it through another program.
+    pub(crate) async fn restart_through(&mut self, id: u64, words: Vec<String>) -> Result<()> {
+        self.kill(id)?;
+        self.node(id)?.launch.through = words;
+        self.restart(id).await
+    }
+
     /// Writes every row once.
     pub(crate) async fn fill(&self, rows: Rows) -> Result<()> {
         let (leader, _) = self.leader_first().await?;

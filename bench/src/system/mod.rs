@@ -12,6 +12,7 @@ pub(crate) mod postgres;
 pub(crate) mod redis;
 pub(crate) mod redis_benchmark;
 pub(crate) mod resp;
+pub(crate) mod sql;
 
 use serde::Serialize;
 

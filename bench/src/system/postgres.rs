@@ -1,6 +1,6 @@
-//! PostgreSQL on loopback with the accounts of `transfer.sql`: alone, or with a synchronous standby.
+//! PostgreSQL on loopback, empty or with the accounts of `transfer.sql`: alone, or with synchronous standbys.
 //!
-//! A commit is synced before it is answered, which is the default; with a standby, on both servers.
+//! A commit is synced before it is answered, which is the default; with standbys, on one of them too.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -15,11 +15,12 @@ use cluster_tests::{Process, free_address};
 use tokio::time::{Instant, sleep};
 
 use super::pgbench;
+use super::sql::Session;
 use crate::accounts::{Accounts, OPENING_BALANCE};
 use crate::load::Measured;
 use crate::options::Timing;
 use crate::shape::Shape;
-use crate::tool;
+use crate::{tool, usage};
 
 /// A server that starts more slowly counts as broken.
 const START_WITHIN: Duration = Duration::from_mins(1);
@@ -36,7 +37,7 @@ const SETTINGS: [&str; 5] = [
     "max_wal_size=4GB",
 ];
 
-/// A running primary, and its standby if it has one.
+/// A running primary, and its standbys.
 #[derive(Debug)]
 pub(crate) struct Postgres {
     programs: Programs,
@@ -44,24 +45,36 @@ pub(crate) struct Postgres {
     /// The primary first.
     servers: Vec<(Process, PathBuf)>,
     primary: SocketAddr,
+    standbys: Vec<SocketAddr>,
+    /// They override [`SETTINGS`].
+    settings: Vec<String>,
     /// PostgreSQL's version.
     pub(crate) version: String,
 }
 
 impl Postgres {
-    /// Finds PostgreSQL, or says what to install. Starts it in `dir` with so many accounts.
+    /// Starts PostgreSQL in `dir` with so many accounts.
     pub(crate) async fn start(dir: &Path, accounts: u64, standby: bool) -> Result<Self> {
+        let mut postgres = Self::start_empty(dir, Vec::new()).await?;
+        postgres.open(accounts).await?;
+        postgres.add_standbys(standby.into()).await?;
+        Ok(postgres)
+    }
+
+    /// Finds PostgreSQL, or says what to install. Starts a primary without tables in `dir`.
+    pub(crate) async fn start_empty(dir: &Path, settings: Vec<String>) -> Result<Self> {
         let programs = Programs::find()?;
         if let Some(user) = programs.user {
             chown(dir, Some(user), Some(user))?;
         }
-        let addresses = [free_address()?, free_address()?];
         let mut postgres = Self {
             version: tool::version(&programs.dir.join("postgres")).await?,
             programs,
             dir: dir.to_owned(),
             servers: Vec::new(),
-            primary: addresses[0],
+            primary: free_address()?,
+            standbys: Vec::new(),
+            settings,
         };
         let mut initdb = postgres.programs.command("initdb");
         initdb.args([
@@ -72,12 +85,8 @@ impl Postgres {
         ]);
         initdb.arg(dir.join("primary"));
         tool::run(&mut initdb.into()).await?;
-        postgres.serve("primary", addresses[0])?;
+        postgres.serve("primary", postgres.primary)?;
         postgres.wait_for("SELECT true").await?;
-        postgres.open(accounts).await?;
-        if standby {
-            postgres.add_standby(addresses[1]).await?;
-        }
         Ok(postgres)
     }
 
@@ -118,17 +127,58 @@ impl Postgres {
         Ok(())
     }
 
-    async fn add_standby(&mut self, address: SocketAddr) -> Result<()> {
-        let mut copy = self.client("pg_basebackup");
-        copy.args(["--write-recovery-conf", "--checkpoint=fast", "--no-sync"]);
-        copy.arg("--pgdata").arg(self.dir.join("standby"));
-        tool::run(&mut copy.into()).await?;
-        self.serve("standby", address)?;
-        self.sql("ALTER SYSTEM SET synchronous_standby_names = '*'")
+    /// Adds so many standbys. A commit waits for any one of them, which makes a majority of three servers.
+    pub(crate) async fn add_standbys(&mut self, count: usize) -> Result<()> {
+        if count == 0 {
+            return Ok(());
+        }
+        for number in 1..=count {
+            let (name, address) = (format!("standby{number}"), free_address()?);
+            let mut copy = self.client("pg_basebackup");
+            copy.args(["--write-recovery-conf", "--checkpoint=fast", "--no-sync"]);
+            copy.args(["--create-slot", "--slot", &name]);
+            copy.arg("--pgdata").arg(self.dir.join(&name));
+            tool::run(&mut copy.into()).await?;
+            self.serve(&name, address)?;
+            self.standbys.push(address);
+        }
+        self.sql("ALTER SYSTEM SET synchronous_standby_names = 'ANY 1 (*)'")
             .await?;
         self.sql("SELECT pg_reload_conf()").await?;
-        self.wait_for("SELECT sync_state = 'sync' FROM pg_stat_replication")
-            .await
+        self.wait_for(&format!(
+            "SELECT count(*) = {count} FROM pg_stat_replication WHERE sync_state = 'quorum'"
+        ))
+        .await
+    }
+
+    /// A connection to the primary.
+    pub(crate) async fn session(&self) -> Result<Session> {
+        Session::open(self.primary).await
+    }
+
+    /// Has every server write its changed pages.
+    pub(crate) async fn checkpoint(&self) -> Result<()> {
+        self.sql("CHECKPOINT").await?;
+        let end = [self.sql("SELECT pg_current_wal_flush_lsn()").await?];
+        let deadline = Instant::now() + Duration::from_mins(5);
+        for address in &self.standbys {
+            let mut standby = Session::open(*address).await?;
+            while standby
+                .query("SELECT pg_last_wal_replay_lsn() >= $1", &end)
+                .await?
+                != "t"
+            {
+                ensure!(Instant::now() < deadline, "a standby does not catch up");
+                sleep(Duration::from_millis(100)).await;
+            }
+            standby.query("CHECKPOINT", &[]).await?;
+        }
+        Ok(())
+    }
+
+    /// Disk space of the primary's tables and indexes.
+    pub(crate) fn state_bytes(&self) -> u64 {
+        usage::disk_bytes(&self.dir.join("primary/base"), &[])
     }
 
     /// Starts a server on the data directory with this name.
@@ -138,6 +188,7 @@ impl Postgres {
         command.arg("-D").arg(&data);
         command.args(["-p", &address.port().to_string()]);
         command.args(SETTINGS.iter().flat_map(|setting| ["-c", setting]));
+        command.args(self.settings.iter().flat_map(|setting| ["-c", setting]));
         let process = Process::start(&format!("postgres-{name}"), &mut command, &self.dir)?;
         self.servers.push((process, data));
         Ok(())
@@ -162,7 +213,8 @@ impl Postgres {
         }
     }
 
-    async fn sql(&self, sql: &str) -> Result<String> {
+    /// Runs statements on the primary, and returns what they print.
+    pub(crate) async fn sql(&self, sql: &str) -> Result<String> {
         let mut psql = self.client("psql");
         psql.args([
             "--no-psqlrc",

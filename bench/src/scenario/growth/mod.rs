@@ -11,6 +11,7 @@ use clap::ValueEnum;
 use hostd_protocol::MemberChange;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::cpu::Threads;
 use crate::figures::{Figures, mib};
 use crate::options::{Options, Phase};
 use crate::progress::say;
@@ -153,7 +154,10 @@ impl Growth<'_> {
             ),
         ] {
             let (before, seeds) = (self.usage()?, first_seed..first_seed + calls);
+            let pid = self.hostd.pids()[0];
+            let threads = Threads::of(pid)?;
             let sum = self.orders.read(command, seeds, numbers).await? as u64;
+            let cpu_seconds = Threads::of(pid)?.seconds_since(&threads);
             let used = self.usage()?.since(before);
             ensure!(
                 found.is_none_or(|it| it == sum),
@@ -161,7 +165,7 @@ impl Growth<'_> {
             );
             self.add(
                 &format!("CPU for {name}, µs"),
-                1e6 * used.cpu_seconds / calls as f64,
+                1e6 * cpu_seconds / calls as f64,
             );
             self.add(
                 &format!("bytes read for {name}"),
@@ -298,9 +302,17 @@ impl Growth<'_> {
 
     /// Adds the costs for each of `rows`, with those of the last checkpoint and of the merges after it.
     async fn add_costs(&mut self, before: Usage, rows: u64) -> Result<()> {
-        self.hostd.rest().await?;
-        let used = usage::when_idle(&self.hostd.pids()).await?.since(before);
-        self.add("CPU for a row, µs", 1e6 * used.cpu_seconds / rows as f64);
+        // The wait for the checkpoint is as long for few rows as for many, and would make few look expensive.
+        let (pids, mut idling) = (self.hostd.pids(), 0.0);
+        tokio::select! {
+            rested = self.hostd.rest() => rested?,
+            failed = usage::count_idling(&pids, &mut idling) => match failed? {},
+        }
+        let used = usage::when_idle(&pids).await?.since(before);
+        self.add(
+            "CPU for a row, µs",
+            1e6 * (used.cpu_seconds - idling) / rows as f64,
+        );
         self.add(
             "bytes written for a row",
             used.written_bytes as f64 / rows as f64,

@@ -14,7 +14,7 @@ use crate::random::Random;
 use crate::system::resp::{Connection, RespReply};
 
 /// Bytes of a stored order besides its note, without its key.
-const FIELD_BYTES: usize = 80;
+const FIELD_BYTES: usize = 105;
 
 const CONNECTIONS: usize = 8;
 /// Orders that one call places or cancels.
