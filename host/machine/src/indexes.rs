@@ -60,8 +60,34 @@ impl<'a> Indexes<'a> {
     pub(crate) fn entries(
         &self,
         layers: &Layers,
+        bounds: (u32, u64),
+        writes: &Writes,
+    ) -> Result<Result<Writes, String>, Fault> {
+        self.changes(layers, bounds, writes, |key| {
+            Ok(layers.get(key)?.map(|row| row.value))
+        })
+    }
+
+    /// The entries of stored rows that a scan has just read. The result is that of [`Self::entries`], with fewer look-ups.
+    pub(crate) fn entries_of_stored(
+        &self,
+        layers: &Layers,
+        bounds: (u32, u64),
+        rows: &Writes,
+    ) -> Result<Result<Writes, String>, Fault> {
+        // A row's old entry is its new one. Removing it first only decides in which order an error names two duplicates.
+        let is_unique = self.all.iter().any(|(_, index)| index.unique);
+        self.changes(layers, bounds, rows, |key| {
+            Ok(if is_unique { rows[key].clone() } else { None })
+        })
+    }
+
+    fn changes(
+        &self,
+        layers: &Layers,
         (space, key_bytes_max): (u32, u64),
         writes: &Writes,
+        old_value: impl Fn(&Key) -> Result<Option<Value>, Fault>,
     ) -> Result<Result<Writes, String>, Fault> {
         let mut entries = Writes::new();
         if self.all.is_empty() {
@@ -75,7 +101,7 @@ impl<'a> Indexes<'a> {
             let Some((table, primary)) = own.and_then(|own| self.schema.table_of(own)) else {
                 continue;
             };
-            let before = layers.get(key)?.map(|row| row.value);
+            let before = old_value(key)?;
             for (_, index) in self.all.iter().filter(|(of, _)| of.name == table.name) {
                 let entry = |row: &[u8]| self.schema.index_key(table, index, primary, row);
                 let in_space = |entry: &[u8]| Key::from(&[&space, entry].concat()[..]);

@@ -13,6 +13,7 @@ use std::{
 
 use hostd_protocol::NodeId;
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 /// The upper bound of the first bucket; each further one is twice as large.
 const FIRST_BOUND: Duration = Duration::from_micros(25);
@@ -64,6 +65,10 @@ pub struct Measures {
     pub checkpoint: Distribution,
     leader_changes: AtomicU64,
     proposals_failed: AtomicU64,
+    /// Waits of writes in the queue while writes were throttled.
+    pub throttled: Distribution,
+    /// When the checkpoint was applied that is not on disk yet.
+    pub(crate) checkpoint_begun: Mutex<Option<Instant>>,
     pub(crate) round_trips: Mutex<BTreeMap<NodeId, Arc<Distribution>>>,
 }
 
@@ -75,6 +80,12 @@ impl Measures {
     pub(crate) fn proposals_failed(&self, count: usize) {
         self.proposals_failed
             .fetch_add(count as u64, Ordering::Relaxed);
+    }
+
+    /// How long the last checkpoint has been waiting for the disk; zero if it is written.
+    pub fn checkpoint_lag(&self) -> Duration {
+        let begun = *self.checkpoint_begun.lock();
+        begun.map_or(Duration::ZERO, |begun| begun.elapsed())
     }
 
     /// How often this node has seen a new leader.

@@ -192,6 +192,7 @@ impl Replica {
             proposer,
             clock,
             changing: tokio::sync::Mutex::new(()),
+            checkpointing: tokio::sync::Mutex::default(),
             low_disk: LowDisk::default(),
             prepared: Prepared::default(),
             replay_source,
@@ -252,6 +253,8 @@ impl Replica {
         ));
         running.spawn(tasks::clock::keep(self.clone()));
         running.spawn(tasks::timekeeper::run(self.clone()));
+        running.spawn(tasks::timekeeper::run_work(self.clone()));
+        running.spawn(tasks::checkpointer::run(self.clone()));
         running.spawn(tasks::cluster_version::keep(self.clone()));
         running.spawn(membership::keep(self.clone()));
         running.spawn(membership::keep_elections(self.clone()));

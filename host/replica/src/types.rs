@@ -198,6 +198,18 @@ pub struct Applied {
     /// When the machine worked on the entry.
     #[serde(skip)]
     pub during: Option<Range<Instant>>,
+    /// The changes in memory after the entry.
+    #[serde(skip)]
+    pub overlay: Overlay,
+}
+
+/// The size of the changes since the last checkpoint.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Overlay {
+    /// All of them.
+    pub bytes: u64,
+    /// The growth by the last entry.
+    pub added_bytes: u64,
 }
 
 /// Raft's answer to a proposal, given to a function.

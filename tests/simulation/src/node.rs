@@ -487,7 +487,7 @@ fn pace(disk: Disk, chance: Arc<Mutex<Chance>>) -> Pace {
             // Sometimes applying is slower than writing the log.
             Work::Apply if chance.below(20) == 0 => chance.below(20),
             Work::Apply => 0,
-            Work::Checkpoint => disk.sync_ms() + chance.below(50),
+            Work::Checkpoint => disk.sync_ms() + chance.below(50) + disk.faults().checkpoint_ms,
         };
         Duration::from_millis(ms)
     })

@@ -238,6 +238,25 @@ fn a_write_overtakes_a_flood_and_the_planted_bug_is_found() {
     assert_eq!(outcome["check"], "floods");
 }
 
+#[test]
+fn timers_are_on_time_during_slow_checkpoints_and_the_planted_bugs_are_found() {
+    let run = [
+        "--seed",
+        "1",
+        "--load",
+        "timers",
+        "--only",
+        "slow-checkpoints",
+    ];
+    let outcome = one(&run);
+    assert_eq!(outcome["violation"], Value::Null);
+    assert!(outcome["counts"]["timers on time"].as_u64() > Some(5));
+    for bug in ["timers-await-checkpoint", "throttle-timers"] {
+        let outcome = one(&[&run[..], &["--plant", bug]].concat());
+        assert_eq!(outcome["check"], "timers", "{bug}");
+    }
+}
+
 /// Blocked clients and large scripts of kv, while nodes are killed and leaders change.
 const KV: [&str; 6] = [
     "--seed",

@@ -276,6 +276,21 @@ impl Snapshot {
             "Time to write a checkpoint to the state's file",
             &measures.checkpoint,
         )?;
+        page.seconds(
+            "checkpoint_lag_seconds",
+            "Age of the checkpoint that is being written; 0 if none is",
+            measures.checkpoint_lag().as_nanos() as i64,
+        )?;
+        page.gauge(
+            "checkpoint_pending_bytes",
+            "Size of the changes since the last checkpoint, which are in memory",
+            self.replica.views().latest().overlay_bytes(),
+        )?;
+        page.histogram(
+            "write_throttle_duration_seconds",
+            "Delay of writes that were throttled because checkpoints lag",
+            &measures.throttled,
+        )?;
         page.gauge(
             "mvcc_db_total_size_in_bytes",
             "Size of the node's data files",

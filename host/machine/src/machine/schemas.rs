@@ -116,7 +116,7 @@ impl Machine {
             .into_iter()
             .map(|(key, value)| (row_key(&key), Some(value)));
         let bounds = (space, installed.limits.key_bytes_max);
-        let entries = new.entries(&self.state.layers, bounds, &rows.collect())??;
+        let entries = new.entries_of_stored(&self.state.layers, bounds, &rows.collect())??;
         self.write_new(moment, installed, moving, entries)?;
         if is_end {
             if moving.row.space_of(database + 1).is_none() {

@@ -5,7 +5,8 @@
 //! under load there are larger entries instead of more of them. When the last entry has ended, waiting calls also wait
 //! for the clients that it answered, if those usually call again at once ([`linger`]).
 //!
-//! A client that asks for much work has only a part of it in the queue and the log at a time ([`windows`]).
+//! A client that asks for much work has only a part of it in the queue and the log at a time ([`windows`]). If the disk falls
+//! behind, all clients are slowed down ([`throttle`]).
 //!
 //! This module must not know what a call means, or who waits for its outcome.
 
@@ -13,6 +14,9 @@
 mod fairness_tests;
 mod linger;
 mod queue;
+mod throttle;
+#[cfg(test)]
+mod throttle_tests;
 mod windows;
 
 use std::net::IpAddr;
@@ -45,6 +49,9 @@ use crate::{
     refusal::{refusal, stopped},
     types::{Applied, Callback, Payload, TypeConfig},
 };
+
+/// How often those that the throttle delays check whether they may go on.
+const THROTTLE_TICK: Duration = Duration::from_millis(2);
 
 /// Gives batches their time and seed.
 pub(crate) struct Stamp {
@@ -79,6 +86,7 @@ struct Shared {
 struct Waiter {
     outcomes: usize,
     views: usize,
+    bytes: usize,
     claim: Option<Claim>,
     answer: oneshot::Sender<ProposalResult>,
 }
@@ -89,6 +97,22 @@ pub(crate) struct Proposal {
     number: u64,
     was_held: bool,
     answer: oneshot::Receiver<ProposalResult>,
+}
+
+/// Ends the throttling when it is dropped.
+pub(crate) struct Throttling {
+    proposer: Proposer,
+    ticks: tokio::task::JoinHandle<()>,
+}
+
+impl Drop for Throttling {
+    fn drop(&mut self) {
+        self.ticks.abort();
+        let shared = &self.proposer.0;
+        let mut queue = shared.queue.lock();
+        queue.throttle.end();
+        shared.gather(&mut queue);
+    }
 }
 
 impl Proposer {
@@ -163,6 +187,48 @@ impl Proposer {
         let mut queue = self.0.queue.lock();
         if !std::mem::replace(&mut queue.is_open, true) {
             self.0.gather(&mut queue);
+        }
+    }
+
+    /// Called when a checkpoint waits for a disk. Writes are throttled once the changes in memory, now `overlay_bytes`, have
+    /// reached `checkpoint_bytes`.
+    pub(crate) fn throttle(&self, checkpoint_bytes: u64, overlay_bytes: u64) -> Throttling {
+        let (shared, now) = (Arc::clone(&self.0), Instant::now());
+        shared
+            .queue
+            .lock()
+            .throttle
+            .begin(checkpoint_bytes, overlay_bytes, now);
+        let ticks = self.0.runtime.spawn(async move {
+            loop {
+                tokio::time::sleep(THROTTLE_TICK).await;
+                {
+                    let mut queue = shared.queue.lock();
+                    if queue.throttle.is_active() {
+                        queue.next_batch(&shared.limits);
+                    }
+                }
+                shared.submit_all();
+            }
+        });
+        Throttling {
+            proposer: self.clone(),
+            ticks,
+        }
+    }
+
+    /// While writes are throttled, waits for the time that these changes of timers or background work are worth.
+    pub(crate) async fn pause_for(&self, added_bytes: u64) {
+        let now = Instant::now();
+        let pause = || {
+            self.0
+                .queue
+                .lock()
+                .throttle
+                .background_pause(added_bytes, now)
+        };
+        while now.elapsed() < pause() {
+            tokio::time::sleep(THROTTLE_TICK).await;
         }
     }
 
@@ -266,11 +332,15 @@ impl Shared {
         let mut waiters = Vec::with_capacity(batch.len());
         let mut views_after = Vec::new();
         for waiting in batch {
+            if let Some(since) = waiting.throttled_at {
+                self.measures.throttled.observe(begun - since);
+            }
             let before = calls as u32;
             views_after.extend(waiting.after.iter().map(|after| before + after));
             waiters.push(Waiter {
                 outcomes: waiting.commands.count(),
                 views: waiting.after.len(),
+                bytes: waiting.commands.size_bytes(),
                 claim: waiting.claim,
                 answer: waiting.answer,
             });
@@ -350,6 +420,15 @@ impl Shared {
         {
             let (mut queue, now) = (self.queue.lock(), Instant::now());
             queue.in_flight -= 1;
+            let clients = waiters.iter().filter(|it| it.claim.is_some()).count();
+            queue.client_entries -= usize::from(clients > 0);
+            if let Some(applied) = applied {
+                queue.throttle.set_overlay(applied.overlay.bytes, now);
+                if clients == waiters.len() {
+                    let bytes = waiters.iter().map(|it| it.bytes).sum();
+                    queue.throttle.charge(bytes, applied.overlay, begun);
+                }
+            }
             let mut costs = applied.map(|applied| {
                 let commands = applied.outcomes.iter().zip(&applied.fuel);
                 commands.map(|(outcome, fuel)| windows::cost(outcome, *fuel))
@@ -390,12 +469,15 @@ fn complete_all(
     // Callers may have given up. Their outcomes are in the state all the same.
     match result {
         Some(Ok(response)) => {
+            let commands = response.data.outcomes.len().max(1) as u64;
+            let added_bytes_each = response.data.overlay.added_bytes.div_ceil(commands);
             let mut outcomes = response.data.outcomes.into_iter();
             let mut views = views.into_iter();
             for waiter in waiters {
                 let own = Completed {
                     outcomes: outcomes.by_ref().take(waiter.outcomes).collect(),
                     views: views.by_ref().take(waiter.views).collect(),
+                    added_bytes: added_bytes_each * waiter.outcomes as u64,
                 };
                 // A batch has one outcome per command.
                 let complete = own.outcomes.len() == waiter.outcomes;

@@ -8,9 +8,10 @@ use std::{
 
 use hostd_machine::View;
 use hostd_protocol::{EncodedCommands, Outcome};
-use tokio::sync::oneshot;
+use tokio::{sync::oneshot, time::Instant};
 
 use super::linger::Linger;
+use super::throttle::Throttle;
 use super::windows::{Claim, Origin, Size, Windows};
 use crate::{config::ProposeLimits, messages::Refusal};
 
@@ -24,6 +25,8 @@ pub(crate) struct Completed {
     pub(crate) outcomes: Vec<Outcome>,
     /// The views that were requested.
     pub(crate) views: Vec<Arc<View>>,
+    /// Its share, by commands, of what its entry has added to the changes in memory.
+    pub(crate) added_bytes: u64,
 }
 
 #[derive(Default)]
@@ -31,6 +34,7 @@ pub(super) struct Queue {
     /// Set once this node knows the cluster's time. Nothing is proposed before.
     pub(super) is_open: bool,
     pub(super) windows: Windows,
+    pub(super) throttle: Throttle,
     /// Proposals that wait for room in their client's window, by number.
     held: BTreeMap<u64, Queued>,
     /// Admitted proposals, which wait for an entry.
@@ -41,6 +45,10 @@ pub(super) struct Queue {
     pub(super) calls: usize,
     pub(super) bytes: usize,
     pub(super) in_flight: usize,
+    /// Entries under way that have writes of clients.
+    pub(super) client_entries: usize,
+    /// Proposals in `waiting` that are not those of clients, and so are never throttled.
+    exempt: usize,
     /// Calls that are in `waiting` or under way.
     pub(super) pending: usize,
     /// Complete batches that were not passed to Raft yet.
@@ -64,6 +72,8 @@ pub(super) struct Queued {
     pub(super) number: u64,
     /// Rises along `waiting`. It equals `number` unless the proposal was held.
     place: u64,
+    /// When it came, if writes were throttled then.
+    pub(super) throttled_at: Option<Instant>,
     pub(super) claim: Option<Claim>,
     pub(super) commands: EncodedCommands,
     /// After how many of them a view is needed, in rising order.
@@ -93,9 +103,11 @@ impl Queue {
             commands: commands.count(),
             bytes,
         };
+        let throttled_at = (origin.is_some() && self.throttle.is_active()).then(Instant::now);
         let queued = |claim| Queued {
             number,
             place: number,
+            throttled_at,
             claim,
             commands,
             after,
@@ -133,6 +145,7 @@ impl Queue {
         self.calls += queued.commands.count();
         self.pending += queued.commands.count();
         self.bytes += queued.commands.size_bytes();
+        self.exempt += usize::from(queued.claim.is_none());
         self.waiting.push_back(queued);
     }
 
@@ -140,6 +153,7 @@ impl Queue {
         let taken = self.waiting.remove(position).expect("it is in the queue");
         self.bytes -= taken.commands.size_bytes();
         self.calls -= taken.commands.count();
+        self.exempt -= usize::from(taken.claim.is_none());
         if taken.place != taken.number {
             self.places.remove(&taken.number);
         }
@@ -188,6 +202,13 @@ impl Queue {
 
     /// Builds the next batch, if one is to be proposed now.
     pub(super) fn next_batch(&mut self, limits: &ProposeLimits) {
+        if !self.is_open || self.in_flight >= limits.in_flight_max {
+            return;
+        }
+        if self.throttle.is_active() {
+            self.next_throttled(limits);
+            return;
+        }
         // An entry costs every node a message and a sync, however small it is. So another one at the same time is
         // proposed only if it has as many calls as are under way. Otherwise its calls wait for the next one. With this
         // rule, 50 clients that call at the same time become two groups that take turns, and thousands of calls are
@@ -196,15 +217,47 @@ impl Queue {
             0 => 1,
             _ => limits.pipeline_commands_min.max(self.pending - self.calls),
         };
-        if !self.is_open || self.in_flight >= limits.in_flight_max || self.calls < worth {
-            return;
+        if self.calls >= worth {
+            self.cut_batch(limits, |_, _, _| true);
         }
+    }
+
+    /// Clients have one entry at a time, since its changes decide when the next one goes. Other proposals overtake theirs,
+    /// each in an entry of its own, so that nobody pauses for the changes of another.
+    #[hostd_planted::site("throttle-timers")]
+    fn next_throttled(&mut self, limits: &ProposeLimits) {
+        if self.client_entries == 0 {
+            let now = Instant::now();
+            let allowed = self.throttle.allowed_bytes(now);
+            self.cut_batch(limits, |throttle, next, bytes| {
+                next.claim.is_some()
+                    && (bytes < allowed || throttle.is_overdue(next.throttled_at, now))
+            });
+        }
+        while self.exempt > 0 && self.in_flight < limits.in_flight_max {
+            let position = self.waiting.iter().position(|it| it.claim.is_none());
+            let next = self.take(position.expect("they are counted"));
+            if next.answer.is_closed() {
+                self.discard(next);
+            } else {
+                self.send(vec![next]);
+            }
+        }
+    }
+
+    /// Makes a batch of the first proposals. `admits` gets each with the bytes of those before it.
+    fn cut_batch(
+        &mut self,
+        limits: &ProposeLimits,
+        admits: impl Fn(&Throttle, &Queued, usize) -> bool,
+    ) {
+        let bytes_max = limits.entry_bytes_max.min(self.throttle.entry_bytes());
         let mut batch = Vec::new();
         let (mut calls, mut bytes) = (0, 0);
         while let Some(next) = self.waiting.front() {
             let full = calls + next.commands.count() > limits.entry_commands_max
-                || bytes + next.commands.size_bytes() > limits.entry_bytes_max;
-            if full && !batch.is_empty() {
+                || bytes + next.commands.size_bytes() > bytes_max;
+            if (full && !batch.is_empty()) || !admits(&self.throttle, next, bytes) {
                 break;
             }
             let next = self.take(0);
@@ -218,9 +271,14 @@ impl Queue {
             batch.push(next);
         }
         if !batch.is_empty() {
-            self.in_flight += 1;
-            self.outgoing.push_back(batch);
+            self.send(batch);
         }
+    }
+
+    fn send(&mut self, batch: Vec<Queued>) {
+        self.in_flight += 1;
+        self.client_entries += usize::from(batch.iter().any(|it| it.claim.is_some()));
+        self.outgoing.push_back(batch);
     }
 }
 

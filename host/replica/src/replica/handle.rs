@@ -77,6 +77,8 @@ pub(crate) struct ReplicaInner {
     pub(crate) proposer: Proposer,
     pub(crate) clock: Arc<ClusterClock>,
     pub(crate) changing: tokio::sync::Mutex<()>,
+    /// One checkpoint is logged at a time. The value is when this node proposed its last one.
+    pub(crate) checkpointing: tokio::sync::Mutex<Option<tokio::time::Instant>>,
     pub(crate) low_disk: LowDisk,
     pub(crate) prepared: Prepared,
     pub(crate) replay_source: ReplaySource,

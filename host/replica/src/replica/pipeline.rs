@@ -95,7 +95,9 @@ impl Reads {
     pub(super) async fn run(
         self,
         reader: &Reader,
-        Completed { outcomes, views }: Completed,
+        Completed {
+            outcomes, views, ..
+        }: Completed,
         is_quarantined: bool,
         deadline: Instant,
     ) -> Outcomes {

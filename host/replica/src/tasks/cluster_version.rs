@@ -11,7 +11,7 @@ use hostd_protocol::{Command, EngineIdentity};
 use openraft::async_runtime::WatchReceiver;
 use tokio::time::{Instant, timeout};
 
-use super::timekeeper;
+use super::checkpointer;
 use crate::{membership::turn, messages::Refusal, replica::Replica};
 
 /// Pause between two checks of the members' supported versions, while this node leads.
@@ -63,7 +63,7 @@ async fn raise(replica: &Replica, known: (u64, Option<u64>)) -> Result<(), Refus
         return Ok(());
     };
     // Checks again, now that no node can join or be replaced meanwhile.
-    let _turn = turn(replica, Instant::now() + CHECK_INTERVAL).await?;
+    let changing = turn(replica, Instant::now() + CHECK_INTERVAL).await?;
     if next(replica).await.as_ref() != Some(&engine) || term_and_membership(replica) != known {
         return Ok(());
     }
@@ -78,8 +78,9 @@ async fn raise(replica: &Replica, known: (u64, Option<u64>)) -> Result<(), Refus
         Ok(answer) => drop(answer?),
         Err(_) => return Ok(()),
     }
+    drop(changing);
     // So a hostd that no longer supports the old version can start from the state on disk.
-    timekeeper::make_checkpoint(replica).await
+    checkpointer::make_checkpoint(replica).await
 }
 
 /// The newest version that all members support, if the current one is older.

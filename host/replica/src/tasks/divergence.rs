@@ -9,7 +9,7 @@
 use std::{collections::HashMap, time::Duration};
 
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
-use hostd_protocol::{entry::CheckpointDigest, hex};
+use hostd_protocol::{Health, NodeId, entry::CheckpointDigest, hex};
 use tokio::time::Instant;
 
 use crate::{
@@ -17,10 +17,14 @@ use crate::{
     messages::{Destination, PeerRequest, PeerResponse},
     raft::log_store::Fact,
     replica::Replica,
+    types::Node,
 };
 
 /// How long a checkpoint waits for the voters' reports about the one before.
 const REPORT_TIMEOUT: Duration = Duration::from_millis(250);
+/// How long a checkpoint waits for voters that are still writing the one before, and how often it asks them.
+const LAG_TIMEOUT: Duration = Duration::from_secs(5);
+const LAG_POLL: Duration = Duration::from_millis(20);
 /// How long a node in the minority tries to hand leadership over at a time.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -51,8 +55,40 @@ fn judge<'a>(own: &str, others: impl Iterator<Item = &'a str>, voters: usize) ->
     }
 }
 
-/// The digest of this leader's last checkpoint, if a majority of the voters has the same.
-pub(crate) async fn agreed(replica: &Replica) -> Option<CheckpointDigest> {
+/// A voter's digest of the checkpoint at `index`. Calls `on_lag` if it has to wait for the voter's disk.
+async fn report(
+    replica: &Replica,
+    (id, node): (NodeId, Node),
+    index: u64,
+    on_lag: &(dyn Fn() + Sync),
+) -> Option<String> {
+    let deadline = Instant::now() + LAG_TIMEOUT;
+    loop {
+        let asked = Destination::Member(id, node.clone());
+        let answer = replica
+            .ask(asked, PeerRequest::Status, REPORT_TIMEOUT)
+            .await;
+        let Ok(PeerResponse::Status(status)) = answer else {
+            return None;
+        };
+        if status.checkpoint >= index
+            || status.health == Health::NoSpace
+            || Instant::now() >= deadline
+        {
+            return (status.checkpoint == index).then_some(status.digest);
+        }
+        // The others may be a majority without it.
+        tokio::time::sleep(LAG_POLL).await;
+        on_lag();
+    }
+}
+
+/// The digest of this leader's last checkpoint, if a majority of the voters has the same. It waits until they have
+/// written it, and calls `on_lag` if followers keep it waiting.
+pub(super) async fn agreed(
+    replica: &Replica,
+    on_lag: &(dyn Fn() + Sync),
+) -> Option<CheckpointDigest> {
     let inner = replica.inner();
     let applied = *inner.progress.checkpoint.borrow();
     let durable = inner.progress.durable_at(applied).await?;
@@ -64,10 +100,7 @@ pub(crate) async fn agreed(replica: &Replica) -> Option<CheckpointDigest> {
         .nodes()
         .into_iter()
         .filter(|(id, _)| *id != replica.id() && voters.contains(id))
-        .map(|(id, node)| {
-            let asked = Destination::Member(id, node);
-            replica.ask(asked, PeerRequest::Status, REPORT_TIMEOUT)
-        })
+        .map(|voter| report(replica, voter, index, on_lag))
         .collect();
     let mut digests: Vec<String> = Vec::new();
     let judge_all = |digests: &[String]| {
@@ -78,12 +111,8 @@ pub(crate) async fn agreed(replica: &Replica) -> Option<CheckpointDigest> {
     while verdict == Verdict::Unknown
         && let Some(report) = reports.next().await
     {
-        if let Ok(PeerResponse::Status(status)) = report
-            && status.checkpoint == index
-        {
-            digests.push(status.digest);
-            verdict = judge_all(&digests);
-        }
+        digests.extend(report);
+        verdict = judge_all(&digests);
     }
     match verdict {
         Verdict::Agreed => Some(CheckpointDigest {

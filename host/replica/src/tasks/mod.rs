@@ -2,6 +2,7 @@
 //!
 //! No request waits for a task, and this module must not know what clients ask for.
 
+pub(crate) mod checkpointer;
 pub(crate) mod clock;
 pub(crate) mod cluster_version;
 pub(crate) mod disk_pressure;
@@ -9,3 +10,4 @@ pub(crate) mod divergence;
 pub(crate) mod round_trips;
 pub(crate) mod slow_disk;
 pub(crate) mod timekeeper;
+mod turns;

@@ -59,6 +59,8 @@ pub(crate) struct DiskFaults {
     pub(crate) almost_full: bool,
     /// The longest additional time of a sync.
     pub(crate) sync_ms_max: u64,
+    /// The additional time of a checkpoint.
+    pub(crate) checkpoint_ms: u64,
 }
 
 #[derive(Debug, Default)]

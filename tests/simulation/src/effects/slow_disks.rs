@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 
 use hostd_client::{Watch, WatchItem};
 
-use super::{CALLERS, Scene, scene};
+use super::{CALLERS, NODES, Scene, quiet, scene};
 use crate::net::node_address;
 use crate::node::Death;
 
@@ -98,6 +98,35 @@ fn a_watcher_gets_changes_although_its_followers_disk_hangs() {
         scene.pass(2_000);
         assert!(*changes.lock().unwrap() > before);
     });
+}
+
+#[test]
+fn slow_checkpoints_of_the_leader_or_a_majority_throttle_writes_and_none_waits_a_second() {
+    const VALUE_BYTES: usize = 10_000;
+    for at_leader in [true, false] {
+        scene(5, move |scene| {
+            for id in (1..=NODES).filter(|id| (*id == scene.leader()) == at_leader) {
+                let disk = &scene.world.nodes[&id].disk;
+                disk.change_faults(|faults| faults.checkpoint_ms = 5_000);
+            }
+            let (time, begun_ms) = (scene.world.time.clone(), scene.world.now_ms());
+            let written = scene.ask(async move |client| {
+                let mut written = 0;
+                while time.now_ms() < begun_ms + 4_500 {
+                    let pair = [format!("bulk-{written}"), "x".repeat(VALUE_BYTES)];
+                    client.call("kv.set", &pair).await.unwrap();
+                    written += VALUE_BYTES as u64;
+                }
+                written
+            });
+            // One checkpoint is being written, and about two more are in memory.
+            let bytes = quiet(5).checkpoint.bytes;
+            assert!((2 * bytes..4 * bytes).contains(&written), "{written} bytes");
+            let end_ms = scene.pass(2_000).end;
+            let slowest_ms = scene.slowest_ms(&(begun_ms..end_ms));
+            assert!(slowest_ms < 1_000, "{slowest_ms} ms");
+        });
+    }
 }
 
 /// Shows that the other tests of this file could detect a wait for a slow disk.

@@ -98,6 +98,30 @@ impl Fault for StuckSync {
     }
 }
 
+/// Checkpoints take up to seconds on most nodes, as with a large state. The log is as fast as before.
+pub(crate) struct SlowCheckpoints;
+
+impl Fault for SlowCheckpoints {
+    fn name(&self) -> &'static str {
+        "slow-checkpoints"
+    }
+
+    fn begin(&self, world: &mut World, chance: &mut Chance, for_ms: u64) {
+        let mut ids: Vec<u64> = world.nodes.keys().copied().collect();
+        ids.retain(|_| chance.percent(80));
+        for id in ids {
+            let ms = chance.within(200..=5_000);
+            faulty_for(
+                world,
+                id,
+                for_ms,
+                |faults| faults.checkpoint_ms = ms,
+                |faults| faults.checkpoint_ms = 0,
+            );
+        }
+    }
+}
+
 /// Some syncs fail.
 pub(crate) struct SyncError;
 

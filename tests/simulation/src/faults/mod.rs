@@ -10,7 +10,7 @@ pub(crate) mod network;
 pub(crate) mod partition;
 mod pause;
 
-pub(crate) use disk::{GarbledBlocks, fill_almost};
+pub(crate) use disk::{GarbledBlocks, SlowCheckpoints, fill_almost};
 pub(crate) use flip::FlipValue;
 pub(crate) use pause::Suspend;
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use anyhow::Result;
 use clap::ValueEnum;
 
-use super::{Workload, calls, declared_limits, end_users, floods, handovers, live, outbox};
+use super::{Workload, calls, declared_limits, end_users, floods, handovers, live, outbox, timers};
 use crate::world::{CLIENTS, World};
 
 /// A workload that `--load` can name.
@@ -28,6 +28,8 @@ pub(crate) enum Chosen {
     DeclaredLimits,
     /// End users with tokens that expire, under rules for their own keys
     EndUsers,
+    /// Timers that must be on time, beside writes that fill checkpoints
+    Timers,
 }
 
 impl Chosen {
@@ -58,6 +60,7 @@ impl Chosen {
             Self::Handovers => "handovers",
             Self::DeclaredLimits => "declared-limits",
             Self::EndUsers => "end-users",
+            Self::Timers => "timers",
         }
     }
 
@@ -66,9 +69,12 @@ impl Chosen {
         match self {
             Self::Calls => calls::plugins(plugins, directory),
             Self::Outbox => Ok(vec![plugins.join("sender.wasm")]),
-            Self::Floods | Self::Live | Self::Handovers | Self::DeclaredLimits | Self::EndUsers => {
-                Ok(Vec::new())
-            }
+            Self::Floods
+            | Self::Live
+            | Self::Handovers
+            | Self::DeclaredLimits
+            | Self::EndUsers
+            | Self::Timers => Ok(Vec::new()),
         }
     }
 
@@ -91,11 +97,11 @@ impl Chosen {
                 Arc::new(end_users::EndUsers::new(world.net.local.clone())),
                 end_users::NUMBERS,
             ),
+            Self::Timers => (Arc::new(timers::Timers::default()), timers::NUMBERS),
             Self::Live => (Arc::new(live::Live::new(world)), live::WRITERS),
             Self::Handovers => (
                 Arc::new(handovers::Handovers::new(world.net.local.clone())),
-                CLIENTS +// Without floods, whose check needs a network that loses little.
- 37..=CLIENTS + 37,
+                CLIENTS + 37..=CLIENTS + 37,
             ),
             Self::DeclaredLimits => (
                 Arc::new(declared_limits::DeclaredLimits),

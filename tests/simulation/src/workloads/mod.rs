@@ -25,6 +25,7 @@ mod sockets;
 mod streams;
 mod tallies;
 mod tickets;
+mod timers;
 mod tokens;
 mod transactions;
 mod watches;

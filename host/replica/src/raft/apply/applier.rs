@@ -20,9 +20,10 @@ use tokio::{sync::watch, time::Instant};
 use super::{fault::ApplyFault, flusher::Flusher};
 use crate::{
     files::spool,
+    measure::Measures,
     observe,
     raft::mid_batch::MidBatchSnapshots,
-    types::{Applied, LogEntry, StoredMembership, TypeConfig, position},
+    types::{Applied, LogEntry, Overlay, StoredMembership, TypeConfig, position},
     watch::Hub,
 };
 
@@ -49,6 +50,7 @@ pub(crate) struct Applier {
     pub(super) diverged: watch::Sender<bool>,
     pub(super) fault: watch::Sender<Option<String>>,
     pub(super) hub: Arc<Hub>,
+    pub(super) measures: Arc<Measures>,
     /// What was changed and is not published yet.
     pub(super) changed: Vec<LazyChanged>,
     /// As watchers know it.
@@ -205,6 +207,7 @@ impl Applier {
         input: Input<'_>,
     ) -> Result<(Applied, Vec<Arc<View>>), ApplyFault> {
         let begun = Instant::now();
+        let overlay_before = self.machine.overlay_bytes();
         let mut applied = self.machine.apply(position, input)?;
         self.changed.append(&mut applied.changed);
         observe::applied(
@@ -220,12 +223,18 @@ impl Applier {
             self.quarantine();
         }
         if let Some(job) = applied.flush {
+            *self.measures.checkpoint_begun.lock() = Some(begun);
             self.flushes.flusher.start(job)?;
         }
+        let bytes = self.machine.overlay_bytes();
         let answer = Applied {
             outcomes: applied.outcomes,
             fuel: applied.fuel,
             during: Some(begun..Instant::now()),
+            overlay: Overlay {
+                bytes,
+                added_bytes: bytes.saturating_sub(overlay_before),
+            },
         };
         Ok((answer, applied.views))
     }
@@ -261,6 +270,7 @@ impl Applier {
         if let Some(position) = durable.position {
             observe::checkpoint(position.index, &durable.digest);
         }
+        *self.measures.checkpoint_begun.lock() = None;
         self.durable.send_replace(durable);
     }
 

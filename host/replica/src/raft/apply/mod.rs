@@ -157,6 +157,7 @@ impl ApplyHandle {
             fault,
             policy,
             hub,
+            measures: Arc::clone(measures),
             changed: Vec::new(),
             mid_batch,
             frozen: None,

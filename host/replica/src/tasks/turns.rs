@@ -1,0 +1,58 @@
+//! Tells a task of the leader when to look at the state again.
+
+use std::time::Duration;
+
+use openraft::async_runtime::WatchReceiver;
+use tokio::{sync::watch, time::Instant};
+
+use crate::{messages::Refusal, replica::Replica};
+
+/// The shortest pause between two checks of the state, even if many entries are applied.
+pub(super) const REST: Duration = Duration::from_millis(5);
+/// The longest pause while this node leads, because the machine may have been suspended.
+pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Pause after a failed proposal.
+const RETRY: Duration = Duration::from_millis(200);
+
+pub(super) struct Turns<'a> {
+    replica: &'a Replica,
+    applied: watch::Receiver<u64>,
+}
+
+impl<'a> Turns<'a> {
+    pub(super) fn new(replica: &'a Replica) -> Self {
+        let applied = replica.applied();
+        Self { replica, applied }
+    }
+
+    /// Waits until this node leads and knows the cluster's time. Returns `false` if the replica has stopped.
+    pub(super) async fn begin(&self) -> bool {
+        if !self.until_leader_is(true).await {
+            return false;
+        }
+        self.replica.inner().clock.known().await;
+        true
+    }
+
+    /// Waits until something is due, or entries were applied that may have changed that.
+    pub(super) async fn rest(&mut self, due_in: Result<Duration, Refusal>) {
+        let due = Instant::now() + due_in.unwrap_or(RETRY).min(CHECK_INTERVAL);
+        tokio::time::sleep(REST).await;
+        tokio::select! {
+            biased;
+            Ok(()) = self.applied.changed() => {}
+            () = tokio::time::sleep_until(due) => {}
+        }
+    }
+
+    /// Waits until the leader is `here`, or is not. Returns `false` if the replica has stopped.
+    pub(super) async fn until_leader_is(&self, here: bool) -> bool {
+        let mut server = self.replica.inner().raft.server_metrics();
+        while self.replica.is_leader() != here {
+            if server.changed().await.is_err() {
+                return false;
+            }
+        }
+        true
+    }
+}
