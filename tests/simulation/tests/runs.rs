@@ -242,7 +242,7 @@ fn a_write_overtakes_a_flood_and_the_planted_bug_is_found() {
 fn timers_are_on_time_during_slow_checkpoints_and_the_planted_bugs_are_found() {
     let run = [
         "--seed",
-        "1",
+        "2",
         "--load",
         "timers",
         "--only",
