@@ -108,6 +108,9 @@ pub const VERSION_UNHANDLED_TIMERS: u32 = 13;
 /// From this version on, a follower tells the leader the address of a visitor that writes.
 pub const VERSION_VISITOR_WRITES: u32 = 13;
 
+/// From this version on, a snapshot between nodes resumes where it broke.
+pub const VERSION_RESUMED_SNAPSHOTS: u32 = 13;
+
 /// From this version on, a request id is valid only for its own call, and in the history in which it was made.
 pub const VERSION_REQUEST_SCOPE: u32 = 13;
 

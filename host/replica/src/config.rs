@@ -232,7 +232,6 @@ impl Timing {
             max_in_snapshot_log_to_keep: u64::MAX,
             // Entries are batches; a message is bounded by bytes.
             max_payload_entries: 1024,
-            install_snapshot_timeout: ms(SNAPSHOT_TIMEOUT),
             removed_leader_step_down: StepDownPolicy::After(ms(self.heartbeat)),
             // Only while a node cannot be reached; a connection from it ends the wait.
             backoff: "50ms 100ms 200ms ...500ms".into(),
@@ -241,9 +240,6 @@ impl Timing {
         .validate()
     }
 }
-
-/// How long one step of a snapshot may take: sending a chunk, or installing all of them.
-const SNAPSHOT_TIMEOUT: Duration = Duration::from_mins(30);
 
 #[cfg(test)]
 mod tests {

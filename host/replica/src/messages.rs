@@ -8,7 +8,7 @@
 //! control    heartbeats, votes, leadership transfer     answered in any order
 //! append     log entries, one stream per log and peer   answered in order
 //! forward    commands, read indexes, membership         answered in any order
-//! snapshot   one snapshot                               answered once, at the end
+//! snapshot   one snapshot                               answered with its progress and result
 //! ```
 //!
 //! Frames are those of [`hostd_protocol::codec`]. Every request names its Raft group, so that
@@ -30,7 +30,10 @@ use openraft::raft::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::types::{Node, Nodes, SnapshotMeta, TypeConfig, Vote};
+use crate::{
+    files::partial::Prefix,
+    types::{Node, Nodes, SnapshotMeta, TypeConfig, Vote},
+};
 
 /// Version of everything in this module. Nodes of different versions cannot communicate, so a rolling upgrade needs the
 /// same version. To keep it, add new variants at the end of the enums here, and add no field to any struct that is
@@ -102,6 +105,9 @@ pub enum Opening {
     Forward,
     /// Followed by a [`SnapshotHead`] and [`SnapshotPart`]s. Answered once.
     Snapshot,
+    /// A snapshot that continues where an earlier stream broke. Answered by [`SnapshotReport`]s. Sent from cluster
+    /// version 13 on.
+    ResumableSnapshot,
 }
 
 /// A request.
@@ -407,6 +413,22 @@ pub enum SnapshotPart {
     Chunk(#[serde(with = "serde_bytes")] Vec<u8>),
     /// All chunks were sent.
     End,
+}
+
+/// What the receiver of a resumable snapshot sends.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum SnapshotReport {
+    /// It has these chunks already. The sender answers with a `bool`: whether it continues after them.
+    Has(Prefix),
+    /// Another chunk has arrived.
+    Stored {
+        /// Bytes of the chunks that are durable, and so will not be asked for again.
+        synced_bytes: u64,
+    },
+    /// The installation has made progress.
+    Installing,
+    /// The last report.
+    Done(SnapshotResult),
 }
 
 /// The response to a snapshot.

@@ -88,6 +88,22 @@ pub(crate) fn checkpoint(index: u64, digest: &[u8; 32]) {
     tracing::trace!(target: TARGET, index, digest = short(digest), "checkpoint");
 }
 
+/// The leader with this vote begins or resumes to send the snapshot at `index`, of which `bytes` are here.
+pub(crate) fn copying(vote: &Vote, index: u64, bytes: u64) {
+    let (term, leader) = (vote.leader_id().term, vote.leader_id().voted_for);
+    tracing::trace!(target: TARGET, term, leader, index, bytes, "copying");
+}
+
+/// A chunk has arrived, and `bytes` of the snapshot are here now.
+pub(crate) fn copied(bytes: u64) {
+    tracing::trace!(target: TARGET, bytes, "copied");
+}
+
+/// This node cannot give a member what it needs from before `index`.
+pub(crate) fn given_up(member: u64, index: u64) {
+    tracing::trace!(target: TARGET, member, index, "given up");
+}
+
 /// A snapshot has replaced this node's state.
 pub(crate) fn installed(index: u64, digest: &[u8; 32]) {
     tracing::trace!(target: TARGET, index, digest = short(digest), "installed");

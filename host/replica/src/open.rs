@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-use futures_util::future::BoxFuture;
+use futures_util::{FutureExt as _, future::BoxFuture};
 use hostd_protocol::Revision;
 use openraft::storage::RaftLogStorage;
 use parking_lot::Mutex;
@@ -21,7 +21,7 @@ use tokio::sync::watch;
 use crate::{
     clock::ClusterClock,
     config::{MeasureDiskSpace, ReplicaConfig, ReplicaParts},
-    files::spool,
+    files::{partial::Incoming, spool},
     measure::Measures,
     membership,
     network::{Core, Factory, PeerService, Transport, quic::QuicTransport},
@@ -29,7 +29,6 @@ use crate::{
     raft::{
         Raft,
         apply::ApplyHandle,
-        checkpoints,
         lease::Lease,
         log_store::{Fact, LogDatabase, LogStore, LogWriter, OpenLogError},
         pacing::Followers,
@@ -204,6 +203,8 @@ impl Replica {
             reads: Rounds::new(READ_ROUNDS_MAX),
             ticks: Rounds::new(1),
             log,
+            retention: Mutex::default(),
+            incoming: Incoming::new(config.spool.clone()),
             writer,
             apply,
             peers: Arc::<T>::clone(&transport),
@@ -234,7 +235,6 @@ impl Replica {
             replaces: inner.config.replaces,
             raft: raft.clone(),
             replica: Arc::downgrade(&inner),
-            spool: inner.config.spool.clone(),
             lease,
             promise,
         }));
@@ -245,12 +245,7 @@ impl Replica {
         let inner = self.inner();
         let mut running = inner.tasks.lock();
         running.spawn(tasks::divergence::watch(self.clone()));
-        running.spawn(checkpoints::follow(
-            inner.raft.clone(),
-            inner.log.clone(),
-            inner.replay_source.clone(),
-            inner.progress.durable.clone(),
-        ));
+        running.spawn(tasks::purge::follow(self.clone(), Arc::clone(&disk_space)).map(drop));
         running.spawn(tasks::clock::keep(self.clone()));
         running.spawn(tasks::timekeeper::run(self.clone()));
         running.spawn(tasks::cluster_version::keep(self.clone()));

@@ -74,3 +74,24 @@ impl fmt::Debug for Pace {
         formatter.write_str("Pace")
     }
 }
+
+/// Says when long work should log its progress.
+#[derive(Debug)]
+pub(crate) struct Periodic(tokio::time::Instant);
+
+impl Periodic {
+    const PERIOD: Duration = Duration::from_secs(5);
+
+    pub(crate) fn new() -> Self {
+        Self(tokio::time::Instant::now())
+    }
+
+    /// True at most once in each period.
+    pub(crate) fn is_due(&mut self) -> bool {
+        let is_due = self.0.elapsed() >= Self::PERIOD;
+        if is_due {
+            *self = Self::new();
+        }
+        is_due
+    }
+}

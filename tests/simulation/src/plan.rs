@@ -170,6 +170,7 @@ const LATER: &[&dyn Fault] = &[
     &operations::FailedTimer,
     &operations::SchemaChange,
     &operations::LossyMigration,
+    &operations::BrokenCopy,
 ];
 
 /// The events of each later kind are numbered from a multiple of this.

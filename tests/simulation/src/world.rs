@@ -532,6 +532,13 @@ impl World {
     /// not count as the new one's.
     fn judge_observations(&mut self) {
         for observation in self.trace.observations() {
+            if observation.what == "copying" {
+                let what = match observation.number("bytes") {
+                    0 => "snapshots begun",
+                    _ => "snapshots resumed",
+                };
+                self.counters.add(what, 1);
+            }
             if observation.what == "installed" {
                 self.counters.add("snapshots installed", 1);
             }

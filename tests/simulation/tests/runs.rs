@@ -139,6 +139,18 @@ fn planted_bugs_of_the_websocket_are_found() {
     }
 }
 
+#[test]
+fn a_broken_copy_resumes_and_its_planted_bugs_are_found() {
+    let flags = ["--seed", "2", "--load", "calls", "--only", "broken-copy"];
+    let outcome = one(&flags);
+    assert_eq!(outcome["violation"], Value::Null);
+    assert!(outcome["counts"]["snapshots resumed"].as_u64() > Some(0));
+    for bug in ["purge-during-copy", "copy-starts-again"] {
+        let outcome = one(&[&flags[..], &["--plant", bug]].concat());
+        assert_eq!(outcome["check"], "one copy", "{bug}");
+    }
+}
+
 /// Clients that call between plugins and use the outbox, while leaders change and snapshots are restored.
 const CALLS_AND_OUTBOX: [&str; 6] = [
     "--seed",

@@ -6,6 +6,7 @@
 mod backend;
 pub(crate) mod disk_full;
 mod mark;
+pub(crate) mod partial;
 pub(crate) mod spool;
 mod untouched;
 

@@ -2,7 +2,7 @@
 
 use std::{
     fs::File,
-    io::{self, BufReader, BufWriter, Read, Write},
+    io::{self, BufReader, Read},
     path::{Path, PathBuf},
     sync::atomic::{AtomicU64, Ordering},
 };
@@ -10,37 +10,8 @@ use std::{
 /// Largest chunk that is accepted. A single row may be as large as a component.
 pub(crate) const CHUNK_BYTES_MAX: usize = 64 << 20;
 
-/// A file being filled. It is removed when this is dropped before [`Spool::finish`].
-#[derive(Debug)]
-pub(crate) struct Spool {
-    writer: BufWriter<File>,
-    file: SpoolFile,
-}
-
-impl Spool {
-    /// A new file in `directory`.
-    pub(crate) fn create(directory: &Path) -> io::Result<Self> {
-        let path = new_path(directory);
-        let writer = BufWriter::new(File::create(&path)?);
-        Ok(Self {
-            writer,
-            file: SpoolFile(path),
-        })
-    }
-
-    /// Adds a chunk.
-    pub(crate) fn push(&mut self, chunk: &[u8]) -> io::Result<()> {
-        let length = u32::try_from(chunk.len()).map_err(io::Error::other)?;
-        self.writer.write_all(&length.to_le_bytes())?;
-        self.writer.write_all(chunk)
-    }
-
-    /// Ends the file after the last chunk.
-    pub(crate) fn finish(mut self) -> io::Result<SpoolFile> {
-        self.writer.flush()?;
-        Ok(self.file)
-    }
-}
+/// Size of the length before each chunk.
+pub(super) const LENGTH_BYTES: usize = 4;
 
 /// A filled file; removed when dropped.
 #[derive(Debug)]
@@ -55,7 +26,11 @@ fn new_path(directory: &Path) -> PathBuf {
 impl SpoolFile {
     /// A path in `directory` for a new file.
     pub(crate) fn to_make(directory: &Path) -> Self {
-        Self(new_path(directory))
+        Self::at(new_path(directory))
+    }
+
+    pub(super) fn at(path: PathBuf) -> Self {
+        Self(path)
     }
 
     /// Where it is.
@@ -96,7 +71,7 @@ pub(crate) fn read(path: &Path) -> io::Result<impl Iterator<Item = io::Result<Ve
 }
 
 fn next_chunk(reader: &mut impl Read) -> io::Result<Option<Vec<u8>>> {
-    let mut header = [0; 4];
+    let mut header = [0; LENGTH_BYTES];
     match reader.read_exact(&mut header) {
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
         other => other?,
@@ -116,22 +91,6 @@ fn next_chunk(reader: &mut impl Read) -> io::Result<Option<Vec<u8>>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn chunks_are_read_back_and_the_file_is_removed() {
-        let directory = tempfile::tempdir().unwrap();
-        drop(Spool::create(directory.path()).unwrap());
-        let mut spool = Spool::create(directory.path()).unwrap();
-        let chunks = [vec![1; 300_000], vec![], vec![2; 3]];
-        for chunk in &chunks {
-            spool.push(chunk).unwrap();
-        }
-        let file = spool.finish().unwrap();
-        let read: Vec<_> = read(file.path()).unwrap().map(Result::unwrap).collect();
-        assert_eq!(read, chunks);
-        drop(file);
-        assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0);
-    }
 
     #[test]
     fn leftovers_of_an_earlier_process_are_removed() {

@@ -6,6 +6,7 @@
 
 mod contradiction;
 pub mod quic;
+mod receiver;
 mod serve;
 mod service;
 
@@ -15,12 +16,13 @@ use hostd_protocol::NodeId;
 use openraft::network::RaftNetworkFactory;
 
 pub(crate) use self::service::Core;
-pub use self::service::{PeerService, SnapshotReceiver};
+pub use self::{receiver::SnapshotReceiver, service::PeerService};
 pub use crate::{
+    files::partial::Prefix,
     messages::{
         ControlRequest, ControlResponse, Destination, Hello, HelloRejection, Joiner, NodeInfo,
         Opening, PROTOCOL_VERSION, PeerRequest, PeerResponse, RESPONSE_BYTES_MAX, Refusal,
-        RequestFrame, ResponseFrame, SnapshotHead, SnapshotPart, SnapshotResult,
+        RequestFrame, ResponseFrame, SnapshotHead, SnapshotPart, SnapshotReport, SnapshotResult,
     },
     peers::Peers,
     raft::heartbeats::PeerClient,

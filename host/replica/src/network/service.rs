@@ -1,31 +1,23 @@
 //! Answers requests of other nodes, for every transport.
 
 use std::{
-    fmt, io,
-    path::PathBuf,
+    fmt,
     sync::{Arc, Weak},
 };
 
+use hostd_machine::VERSION_RESUMED_SNAPSHOTS;
 use hostd_protocol::{Failure, FailureCode, NodeId};
-use openraft::{
-    Snapshot,
-    raft::{AppendEntriesRequest, AppendEntriesResponse},
-};
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 
-use super::contradiction;
+use super::{contradiction, receiver::SnapshotReceiver};
 use crate::{
-    files::spool::Spool,
     membership::number_in_use,
     messages::{
         ControlRequest, ControlResponse, Hello, HelloRejection, OTHER_CLUSTER, PROTOCOL_VERSION,
-        PeerRequest, PeerResponse, Refusal, SnapshotHead, SnapshotResult,
+        PeerRequest, PeerResponse, Refusal, SnapshotHead,
     },
-    raft::{
-        Raft,
-        lease::Lease,
-        promise::Promise,
-        state_machine::{ReceivedSnapshot, SnapshotData},
-    },
+    pace::WriterMode,
+    raft::{Raft, lease::Lease, promise::Promise},
     replica::{Replica, ReplicaInner},
     types::{Node, Nodes, TypeConfig},
 };
@@ -42,7 +34,6 @@ pub(crate) struct Core {
     pub(crate) replaces: bool,
     pub(crate) raft: Raft,
     pub(crate) replica: Weak<ReplicaInner>,
-    pub(crate) spool: PathBuf,
     pub(crate) lease: Arc<Lease>,
     pub(crate) promise: Promise,
 }
@@ -271,62 +262,34 @@ impl PeerService {
         from: &Hello,
         head: SnapshotHead,
     ) -> Result<SnapshotReceiver, String> {
+        let mut receiver = self.resume_snapshot(from, head).await?;
+        receiver.clear().await?;
+        receiver.announce();
+        Ok(receiver)
+    }
+
+    /// As [`Self::receive_snapshot`], but keeps the chunks of earlier attempts.
+    pub(super) async fn resume_snapshot(
+        &self,
+        from: &Hello,
+        head: SnapshotHead,
+    ) -> Result<SnapshotReceiver, String> {
         let last = head.meta.last_log_id;
         contradiction::refuse(&self.replica()?, from, &head.vote, last, last.into_iter()).await?;
-        tracing::info!(
-            upto = head.meta.last_log_id.as_ref().map(openraft::LogId::index),
-            "receiving a snapshot"
-        );
-        Ok(SnapshotReceiver {
-            raft: self.0.raft.clone(),
-            replica: Weak::clone(&self.0.replica),
-            head,
-            spool: Spool::create(&self.0.spool).map_err(|error| error.to_string())?,
-        })
-    }
-}
-
-/// A snapshot that is being received. Dropping this removes what was received.
-pub struct SnapshotReceiver {
-    raft: Raft,
-    replica: Weak<ReplicaInner>,
-    head: SnapshotHead,
-    spool: Spool,
-}
-
-impl fmt::Debug for SnapshotReceiver {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter
-            .debug_struct("SnapshotReceiver")
-            .field("head", &self.head)
-            .finish_non_exhaustive()
-    }
-}
-
-impl SnapshotReceiver {
-    /// Adds the next chunk.
-    ///
-    /// # Errors
-    /// This node's disk does not take it.
-    pub fn chunk(&mut self, chunk: &[u8]) -> io::Result<()> {
-        self.spool.push(chunk)
+        let inner = self.0.replica.upgrade().ok_or("the node is stopping")?;
+        SnapshotReceiver::open(inner, head).await
     }
 
-    /// Installs the snapshot after its last chunk. The answer tells the leader that this node has everything up to the
-    /// snapshot's last entry on disk.
-    pub async fn finish(self) -> SnapshotResult {
-        let file = self.spool.finish().map_err(|error| error.to_string())?;
-        let snapshot = Snapshot {
-            meta: self.head.meta,
-            snapshot: SnapshotData::Received(ReceivedSnapshot(file)),
-        };
-        let answer = self.raft.install_full_snapshot(self.head.vote, snapshot);
-        let answer = answer.await.map_err(|error| error.to_string())?;
-        // openraft 0.10.0-alpha.37 answers at once if this node knows the snapshot's entries to be committed, although
-        // they may still wait for its disk. After a power cut, the node would lack entries that it has acknowledged.
-        let log = self.replica.upgrade().map(|replica| replica.log.clone());
-        let flushed = log.ok_or("the node is stopping")?.flush().await;
-        flushed.map_err(|error| error.to_string())?;
-        Ok(answer)
+    /// Where the chunks of an outgoing snapshot are read, and whether all members can resume one.
+    pub(super) fn snapshot_settings(&self) -> Result<(WriterMode, bool), String> {
+        let replica = self.replica()?;
+        let resumes = replica.views().latest().cluster_version() >= VERSION_RESUMED_SNAPSHOTS;
+        Ok((replica.inner().config.mode.clone(), resumes))
+    }
+
+    /// Keeps the log after the snapshot at `index` for the member that gets it. Returns false if it is too late.
+    pub(super) fn keep_log_after(&self, member: NodeId, index: u64) -> bool {
+        let replica = self.0.replica.upgrade();
+        replica.is_some_and(|replica| replica.retention.lock().keep_after(member, index))
     }
 }

@@ -5,7 +5,6 @@
 //! reach each other, or what a client is.
 
 pub(crate) mod apply;
-pub(crate) mod checkpoints;
 pub(crate) mod heartbeats;
 pub(crate) mod lease;
 pub(crate) mod leased;
@@ -14,6 +13,7 @@ pub(crate) mod mid_batch;
 pub(crate) mod pacing;
 pub(crate) mod promise;
 pub(crate) mod read_index;
+pub(crate) mod retention;
 pub(crate) mod state_machine;
 
 /// Raft, running hostd's machine.

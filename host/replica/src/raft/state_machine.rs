@@ -17,7 +17,8 @@ use super::{
     log_store::{Fact, LogStore},
 };
 use crate::{
-    files::spool::SpoolFile,
+    files::spool::{self, SpoolFile},
+    pace::Periodic,
     types::{
         CommittedLeaderId, LogId, Node, SnapshotMeta, StoredMembership, TypeConfig, position,
         position_log_id,
@@ -47,7 +48,27 @@ pub enum SnapshotData {
 
 /// A snapshot in a file of this node. The file is removed when this is dropped.
 #[derive(Debug)]
-pub struct ReceivedSnapshot(pub(crate) SpoolFile);
+pub struct ReceivedSnapshot {
+    pub(crate) file: SpoolFile,
+    /// Size of its chunks together.
+    pub(crate) bytes: u64,
+    /// Gets the bytes that the installation has read.
+    pub(crate) progress: tokio::sync::watch::Sender<u64>,
+}
+
+impl ReceivedSnapshot {
+    /// Reads the chunks, and reports the progress.
+    fn chunks(&self) -> io::Result<impl Iterator<Item = io::Result<Vec<u8>>>> {
+        let (mut bytes, mut news) = (0, Periodic::new());
+        Ok(spool::read(self.file.path())?.inspect(move |chunk| {
+            bytes += chunk.as_ref().map_or(0, Vec::len) as u64;
+            self.progress.send_replace(bytes);
+            if news.is_due() {
+                tracing::info!(bytes, of = self.bytes, "still installing the snapshot");
+            }
+        }))
+    }
+}
 
 impl fmt::Debug for SnapshotData {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -117,7 +138,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         meta: &SnapshotMeta,
         snapshot: SnapshotData,
     ) -> io::Result<()> {
-        let SnapshotData::Received(ReceivedSnapshot(file)) = snapshot else {
+        let SnapshotData::Received(received) = snapshot else {
             return Err(io::Error::other(
                 "only a received snapshot can be installed",
             ));
@@ -128,8 +149,9 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             ));
         };
         self.apply
-            .run(move |applier| applier.install(wanted, file.path()))
+            .run(move |applier| applier.install(wanted, received.chunks()))
             .await??;
+        tracing::info!(upto = wanted.index, "the snapshot is installed");
         Ok(())
     }
 

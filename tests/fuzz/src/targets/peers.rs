@@ -7,7 +7,8 @@ use hostd_protocol::{
 };
 use hostd_replica::network::{
     ControlRequest, ControlResponse, Hello, HelloRejection, Joiner, NodeInfo, Opening, PeerRequest,
-    PeerResponse, Refusal, RequestFrame, ResponseFrame, SnapshotHead, SnapshotPart, SnapshotResult,
+    PeerResponse, Refusal, RequestFrame, ResponseFrame, SnapshotHead, SnapshotPart, SnapshotReport,
+    SnapshotResult,
 };
 use hostd_replica::types::{LogEntry, Node, Payload, TypeConfig, log_id};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
@@ -45,6 +46,7 @@ fn run(bytes: &[u8]) {
         8 => round_trip::<SnapshotHead>(bytes, FACTOR),
         _ => {
             round_trip::<SnapshotPart>(bytes, FACTOR);
+            round_trip::<SnapshotReport>(bytes, FACTOR);
             round_trip::<SnapshotResult>(bytes, FACTOR);
         }
     }

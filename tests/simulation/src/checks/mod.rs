@@ -7,6 +7,7 @@ mod agreement;
 mod checkpoints;
 mod clock;
 mod cluster_version;
+mod copies;
 mod divergence;
 mod durability;
 mod elections;
@@ -100,6 +101,7 @@ impl Invariants {
                 Box::new(clock::Clock::new(time)),
                 Box::new(checkpoints::Checkpoints::default()),
                 Box::new(divergence::Divergence::default()),
+                Box::new(copies::Copies::default()),
                 Box::new(members::Members::default()),
                 Box::new(cluster_version::ClusterVersion::default()),
             ],

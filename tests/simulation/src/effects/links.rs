@@ -80,7 +80,8 @@ fn a_snapshot_crosses_a_slow_link_under_the_same_leader() {
     scene(45, |scene| {
         let (term, follower) = (scene.term(), scene.follower());
         scene.world.switch_off(follower, Death::Process);
-        for key in ["one", "two", "three"] {
+        // The log outgrows the state, so it is not kept for the follower.
+        for key in ["one", "two", "three"].repeat(3) {
             scene.call("kv.set", &[key, &"x".repeat(400 << 10)]);
         }
         scene.pass(5_000);

@@ -1,6 +1,7 @@
 //! Tests of the effect of a single fault on clients. Time is simulated, so a call takes equally long on every machine.
 
 mod clocks;
+mod copies;
 mod full_disk;
 mod links;
 mod partitions;

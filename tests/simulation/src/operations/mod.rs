@@ -1,5 +1,6 @@
 //! Operations during faults, one file for each.
 
+mod broken_copy;
 mod checkpoint;
 mod demote;
 mod dry_run;
@@ -31,6 +32,7 @@ mod survive;
 mod transfer;
 mod verify;
 
+pub(crate) use broken_copy::BrokenCopy;
 pub(crate) use checkpoint::Checkpoint;
 pub(crate) use dry_run::DryRun;
 pub(crate) use failed_timer::FailedTimer;

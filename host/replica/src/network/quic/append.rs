@@ -30,6 +30,8 @@ use crate::{
 
 /// Requests that may be unanswered at the same time.
 const IN_FLIGHT_MAX: usize = 256;
+/// Their size together. A follower that catches up has them in memory until its disk has taken them.
+const IN_FLIGHT_BYTES_MAX: usize = 32 << 20;
 /// Bytes that may wait for a peer that does not read them.
 const OUTBOX_BYTES_MAX: usize = 4 << 20;
 
@@ -82,6 +84,7 @@ pub(super) struct Session<'s, S> {
     stream: &'s mut Option<AppendStream>,
     input: Option<S>,
     in_flight: VecDeque<InFlight>,
+    in_flight_bytes: usize,
     idle: Duration,
     /// Since when the oldest request is the oldest.
     waits_since: Instant,
@@ -105,6 +108,7 @@ where
             stream,
             input: Some(input),
             in_flight: VecDeque::new(),
+            in_flight_bytes: 0,
             idle,
             waits_since: Instant::now(),
             timer: Box::pin(sleep_until(Instant::now() + idle)),
@@ -132,6 +136,7 @@ where
             body: request,
         });
         let bytes = stream.frames.0.writer.pending_bytes() - before;
+        self.in_flight_bytes += bytes;
         let is_oldest = self.in_flight.is_empty();
         self.in_flight.push_back(InFlight {
             id,
@@ -160,6 +165,7 @@ where
     fn poll_input(&mut self, context: &mut Context<'_>) {
         while let (Some(stream), Some(input)) = (self.stream.as_mut(), self.input.as_mut()) {
             if self.in_flight.len() >= IN_FLIGHT_MAX
+                || self.in_flight_bytes >= IN_FLIGHT_BYTES_MAX
                 || stream.frames.0.writer.pending_bytes() >= OUTBOX_BYTES_MAX
             {
                 return;
@@ -210,6 +216,7 @@ where
             let Some(asked) = self.in_flight.pop_front() else {
                 continue;
             };
+            self.in_flight_bytes -= asked.bytes;
             self.wait_for_oldest();
             let response = hearsay_of(answer.body?);
             return Poll::Ready(Ok(Ok(response.into_stream_result(asked.prev, asked.last))));

@@ -47,11 +47,11 @@ use self::{
 };
 use super::{
     ControlRequest, ControlResponse, Destination, Lane, PeerClient, PeerRequest, PeerResponse,
-    PeerService, Peers, Refusal, Transport,
+    PeerService, Peers, Refusal, SnapshotHead, Transport,
 };
 use crate::{
     raft::state_machine::SnapshotData,
-    types::{CommittedLeaderId, Node, Nodes, TypeConfig, Vote, hearsay},
+    types::{CommittedLeaderId, GROUP, Node, Nodes, TypeConfig, Vote, hearsay},
 };
 
 /// Carries messages between nodes over QUIC. Cloning is cheap; all clones are the same transport.
@@ -380,13 +380,19 @@ impl RaftNetworkV2<TypeConfig> for QuicNetwork {
         vote: Vote,
         snapshot: Snapshot<CommittedLeaderId, NodeId, Node, SnapshotData>,
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let SnapshotData::Outgoing(reader) = snapshot.snapshot else {
             return Err(rpc_error(PeerError::Broken("there is nothing to send".into())).into());
         };
-        let link = self.link().await.map_err(rpc_error)?;
-        let sent = snapshot::send(&link, vote, snapshot.meta, reader, option.hard_ttl());
+        let service = self.pool.service.borrow().clone();
+        let service = service.ok_or_else(|| unreachable("this node is not running"))?;
+        let head = SnapshotHead {
+            group: GROUP,
+            vote,
+            meta: snapshot.meta,
+        };
+        let sent = snapshot::send(&service, self.target, || self.link(), head, reader);
         tokio::select! {
             closed = cancel => Err(closed.into()),
             sent = sent => match sent {

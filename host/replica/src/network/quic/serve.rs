@@ -18,11 +18,11 @@ use openraft::raft::AppendEntriesRequest;
 use quinn::Connection;
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::{link::priority, pool::Pool};
+use super::{link::priority, pool::Pool, snapshot};
 use crate::{
     network::{
         ControlRequest, Hello, HelloRejection, Opening, PeerRequest, PeerService, RequestFrame,
-        ResponseFrame, SnapshotHead, SnapshotPart, SnapshotResult,
+        ResponseFrame,
     },
     types::{GROUP, TypeConfig},
 };
@@ -163,11 +163,14 @@ async fn stream_of(
             });
             log_end("forward", ended.await);
         }
-        Opening::Snapshot => tokio::select! {
-            biased;
-            ended = receive_snapshot(&service, &from, stream) => log_end("snapshot", ended),
-            never = hear_leader(&service, &from, &connection) => match never {},
-        },
+        Opening::Snapshot | Opening::ResumableSnapshot => {
+            let resumes = matches!(opening, Opening::ResumableSnapshot);
+            tokio::select! {
+                biased;
+                ended = snapshot::receive(&service, &from, stream, resumes) => log_end("snapshot", ended),
+                never = hear_leader(&service, &from, &connection) => match never {},
+            }
+        }
     }
 }
 
@@ -296,39 +299,5 @@ fn known_group(group: u64) -> Result<(), String> {
         Ok(())
     } else {
         Err(format!("this node has no group {group}"))
-    }
-}
-
-async fn receive_snapshot(
-    service: &PeerService,
-    from: &Hello,
-    mut stream: FrameStream,
-) -> Result<(), String> {
-    let installed = take_snapshot(service, from, &mut stream).await;
-    if let Err(reason) = &installed {
-        tracing::warn!(reason, "cannot install a snapshot");
-    }
-    stream.write(&installed).await?;
-    // The other side may have closed the stream already.
-    drop(stream.send.finish());
-    drop(stream.send.stopped().await);
-    Ok(())
-}
-
-async fn take_snapshot(
-    service: &PeerService,
-    from: &Hello,
-    stream: &mut FrameStream,
-) -> SnapshotResult {
-    let head: SnapshotHead = stream.read().await?;
-    known_group(head.group)?;
-    let mut receiver = service.receive_snapshot(from, head).await?;
-    loop {
-        match stream.read().await? {
-            SnapshotPart::Chunk(chunk) => {
-                receiver.chunk(&chunk).map_err(|error| error.to_string())?;
-            }
-            SnapshotPart::End => return receiver.finish().await,
-        }
     }
 }

@@ -2,7 +2,6 @@
 
 use std::{
     io,
-    path::Path,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering},
@@ -19,7 +18,6 @@ use tokio::{sync::watch, time::Instant};
 
 use super::{fault::ApplyFault, flusher::Flusher};
 use crate::{
-    files::spool,
     observe,
     raft::mid_batch::MidBatchSnapshots,
     types::{Applied, LogEntry, StoredMembership, TypeConfig, position},
@@ -265,17 +263,25 @@ impl Applier {
     }
 
     /// Replaces the whole state by the snapshot in a spool file.
-    pub(crate) fn install(&mut self, wanted: Position, spool: &Path) -> Result<(), ApplyFault> {
-        let installed = self.install_spool(wanted, spool);
+    pub(crate) fn install(
+        &mut self,
+        wanted: Position,
+        chunks: io::Result<impl Iterator<Item = io::Result<Vec<u8>>>>,
+    ) -> Result<(), ApplyFault> {
+        let installed = self.install_spool(wanted, chunks);
         if let Err(fault) = &installed {
             self.stop(fault);
         }
         installed
     }
 
-    fn install_spool(&mut self, wanted: Position, spool: &Path) -> Result<(), ApplyFault> {
+    fn install_spool(
+        &mut self,
+        wanted: Position,
+        chunks: io::Result<impl Iterator<Item = io::Result<Vec<u8>>>>,
+    ) -> Result<(), ApplyFault> {
         self.await_flush()?;
-        let chunks = spool::read(spool).map_err(InstallError::from);
+        let chunks = chunks.map_err(InstallError::from);
         chunks
             .and_then(|chunks| self.machine.install(wanted, chunks))
             .map_err(|error| ApplyFault::failed(format!("snapshot: {error}")))?;

@@ -15,8 +15,11 @@ use super::{
 use crate::{
     files::{LogDisk, Mark},
     observe,
-    types::{LogEntry, LogId, Vote},
+    types::{GROUP, LogEntry, LogId, Vote},
 };
+
+/// Bytes that move to a long `log.redb` at once, because each of its commits costs more.
+const LONG_MOVE_BYTES: u64 = 2 << 20;
 
 /// One change of a commit. They take effect in order.
 #[derive(Debug)]
@@ -60,6 +63,8 @@ struct Writing {
     meta: Meta,
     frame: Frame,
     space: Space,
+    /// A commit has failed, so it is unknown what is on the disk.
+    has_failed: bool,
 }
 
 /// As of the last commit.
@@ -73,7 +78,7 @@ impl LogDatabase {
     /// Opens the log of `node`, or makes a new one with an incarnation that `random` gives. A log
     /// without a journal gets one.
     ///
-    /// Every page and every row is verified.
+    /// Every page is verified, unless `log.redb` is long: then each entry is verified when it is read.
     pub(crate) fn open(
         disk: LogDisk,
         node: NodeId,
@@ -111,7 +116,7 @@ impl LogDatabase {
             Some(mark) => mark.load().map_err(Problem::Io)?,
             None => 0,
         };
-        let rows = Rows::open(disk.backend, &disk.name)?;
+        let mut rows = Rows::open(disk.backend, &disk.name)?;
         let head = match (rows.head()?, random) {
             (Some(head), _) => head,
             (None, Some(random)) if promised == 0 => Head {
@@ -163,6 +168,16 @@ impl LogDatabase {
         }
         meta = replayed.meta.unwrap_or(meta);
         journal_index.purge(&meta);
+        let is_suspect = meta
+            .groups
+            .values()
+            .any(|group| group.facts.has(Fact::Suspect));
+        if is_suspect || random.is_none() {
+            rows.verify(&disk.name)?;
+        }
+        for group in meta.groups.values_mut() {
+            group.facts.set(Fact::Suspect, false);
+        }
         let database = Self {
             rows,
             journal,
@@ -173,6 +188,7 @@ impl LogDatabase {
                 meta: meta.clone(),
                 frame: Frame::default(),
                 space: replayed.space,
+                has_failed: false,
             }),
             durable: Mutex::new(Durable {
                 meta,
@@ -214,7 +230,34 @@ impl LogDatabase {
         durable.meta.groups.get(&group).cloned().unwrap_or_default()
     }
 
-    /// Reads the whole log of a group and makes sure that no entry is missing or damaged.
+    /// Size of the entries in `log.redb`.
+    pub(crate) fn moved_bytes(&self) -> u64 {
+        self.rows.bytes()
+    }
+
+    /// Runs work that reads `log.redb`. If it fails in a long file, the next start verifies the file.
+    /// Otherwise a damaged node would start and fail for ever, and `--recover` would find nothing wrong.
+    pub(super) fn guarded<T>(&self, work: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+        if self.rows.is_verified() && !self.rows.is_long() {
+            return work();
+        }
+        let done = std::panic::catch_unwind(AssertUnwindSafe(work));
+        let done =
+            done.unwrap_or_else(|_| Err(io::Error::other("the log's pages contradict each other")));
+        if done.is_err() {
+            let note = Change::Note {
+                group: GROUP,
+                fact: Fact::Suspect,
+                on: true,
+            };
+            // The first error is the one to report.
+            drop(self.commit(vec![note]));
+        }
+        done
+    }
+
+    /// Reads the log of a group and makes sure that no entry is missing or damaged. Of a long `log.redb`, it reads only
+    /// the last entry.
     pub(crate) fn verify_group(
         &self,
         group: u64,
@@ -222,6 +265,11 @@ impl LogDatabase {
     ) -> Result<(), OpenLogError> {
         let purged = self.group_meta(group).purged;
         let mut expected = purged.map_or(0, |purged| purged.index() + 1);
+        if !self.rows.is_verified()
+            && let Some(in_journal) = self.durable.lock().journal_index.0.get(&group)
+        {
+            expected = expected.max(in_journal.first.saturating_sub(1));
+        }
         let mut verify = || -> io::Result<()> {
             for entry in self.entries(group, expected..u64::MAX)? {
                 let entry = entry?;
@@ -287,6 +335,9 @@ impl LogDatabase {
     #[hostd_planted::site("mark-first")]
     pub(crate) fn commit(&self, changes: Vec<Change>) -> io::Result<()> {
         let writing = &mut *self.writing.lock();
+        if std::mem::replace(&mut writing.has_failed, true) {
+            return Err(io::Error::other("an earlier commit has failed"));
+        }
         let events = durable_events(&changes);
         writing.begin(changes);
         let number = writing.meta.sequence;
@@ -310,6 +361,7 @@ impl LogDatabase {
         if let Some(mark) = &self.mark {
             mark.store(number)?;
         }
+        writing.has_failed = false;
         observe::durable(events);
         Ok(())
     }
@@ -363,7 +415,12 @@ impl LogDatabase {
     #[hostd_planted::site("reuse-journal")]
     fn release(&self, space: &mut Space) -> io::Result<()> {
         let needed = self.durable.lock().journal_index.needed();
-        let start = space.next_start(needed);
+        let batch = if self.rows.is_long() {
+            LONG_MOVE_BYTES
+        } else {
+            0
+        };
+        let start = space.next_start(needed.map(|position| position + batch));
         self.take_over(start, |location| self.journal.read(location))?;
         space.free(start);
         Ok(())
@@ -408,7 +465,7 @@ impl LogDatabase {
                 .filter_map(|(group, meta)| Some((*group, meta.purged.as_ref()?.index())))
                 .collect()
         };
-        self.rows.sweep(&purged, count)
+        self.guarded(|| self.rows.sweep(&purged, count))
     }
 }
 

@@ -5,7 +5,7 @@ use std::{
     sync::{Arc, RwLock, RwLockReadGuard, RwLockWriteGuard},
 };
 
-use super::{database::LogDatabase, error::OpenLogError, tail::Tail};
+use super::{database::LogDatabase, error::OpenLogError, record::Record, sizes::Sizes, tail::Tail};
 use crate::types::{LogId, Vote};
 
 /// The log as Raft sees it. Queued writes are included, although they are not on disk yet.
@@ -25,6 +25,7 @@ pub(super) struct State {
     /// Index of the first entry that is there, if there is one.
     pub(super) first: u64,
     pub(super) tail: Tail,
+    pub(super) sizes: Sizes,
     /// Number of the last write that was queued.
     pub(super) writes: u64,
     /// Bytes of all entries since the log was opened, to know how much was
@@ -48,7 +49,13 @@ impl Group {
         let mut tail = Tail::new(tail_bytes);
         let mut last = meta.purged;
         let first = meta.purged.as_ref().map_or(0, |purged| purged.index() + 1);
+        let mut sizes = Sizes::default();
         database.verify_group(id, |entry| {
+            let index = entry.log_id.index();
+            if last == meta.purged && index > first {
+                sizes.add(first..index, database.moved_bytes());
+            }
+            sizes.add(index..index + 1, Record::new(&entry).len() as u64);
             last = Some(entry.log_id);
             tail.push(entry, 0);
             tail.evict(0);
@@ -76,6 +83,7 @@ impl Group {
                 last,
                 first,
                 tail,
+                sizes,
                 writes: 0,
                 appended_bytes: 0,
             }),

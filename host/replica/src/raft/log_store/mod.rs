@@ -15,6 +15,7 @@ mod journal;
 mod reader;
 mod record;
 mod rows;
+mod sizes;
 #[cfg(test)]
 mod suite;
 mod tail;
@@ -22,7 +23,7 @@ mod tail;
 mod tests;
 mod writer;
 
-use std::{io, sync::Arc};
+use std::{io, ops::Range, sync::Arc};
 
 use hostd_protocol::NodeId;
 use openraft::{
@@ -57,7 +58,7 @@ pub(crate) struct LogStore {
 }
 
 impl LogStore {
-    /// The log of a group, of which every entry is read and verified. About `tail_bytes` of the
+    /// The log of a group, verified as [`LogDatabase::verify_group`] says. About `tail_bytes` of the
     /// newest entries stay in memory.
     pub(crate) fn open(
         database: &Arc<LogDatabase>,
@@ -148,6 +149,11 @@ impl LogStore {
     /// Bytes of all entries that were appended since the log was opened.
     pub(crate) fn appended_bytes(&self) -> u64 {
         self.group.read().map_or(0, |state| state.appended_bytes)
+    }
+
+    /// Estimated size of these entries.
+    pub(crate) fn bytes_of(&self, indexes: Range<u64>) -> u64 {
+        self.group.read().map_or(0, |state| state.sizes.of(indexes))
     }
 
     /// The last purged index, and whether this log is new: it has no entries and no vote.
@@ -291,6 +297,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 observe::appended(&entry);
                 let record = Record::new(&entry);
                 bytes += record.len();
+                state
+                    .sizes
+                    .add(record.index..record.index + 1, record.len() as u64);
                 if state.last == state.purged {
                     state.first = record.index;
                 }
@@ -349,6 +358,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             return Ok(());
         }
         state.tail.purge(upto.index());
+        state.sizes.purge(upto.index());
         if state
             .last
             .as_ref()

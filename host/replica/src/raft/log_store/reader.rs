@@ -60,6 +60,12 @@ impl LogReader {
     /// The entries of `indexes` that the log holds, in order, stopping after `bytes_max` bytes
     /// but never before the first.
     pub(crate) fn read(&self, indexes: Range<u64>, bytes_max: usize) -> io::Result<Vec<LogEntry>> {
+        self.group
+            .database
+            .guarded(|| self.read_unguarded(indexes, bytes_max))
+    }
+
+    fn read_unguarded(&self, indexes: Range<u64>, bytes_max: usize) -> io::Result<Vec<LogEntry>> {
         let mut entries = Vec::new();
         let mut bytes = 0;
         let mut take = |entry: LogEntry| {

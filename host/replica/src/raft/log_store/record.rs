@@ -135,6 +135,8 @@ pub(crate) enum Fact {
     Joined = 2,
     /// The leader's log contradicted committed entries of this log, so the node stopped.
     Contradicted = 4,
+    /// A read of `log.redb` has failed, so the next start verifies all of it, however long it is.
+    Suspect = 8,
 }
 
 /// A set of [`Fact`]s, as the sum of their numbers.

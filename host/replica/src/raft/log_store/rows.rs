@@ -1,8 +1,18 @@
 //! `log.redb`: entries that the journal has no space for, and the log's identity.
+//!
+//! While the log is kept for another member, this file can have gigabytes. A start does not read such a *long* file.
 
-use std::{collections::BTreeMap, io, ops::Range};
+use std::{
+    collections::BTreeMap,
+    io,
+    ops::Range,
+    sync::atomic::{AtomicU64, Ordering},
+};
 
-use redb::{Database, ReadableDatabase, StorageBackend, TableDefinition};
+use redb::{
+    Database, ReadableDatabase, ReadableTableMetadata, StorageBackend, TableDefinition,
+    WriteTransaction,
+};
 
 use super::{
     error::Problem,
@@ -14,10 +24,19 @@ use crate::{files::Boxed, types::LogEntry};
 /// Memory that redb may use for pages. The tail serves almost every read, so little is needed.
 const CACHE_BYTES: usize = 8 << 20;
 
+/// A file with more bytes of entries than this is long.
+const LONG_BYTES: u64 = 24 << 20;
+/// Bytes of purged entries after which a sweep lets commits go on.
+const SWEEP_BYTES: u64 = 4 << 20;
+
 const ROWS: TableDefinition<LogKey, &[u8]> = TableDefinition::new("log");
 const META: LogKey = (u64::MAX, 0);
 const IDENTITY: LogKey = (u64::MAX, 1);
 const START: LogKey = (u64::MAX, 2);
+/// Size of the entries. It is an estimate: hostd 0.3 neither writes nor reads this row.
+const SIZE: LogKey = (u64::MAX, 3);
+/// The number of rows that are not entries.
+const OTHER_ROWS: u64 = 4;
 
 /// What the log's file says of itself.
 #[derive(Debug)]
@@ -30,28 +49,83 @@ pub(super) struct Head {
 }
 
 #[derive(Debug)]
-pub(super) struct Rows(Database);
+pub(super) struct Rows {
+    database: Database,
+    bytes: AtomicU64,
+    is_verified: bool,
+}
 
 impl Rows {
-    /// Opens the file. Every page is verified.
+    /// Opens the file, and verifies it unless it is long.
     pub(super) fn open(backend: Box<dyn StorageBackend>, file: &str) -> Result<Self, Problem> {
-        let mut database = Database::builder()
+        let may_be_long = backend.len().map_err(Problem::Io)? > LONG_BYTES;
+        let database = Database::builder()
             .set_cache_size(CACHE_BYTES)
             .create_with_backend(Boxed(backend))
             .map_err(|error| open_problem(error.into()))?;
-        let intact = database
-            .check_integrity()
-            .map_err(|error| open_problem(error.into()))?;
-        if !intact {
-            tracing::info!(%file, "the log was not closed; its free space was found anew");
+        let mut rows = Self {
+            database,
+            bytes: AtomicU64::new(0),
+            is_verified: false,
+        };
+        if !may_be_long || rows.saved_bytes() <= Some(LONG_BYTES) {
+            rows.verify(file)?;
         }
-        Ok(Self(database))
+        rows.bytes = rows.saved_bytes().unwrap_or(0).into();
+        Ok(rows)
+    }
+
+    /// Verifies every page, unless that was done.
+    pub(super) fn verify(&mut self, file: &str) -> Result<(), Problem> {
+        if !self.is_verified {
+            let intact = self.database.check_integrity();
+            if !intact.map_err(|error| open_problem(error.into()))? {
+                tracing::info!(%file, "the log was not closed; its free space was found anew");
+            }
+            self.is_verified = true;
+        }
+        Ok(())
+    }
+
+    pub(super) fn is_verified(&self) -> bool {
+        self.is_verified
+    }
+
+    /// Size of the entries.
+    pub(super) fn bytes(&self) -> u64 {
+        self.bytes.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn is_long(&self) -> bool {
+        self.bytes() > LONG_BYTES
+    }
+
+    fn saved_bytes(&self) -> Option<u64> {
+        let table = self.database.begin_read().ok()?.open_table(ROWS).ok()?;
+        read_row(SIZE, table.get(SIZE).ok()??.value()).ok()
+    }
+
+    /// Commits a transaction after which the entries have `bytes`.
+    fn commit(&self, mut transaction: WriteTransaction, mut bytes: u64) -> io::Result<()> {
+        {
+            let mut table = transaction.open_table(ROWS).map_err(io::Error::other)?;
+            if table.len().map_err(storage_error)? <= OTHER_ROWS {
+                bytes = 0;
+            }
+            table
+                .insert(SIZE, write_row(SIZE, &bytes).as_slice())
+                .map_err(storage_error)?;
+        }
+        self.bytes.store(bytes, Ordering::Relaxed);
+        // It costs a second sync. Without it, redb reads the whole file after a crash.
+        transaction.set_quick_repair(self.is_long());
+        transaction.commit().map_err(io::Error::other)
     }
 
     /// `None` in a file in which nothing was written yet.
     pub(super) fn head(&self) -> Result<Option<Head>, Problem> {
         let transaction = self
-            .0
+            .database
             .begin_read()
             .map_err(|error| open_problem(error.into()))?;
         let table = match transaction.open_table(ROWS) {
@@ -87,7 +161,7 @@ impl Rows {
         start: &Start,
     ) -> Result<(), Problem> {
         let write = || -> Result<(), redb::Error> {
-            let transaction = self.0.begin_write()?;
+            let transaction = self.database.begin_write()?;
             {
                 let mut table = transaction.open_table(ROWS)?;
                 table.insert(IDENTITY, write_row(IDENTITY, identity).as_slice())?;
@@ -103,7 +177,7 @@ impl Rows {
     /// Where the entries of each group in this file end.
     pub(super) fn journal_index(&self) -> Result<JournalIndex, Problem> {
         let find = || -> Result<JournalIndex, redb::Error> {
-            let table = self.0.begin_read()?.open_table(ROWS)?;
+            let table = self.database.begin_read()?.open_table(ROWS)?;
             let mut journal_index = JournalIndex::default();
             let mut group = 0;
             while let Some(row) = table.range((group, 0)..META)?.next() {
@@ -125,7 +199,7 @@ impl Rows {
         group: u64,
         indexes: Range<u64>,
     ) -> io::Result<impl Iterator<Item = io::Result<LogEntry>> + Send + use<>> {
-        let transaction = self.0.begin_read().map_err(io::Error::other)?;
+        let transaction = self.database.begin_read().map_err(io::Error::other)?;
         let table = transaction.open_table(ROWS).map_err(io::Error::other)?;
         let rows = table
             .range((group, indexes.start)..(group, indexes.end.max(indexes.start)))
@@ -145,17 +219,22 @@ impl Rows {
         meta: &Meta,
         start: &Start,
     ) -> io::Result<()> {
-        let transaction = self.0.begin_write().map_err(io::Error::other)?;
+        let transaction = self.database.begin_write().map_err(io::Error::other)?;
+        let mut bytes = self.bytes();
         {
             let mut table = transaction.open_table(ROWS).map_err(io::Error::other)?;
             for (group, end) in ends {
                 table
-                    .retain_in((*group, *end)..=(*group, u64::MAX), |_, _| false)
+                    .retain_in((*group, *end)..=(*group, u64::MAX), |_, row| {
+                        bytes = bytes.saturating_sub(row.len() as u64);
+                        false
+                    })
                     .map_err(storage_error)?;
             }
             for row in rows {
                 let (key, row) = row?;
                 unseal(key, &row)?;
+                bytes += row.len() as u64;
                 table.insert(key, row.as_slice()).map_err(storage_error)?;
             }
             for (key, row) in [
@@ -165,13 +244,13 @@ impl Rows {
                 table.insert(key, row.as_slice()).map_err(storage_error)?;
             }
         }
-        transaction.commit().map_err(io::Error::other)
+        self.commit(transaction, bytes)
     }
 
     /// Removes at most `count` entries that were purged. Returns whether there may be more.
     pub(super) fn sweep(&self, purged: &BTreeMap<u64, u64>, count: usize) -> io::Result<bool> {
-        let mut left = count;
-        let transaction = self.0.begin_write().map_err(io::Error::other)?;
+        let (mut left, mut swept_bytes) = (count, 0);
+        let transaction = self.database.begin_write().map_err(io::Error::other)?;
         {
             let mut table = transaction.open_table(ROWS).map_err(io::Error::other)?;
             for (group, through) in purged {
@@ -179,8 +258,12 @@ impl Rows {
                     .extract_from_if((*group, 0)..=(*group, *through), |_, _| true)
                     .map_err(storage_error)?;
                 for row in rows.take(left) {
-                    row.map_err(storage_error)?;
+                    swept_bytes += row.map_err(storage_error)?.1.value().len() as u64;
                     left -= 1;
+                    if swept_bytes >= SWEEP_BYTES {
+                        left = 0;
+                        break;
+                    }
                 }
             }
         }
@@ -188,7 +271,7 @@ impl Rows {
             transaction.abort().map_err(storage_error)?;
             return Ok(false);
         }
-        transaction.commit().map_err(io::Error::other)?;
+        self.commit(transaction, self.bytes().saturating_sub(swept_bytes))?;
         Ok(left == 0)
     }
 }

@@ -708,3 +708,65 @@ async fn a_log_without_its_committed_entries_is_damaged() {
         other => panic!("it opens: {}", other.is_ok()),
     }
 }
+
+/// A file that counts the bytes that are read.
+#[derive(Debug)]
+struct Counted(Box<dyn StorageBackend>, Arc<AtomicU64>);
+
+impl StorageBackend for Counted {
+    fn len(&self) -> io::Result<u64> {
+        self.0.len()
+    }
+
+    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        self.1.fetch_add(out.len() as u64, Ordering::Relaxed);
+        self.0.read(offset, out)
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        self.0.set_len(len)
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        self.0.sync_data()
+    }
+
+    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        self.0.write(offset, data)
+    }
+}
+
+#[tokio::test]
+async fn a_long_log_is_verified_at_a_start_only_after_a_read_has_failed() {
+    const SIZE: usize = 250_000;
+    let (directory, crashed) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let mut disk = LogDisk::open(directory.path(), false).unwrap();
+    disk.journal_bytes = 2 << 20;
+    let mut running = open_disk(disk, WriterMode::Task(Pace::instant())).unwrap();
+    for index in 0..130 {
+        append(&mut running.store, vec![entry(1, index, SIZE)])
+            .await
+            .unwrap();
+    }
+    for (path, mut bytes) in contents(directory.path()) {
+        for block in bytes.chunks_mut(4096).filter(|block| **block == [7; 4096]) {
+            block[0] = 0;
+        }
+        std::fs::write(crashed.path().join(path.file_name().unwrap()), bytes).unwrap();
+    }
+
+    let read = Arc::<AtomicU64>::default();
+    let mut disk = LogDisk::open(crashed.path(), false).unwrap();
+    disk.backend = Box::new(Counted(disk.backend, Arc::clone(&read)));
+    let store = open_disk(disk, WriterMode::Thread).unwrap().store;
+    assert!(read.load(Ordering::Relaxed) < 4 << 20, "{read:?} bytes");
+    assert_eq!(store.reader().last_index(), 129);
+    assert_eq!(store.bytes_of(0..100) / 1_000_000, 25);
+    assert_eq!(store.reader().read(8..9, 1).unwrap(), [entry(1, 8, SIZE)]);
+    assert!(store.reader().read(7..8, 1).is_err());
+    drop(store);
+    assert!(matches!(
+        open(crashed.path()),
+        Err(OpenLogError::Damaged { .. })
+    ));
+}

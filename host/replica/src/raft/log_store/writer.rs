@@ -36,6 +36,8 @@ use crate::{
 const COMMIT_BYTES_MAX: usize = 8 << 20;
 /// Purged entries that are removed at once, between two commits that somebody waits for.
 const SWEEP_ENTRIES: usize = 512;
+/// Commits after which purged entries are removed although writes wait. Under full load, some always do.
+const SWEEP_AFTER_COMMITS: u64 = 16;
 
 /// Who waits for a write to complete.
 pub(crate) enum Done {
@@ -300,8 +302,13 @@ impl Shared {
     fn run(&self) {
         // A panic of redb is a fault like an error of redb. Otherwise callers would wait for ever.
         let finished = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
+            let mut commits = 0_u64;
             while self.wait_for_work() {
                 self.work();
+                commits += 1;
+                if commits.is_multiple_of(SWEEP_AFTER_COMMITS) {
+                    self.sweep_some();
+                }
             }
         }));
         if finished.is_err() {

@@ -236,7 +236,7 @@ impl RaftNetworkV2<TypeConfig> for MemoryNetwork {
         let mut receiver = self.back(receiver)?;
         for chunk in reader {
             self.service()?;
-            receiver.chunk(&chunk.unwrap()).unwrap();
+            receiver.chunk(chunk.unwrap()).await.unwrap();
             tokio::task::yield_now().await;
         }
         let answer = receiver.finish().await;

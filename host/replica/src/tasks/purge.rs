@@ -1,0 +1,163 @@
+//! Tells Raft about durable checkpoints, and purges the log before them as far as no member needs it.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use hostd_protocol::NodeId;
+use openraft::async_runtime::WatchReceiver;
+
+use crate::{
+    config::MeasureDiskSpace,
+    messages::{Destination, PeerRequest, PeerResponse},
+    observe,
+    pace::Periodic,
+    raft::{
+        Raft,
+        retention::{Budget, Decision, Reached},
+    },
+    replica::Replica,
+};
+
+/// How long Raft may take to notice a checkpoint before it is notified again.
+const NOTICE_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a purge waits for the members' answers. The journal fills meanwhile.
+const ANSWER_TIMEOUT: Duration = Duration::from_millis(250);
+/// Pause between two decisions while a member is behind.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Ends when Raft or the machine stops.
+#[hostd_planted::site("purge-too-far")]
+pub(crate) async fn follow(replica: Replica, disk_space: MeasureDiskSpace) -> Option<()> {
+    let inner = replica.inner();
+    let raft = &inner.raft;
+    let mut durable = inner.progress.durable.clone();
+    let mut news = Periodic::new();
+    loop {
+        let position = durable.borrow_and_update().position;
+        let Some(position) = position else {
+            durable.changed().await.ok()?;
+            continue;
+        };
+        notify(raft, position.index).await?;
+        inner.incoming.discard_up_to(position.index);
+        let (mut is_due, mut logged) = (true, Vec::new());
+        loop {
+            if is_due || inner.retention.lock().has_laggard() {
+                let decision = purge(&replica, position.index, &disk_space).await?;
+                is_due = !decision.kept.is_empty();
+                let sizes: Vec<u64> = decision.kept.iter().map(|hold| hold.bytes).collect();
+                if sizes != logged && replica.is_leader() && news.is_due() {
+                    logged = sizes;
+                    log_holds(&decision);
+                }
+            }
+            if let Ok(changed) = tokio::time::timeout(CHECK_INTERVAL, durable.changed()).await {
+                changed.ok()?;
+                break;
+            }
+        }
+    }
+}
+
+/// Purges what neither this node nor another member needs. Returns `None` when Raft has stopped.
+async fn purge(
+    replica: &Replica,
+    checkpoint: u64,
+    disk_space: &MeasureDiskSpace,
+) -> Option<Decision> {
+    let inner = replica.inner();
+    let log = &inner.log;
+    let first = log.reader().first().unwrap_or(0);
+    let end = log.purgeable(checkpoint).map_or(first, |upto| upto + 1);
+    // Entries that stay only for another member must not pin old checkpoints too.
+    inner.replay_source.forget_before(end);
+    let answers = ask_members(replica).await;
+    let plugins = inner.views.latest().plugins();
+    let budget = Budget {
+        state_bytes: plugins.iter().map(|plugin| plugin.data_bytes).sum(),
+        free_bytes: disk_space().map(|space| space.free_bytes),
+    };
+    let bytes_of = |indexes| log.bytes_of(indexes);
+    let retention = &inner.retention;
+    let decision = retention
+        .lock()
+        .decide(first..end, &answers, budget, bytes_of);
+    for hold in &decision.given_up {
+        observe::given_up(hold.member, end);
+        tracing::info!(
+            node = hold.member,
+            bytes = hold.bytes,
+            state_bytes = budget.state_bytes,
+            free_bytes = budget.free_bytes,
+            "the log is no longer kept for a member that is behind or does not answer"
+        );
+    }
+    if decision.first > first {
+        inner
+            .raft
+            .trigger()
+            .purge_log(decision.first - 1)
+            .await
+            .ok()?;
+    }
+    Some(decision)
+}
+
+fn log_holds(decision: &Decision) {
+    for hold in &decision.kept {
+        let what = if hold.catches_up {
+            "catches up"
+        } else {
+            "does not answer"
+        };
+        tracing::info!(
+            node = hold.member,
+            bytes = hold.bytes,
+            "keeping the log for a member that {what}"
+        );
+    }
+}
+
+/// How far each other member is; `None` for those that do not answer.
+async fn ask_members(replica: &Replica) -> BTreeMap<NodeId, Option<Reached>> {
+    let mut others = replica.nodes();
+    others.remove(&replica.id());
+    let answers = others.into_iter().map(|(id, node)| async move {
+        let member = Destination::Member(id, node);
+        let reached = match replica
+            .ask(member, PeerRequest::Status, ANSWER_TIMEOUT)
+            .await
+        {
+            Ok(PeerResponse::Status(status)) => Some(Reached {
+                logged: status.last_log,
+                applied: status.applied,
+            }),
+            _ => None,
+        };
+        (id, reached)
+    });
+    let answers = futures_util::future::join_all(answers).await;
+    answers.into_iter().collect()
+}
+
+/// Returns `None` when Raft has stopped.
+async fn notify(raft: &Raft, index: u64) -> Option<()> {
+    let mut metrics = raft.data_metrics();
+    loop {
+        // Raft ignores this request while it handles another one.
+        raft.trigger().snapshot().await.ok()?;
+        let noticed = async {
+            while metrics
+                .borrow_watched()
+                .snapshot
+                .as_ref()
+                .is_none_or(|last| last.index() < index)
+            {
+                metrics.changed().await.ok()?;
+            }
+            Some(())
+        };
+        if let Ok(noticed) = tokio::time::timeout(NOTICE_TIMEOUT, noticed).await {
+            return noticed;
+        }
+    }
+}

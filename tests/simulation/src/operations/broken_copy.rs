@@ -1,0 +1,58 @@
+//! A node joins a cluster whose state is larger than the kept log. Its links are slow and break, and checkpoints go on.
+
+use super::{checkpoint, join::Join};
+use crate::chance::Chance;
+use crate::faults::Fault;
+use crate::faults::partition::{cut_for, host};
+use crate::world::World;
+
+/// Size of a value that is added to the state: eight times the longest log that a plan keeps behind a checkpoint.
+const BALLAST_BYTES: usize = 512 << 10;
+/// How long the links are slow.
+const SLOW_MS: u64 = 10_000;
+/// The pause between two requests for a checkpoint.
+const CHECKPOINT_MS: usize = 1_000;
+
+pub(crate) struct BrokenCopy;
+
+impl Fault for BrokenCopy {
+    fn name(&self) -> &'static str {
+        "broken-copy"
+    }
+
+    fn begin(&self, world: &mut World, chance: &mut Chance, for_ms: u64) {
+        let members: Vec<u64> = world.nodes.keys().copied().collect();
+        Join.begin(world, chance, for_ms);
+        let Some(&joiner) = world.nodes.keys().find(|id| !members.contains(id)) else {
+            return;
+        };
+        world.operator.act(world, "a larger state", |client| {
+            Box::pin(async move {
+                let value = "x".repeat(BALLAST_BYTES);
+                client.call("kv.set", &["ballast", &value]).await.map(drop)
+            })
+        });
+        let others: Vec<_> = members.into_iter().map(host).collect();
+        for (at_ms, speed) in [(0, chance.within(400..=1_000)), (SLOW_MS, 0)] {
+            for &other in &others {
+                world.later(at_ms, move |world| {
+                    world
+                        .net
+                        .change(other, host(joiner), |link| link.bytes_each_ms = speed);
+                });
+            }
+        }
+        // Long enough to end the connection.
+        let cut_ms = chance.within(1_500..=3_000);
+        world.later(chance.within(500..=2_500), move |world| {
+            cut_for(world, vec![host(joiner)], others, cut_ms);
+        });
+        for at_ms in (0..SLOW_MS).step_by(CHECKPOINT_MS) {
+            world.later(at_ms, |world| {
+                if let Some((leader, _)) = world.invariants.leader {
+                    checkpoint::ask(world, leader);
+                }
+            });
+        }
+    }
+}
