@@ -171,6 +171,7 @@ const LATER: &[&dyn Fault] = &[
     &operations::SchemaChange,
     &operations::LossyMigration,
     &faults::SlowCheckpoints,
+    &operations::BrokenCopy,
 ];
 
 /// The events of each later kind are numbered from a multiple of this.
