@@ -21,7 +21,7 @@ impl SetAlgebra {
     /// Cost grows with the number of sets, and of members in the smallest one.
     #[read(example = "sinter tags:1 tags:2", schema = r#"{"redis_reply": "set"}"#)]
     fn sinter(view: &View, keys: Vec<Key>) -> Result<Vec<Vec<u8>>> {
-        Ok(intersection(view, find(view, &keys)?, usize::MAX))
+        Ok(intersection(view, find(view, &keys)?))
     }
 
     /// Stores the members that all of the sets have in another set, and replies with how many there are.
@@ -39,7 +39,7 @@ impl SetAlgebra {
     ///
     /// The first argument is the number of keys. With LIMIT it counts no further than that; 0 is no limit.
     ///
-    /// Same cost as SINTER.
+    /// Same cost as SINTER, but it stops at the limit.
     #[read(
         example = "sintercard 2 tags:1 tags:2 LIMIT 10",
         schema = r#"{"keys": [{"numkeys": 0}]}"#
@@ -53,7 +53,7 @@ impl SetAlgebra {
         }
         let limit = parse_limit(keys.split_off(count))?;
         let keys: Vec<_> = keys.into_iter().map(Key).collect();
-        Ok(intersection(view, find(view, &keys)?, limit).len())
+        Ok(count_common(view, find(view, &keys)?, limit))
     }
 
     /// The members that any of the sets has.
@@ -124,25 +124,49 @@ fn find(view: &View, keys: &[Key]) -> Result<Vec<Option<Elements>>> {
         .collect()
 }
 
-/// The members that all sets have, at most `limit`.
-fn intersection(view: &View, sets: Vec<Option<Elements>>, limit: usize) -> Vec<Vec<u8>> {
-    let sets: Option<Vec<_>> = sets.into_iter().collect();
-    let mut sets = sets.unwrap_or_default();
-    sets.sort_by_key(|set| set.head.count);
+/// The members that all sets have.
+fn intersection(view: &View, sets: Vec<Option<Elements>>) -> Vec<Vec<u8>> {
+    let sets = smallest_first(sets);
     let Some((smallest, others)) = sets.split_first() else {
         return Vec::new();
     };
-    let mut common = Vec::new();
-    let mut members = smallest.members().all(view).into_iter();
-    while members.len() > 0 && common.len() < limit {
-        let mut some: Vec<_> = members.by_ref().take(LOOKED_UP_AT_ONCE).collect();
-        for other in others {
-            some = select(view, some, other, true);
-        }
-        common.append(&mut some);
+    common(view, smallest.members().all(view), others)
+}
+
+/// The number of members that all sets or sorted sets have. It reads no further once it has found `limit`.
+pub(crate) fn count_common(view: &View, sets: Vec<Option<Elements>>, limit: usize) -> usize {
+    let sets = smallest_first(sets);
+    let Some((smallest, others)) = sets.split_first() else {
+        return 0;
+    };
+    if others.is_empty() {
+        return smallest.head.count.min(limit as u64) as usize;
     }
-    common.truncate(limit);
-    common
+    let (mut count, mut cursor, mut step) = (0, 0, limit.min(LOOKED_UP_AT_ONCE));
+    loop {
+        let (next, members) = smallest.members().scan(view, cursor, step as u32);
+        let members = members.into_iter().map(|(member, _)| member).collect();
+        count += common(view, members, others).len();
+        if next == 0 || count >= limit {
+            return count.min(limit);
+        }
+        (cursor, step) = (next, LOOKED_UP_AT_ONCE.min(2 * step));
+    }
+}
+
+/// The sets by their size; none if any is missing, because they have nothing in common then.
+fn smallest_first(sets: Vec<Option<Elements>>) -> Vec<Elements> {
+    let sets: Option<Vec<_>> = sets.into_iter().collect();
+    let mut sets = sets.unwrap_or_default();
+    sets.sort_by_key(|set| set.head.count);
+    sets
+}
+
+/// Those members that all other sets have.
+fn common(view: &View, members: Vec<Vec<u8>>, others: &[Elements]) -> Vec<Vec<u8>> {
+    others
+        .iter()
+        .fold(members, |members, other| select(view, members, other, true))
 }
 
 /// Those members that another set has, or those that it does not have.

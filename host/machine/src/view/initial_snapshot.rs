@@ -87,7 +87,10 @@ impl View {
                 bytes += key.as_ref().map_or(state_key.len(), |key| key.len());
                 if let Some(key) = key.filter(|key| key.starts_with(prefix)) {
                     let shown = match InPieces::of(installed, &part.prefix, &row.value) {
-                        Some(pieces) => pieces.join(database, &self.layers, &Writes::new())?.into(),
+                        Some(pieces) => pieces
+                            .locate(database)
+                            .join(&self.layers, &Writes::new())?
+                            .into(),
                         None => part.show_value(&row.value, self.schema_dates()),
                     };
                     let value: Arc<[u8]> = match shown {

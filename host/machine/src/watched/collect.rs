@@ -7,8 +7,9 @@ use hostd_protocol::{ChangeEvent, Changed, Revision, codec, database};
 use hostd_schema::Dates;
 use serde_bytes::Bytes;
 
+use super::deferred::{Deferred, DeferredValue};
 use super::lazy::{BLOCK_BYTES, Block, LazyChanged, Written};
-use super::pieces::InPieces;
+use super::pieces::{InPieces, Location};
 use crate::Fault;
 use crate::catalogue::{Catalogue, Installed};
 use crate::sandbox::Event;
@@ -17,6 +18,9 @@ use crate::store::{Layers, Writes};
 /// If a command changes more than this, watchers are not sent each change, but are notified that the plugin's whole state
 /// is new. With its envelope, this much fits into a frame.
 const COMMAND_BYTES_MAX: usize = 40 << 20;
+
+/// No value is deferred while snapshots keep so many bytes of replaced rows in memory.
+const KEPT_BYTES_MAX: usize = 8 << 20;
 
 /// Collects the changes of commands for watchers.
 #[derive(Default)]
@@ -37,6 +41,7 @@ struct Running {
     /// Approximate memory that they take when they are decoded.
     bytes: usize,
     plugins: Vec<Arc<str>>,
+    deferred: Vec<DeferredValue>,
 }
 
 impl Running {
@@ -51,9 +56,29 @@ impl Running {
         }
     }
 
+    /// The value of the next change; empty if it is deferred.
+    fn join_or_defer(
+        &mut self,
+        location: Location,
+        layers: &Layers,
+        writes: &Writes,
+    ) -> Result<Vec<u8>, Fault> {
+        if location.is_written(writes) || layers.kept_bytes() > KEPT_BYTES_MAX {
+            return location.join(layers, writes);
+        }
+        self.bytes += location.length;
+        self.deferred.push(DeferredValue {
+            change: self.count,
+            location,
+            state: layers.snapshot(),
+        });
+        Ok(Vec::new())
+    }
+
     fn clear(&mut self) {
         (self.count, self.bytes) = (0, 0);
         self.plugins.clear();
+        self.deferred.clear();
         self.encoded.clear();
         self.encoded.shrink_to(BLOCK_BYTES);
     }
@@ -107,7 +132,8 @@ impl Collector {
                     Some(pieces)
                         if !pieces.is_edited() && self.running.bytes <= COMMAND_BYTES_MAX =>
                     {
-                        Some(pieces.join(database, layers, writes)?.into())
+                        let location = pieces.locate(database);
+                        Some(self.running.join_or_defer(location, layers, writes)?.into())
                     }
                     _ => write.as_ref().map(|value| part.show_value(value, dates)),
                 };
@@ -182,8 +208,9 @@ impl Collector {
             }
         }
         let bytes = Changed::size_bytes_of(std::iter::once(running.bytes));
+        let deferred = Deferred::of(std::mem::take(&mut running.deferred));
         self.block
-            .push(revision, running.count, &running.encoded, bytes);
+            .push(revision, running.count, &running.encoded, bytes, deferred);
         running.clear();
         if self.block.is_full() {
             self.block.close(&mut self.ended);

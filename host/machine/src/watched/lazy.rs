@@ -4,10 +4,12 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use hostd_protocol::{Changed, Revision, codec};
+use hostd_protocol::{Change, Changed, Revision, codec};
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde_bytes::Bytes;
+
+use super::deferred::Deferred;
 
 /// A [`hostd_protocol::ChangeEvent`] that borrows its content. Both have the same encoding.
 #[derive(Serialize)]
@@ -52,6 +54,8 @@ struct Source {
     size_bytes: u32,
     number: u32,
     encoded: Range<u32>,
+    /// Values that are empty in the block.
+    deferred: Option<Arc<Deferred>>,
 }
 
 /// A block that is being written.
@@ -72,6 +76,7 @@ impl Block {
         count: usize,
         changes: &[u8],
         size_bytes: usize,
+        deferred: Option<Arc<Deferred>>,
     ) {
         let start = self.encoded.len() as u32;
         self.encoded = codec::append(&(revision, count), std::mem::take(&mut self.encoded));
@@ -81,6 +86,7 @@ impl Block {
             size_bytes: size_bytes as u32,
             number: self.sources.len() as u32,
             encoded: start..self.encoded.len() as u32,
+            deferred,
         });
     }
 
@@ -122,6 +128,19 @@ impl LazyChanged {
 
     /// The changes for a watcher. They stay decoded, for the next one.
     pub fn read(&self) -> Arc<Changed> {
+        self.read_for(|_| true)
+    }
+
+    /// As [`Self::read`] if any change is wanted. Otherwise values in pieces may be empty, and the state is not read.
+    pub fn read_for(&self, is_wanted: impl Fn(&Change) -> bool) -> Arc<Changed> {
+        let outline = self.decode();
+        match &self.source.deferred {
+            Some(deferred) if outline.changes.iter().any(is_wanted) => deferred.join(&outline),
+            _ => outline,
+        }
+    }
+
+    fn decode(&self) -> Arc<Changed> {
         let mut form = self.block.lock();
         loop {
             match &*form {
@@ -136,6 +155,9 @@ impl LazyChanged {
 
     /// Adds the encoding of the changes to a buffer.
     pub(super) fn encode(&self, mut buffer: Vec<u8>) -> Vec<u8> {
+        if self.source.deferred.is_some() {
+            return codec::append(&*self.read(), buffer);
+        }
         let Source {
             number, encoded, ..
         } = &self.source;
@@ -157,6 +179,7 @@ impl From<Arc<Changed>> for LazyChanged {
                 size_bytes: changed.size_bytes() as u32,
                 number: 0,
                 encoded: 0..0,
+                deferred: None,
             },
             block: Arc::new(Mutex::new(Form::Decoded([changed].into()))),
         }

@@ -3,6 +3,7 @@
 //! It must not know: who watches. Changes are collected even if nobody does.
 
 mod collect;
+mod deferred;
 mod lazy;
 mod past;
 mod pieces;

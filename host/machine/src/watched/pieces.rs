@@ -1,5 +1,7 @@
 //! Joins the pieces of a watched value, as the plugin's schema declares them.
 
+use std::ops::Bound;
+
 use hostd_schema::{Pieces, Reference};
 
 use crate::Fault;
@@ -31,19 +33,44 @@ impl<'a> InPieces<'a> {
         self.reference.is_edited
     }
 
-    /// The value in a database, as a command that made `writes` sees it.
-    pub(crate) fn join(
-        &self,
-        database: usize,
-        layers: &Layers,
-        writes: &Writes,
-    ) -> Result<Vec<u8>, Fault> {
+    /// Where its pieces are in a database.
+    pub(crate) fn locate(&self, database: usize) -> Location {
         let space = space_prefix(self.installed.databases[database].space);
-        let piece_bytes = self.declared.piece_bytes as usize;
-        let mut value = vec![0; self.reference.length as usize];
+        let first = self.declared.key(self.reference.id, 0);
+        Location {
+            prefix: [&space[..], &first[..first.len() - size_of::<u64>()]].concat(),
+            piece_bytes: self.declared.piece_bytes as usize,
+            length: self.reference.length as usize,
+        }
+    }
+}
+
+/// The rows of a value's pieces.
+pub(crate) struct Location {
+    /// Their keys, without the offset at the end.
+    prefix: Vec<u8>,
+    piece_bytes: usize,
+    /// Length of the value, in bytes.
+    pub(super) length: usize,
+}
+
+impl Location {
+    /// Whether a command writes any of the pieces.
+    pub(super) fn is_written(&self, writes: &Writes) -> bool {
+        let mut after =
+            writes.range::<[u8], _>((Bound::Included(&self.prefix[..]), Bound::Unbounded));
+        after
+            .next()
+            .is_some_and(|(key, _)| key.starts_with(&self.prefix))
+    }
+
+    /// The value, as a command that made `writes` sees it.
+    pub(crate) fn join(&self, layers: &Layers, writes: &Writes) -> Result<Vec<u8>, Fault> {
+        let piece_bytes = self.piece_bytes;
+        let mut value = vec![0; self.length];
         for (number, target) in value.chunks_mut(piece_bytes).enumerate() {
             let offset = (number * piece_bytes) as u64;
-            let key = [&space[..], &self.declared.key(self.reference.id, offset)].concat();
+            let key = [&self.prefix[..], &offset.to_be_bytes()].concat();
             let Some(piece) = layers.get_with(writes, &key)? else {
                 continue;
             };

@@ -154,6 +154,43 @@ fn a_string_in_pieces_is_sent_whole_unless_only_a_part_has_changed() {
 }
 
 #[test]
+fn a_new_ttl_or_name_of_a_large_string_is_read_only_for_a_watcher() {
+    const LENGTH: usize = 100_000;
+    let (mut rig, _) = rig();
+    let set = format!("kv.set k {}", "v".repeat(LENGTH));
+    rig.call(2_000_000, &set).unwrap();
+    let lines = [
+        "kv.expire k 100",
+        "kv.append k !",
+        "kv.persist k",
+        "kv.rename k l",
+        "kv.del l",
+    ];
+    let applied = rig.apply(&Entry::Batch(Batch {
+        time: 2_000_000,
+        seed: [9; 16],
+        commands: lines.map(call).into(),
+    }));
+    // Missing pieces would be zeros.
+    let bytes = |changed: &Arc<Changed>| match &changed.changes.last().unwrap().event {
+        ChangeEvent::Put { value, .. } => value.iter().filter(|byte| **byte != 0).count(),
+        _ => 0,
+    };
+    for changed in &applied.changed {
+        assert_eq!(bytes(&changed.read_for(|_| false)), 0);
+    }
+    // Each has the value of its own time, although the key is gone.
+    let first = applied.changed[0].read();
+    assert_eq!(bytes(&first), LENGTH);
+    assert_eq!(first.size_bytes(), applied.changed[0].size_bytes());
+    drop(applied);
+    rig.checkpoint(2_000_000);
+    let past = rig.restart().machine.keep_past(PAST_BYTES).unwrap();
+    let saved: Vec<_> = past.changed.iter().map(bytes).collect();
+    assert_eq!(saved, [LENGTH, LENGTH, 0, LENGTH + 1, LENGTH + 1, 0]);
+}
+
+#[test]
 fn an_expired_key_is_reported_as_expired() {
     let (mut rig, _) = rig();
     calls(&mut rig, 2_000_000, &["kv.set a 1 PX 5", "kv.set b 2 PX 5"]);

@@ -213,7 +213,7 @@ impl State {
         }
         let number = self.dropped + self.past.len() as u64;
         let waiting = &mut self.waiting;
-        for change in &changed.read().changes {
+        for change in &changed.read_for(|_| false).changes {
             self.index.find(change, |watcher| {
                 let Some(waiting) = waiting.get_mut(&watcher) else {
                     return;
@@ -274,7 +274,7 @@ impl Cursor {
                 return Poll::Pending;
             };
             for changed in next {
-                let changed = changed.read();
+                let changed = changed.read_for(|change| self.watch.matches(change));
                 self.at = self.at.map(|at| at + 1);
                 scanned += changed.changes.len() + 1;
                 if let Some(found) = self.matching_changes(&changed)? {

@@ -6,6 +6,7 @@ use hostd_sdk::{Argument as _, prelude::*};
 
 use super::{in_order, replace, reply, score, split_keys};
 use crate::errors;
+use crate::set_algebra::count_common;
 use crate::store::{self, Elements, Entry, Kind, stored_score};
 
 /// How many members are looked up in one call to the host.
@@ -60,7 +61,7 @@ impl Combining {
     ///
     /// LIMIT stops the count at a number; 0 stands for none.
     ///
-    /// Same cost as ZINTER.
+    /// Same cost as ZINTER, but it stops at the limit.
     #[read(
         example = "zintercard 2 monday tuesday LIMIT 10",
         schema = r#"{"keys": [{"numkeys": 0}]}"#
@@ -79,8 +80,9 @@ impl Combining {
                 .and_then(|count| count.try_into().ok());
             limit = count.ok_or_else(errors::limit_is_negative)?;
         }
-        let count = intersection(view, sources, Aggregate::Sum).len();
-        Ok(if limit == 0 { count } else { count.min(limit) })
+        let sets = sources.into_iter().map(|source| source.elements).collect();
+        let limit = if limit == 0 { usize::MAX } else { limit };
+        Ok(count_common(view, sets, limit))
     }
 
     /// Stores what ZUNION finds in a key, and replies with the number of members.
