@@ -341,7 +341,7 @@ impl Client {
     }
 
     /// Compares the states of all members at a new checkpoint. Every member reads all of its data for that, so the request has
-    /// its own deadline, `timeout`.
+    /// its own deadline, `timeout`. [`Client::verify_with_progress`] needs none.
     pub async fn verify(&self, timeout: Duration) -> Result<Verified, CallError> {
         let request = Request::Verify { timeout_ms: 0 };
         match self.ask_within(request, timeout).await? {

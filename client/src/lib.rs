@@ -53,6 +53,7 @@ mod client;
 mod cluster;
 mod failure;
 mod follow;
+mod full_scan;
 mod leader_discovery;
 mod link;
 mod live;
@@ -92,6 +93,6 @@ pub use hostd_protocol::{FailedTimer, FailedTimerPage, TimerAction, TimerChange}
 pub use hostd_schema::{Finding, Report, Schema, Severity};
 pub use live::Live;
 pub use outbox::Requests;
-pub use snapshots::Snapshots;
+pub use snapshots::{Download, Snapshots};
 pub use tree::{Object, ObjectChange, Tree, TreeItem};
 pub use watch::Watcher;

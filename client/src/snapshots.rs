@@ -1,17 +1,31 @@
 //! The snapshots of one node. Each node keeps its own, so these requests go to no other.
 
+use std::collections::VecDeque;
+use std::fmt;
 use std::time::Duration;
 
-use hostd_protocol::{CallError, Request, Response, SnapshotInfo, SnapshotRequest};
-use tokio::time::{Instant, timeout, timeout_at};
+use hostd_protocol::{
+    CallError, Failure, FailureCode, FullScan, Request, Response, SNAPSHOT_PIECE_BYTES_MAX,
+    SnapshotInfo, SnapshotRequest,
+};
+use tokio::time::{Instant, sleep};
 
 use crate::client::Client;
-use crate::cluster::{NoRoute, Route};
+use crate::cluster::Route;
 use crate::failure;
+use crate::full_scan::{DEADLINE_WITHOUT_PROGRESS, follow, millis, receive, send};
+use crate::link::Pending;
+
+/// Pieces that a download asks for ahead, so that it does not wait a round trip for each.
+const PIECES_AHEAD: usize = 4;
+
+/// Pause before a download asks again for a piece that was refused.
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 /// A node and its snapshots.
 #[derive(Debug)]
 pub struct Snapshots {
+    client: Client,
     route: Route,
     timeout: Duration,
 }
@@ -19,28 +33,11 @@ pub struct Snapshots {
 impl Client {
     /// The snapshots of the first node that answers.
     pub async fn snapshots(&self) -> Result<Snapshots, CallError> {
-        let (cluster, within) = (&self.inner.cluster, self.inner.timeout);
-        let deadline = Instant::now() + within;
-        loop {
-            match timeout_at(deadline, cluster.route(&[], None)).await {
-                Ok(Ok(route)) => {
-                    return Ok(Snapshots {
-                        route,
-                        timeout: within,
-                    });
-                }
-                Ok(Err(NoRoute::Unreachable(failed))) => {
-                    for (address, why) in failed {
-                        if let hostd_quic::Ended::Credentials(why) = why {
-                            return Err(failure::credentials(&address, &why));
-                        }
-                    }
-                }
-                Ok(Err(NoRoute::AllAsked)) => {}
-                Err(_) => return Err(failure::unreachable(&cluster.addresses(), within)),
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
+        Ok(Snapshots {
+            client: self.clone(),
+            route: self.any_route(None).await?,
+            timeout: self.inner.timeout,
+        })
     }
 }
 
@@ -51,30 +48,68 @@ impl Snapshots {
     }
 
     /// Takes a snapshot with every write that is acknowledged by now. The node reads and writes all data for it, so the request
-    /// has its own deadline, `timeout`.
+    /// has its own deadline, `timeout`. The file is not compressed: prefer [`Self::take_with_progress`].
     pub async fn take(&self, timeout: Duration) -> Result<SnapshotInfo, CallError> {
-        let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
+        let timeout_ms = millis(timeout);
         let asked = SnapshotRequest::Now { timeout_ms };
-        self.taken(asked, timeout).await
-    }
-
-    async fn taken(
-        &self,
-        asked: SnapshotRequest,
-        timeout: Duration,
-    ) -> Result<SnapshotInfo, CallError> {
-        match self.ask(asked, timeout).await? {
-            Response::Snapshots(mut taken) => taken.pop().ok_or_else(failure::unexpected),
-            _ => Err(failure::unexpected()),
-        }
+        taken(self.ask(asked, timeout).await?)
     }
 
     /// Takes a snapshot of what this node has applied, also if it reaches no majority. It may lack acknowledged writes that only
     /// other nodes have.
     pub async fn take_alone(&self, timeout: Duration) -> Result<SnapshotInfo, CallError> {
-        let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
+        let timeout_ms = millis(timeout);
         let asked = SnapshotRequest::Alone { timeout_ms };
-        self.taken(asked, timeout).await
+        taken(self.ask(asked, timeout).await?)
+    }
+
+    /// Takes a compressed snapshot with every write that is acknowledged by now, however long that takes. Fails when the node
+    /// makes no progress for `stall`. `progress` gets the number of bytes that it has read.
+    ///
+    /// Below cluster version 13 this is [`Self::take`], with a deadline of ten minutes or `stall`, whichever is longer.
+    pub async fn take_with_progress(
+        &self,
+        stall: Duration,
+        progress: impl FnMut(u64),
+    ) -> Result<SnapshotInfo, CallError> {
+        if !self.client.reports_progress().await? {
+            return self.take(stall.max(DEADLINE_WITHOUT_PROGRESS)).await;
+        }
+        self.follow(false, stall, progress).await
+    }
+
+    /// As [`Self::take_with_progress`], for the snapshot of [`Self::take_alone`].
+    pub async fn take_alone_with_progress(
+        &self,
+        stall: Duration,
+        progress: impl FnMut(u64),
+    ) -> Result<SnapshotInfo, CallError> {
+        if !self.client.reports_progress().await? {
+            return self.take_alone(stall.max(DEADLINE_WITHOUT_PROGRESS)).await;
+        }
+        self.follow(true, stall, progress).await
+    }
+
+    async fn follow(
+        &self,
+        alone: bool,
+        stall: Duration,
+        progress: impl FnMut(u64),
+    ) -> Result<SnapshotInfo, CallError> {
+        let stall_ms = millis(stall);
+        let request = Request::Snapshot(SnapshotRequest::Take { alone, stall_ms });
+        taken(follow(&self.route, &request, FullScan::Snapshot, stall, progress).await?)
+    }
+
+    /// Reads a snapshot's whole file in pieces. It fails when nothing has arrived for `stall`.
+    pub fn download<'a>(&'a self, info: &'a SnapshotInfo, stall: Duration) -> Download<'a> {
+        Download {
+            route: &self.route,
+            info,
+            stall,
+            received_bytes: 0,
+            asked: VecDeque::new(),
+        }
     }
 
     /// The snapshots that the node keeps, oldest first.
@@ -96,13 +131,79 @@ impl Snapshots {
     }
 
     async fn ask(&self, asked: SnapshotRequest, within: Duration) -> Result<Response, CallError> {
-        let lost = |why: &str| failure::lost(self.address(), why);
-        let sent = self.route.link.send(&Request::Snapshot(asked));
-        let pending = sent.map_err(|ended| lost(ended.message()))?;
-        match timeout(within, pending).await {
-            Ok(Ok(answer)) => answer,
-            Ok(Err(ended)) => Err(lost(ended.message())),
-            Err(_) => Err(failure::timeout(within, false)),
+        let mut pending = send(&self.route, &Request::Snapshot(asked))?;
+        receive(&self.route, &mut pending, within).await
+    }
+}
+
+fn taken(response: Response) -> Result<SnapshotInfo, CallError> {
+    match response {
+        Response::Snapshots(mut taken) => taken.pop().ok_or_else(failure::unexpected),
+        _ => Err(failure::unexpected()),
+    }
+}
+
+/// A snapshot's file that is being read from its node.
+pub struct Download<'a> {
+    route: &'a Route,
+    info: &'a SnapshotInfo,
+    stall: Duration,
+    received_bytes: u64,
+    /// Requests for the next pieces, in order.
+    asked: VecDeque<Pending>,
+}
+
+impl Download<'_> {
+    /// The next piece; `None` after the last.
+    pub async fn next_piece(&mut self) -> Result<Option<Vec<u8>>, CallError> {
+        let begun = Instant::now();
+        loop {
+            self.ask_ahead()?;
+            let Some(pending) = self.asked.front_mut() else {
+                return Ok(None);
+            };
+            let expected = SNAPSHOT_PIECE_BYTES_MAX.min(self.info.size_bytes - self.received_bytes);
+            let error: CallError = match receive(self.route, pending, self.stall).await {
+                Ok(Response::SnapshotPiece(piece)) if piece.len() as u64 == expected => {
+                    self.asked.pop_front();
+                    self.received_bytes += expected;
+                    return Ok(Some(piece.into_vec()));
+                }
+                Ok(_) => {
+                    let (id, node) = (&self.info.id, self.route.node.address());
+                    let message = format!("the file of {id} was changed on {node}");
+                    Failure::new(FailureCode::Fault, message).into()
+                }
+                Err(error) => error,
+            };
+            self.asked.clear();
+            // An election or a moment of overload must not end a long download.
+            if !error.is_retryable() || begun.elapsed() >= self.stall {
+                return Err(error);
+            }
+            sleep(RETRY_PAUSE).await;
         }
+    }
+
+    fn ask_ahead(&mut self) -> Result<(), CallError> {
+        while self.asked.len() < PIECES_AHEAD {
+            let from = self.received_bytes + self.asked.len() as u64 * SNAPSHOT_PIECE_BYTES_MAX;
+            if from >= self.info.size_bytes {
+                break;
+            }
+            let (id, to) = (self.info.id.clone(), from + SNAPSHOT_PIECE_BYTES_MAX);
+            let request = Request::Snapshot(SnapshotRequest::Read { id, from, to });
+            self.asked.push_back(send(self.route, &request)?);
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Debug for Download<'_> {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter
+            .debug_struct("Download")
+            .field("info", self.info)
+            .finish_non_exhaustive()
     }
 }

@@ -52,10 +52,11 @@ pub(crate) enum Command {
 Examples:
   hostctl verify
   hostctl verify -o json
-  hostctl verify --timeout 10m        for a large state
+  hostctl verify --timeout 10m        for a very slow disk
 
 Makes a checkpoint, at which every node reads all of its data from disk. If a node differs from most members, \
-hostctl shows the first differing key of each table. The deadline is two minutes, or --timeout if that is longer.
+hostctl shows the first differing key of each table. It waits for a node until that has made no progress for \
+two minutes, or for --timeout if that is longer.
 
 Exit codes: 0 all nodes agree; 4 some differ or have damaged data; 7 some did not answer, and the others agree.
 

@@ -1,7 +1,7 @@
 //! `hostctl snapshot`: takes, lists and downloads snapshots of a node. It also checks and restores snapshot files, which
 //! needs no server.
 
-use std::fs::OpenOptions;
+use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
@@ -11,20 +11,22 @@ use std::time::{Duration, SystemTime};
 use hostd_client::{CallError, Snapshots};
 use hostd_files::create_private;
 use hostd_machine::Engine;
-use hostd_protocol::{
-    NOTHING_NEW_TO_SNAPSHOT, NodeId, SNAPSHOT_PIECE_BYTES_MAX, SnapshotInfo, hex,
+use hostd_protocol::{NOTHING_NEW_TO_SNAPSHOT, NodeId, SnapshotInfo, hex};
+use hostd_replica::{
+    Checked, OUTBOX_PAUSED, Restoration, SnapshotError, SnapshotFile, Syncing, restore,
 };
-use hostd_replica::{Checked, OUTBOX_PAUSED, Restoration, SnapshotError, SnapshotFile, restore};
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use rustix::fs::OFlags;
 use serde_json::{Value, json};
+use tokio::sync::mpsc;
+use tokio::task::spawn_blocking;
 
 use crate::args::{Format, Global, member_address, node_id};
 use crate::exit::Exit;
 use crate::{connect, output};
 
-/// The shortest deadline for taking a snapshot, which reads and writes all data.
-const TIMEOUT_MIN: Duration = Duration::from_mins(2);
+/// A node may make no progress for at least so long: it shows none while it writes a checkpoint.
+const STALL_MIN: Duration = Duration::from_mins(2);
 
 /// Digits of a digest that people compare.
 const DIGEST_DIGITS: usize = 16;
@@ -121,7 +123,10 @@ async fn take_alone(
     node: &Snapshots,
     why: &CallError,
 ) -> Result<SnapshotInfo, Exit> {
-    let taken = match node.take_alone(global.timeout.max(TIMEOUT_MIN)).await {
+    let taken = node
+        .take_alone_with_progress(global.timeout.max(STALL_MIN), spinner(node))
+        .await;
+    let taken = match taken {
         Err(error) if error.message().starts_with(NOTHING_NEW_TO_SNAPSHOT) => {
             let newest = node.list().await?.pop();
             newest.ok_or(Exit::Call(error))?
@@ -137,12 +142,18 @@ async fn take_alone(
 }
 
 async fn take(global: &Global, node: &Snapshots) -> Result<SnapshotInfo, Exit> {
-    let spinner =
-        ProgressBar::new_spinner().with_message(format!("{} takes a snapshot", node.address()));
+    let stall = global.timeout.max(STALL_MIN);
+    Ok(node.take_with_progress(stall, spinner(node)).await?)
+}
+
+/// Shows how much a node has read, until it is dropped.
+fn spinner(node: &Snapshots) -> impl FnMut(u64) {
+    let what = format!("{} takes a snapshot", node.address());
+    let spinner = ProgressBar::new_spinner()
+        .with_message(what.clone())
+        .with_finish(ProgressFinish::AndClear);
     spinner.enable_steady_tick(Duration::from_millis(100));
-    let taken = node.take(global.timeout.max(TIMEOUT_MIN)).await;
-    spinner.finish_and_clear();
-    Ok(taken?)
+    move |bytes| spinner.set_message(format!("{what}: {} read", output::size(bytes)))
 }
 
 async fn list(global: &Global, node: &Snapshots) -> Result<(), Exit> {
@@ -181,7 +192,7 @@ async fn save(global: &Global, node: &Snapshots, file: &Path) -> Result<(), Exit
         _ => Path::new("."),
     };
     // First, so that the cluster takes no snapshot for a file that cannot be written.
-    let mut unfinished = tempfile::NamedTempFile::new_in(directory).map_err(|error| {
+    let unfinished = tempfile::NamedTempFile::new_in(directory).map_err(|error| {
         // Without the name of the temporary file.
         let reason = error.kind();
         Exit::Usage(format!(
@@ -196,39 +207,73 @@ async fn save(global: &Global, node: &Snapshots, file: &Path) -> Result<(), Exit
         }
         taken => taken?.0,
     };
-    let bar = bar(info.size_bytes);
-    let mut from = 0;
-    while from < info.size_bytes {
-        let to = info.size_bytes.min(from + SNAPSHOT_PIECE_BYTES_MAX);
-        let piece = node.read(&info.id, from, to).await?;
-        if piece.is_empty() {
-            return Err(Exit::Failed(format!(
-                "the file of {} ended early; it was changed on {}",
-                info.id,
-                node.address()
-            )));
-        }
-        unfinished.write_all(&piece)?;
-        from += piece.len() as u64;
-        bar.set_position(from);
-    }
-    bar.finish_and_clear();
-    unfinished.as_file().sync_all()?;
-    let checked = read_all(unfinished.path())?;
+    let checked = download(global, node, &info, file, unfinished.as_file()).await?;
     unfinished
         .persist_noclobber(file)
         .map_err(|error| Exit::Io(error.error))?;
-    std::fs::File::open(directory)?.sync_all()?;
+    File::open(directory)?.sync_all()?;
     tell(global, file, &checked)
 }
 
-fn check(global: &Global, file: &Path) -> Result<(), Exit> {
-    tell(global, file, &read_all(file)?)
+/// Writes a snapshot to `out`. Another thread checks the bytes as they arrive, so the file is not read again.
+async fn download(
+    global: &Global,
+    node: &Snapshots,
+    info: &SnapshotInfo,
+    name: &Path,
+    out: &File,
+) -> Result<Checked, Exit> {
+    let (arrived, to_check) = io::pipe()?;
+    let (name, progress) = (name.to_owned(), bar("downloading", info.size_bytes));
+    let checked = spawn_blocking(move || {
+        SnapshotFile::from_reader(&name, Box::new(arrived))?
+            .with_progress(progress)
+            .check()
+    });
+    // A slow disk must not block this thread, which keeps the connection alive.
+    let (pieces, to_write) = mpsc::channel(1);
+    let out = Syncing::new(out.try_clone()?);
+    let written = spawn_blocking(move || write_pieces(to_write, out, to_check));
+    let mut download = node.download(info, global.timeout.max(STALL_MIN));
+    let received = async move {
+        while let Some(piece) = download.next_piece().await?
+            && pieces.send(piece).await.is_ok()
+        {}
+        Ok::<_, CallError>(())
+    };
+    let (received, written, checked) = (received.await, written.await, checked.await);
+    // In this order, because each failure looks like a truncated file to the next step.
+    received?;
+    written.map_err(io::Error::other)??;
+    checked
+        .map_err(io::Error::other)?
+        .map_err(|error| refusal(&error))
 }
 
-fn read_all(file: &Path) -> Result<Checked, Exit> {
+fn write_pieces(
+    mut pieces: mpsc::Receiver<Vec<u8>>,
+    mut out: Syncing,
+    mut to_check: io::PipeWriter,
+) -> io::Result<()> {
+    while let Some(piece) = pieces.blocking_recv() {
+        out.write_all(&piece)?;
+        // The check has failed, and reports why.
+        if to_check.write_all(&piece).is_err() {
+            break;
+        }
+    }
+    out.flush()
+}
+
+fn check(global: &Global, file: &Path) -> Result<(), Exit> {
+    let checked = open(file, "checking")?.check();
+    tell(global, file, &checked.map_err(|error| refusal(&error))?)
+}
+
+/// Opens a snapshot that shows how much of it was read.
+fn open(file: &Path, step: &'static str) -> Result<SnapshotFile, Exit> {
     let opened = SnapshotFile::open(file).map_err(|error| refusal(&error))?;
-    opened.check().map_err(|error| refusal(&error))
+    Ok(opened.with_progress(bar(step, file.metadata()?.len())))
 }
 
 fn tell(global: &Global, file: &Path, checked: &Checked) -> Result<(), Exit> {
@@ -277,9 +322,7 @@ fn restore_file(
     node: NodeId,
     address: String,
 ) -> Result<(), Exit> {
-    // Check everything before anything is written.
-    read_all(file)?;
-    let snapshot = SnapshotFile::open(file).map_err(|error| refusal(&error))?;
+    let snapshot = open(file, "restoring")?;
     let directory = data.join(format!("node-{node}"));
     let (made, made_data) = (!directory.exists(), !data.exists());
     create_private(&directory)?;
@@ -304,11 +347,7 @@ fn restore_file(
         incarnation: u64::from_le_bytes(incarnation.try_into().unwrap_or_default()),
     };
     let engine = Engine::new().map_err(|fault| Exit::Failed(fault.to_string()))?;
-    let spinner =
-        ProgressBar::new_spinner().with_message("writing the state and compiling the plugins");
-    spinner.enable_steady_tick(Duration::from_millis(100));
     let restored = restore(snapshot, &directory, Arc::new(engine), &restoration);
-    spinner.finish_and_clear();
     let (header, is_outbox_paused) = match restored {
         Ok(restored) => (restored.header, restored.is_outbox_paused),
         Err(error) => {
@@ -372,9 +411,12 @@ fn time(ns: u64) -> String {
     humantime::format_rfc3339_seconds(time).to_string()
 }
 
-fn bar(bytes: u64) -> ProgressBar {
-    ProgressBar::new(bytes).with_style(
-        ProgressStyle::with_template("downloading {bar:30} {bytes} of {total_bytes}")
-            .unwrap_or_else(|_| ProgressStyle::default_bar()),
-    )
+/// Shows how many bytes are done, until it is dropped.
+fn bar(step: &'static str, total_bytes: u64) -> impl FnMut(u64) + Send + Sync {
+    let style = ProgressStyle::with_template("{msg} {bar:30} {bytes} of {total_bytes}, {eta} left");
+    let bar = ProgressBar::new(total_bytes)
+        .with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
+        .with_message(step)
+        .with_finish(ProgressFinish::AndClear);
+    move |bytes| bar.set_position(bytes)
 }

@@ -13,8 +13,8 @@ use crate::connect;
 use crate::exit::Exit;
 use crate::output::{self, Page, Table};
 
-/// The shortest deadline: every node reads all of its data.
-const TIMEOUT_MIN: Duration = Duration::from_mins(2);
+/// A node may make no progress for at least so long: it shows none while it writes a checkpoint.
+const STALL_MIN: Duration = Duration::from_mins(2);
 
 /// Digits of a digest that people compare.
 const DIGEST_DIGITS: usize = 16;
@@ -26,7 +26,10 @@ pub(crate) async fn run(global: &Global) -> Result<(), Exit> {
     let spinner = indicatif::ProgressBar::new_spinner()
         .with_message("every node reads its state at one checkpoint");
     spinner.enable_steady_tick(Duration::from_millis(100));
-    let verified = client.verify(global.timeout.max(TIMEOUT_MIN)).await;
+    let progress = |rows| spinner.set_message(format!("the nodes have read {rows} rows"));
+    let verified = client
+        .verify_with_progress(global.timeout.max(STALL_MIN), progress)
+        .await;
     spinner.finish_and_clear();
     client.close().await;
     let verified = verified?;

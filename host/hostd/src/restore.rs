@@ -14,14 +14,14 @@ use crate::replication::new_cluster_id;
 use crate::start_error::StartError;
 use crate::starting::Progress;
 
-/// Checks the whole snapshot before anything is changed.
+/// Refuses a truncated or altered file before anything is changed. Its rows are checked while they are restored.
 pub(crate) fn check(config: &Config, progress: &Progress) -> Result<(), StartError> {
     let Some(file) = &config.restore else {
         return Ok(());
     };
     progress.work("checking the snapshot", file);
-    let checked = SnapshotFile::open(file).and_then(SnapshotFile::check);
-    checked.map(drop).map_err(refusal)
+    let checked = SnapshotFile::open(file).and_then(SnapshotFile::check_checksum);
+    checked.map_err(refusal)
 }
 
 /// Makes the node's files from the snapshot, if there is one to restore.

@@ -7,7 +7,7 @@ use hostd_replica::Replica;
 use serde_bytes::ByteBuf;
 use tokio::time::Instant;
 
-/// The longest time for taking a snapshot, which reads and writes all data.
+/// The longest time for a request with a deadline.
 const TAKE_MAX: Duration = Duration::from_mins(10);
 
 pub(crate) async fn answer(
@@ -31,9 +31,14 @@ pub(crate) async fn answer(
             })??;
             Ok(Response::Snapshots(vec![taken]))
         }
+        SnapshotRequest::Take { alone, stall_ms } => {
+            let stall = Duration::from_millis(stall_ms.into());
+            let taken = replica.take_snapshot_unless_stalled(alone, stall).await?;
+            Ok(Response::Snapshots(vec![taken]))
+        }
         SnapshotRequest::List => Ok(Response::Snapshots(replica.kept_snapshots()?)),
         SnapshotRequest::Read { id, from, to } => {
-            let piece = replica.read_snapshot(&id, from..to)?;
+            let piece = replica.read_snapshot_beside(id, from..to).await?;
             Ok(Response::SnapshotPiece(ByteBuf::from(piece)))
         }
     }

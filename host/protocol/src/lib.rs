@@ -61,7 +61,7 @@ pub use policy::{
     RulesFileError, check_identity, check_new_identity, read_rules,
 };
 pub use reply::{REPLY_DEPTH_MAX, Reply};
-pub use request::{MemberChange, Request, Response};
+pub use request::{FullScan, MemberChange, Request, Response};
 pub use revision::{NoRevision, Revision};
 pub use schema::{Candidate, TablePage, TableQuery, UpgradeCheck};
 pub use show::{hex, show, show_apart, show_bytes};

@@ -182,6 +182,22 @@ pub enum Request {
     },
     /// The options of all endpoints. Answered by [`Response::EndpointOptions`]. Nodes with cluster version 13 or later know it.
     EndpointOptions,
+    /// As [`Request::Verify`], but it may take any time. Nodes with cluster version 13 or later know it, and the next one.
+    VerifyUnlessStalled {
+        /// How long a member may make no progress, in milliseconds.
+        stall_ms: u32,
+    },
+    /// How far the answering node is with its newest scan of this kind. Answered by [`Response::Progress`].
+    Progress(FullScan),
+}
+
+/// Work that reads the whole state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum FullScan {
+    /// Taking a snapshot. Its progress is in bytes before compression.
+    Snapshot,
+    /// Comparing the members. Its progress is in rows, of all members together.
+    Verify,
 }
 
 impl Request {
@@ -304,4 +320,6 @@ pub enum Response {
     MigrationDryRun(Box<MigrationDryRun>),
     /// The options of the endpoints that have any, by name.
     EndpointOptions(BTreeMap<String, EndpointOptions>),
+    /// How much a [`FullScan`] has read.
+    Progress(u64),
 }

@@ -68,7 +68,7 @@ pub use files::{
 pub use inspect::{
     backup::{
         Checked, OUTBOX_PAUSED, Restoration, Restored, SnapshotError, SnapshotFile, SnapshotHeader,
-        Survivor, begin_from_survivor, finish_restore, restore, write_snapshot,
+        Survivor, Syncing, begin_from_survivor, finish_restore, restore, write_snapshot,
     },
     history::{Compared, History, HistoryError},
 };

@@ -224,6 +224,20 @@ pub enum PeerRequest {
     },
     /// Any node: whose tokens do you accept? Sent from cluster version 13 on, by nodes that have issuers.
     Issuers,
+    /// Any node: as `Rows`, for as long as `RowsRead` keeps coming. Sent from cluster version 13 on, like that one.
+    RowsWhilePolled {
+        /// Log index of the checkpoint.
+        checkpoint: u64,
+        /// What about its rows.
+        question: RowsQuestion,
+        /// How long the node may take to reach the checkpoint.
+        reach_within: Duration,
+    },
+    /// Any node: how many rows have you read for verifications since you started? Keep this checkpoint.
+    RowsRead {
+        /// Log index of the checkpoint.
+        checkpoint: u64,
+    },
 }
 
 /// The issuers whose tokens a node accepts, by their names.
@@ -322,6 +336,8 @@ pub enum PeerResponse {
     Outbox(OutboxAnswer),
     /// To `Issuers`.
     Issuers(Issuers),
+    /// To `RowsRead`.
+    RowsRead(u64),
 }
 
 /// The results of commands, in their order.

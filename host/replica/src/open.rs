@@ -38,7 +38,7 @@ use crate::{
     },
     replica::{
         Hooks, LeaderContact, Leadership, LowDisk, Outage, Prepared, Replica, ReplicaInner, Rounds,
-        Verification, watch_faults, watch_leadership, watchers,
+        TakingSnapshot, Verification, watch_faults, watch_leadership, watchers,
     },
     tasks,
     types::{GROUP, LogId, Node, Standing, position_log_id},
@@ -198,7 +198,7 @@ impl Replica {
             replay_source,
             verification,
             hooks: Hooks::default(),
-            taking_snapshot: tokio::sync::Mutex::default(),
+            taking_snapshot: TakingSnapshot::default(),
             measures,
             replaying: tokio::sync::Mutex::default(),
             reads: Rounds::new(READ_ROUNDS_MAX),

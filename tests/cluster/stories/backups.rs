@@ -349,6 +349,68 @@ fn snapshots_are_listed_and_read_in_ranges_and_only_three_are_kept() {
     });
 }
 
+/// The format of a snapshot file.
+fn format_of(file: impl AsRef<Path>) -> Result<u8> {
+    Ok(fs::read(file)?[8])
+}
+
+#[test]
+fn a_snapshot_is_compressed_unless_its_client_cannot_read_that() {
+    story(1, |cluster| {
+        runtime()?.block_on(async {
+            let client = connect(cluster).await?;
+            client.call("set", ["key", &"x".repeat(4 << 20)]).await?;
+            let file = cluster.directory().join("backup.snapshot");
+            let saved = save(cluster, &file)?;
+            let size_bytes = fs::metadata(&file)?.len();
+            ensure!(format_of(&file)? == 2 && saved["size_bytes"] == size_bytes);
+
+            // hostctl 0.3.0 asks so. If it were told that nothing is new, it would download the compressed file.
+            let node = client.snapshots().await?;
+            let old = node.take(WAIT_TIMEOUT).await?;
+            ensure!(format_of(&old.file)? == 1 && old.size_bytes > 4 * size_bytes);
+            ensure!(node.list().await?.last() == Some(&old));
+            let checked = cluster.hostctl().json(&["snapshot", "check", &old.file])?;
+            ensure!(checked["rows"] == saved["rows"], "{checked}");
+
+            let (mut download, mut bytes) = (node.download(&old, WAIT_TIMEOUT), Vec::new());
+            while let Some(piece) = download.next_piece().await? {
+                bytes.extend(piece);
+            }
+            ensure!(bytes == fs::read(&old.file)?);
+
+            // A file that was damaged on the node is not saved.
+            let new = node.take_with_progress(WAIT_TIMEOUT, |_| {}).await?;
+            let mut bytes = fs::read(&new.file)?;
+            bytes[1_000] ^= 1;
+            fs::write(&new.file, bytes)?;
+            fs::remove_file(&file)?;
+            let refused = cluster
+                .hostctl()
+                .run(["snapshot", "save", &file.to_string_lossy()])?;
+            ensure!(refused.code == Some(3) && !file.exists(), "{refused:?}");
+            Ok(())
+        })
+    });
+}
+
+#[test]
+fn snapshots_of_cluster_version_12_are_not_compressed() {
+    crate::support::story_with(&["ticket"], 0, |cluster| {
+        let mut launch = cluster.launch(1)?;
+        launch.flags = vec!["--rules-max".into(), "12".into()];
+        cluster.start(launch)?;
+        Resp::to(cluster, 1)?.ask(&["RAFT", "SNAPSHOT", "NOW"])?;
+        let kept = cluster.hostctl().json(&["snapshot", "list"])?;
+        ensure!(format_of(kept[0]["file"].as_str().context("no file")?)? == 1);
+        cluster.hostctl().ok(["verify"])?;
+        let file = cluster.directory().join("backup.snapshot");
+        save(cluster, &file)?;
+        ensure!(format_of(&file)? == 1);
+        Ok(())
+    });
+}
+
 async fn read_all(node: &Snapshots, id: &str, step: u64) -> Result<Vec<u8>> {
     let mut all = Vec::new();
     loop {

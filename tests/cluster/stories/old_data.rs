@@ -8,7 +8,6 @@ use std::time::{Duration, UNIX_EPOCH};
 use anyhow::{Context as _, Result, ensure};
 use cluster_tests::{Clocks, Cluster, WAIT_TIMEOUT, wait_for, workspace_root};
 use hostd_machine::Engine;
-use ruzstd::decoding::StreamingDecoder;
 
 use crate::support::{Resp, story_with};
 
@@ -37,7 +36,7 @@ fn other_archives() -> Option<PathBuf> {
 fn unpack(cluster: &Cluster, commit: &str) -> Result<()> {
     let extract = |file: PathBuf| -> Result<()> {
         let archive = File::open(&file).with_context(|| file.display().to_string())?;
-        Ok(tar::Archive::new(StreamingDecoder::new(archive)?).unpack(cluster.directory())?)
+        Ok(tar::Archive::new(zstd::Decoder::new(archive)?).unpack(cluster.directory())?)
     };
     if let Some(directory) = other_archives() {
         extract(directory.join(format!("{commit}-data.tar.zst")))?;
@@ -73,7 +72,7 @@ fn recordings_and_released_plugins_have_no_build_paths() -> Result<()> {
     {
         let entry = entry?;
         if entry.path().extension().is_some_and(|it| it == "zst") {
-            let mut log = StreamingDecoder::new(File::open(entry.path())?)?;
+            let mut log = zstd::Decoder::new(File::open(entry.path())?)?;
             let mut file = File::create(unpacked.path().join(entry.file_name()))?;
             std::io::copy(&mut log, &mut file)?;
         }

@@ -7,7 +7,8 @@ use hostd_protocol::migration::UpgradeOptions;
 use hostd_protocol::operation::{Operation, Right};
 use hostd_protocol::text::check_address;
 use hostd_protocol::{
-    CallError, Command, Failure, FailureCode, MemberChange, Policy, Reply, Request, Response,
+    CallError, Command, Failure, FailureCode, FullScan, MemberChange, Policy, Reply, Request,
+    Response,
 };
 use tokio::time::Instant;
 
@@ -15,7 +16,7 @@ use super::{Service, Serving, TIMEOUT, TIMEOUT_MAX, failure, timeout_of};
 use crate::access::permit;
 use crate::{audit, metrics};
 
-/// The longest time for `hostctl verify`, which reads all data of every member.
+/// The longest time for a verification with a deadline.
 const VERIFY_MAX: Duration = Duration::from_mins(10);
 
 /// Lines of one page of the log.
@@ -180,6 +181,15 @@ impl Service {
                 let verified = self.replica.verify(Instant::now() + timeout).await?;
                 Ok(Response::Verified(Box::new(verified)))
             }
+            Request::VerifyUnlessStalled { stall_ms } => {
+                let stall = Duration::from_millis(stall_ms.into());
+                let verified = self.replica.verify_unless_stalled(stall).await?;
+                Ok(Response::Verified(Box::new(verified)))
+            }
+            Request::Progress(scan) => Ok(Response::Progress(match scan {
+                FullScan::Snapshot => self.replica.snapshot_progress(),
+                FullScan::Verify => self.replica.verify_progress(),
+            })),
             Request::Policy => {
                 let policy = Policy::clone(self.current_view().await?.policy());
                 Ok(Response::Policy(Box::new(policy)))

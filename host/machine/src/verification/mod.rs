@@ -27,6 +27,8 @@ const PIECES_MAX: usize = 64;
 const PAGE_ROWS: usize = 256;
 const PAGE_BYTES: usize = 1 << 20;
 
+type OnRow<'a> = &'a dyn Fn() -> Result<(), Fault>;
+
 /// Where the rows on disk can be read. Cloning is cheap.
 #[derive(Clone)]
 pub struct Verifier {
@@ -148,17 +150,28 @@ impl Rows {
     /// # Errors
     /// A row that is damaged, or a disk that cannot be read.
     pub fn answer(&self, question: &RowsQuestion) -> Result<RowsAnswer, Fault> {
+        self.answer_with(question, &|| Ok(()))
+    }
+
+    /// As [`Self::answer`], and calls `on_row` for each row that it sums up. An error of `on_row` ends the work.
+    pub fn answer_with(
+        &self,
+        question: &RowsQuestion,
+        on_row: OnRow<'_>,
+    ) -> Result<RowsAnswer, Fault> {
         match question {
-            RowsQuestion::Tables => self.tables(),
-            RowsQuestion::Pieces { start, end, each } => {
-                self.pieces(start, end, *each).map(RowsAnswer::Pieces)
+            RowsQuestion::Tables => self.tables(on_row),
+            RowsQuestion::Pieces { start, end, each } => self
+                .pieces(start, end, *each, on_row)
+                .map(RowsAnswer::Pieces),
+            RowsQuestion::Sums { start, ends } => {
+                self.sums(start, ends, on_row).map(RowsAnswer::Sums)
             }
-            RowsQuestion::Sums { start, ends } => self.sums(start, ends).map(RowsAnswer::Sums),
             RowsQuestion::Page { start, end } => self.page(start, end),
         }
     }
 
-    fn tables(&self) -> Result<RowsAnswer, Fault> {
+    fn tables(&self, on_row: OnRow<'_>) -> Result<RowsAnswer, Fault> {
         let mut all = Adding::default();
         let mut tables: BTreeMap<u8, Adding> = BTreeMap::new();
         for item in self.base.rows(&[], None) {
@@ -167,6 +180,7 @@ impl Rows {
             all.add(&hash);
             let table = key.first().copied().unwrap_or_default();
             tables.entry(table).or_default().add(&hash);
+            on_row()?;
         }
         Ok(RowsAnswer::Tables {
             kept: self.checkpoint.digest,
@@ -178,11 +192,18 @@ impl Rows {
         })
     }
 
-    fn pieces(&self, start: &[u8], end: &[u8], each: u64) -> Result<Vec<Piece>, Fault> {
+    fn pieces(
+        &self,
+        start: &[u8],
+        end: &[u8],
+        each: u64,
+        on_row: OnRow<'_>,
+    ) -> Result<Vec<Piece>, Fault> {
         let mut pieces = Vec::new();
         let mut sum = Adding::default();
         for item in self.base.rows(start, Some(end)) {
             let (key, row) = item?;
+            on_row()?;
             if sum.rows >= each.max(1) && pieces.len() + 1 < PIECES_MAX {
                 pieces.push(Piece {
                     end: key.to_vec(),
@@ -198,12 +219,13 @@ impl Rows {
         Ok(pieces)
     }
 
-    fn sums(&self, start: &[u8], ends: &[Vec<u8>]) -> Result<Vec<Sum>, Fault> {
+    fn sums(&self, start: &[u8], ends: &[Vec<u8>], on_row: OnRow<'_>) -> Result<Vec<Sum>, Fault> {
         let mut sums = vec![Adding::default(); ends.len()];
         let mut piece = 0;
         let last = ends.last().map_or(start, Vec::as_slice);
         for item in self.base.rows(start, Some(last)) {
             let (key, row) = item?;
+            on_row()?;
             while piece + 1 < ends.len() && &*key >= ends[piece].as_slice() {
                 piece += 1;
             }

@@ -42,6 +42,12 @@ pub const EXACT_RULES: Feature = Feature {
     lack: "knows no exact rules",
 };
 
+/// Snapshots and verifications that report their progress and have no deadline, and compressed snapshot files.
+pub const PROGRESS: Feature = Feature {
+    version: 13,
+    lack: "reports no progress",
+};
+
 const FAILED_TIMERS: Feature = Feature {
     version: crate::timers::CLUSTER_VERSION,
     lack: "does not keep failed timers",
@@ -88,6 +94,10 @@ impl Request {
 
             Self::Log { .. } => declare(Administer, Read, "log show"),
             Self::Verify { .. } => declare(Administer, ReadOnce, "verify"),
+            Self::VerifyUnlessStalled { .. } => {
+                declare(Administer, ReadOnce, "verify").sent_since(PROGRESS)
+            }
+            Self::Progress(_) => status().vital().sent_since(PROGRESS),
             Self::DryRun { .. } => dry_run(),
             Self::CheckUpgrade { .. } => declare(Administer, Read, "plugin compatibility check"),
             Self::Policy => declare(Administer, Read, "policy show").before_rules(),
@@ -195,14 +205,16 @@ fn member(change: &MemberChange) -> Operation {
 }
 
 fn snapshot(request: &SnapshotRequest) -> Operation {
-    let words = match request {
-        SnapshotRequest::Now { .. } => "snapshot now",
-        SnapshotRequest::Alone { .. } => "snapshot alone",
-        SnapshotRequest::List => "snapshot list",
-        SnapshotRequest::Read { .. } => "snapshot read",
-    };
     // A node without a majority can save its data by the rules that it knows: both are equally old.
-    declare(Administer, ReadOnce, words).without_quorum()
+    let admin = |words: &'static str| declare(Administer, ReadOnce, words).without_quorum();
+    match request {
+        SnapshotRequest::Now { .. } => admin("snapshot now"),
+        SnapshotRequest::Alone { .. } => admin("snapshot alone"),
+        SnapshotRequest::Take { alone: false, .. } => admin("snapshot now").sent_since(PROGRESS),
+        SnapshotRequest::Take { alone: true, .. } => admin("snapshot alone").sent_since(PROGRESS),
+        SnapshotRequest::List => admin("snapshot list"),
+        SnapshotRequest::Read { .. } => admin("snapshot read"),
+    }
 }
 
 fn token(change: &TokenChange) -> Operation {

@@ -42,6 +42,15 @@ impl Replica {
                 question,
                 within,
             } => self.rows_here(checkpoint, question, until(within)).await,
+            PeerRequest::RowsWhilePolled {
+                checkpoint,
+                question,
+                reach_within,
+            } => {
+                self.rows_while_polled(checkpoint, question, until(reach_within))
+                    .await
+            }
+            PeerRequest::RowsRead { checkpoint } => Ok(self.rows_read(checkpoint)),
             PeerRequest::Enroll(request) => self.enroll_here(*request).await,
             PeerRequest::Certificates => {
                 Ok(PeerResponse::Certificates(self.own_certificate_warnings()))

@@ -4,7 +4,7 @@ use std::{
     fmt,
     sync::{
         Arc, OnceLock,
-        atomic::{AtomicBool, AtomicU64},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -18,6 +18,7 @@ use tokio::{sync::watch, task::JoinSet};
 use super::{
     contact::{LeaderContact, Outage},
     low_disk::LowDisk,
+    meter::Meter,
     pipeline::Reader,
     prepared::Prepared,
     rounds::Rounds,
@@ -82,8 +83,7 @@ pub(crate) struct ReplicaInner {
     pub(crate) replay_source: ReplaySource,
     pub(crate) verification: Verification,
     pub(crate) hooks: Hooks,
-    /// One snapshot is taken at a time.
-    pub(crate) taking_snapshot: tokio::sync::Mutex<()>,
+    pub(crate) taking_snapshot: TakingSnapshot,
     pub(crate) measures: Arc<Measures>,
     /// One replay of the log runs at a time.
     pub(crate) replaying: tokio::sync::Mutex<()>,
@@ -107,6 +107,17 @@ pub(crate) struct ReplicaInner {
     pub(crate) fault: watch::Sender<Option<String>>,
     pub(crate) leadership: watch::Sender<Leadership>,
     pub(crate) tasks: Mutex<JoinSet<()>>,
+}
+
+/// The snapshot file that a replica writes.
+#[derive(Default)]
+pub(crate) struct TakingSnapshot {
+    /// One is written at a time.
+    pub(crate) turn: Arc<tokio::sync::Mutex<()>>,
+    /// Bytes of the state that were read for it.
+    pub(crate) read: Meter,
+    /// The replica stops, and its process must not wait for the file.
+    pub(crate) is_cancelled: AtomicBool,
 }
 
 /// The leader, as this node knows it.
@@ -217,6 +228,9 @@ impl Replica {
 impl ReplicaInner {
     async fn stop(&self) {
         self.lease.end_before(u64::MAX);
+        self.taking_snapshot
+            .is_cancelled
+            .store(true, Ordering::Relaxed);
         // Raft's own task may have ended before.
         drop(self.raft.shutdown().await);
         let mut tasks = std::mem::take(&mut *self.tasks.lock());

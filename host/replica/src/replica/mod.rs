@@ -9,6 +9,7 @@ mod handle;
 mod leader;
 mod leadership;
 mod low_disk;
+mod meter;
 mod pipeline;
 mod prepared;
 mod propose;
@@ -21,10 +22,11 @@ pub(crate) mod watchers;
 pub(crate) use self::{
     contact::{LeaderContact, Outage},
     facts::REQUEST_TIMEOUT,
-    handle::{Hooks, ReplicaInner},
+    handle::{Hooks, ReplicaInner, TakingSnapshot},
     leader::{misunderstood, remaining},
     leadership::{watch_faults, watch_leadership},
     low_disk::LowDisk,
+    meter::Meter,
     prepared::{Compiled, Job, Prepared},
     rounds::Rounds,
     verification::Verification,

@@ -6,6 +6,8 @@ use hostd_machine::{Rows, Verifier};
 use parking_lot::Mutex;
 use tokio::time::{Duration, Instant};
 
+use super::meter::Meter;
+
 /// How long a checkpoint is retained after the last request. Meanwhile the disk keeps rows that later checkpoints have
 /// replaced.
 const RETENTION: Duration = Duration::from_secs(30);
@@ -23,6 +25,10 @@ pub(crate) struct Verification {
     pub(crate) comparing: tokio::sync::Mutex<()>,
     /// One request at a time, because each may read all rows.
     pub(crate) reading: tokio::sync::Mutex<()>,
+    /// Rows that this node has read since it started.
+    pub(crate) read_here: Meter,
+    /// Rows that all members have read for this node's newest verification.
+    pub(crate) read_by_all: Meter,
     retained: Arc<Mutex<RetainedCheckpoints>>,
 }
 
@@ -32,6 +38,8 @@ impl Verification {
             verifier,
             comparing: tokio::sync::Mutex::default(),
             reading: tokio::sync::Mutex::default(),
+            read_here: Meter::default(),
+            read_by_all: Meter::default(),
             retained: Arc::default(),
         }
     }
@@ -43,10 +51,19 @@ impl Verification {
         Some(Arc::clone(rows))
     }
 
+    /// Waits until a checkpoint is no longer retained.
+    pub(crate) async fn released(&self, checkpoint: u64) {
+        while self.retained.lock().contains_key(&checkpoint) {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    }
+
     pub(crate) fn retain(&self, checkpoint: u64, rows: &Arc<Rows>) {
         let mut retained = self.retained.lock();
         if retained.len() == RETAINED_MAX {
-            retained.pop_first();
+            let idlest = retained.iter().min_by_key(|(_, (_, used))| *used);
+            let idlest = idlest.map(|(index, _)| *index);
+            retained.retain(|index, _| Some(*index) != idlest);
         }
         retained.insert(checkpoint, (Arc::clone(rows), Instant::now()));
         // A weak reference, so that this task does not keep a dropped replica's state.

@@ -1,11 +1,14 @@
 //! Damaged snapshots. If one is refused, nothing has changed. If one is accepted, the state has the
 //! right digest, and the machine continues.
 
+use std::io::Cursor;
+use std::path::Path;
 use std::sync::OnceLock;
 
 use arbitrary::Unstructured;
 use hostd_machine::{Fault, InstallError, Position};
 use hostd_protocol::{Batch, Command, Entry, Limits, Once};
+use hostd_replica::{SnapshotFile, SnapshotHeader, write_snapshot};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
@@ -76,6 +79,9 @@ fn run(bytes: &[u8]) {
     let Ok(kind) = choices.int_in_range(0..=7u8) else {
         return;
     };
+    if kind == 3 {
+        damaged_file(&mut Unstructured::new(&bytes[1..]));
+    }
     let (position, chunks) = whole();
     let chunks = match kind {
         // Random bytes as chunks, or valid chunks with changed bytes.
@@ -108,6 +114,49 @@ fn run(bytes: &[u8]) {
             );
         }
     }
+}
+
+/// A compressed snapshot file.
+fn file() -> &'static [u8] {
+    static MADE: OnceLock<Vec<u8>> = OnceLock::new();
+    MADE.get_or_init(|| {
+        let mut rig = original();
+        rig.checkpoint(3_000_000);
+        let reader = rig
+            .machine
+            .snapshot()
+            .expect("a state")
+            .expect("a checkpoint");
+        let Position { term, index } = reader.position();
+        let header = SnapshotHeader {
+            cluster: "fuzz".into(),
+            term,
+            index,
+            time: 0,
+            digest: reader.digest(),
+            version: String::new(),
+        };
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        write_snapshot(file.reopen().expect("it opens"), &header, reader).expect("it is written");
+        std::fs::read(file.path()).expect("it is read")
+    })
+}
+
+/// A file with changed bytes is refused, within the memory of one chunk. Its checksum is at the end, so all of them reach zstd.
+fn damaged_file(choices: &mut Unstructured<'_>) {
+    let mut bytes = file().to_vec();
+    while let Ok((place, bits)) = choices.arbitrary::<(u32, u8)>()
+        && bits != 0
+    {
+        // Half of the changes go to the start, which has the headers of the file and of two frames.
+        let range = if place % 2 == 0 { 128 } else { bytes.len() };
+        bytes[place as usize / 2 % range] ^= bits;
+    }
+    let is_whole = bytes == file();
+    let checked = crate::memory::at_most(72 << 20, || {
+        SnapshotFile::from_reader(Path::new("fuzz"), Box::new(Cursor::new(bytes)))?.check()
+    });
+    assert_eq!(checked.is_ok(), is_whole, "{checked:?}");
 }
 
 fn state(rig: &Rig) -> (Option<Position>, [u8; 32]) {
@@ -245,6 +294,9 @@ fn seeds() -> Vec<Vec<u8>> {
         vec![0, 3, 0, 1, 1, 1, 2],
         vec![1, 1, 1, 5, 1, 0, 0, 0, 0, 0, 0, 0],
         vec![2, 2, 0, 3, 7, 0, 0, 0, 0, 0, 0, 0],
+        vec![3],
+        vec![3, 170, 0, 0, 0, 64],
+        vec![3, 1, 9, 0, 0, 1],
         vec![4, 0],
         vec![5, 1, 3, 1, 0, 0, 0, 4],
         vec![6, 2, 1, 2, 0, 0, 0, 5, 2, 9, 0, 0, 0, 1],

@@ -32,12 +32,17 @@ impl Fault for Save {
         "snapshot-save"
     }
 
-    fn begin(&self, world: &mut World, _chance: &mut Chance, _for_ms: u64) {
+    fn begin(&self, world: &mut World, _chance: &mut Chance, for_ms: u64) {
+        let has_deadline = for_ms.is_multiple_of(3);
         let (operator, mailbox) = (world.operator.clone(), world.mailbox.clone());
         operator.act(world, "snapshot save", move |client| {
             Box::pin(async move {
                 let node = client.snapshots().await?;
-                let info = node.take(WAIT_TIMEOUT).await?;
+                let info = if has_deadline {
+                    node.take(WAIT_TIMEOUT).await?
+                } else {
+                    node.take_with_progress(WAIT_TIMEOUT, |_| {}).await?
+                };
                 let mut bytes = Vec::new();
                 while (bytes.len() as u64) < info.size_bytes {
                     let from = bytes.len() as u64;

@@ -21,11 +21,16 @@ impl Fault for Verify {
         "verify"
     }
 
-    fn begin(&self, world: &mut World, _chance: &mut Chance, _for_ms: u64) {
+    fn begin(&self, world: &mut World, _chance: &mut Chance, for_ms: u64) {
+        let has_deadline = for_ms.is_multiple_of(3);
         let (operator, mailbox) = (world.operator.clone(), world.mailbox.clone());
         operator.act(world, "verify", move |client| {
             Box::pin(async move {
-                let verified = client.verify(WAIT_TIMEOUT).await?;
+                let verified = if has_deadline {
+                    client.verify(WAIT_TIMEOUT).await?
+                } else {
+                    client.verify_with_progress(WAIT_TIMEOUT, |_| {}).await?
+                };
                 mailbox.put(move |world| {
                     let answered = verified.nodes.iter().filter(|row| !row.digest.is_empty());
                     world

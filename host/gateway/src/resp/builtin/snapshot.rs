@@ -9,8 +9,8 @@ use super::{Invocation, Node, Step, number, subcommand, unexpected, unknown_subc
 use crate::Service;
 use crate::resp::wire::encode::Value;
 
-/// Time limit for taking a snapshot.
-const TAKE_TIMEOUT_MS: u32 = 60_000;
+/// How long a snapshot may make no progress.
+const STALL_MS: u32 = 60_000;
 
 /// Bytes of one answer. A client reads a larger snapshot in ranges.
 const READ_BYTES_MAX: u64 = 64 << 20;
@@ -55,8 +55,9 @@ fn later<'a>(result: impl Future<Output = Result<Value, Value>> + Send + 'a) -> 
 }
 
 async fn now<S: Service>(node: &Node<'_, S>) -> Result<Value, Value> {
-    let request = SnapshotRequest::Now {
-        timeout_ms: TAKE_TIMEOUT_MS,
+    let request = SnapshotRequest::Take {
+        alone: false,
+        stall_ms: STALL_MS,
     };
     let taken = kept(node, request).await.map_err(as_in_uhaha)?;
     let newest = taken.last().ok_or_else(unexpected)?;

@@ -11,7 +11,6 @@ use std::io::Read as _;
 use std::sync::Arc;
 
 use hostd_protocol::{Command, Entry, Outcome, codec, hex, show};
-use ruzstd::decoding::StreamingDecoder;
 use serde::{Deserialize, Serialize};
 
 use crate::common::{Disk, Rig, engine};
@@ -69,7 +68,7 @@ fn open(disk: Disk) -> Rig {
 fn read(commit: &str) -> Vec<Step> {
     let package = env!("CARGO_MANIFEST_DIR");
     let path = format!("{package}/tests/machine/recorded/{commit}.log.zst");
-    let mut file = StreamingDecoder::new(std::fs::File::open(path).unwrap()).unwrap();
+    let mut file = zstd::Decoder::new(std::fs::File::open(path).unwrap()).unwrap();
     let mut bytes = Vec::new();
     file.read_to_end(&mut bytes).unwrap();
     codec::decode(&bytes).expect("entries and outcomes keep their encoding")

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use hostd_files::create_private;
-use hostd_machine::{Position, SnapshotReader};
+use hostd_machine::{Fault, Position, SnapshotReader};
 use hostd_protocol::{SNAPSHOT_PIECE_BYTES_MAX, SnapshotInfo, TimeNs};
 
 use super::error::SnapshotError;
@@ -65,12 +65,14 @@ impl SnapshotDirectory {
     }
 
     /// Adds what `reader` reads, and lets the oldest go when there are too many. The file is there in
-    /// full or not at all.
+    /// full or not at all. Each chunk passes through `on_chunk`.
     pub(crate) fn add(
         &self,
         cluster: &str,
         time: TimeNs,
         reader: SnapshotReader,
+        format: u32,
+        on_chunk: impl Fn(Result<Vec<u8>, Fault>) -> io::Result<Vec<u8>>,
     ) -> Result<SnapshotInfo, SnapshotError> {
         create_private(&self.0).map_err(SnapshotError::io("create", &self.0))?;
         let position = reader.position();
@@ -85,7 +87,7 @@ impl SnapshotDirectory {
         let id = Id::new(position, time);
         let (unfinished, path) = (self.0.join(UNFINISHED), self.path(id));
         let written = hostd_files::create(&unfinished)
-            .and_then(|file| format::write(file, &header, reader))
+            .and_then(|file| format::write_chunks(file, format, &header, reader.map(on_chunk)))
             .and_then(|_| hostd_files::rename_durably(&unfinished, &path))
             // The directory itself may be new.
             .and_then(|()| File::open(self.0.join(".."))?.sync_all());
@@ -108,6 +110,13 @@ impl SnapshotDirectory {
             }
         }
         Ok(found)
+    }
+
+    /// The log index of the newest one, if it has this format.
+    pub(crate) fn newest_index(&self, format: u32) -> Option<u64> {
+        let id = self.ids().ok()?.pop()?;
+        let file = SnapshotFile::open(&self.path(id)).ok()?;
+        (file.format == format).then_some(id.index)
     }
 
     /// A part of one's file; `None` when there is no such snapshot.

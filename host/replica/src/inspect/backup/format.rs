@@ -6,8 +6,10 @@
 //! 0   BLAKE3 of everything before it
 //! ```
 //!
-//! The chunks are those that a node is sent that the log cannot bring up to date.
+//! The chunks are those that a node is sent that the log cannot bring up to date. In format 2 each is one zstd frame
+//! that states its size; in format 1 they are not compressed.
 
+use std::fmt;
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
@@ -20,7 +22,13 @@ use super::error::SnapshotError;
 use crate::files::spool::CHUNK_BYTES_MAX;
 
 const MAGIC: [u8; 8] = *b"HOSTDSNP";
-const FORMAT: u32 = 1;
+/// The newest format.
+pub(super) const FORMAT: u32 = 2;
+/// The format that every release reads.
+pub(super) const UNCOMPRESSED: u32 = 1;
+const ZSTD_LEVEL: i32 = 1;
+/// A file is synced in steps of this size. One sync of gigabytes would stall the log on the same disk, and show no progress.
+const SYNC_BYTES: u64 = 8 << 20;
 const HEADER_BYTES_MAX: u32 = 64 << 10;
 
 /// What a snapshot says about itself.
@@ -65,27 +73,69 @@ pub struct Checked {
 
 /// Writes a snapshot's file with what `reader` reads. Returns the size.
 pub fn write(file: File, header: &SnapshotHeader, reader: SnapshotReader) -> io::Result<u64> {
-    let mut out = Hashing::new(BufWriter::new(file));
+    let chunks = reader.map(|chunk| chunk.map_err(io::Error::other));
+    write_chunks(file, FORMAT, header, chunks)
+}
+
+pub(super) fn write_chunks(
+    file: File,
+    format: u32,
+    header: &SnapshotHeader,
+    chunks: impl Iterator<Item = io::Result<Vec<u8>>>,
+) -> io::Result<u64> {
+    let mut out = Hashing::new(BufWriter::new(Syncing::new(file)));
+    let mut compressor = zstd::bulk::Compressor::new(ZSTD_LEVEL)?;
     out.write_all(&MAGIC)?;
-    out.write_all(&FORMAT.to_le_bytes())?;
+    out.write_all(&format.to_le_bytes())?;
     let header = codec::encode(header);
     out.write_all(&length(&header)?)?;
     out.write_all(&header)?;
-    for chunk in reader {
-        let chunk = chunk.map_err(io::Error::other)?;
+    for chunk in chunks {
+        let chunk = match format {
+            UNCOMPRESSED => chunk?,
+            _ => compressor.compress(&chunk?)?,
+        };
         out.write_all(&length(&chunk)?)?;
         out.write_all(&chunk)?;
     }
     out.write_all(&0u32.to_le_bytes())?;
     let sum = *out.hasher.finalize().as_bytes();
     out.write_all(&sum)?;
-    let size = out.bytes;
-    let file = out
-        .inner
-        .into_inner()
-        .map_err(io::IntoInnerError::into_error)?;
-    file.sync_all()?;
-    Ok(size)
+    out.inner.flush()?;
+    Ok(out.bytes)
+}
+
+/// Writes a large file, and syncs it in small steps. `flush` syncs the rest.
+#[derive(Debug)]
+pub struct Syncing {
+    file: File,
+    unsynced_bytes: u64,
+}
+
+impl Syncing {
+    /// Writes to `file`.
+    pub fn new(file: File) -> Self {
+        Self {
+            file,
+            unsynced_bytes: 0,
+        }
+    }
+}
+
+impl Write for Syncing {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.unsynced_bytes >= SYNC_BYTES {
+            self.flush()?;
+        }
+        let written = self.file.write(bytes)?;
+        self.unsynced_bytes += written as u64;
+        Ok(written)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.unsynced_bytes = 0;
+        self.file.sync_all()
+    }
 }
 
 fn length(bytes: &[u8]) -> io::Result<[u8; 4]> {
@@ -93,19 +143,39 @@ fn length(bytes: &[u8]) -> io::Result<[u8; 4]> {
     Ok(length.to_le_bytes())
 }
 
+type Input = Hashing<BufReader<Box<dyn Read + Send + Sync>>>;
+
 /// A snapshot's file, open behind its header.
-#[derive(Debug)]
 pub struct SnapshotFile {
     path: PathBuf,
     header: SnapshotHeader,
-    input: Hashing<BufReader<File>>,
+    pub(super) format: u32,
+    input: Input,
+    progress: Box<dyn FnMut(u64) + Send + Sync>,
+}
+
+impl fmt::Debug for SnapshotFile {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter
+            .debug_struct("SnapshotFile")
+            .field("path", &self.path)
+            .finish_non_exhaustive()
+    }
 }
 
 impl SnapshotFile {
     /// Opens a file and reads what it says about itself.
     pub fn open(path: &Path) -> Result<Self, SnapshotError> {
         let file = File::open(path).map_err(SnapshotError::io("read", path))?;
-        let mut input = Hashing::new(BufReader::new(file));
+        Self::from_reader(path, Box::new(file))
+    }
+
+    /// As [`Self::open`], for bytes that come from elsewhere. `path` names them in errors.
+    pub fn from_reader(
+        path: &Path,
+        reader: Box<dyn Read + Send + Sync>,
+    ) -> Result<Self, SnapshotError> {
+        let mut input = Hashing::new(BufReader::new(reader));
         let not_a_snapshot = |_: io::Error| SnapshotError::NotASnapshot(path.to_owned());
         let mut magic = [0; 8];
         input.read_exact(&mut magic).map_err(not_a_snapshot)?;
@@ -113,7 +183,7 @@ impl SnapshotFile {
             return Err(SnapshotError::NotASnapshot(path.to_owned()));
         }
         let found = input.number().map_err(not_a_snapshot)?;
-        if found != FORMAT {
+        if !(UNCOMPRESSED..=FORMAT).contains(&found) {
             return Err(SnapshotError::NewerFormat {
                 path: path.to_owned(),
                 found,
@@ -127,8 +197,28 @@ impl SnapshotFile {
         Ok(Self {
             path: path.to_owned(),
             header,
+            format: found,
             input,
+            progress: Box::new(|_| {}),
         })
+    }
+
+    /// Calls `progress` after each chunk, with the bytes of the file that were read so far.
+    #[must_use]
+    pub fn with_progress(mut self, progress: impl FnMut(u64) + Send + Sync + 'static) -> Self {
+        self.progress = Box::new(progress);
+        self
+    }
+
+    /// Compares only the file's checksum, which takes a fraction of the time of [`Self::check`].
+    pub fn check_checksum(mut self) -> Result<(), SnapshotError> {
+        let path = self.path.clone();
+        let damaged = |source: io::Error| SnapshotError::Damaged {
+            path: path.clone(),
+            source: source.into(),
+        };
+        while self.next_stored().map_err(damaged)?.is_some() {}
+        Ok(())
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -144,7 +234,7 @@ impl SnapshotFile {
     ///
     /// # Errors
     /// [`SnapshotError::Damaged`] if its content has changed.
-    pub fn check(self) -> Result<Checked, SnapshotError> {
+    pub fn check(mut self) -> Result<Checked, SnapshotError> {
         let (path, header) = (self.path.clone(), self.header.clone());
         let damaged = |source| SnapshotError::Damaged {
             path: path.clone(),
@@ -156,9 +246,7 @@ impl SnapshotFile {
                 "its content does not match its header".into(),
             )));
         }
-        let size_bytes = std::fs::metadata(&path)
-            .map_err(SnapshotError::io("read", &path))?
-            .len();
+        let size_bytes = self.input.bytes;
         Ok(Checked {
             header,
             rows: sum.rows,
@@ -168,19 +256,40 @@ impl SnapshotFile {
     }
 
     /// The chunks. The last item is an error unless the file ends where and as it was written.
-    pub(crate) fn chunks(self) -> impl Iterator<Item = io::Result<Vec<u8>>> {
-        let mut input = Some(self.input);
+    pub(crate) fn chunks(&mut self) -> impl Iterator<Item = io::Result<Vec<u8>>> {
+        let mut has_ended = false;
         std::iter::from_fn(move || {
-            let next = next_chunk(input.as_mut()?);
-            if !matches!(next, Ok(Some(_))) {
-                input = None;
+            if has_ended {
+                return None;
             }
-            next.transpose()
+            let next = match self.next_stored() {
+                Ok(Some(frame)) if self.format != UNCOMPRESSED => Some(decompress(&frame)),
+                stored => stored.transpose(),
+            };
+            has_ended = !matches!(next, Some(Ok(_)));
+            next
         })
+    }
+
+    fn next_stored(&mut self) -> io::Result<Option<Vec<u8>>> {
+        let next = next_chunk(&mut self.input);
+        (self.progress)(self.input.bytes);
+        next
     }
 }
 
-fn read_header(input: &mut Hashing<BufReader<File>>) -> io::Result<SnapshotHeader> {
+/// Decompresses in one pass, so zstd needs no window, and writes no more than the stated size.
+fn decompress(frame: &[u8]) -> io::Result<Vec<u8>> {
+    let size = zstd::zstd_safe::get_frame_content_size(frame)
+        .ok()
+        .flatten();
+    let size = size.filter(|size| *size <= CHUNK_BYTES_MAX as u64);
+    let size = size.ok_or_else(|| altered("it is altered: a chunk has no valid size"))?;
+    zstd::bulk::decompress(frame, size as usize)
+        .map_err(|error| altered(&format!("it is altered: {error}")))
+}
+
+fn read_header(input: &mut Input) -> io::Result<SnapshotHeader> {
     let length = input.number()?;
     if length > HEADER_BYTES_MAX {
         return Err(altered("its header is too long"));
@@ -191,7 +300,7 @@ fn read_header(input: &mut Hashing<BufReader<File>>) -> io::Result<SnapshotHeade
 }
 
 /// The next chunk; `None` at the end, once the checksum is found to be right.
-fn next_chunk(input: &mut Hashing<BufReader<File>>) -> io::Result<Option<Vec<u8>>> {
+fn next_chunk(input: &mut Input) -> io::Result<Option<Vec<u8>>> {
     let length = input.number()? as usize;
     if length > CHUNK_BYTES_MAX {
         return Err(altered("it is altered: a chunk is too long"));
@@ -253,6 +362,7 @@ impl<T: Write> Hashing<T> {
 impl<T: Read> Hashing<T> {
     fn read_exact(&mut self, bytes: &mut [u8]) -> io::Result<()> {
         self.inner.read_exact(bytes)?;
+        self.bytes += bytes.len() as u64;
         self.hasher.update(bytes);
         Ok(())
     }
@@ -261,5 +371,35 @@ impl<T: Read> Hashing<T> {
         let mut bytes = [0; 4];
         self.read_exact(&mut bytes).map_err(truncated)?;
         Ok(u32::from_le_bytes(bytes))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A frame that states a size, and has `blocks` times 128 KiB of zeros (RFC 8878, section 3.1.1).
+    fn frame(stated: u64, blocks: usize) -> Vec<u8> {
+        let (head, block, last) = ([0x28, 0xb5, 0x2f, 0xfd, 0xe0], [2, 0, 0x10, 0], [1, 0, 0]);
+        [
+            &head[..],
+            &stated.to_le_bytes(),
+            &block.repeat(blocks),
+            &last,
+        ]
+        .concat()
+    }
+
+    #[test]
+    fn a_chunk_is_never_larger_than_it_states_or_than_the_limit() {
+        assert_eq!(decompress(&frame(1 << 20, 8)).unwrap().len(), 1 << 20);
+        for wrong in [
+            frame(1 << 20, 8192),
+            frame(1 << 20, 7),
+            frame(1 << 30, 8192),
+            frame(1 << 20, 8).repeat(2),
+        ] {
+            assert!(decompress(&wrong).is_err());
+        }
     }
 }

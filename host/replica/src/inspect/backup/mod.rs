@@ -15,7 +15,7 @@ mod take;
 
 pub use self::{
     error::SnapshotError,
-    format::{Checked, SnapshotFile, SnapshotHeader, write as write_snapshot},
+    format::{Checked, SnapshotFile, SnapshotHeader, Syncing, write as write_snapshot},
     restore::{OUTBOX_PAUSED, Restoration, Restored, finish_restore, restore},
     survivor::{Survivor, begin_from_survivor},
 };

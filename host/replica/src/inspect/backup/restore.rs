@@ -177,7 +177,7 @@ fn remove(directory: &Path) -> io::Result<()> {
 
 /// As [`restore`], with files that are of no use after an error.
 fn restore_into(
-    snapshot: SnapshotFile,
+    mut snapshot: SnapshotFile,
     state: FileBackend,
     log: LogDisk,
     engine: Arc<Engine>,

@@ -1,21 +1,30 @@
 //! Takes a snapshot for people: makes a checkpoint and writes it to a file in the background.
 
+use std::io;
 use std::ops::Range;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use futures_util::future::BoxFuture;
+use hostd_machine::Fault;
+use hostd_protocol::operation::PROGRESS;
 use hostd_protocol::{
     Failure, FailureCode, NO_SUCH_SNAPSHOT, NOTHING_NEW_TO_SNAPSHOT, SNAPSHOT_IN_PROGRESS,
     SnapshotInfo,
 };
-use tokio::time::{Instant, timeout_at};
+use tokio::sync::OwnedMutexGuard;
+use tokio::time::{Duration, Instant, timeout_at};
 
-use super::{directory::SnapshotDirectory, error::SnapshotError};
+use super::{
+    directory::SnapshotDirectory,
+    error::SnapshotError,
+    format::{FORMAT, UNCOMPRESSED},
+};
 use crate::{raft::apply::quarantined, refusal::stopped, replica::Replica};
 
 impl Replica {
     /// Takes a snapshot of everything that is acknowledged now, and keeps its file here. The cluster
-    /// goes on meanwhile.
+    /// goes on meanwhile. The file is not compressed, so that every client can check it.
     ///
     /// # Errors
     /// `overloaded` while one is being taken here, `invalid_argument` when nothing has changed since
@@ -23,24 +32,83 @@ impl Replica {
     #[inline(never)]
     pub fn take_snapshot(&self, deadline: Instant) -> BoxFuture<'_, Result<SnapshotInfo, Failure>> {
         Box::pin(async move {
-            let _one = self.one_snapshot()?;
-            if self.inner().low_disk.is_on() {
-                return Err(self.no_space());
-            }
-            let newest = self.kept_snapshots()?.into_iter().next_back();
-            self.read_barrier(deadline).await?;
-            if newest.is_some_and(|newest| self.is_unchanged_since(newest.index)) {
-                return Err(nothing_new());
-            }
-            let index = self.checkpoint(deadline).await?;
-            self.wait_durable(index, deadline).await?;
-            self.keep_durable().await
+            let turn = self.prepare_snapshot(UNCOMPRESSED, deadline).await?;
+            self.keep_durable(UNCOMPRESSED, turn).await
         })
     }
 
-    /// Only one snapshot is taken at a time, and none if this node's state is wrong.
-    pub(super) fn one_snapshot(&self) -> Result<tokio::sync::MutexGuard<'_, ()>, Failure> {
-        let one = self.inner().taking_snapshot.try_lock().map_err(|_| {
+    /// As [`Replica::take_snapshot`] or [`Replica::take_snapshot_alone`], in the newest format that all members can restore.
+    ///
+    /// # Errors
+    /// Also `timeout`, when it has made no progress for `stall`.
+    #[inline(never)]
+    pub fn take_snapshot_unless_stalled(
+        &self,
+        alone: bool,
+        stall: Duration,
+    ) -> BoxFuture<'_, Result<SnapshotInfo, Failure>> {
+        Box::pin(async move {
+            let is_old = self.inner().views.latest().cluster_version() < PROGRESS.version;
+            let format = if is_old { UNCOMPRESSED } else { FORMAT };
+            let write = if alone {
+                self.keep_applied(format)
+            } else {
+                let turn = self
+                    .prepare_snapshot(format, Instant::now() + stall)
+                    .await?;
+                Box::pin(self.keep_durable(format, turn))
+            };
+            let read = &self.inner().taking_snapshot.read;
+            read.unless_stalled(stall, write).await.ok_or_else(|| {
+                let message = format!(
+                    "the snapshot has made no progress for {stall:?}; look at the node's disk"
+                );
+                Failure::new(FailureCode::Timeout, message)
+            })?
+        })
+    }
+
+    /// Bytes of the state that were read for the newest snapshot.
+    pub fn snapshot_progress(&self) -> u64 {
+        self.inner().taking_snapshot.read.get()
+    }
+
+    /// Brings everything that is acknowledged now into a durable checkpoint.
+    async fn prepare_snapshot(
+        &self,
+        format: u32,
+        deadline: Instant,
+    ) -> Result<OwnedMutexGuard<()>, Failure> {
+        let turn = self.one_snapshot()?;
+        if self.inner().low_disk.is_on() {
+            return Err(self.no_space());
+        }
+        let newest = self.snapshot_directory().newest_index(format);
+        self.read_barrier(deadline).await?;
+        if newest.is_some_and(|newest| self.is_unchanged_since(newest)) {
+            return Err(nothing_new());
+        }
+        let index = self.checkpoint(deadline).await?;
+        self.wait_durable(index, deadline).await?;
+        Ok(turn)
+    }
+
+    /// Counts a chunk as progress. Fails once the replica stops.
+    pub(super) fn count_chunk(&self, chunk: Result<Vec<u8>, Fault>) -> io::Result<Vec<u8>> {
+        let taking = &self.inner().taking_snapshot;
+        if taking.is_cancelled.load(Ordering::Relaxed) {
+            return Err(io::Error::other("the node is stopping"));
+        }
+        let chunk = chunk.map_err(io::Error::other)?;
+        taking.read.add(chunk.len() as u64);
+        Ok(chunk)
+    }
+
+    /// Only one snapshot is taken at a time, and none if this node's state is wrong. The thread that writes the file must
+    /// own the guard, because it outlives a request that is given up.
+    pub(super) fn one_snapshot(&self) -> Result<OwnedMutexGuard<()>, Failure> {
+        let taking = &self.inner().taking_snapshot;
+        let one = Arc::clone(&taking.turn).try_lock_owned().map_err(|_| {
             Failure::new(
                 FailureCode::Overloaded,
                 format!(
@@ -51,13 +119,18 @@ impl Replica {
         if self.quarantined() {
             return Err(quarantined());
         }
+        taking.read.reset();
         Ok(one)
     }
 
-    async fn keep_durable(&self) -> Result<SnapshotInfo, Failure> {
+    async fn keep_durable(
+        &self,
+        format: u32,
+        turn: OwnedMutexGuard<()>,
+    ) -> Result<SnapshotInfo, Failure> {
         let reader = self.inner().apply.run(|applier| applier.snapshot()).await;
         let reader = reader
-            .map_err(std::io::Error::from)
+            .map_err(io::Error::from)
             .and_then(|reader| reader)
             .map_err(|error| Failure::new(FailureCode::Fault, error.to_string()))?;
         let Some((reader, _)) = reader else {
@@ -69,7 +142,17 @@ impl Replica {
         let cluster = self.cluster().unwrap_or_default();
         let time = self.date();
         let snapshots = self.snapshot_directory();
-        let add = move || snapshots.add(&cluster, time, reader);
+        let replica = self.clone();
+        let add = move || {
+            let _turn = turn;
+            snapshots.add(&cluster, time, reader, format, |chunk| {
+                // The rest of the disk is for the clients' writes.
+                if replica.inner().low_disk.is_on() {
+                    return Err(io::ErrorKind::StorageFull.into());
+                }
+                replica.count_chunk(chunk)
+            })
+        };
         let added = self.inner().config.mode.beside(add).await;
         let added = added.ok_or_else(|| stopped().failure)?;
         let info = added.map_err(|error| failed(&error))?;
@@ -97,6 +180,18 @@ impl Replica {
                 ),
             )
         })
+    }
+
+    /// As [`Replica::read_snapshot`], on a thread that serves no clients.
+    pub async fn read_snapshot_beside(
+        &self,
+        id: String,
+        range: Range<u64>,
+    ) -> Result<Vec<u8>, Failure> {
+        let replica = self.clone();
+        let read = move || replica.read_snapshot(&id, range);
+        let piece = self.inner().config.mode.beside(read).await;
+        piece.ok_or_else(|| stopped().failure)?
     }
 
     pub(super) fn snapshot_directory(&self) -> SnapshotDirectory {
@@ -131,7 +226,7 @@ pub(super) fn nothing_new() -> Failure {
 
 fn failed(error: &SnapshotError) -> Failure {
     let code = match error {
-        SnapshotError::Io { source, .. } if source.kind() == std::io::ErrorKind::StorageFull => {
+        SnapshotError::Io { source, .. } if source.kind() == io::ErrorKind::StorageFull => {
             FailureCode::NoSpace
         }
         _ => FailureCode::Fault,

@@ -2,96 +2,28 @@
 //! the digests that they keep. The first difference is found by halving the rows until one key is left.
 
 mod judge;
+mod member;
 mod search;
 mod serve;
 #[cfg(test)]
 mod tests;
 
 use futures_util::future::BoxFuture;
-use futures_util::future::join_all;
-use hostd_machine::{Names, RowsAnswer, RowsQuestion, Sum};
-use hostd_protocol::{Failure, FailureCode, NodeId, Verdict, Verified, VerifiedNode, hex};
+use futures_util::future::{join_all, try_join_all};
+use hostd_machine::{Names, RowsQuestion, Sum};
+use hostd_protocol::operation::PROGRESS;
+use hostd_protocol::{Failure, FailureCode, Verdict, Verified, VerifiedNode, hex};
 use tokio::time::{Duration, Instant};
 
 use self::{
     judge::{Judgement, judge},
-    search::{Lost, Rows, first_difference},
+    member::{Limit, Member, Tables},
+    search::{Lost, first_difference},
 };
-use crate::{
-    messages::{Destination, PeerRequest, PeerResponse},
-    replica::{Replica, remaining},
-    types::Node,
-};
+use crate::replica::Replica;
 
 /// How often the comparison is started again because of a new checkpoint.
 const ATTEMPTS: u32 = 4;
-
-/// How long a node may take to show that it is reachable.
-const REACH_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// The rows of a member, here or on another node.
-struct Member<'a> {
-    replica: &'a Replica,
-    id: NodeId,
-    node: Node,
-    checkpoint: u64,
-    deadline: Instant,
-}
-
-/// The sums of a member's rows.
-struct Tables {
-    kept: [u8; 32],
-    all: Sum,
-    each: Vec<(u8, Sum)>,
-}
-
-impl Rows for Member<'_> {
-    async fn ask(&self, question: RowsQuestion) -> Result<RowsAnswer, Lost> {
-        let response = if self.id == self.replica.id() {
-            self.replica
-                .rows_here(self.checkpoint, question, self.deadline)
-                .await
-        } else {
-            let within = remaining(self.deadline);
-            let request = PeerRequest::Rows {
-                checkpoint: self.checkpoint,
-                question,
-                within,
-            };
-            let whom = Destination::Member(self.id, self.node.clone());
-            self.replica.ask(whom, request, within).await
-        };
-        match response {
-            Ok(PeerResponse::Rows(answer)) => Ok(*answer),
-            Ok(PeerResponse::Passed) => Err(Lost::Passed),
-            Ok(PeerResponse::Damaged(reason)) => Err(Lost::Damaged(reason)),
-            Ok(_) => Err(Lost::Silent("it gave an unexpected answer".into())),
-            Err(refusal) => Err(Lost::Silent(refusal.failure.message)),
-        }
-    }
-}
-
-impl Member<'_> {
-    async fn tables(&self) -> Result<Tables, Lost> {
-        if self.id != self.replica.id() {
-            // A quick question first: reading all rows may take long, and a member that is down must not be waited for
-            // as long as that.
-            let whom = Destination::Member(self.id, self.node.clone());
-            let reached = self.replica.ask(whom, PeerRequest::Status, REACH_TIMEOUT);
-            if let Err(refusal) = reached.await {
-                return Err(Lost::Unreachable(refusal.failure.message));
-            }
-        }
-        match self.ask(RowsQuestion::Tables).await? {
-            RowsAnswer::Tables { kept, all, tables } => Ok(Tables {
-                kept,
-                all,
-                each: tables,
-            }),
-            _ => Err(search::astray()),
-        }
-    }
-}
 
 impl Replica {
     /// Makes a checkpoint and compares the states of all members at it.
@@ -101,6 +33,27 @@ impl Replica {
     /// members do not say is no error.
     #[inline(never)]
     pub fn verify(&self, deadline: Instant) -> BoxFuture<'_, Result<Verified, Failure>> {
+        self.verify_within(Limit::Deadline(deadline))
+    }
+
+    /// As [`Replica::verify`], but waits for each member until it has made no progress for `stall`. Below cluster version 13
+    /// members report none.
+    pub fn verify_unless_stalled(
+        &self,
+        stall: Duration,
+    ) -> BoxFuture<'_, Result<Verified, Failure>> {
+        if self.inner().views.latest().cluster_version() < PROGRESS.version {
+            return self.verify(Instant::now() + stall);
+        }
+        self.verify_within(Limit::Stall(stall))
+    }
+
+    /// Rows that all members together have read for this node's newest verification.
+    pub fn verify_progress(&self) -> u64 {
+        self.inner().verification.read_by_all.get()
+    }
+
+    fn verify_within(&self, limit: Limit) -> BoxFuture<'_, Result<Verified, Failure>> {
         Box::pin(async move {
             let Ok(_turn) = self.inner().verification.comparing.try_lock() else {
                 return Err(Failure::new(
@@ -108,26 +61,22 @@ impl Replica {
                     "this node already compares the nodes for another request; try again in a moment",
                 ));
             };
+            self.inner().verification.read_by_all.reset();
             let mut attempt = 1;
             loop {
-                let checkpoint = self.checkpoint(deadline).await?;
-                let members: Vec<Member<'_>> = self
-                    .nodes()
-                    .into_iter()
-                    .map(|(id, node)| Member {
-                        replica: self,
-                        id,
-                        node,
-                        checkpoint,
-                        deadline,
-                    })
-                    .collect();
-                let responses = join_all(members.iter().map(Member::tables)).await;
-                let passed = responses
-                    .iter()
-                    .any(|response| matches!(response, Err(Lost::Passed)));
-                if !passed || attempt == ATTEMPTS {
-                    return Ok(self.compare(checkpoint, &members, responses).await);
+                let checkpoint = self.checkpoint(limit.deadline()).await?;
+                let members = Member::all(self, checkpoint, limit);
+                let compared = async {
+                    let responses = all_tables(&members, attempt < ATTEMPTS).await?;
+                    Some(self.compare(checkpoint, &members, responses).await)
+                };
+                let compared = tokio::select! {
+                    biased;
+                    _ = join_all(members.iter().map(Member::poll)), if !members.is_empty() => None,
+                    compared = compared => compared,
+                };
+                if let Some(verified) = compared {
+                    return Ok(verified);
                 }
                 attempt += 1;
             }
@@ -184,6 +133,20 @@ impl Replica {
         let names = self.inner().config.mode.beside(names).await;
         names.and_then(Result::ok).unwrap_or_default()
     }
+}
+
+/// The sums of each member. With `may_retry`, `None` as soon as one has passed the checkpoint: the others would read in vain.
+async fn all_tables(members: &[Member<'_>], may_retry: bool) -> Option<Vec<Result<Tables, Lost>>> {
+    let mut asked = Vec::new();
+    for member in members {
+        asked.push(async move {
+            match member.tables().await {
+                Err(Lost::Passed) if may_retry => Err(()),
+                response => Ok(response),
+            }
+        });
+    }
+    try_join_all(asked).await.ok()
 }
 
 /// A member's result, without the keys that differ.

@@ -85,6 +85,7 @@ impl Link {
                 | PeerRequest::Writes { .. }
                 | PeerRequest::VisitorWrites { .. }
                 | PeerRequest::Rows { .. }
+                | PeerRequest::RowsWhilePolled { .. }
         );
         self.forward[usize::from(is_bulk)]
             .get_or_try_init(open)

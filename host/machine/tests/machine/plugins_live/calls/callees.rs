@@ -111,7 +111,7 @@ fn released() -> Rig {
         env!("CARGO_MANIFEST_DIR"),
         "/../../tests/cluster/stories/data/831100d.tar.zst"
     );
-    let archive = ruzstd::decoding::StreamingDecoder::new(std::fs::File::open(path).unwrap());
+    let archive = zstd::Decoder::new(std::fs::File::open(path).unwrap());
     let mut archive = tar::Archive::new(archive.unwrap());
     let mut files = archive.entries().unwrap().map(Result::unwrap);
     let state = files.find(|file| file.path().unwrap().ends_with("state.redb"));
