@@ -173,6 +173,19 @@ fn sorted_elements(view: &View, key: &[u8], options: &Options) -> Result<Vec<Vec
         Kind::List if keeps_order => {
             return Ok(list_elements(view, &collection, selected, End::Left));
         }
+        Kind::SortedSet if keeps_order => {
+            let first = if options.descending {
+                length - selected.end
+            } else {
+                selected.start
+            };
+            let mut entries =
+                collection.entries_from_rank(view, first as u64, selected.len() as u64);
+            if options.descending {
+                entries.reverse();
+            }
+            return Ok(entries.into_iter().map(|entry| entry.member).collect());
+        }
         Kind::List => list_elements(view, &collection, 0..length, End::Left),
         Kind::Set => set_members(view, &collection),
         Kind::SortedSet => sorted_set_members(view, &collection),
@@ -181,10 +194,7 @@ fn sorted_elements(view: &View, key: &[u8], options: &Options) -> Result<Vec<Vec
     let by_element = |a: usize, b: usize| elements[a].cmp(&elements[b]);
     let order = match &options.by {
         // A set has no order that could be kept, so its members are sorted as bytes.
-        Some(_) if keeps_order && collection.head.kind == Kind::Set => {
-            options.order(length, by_element)
-        }
-        Some(_) if keeps_order => options.order(length, |a, b| a.cmp(&b)),
+        Some(_) if keeps_order => options.order(length, by_element),
         None if options.by_bytes => options.order(length, by_element),
         Some(by) if options.by_bytes => {
             let weights = Pattern::parse(by).values(view, &elements)?;

@@ -1,9 +1,10 @@
 use std::sync::{Arc, OnceLock};
 
-use hostd_machine::{Engine, FoundRow, Input, Machine, Position};
+use hostd_machine::{Engine, FoundRow, Input, Machine, Position, RowsAnswer};
 use hostd_protocol::{Batch, Command, Entry, Limits, NodeId};
 use redb::backends::InMemoryBackend;
 
+use super::search::Rows;
 use super::*;
 
 impl Rows for hostd_machine::Rows {
