@@ -10,8 +10,8 @@ use crate::support::{Resp, copy_directory, reason, story};
 /// The file to which the log's commits are written first.
 const JOURNAL: &str = "log.journal";
 
-/// A value that is easy to find in the files.
-const NEEDLE: &str = "a-value-that-is-easily-found-in-a-file";
+/// A value that is easy to find in the files. No part of it is in other rows, so a compressed block has it whole once.
+const NEEDLE: &str = "Qz7JxW3vKp9YhB5nGd2RmT8cLf4XsV6w";
 
 /// A stopped one-node cluster with 200 keys of this value: the first half in the state's file, the
 /// second in the journal.
@@ -38,11 +38,12 @@ fn file(cluster: &mut Cluster, name: &str) -> Result<PathBuf> {
     Ok(cluster.node(1)?.launch.directory().join(name))
 }
 
-/// The positions of the value in a file.
+/// The positions of the value's halves in a file. The end of a page can divide one of them.
 fn find(bytes: &[u8]) -> Vec<usize> {
-    let needle = NEEDLE.as_bytes();
-    (0..bytes.len().saturating_sub(needle.len()))
-        .filter(|&position| bytes[position..].starts_with(needle))
+    let (first, second) = NEEDLE.as_bytes().split_at(NEEDLE.len() / 2);
+    let is_half = |rest: &[u8]| rest.starts_with(first) || rest.starts_with(second);
+    (0..bytes.len())
+        .filter(|&position| is_half(&bytes[position..]))
         .collect()
 }
 
@@ -144,6 +145,24 @@ fn a_missing_file_is_not_replaced_by_an_empty_one() {
         }
         cluster.restart(1)?;
         Ok(())
+    });
+}
+
+/// A disk that loses a write can leave such a state too.
+#[test]
+fn a_state_that_is_older_than_the_start_of_the_log_is_refused() {
+    story(1, |cluster| {
+        cluster.compare_digests()?;
+        cluster.node(1)?.kill()?;
+        let path = file(cluster, "state.redb")?;
+        let older = std::fs::read(&path)?;
+        cluster.restart(1)?;
+        cluster.fill_log()?;
+        cluster.compare_digests()?;
+        set_keys(cluster, 0..100)?;
+        cluster.node(1)?.kill()?;
+        std::fs::write(&path, older)?;
+        ensure_refused(cluster, &path, "an older checkpoint")
     });
 }
 

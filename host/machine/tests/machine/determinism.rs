@@ -620,3 +620,37 @@ fn a_repeated_argument_is_optional_only_once_all_nodes_read_schemas() {
         assert_eq!(outcome.err().map(|rejection| rejection.code), refusal);
     }
 }
+
+/// Until then a node can go back to the older hostd, which knows only format 1.
+#[test]
+fn the_state_keeps_format_1_until_cluster_version_13_is_in_force() {
+    let engine = crate::common::engine();
+    let version = |rules| engine.honours().iter().find(|it| it.rules == rules).unwrap().clone();
+    let format_on_disk = |rig: &Rig| {
+        use redb::ReadableDatabase as _;
+        let mut maintenance = rig.machine.maintenance();
+        assert!((0..100).any(|_| !maintenance.step().unwrap()));
+        let database = redb::Builder::new().create_with_backend(Disk::of(rig.disk.bytes())).unwrap();
+        let meta = redb::TableDefinition::<&str, &[u8]>::new("meta");
+        let meta = database.begin_read().unwrap().open_table(meta).unwrap();
+        meta.get("checkpoint").unwrap().unwrap().value()[0]
+    };
+    let formats = |rig: &Rig| [format_on_disk(rig), format_on_disk(&rig.clone_by_snapshot())];
+    let mut log = Log::bootstrapped(vec![hostile()]);
+    if let Entry::Batch(batch) = &mut log.0[0]
+        && let Command::Bootstrap { engine, .. } = &mut batch.commands[0]
+    {
+        *engine = version(11);
+    }
+    let mut rig = Rig::new();
+    rig.follow(&log);
+    rig.checkpoint(2_000_000);
+    assert_eq!(formats(&rig), [1, 1]);
+    for (rules, format) in [(12, 1), (13, 2)] {
+        let engine = version(rules);
+        rig.command(3_000_000, Command::Engine { engine }).unwrap();
+        rig.checkpoint(3_000_000);
+        rig = rig.restart();
+        assert_eq!(formats(&rig), [format; 2], "cluster version {rules}");
+    }
+}

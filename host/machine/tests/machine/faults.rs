@@ -1,7 +1,7 @@
 //! Disks that fail, and crashes in the middle of a write.
 
 use crate::common::{Change, Disk, Log, Rig, engine, hostile};
-use hostd_machine::{Durable, Fault, Input, Machine, Position};
+use hostd_machine::{Durable, Fault, Input, Machine, Position, StoreOptions};
 use hostd_protocol::{Entry, Reply};
 
 const CHECKPOINT: Entry = Entry::Checkpoint {
@@ -9,23 +9,35 @@ const CHECKPOINT: Entry = Entry::Checkpoint {
     previous: None,
 };
 
-/// A machine whose state is larger than its cache.
-fn large() -> Rig {
+/// A value that takes its full size on disk: it repeats only beyond what the compression looks back at.
+fn noise(seed: u64, bytes: usize) -> String {
+    let hashes = (0..bytes.min(100_000) / 64 + 1).map(|number| blake3::hash(format!("{seed} {number}").as_bytes()));
+    let piece: String = hashes.map(|hash| hash.to_string()).collect();
+    piece.repeat(bytes.div_ceil(piece.len()))
+}
+
+/// A machine whose rows are in no cache, with a block for each.
+fn uncached() -> Rig {
     let mut rig = Rig::new();
     rig.follow(&Log::bootstrapped(vec![hostile()]));
-    let value = "v".repeat(6_000_000);
-    for key in 0..10u64 {
-        rig.call(key, &format!("put {key} {value}")).unwrap();
+    for key in 0..100u64 {
+        rig.call(1, &format!("put {key} {}", noise(key, 3_500))).unwrap();
     }
     rig.checkpoint(20);
-    rig.restart()
+    let (disk, mut options) = (Disk::of(rig.disk.bytes()), StoreOptions::default());
+    options.verify_bytes_max = 0;
+    let machine = Machine::open_with(engine(), disk.clone(), options).unwrap();
+    let mut rig = Rig { machine, disk };
+    // Reads what any command needs, so that only the plugin's own reads are left to fail.
+    rig.call(21, "delete 33").unwrap();
+    rig
 }
 
 #[test]
 fn a_read_error_is_a_fault_even_if_the_plugin_goes_on() {
     let mut refused = 0;
     for line in ["walk VALUES", "delete 0", "delete 5", "delete 9"] {
-        let mut rig = large();
+        let mut rig = uncached();
         rig.disk.breaks();
         let mut log = Log::default();
         log.calls(30, &[line]);
@@ -49,7 +61,7 @@ fn a_read_error_is_a_fault_even_if_the_plugin_goes_on() {
 
 #[test]
 fn a_query_on_a_disk_that_cannot_be_read_is_a_fault() {
-    let rig = large();
+    let rig = uncached();
     rig.disk.breaks();
     let faults = (0..10)
         .filter(|key| rig.try_query(&format!("get {key}")).is_err())
@@ -61,7 +73,7 @@ fn a_query_on_a_disk_that_cannot_be_read_is_a_fault() {
 fn the_next_start_frees_the_space_of_deleted_values() {
     let mut rig = Rig::new();
     rig.follow(&Log::bootstrapped(vec![hostile()]));
-    let value = "v".repeat(7_000_000);
+    let value = noise(0, 7_000_000);
     for key in 0..12u64 {
         rig.call(key, &format!("put {key} {value}")).unwrap();
     }
