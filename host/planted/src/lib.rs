@@ -50,6 +50,7 @@ pub fn is_active(number: usize) -> bool {
 
 thread_local! {
     static FAULT: Cell<Option<u64>> = const { Cell::new(None) };
+    static HAS_WRONG_ROWS: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Makes the next checkpoint that this thread writes wrong in one row; `choice` decides in which. `None` turns this
@@ -63,5 +64,11 @@ pub fn wrong_row(rows: impl FnOnce() -> usize) -> Option<usize> {
     let choice = FAULT.get()?;
     let row = choice.checked_rem(rows() as u64)?;
     FAULT.set(None);
+    HAS_WRONG_ROWS.set(true);
     Some(row as usize)
+}
+
+/// Whether this thread has ever written a [wrong row](wrong_row).
+pub fn has_wrong_rows() -> bool {
+    HAS_WRONG_ROWS.get()
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use hostd::{AuditLog, Config, Environment, Formation, Listeners, Node, Require, TcpFrontend};
 use hostd_client::Rule;
-use hostd_machine::Machine;
+use hostd_machine::{Machine, StoreOptions};
 use hostd_planted as planted;
 use hostd_replica::{
     CheckpointPolicy, JOURNAL_FILE, LOG_FILE, LogDisk, MARK_FILE, Pace, Work, WriterMode,
@@ -15,7 +15,7 @@ use hostd_replica::{
 
 use crate::chance::Chance;
 use crate::clock::{BootClock, WallClock};
-use crate::disk::Disk;
+use crate::disk::{Disk, SimStateFile};
 use crate::fixtures::Fixtures;
 use crate::host::Host;
 use crate::net::{Net, node_address};
@@ -66,6 +66,10 @@ pub(crate) struct SimNode {
     pub(crate) checkpoint: CheckpointPolicy,
     /// Its `--election-timeout`.
     pub(crate) election_timeout: Duration,
+    /// Whether it verifies all of its state's file when it starts, as hostd does with a small file.
+    pub(crate) verifies: bool,
+    /// See [`StoreOptions::unit_bytes`].
+    unit_bytes: u64,
     /// Bytes of changes that it keeps for watchers.
     watch_bytes: usize,
     /// The memory that its clients may use.
@@ -162,6 +166,8 @@ impl SimNode {
             guarded: false,
             checkpoint,
             election_timeout: hostd_replica::Timing::ELECTION_TIMEOUT,
+            verifies: Chance::new(seed, &format!("verification {id}")).percent(60),
+            unit_bytes: unit_bytes(seed, id),
             watch_bytes: watch_bytes(seed),
             client_memory_bytes: shares::client_memory_bytes(seed),
             running: None,
@@ -205,7 +211,17 @@ impl SimNode {
         let host = Host::new()?;
         let process = Process::new();
         let report = Arc::new(Mutex::new(Report::default()));
+        let mut store = StoreOptions::default();
+        store.unit_bytes = self.unit_bytes;
+        if !self.verifies && !self.recover {
+            store.verify_bytes_max = 0;
+        }
+        store.file = Some(Box::new(SimStateFile {
+            disk: self.disk.clone(),
+            process: process.clone(),
+        }));
         let begin = Begin {
+            store,
             id: self.id,
             address: self.address(),
             formation: self.formation.clone(),
@@ -370,6 +386,7 @@ impl SimNode {
 
 /// The parameters of a new process.
 struct Begin {
+    store: StoreOptions,
     id: u64,
     address: SocketAddr,
     formation: Formation,
@@ -403,7 +420,7 @@ impl Begin {
         } else {
             &self.fixtures.engine
         };
-        let machine = Machine::open(Arc::clone(engine), state)
+        let machine = Machine::open_with(Arc::clone(engine), state, self.store)
             .map_err(|error| format!("{STATE_FILE}: {error}"))?;
         let log = LogDisk {
             backend: Box::new(
@@ -475,6 +492,13 @@ impl Begin {
 fn watch_bytes(seed: u64) -> usize {
     let sizes = [8 << 10, 64 << 10, 1 << 20];
     let mut chance = Chance::new(seed, "watch history");
+    chance.pick(&sizes).copied().unwrap_or(1 << 20)
+}
+
+/// Most nodes treat their small state as hostd treats a large one. Those of a cluster differ, which must change no outcome.
+fn unit_bytes(seed: u64, id: u64) -> u64 {
+    let sizes = [1 << 10, 4 << 10, 32 << 10, 1 << 20];
+    let mut chance = Chance::new(seed, &format!("store {id}"));
     chance.pick(&sizes).copied().unwrap_or(1 << 20)
 }
 

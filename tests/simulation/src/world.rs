@@ -415,6 +415,10 @@ impl World {
     /// Records that a node's disk was damaged.
     pub(crate) fn note_damage(&mut self, id: u64, file: &'static str) {
         self.damaged.insert(id, file);
+        // Otherwise it could meet the damage at any later time, when nothing may fail any more.
+        if let Some(node) = self.nodes.get_mut(&id) {
+            node.verifies = true;
+        }
     }
 
     /// Whether a node's files are undamaged, as far as is known.

@@ -176,6 +176,7 @@ fn add_runs(
 }
 
 /// The hash and the size of the row that a key has so far. The command that changed it has brought it into the cache.
+#[hostd_planted::site("wrong-row")]
 fn replaced(
     before: &Base,
     partition: &Partition,

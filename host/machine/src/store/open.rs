@@ -93,6 +93,7 @@ fn initialize(database: &Database) -> Result<(), Fault> {
 }
 
 /// The database's pages. Those that no run has are unused: they were of older checkpoints, or of a part of a snapshot.
+#[hostd_planted::site("delete-named-pages")]
 fn pages(database: &Database, manifest: &Manifest) -> Result<Pages, Fault> {
     let Some(table) = optional(&database.begin_read()?, PAGES)? else {
         return Ok(Pages::new(0));

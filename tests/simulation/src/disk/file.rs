@@ -1,33 +1,39 @@
 //! One file of a simulated disk, as a storage backend for redb.
 
+use std::collections::BTreeMap;
 use std::io;
+use std::sync::Arc;
 
 use redb::StorageBackend;
 
-use super::{Change, Disk, apply};
+use super::{Change, Disk, File, apply};
 use crate::process::Process;
 
 /// A file that one process has open.
 #[derive(Debug)]
 pub(crate) struct DiskFile {
     disk: Disk,
-    name: String,
+    inode: Arc<()>,
     process: Process,
 }
 
 impl DiskFile {
-    pub(super) fn new(disk: Disk, name: String, process: Process) -> Self {
+    pub(super) fn new(disk: Disk, inode: Arc<()>, process: Process) -> Self {
         Self {
             disk,
-            name,
+            inode,
             process,
         }
+    }
+
+    fn among<'a>(&self, files: &'a mut BTreeMap<String, File>) -> Option<&'a mut File> {
+        files.values_mut().find(|file| Arc::ptr_eq(&file.inode, &self.inode))
     }
 
     /// Makes a change, which a power cut may undo before the next sync.
     fn change(&self, change: Change) -> io::Result<()> {
         let inner = &mut *self.disk.lock();
-        let Some(file) = inner.files.get_mut(&self.name) else {
+        let Some(file) = self.among(&mut inner.files) else {
             return Err(io::ErrorKind::NotFound.into());
         };
         // A process that has ended changes nothing.
@@ -41,16 +47,14 @@ impl DiskFile {
 
 impl StorageBackend for DiskFile {
     fn len(&self) -> io::Result<u64> {
-        let inner = self.disk.lock();
-        Ok(inner
-            .files
-            .get(&self.name)
+        let inner = &mut *self.disk.lock();
+        Ok(self.among(&mut inner.files)
             .map_or(0, |file| file.seen.len() as u64))
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         let inner = &mut *self.disk.lock();
-        let Some(file) = inner.files.get(&self.name) else {
+        let Some(file) = self.among(&mut inner.files) else {
             return Err(io::ErrorKind::NotFound.into());
         };
         let offset = offset as usize;
@@ -69,10 +73,8 @@ impl StorageBackend for DiskFile {
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         {
-            let inner = self.disk.lock();
-            let present = inner
-                .files
-                .get(&self.name)
+            let inner = &mut *self.disk.lock();
+            let present = self.among(&mut inner.files)
                 .map_or(0, |file| file.seen.len() as u64);
             let capacity = inner.faults.capacity_bytes;
             if capacity > 0 && len > present && inner.used_bytes() + (len - present) > capacity {
@@ -89,7 +91,7 @@ impl StorageBackend for DiskFile {
             inner.counters.add("syncs failed", 1);
             return Err(io::Error::from_raw_os_error(libc::EIO));
         }
-        let Some(file) = inner.files.get_mut(&self.name) else {
+        let Some(file) = self.among(&mut inner.files) else {
             return Err(io::ErrorKind::NotFound.into());
         };
         let cut_ppm = inner.faults.power_cut_ppm;

@@ -4,6 +4,7 @@
 //! kept, lost, or cut off at the end of a sector, at random. A power cut during a sync garbles blocks that are being written.
 
 mod file;
+mod state_file;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -12,6 +13,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 pub(crate) use file::DiskFile;
+pub(crate) use state_file::SimStateFile;
 
 use hostd_replica::{DiskSpace, LOG_FILE, STATE_FILE};
 
@@ -63,6 +65,8 @@ pub(crate) struct DiskFaults {
 
 #[derive(Debug, Default)]
 struct File {
+    /// What those who have it open know it by, also after a rename.
+    inode: Arc<()>,
     /// The contents that can be read.
     seen: Vec<u8>,
     /// The contents that survive a power cut.
@@ -134,8 +138,8 @@ impl Disk {
 
     /// Opens a file for a process, creating it if it is missing.
     pub(crate) fn open(&self, name: &str, process: &Process) -> DiskFile {
-        self.lock().files.entry(name.to_owned()).or_default();
-        DiskFile::new(self.clone(), name.to_owned(), process.clone())
+        let inode = Arc::clone(&self.lock().files.entry(name.to_owned()).or_default().inode);
+        DiskFile::new(self.clone(), inode, process.clone())
     }
 
     /// Opens a database as [`Disk::open`] does, but completes a new one before it gets its name, as

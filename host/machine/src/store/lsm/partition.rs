@@ -103,6 +103,7 @@ impl Partition {
     }
 
     /// Merges all runs but the first `kept`. Tombstones stay, for the rows in those.
+    #[hostd_planted::site("merge-drops-tombstones")]
     pub(crate) fn merge_newer(
         &self,
         kept: usize,
