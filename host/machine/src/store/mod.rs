@@ -16,6 +16,8 @@ mod base;
 mod bytes;
 mod caches;
 mod changes;
+#[cfg(test)]
+mod crashes;
 mod database;
 mod digest;
 mod encoding;
@@ -36,6 +38,8 @@ mod row_cache;
 mod scan;
 mod shrink;
 mod snapshot;
+#[cfg(test)]
+mod test_disk;
 #[cfg(test)]
 mod tests;
 mod tracking;
