@@ -84,6 +84,7 @@ impl FlushJob {
         let (store, bytes) = (self.store.clone(), self.changes.bytes());
         let mut writer = store.writer();
         unwound(|| {
+            writer.make_space(bytes)?;
             let flushed = self.write(&mut writer)?;
             writer.catch_up(CATCH_UP_FACTOR * bytes)?;
             Ok(flushed)

@@ -83,6 +83,18 @@ impl Writer {
         stepped
     }
 
+    /// Gives up the copy if a checkpoint of this size may need its space: the checkpoint would wait for that forever.
+    pub(super) fn make_space(&mut self, bytes: u64) -> Result<(), Fault> {
+        let needed = 2 * bytes + STEP_UNITS * self.options.unit_bytes;
+        if let (Some(file), Some(_)) = (&self.options.file, &self.shrinker.copy)
+            && file.free_bytes().is_ok_and(|free| free < needed)
+        {
+            (self.shrinker.copy, self.shrinker.delay) = (None, IDLE_PAUSES);
+            file.remove_copy().map_err(failed)?;
+        }
+        Ok(())
+    }
+
     /// What the pages of all runs take, those of older checkpoints too.
     pub(super) fn used_bytes(&self) -> Result<u64, Fault> {
         let pages = optional(&self.database.begin_read()?, PAGES)?;
@@ -114,6 +126,9 @@ impl Writer {
     fn copy_some(&mut self, file: &dyn StateFile) -> Result<Option<FileCopy>, Fault> {
         // A reader of format 1 has a transaction of the old file.
         if std::sync::Arc::strong_count(&self.legacy_readers) > 1 {
+            if self.shrinker.copy.take().is_some() {
+                file.remove_copy().map_err(failed)?;
+            }
             return Ok(None);
         }
         let begun = self.shrinker.copy.take();
