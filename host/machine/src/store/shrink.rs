@@ -155,7 +155,9 @@ impl Writer {
         };
         let transaction = begin(&copy.database)?;
         let pages = step.div_ceil(DISK_PAGE_BYTES) as usize;
-        if let Some(next) = self.copy_table(PAGES, copy.next_page, pages, &transaction)? {
+        let (copied, next) = self.copy_table(PAGES, copy.next_page, pages, &transaction)?;
+        check_copied(&self.tree(), copy.next_page..next.unwrap_or(u64::MAX), &copied)?;
+        if let Some(next) = next {
             transaction.commit()?;
             copy.next_page = next;
             copy.copied_bytes += step;
@@ -168,25 +170,27 @@ impl Writer {
         Ok(Some(copy))
     }
 
-    /// Copies so many values from the key `first` on. Returns the next key, if there are more.
+    /// Copies so many values from the key `first` on. Returns their keys, and the next one if there are more.
     fn copy_table(
         &self,
         table: TableDefinition<u64, &'static [u8]>,
         first: u64,
         count: usize,
         to: &WriteTransaction,
-    ) -> Result<Option<u64>, Fault> {
+    ) -> Result<(Vec<u64>, Option<u64>), Fault> {
         let Some(old) = optional(&self.database.begin_read()?, table)? else {
-            return Ok(None);
+            return Ok((Vec::new(), None));
         };
         let (mut values, mut new) = (old.range(first..)?, to.open_table(table)?);
         let mut end = new.lower_bound_mut(Bound::Included(first))?;
+        let mut keys = Vec::new();
         for item in values.by_ref().take(count) {
             let (key, value) = item?;
             end.insert_before(key.value(), value.value())?;
+            keys.push(key.value());
         }
         end.close()?;
-        Ok(values.next().transpose()?.map(|(key, _)| key.value()))
+        Ok((keys, values.next().transpose()?.map(|(key, _)| key.value())))
     }
 
     fn replace_file(&mut self, file: &dyn StateFile, copy: FileCopy) -> Result<(), Fault> {
@@ -206,6 +210,17 @@ impl Writer {
         tracing::info!("the state's file has shrunk from {before} MiB to {after} MiB");
         Ok(())
     }
+}
+
+/// Checks that all of a tree's pages in a range were copied. redb does not verify what it reads, so one wrong bit in a
+/// page's number could leave out all later pages.
+fn check_copied(tree: &Tree, range: Range<u64>, copied: &[u64]) -> Result<(), Fault> {
+    let runs = tree.runs().map(|run| &run.record.pages);
+    let mut needed = runs.flat_map(|it| it.start.max(range.start)..it.end.min(range.end));
+    if range.is_empty() || needed.any(|page| copied.binary_search(&page).is_err()) {
+        return Err(Fault::Corrupt("some of its pages are missing".into()));
+    }
+    Ok(())
 }
 
 fn failed(error: impl ToString) -> Fault {
