@@ -56,6 +56,9 @@ macro_rules! storage_fault {
             fn from(error: $error) -> Self {
                 match redb::Error::from(error) {
                     redb::Error::Corrupted(detail) => Fault::Corrupt(detail),
+                    redb::Error::Io(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => {
+                        Fault::Corrupt("a page lies beyond the end of the file".into())
+                    }
                     other => Fault::Storage(other.to_string()),
                 }
             }

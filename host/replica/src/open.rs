@@ -28,7 +28,7 @@ use crate::{
     proposer::{Proposer, Stamp},
     raft::{
         Raft,
-        apply::ApplyHandle,
+        apply::{ApplyFault, ApplyHandle},
         checkpoints,
         lease::Lease,
         log_store::{Fact, LogDatabase, LogStore, LogWriter, OpenLogError},
@@ -155,7 +155,12 @@ impl Replica {
         let committed = log.clone().read_committed().await?;
         let raft = tokio::select! {
             biased;
-            raft = raft => raft.map_err(|error| OpenError::Raft(error.to_string()))?,
+            raft = raft => raft.map_err(|error| match &*progress.fault.borrow() {
+                Some(ApplyFault::Damaged(detail)) => {
+                    OpenError::Mismatch(format!("{}: {detail}", config.state_file.display()))
+                }
+                _ => OpenError::Raft(error.to_string()),
+            })?,
             never = log_progress(&progress.applied_next, committed) => match never {},
         };
         database.finish_start();

@@ -37,6 +37,10 @@ fn position(index: usize) -> Position {
     Position { term: 1, index }
 }
 
+fn index_of(checkpoint: &Checkpoint) -> usize {
+    checkpoint.position.map_or(0, |it| it.index as usize)
+}
+
 /// Fails at a wrong answer, and returns the first fault. All reads are made in any case.
 fn read_all(base: &Base, model: &Model) -> Result<(), Fault> {
     let tree = base.tree.load_full();
@@ -77,7 +81,7 @@ impl Node {
             ..StoreOptions::default()
         };
         let store = Store::open(disk.open(), options)?;
-        let durable = store.retained.newest().1.position.map_or(0, |it| it.index as usize);
+        let durable = index_of(&store.retained.newest().1);
         Ok(Self {
             disk,
             store,
@@ -177,7 +181,8 @@ impl Node {
     }
 
     fn read(&self) -> Result<(), Fault> {
-        read_all(&self.store.base(), &self.models[self.durable])
+        let (base, checkpoint) = self.store.retained.newest();
+        read_all(&base, &self.models[index_of(&checkpoint)])
     }
 
     fn settle(&self) -> Result<(), Fault> {
@@ -406,7 +411,7 @@ fn damaged_images(node: &Node) -> Vec<Image> {
 fn damage_is_never_served_and_the_scrub_finds_it() {
     let mut node = Node::new(Format::Runs);
     node.write([7], Some(9_000)).unwrap();
-    node.write((0..40).step_by(2), Some(1_500)).unwrap();
+    node.write((0..40).step_by(2), Some(3_000)).unwrap();
     node.settle().unwrap();
     // No read meets the large value any more.
     node.write([4, 7, 30], None).unwrap();
@@ -425,7 +430,14 @@ fn damage_is_never_served_and_the_scrub_finds_it() {
             }
         };
         let read = damaged.read();
-        let Err(fault) = damaged.idle() else {
+        assert!(read.is_ok() || damaged.settle().is_err(), "the node goes on");
+        let unread_one = open(0).unwrap();
+        let scrubbed = unread_one.idle();
+        for node in [damaged, unread_one] {
+            // redb commits when it is closed, and panics if its list of free pages is damaged.
+            node.disk.files().is_off = true;
+        }
+        let Err(fault) = scrubbed else {
             assert!(read.is_ok(), "the scrub has missed {read:?}");
             continue;
         };

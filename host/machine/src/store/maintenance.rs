@@ -56,6 +56,10 @@ impl Maintenance {
     /// The disk has failed, or is damaged. Nothing may be written to it afterwards.
     pub fn step(&mut self) -> Result<bool, Fault> {
         let mut writer = self.store.writer();
+        // A query or a snapshot that meets damage only fails itself, and would do so again until the next scrub.
+        if let Some(detail) = writer.tree().pages.damage.get() {
+            return Err(Fault::Corrupt(detail.clone()));
+        }
         if unwound(|| Ok(writer.delete_unused()? || writer.improve(Urgency::DUE)?.is_some() || writer.shrink()?))? {
             return Ok(true);
         }

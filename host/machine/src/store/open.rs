@@ -148,6 +148,8 @@ fn tree(
 }
 
 fn verify(base: &Base, checkpoint: &Checkpoint) -> Result<(), Fault> {
+    // Damage in replaced values stops a node too, so `--recover` must find it.
+    base.tree.load().runs().try_for_each(|run| run.scrub())?;
     let mut digest = StateDigest::default();
     for item in base.rows(&[], None) {
         let (key, row) = item?;

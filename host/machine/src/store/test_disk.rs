@@ -32,6 +32,8 @@ pub(super) struct Files {
     pub(super) free_bytes: u64,
     /// After so many syncs, writes fail.
     pub(super) full_after: Option<usize>,
+    /// Whether reads fail.
+    pub(super) is_off: bool,
     /// If set, it collects what a power cut at each sync and rename could leave of the state's file.
     pub(super) cuts: Option<Vec<Image>>,
     /// The blocks that were overwritten, by number.
@@ -131,6 +133,9 @@ impl StorageBackend for OpenFile {
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         let mut files = self.0.files();
+        if files.is_off {
+            return Err(io::ErrorKind::NotConnected.into());
+        }
         files.read_bytes += out.len();
         for (number, part) in (block_at(offset)..).zip(out.chunks_mut(BLOCK_BYTES)) {
             let block = files.contents[self.1].0.get(number);

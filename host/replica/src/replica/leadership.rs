@@ -6,7 +6,7 @@ use openraft::{ServerState, async_runtime::WatchReceiver};
 use tokio::sync::watch;
 
 use super::handle::{Leadership, Replica};
-use crate::{observe, types::Nodes};
+use crate::{observe, raft::apply::ApplyFault, types::Nodes};
 
 /// openraft panics in its own task if its storage or another node breaks a rule.
 const RAFT_PANICKED: &str = "Raft has stopped at an assertion, which is printed above. Nothing was lost. Start this \
@@ -98,7 +98,10 @@ pub(crate) async fn watch_faults(replica: Replica) {
     };
     let fault = tokio::select! {
         biased;
-        fault = first_fault(&mut apply) => fault,
+        fault = first_fault(&mut apply) => match fault {
+            ApplyFault::Damaged(_) => format!("{}: {fault}", replica.inner.config.state_file.display()),
+            _ => fault.to_string(),
+        },
         fault = first_fault(&mut writer) => fault,
         fault = raft_ended => fault.unwrap_or_else(|| RAFT_PANICKED.into()),
     };
@@ -110,7 +113,7 @@ pub(crate) async fn watch_faults(replica: Replica) {
     });
 }
 
-async fn first_fault(fault: &mut watch::Receiver<Option<String>>) -> String {
+async fn first_fault<T: Clone>(fault: &mut watch::Receiver<Option<T>>) -> T {
     let met = match fault.wait_for(Option::is_some).await {
         Ok(fault) => fault.clone(),
         Err(_) => None,

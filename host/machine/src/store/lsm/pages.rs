@@ -2,7 +2,7 @@
 
 use std::ops::{Bound, Range};
 use std::panic::AssertUnwindSafe;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 
 use parking_lot::{Mutex, RwLock};
@@ -56,6 +56,8 @@ pub(crate) struct Pages {
     /// Memory of the indexes that are loaded.
     pub(crate) index_bytes: AtomicUsize,
     pub(crate) merged_bytes: AtomicU64,
+    /// The first damage that a read has met.
+    pub(crate) damage: OnceLock<String>,
 }
 
 #[derive(Clone)]
@@ -90,6 +92,7 @@ impl Pages {
             unused: Mutex::default(),
             index_bytes: AtomicUsize::new(0),
             merged_bytes: AtomicU64::new(0),
+            damage: OnceLock::new(),
         }
     }
 
@@ -132,6 +135,14 @@ impl Pages {
     }
 
     pub(super) fn read(&self, at: &Extent) -> Result<Arc<[u8]>, Fault> {
+        self.read_verified(at).inspect_err(|fault| {
+            if let Fault::Corrupt(detail) = fault {
+                self.damage.get_or_init(|| detail.clone());
+            }
+        })
+    }
+
+    fn read_verified(&self, at: &Extent) -> Result<Arc<[u8]>, Fault> {
         let stored = unwound(|| self.read_stored(at))?;
         if checksum(&stored) != at.checksum {
             return Err(at.damaged());

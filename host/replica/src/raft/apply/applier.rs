@@ -47,7 +47,7 @@ pub(crate) struct Applier {
     pub(super) dirty: Arc<AtomicBool>,
     pub(super) checkpoint: watch::Sender<u64>,
     pub(super) diverged: watch::Sender<bool>,
-    pub(super) fault: watch::Sender<Option<String>>,
+    pub(super) fault: watch::Sender<Option<ApplyFault>>,
     pub(super) hub: Arc<Hub>,
     /// What was changed and is not published yet.
     pub(super) changed: Vec<LazyChanged>,
@@ -321,7 +321,7 @@ impl Applier {
 
     pub(crate) fn stop(&self, fault: &ApplyFault) {
         tracing::error!(%fault, "this node cannot apply the log any more");
-        self.fault.send_replace(Some(fault.to_string()));
+        self.fault.send_replace(Some(fault.clone()));
         self.hub.cut_all(Failure::new(
             FailureCode::Fault,
             "this node cannot apply the log any more; watch another node",

@@ -16,6 +16,11 @@ pub(crate) enum ApplyFault {
          was changed: start it again with --recover"
     )]
     Gap,
+    /// The state's file is not what was written.
+    #[error(
+        "{0}. Start this node again with --recover to copy the data from the other members. Without them, restore a snapshot"
+    )]
+    Damaged(Arc<str>),
     /// The machine, a file or a thread has failed.
     #[error("{0}")]
     Failed(Arc<str>),
@@ -30,10 +35,7 @@ impl ApplyFault {
 impl From<Fault> for ApplyFault {
     fn from(fault: Fault) -> Self {
         match fault {
-            Fault::Corrupt(_) => Self::failed(format!(
-                "{fault}. Start this node again with --recover to copy the data from the other members. Without them, \
-                 restore a snapshot"
-            )),
+            Fault::Corrupt(_) => Self::Damaged(fault.to_string().into()),
             other => Self::failed(other),
         }
     }

@@ -66,7 +66,7 @@ pub(crate) struct Progress {
     /// This node's state differs from the majority's.
     pub(crate) diverged: watch::Receiver<bool>,
     /// Why apply stopped; `None` while it goes on.
-    pub(crate) fault: watch::Receiver<Option<String>>,
+    pub(crate) fault: watch::Receiver<Option<ApplyFault>>,
     /// In the middle of which batches the state is wanted.
     pub(crate) mid_batch: MidBatchSnapshots,
 }
