@@ -1,8 +1,11 @@
 //! The state's file in the file system, which the machine replaces by a smaller copy after many deletions. It must not
 //! know what is in the file.
 
+use std::cell::Cell;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::{fs, io};
 
 use hostd_machine::{StateFile, StoreOptions};
@@ -21,6 +24,8 @@ struct InFileSystem {
     path: PathBuf,
     copy: PathBuf,
     sync: bool,
+    /// Set until the last copy has become the state's file. A copy that waited for space would hold up checkpoints.
+    is_copy: Cell<Arc<AtomicBool>>,
 }
 
 /// How a node opens the file at this path.
@@ -36,6 +41,7 @@ pub(crate) fn options(config: &Config, path: &Path) -> StoreOptions {
         copy: path.with_extension("copy"),
         path,
         sync: config.sync,
+        is_copy: Cell::default(),
     }));
     options
 }
@@ -51,10 +57,14 @@ impl StateFile for InFileSystem {
 
     fn create_copy(&self, builder: &Builder) -> Result<Database, DatabaseError> {
         self.remove_copy()?;
-        builder.create_with_backend(open_database(&self.copy, self.sync, STATE_GROWTH_BYTES)?)
+        let is_copy = Arc::new(AtomicBool::new(true));
+        self.is_copy.set(Arc::clone(&is_copy));
+        let file = open_database(&self.copy, self.sync, STATE_GROWTH_BYTES)?;
+        builder.create_with_backend(file.optional_while(is_copy))
     }
 
     fn replace_by_copy(&self) -> io::Result<()> {
+        self.is_copy.take().store(false, Ordering::Relaxed);
         hostd_files::rename_durably(&self.copy, &self.path)
     }
 

@@ -57,7 +57,10 @@ fn read_all(base: &Base, model: &Model) -> Result<(), Fault> {
         let keys = KeyRange::bulk(&key(start), Some(&key(end)));
         for item in Arc::clone(&tree).range(KeyRange { reverse, ..keys }) {
             let (key, row) = item?;
-            assert!(expected.pop() == Some((&key, &row.read(&key)?)), "{key:?} is wrong");
+            assert!(
+                expected.pop() == Some((&key, &row.read(&key)?)),
+                "{key:?} is wrong"
+            );
         }
         assert!(expected.is_empty(), "a scan ends early");
         Ok(())
@@ -97,14 +100,21 @@ impl Node {
     }
 
     /// Makes a checkpoint in which these rows get values that cannot be compressed, or are removed.
-    fn write(&mut self, numbers: impl IntoIterator<Item = u8>, value_bytes: Option<usize>) -> Result<(), Fault> {
+    fn write(
+        &mut self,
+        numbers: impl IntoIterator<Item = u8>,
+        value_bytes: Option<usize>,
+    ) -> Result<(), Fault> {
         let (index, mut model) = (self.models.len(), self.models[self.durable].clone());
         let revision = Revision::start_of(index as u64);
         let mut layers = Layers::new(self.store.base());
         for number in numbers {
             let value = value_bytes.map(|bytes| {
                 let (mut value, mut noise) = (vec![0; bytes], blake3::Hasher::new());
-                noise.update(&[number, index as u8]).finalize_xof().fill(&mut value);
+                noise
+                    .update(&[number, index as u8])
+                    .finalize_xof()
+                    .fill(&mut value);
                 Value::from(value)
             });
             match value.clone() {
@@ -115,10 +125,19 @@ impl Node {
         }
         self.models.push(model);
         let beside: Beside = Box::new(move |transaction| {
-            transaction.open_table(BESIDE)?.insert(0, &[index as u8][..])?;
+            transaction
+                .open_table(BESIDE)?
+                .insert(0, &[index as u8][..])?;
             Ok(())
         });
-        FlushJob::new(&self.store, &mut layers, position(index), self.format, Some(beside)).run()?;
+        FlushJob::new(
+            &self.store,
+            &mut layers,
+            position(index),
+            self.format,
+            Some(beside),
+        )
+        .run()?;
         self.note_durable();
         Ok(())
     }
@@ -126,12 +145,17 @@ impl Node {
     fn install(&mut self, format: Format) -> Result<(), Fault> {
         let mut sender = Self::new(Format::Runs);
         sender.write(20..28, Some(800))?;
-        let (at, (base, checkpoint)) = (position(self.models.len()), sender.store.retained.newest());
+        let (at, (base, checkpoint)) =
+            (position(self.models.len()), sender.store.retained.newest());
         self.models.extend(sender.models.pop());
         let chunks = SnapshotReader::new(base, at, checkpoint.digest).map(|it| Ok(it.unwrap()));
         let installed = match format {
-            Format::Table => self.store.install(at, chunks, |_| Ok(Format::Table), |_, _| Ok(())),
-            Format::Runs => self.store.install(at, chunks, |_| Ok(Format::Runs), |_, _| Ok(())),
+            Format::Table => self
+                .store
+                .install(at, chunks, |_| Ok(Format::Table), |_, _| Ok(())),
+            Format::Runs => self
+                .store
+                .install(at, chunks, |_| Ok(Format::Runs), |_, _| Ok(())),
         };
         installed.map_err(|error| match error {
             InstallError::Fault(fault) => fault,
@@ -241,7 +265,10 @@ fn interrupt(start: &Node, work: Work) -> Node {
         let mut node = start.restarted();
         node.disk.files().full_after = Some(syncs);
         let result = work(&mut node).and(node.read());
-        assert!(matches!(result, Ok(()) | Err(Fault::Storage(_))), "{result:?}");
+        assert!(
+            matches!(result, Ok(()) | Err(Fault::Storage(_))),
+            "{result:?}"
+        );
         // What is still tried after the fault does no harm.
         node.disk.files().full_after = None;
         drop(node.settle());
@@ -253,7 +280,9 @@ fn interrupt(start: &Node, work: Work) -> Node {
 
 #[test]
 fn the_first_checkpoint_can_be_interrupted() {
-    interrupt(&Node::new(Format::Runs), |node| node.write(0..3, Some(5_000)));
+    interrupt(&Node::new(Format::Runs), |node| {
+        node.write(0..3, Some(5_000))
+    });
 }
 
 #[test]
@@ -287,7 +316,9 @@ fn a_conversion_can_be_interrupted() {
 
 #[test]
 fn an_installation_can_be_interrupted() {
-    interrupt(&filled(Format::Table, 3), |node| node.install(Format::Table));
+    interrupt(&filled(Format::Table, 3), |node| {
+        node.install(Format::Table)
+    });
     for format in [Format::Table, Format::Runs] {
         interrupt(&filled(format, 3), |node| node.install(Format::Runs));
     }
@@ -430,7 +461,10 @@ fn damage_is_never_served_and_the_scrub_finds_it() {
             }
         };
         let read = damaged.read();
-        assert!(read.is_ok() || damaged.settle().is_err(), "the node goes on");
+        assert!(
+            read.is_ok() || damaged.settle().is_err(),
+            "the node goes on"
+        );
         let unread_one = open(0).unwrap();
         let scrubbed = unread_one.idle();
         for node in [damaged, unread_one] {
@@ -443,17 +477,25 @@ fn damage_is_never_served_and_the_scrub_finds_it() {
         };
         assert!(matches!(fault, Fault::Corrupt(_)), "{fault:?}");
         // `--recover` opens the file so.
-        assert!(matches!(open(u64::MAX), Err(OpenError::Corrupt(_))), "{fault}");
+        assert!(
+            matches!(open(u64::MAX), Err(OpenError::Corrupt(_))),
+            "{fault}"
+        );
         met += u32::from(read.is_err());
         unread += u32::from(read.is_ok());
     }
-    assert!(refused > 0 && met > 20 && unread > 0, "{refused} {met} {unread}");
+    assert!(
+        refused > 0 && met > 20 && unread > 0,
+        "{refused} {met} {unread}"
+    );
 }
 
 /// The blocks that have these bytes near their start, and where.
 fn blocks_with(image: &Image, bytes: &[u8]) -> Vec<(usize, usize)> {
     let find = |block: &[u8]| block.windows(bytes.len()).position(|it| it == bytes);
-    (0..image.len()).filter_map(|at| Some((at, find(&image[at].as_ref()?[..200])?))).collect()
+    (0..image.len())
+        .filter_map(|at| Some((at, find(&image[at].as_ref()?[..200])?)))
+        .collect()
 }
 
 /// Flips a bit at an offset from each place that has these bytes near the start of a block.

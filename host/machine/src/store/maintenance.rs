@@ -60,7 +60,11 @@ impl Maintenance {
         if let Some(detail) = writer.tree().pages.damage.get() {
             return Err(Fault::Corrupt(detail.clone()));
         }
-        if unwound(|| Ok(writer.delete_unused()? || writer.improve(Urgency::DUE)?.is_some() || writer.shrink()?))? {
+        if unwound(|| {
+            Ok(writer.delete_unused()?
+                || writer.improve(Urgency::DUE)?.is_some()
+                || writer.shrink()?)
+        })? {
             return Ok(true);
         }
         let (tree, unit) = (writer.tree(), writer.options.unit_bytes);

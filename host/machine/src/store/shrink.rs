@@ -156,7 +156,11 @@ impl Writer {
         let transaction = begin(&copy.database)?;
         let pages = step.div_ceil(DISK_PAGE_BYTES) as usize;
         let (copied, next) = self.copy_table(PAGES, copy.next_page, pages, &transaction)?;
-        check_copied(&self.tree(), copy.next_page..next.unwrap_or(u64::MAX), &copied)?;
+        check_copied(
+            &self.tree(),
+            copy.next_page..next.unwrap_or(u64::MAX),
+            &copied,
+        )?;
         if let Some(next) = next {
             transaction.commit()?;
             copy.next_page = next;

@@ -51,7 +51,10 @@ impl Files {
         let mut partly = synced.clone();
         partly.resize(seen.len(), None);
         // The header comes first, so it is kept without some of the pages.
-        let changed = partly.iter_mut().zip(seen).filter(|(old, new)| *old != *new);
+        let changed = partly
+            .iter_mut()
+            .zip(seen)
+            .filter(|(old, new)| *old != *new);
         for (old, new) in changed.step_by(2 + self.syncs % 3) {
             old.clone_from(new);
         }
@@ -146,7 +149,9 @@ impl StorageBackend for OpenFile {
     }
 
     fn set_len(&self, length: u64) -> io::Result<()> {
-        self.0.files().contents[self.1].0.resize(block_at(length), None);
+        self.0.files().contents[self.1]
+            .0
+            .resize(block_at(length), None);
         Ok(())
     }
 

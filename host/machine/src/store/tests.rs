@@ -185,7 +185,10 @@ fn writes_and_space_follow_the_changes() {
         state.write((0..ROWS).filter(|number| number % 10 != 0), None);
         state.settle();
         let left = state.used_bytes();
-        assert!(left < DATA_BYTES / 10 * 3, "{left} bytes are left of {most}");
+        assert!(
+            left < DATA_BYTES / 10 * 3,
+            "{left} bytes are left of {most}"
+        );
     }
 }
 

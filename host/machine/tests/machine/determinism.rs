@@ -625,17 +625,31 @@ fn a_repeated_argument_is_optional_only_once_all_nodes_read_schemas() {
 #[test]
 fn the_state_keeps_format_1_until_cluster_version_13_is_in_force() {
     let engine = crate::common::engine();
-    let version = |rules| engine.honours().iter().find(|it| it.rules == rules).unwrap().clone();
+    let version = |rules| {
+        engine
+            .honours()
+            .iter()
+            .find(|it| it.rules == rules)
+            .unwrap()
+            .clone()
+    };
     let format_on_disk = |rig: &Rig| {
         use redb::ReadableDatabase as _;
         let mut maintenance = rig.machine.maintenance();
         assert!((0..100).any(|_| !maintenance.step().unwrap()));
-        let database = redb::Builder::new().create_with_backend(Disk::of(rig.disk.bytes())).unwrap();
+        let database = redb::Builder::new()
+            .create_with_backend(Disk::of(rig.disk.bytes()))
+            .unwrap();
         let meta = redb::TableDefinition::<&str, &[u8]>::new("meta");
         let meta = database.begin_read().unwrap().open_table(meta).unwrap();
         meta.get("checkpoint").unwrap().unwrap().value()[0]
     };
-    let formats = |rig: &Rig| [format_on_disk(rig), format_on_disk(&rig.clone_by_snapshot())];
+    let formats = |rig: &Rig| {
+        [
+            format_on_disk(rig),
+            format_on_disk(&rig.clone_by_snapshot()),
+        ]
+    };
     let mut log = Log::bootstrapped(vec![hostile()]);
     if let Entry::Batch(batch) = &mut log.0[0]
         && let Command::Bootstrap { engine, .. } = &mut batch.commands[0]

@@ -11,7 +11,8 @@ const CHECKPOINT: Entry = Entry::Checkpoint {
 
 /// A value that takes its full size on disk: it repeats only beyond what the compression looks back at.
 fn noise(seed: u64, bytes: usize) -> String {
-    let hashes = (0..bytes.min(100_000) / 64 + 1).map(|number| blake3::hash(format!("{seed} {number}").as_bytes()));
+    let hashes = (0..bytes.min(100_000) / 64 + 1)
+        .map(|number| blake3::hash(format!("{seed} {number}").as_bytes()));
     let piece: String = hashes.map(|hash| hash.to_string()).collect();
     piece.repeat(bytes.div_ceil(piece.len()))
 }
@@ -21,7 +22,8 @@ fn uncached() -> Rig {
     let mut rig = Rig::new();
     rig.follow(&Log::bootstrapped(vec![hostile()]));
     for key in 0..100u64 {
-        rig.call(1, &format!("put {key} {}", noise(key, 3_500))).unwrap();
+        rig.call(1, &format!("put {key} {}", noise(key, 3_500)))
+            .unwrap();
     }
     rig.checkpoint(20);
     let (disk, mut options) = (Disk::of(rig.disk.bytes()), StoreOptions::default());

@@ -5,7 +5,10 @@ use std::{
     io,
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
-    sync::atomic::{AtomicU64, Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
     time::Duration,
 };
 
@@ -82,6 +85,7 @@ pub struct FileBackend {
     length: Mutex<Length>,
     /// Bytes that were written since the last sync.
     unsynced: AtomicU64,
+    is_optional: Arc<AtomicBool>,
 }
 
 #[derive(Debug)]
@@ -109,7 +113,24 @@ impl FileBackend {
                 physical,
             }),
             unsynced: AtomicU64::new(0),
+            is_optional: Arc::default(),
         })
+    }
+
+    /// While the flag is set, a write to a full disk fails and does not wait: the file can be removed to make space.
+    pub fn optional_while(self, is_optional: Arc<AtomicBool>) -> Self {
+        Self {
+            is_optional,
+            ..self
+        }
+    }
+
+    fn change(&self, mut attempt: impl FnMut() -> io::Result<()>) -> io::Result<()> {
+        if self.is_optional.load(Ordering::Relaxed) {
+            attempt()
+        } else {
+            disk_full::write(attempt)
+        }
     }
 
     fn write_zeros(&self, from: u64, to: u64) -> io::Result<()> {
@@ -175,7 +196,7 @@ impl StorageBackend for FileBackend {
         if target != physical {
             match self.growth {
                 Growth::Written => self.write_zeros(physical, target)?,
-                Growth::Sparse(_) => disk_full::write(|| self.file.set_len(target))?,
+                Growth::Sparse(_) => self.change(|| self.file.set_len(target))?,
             }
             length.physical = target;
         }
@@ -193,7 +214,7 @@ impl StorageBackend for FileBackend {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        disk_full::write(|| self.file.write_all_at(data, offset))?;
+        self.change(|| self.file.write_all_at(data, offset))?;
         let bytes = data.len() as u64;
         let unsynced = self.unsynced.fetch_add(bytes, Ordering::Relaxed) + bytes;
         if matches!(self.growth, Growth::Sparse(_)) && unsynced >= UNSYNCED_BYTES_MAX {
@@ -265,6 +286,19 @@ mod tests {
             }
         }
         transaction.commit().unwrap();
+    }
+
+    #[test]
+    fn only_a_file_that_is_needed_waits_for_space() {
+        let (directory, flag) = (tempfile::tempdir().unwrap(), Arc::default());
+        let file = open_database(&directory.path().join("copy"), false, 1 << 20).unwrap();
+        let file = file.optional_while(Arc::clone(&flag));
+        disk_full::wait_for_space_in_this_thread(Arc::default());
+        for is_optional in [true, false] {
+            flag.store(is_optional, Ordering::Relaxed);
+            let mut results = vec![Ok(()), Err(io::ErrorKind::QuotaExceeded.into())];
+            assert_eq!(file.change(|| results.pop().unwrap()).is_err(), is_optional);
+        }
     }
 
     #[test]

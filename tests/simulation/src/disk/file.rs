@@ -27,7 +27,9 @@ impl DiskFile {
     }
 
     fn among<'a>(&self, files: &'a mut BTreeMap<String, File>) -> Option<&'a mut File> {
-        files.values_mut().find(|file| Arc::ptr_eq(&file.inode, &self.inode))
+        files
+            .values_mut()
+            .find(|file| Arc::ptr_eq(&file.inode, &self.inode))
     }
 
     /// Makes a change, which a power cut may undo before the next sync.
@@ -48,7 +50,8 @@ impl DiskFile {
 impl StorageBackend for DiskFile {
     fn len(&self) -> io::Result<u64> {
         let inner = &mut *self.disk.lock();
-        Ok(self.among(&mut inner.files)
+        Ok(self
+            .among(&mut inner.files)
             .map_or(0, |file| file.seen.len() as u64))
     }
 
@@ -74,7 +77,8 @@ impl StorageBackend for DiskFile {
     fn set_len(&self, len: u64) -> io::Result<()> {
         {
             let inner = &mut *self.disk.lock();
-            let present = self.among(&mut inner.files)
+            let present = self
+                .among(&mut inner.files)
                 .map_or(0, |file| file.seen.len() as u64);
             let capacity = inner.faults.capacity_bytes;
             if capacity > 0 && len > present && inner.used_bytes() + (len - present) > capacity {

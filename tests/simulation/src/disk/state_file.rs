@@ -20,7 +20,9 @@ pub(crate) struct SimStateFile {
 impl SimStateFile {
     fn effect(&self) -> io::Result<()> {
         let is_alive = self.process.effect();
-        is_alive.then_some(()).ok_or_else(|| io::Error::other("the process has died"))
+        is_alive
+            .then_some(())
+            .ok_or_else(|| io::Error::other("the process has died"))
     }
 }
 
@@ -56,7 +58,10 @@ impl StateFile for SimStateFile {
     fn remove_copy(&self) -> io::Result<()> {
         self.effect()?;
         if self.disk.lock().files.remove(COPY).is_some() {
-            self.disk.lock().counters.add("unfinished copies of state files", 1);
+            self.disk
+                .lock()
+                .counters
+                .add("unfinished copies of state files", 1);
         }
         Ok(())
     }

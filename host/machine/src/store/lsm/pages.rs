@@ -2,8 +2,8 @@
 
 use std::ops::{Bound, Range};
 use std::panic::AssertUnwindSafe;
-use std::sync::{Arc, OnceLock};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, RwLock};
 use quick_cache::{Weighter, sync::Cache};
