@@ -84,6 +84,7 @@ impl FlushJob {
         let (store, bytes) = (self.store.clone(), self.changes.bytes());
         let mut writer = store.writer();
         unwound(|| {
+            writer.make_space(bytes)?;
             let flushed = self.write(&mut writer)?;
             writer.catch_up(CATCH_UP_FACTOR * bytes)?;
             Ok(flushed)
@@ -176,6 +177,7 @@ fn add_runs(
 }
 
 /// The hash and the size of the row that a key has so far. The command that changed it has brought it into the cache.
+#[hostd_planted::site("wrong-row")]
 fn replaced(
     before: &Base,
     partition: &Partition,

@@ -46,7 +46,7 @@ pub(crate) struct Applier {
     pub(super) dirty: Arc<AtomicBool>,
     pub(super) checkpoint: watch::Sender<u64>,
     pub(super) diverged: watch::Sender<bool>,
-    pub(super) fault: watch::Sender<Option<String>>,
+    pub(super) fault: watch::Sender<Option<ApplyFault>>,
     pub(super) hub: Arc<Hub>,
     pub(super) measures: Arc<Measures>,
     /// What was changed and is not published yet.
@@ -337,7 +337,7 @@ impl Applier {
 
     pub(crate) fn stop(&self, fault: &ApplyFault) {
         tracing::error!(%fault, "this node cannot apply the log any more");
-        self.fault.send_replace(Some(fault.to_string()));
+        self.fault.send_replace(Some(fault.clone()));
         self.hub.cut_all(Failure::new(
             FailureCode::Fault,
             "this node cannot apply the log any more; watch another node",
