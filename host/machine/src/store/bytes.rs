@@ -93,7 +93,18 @@ impl PartialOrd for SmallBytes {
 
 impl Ord for SmallBytes {
     fn cmp(&self, other: &Self) -> Ordering {
-        (**self).cmp(&**other)
+        let (Self::Inline(length, one), Self::Inline(other_length, other)) = (self, other) else {
+            return (**self).cmp(&**other);
+        };
+        // Three overlapping words need no call of `memcmp`. The padding sorts as the end of a key does.
+        for at in [0, 16, INLINE_BYTES - 16] {
+            let word = |bytes: &[u8]| bytes[at..].first_chunk().copied().map(u128::from_be_bytes);
+            let order = word(one).cmp(&word(other));
+            if order.is_ne() {
+                return order;
+            }
+        }
+        length.cmp(other_length)
     }
 }
 
@@ -116,6 +127,10 @@ mod tests {
             assert_eq!(*Arc::<[u8]>::from(bytes.clone()), whole[..length]);
         }
         assert!(all.is_sorted());
+        for at in 0..INLINE_BYTES {
+            let greater = SmallBytes::from([&whole[..at], &[255]].concat());
+            assert!(all.iter().all(|bytes| *bytes < greater), "{at}");
+        }
         // Zeros at the end count.
         let (short, padded) = (SmallBytes::from(vec![7]), SmallBytes::from(vec![7, 0]));
         assert!(short < padded && short != padded);

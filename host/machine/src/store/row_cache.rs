@@ -106,9 +106,7 @@ impl RowCache {
         key: Sought<'_>,
         read: impl FnOnce(Revision, &[u8]) -> T,
     ) -> Option<Option<T>> {
-        let shard = self.shard(key.hash);
-        let cached = shard.young.find(key).or_else(|| shard.old.find(key))?;
-        Some(cached.read(read))
+        Some(self.shard(key.hash).find(key)?.read(read))
     }
 
     pub(super) fn resize(&self, bytes_max: usize) {
@@ -146,14 +144,18 @@ impl RowCache {
         }
     }
 
-    /// Caches the changes of the checkpoint `number`. Call this before anybody reads that checkpoint.
+    /// Replaces the rows that the checkpoint `number` has changed. Call this before anybody reads that checkpoint.
     pub(super) fn update(&self, number: u32, changes: &[(Key, Change)]) {
         for shard in &self.shards {
             shard.lock().newest = number;
         }
         for (key, change) in changes {
             let key = Sought::new(key);
-            self.shard(key.hash).cache(key, change.as_ref());
+            let mut shard = self.shard(key.hash);
+            // A row that was written without being read, such as an entry of an index, may never be looked up.
+            if shard.find(key).is_some() {
+                shard.cache(key, change.as_ref());
+            }
         }
     }
 
@@ -164,6 +166,10 @@ impl RowCache {
 }
 
 impl Shard {
+    fn find(&self, key: Sought<'_>) -> Option<&CachedRow> {
+        self.young.find(key).or_else(|| self.old.find(key))
+    }
+
     /// Caches what the newest checkpoint has for a key.
     fn cache(&mut self, key: Sought<'_>, row: Option<&Row>) {
         let is_large = |row: &Row| row.value.len() > VALUE_BYTES_MAX;
@@ -302,6 +308,7 @@ mod tests {
     fn each_checkpoint_reads_its_own_rows() {
         let row_cache = RowCache::default();
         let change = |key: &[u8], row| vec![(Key::from(key), row)];
+        row_cache.add(Sought::new(b"a"), 0, None);
         row_cache.update(1, &change(b"a", row(1)));
         row_cache.update(2, &change(b"a", row(2)));
         assert_eq!(size(&row_cache, b"a", 1), None);
@@ -320,6 +327,7 @@ mod tests {
     fn requests_of_the_outbox_are_not_cached() {
         let (row_cache, key) = (RowCache::default(), Table::Request.key(&[b"a"]));
         for (number, change) in [(1, row(1)), (2, None)] {
+            row_cache.add(Sought::new(&key), number - 1, None);
             row_cache.update(number, &[(key.clone(), change)]);
             assert_eq!(size(&row_cache, &key, number), None);
         }

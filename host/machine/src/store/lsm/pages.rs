@@ -150,7 +150,7 @@ impl Pages {
         if at.stored_bytes == at.bytes {
             return Ok(stored.into());
         }
-        let mut bytes = Arc::from(vec![0; at.bytes as usize]);
+        let mut bytes: Arc<[u8]> = std::iter::repeat_n(0, at.bytes as usize).collect();
         lz4_flex::block::decompress_into(&stored, Arc::make_mut(&mut bytes))
             .map_err(|_| at.damaged())?;
         Ok(bytes)
