@@ -130,9 +130,11 @@ impl<'a> Indexes<'a> {
             }
         }
         for (key, table, index, primary) in added {
-            if let Some(other) = layers
-                .get_with(&entries, &key)?
-                .filter(|other| **other != *primary)
+            // Nearly all entries are new. Asking for a revision does not fill the cache with that.
+            if (entries.contains_key(&key) || layers.revision(&key)?.is_some())
+                && let Some(other) = layers
+                    .get_with(&entries, &key)?
+                    .filter(|other| **other != *primary)
             {
                 return Ok(Err(format!(
                     "the unique index {} has duplicates: the rows {} and {} have the same {}; change one of them, and \
