@@ -241,7 +241,15 @@ impl Growth<'_> {
 
     async fn snapshot(&mut self) -> Result<()> {
         let client = self.hostd.client().await?;
-        let taken = async { anyhow::Ok(client.snapshots().await?.take(WORK_WITHIN).await?) };
+        let taken = async {
+            anyhow::Ok(
+                client
+                    .snapshots()
+                    .await?
+                    .take_with_progress(WORK_WITHIN, drop)
+                    .await?,
+            )
+        };
         let snapshot = self.record(under_load(self.options, self.orders, taken).await?);
         client.close().await;
         let data = self.hostd.plugin().await?.data_bytes as f64;
