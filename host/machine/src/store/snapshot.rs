@@ -9,7 +9,7 @@ use hostd_protocol::codec;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use super::{Base, Row, StateDigest};
+use super::{Base, Row, StateDigest, decode_first};
 use crate::{Fault, Position};
 
 /// Size from which a chunk is handed over.
@@ -190,6 +190,10 @@ pub(crate) fn read_rows(
     let damaged = |what: &str| InstallError::Damaged(what.to_owned());
     let mut next = || -> Result<Chunk, InstallError> {
         let bytes = chunks.next().ok_or_else(|| damaged("it ends early"))??;
+        // Each row takes more memory than its shortest encoding, so their number is checked first.
+        if matches!(decode_first(&bytes), Ok(((1_u32, CHUNK_BYTES..), _))) {
+            return Err(damaged("a chunk has too many rows"));
+        }
         codec::decode(&bytes).map_err(|error| InstallError::Damaged(error.to_string()))
     };
     let Chunk::Head { format, position } = next()? else {
@@ -238,5 +242,18 @@ pub(crate) fn read_rows(
     match chunks.next().transpose()? {
         None => Ok(summed),
         Some(_) => Err(damaged("it goes on after its end")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_chunk_with_countless_rows_is_refused_before_it_is_decoded() {
+        let chunk = codec::encode(&Chunk::Rows(vec![Pair::default(); CHUNK_BYTES]));
+        let position = Position { term: 1, index: 1 };
+        let read = read_rows(position, [Ok(chunk)].into_iter(), |_, _, _| Ok(()));
+        assert!(matches!(read, Err(InstallError::Damaged(why)) if why.contains("too many rows")));
     }
 }

@@ -28,8 +28,8 @@ const LINE_BYTES_MAX: usize = 64;
 fn proxy(bytes: &[u8]) {
     let first = (0..=bytes.len()).find_map(|end| Some((end, proxy_header::parse(&bytes[..end])?)));
     assert_eq!(first.map(|(_, header)| header), proxy_header::parse(bytes));
-    if let Some((end, proxy_header::ProxyHeader::Present { length, .. })) = first {
-        assert_eq!(length, end);
+    if let Some((end, header @ proxy_header::ProxyHeader::Present { .. })) = first {
+        assert_eq!(header.length(), end);
     }
 }
 
