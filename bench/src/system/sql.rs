@@ -80,7 +80,7 @@ impl Session {
             match tag {
                 // DataRow: the number of columns and the length of the first come before its value.
                 b'D' => {
-                    result = Ok(String::from_utf8_lossy(body.get(6..).unwrap_or_default()).into())
+                    result = Ok(String::from_utf8_lossy(body.get(6..).unwrap_or_default()).into());
                 }
                 b'E' => {
                     let fields = String::from_utf8_lossy(&body);

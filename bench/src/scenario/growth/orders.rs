@@ -159,7 +159,7 @@ async fn send(connection: &mut Connection, mut calls: Vec<String>) -> Result<i64
                     if begun.elapsed() < RETRY_FOR
                         && TEMPORARY.iter().any(|code| error.starts_with(code)) =>
                 {
-                    calls.push(call)
+                    calls.push(call);
                 }
                 other => bail!("`{call:.40}` answered {other:?}"),
             }

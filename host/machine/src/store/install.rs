@@ -14,6 +14,8 @@ use crate::{Fault, Position};
 /// Rows of format 1 that are being installed, until they replace [`ROWS`]. After a crash they stay until the next snapshot.
 const INCOMING: TableDefinition<&[u8], &[u8]> = TableDefinition::new("incoming");
 
+type FormatOf = fn(&[(Key, Row)]) -> Result<Format, Fault>;
+
 impl Store {
     /// Replaces the state by the snapshot of the checkpoint at `expected`, if `load` accepts its rows. `format` is given the
     /// first rows, which include all of [`Table::System`].
@@ -24,7 +26,7 @@ impl Store {
         &self,
         expected: Position,
         chunks: impl Iterator<Item = std::io::Result<Vec<u8>>>,
-        format: fn(&[(Key, Row)]) -> Result<Format, Fault>,
+        format: FormatOf,
         load: impl FnOnce(Arc<Base>, &Checkpoint) -> Result<T, Fault>,
     ) -> Result<T, InstallError> {
         let mut writer = self.writer();
@@ -53,7 +55,7 @@ impl Writer {
         &self,
         expected: Position,
         chunks: impl Iterator<Item = std::io::Result<Vec<u8>>>,
-        format_of: fn(&[(Key, Row)]) -> Result<Format, Fault>,
+        format_of: FormatOf,
     ) -> Result<(Arc<Base>, Checkpoint), InstallError> {
         let unit = self.options.unit_bytes;
         let mut tree = Tree {

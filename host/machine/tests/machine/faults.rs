@@ -11,7 +11,7 @@ const CHECKPOINT: Entry = Entry::Checkpoint {
 
 /// A value that takes its full size on disk: it repeats only beyond what the compression looks back at.
 fn noise(seed: u64, bytes: usize) -> String {
-    let hashes = (0..bytes.min(100_000) / 64 + 1)
+    let hashes = (0..=(bytes.min(100_000) / 64))
         .map(|number| blake3::hash(format!("{seed} {number}").as_bytes()));
     let piece: String = hashes.map(|hash| hash.to_string()).collect();
     piece.repeat(bytes.div_ceil(piece.len()))
