@@ -15,7 +15,7 @@ use super::lsm::{DISK_PAGE_BYTES, PAGES, unwound};
 use super::options::StoreOptions;
 use super::record::{self, Checkpoint};
 use super::retained::RetainedCheckpoints;
-use super::shrink::Shrinker;
+use super::shrinker::Shrinker;
 use super::tree::Tree;
 use crate::Fault;
 

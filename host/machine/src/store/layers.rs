@@ -4,8 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use super::changes::{Changes, change_bytes};
+use super::encoding::{decode, encode};
 use super::key::{KeyHashes, Sought};
 use super::tracking::{ReadSet, WriteSet};
 use super::versions::Change;
@@ -219,6 +222,16 @@ impl Layers {
         self.written.get_mut().add(&key);
         let change = value.map(|value| Row { revision, value });
         self.active.insert(key, change, true);
+    }
+
+    /// The decoded value at a key, if there is one.
+    pub(crate) fn value<T: DeserializeOwned>(&self, key: &[u8]) -> Result<Option<T>, Fault> {
+        self.get(key)?.map(|row| decode(&row.value)).transpose()
+    }
+
+    /// Encodes a value and sets it, outside of any command's scope.
+    pub(crate) fn set_value<T: Serialize>(&mut self, key: Key, value: &T, revision: Revision) {
+        self.set(key, Some(encode(value).into()), revision);
     }
 }
 

@@ -37,6 +37,7 @@ mod row;
 mod row_cache;
 mod scan;
 mod shrink;
+mod shrinker;
 mod snapshot;
 #[cfg(test)]
 mod test_disk;

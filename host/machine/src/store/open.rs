@@ -13,7 +13,7 @@ use super::lsm::{DISK_PAGE_BYTES, PAGES, Pages, Partition, unwound};
 use super::options::StoreOptions;
 use super::record::{self, Checkpoint, FORMAT, Manifest, Record};
 use super::retained::RetainedCheckpoints;
-use super::shrink::Shrinker;
+use super::shrinker::Shrinker;
 use super::tree::Tree;
 use super::{Base, StateDigest, Store};
 use crate::{Fault, OpenError};

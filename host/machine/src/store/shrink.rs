@@ -5,63 +5,18 @@
 
 use std::ops::{Bound, Range};
 
-use redb::{Database, ReadableDatabase, ReadableTableMetadata, TableDefinition, WriteTransaction};
+use redb::{ReadableDatabase, ReadableTableMetadata, TableDefinition, WriteTransaction};
 
 use super::database::{BESIDE, Writer, begin, builder, optional};
-use super::lsm::{DISK_PAGE_BYTES, PAGES, partition_bytes};
+use super::lsm::{DISK_PAGE_BYTES, PAGES};
 use super::options::StateFile;
 use super::record;
+use super::shrinker::{FileCopy, IDLE_PAUSES};
 use super::tree::Tree;
 use crate::Fault;
 
 /// What one step copies, in units.
 const STEP_UNITS: u64 = 32;
-
-/// After so many pauses of maintenance without a checkpoint, no space is kept for the next one. A copy that has failed is
-/// tried again after as many.
-const IDLE_PAUSES: u32 = 60;
-
-#[derive(Default)]
-pub(super) struct Shrinker {
-    copy: Option<FileCopy>,
-    /// What the last checkpoint wrote, and the pauses since.
-    checkpoint_bytes: u64,
-    pauses: u32,
-    /// Pauses until the next attempt.
-    delay: u32,
-    /// What is beside the state, as it was last measured.
-    beside_bytes: u64,
-}
-
-struct FileCopy {
-    database: Database,
-    next_page: u64,
-    copied_bytes: u64,
-    /// Pages that were deleted from the old file, perhaps after they were copied.
-    deleted: Vec<Range<u64>>,
-}
-
-impl Shrinker {
-    pub(super) fn note_checkpoint(&mut self, bytes: u64) {
-        (self.checkpoint_bytes, self.pauses) = (bytes, 0);
-    }
-
-    pub(super) fn note_deleted(&mut self, pages: &[Range<u64>]) {
-        if let Some(copy) = &mut self.copy {
-            copy.deleted.extend_from_slice(pages);
-        }
-    }
-
-    /// The size from which the file is copied. Space that checkpoints and merges would soon take again stays.
-    fn bytes_max(&self, tree: &Tree, used: u64, unit: u64) -> u64 {
-        let mut bytes = (used + self.beside_bytes) * 3 / 2 + 4 * unit + 64 * DISK_PAGE_BYTES;
-        if self.pauses < IDLE_PAUSES {
-            let merge = 8 * partition_bytes(&tree.partitions, unit);
-            bytes += self.beside_bytes + 3 * self.checkpoint_bytes + merge;
-        }
-        bytes
-    }
-}
 
 impl Writer {
     /// Takes the next step, if the file is much larger than what it holds. Returns whether there was one.

@@ -1,0 +1,54 @@
+//! What the writer remembers between the steps of [`shrink`](super::shrink).
+
+use std::ops::Range;
+
+use redb::Database;
+
+use super::lsm::{DISK_PAGE_BYTES, partition_bytes};
+use super::tree::Tree;
+
+/// After so many pauses of maintenance without a checkpoint, no space is kept for the next one. A copy that has failed is
+/// tried again after as many.
+pub(super) const IDLE_PAUSES: u32 = 60;
+
+#[derive(Default)]
+pub(super) struct Shrinker {
+    pub(super) copy: Option<FileCopy>,
+    /// What the last checkpoint wrote, and the pauses since.
+    checkpoint_bytes: u64,
+    pub(super) pauses: u32,
+    /// Pauses until the next attempt.
+    pub(super) delay: u32,
+    /// What is beside the state, as it was last measured.
+    pub(super) beside_bytes: u64,
+}
+
+pub(super) struct FileCopy {
+    pub(super) database: Database,
+    pub(super) next_page: u64,
+    pub(super) copied_bytes: u64,
+    /// Pages that were deleted from the old file, perhaps after they were copied.
+    pub(super) deleted: Vec<Range<u64>>,
+}
+
+impl Shrinker {
+    pub(super) fn note_checkpoint(&mut self, bytes: u64) {
+        (self.checkpoint_bytes, self.pauses) = (bytes, 0);
+    }
+
+    pub(super) fn note_deleted(&mut self, pages: &[Range<u64>]) {
+        if let Some(copy) = &mut self.copy {
+            copy.deleted.extend_from_slice(pages);
+        }
+    }
+
+    /// The size from which the file is copied. Space that checkpoints and merges would soon take again stays.
+    pub(super) fn bytes_max(&self, tree: &Tree, used: u64, unit: u64) -> u64 {
+        let mut bytes = (used + self.beside_bytes) * 3 / 2 + 4 * unit + 64 * DISK_PAGE_BYTES;
+        if self.pauses < IDLE_PAUSES {
+            let merge = 8 * partition_bytes(&tree.partitions, unit);
+            bytes += self.beside_bytes + 3 * self.checkpoint_bytes + merge;
+        }
+        bytes
+    }
+}
