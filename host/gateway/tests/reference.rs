@@ -456,7 +456,7 @@ fn versions_are_as_the_tables_say() {
     let formats = table("## Formats and versions");
     for (format, constant, file) in [
         ("log", "FORMAT", "host/replica/src/raft/log_store/record.rs"),
-        ("state", "FORMAT", "host/machine/src/store/database.rs"),
+        ("state", "FORMAT", "host/machine/src/store/record.rs"),
         (
             "snapshot between nodes",
             "FORMAT",
