@@ -16,7 +16,14 @@ const NEEDLE: &str = "Qz7JxW3vKp9YhB5nGd2RmT8cLf4XsV6w";
 /// A stopped one-node cluster with 200 keys of this value: the first half in the state's file, the
 /// second in the journal.
 fn prepare(cluster: &mut Cluster) -> Result<()> {
-    cluster.grow_to(1)?;
+    prepare_with_history(cluster, "64KiB")
+}
+
+/// With a long history for watchers, the state's file is too large to be verified at a start.
+fn prepare_with_history(cluster: &mut Cluster, size: &str) -> Result<()> {
+    let mut launch = cluster.launch(1)?;
+    launch.flags = vec!["--watch-history".into(), size.into()];
+    cluster.start(launch)?;
     set_keys(cluster, 0..100)?;
     // So much that the log is purged. A complete log would replace a lost state.
     cluster.fill_log()?;
@@ -120,6 +127,30 @@ fn each_damage(name: &str) {
 #[test]
 fn a_damaged_state_file_is_never_served() {
     each_damage("state.redb");
+}
+
+#[test]
+fn damage_in_a_large_state_file_stops_the_node_although_no_client_reads() {
+    story(0, |cluster| {
+        prepare_with_history(cluster, "64MiB")?;
+        let path = file(cluster, "state.redb")?;
+        let mut bytes = std::fs::read(&path)?;
+        ensure!(bytes.len() > 32 << 20, "it has {} bytes", bytes.len());
+        for position in find(&bytes) {
+            bytes[position] ^= 1;
+        }
+        std::fs::write(&path, bytes)?;
+        let node = cluster.node(1)?;
+        node.spawn()?;
+        let code = node.wait_exit(WAIT_TIMEOUT)?;
+        let log = node.log_since_start();
+        let why = reason(&log);
+        ensure!(
+            code == Some(1) && why.contains("state.redb") && why.contains("--recover"),
+            "it ended with {code:?}:\n{log}"
+        );
+        Ok(())
+    });
 }
 
 #[test]
