@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::{
     change::take_in,
-    members::in_sync,
+    members::{can_vote, in_sync},
     propose::{CHECK_INTERVAL, OWN_CHANGE_TIMEOUT, propose, turn, under_way},
 };
 use crate::{
@@ -51,7 +51,8 @@ async fn keep_once(replica: &Replica) -> bool {
     if !replica.is_leader() {
         return moved;
     }
-    match intended(replica) {
+    let ready = ready_learners(replica).await;
+    match intended(replica, &ready) {
         None => return moved,
         Some(Intended::Later) => return true,
         Some(Intended::Now(_)) => {}
@@ -59,7 +60,7 @@ async fn keep_once(replica: &Replica) -> bool {
     let deadline = Instant::now() + OWN_CHANGE_TIMEOUT;
     if let Ok(_turn) = turn(replica, deadline).await
         // Another task may have done it while this one waited for its turn.
-        && let Some(Intended::Now(change)) = intended(replica)
+        && let Some(Intended::Now(change)) = intended(replica, &ready)
         && let Err(refusal) = propose(replica, change, deadline).await
     {
         tracing::debug!(reason = %refusal.failure, "cannot change the membership yet");
@@ -96,6 +97,19 @@ async fn announce(replica: &Replica) {
     }
 }
 
+/// The learners that are meant to vote, and can.
+async fn ready_learners(replica: &Replica) -> Vec<NodeId> {
+    let learners: Vec<NodeId> = replica.members_known(|members| members.learner_ids().collect());
+    let mut ready = Vec::new();
+    for id in learners {
+        let standing = replica.member(id).map(|node| node.standing);
+        if standing == Some(Standing::Voter) && can_vote(replica, id).await {
+            ready.push(id);
+        }
+    }
+    ready
+}
+
 enum Intended {
     /// Propose this change now.
     Now(ChangeMembers<NodeId, Node>),
@@ -104,7 +118,7 @@ enum Intended {
 }
 
 /// The next change that brings a node to its intended role.
-fn intended(replica: &Replica) -> Option<Intended> {
+fn intended(replica: &Replica, ready: &[NodeId]) -> Option<Intended> {
     if under_way(replica) {
         return Some(Intended::Later);
     }
@@ -121,7 +135,7 @@ fn intended(replica: &Replica) -> Option<Intended> {
             Some(Standing::Leaving) => {
                 return Some(Intended::Now(ChangeMembers::RemoveNodes([id].into())));
             }
-            Some(Standing::Voter) if in_sync(replica, id) => {
+            Some(Standing::Voter) if ready.contains(&id) && in_sync(replica, id) => {
                 tracing::info!(node = id, "a learner is in sync and becomes a voter");
                 return Some(Intended::Now(ChangeMembers::AddVoterIds([id].into())));
             }

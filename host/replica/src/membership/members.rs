@@ -3,10 +3,18 @@
 use hostd_protocol::{Failure, FailureCode, NodeId};
 use openraft::{Instant as _, async_runtime::WatchReceiver};
 
-use crate::{messages::Refusal, replica::Replica, types::Node};
+use crate::{
+    messages::{Destination, PeerRequest, PeerResponse, Refusal},
+    replica::Replica,
+    types::Node,
+};
 
 /// A learner that lacks no more entries than this is in sync.
 const IN_SYNC_ENTRIES: u64 = 32;
+/// Entries that a learner may still have to apply when it gets its vote. openraft stops answering once 1 024 commits wait
+/// for the machine, and a majority that needs this node would be lost until it has caught up.
+const UNAPPLIED_ENTRIES_MAX: u64 = 256;
+
 /// The error for a change that makes no sense now.
 pub(super) fn invalid(message: String) -> Refusal {
     Refusal::untouched(Failure::new(FailureCode::InvalidArgument, message))
@@ -44,6 +52,19 @@ pub(super) fn lag(replica: &Replica, id: NodeId) -> Option<u64> {
 
 pub(super) fn in_sync(replica: &Replica, id: NodeId) -> bool {
     lag(replica, id).is_some_and(|lag| lag <= IN_SYNC_ENTRIES)
+}
+
+/// Whether a learner has the log, and has applied most of it. After a long copy, applying takes far longer than receiving.
+pub(super) async fn can_vote(replica: &Replica, id: NodeId) -> bool {
+    let Some(node) = replica.member(id).filter(|_| in_sync(replica, id)) else {
+        return false;
+    };
+    let Some(needed) = replica.applied_index().checked_sub(UNAPPLIED_ENTRIES_MAX) else {
+        return true;
+    };
+    let within = 2 * replica.inner().config.timing.election_max;
+    let asked = replica.ask(Destination::Member(id, node), PeerRequest::Status, within);
+    matches!(asked.await, Ok(PeerResponse::Status(status)) if status.applied >= needed)
 }
 
 pub(super) fn best_voter(replica: &Replica) -> Option<NodeId> {

@@ -1,4 +1,4 @@
-//! What the answer to a snapshot promises.
+//! What the answer to a snapshot promises, and when a new member votes.
 
 use std::{
     io,
@@ -9,18 +9,19 @@ use std::{
     time::Duration,
 };
 
+use hostd_machine::Machine;
 use hostd_replica::{
-    Replica,
+    Formation, Replica,
     network::SnapshotHead,
     types::{SnapshotMeta, StoredMembership, Vote, log_id},
 };
 use openraft::{EntryPayload, raft::AppendEntriesRequest};
-use redb::StorageBackend;
+use redb::{StorageBackend, backends::InMemoryBackend};
 
 use crate::support::{
     Clocks,
-    cluster::{Cluster, address},
-    config, directory_of, engine, parts, soon, until,
+    cluster::{Cluster, address, join},
+    config, directory_of, engine, parts, soon, ticket, until, until_voters,
 };
 
 /// A file whose syncs wait while the flag is set.
@@ -116,4 +117,45 @@ async fn a_snapshot_of_known_entries_is_answered_once_they_are_on_disk() {
     stalls.store(false, Ordering::SeqCst);
     assert!(!is_early, "the snapshot was answered before the sync");
     assert_eq!(answer.await.unwrap().unwrap().vote, vote);
+}
+
+#[tokio::test]
+async fn a_learner_that_has_the_log_votes_only_once_it_has_applied_it() {
+    let cluster = Cluster::new();
+    let leader = cluster.start(1).await;
+    leader.form(Formation::Alone).await.unwrap();
+    for number in 0..300 {
+        ticket(&leader).await.unwrap();
+        // The learner stops at the second one, because it cannot write the first.
+        if number < 2 {
+            leader.checkpoint(soon()).await.unwrap();
+        }
+    }
+    let directory = directory_of(cluster.root.path(), 2);
+    let transport = Arc::new(cluster.hub.transport(2, &address(2)));
+    let mut parts = parts(&Clocks::new(), engine(), &directory, transport)
+        .await
+        .unwrap();
+    let stalls = Arc::new(AtomicBool::new(false));
+    let state = Stalling(Box::new(InMemoryBackend::new()), Arc::clone(&stalls));
+    parts.machine = Machine::open(engine(), state).unwrap();
+    let learner = Replica::open_with(config(2, &address(2), &directory), parts)
+        .await
+        .unwrap();
+    stalls.store(true, Ordering::SeqCst);
+    let votes_early = async {
+        until("it has the log", async || {
+            learner.own_status().last_log > 300
+        })
+        .await;
+        // The leader looks five times meanwhile.
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        let votes = leader.members().iter().all(|member| member.voter);
+        stalls.store(false, Ordering::SeqCst);
+        votes
+    };
+    let (joined, votes_early) = tokio::join!(learner.form(join(&[1], false)), votes_early);
+    joined.unwrap();
+    assert!(!votes_early);
+    until_voters(&leader, 2).await;
 }
