@@ -178,6 +178,8 @@ fn writes_and_space_follow_the_changes() {
                 state.settle();
             }
         }
+        // What a checkpoint has merged stays until the next one, because the one before is still being read.
+        state.write([], None);
         let most = state.used_bytes();
         let each = (state.written_bytes() - before) / u64::from(2 * ROWS);
         assert!(each < 1_200, "an update wrote {each} bytes");
