@@ -524,7 +524,7 @@ fn an_idempotency_key_is_good_for_one_command() {
         assert_eq!(refused.code, RejectionCode::InvalidArgument);
         assert_eq!(rig.command(3, call("hostile.Count")), first);
         rig.checkpoint(4);
-        rig = Rig::on(rig.disk.clone());
+        rig = rig.restart();
     }
 }
 
