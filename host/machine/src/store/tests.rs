@@ -166,8 +166,8 @@ fn each_checkpoint_keeps_its_rows_through_the_conversion_and_merges() {
 fn writes_and_space_follow_the_changes() {
     const ROWS: u32 = 8_000;
     const DATA_BYTES: u64 = ROWS as u64 * 305;
-    // Without maintenance, checkpoints merge.
-    for is_maintained in [true, false] {
+    // Without maintenance, checkpoints merge, and leave more garbage.
+    for (is_maintained, percent) in [(true, 200), (false, 225)] {
         let mut state = State::new(Format::Runs, 16 << 10);
         state.write(0..ROWS, Some(300));
         let before = state.written_bytes();
@@ -183,7 +183,7 @@ fn writes_and_space_follow_the_changes() {
         let most = state.used_bytes();
         let each = (state.written_bytes() - before) / u64::from(2 * ROWS);
         assert!(each < 1_200, "an update wrote {each} bytes");
-        assert!(most < DATA_BYTES * 21 / 10, "{most} for {DATA_BYTES}");
+        assert!(most < DATA_BYTES * percent / 100, "{most} for {DATA_BYTES}");
         state.write((0..ROWS).filter(|number| number % 10 != 0), None);
         state.settle();
         let left = state.used_bytes();
