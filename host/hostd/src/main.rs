@@ -3,25 +3,22 @@
 #![forbid(unsafe_code)]
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
+mod allocator;
+
 use std::convert::Infallible;
 use std::io::{self, Write};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
+use allocator::SmallPages;
 use hostd::dev::{self, DevOptions};
 use hostd::options::{Command, ExtendedOptions, LogFormat, LogLevel};
 use hostd::recover_cluster::{self, RecoverClusterError, RecoverClusterOptions};
 use hostd::{Node, StartError, logging, open_files, supervisor};
-use mimalloc::MiMalloc;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Notify;
 use tokio::time::timeout;
-
-/// A request makes many small allocations that other threads free. With the C library's allocator that takes a fifth of the
-/// processor time.
-#[global_allocator]
-static ALLOCATOR: MiMalloc = MiMalloc;
 
 /// A bad flag or file.
 const EXIT_USAGE: u8 = 2;
@@ -38,6 +35,7 @@ fn main() -> ExitCode {
 }
 
 fn run() -> ExitCode {
+    let small_pages = SmallPages::begin();
     let mut options = ExtendedOptions::from_command_line(hostd_version::version!());
     match options.base.command.take() {
         Some(Command::Dev(options)) => return develop(options),
@@ -56,10 +54,10 @@ fn run() -> ExitCode {
         Ok(runtime) => runtime,
         Err(error) => return fault(&error),
     };
-    runtime.block_on(serve(options))
+    runtime.block_on(serve(options, small_pages))
 }
 
-async fn serve(options: ExtendedOptions) -> ExitCode {
+async fn serve(options: ExtendedOptions, small_pages: Option<SmallPages>) -> ExitCode {
     // Signals are handled before the first file is read, which can take long. SIGHUP would end the process; `Node` acts on
     // it once there is something to read again.
     let handlers = signal(SignalKind::hangup()).and_then(|_| Ok((stop_signal()?, stop_signal()?)));
@@ -80,6 +78,9 @@ async fn serve(options: ExtendedOptions) -> ExitCode {
         Ok(config) => config,
         Err(error) => return usage(&error),
     };
+    if let Some(pages) = small_pages {
+        tokio::spawn(pages.end_when_large(config.memory_budget()));
+    }
     log_panics();
     open_files::raise_limit();
     supervisor::status("Starting. The log says what it waits for");

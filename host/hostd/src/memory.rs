@@ -118,20 +118,19 @@ pub(crate) fn check(bytes: usize) -> Result<usize, ConfigError> {
     Err(ConfigError::flag("--memory", detail))
 }
 
+impl ExtendedConfig {
+    /// [`Self::memory_bytes`], or its default on this machine.
+    pub fn memory_budget(&self) -> usize {
+        self.memory_bytes
+            .unwrap_or_else(|| Available::here().default_budget())
+    }
+}
+
 /// Sets the default budget for this machine if there is none, and warns of one that cannot be kept.
 pub(crate) fn resolve(config: &mut ExtendedConfig) -> Result<(), ConfigError> {
-    let available = Available {
-        machine: system::memory().total,
-        group: system::memory_limit(),
-        addresses: getrlimit(Resource::As).current,
-    };
-    let total = check(
-        config
-            .memory_bytes
-            .unwrap_or_else(|| available.default_budget()),
-    )?;
+    let total = check(config.memory_budget())?;
     config.memory_bytes = Some(total);
-    if let Some(warning) = available.warning(total) {
+    if let Some(warning) = Available::here().warning(total) {
         tracing::warn!("{warning}");
     }
     if Budget::of(config).rest() < STATE_BYTES_MIN {
@@ -151,6 +150,14 @@ struct Available {
 }
 
 impl Available {
+    fn here() -> Self {
+        Self {
+            machine: system::memory().total,
+            group: system::memory_limit(),
+            addresses: getrlimit(Resource::As).current,
+        }
+    }
+
     /// A machine is shared with other programs, while a control group needs room only for peaks and the kernel's buffers.
     /// Plugins reserve most addresses.
     fn default_budget(&self) -> usize {

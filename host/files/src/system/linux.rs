@@ -34,6 +34,12 @@ pub fn memory() -> Memory {
     }
 }
 
+/// Turns transparent huge pages on or off for this process. Returns whether that has changed anything.
+pub fn allow_huge_pages(is_allowed: bool) -> bool {
+    rustix::thread::transparent_huge_pages_are_disabled() == Ok(is_allowed)
+        && rustix::thread::disable_transparent_huge_pages(!is_allowed).is_ok()
+}
+
 /// The lowest memory limit of this process's control groups, in bytes.
 pub fn memory_limit() -> Option<u64> {
     limit_files(&read("/proc/self/cgroup"))

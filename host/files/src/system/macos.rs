@@ -34,6 +34,11 @@ pub fn memory() -> Memory {
     }
 }
 
+/// Changes nothing: macOS has no transparent huge pages.
+pub fn allow_huge_pages(_: bool) -> bool {
+    false
+}
+
 /// None: macOS has no control groups.
 pub fn memory_limit() -> Option<u64> {
     None
