@@ -3,7 +3,8 @@
 //! If no entry is under way, a call is proposed as soon as the calls that arrived together with it were read. Otherwise
 //! calls wait until an entry ends, or until as many wait as are under way. Then they are proposed as one entry. So
 //! under load there are larger entries instead of more of them. When the last entry has ended, waiting calls also wait
-//! for the clients that it answered, if those usually call again at once ([`linger`]).
+//! for the clients that it answered, if those usually call again at once ([`linger`]). Calls that keep the machine busy for
+//! milliseconds are divided among a few entries instead, so that committing, applying and answering overlap.
 //!
 //! A client that asks for much work has only a part of it in the queue and the log at a time ([`windows`]). If the disk falls
 //! behind, all clients are slowed down ([`throttle`]).
@@ -441,8 +442,9 @@ impl Shared {
                 }
             }
             if let Some(during) = applied.and_then(|applied| applied.during.as_ref()) {
+                let calls = waiters.iter().map(|it| it.outcomes).sum();
+                queue.note_applied(calls, during.end - during.start);
                 // If the machine's time counted, a flood would widen its own window.
-                queue.applying += during.end - during.start;
                 let commit = (during.end - begun + applying).saturating_sub(queue.applying);
                 queue.windows.entry_applied(commit, now);
             }

@@ -15,6 +15,12 @@ use super::throttle::Throttle;
 use super::windows::{Claim, Origin, Size, Windows};
 use crate::{config::ProposeLimits, messages::Refusal};
 
+/// An entry that takes the machine so long is worth its messages and its sync.
+const WORTHWHILE: Duration = Duration::from_millis(2);
+
+/// Expensive calls are divided into so many entries: one is applied while the next is committed and the last is answered.
+const STAGES: usize = 3;
+
 /// The result of one proposal.
 pub(crate) type ProposalResult = Result<Completed, Refusal>;
 
@@ -65,6 +71,9 @@ pub(super) struct Queue {
     pub(super) proposals: u64,
     /// How long the machine has worked on all entries that have ended.
     pub(super) applying: Duration,
+    /// The same for the recent ones, and their calls. Older entries count less.
+    recent_seconds: f64,
+    recent_calls: f64,
 }
 
 /// Calls that are logged together in one entry.
@@ -200,6 +209,24 @@ impl Queue {
             .ok()
     }
 
+    /// Notes how long the machine has worked on an entry.
+    pub(super) fn note_applied(&mut self, calls: usize, took: Duration) {
+        self.applying += took;
+        self.recent_seconds = self.recent_seconds * 0.9 + took.as_secs_f64();
+        self.recent_calls = self.recent_calls * 0.9 + calls as f64;
+    }
+
+    /// The most calls for one entry. If all expensive ones shared it, the machine would idle until their clients call again.
+    fn stage_calls(&self) -> usize {
+        if self.recent_seconds <= 0.0 {
+            return usize::MAX;
+        }
+        let worthwhile = WORTHWHILE.as_secs_f64() * self.recent_calls / self.recent_seconds;
+        (worthwhile as usize)
+            .max(self.pending / STAGES)
+            .saturating_add(1)
+    }
+
     /// Builds the next batch, if one is to be proposed now.
     pub(super) fn next_batch(&mut self, limits: &ProposeLimits) {
         if !self.is_open || self.in_flight >= limits.in_flight_max {
@@ -217,8 +244,15 @@ impl Queue {
             0 => 1,
             _ => limits.pipeline_commands_min.max(self.pending - self.calls),
         };
-        if self.calls >= worth {
-            self.cut_batch(limits, |_, _, _| true);
+        let stage_calls = self.stage_calls();
+        let mut worth = worth.min(stage_calls);
+        let stage = ProposeLimits {
+            entry_commands_max: limits.entry_commands_max.min(stage_calls),
+            ..*limits
+        };
+        while self.calls >= worth.max(1) && self.in_flight < limits.in_flight_max {
+            self.cut_batch(&stage, |_, _, _| true);
+            worth = stage_calls;
         }
     }
 
@@ -305,6 +339,23 @@ mod tests {
         let before = queue.calls;
         queue.next_batch(&limits);
         before - queue.calls
+    }
+
+    #[test]
+    fn expensive_calls_are_divided_among_entries_and_cheap_ones_share_one() {
+        let entries = |micros_each: u64| {
+            let mut queue = Queue {
+                is_open: true,
+                ..Queue::default()
+            };
+            queue.note_applied(10, Duration::from_micros(10 * micros_each));
+            calls(&mut queue, 40, &mut Vec::new());
+            queue.outgoing.iter().map(Vec::len).collect::<Vec<_>>()
+        };
+        assert_eq!(entries(0), [40]);
+        assert_eq!(entries(10), [40]);
+        assert_eq!(entries(200), [14, 14]);
+        assert_eq!(entries(50_000), [14, 14]);
     }
 
     #[test]

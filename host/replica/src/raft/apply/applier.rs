@@ -29,6 +29,9 @@ use crate::{
 /// group of entries.
 const PUBLISH_COMMANDS: usize = 1024;
 
+/// The same for fewer commands that take long. Their clients then call again while the next entry is applied.
+const PUBLISH_AFTER: std::time::Duration = std::time::Duration::from_millis(1);
+
 /// An entry to apply, and who waits for its outcome.
 pub(crate) type Item = (LogEntry, Option<ApplyResponder<TypeConfig>>);
 
@@ -93,8 +96,13 @@ impl Applier {
             return Err(fault.clone());
         }
         let mut answers = Vec::new();
-        let mut commands = 0;
+        let (mut commands, mut published) = (0, Instant::now());
         for (entry, responder) in items {
+            let is_late = !answers.is_empty() && published.elapsed() >= PUBLISH_AFTER;
+            if is_late || commands >= PUBLISH_COMMANDS {
+                (commands, published) = (0, Instant::now());
+                self.publish(&mut answers);
+            }
             let applied = self.apply_one(entry).inspect_err(|fault| {
                 // A fault ends the process. A gap is noted on disk first.
                 if !matches!(fault, ApplyFault::Gap) {
@@ -104,10 +112,6 @@ impl Applier {
             commands += applied.outcomes.len();
             if let Some(responder) = responder {
                 answers.push((responder, applied));
-            }
-            if commands >= PUBLISH_COMMANDS {
-                commands = 0;
-                self.publish(&mut answers);
             }
         }
         self.publish(&mut answers);
