@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 
 use super::changes::{Changes, change_bytes};
 use super::encoding::{decode, encode};
+use super::footprint::Footprint;
 use super::key::{KeyHashes, Sought};
 use super::tracking::{ReadSet, WriteSet};
 use super::versions::Change;
@@ -30,6 +31,7 @@ pub(crate) struct Layers {
     pub(crate) reads: Option<Box<Mutex<ReadSet>>>,
     /// What was written since the last view was published. Keys are noted only while there are live queries.
     pub(crate) written: Mutex<WriteSet>,
+    footprint: Footprint,
 }
 
 /// What a key had before a write.
@@ -58,6 +60,7 @@ impl Layers {
             callers: Vec::new(),
             reads: None,
             written: Mutex::default(),
+            footprint: Footprint::default(),
         }
     }
 
@@ -75,7 +78,19 @@ impl Layers {
             callers: Vec::new(),
             reads: None,
             written: Mutex::default(),
+            footprint: self.footprint.snapshot(),
         }
+    }
+
+    /// Whether a restart would probably read more than so many bytes to replay the entries since the last checkpoint. A state
+    /// of up to twice the size does not count: many of the rows that were read share their pages there.
+    pub(crate) fn replay_reads_over(&self, bytes: u64) -> bool {
+        self.footprint.bytes() > bytes && self.base.tree.load().disk_bytes() > 2 * bytes
+    }
+
+    /// Counts a search below `active`. Returns the footprint if the rows that it finds count too.
+    pub(super) fn count_seek(&self, key: Sought<'_>) -> Option<&Footprint> {
+        Some(&self.footprint).filter(|it| !self.active.is_snapshot() && it.seek(key))
     }
 
     /// Size of the changes since the last checkpoint, the same on every replica.
@@ -93,6 +108,7 @@ impl Layers {
         let next = Changes::after(&self.active);
         let changes = std::mem::replace(&mut self.active, next).snapshot();
         self.frozen = Some(changes.snapshot());
+        self.footprint = Footprint::default();
         changes
     }
 
@@ -133,18 +149,32 @@ impl Layers {
             reads.lock().add_key(key);
         }
         let key = Sought::new(key);
-        match self.change(key, Clone::clone) {
-            Some(row) => Ok(row),
-            None => self.base.get(key),
+        if let Some(row) = self.active.get(key, Clone::clone) {
+            return Ok(row);
         }
+        let row = match self.frozen(key, Clone::clone) {
+            Some(row) => row,
+            None => self.base.get(key)?,
+        };
+        // Filters tell that a key is absent.
+        if let Some(row) = &row
+            && let Some(footprint) = self.count_seek(key)
+        {
+            footprint.add(row.value.len());
+        }
+        Ok(row)
     }
 
     /// Size of the value that this key had at the last checkpoint, if it had one.
     fn value_bytes_then(&self, key: Sought<'_>) -> Result<Option<usize>, Fault> {
-        match self.frozen(key, value_bytes) {
-            Some(bytes) => Ok(bytes),
-            None => Ok(self.base.header(key)?.map(|(_, bytes)| bytes)),
+        let bytes = match self.frozen(key, value_bytes) {
+            Some(bytes) => bytes,
+            None => self.base.header(key)?.map(|(_, bytes)| bytes),
+        };
+        if bytes.is_some() {
+            self.count_seek(key);
         }
+        Ok(bytes)
     }
 
     /// What the keys have that a command has written, in the order of its writes.

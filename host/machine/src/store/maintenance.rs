@@ -19,6 +19,9 @@ const SCRUB_UNITS: u64 = 16;
 /// Pauses from one scrub to the next: about a day.
 const SCRUB_PAUSES: u32 = 24 * 60 * 60;
 
+/// Pauses before the first scrub. A node that has just started needs its disk for the replay, and to fill its caches.
+const FIRST_SCRUB_PAUSES: u32 = 10;
+
 /// What a step of the conversion moves, and the free space that it leaves on the disk, in units.
 const CONVERSION_UNITS: u64 = 8;
 const CONVERSION_RESERVE_UNITS: u64 = 512;
@@ -43,7 +46,7 @@ impl Maintenance {
             pauses_until_scrub: if store.writer().was_verified {
                 SCRUB_PAUSES
             } else {
-                1
+                FIRST_SCRUB_PAUSES
             },
             has_asked_for_space: false,
         }

@@ -22,6 +22,7 @@ mod database;
 mod digest;
 mod encoding;
 mod flush;
+mod footprint;
 mod gaps;
 mod install;
 mod key;

@@ -195,6 +195,27 @@ fn writes_and_space_follow_the_changes() {
 }
 
 #[test]
+fn rows_that_commands_read_count_once_towards_a_replay() {
+    const LIMIT: u64 = 400 << 10;
+    let mut state = State::new(Format::Runs, 1 << 20);
+    state.write(0..1_000, Some(1_000));
+    let mut layers = Layers::new(state.store.base());
+    let is_over = |layers: &Layers, numbers: std::ops::Range<u32>| {
+        numbers.for_each(|number| drop(layers.get(&key(number)).unwrap()));
+        layers.snapshot().replay_reads_over(LIMIT)
+    };
+    assert!(!is_over(&layers.snapshot(), 0..1_000), "a query");
+    assert!(!is_over(&layers, 1_000..2_000), "absent rows");
+    assert!((0..10).all(|_| !is_over(&layers, 0..30)), "the same rows");
+    assert!(is_over(&layers, 30..1_000), "although they are cached");
+    assert!(!layers.replay_reads_over(2 * LIMIT), "a small state");
+    layers.freeze();
+    assert!(!layers.replay_reads_over(LIMIT));
+    assert_eq!(layers.table(Table::Data).unwrap().count(), 1_000);
+    assert!(layers.replay_reads_over(LIMIT));
+}
+
+#[test]
 fn runs_stay_few_however_their_sizes_change() {
     let mut state = State::new(Format::Runs, 1 << 20);
     let falling = std::iter::successors(Some(600_000), |bytes| Some(bytes * 2 / 3));

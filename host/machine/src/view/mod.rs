@@ -399,6 +399,12 @@ impl View {
         self.layers.base.metrics()
     }
 
+    /// Whether a restart would probably read more than so many bytes of the state, to replay the entries since the last
+    /// checkpoint.
+    pub fn replay_reads_over(&self, bytes: u64) -> bool {
+        self.layers.replay_reads_over(bytes)
+    }
+
     /// Size of the changes since the last checkpoint.
     pub fn overlay_bytes(&self) -> u64 {
         self.layers.overlay_bytes()

@@ -21,6 +21,11 @@ use crate::{
     replica::{Replica, ReplicaInner, misunderstood},
 };
 
+/// A checkpoint is also due when a restart would read so much of the state, but at most once in this time: each one adds
+/// runs that have to be merged.
+const REPLAY_READ_BYTES: u64 = 160 << 20;
+const REPLAY_INTERVAL_MIN: Duration = Duration::from_secs(1);
+
 /// Logs the checkpoints that are due, until the replica stops.
 pub(crate) async fn run(replica: Replica) {
     let mut turns = Turns::new(&replica);
@@ -99,7 +104,9 @@ async fn checkpoint_if_due(
     {
         return Ok(policy.interval);
     }
-    if !is_full && age < policy.interval {
+    let reads_much =
+        || age >= REPLAY_INTERVAL_MIN && inner.views.latest().replay_reads_over(REPLAY_READ_BYTES);
+    if !is_full && age < policy.interval && !reads_much() {
         return Ok(policy.interval.saturating_sub(age));
     }
     // An earlier leader's checkpoint may be in the log, not yet applied here.

@@ -9,8 +9,9 @@ use std::ops::Bound;
 use parking_lot::Mutex;
 
 use super::changes::{Changes, Cover};
+use super::footprint::Footprint;
 use super::gaps::{Gap, Run};
-use super::key::Remaining;
+use super::key::{Remaining, Sought};
 use super::lsm::{Caching, KeyRange};
 use super::tracking::ReadSet;
 use super::tree::Stored;
@@ -65,6 +66,7 @@ pub(crate) struct Scan<'a> {
     merge: Merge<'a>,
     keys_only: bool,
     tracked: Option<Box<Tracked<'a>>>,
+    footprint: Option<&'a Footprint>,
 }
 
 /// Adds the part of a span that was scanned to a read set. A query for the first ten rows does not depend on later ones.
@@ -130,10 +132,12 @@ impl Layers {
                 reached: None,
             })
         });
+        let from = if span.reverse { span.end } else { span.start };
         Ok(Scan {
             merge,
             keys_only: span.keys_only,
             tracked,
+            footprint: self.count_seek(Sought::new(from)),
         })
     }
 
@@ -179,6 +183,9 @@ impl Scan<'_> {
                 Found::Tombstone { is_step: true } => return Some(Ok(Step::Removed)),
                 Found::Tombstone { is_step: false } => continue,
             };
+            if let (Some(footprint), Ok(row)) = (self.footprint, &row) {
+                footprint.add(key.len() + row.value.len());
+            }
             return Some(row.map(|row| Step::Row(key, row)));
         }
     }
