@@ -232,6 +232,9 @@ impl Timing {
             max_in_snapshot_log_to_keep: u64::MAX,
             // Entries are batches; a message is bounded by bytes.
             max_payload_entries: 1024,
+            // Raft answers nobody while this queue is full. `raft::backlog` keeps new commits out of it, but a node that
+            // gets old entries adds a command for each message. A command names entries, and does not contain them.
+            state_machine_channel_size: Some(1 << 18),
             removed_leader_step_down: StepDownPolicy::After(ms(self.heartbeat)),
             // Only while a node cannot be reached; a connection from it ends the wait.
             backoff: "50ms 100ms 200ms ...500ms".into(),

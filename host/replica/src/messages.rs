@@ -105,8 +105,8 @@ pub enum Opening {
     Forward,
     /// Followed by a [`SnapshotHead`] and [`SnapshotPart`]s. Answered once.
     Snapshot,
-    /// A snapshot that continues where an earlier stream broke. Answered by [`SnapshotReport`]s. Sent from cluster
-    /// version 13 on.
+    /// A snapshot that continues where an earlier stream broke. Answered by [`SnapshotReport`]s. Each chunk is
+    /// a zstd frame. Sent from cluster version 13 on.
     ResumableSnapshot,
 }
 

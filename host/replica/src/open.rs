@@ -29,6 +29,7 @@ use crate::{
     raft::{
         Raft,
         apply::{ApplyFault, ApplyHandle},
+        backlog::Backlog,
         lease::Lease,
         log_store::{Fact, LogDatabase, LogStore, LogWriter, OpenLogError},
         pacing::Followers,
@@ -209,6 +210,7 @@ impl Replica {
             reads: Rounds::new(READ_ROUNDS_MAX),
             ticks: Rounds::new(1),
             log,
+            backlog: Backlog::default(),
             retention: Mutex::default(),
             incoming: Incoming::new(config.spool.clone()),
             writer,
@@ -265,6 +267,7 @@ impl Replica {
         running.spawn(watch_leadership(self.clone()));
         running.spawn(watch_faults(self.clone()));
         running.spawn(tasks::round_trips::watch(self.clone()));
+        running.spawn(tasks::apply_lag::watch(self.clone()));
         running.spawn(tasks::slow_disk::watch(self.clone()));
         running.spawn(tasks::disk_pressure::watch(self.clone(), disk_space));
         running.spawn(watchers::cut_watches(self.clone()));

@@ -4,6 +4,7 @@
 //! This module must not know what is in the files, or what Raft is.
 
 mod backend;
+pub(crate) mod compression;
 pub(crate) mod disk_full;
 mod mark;
 pub(crate) mod partial;

@@ -9,7 +9,7 @@ use openraft::ChangeMembers;
 use tokio::time::Instant;
 
 use super::{
-    members::{can_vote, invalid, is_voter, keep_a_voter, known},
+    members::{has_caught_up, invalid, is_voter, keep_a_voter, known},
     propose::{CHECK_INTERVAL, OWN_CHANGE_TIMEOUT, propose, turn},
     replace::{number_in_use, remove_vote, replace},
     transfer::{drain_outbox, transfer, transfer_drained},
@@ -227,7 +227,7 @@ async fn promote(replica: &Replica, id: NodeId, deadline: Instant) -> Result<(),
     if is_voter(replica, id) {
         return Ok(());
     }
-    if !can_vote(replica, id).await {
+    if !has_caught_up(replica, id).await {
         return Err(invalid(format!(
             "node {id} lags behind; it can become a voter once it is in sync"
         )));

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::{
     change::take_in,
-    members::{can_vote, in_sync},
+    members::{has_caught_up, in_sync},
     propose::{CHECK_INTERVAL, OWN_CHANGE_TIMEOUT, propose, turn, under_way},
 };
 use crate::{
@@ -103,7 +103,7 @@ async fn ready_learners(replica: &Replica) -> Vec<NodeId> {
     let mut ready = Vec::new();
     for id in learners {
         let standing = replica.member(id).map(|node| node.standing);
-        if standing == Some(Standing::Voter) && can_vote(replica, id).await {
+        if standing == Some(Standing::Voter) && has_caught_up(replica, id).await {
             ready.push(id);
         }
     }

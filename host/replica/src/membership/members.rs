@@ -11,8 +11,8 @@ use crate::{
 
 /// A learner that lacks no more entries than this is in sync.
 const IN_SYNC_ENTRIES: u64 = 32;
-/// Entries that a learner may still have to apply when it gets its vote. openraft stops answering once 1 024 commits wait
-/// for the machine, and a majority that needs this node would be lost until it has caught up.
+/// Entries that a node may still have to apply when it gets a vote or leadership. Checkpoints wait for a majority to apply
+/// them, and all writes for the leader.
 const UNAPPLIED_ENTRIES_MAX: u64 = 256;
 
 /// The error for a change that makes no sense now.
@@ -54,12 +54,17 @@ pub(super) fn in_sync(replica: &Replica, id: NodeId) -> bool {
     lag(replica, id).is_some_and(|lag| lag <= IN_SYNC_ENTRIES)
 }
 
-/// Whether a learner has the log, and has applied most of it. After a long copy, applying takes far longer than receiving.
-pub(super) async fn can_vote(replica: &Replica, id: NodeId) -> bool {
-    let Some(node) = replica.member(id).filter(|_| in_sync(replica, id)) else {
+/// Whether a node has the log, and has applied most of it. After a long absence, applying takes far longer than receiving.
+pub(super) async fn has_caught_up(replica: &Replica, id: NodeId) -> bool {
+    in_sync(replica, id) && has_applied(replica, id).await
+}
+
+async fn has_applied(replica: &Replica, id: NodeId) -> bool {
+    let Some(node) = replica.member(id) else {
         return false;
     };
-    let Some(needed) = replica.applied_index().checked_sub(UNAPPLIED_ENTRIES_MAX) else {
+    let committed = replica.committed_index().max(replica.applied_index());
+    let Some(needed) = committed.checked_sub(UNAPPLIED_ENTRIES_MAX) else {
         return true;
     };
     let within = 2 * replica.inner().config.timing.election_max;
@@ -67,11 +72,29 @@ pub(super) async fn can_vote(replica: &Replica, id: NodeId) -> bool {
     matches!(asked.await, Ok(PeerResponse::Status(status)) if status.applied >= needed)
 }
 
-pub(super) fn best_voter(replica: &Replica) -> Option<NodeId> {
-    replica
+/// The other voters that have answered lately, from the most complete log to the least.
+fn voters_by_log(replica: &Replica) -> Vec<NodeId> {
+    let mut voters: Vec<_> = replica
         .others_voting()
         .into_iter()
         .filter_map(|voter| Some((lag(replica, voter)?, voter)))
-        .min()
-        .map(|(_, voter)| voter)
+        .collect();
+    voters.sort_unstable();
+    voters.into_iter().map(|(_, voter)| voter).collect()
+}
+
+/// Of the other voters that have applied most of the log, the one whose log is most complete.
+pub(crate) async fn caught_up_voter(replica: &Replica) -> Option<NodeId> {
+    for voter in voters_by_log(replica) {
+        if has_applied(replica, voter).await {
+            return Some(voter);
+        }
+    }
+    None
+}
+
+/// The voter that should lead after this node.
+pub(super) async fn best_voter(replica: &Replica) -> Option<NodeId> {
+    let caught_up = caught_up_voter(replica).await;
+    caught_up.or_else(|| voters_by_log(replica).first().copied())
 }

@@ -23,6 +23,7 @@ pub(crate) use self::{
     join::{note_joined, trace_votes},
     keep::keep,
     majority::keep_majority,
+    members::caught_up_voter,
     propose::turn,
     replace::number_in_use,
     transfer::transfer,

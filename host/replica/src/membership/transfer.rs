@@ -7,7 +7,7 @@ use hostd_protocol::{Failure, FailureCode, NodeId};
 use tokio::time::{Instant, timeout_at};
 
 use super::{
-    members::{best_voter, in_sync, invalid, is_voter, known},
+    members::{best_voter, has_caught_up, in_sync, invalid, is_voter, known},
     propose::CHECK_INTERVAL,
 };
 use crate::{messages::Refusal, refusal::stopped, replica::Replica};
@@ -30,7 +30,7 @@ impl Replica {
     }
 }
 
-/// Hands leadership to a voter, or to the one with the most complete log, and waits until it leads.
+/// Hands leadership to a voter, or to the best one, and waits until it leads.
 pub(crate) async fn transfer(
     replica: &Replica,
     to: Option<NodeId>,
@@ -109,9 +109,15 @@ async fn ready_voter(
                 id
             }
             None => best_voter(replica)
+                .await
                 .ok_or_else(|| invalid("there is no other voter that can be reached".into()))?,
         };
-        if in_sync(replica, target) {
+        let is_ready = match to {
+            Some(_) => has_caught_up(replica, target).await,
+            // If all are behind in applying, one of them is better than no leader.
+            None => in_sync(replica, target),
+        };
+        if is_ready {
             return Ok(Some(target));
         }
         if Instant::now() + CHECK_INTERVAL >= deadline {

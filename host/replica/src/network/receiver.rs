@@ -27,6 +27,8 @@ pub struct SnapshotReceiver {
     head: SnapshotHead,
     /// `None` if Raft will not install this snapshot, so that its chunks are not needed.
     turn: Option<Turn>,
+    /// Whether the chunks arrive compressed. They stay so until they are installed.
+    pub(super) is_compressed: bool,
     news: Periodic,
 }
 
@@ -48,6 +50,7 @@ impl SnapshotReceiver {
             mode: inner.config.mode.clone(),
             head,
             turn: None,
+            is_compressed: false,
             news: Periodic::new(),
         };
         // A deposed leader must not interrupt the copy of its successor.
@@ -158,6 +161,7 @@ impl SnapshotReceiver {
                 SnapshotData::Received(ReceivedSnapshot {
                     bytes: partial.prefix.bytes,
                     file: partial.finish(),
+                    is_compressed: self.is_compressed,
                     progress,
                 })
             }

@@ -151,7 +151,7 @@ impl PeerService {
     pub async fn append(
         &self,
         from: &Hello,
-        request: AppendEntriesRequest<TypeConfig>,
+        mut request: AppendEntriesRequest<TypeConfig>,
     ) -> Result<AppendEntriesResponse<TypeConfig>, String> {
         let raft = &self.0.raft;
         let entries = request.entries.iter().map(|entry| entry.log_id);
@@ -160,6 +160,12 @@ impl PeerService {
         let committed = request.leader_commit;
         let term = request.vote.leader_id.term;
         contradiction::refuse(&self.replica()?, from, &request.vote, committed, entries).await?;
+        if let Ok(replica) = self.replica() {
+            let inner = replica.inner();
+            let queued_upto = inner.log.reader().committed_index();
+            let queued = queued_upto.saturating_sub(replica.applied_index());
+            request.leader_commit = inner.backlog.admit(committed, queued);
+        }
         let answered = raft.append_entries(request).await;
         if let (Ok(_), Some(replica)) = (&answered, self.0.replica.upgrade()) {
             replica.leader_contact.now();

@@ -17,7 +17,10 @@ use super::{
     log_store::{Fact, LogStore},
 };
 use crate::{
-    files::spool::{self, SpoolFile},
+    files::{
+        compression,
+        spool::{self, SpoolFile},
+    },
     pace::Periodic,
     types::{
         CommittedLeaderId, LogId, Node, SnapshotMeta, StoredMembership, TypeConfig, position,
@@ -50,7 +53,8 @@ pub enum SnapshotData {
 #[derive(Debug)]
 pub struct ReceivedSnapshot {
     pub(crate) file: SpoolFile,
-    /// Size of its chunks together.
+    pub(crate) is_compressed: bool,
+    /// Size of its chunks together, as they are in the file.
     pub(crate) bytes: u64,
     /// Gets the bytes that the installation has read.
     pub(crate) progress: tokio::sync::watch::Sender<u64>,
@@ -60,11 +64,17 @@ impl ReceivedSnapshot {
     /// Reads the chunks, and reports the progress.
     fn chunks(&self) -> io::Result<impl Iterator<Item = io::Result<Vec<u8>>>> {
         let (mut bytes, mut news) = (0, Periodic::new());
-        Ok(spool::read(self.file.path())?.inspect(move |chunk| {
-            bytes += chunk.as_ref().map_or(0, Vec::len) as u64;
+        Ok(spool::read(self.file.path())?.map(move |chunk| {
+            let chunk = chunk?;
+            bytes += chunk.len() as u64;
             self.progress.send_replace(bytes);
             if news.is_due() {
                 tracing::info!(bytes, of = self.bytes, "still installing the snapshot");
+            }
+            if self.is_compressed {
+                compression::decompress(&chunk)
+            } else {
+                Ok(chunk)
             }
         }))
     }

@@ -35,6 +35,7 @@ use crate::{
     raft::{
         Raft,
         apply::{ApplyHandle, Progress},
+        backlog::Backlog,
         lease::Lease,
         log_store::{LogStore, LogWriter},
         pacing::Followers,
@@ -95,6 +96,7 @@ pub(crate) struct ReplicaInner {
     pub(crate) ticks: Arc<Rounds<()>>,
     pub(crate) log: LogStore,
     pub(crate) retention: Mutex<Retention>,
+    pub(crate) backlog: Backlog,
     pub(crate) incoming: Incoming,
     pub(crate) writer: Arc<LogWriter>,
     pub(crate) apply: Arc<ApplyHandle>,

@@ -203,10 +203,7 @@ impl Replica {
             leader: self.heard_leader(),
             term: server.vote.leader_id().term,
             last_log: data.last_log.as_ref().map_or((0, 0), term_and_index),
-            committed: data
-                .cluster_committed
-                .as_ref()
-                .map_or(0, openraft::LogId::index),
+            committed: self.committed_index(),
             applied: self.applied_index(),
             snapshot: snapshot.map_or((0, 0), |position| (position.term, position.index)),
             members: self.members(),
@@ -282,6 +279,7 @@ impl Replica {
         data.cluster_committed
             .as_ref()
             .map_or(0, openraft::LogId::index)
+            .max(self.inner.backlog.withheld_index())
     }
 
     /// Commands that wait to be proposed, or are under way.

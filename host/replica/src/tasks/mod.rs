@@ -2,6 +2,7 @@
 //!
 //! No request waits for a task, and this module must not know what clients ask for.
 
+pub(crate) mod apply_lag;
 pub(crate) mod checkpointer;
 pub(crate) mod clock;
 pub(crate) mod cluster_version;

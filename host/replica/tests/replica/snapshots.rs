@@ -1,4 +1,4 @@
-//! What the answer to a snapshot promises, and when a new member votes.
+//! What the answer to a snapshot promises, and what a member does that has not applied its log.
 
 use std::{
     io,
@@ -10,6 +10,7 @@ use std::{
 };
 
 use hostd_machine::Machine;
+use hostd_protocol::Health;
 use hostd_replica::{
     Formation, Replica,
     network::SnapshotHead,
@@ -21,7 +22,7 @@ use redb::{StorageBackend, backends::InMemoryBackend};
 use crate::support::{
     Clocks,
     cluster::{Cluster, address, join},
-    config, directory_of, engine, parts, soon, ticket, until, until_voters,
+    config, directory_of, engine, equal_states, parts, soon, ticket, until, until_voters,
 };
 
 /// A file whose syncs wait while the flag is set.
@@ -42,7 +43,7 @@ impl StorageBackend for Stalling {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        let deadline = soon().into_std();
+        let deadline = std::time::Instant::now() + Duration::from_mins(1);
         while self.1.load(Ordering::SeqCst) && std::time::Instant::now() < deadline {
             std::thread::sleep(Duration::from_millis(1));
         }
@@ -131,17 +132,7 @@ async fn a_learner_that_has_the_log_votes_only_once_it_has_applied_it() {
             leader.checkpoint(soon()).await.unwrap();
         }
     }
-    let directory = directory_of(cluster.root.path(), 2);
-    let transport = Arc::new(cluster.hub.transport(2, &address(2)));
-    let mut parts = parts(&Clocks::new(), engine(), &directory, transport)
-        .await
-        .unwrap();
-    let stalls = Arc::new(AtomicBool::new(false));
-    let state = Stalling(Box::new(InMemoryBackend::new()), Arc::clone(&stalls));
-    parts.machine = Machine::open(engine(), state).unwrap();
-    let learner = Replica::open_with(config(2, &address(2), &directory), parts)
-        .await
-        .unwrap();
+    let (learner, stalls) = start_with_stalling_state(&cluster).await;
     stalls.store(true, Ordering::SeqCst);
     let votes_early = async {
         until("it has the log", async || {
@@ -158,4 +149,66 @@ async fn a_learner_that_has_the_log_votes_only_once_it_has_applied_it() {
     joined.unwrap();
     assert!(!votes_early);
     until_voters(&leader, 2).await;
+}
+
+#[tokio::test]
+async fn a_voter_that_is_behind_in_applying_acknowledges_and_votes_but_does_not_lead() {
+    let cluster = Cluster::new();
+    let first = cluster.start(1).await;
+    first.form(Formation::Alone).await.unwrap();
+    let (slow, stalls) = start_with_stalling_state(&cluster).await;
+    slow.form(join(&[1], false)).await.unwrap();
+    let third = cluster.join(3).await;
+    until_voters(&slow, 3).await;
+    stalls.store(true, Ordering::SeqCst);
+    for _ in 0..2 {
+        ticket(&first).await.unwrap();
+        first.checkpoint(soon()).await.unwrap();
+    }
+    cluster.hub.isolate(3);
+    for _ in 0..1_300 {
+        ticket(&first).await.unwrap();
+    }
+    cluster.hub.heal();
+    let last = first.applied_index();
+    until("it has the log, and knows its lag", async || {
+        slow.own_status().last_log >= last && slow.committed_index() >= last
+    })
+    .await;
+    assert_eq!(slow.health(), Health::Lagging);
+
+    // Of two equal logs, that of the lower number would win.
+    third.read_barrier(soon()).await.unwrap();
+    assert!(first.hand_over(Duration::from_secs(20)).await);
+    assert!(!slow.leadership().borrow().here);
+    ticket(&third).await.unwrap();
+
+    // Only the slow node has the next entry and can win. It hands over, which takes its own vote.
+    cluster.hub.cut(1, 3);
+    ticket(&third).await.unwrap();
+    cluster.hub.isolate(3);
+    until("the first node leads again", async || {
+        first.leadership().borrow().here
+    })
+    .await;
+    ticket(&first).await.unwrap();
+    assert_eq!(slow.health(), Health::Lagging);
+    stalls.store(false, Ordering::SeqCst);
+    equal_states(&[&first, &slow]).await;
+}
+
+/// Starts node 2. It cannot finish a checkpoint while the flag is set.
+async fn start_with_stalling_state(cluster: &Cluster) -> (Replica, Arc<AtomicBool>) {
+    let directory = directory_of(cluster.root.path(), 2);
+    let transport = Arc::new(cluster.hub.transport(2, &address(2)));
+    let mut parts = parts(&Clocks::new(), engine(), &directory, transport)
+        .await
+        .unwrap();
+    let stalls = Arc::new(AtomicBool::new(false));
+    let state = Stalling(Box::new(InMemoryBackend::new()), Arc::clone(&stalls));
+    parts.machine = Machine::open(engine(), state).unwrap();
+    let replica = Replica::open_with(config(2, &address(2), &directory), parts)
+        .await
+        .unwrap();
+    (replica, stalls)
 }

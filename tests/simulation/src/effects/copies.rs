@@ -56,7 +56,11 @@ fn a_copy_resumes_after_its_receiver_was_killed() {
         let begun = scene.counted("snapshots begun");
         limit_uplinks(&mut scene.world, Some(Uplink::new(4_000, 50)));
         scene.world.start(away);
-        scene.pass(2_000);
+        let has_begun = scene.world.run_until(10_000, |world| {
+            world.counters.all().get("snapshots begun").copied() > Some(begun)
+        });
+        assert!(has_begun.unwrap());
+        scene.pass(300);
         scene.world.switch_off(away, Death::Process);
         limit_uplinks(&mut scene.world, None);
         scene.write_large(&["one"; 5]);

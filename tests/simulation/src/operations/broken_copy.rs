@@ -13,6 +13,16 @@ const SLOW_MS: u64 = 10_000;
 /// The pause between two requests for a checkpoint.
 const CHECKPOINT_MS: usize = 1_000;
 
+/// Text that hardly compresses, so that its copy takes time.
+fn ballast() -> String {
+    let mut state = 1_u32;
+    let letter = || {
+        state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
+        char::from(b'!' + state.to_be_bytes()[0] % 94)
+    };
+    std::iter::repeat_with(letter).take(BALLAST_BYTES).collect()
+}
+
 pub(crate) struct BrokenCopy;
 
 impl Fault for BrokenCopy {
@@ -28,12 +38,12 @@ impl Fault for BrokenCopy {
         };
         world.operator.act(world, "a larger state", |client| {
             Box::pin(async move {
-                let value = "x".repeat(BALLAST_BYTES);
+                let value = ballast();
                 client.call("kv.set", &["ballast", &value]).await.map(drop)
             })
         });
         let others: Vec<_> = members.into_iter().map(host).collect();
-        for (at_ms, speed) in [(0, chance.within(400..=1_000)), (SLOW_MS, 0)] {
+        for (at_ms, speed) in [(0, chance.within(200..=500)), (SLOW_MS, 0)] {
             for &other in &others {
                 world.later(at_ms, move |world| {
                     world

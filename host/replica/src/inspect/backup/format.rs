@@ -19,14 +19,13 @@ use hostd_protocol::{TimeNs, codec};
 use serde::{Deserialize, Serialize};
 
 use super::error::SnapshotError;
-use crate::files::spool::CHUNK_BYTES_MAX;
+use crate::files::{compression, spool::CHUNK_BYTES_MAX};
 
 const MAGIC: [u8; 8] = *b"HOSTDSNP";
 /// The newest format.
 pub(super) const FORMAT: u32 = 2;
 /// The format that every release reads.
 pub(super) const UNCOMPRESSED: u32 = 1;
-const ZSTD_LEVEL: i32 = 1;
 /// A file is synced in steps of this size. One sync of gigabytes would stall the log on the same disk, and show no progress.
 const SYNC_BYTES: u64 = 8 << 20;
 const HEADER_BYTES_MAX: u32 = 64 << 10;
@@ -84,7 +83,6 @@ pub(super) fn write_chunks(
     chunks: impl Iterator<Item = io::Result<Vec<u8>>>,
 ) -> io::Result<u64> {
     let mut out = Hashing::new(BufWriter::new(Syncing::new(file)));
-    let mut compressor = zstd::bulk::Compressor::new(ZSTD_LEVEL)?;
     out.write_all(&MAGIC)?;
     out.write_all(&format.to_le_bytes())?;
     let header = codec::encode(header);
@@ -93,7 +91,7 @@ pub(super) fn write_chunks(
     for chunk in chunks {
         let chunk = match format {
             UNCOMPRESSED => chunk?,
-            _ => compressor.compress(&chunk?)?,
+            _ => compression::compress(&chunk?)?,
         };
         out.write_all(&length(&chunk)?)?;
         out.write_all(&chunk)?;
@@ -278,15 +276,8 @@ impl SnapshotFile {
     }
 }
 
-/// Decompresses in one pass, so zstd needs no window, and writes no more than the stated size.
 fn decompress(frame: &[u8]) -> io::Result<Vec<u8>> {
-    let size = zstd::zstd_safe::get_frame_content_size(frame)
-        .ok()
-        .flatten();
-    let size = size.filter(|size| *size <= CHUNK_BYTES_MAX as u64);
-    let size = size.ok_or_else(|| altered("it is altered: a chunk has no valid size"))?;
-    zstd::bulk::decompress(frame, size as usize)
-        .map_err(|error| altered(&format!("it is altered: {error}")))
+    compression::decompress(frame).map_err(|error| altered(&format!("it is altered: {error}")))
 }
 
 fn read_header(input: &mut Input) -> io::Result<SnapshotHeader> {

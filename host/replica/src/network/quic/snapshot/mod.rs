@@ -1,4 +1,4 @@
-//! A snapshot's stream. From cluster version 13 on, a copy resumes where it broke:
+//! A snapshot's stream. From cluster version 13 on, its chunks are compressed, and a copy resumes where it broke:
 //!
 //! ```text
 //! leader                 member

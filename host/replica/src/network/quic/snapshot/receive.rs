@@ -60,6 +60,7 @@ async fn take(
         head.meta.last_log_id.as_ref().map_or(0, LogId::index),
     );
     let mut receiver = service.resume_snapshot(from, head).await?;
+    receiver.is_compressed = true;
     loop {
         let Some(prefix) = receiver.prefix() else {
             return receiver.finish().await;

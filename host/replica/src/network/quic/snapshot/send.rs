@@ -16,6 +16,7 @@ use super::{
     window::Window,
 };
 use crate::{
+    files::compression::compress,
     messages::{Opening, SnapshotHead, SnapshotPart, SnapshotReport, SnapshotResult},
     network::PeerService,
     observe,
@@ -86,7 +87,10 @@ pub(crate) async fn send<F: Future<Output = Result<Arc<Link>, PeerError>>>(
     let (mode, resumes) = service
         .snapshot_settings()
         .map_err(PeerError::Unreachable)?;
-    let chunks = reader.map(|chunk| chunk.map_err(|fault| fault.to_string()));
+    let chunks = reader.map(move |chunk| match chunk {
+        Ok(chunk) if resumes => compress(&chunk).map_err(|error| error.to_string()),
+        other => other.map_err(|fault| fault.to_string()),
+    });
     let mut transfer = Transfer {
         node,
         index: head.meta.last_log_id.as_ref().map_or(0, LogId::index),

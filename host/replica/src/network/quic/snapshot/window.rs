@@ -42,7 +42,7 @@ impl Window {
             self.read_one().await?;
         }
         let mut kept = self.kept.iter();
-        let found = kept.find(|(before, _)| before.bytes == self.sent_bytes);
+        let found = kept.rfind(|(before, _)| before.bytes == self.sent_bytes);
         let chunk = found.map(|(_, chunk)| chunk.clone());
         self.sent_bytes += chunk.as_ref().map_or(0, Vec::len) as u64;
         Ok(chunk)
@@ -53,6 +53,10 @@ impl Window {
         let (mut chunks, before) = (self.chunks.take().ok_or("it has failed before")?, self.read);
         let reading = self.mode.beside(move || {
             let chunk = chunks.next().transpose()?;
+            if chunk.is_none() {
+                // The reader keeps its checkpoint on disk and the indexes in memory, and the installation may take long.
+                chunks = Box::new(std::iter::empty());
+            }
             Ok::<_, String>((chunks, chunk.map(|chunk| (before.and(&chunk), chunk))))
         });
         let (chunks, chunk) = reading.await.ok_or("the thread has ended")??;
@@ -90,7 +94,21 @@ impl Window {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use super::*;
+
+    #[tokio::test]
+    async fn the_reader_is_dropped_after_its_last_chunk() {
+        let state = Arc::new(7_u8);
+        let pinned = Arc::downgrade(&state);
+        let chunks = (0..2_u8).map(move |number| Ok(vec![number, *state]));
+        let mut window = Window::new(Box::new(chunks), WriterMode::Thread);
+        while window.next().await.unwrap().is_some() {}
+        assert_eq!(pinned.strong_count(), 0);
+        assert!(window.seek(Prefix::default()).await.unwrap());
+        assert_eq!(window.next().await.unwrap(), Some(vec![0, 7]));
+    }
 
     #[tokio::test]
     async fn a_copy_resumes_only_after_its_own_unconfirmed_or_later_chunks() {
