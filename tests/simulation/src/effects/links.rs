@@ -11,6 +11,7 @@ use crate::faults::network::{limit_uplinks, set_round_trip};
 use crate::faults::partition::{self, host};
 use crate::net::{Uplink, node_address};
 use crate::node::Death;
+use crate::operations::broken_copy::ballast;
 use crate::operator::Dialing;
 
 impl Scene {
@@ -82,7 +83,7 @@ fn a_snapshot_crosses_a_slow_link_under_the_same_leader() {
         scene.world.switch_off(follower, Death::Process);
         // The log outgrows the state, so it is not kept for the follower.
         for key in ["one", "two", "three"].repeat(3) {
-            scene.call("kv.set", &[key, &"x".repeat(400 << 10)]);
+            scene.call("kv.set", &[key, &ballast()[..400 << 10]]);
         }
         scene.pass(5_000);
         limit_uplinks(&mut scene.world, Some(Uplink::new(4_000, 1_000)));

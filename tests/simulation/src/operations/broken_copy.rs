@@ -14,7 +14,7 @@ const SLOW_MS: u64 = 10_000;
 const CHECKPOINT_MS: usize = 1_000;
 
 /// Text that hardly compresses, so that its copy takes time.
-fn ballast() -> String {
+pub(crate) fn ballast() -> String {
     let mut state = 1_u32;
     let letter = || {
         state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);

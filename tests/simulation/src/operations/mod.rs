@@ -1,6 +1,6 @@
 //! Operations during faults, one file for each.
 
-mod broken_copy;
+pub(crate) mod broken_copy;
 mod checkpoint;
 mod demote;
 mod dry_run;
