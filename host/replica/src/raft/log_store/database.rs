@@ -117,7 +117,7 @@ impl LogDatabase {
             None => 0,
         };
         let mut rows = Rows::open(disk.backend, &disk.name)?;
-        let head = match (rows.head()?, random) {
+        let head = match (rows.load()?, random) {
             (Some(head), _) => head,
             (None, Some(random)) if promised == 0 => Head {
                 identity: Identity {
@@ -138,13 +138,9 @@ impl LogDatabase {
         if identity.node != node {
             return Err(Problem::OtherNode(identity.node));
         }
-        let known_start = start.unwrap_or_else(|| Start {
-            key: random.map_or(0, |random| random()),
-            ring_bytes: disk.journal_bytes,
-            from: Boundary {
-                position: 0,
-                number: meta.sequence,
-            },
+        let known_start = start.unwrap_or_else(|| {
+            let key = random.map_or(0, |random| random());
+            Start::new(key, disk.journal_bytes, meta.sequence)
         });
         let journal = Journal::new(disk.journal, &known_start);
         if start.is_some() {
@@ -157,9 +153,9 @@ impl LogDatabase {
             identity.format = FORMAT;
             rows.begin(&identity, &meta, &known_start)?;
         }
-        let mut journal_index = rows.journal_index()?;
+        let mut journal_index = rows.journal_index();
         let replayed = journal
-            .replay(known_start.from, &mut journal_index)
+            .replay(known_start.from, promised, &mut journal_index)
             .map_err(Problem::of_journal)?;
         let promised = promised.max(meta.sequence);
         let found = replayed.space.end().number;
@@ -174,6 +170,9 @@ impl LogDatabase {
             .any(|group| group.facts.has(Fact::Suspect));
         if is_suspect || random.is_none() {
             rows.verify(&disk.name)?;
+        }
+        if random.is_some() {
+            rows.shrink()?;
         }
         for group in meta.groups.values_mut() {
             group.facts.set(Fact::Suspect, false);
@@ -265,10 +264,16 @@ impl LogDatabase {
     ) -> Result<(), OpenLogError> {
         let purged = self.group_meta(group).purged;
         let mut expected = purged.map_or(0, |purged| purged.index() + 1);
-        if !self.rows.is_verified()
-            && let Some(in_journal) = self.durable.lock().journal_index.0.get(&group)
-        {
-            expected = expected.max(in_journal.first.saturating_sub(1));
+        let rows_end = {
+            let durable = self.durable.lock();
+            durable
+                .journal_index
+                .0
+                .get(&group)
+                .map_or(0, |in_journal| in_journal.first)
+        };
+        if !self.rows.is_verified() {
+            expected = expected.max(rows_end.saturating_sub(1));
         }
         let mut verify = || -> io::Result<()> {
             for entry in self.entries(group, expected..u64::MAX)? {
@@ -282,6 +287,12 @@ impl LogDatabase {
                 }
                 expected += 1;
                 visit(entry);
+            }
+            if expected < rows_end {
+                return Err(io::Error::new(
+                    io::ErrorKind::InvalidData,
+                    format!("entry {expected} is missing"),
+                ));
             }
             Ok(())
         };
@@ -347,8 +358,11 @@ impl LogDatabase {
                 if let Some(position) = writing.space.find(length) {
                     break position;
                 }
-                self.release(&mut writing.space)?;
+                self.release_oldest(&mut writing.space)?;
             };
+            if self.journal.raise_horizon(position + length) {
+                self.release_unneeded(&mut writing.space)?;
+            }
             self.journal.write(&mut writing.frame, position)?;
             writing.space.take(Boundary {
                 position: position + length,
@@ -369,7 +383,7 @@ impl LogDatabase {
     /// Commits a change that is too large for the journal to `log.redb`, together with everything that the journal has.
     fn commit_to_rows(&self, writing: &mut Writing) -> io::Result<()> {
         while !writing.space.is_empty() {
-            self.release(&mut writing.space)?;
+            self.release_oldest(&mut writing.space)?;
         }
         let begin = writing.space.end().position;
         let frame = writing.frame.bytes();
@@ -390,9 +404,18 @@ impl LogDatabase {
     /// Does one small step of maintenance between two commits that callers wait for. Returns whether there may be more
     /// to do.
     pub(crate) fn tidy(&self) -> io::Result<bool> {
+        self.guarded(|| self.tidy_unguarded())
+    }
+
+    fn tidy_unguarded(&self) -> io::Result<bool> {
         let space = &mut self.writing.lock().space;
         if space.is_scarce() {
-            self.release(space)?;
+            self.release_oldest(space)?;
+            return Ok(true);
+        }
+        let needed = self.durable.lock().journal_index.needed();
+        if space.has_much_unneeded(needed) {
+            self.release_unneeded(space)?;
             return Ok(true);
         }
         match self.journal.prepare(space.end().position) {
@@ -412,8 +435,7 @@ impl LogDatabase {
     }
 
     /// Frees the oldest part of the journal. Entries in it that are still needed are moved to `log.redb`.
-    #[hostd_planted::site("reuse-journal")]
-    fn release(&self, space: &mut Space) -> io::Result<()> {
+    fn release_oldest(&self, space: &mut Space) -> io::Result<()> {
         let needed = self.durable.lock().journal_index.needed();
         let batch = if self.rows.is_long() {
             LONG_MOVE_BYTES
@@ -421,6 +443,18 @@ impl LogDatabase {
             0
         };
         let start = space.next_start(needed.map(|position| position + batch));
+        self.release(space, start)
+    }
+
+    /// Frees the frames before the first entry that is needed, so that a start does not read them.
+    fn release_unneeded(&self, space: &mut Space) -> io::Result<()> {
+        let start = space.needed_start(self.durable.lock().journal_index.needed());
+        self.release(space, start)
+    }
+
+    /// Frees the journal before `start`, and saves its horizon.
+    #[hostd_planted::site("reuse-journal")]
+    fn release(&self, space: &mut Space, start: Boundary) -> io::Result<()> {
         self.take_over(start, |location| self.journal.read(location))?;
         space.free(start);
         Ok(())

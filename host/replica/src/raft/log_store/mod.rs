@@ -19,6 +19,7 @@ mod sizes;
 #[cfg(test)]
 mod suite;
 mod tail;
+mod terms;
 #[cfg(test)]
 mod tests;
 mod writer;

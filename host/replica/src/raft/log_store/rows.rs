@@ -1,23 +1,33 @@
 //! `log.redb`: entries that the journal has no space for, and the log's identity.
 //!
 //! While the log is kept for another member, this file can have gigabytes. A start does not read such a *long* file.
+//!
+//! redb does not verify the pages that it reads, so each entry is checked against the [`Terms`]. They share one row and one
+//! checksum with the journal's [`Start`]. If that row is stale itself, the journal either still has every commit since then,
+//! or is refused.
 
 use std::{
     collections::BTreeMap,
     io,
     ops::Range,
-    sync::atomic::{AtomicU64, Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
 };
 
+use parking_lot::Mutex;
 use redb::{
     Database, ReadableDatabase, ReadableTableMetadata, StorageBackend, TableDefinition,
     WriteTransaction,
 };
+use serde::de::DeserializeOwned;
 
 use super::{
     error::Problem,
     journal::{GroupIndex, JournalIndex, Start},
-    record::{FORMAT, Identity, LogKey, Meta, read_entry, read_row, unseal, write_row},
+    record::{FORMAT, Identity, LogKey, Meta, read_entry, read_row, write_row},
+    terms::Terms,
 };
 use crate::{files::Boxed, types::LogEntry};
 
@@ -26,6 +36,8 @@ const CACHE_BYTES: usize = 8 << 20;
 
 /// A file with more bytes of entries than this is long.
 const LONG_BYTES: u64 = 24 << 20;
+/// In steady use, a file is less than this many times as large as its entries: pages are half full, and redb doubles it.
+const OVERHEAD_MAX: u64 = 8;
 /// Bytes of purged entries after which a sweep lets commits go on.
 const SWEEP_BYTES: u64 = 4 << 20;
 
@@ -37,6 +49,10 @@ const START: LogKey = (u64::MAX, 2);
 const SIZE: LogKey = (u64::MAX, 3);
 /// The number of rows that are not entries.
 const OTHER_ROWS: u64 = 4;
+
+/// The row [`START`], with the journal's horizon. hostd 0.3 reads only the first part, and drops the others whenever it
+/// adds or truncates entries here.
+type StartRow = (Start, u64, Terms);
 
 /// What the log's file says of itself.
 #[derive(Debug)]
@@ -52,26 +68,38 @@ pub(super) struct Head {
 pub(super) struct Rows {
     database: Database,
     bytes: AtomicU64,
+    terms: Mutex<Arc<Terms>>,
+    /// Size of the file when it was opened.
+    file_bytes: u64,
     is_verified: bool,
 }
 
 impl Rows {
-    /// Opens the file, and verifies it unless it is long.
+    /// Opens the file, and verifies it unless it is long and has its terms.
     pub(super) fn open(backend: Box<dyn StorageBackend>, file: &str) -> Result<Self, Problem> {
-        let may_be_long = backend.len().map_err(Problem::Io)? > LONG_BYTES;
+        let file_bytes = backend.len().map_err(Problem::Io)?;
+        let is_repaired = Arc::new(AtomicBool::new(false));
+        let flag = Arc::clone(&is_repaired);
         let database = Database::builder()
             .set_cache_size(CACHE_BYTES)
+            .set_repair_callback(move |_| flag.store(true, Ordering::Relaxed))
             .create_with_backend(Boxed(backend))
             .map_err(|error| open_problem(error.into()))?;
         let mut rows = Self {
             database,
             bytes: AtomicU64::new(0),
-            is_verified: false,
+            terms: Mutex::default(),
+            file_bytes,
+            // A repair verifies every page.
+            is_verified: is_repaired.load(Ordering::Relaxed),
         };
-        if !may_be_long || rows.saved_bytes() <= Some(LONG_BYTES) {
+        if file_bytes <= LONG_BYTES
+            || rows.saved::<u64>(SIZE) <= Some(LONG_BYTES)
+            || rows.saved::<StartRow>(START).is_none()
+        {
             rows.verify(file)?;
         }
-        rows.bytes = rows.saved_bytes().unwrap_or(0).into();
+        rows.bytes = rows.saved::<u64>(SIZE).unwrap_or(0).into();
         Ok(rows)
     }
 
@@ -83,6 +111,16 @@ impl Rows {
                 tracing::info!(%file, "the log was not closed; its free space was found anew");
             }
             self.is_verified = true;
+        }
+        Ok(())
+    }
+
+    /// Gives back the space of a file that was long. redb needs the file alone for that, so only a start does it.
+    pub(super) fn shrink(&mut self) -> Result<(), Problem> {
+        if !self.is_long() && self.file_bytes > LONG_BYTES + OVERHEAD_MAX * self.bytes() {
+            self.database
+                .compact()
+                .map_err(|error| open_problem(error.into()))?;
         }
         Ok(())
     }
@@ -100,9 +138,9 @@ impl Rows {
         self.bytes() > LONG_BYTES
     }
 
-    fn saved_bytes(&self) -> Option<u64> {
+    fn saved<T: DeserializeOwned>(&self, key: LogKey) -> Option<T> {
         let table = self.database.begin_read().ok()?.open_table(ROWS).ok()?;
-        read_row(SIZE, table.get(SIZE).ok()??.value()).ok()
+        read_row(key, table.get(key).ok()??.value()).ok()
     }
 
     /// Commits a transaction after which the entries have `bytes`.
@@ -122,8 +160,8 @@ impl Rows {
         transaction.commit().map_err(io::Error::other)
     }
 
-    /// `None` in a file in which nothing was written yet.
-    pub(super) fn head(&self) -> Result<Option<Head>, Problem> {
+    /// Also loads the terms. `None` in a file in which nothing was written yet.
+    pub(super) fn load(&self) -> Result<Option<Head>, Problem> {
         let transaction = self
             .database
             .begin_read()
@@ -142,15 +180,43 @@ impl Rows {
             // The rest may have another layout.
             return Err(Problem::NewerFormat(identity.format));
         }
-        let start = match identity.format {
+        let meta: Meta = read_row(META, row(META)?.value()).map_err(damage)?;
+        let mut start: Option<Start> = match identity.format {
             1 => None,
             _ => Some(read_row(START, row(START)?.value()).map_err(damage)?),
         };
+        let terms = match (self.saved::<StartRow>(START), &mut start) {
+            (None, _) => self.scan_terms().map_err(open_problem)?,
+            (Some((_, horizon, terms)), Some(start)) if meta.sequence >= start.from.number => {
+                start.horizon = horizon;
+                terms
+            }
+            _ => return Err(Problem::Damaged("some of its rows are stale".into())),
+        };
+        *self.terms.lock() = Arc::new(terms);
         Ok(Some(Head {
             identity,
-            meta: read_row(META, row(META)?.value()).map_err(damage)?,
+            meta,
             start,
         }))
+    }
+
+    /// Reads all entries of a verified file that an older hostd wrote, for their terms and their size.
+    fn scan_terms(&self) -> Result<Terms, redb::Error> {
+        let table = self.database.begin_read()?.open_table(ROWS)?;
+        let (mut terms, mut bytes) = (Terms::default(), 0);
+        for row in table.range((0, 0)..META)? {
+            let (key, row) = row?;
+            let entry = read_entry(key.value(), row.value()).map_err(redb::Error::Io)?;
+            terms.push(key.value().0, entry.log_id);
+            bytes += row.value().len() as u64;
+        }
+        self.bytes.store(bytes, Ordering::Relaxed);
+        Ok(terms)
+    }
+
+    fn terms(&self) -> Arc<Terms> {
+        Arc::clone(&self.terms.lock())
     }
 
     /// Makes this the file of a log with a journal, whether it was empty or in format 1.
@@ -166,7 +232,8 @@ impl Rows {
                 let mut table = transaction.open_table(ROWS)?;
                 table.insert(IDENTITY, write_row(IDENTITY, identity).as_slice())?;
                 table.insert(META, write_row(META, meta).as_slice())?;
-                table.insert(START, write_row(START, start).as_slice())?;
+                table.insert(START, start_row(start, &self.terms()).as_slice())?;
+                table.insert(SIZE, write_row(SIZE, &self.bytes()).as_slice())?;
             }
             transaction.commit()?;
             Ok(())
@@ -175,25 +242,16 @@ impl Rows {
     }
 
     /// Where the entries of each group in this file end.
-    pub(super) fn journal_index(&self) -> Result<JournalIndex, Problem> {
-        let find = || -> Result<JournalIndex, redb::Error> {
-            let table = self.database.begin_read()?.open_table(ROWS)?;
-            let mut journal_index = JournalIndex::default();
-            let mut group = 0;
-            while let Some(row) = table.range((group, 0)..META)?.next() {
-                group = row?.0.value().0;
-                let last = table.range((group, 0)..=(group, u64::MAX))?.next_back();
-                let end = last.transpose()?.map_or(0, |(key, _)| key.value().1 + 1);
-                journal_index.0.insert(group, GroupIndex::new(end));
-                group += 1;
-            }
-            Ok(journal_index)
-        };
-        find().map_err(open_problem)
+    pub(super) fn journal_index(&self) -> JournalIndex {
+        let mut journal_index = JournalIndex::default();
+        for (group, end) in self.terms().ends() {
+            journal_index.0.insert(group, GroupIndex::new(end));
+        }
+        journal_index
     }
 
     /// The entries of a group from `indexes`, as of now, in order. Rows that are missing are
-    /// left out; a row that is damaged is an error.
+    /// left out; a row that is damaged or stale is an error.
     pub(super) fn entries(
         &self,
         group: u64,
@@ -204,9 +262,18 @@ impl Rows {
         let rows = table
             .range((group, indexes.start)..(group, indexes.end.max(indexes.start)))
             .map_err(storage_error)?;
-        Ok(rows.map(|row| {
+        let terms = self.terms();
+        Ok(rows.map(move |row| {
             let (key, value) = row.map_err(storage_error)?;
-            read_entry(key.value(), value.value())
+            let index = key.value().1;
+            let entry = read_entry((group, index), value.value())?;
+            if indexes.contains(&index) && terms.contains(group, entry.log_id) {
+                return Ok(entry);
+            }
+            Err(io::Error::new(
+                io::ErrorKind::InvalidData,
+                format!("entry {index} of the log is stale"),
+            ))
         }))
     }
 
@@ -221,9 +288,11 @@ impl Rows {
     ) -> io::Result<()> {
         let transaction = self.database.begin_write().map_err(io::Error::other)?;
         let mut bytes = self.bytes();
+        let mut terms = Terms::clone(&self.terms());
         {
             let mut table = transaction.open_table(ROWS).map_err(io::Error::other)?;
             for (group, end) in ends {
+                terms.truncate(*group, *end);
                 table
                     .retain_in((*group, *end)..=(*group, u64::MAX), |_, row| {
                         bytes = bytes.saturating_sub(row.len() as u64);
@@ -233,18 +302,21 @@ impl Rows {
             }
             for row in rows {
                 let (key, row) = row?;
-                unseal(key, &row)?;
+                terms.push(key.0, read_entry(key, &row)?.log_id);
                 bytes += row.len() as u64;
                 table.insert(key, row.as_slice()).map_err(storage_error)?;
             }
+            terms.purge(meta);
             for (key, row) in [
                 (META, write_row(META, meta)),
-                (START, write_row(START, start)),
+                (START, start_row(start, &terms)),
             ] {
                 table.insert(key, row.as_slice()).map_err(storage_error)?;
             }
         }
-        self.commit(transaction, bytes)
+        self.commit(transaction, bytes)?;
+        *self.terms.lock() = Arc::new(terms);
+        Ok(())
     }
 
     /// Removes at most `count` entries that were purged. Returns whether there may be more.
@@ -274,6 +346,11 @@ impl Rows {
         self.commit(transaction, self.bytes().saturating_sub(swept_bytes))?;
         Ok(left == 0)
     }
+}
+
+/// Encodes a [`StartRow`].
+fn start_row(start: &Start, terms: &Terms) -> Vec<u8> {
+    write_row(START, &(start, start.horizon, terms))
 }
 
 fn open_problem(error: redb::Error) -> Problem {

@@ -1,5 +1,7 @@
 //! Tests of the log store: restarts, syncs that fail, and damaged files.
 
+mod starts;
+
 use std::{
     collections::BTreeMap,
     io,
@@ -379,6 +381,8 @@ async fn a_start_reads_the_journal_once() {
     // Frames span pieces of 8 KiB, and the ring goes round.
     let disk = || LogDisk {
         journal_bytes: 25 << 13,
+        // Without a mark, the whole ring is searched.
+        mark: None,
         ..platters.disk()
     };
     let entries = |indexes: std::ops::Range<u64>| indexes.map(|index| entry(1, index, 9_000));

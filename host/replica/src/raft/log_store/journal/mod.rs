@@ -11,6 +11,9 @@
 //! there, something was lost that had been acknowledged, and the log is refused. `log.mark` tells
 //! the same of the last frame. A damaged entry that nobody needs any more does no harm.
 //!
+//! Lost writes leave a gap of any size. So that a start need not search the whole ring for later frames, [`Start`] has a
+//! *horizon*, which is raised durably before a frame passes it.
+//!
 //! No block that holds an acknowledged frame is written again before the frame's space is freed.
 
 mod frame;
@@ -18,7 +21,11 @@ mod index;
 mod scan;
 mod space;
 
-use std::{collections::BTreeSet, io};
+use std::{
+    collections::BTreeSet,
+    io,
+    sync::atomic::{AtomicU64, Ordering},
+};
 
 pub(crate) use frame::Frame;
 use frame::SECTOR_BYTES;
@@ -39,6 +46,24 @@ pub(crate) struct Start {
     /// Size of the ring.
     pub(crate) ring_bytes: u64,
     pub(crate) from: Boundary,
+    /// No frame ends after this position. It is stored apart, because the row of hostd 0.3 has none.
+    #[serde(skip)]
+    pub(crate) horizon: u64,
+}
+
+impl Start {
+    /// Of a new journal, which continues after commit `number`.
+    pub(crate) fn new(key: u64, ring_bytes: u64, number: u64) -> Self {
+        Self {
+            key,
+            ring_bytes,
+            from: Boundary {
+                position: 0,
+                number,
+            },
+            horizon: space::slack(ring_bytes),
+        }
+    }
 }
 
 /// The journal's file.
@@ -47,6 +72,7 @@ pub(crate) struct Journal {
     file: Box<dyn StorageBackend>,
     key: u64,
     ring_bytes: u64,
+    horizon: AtomicU64,
     /// What [`Journal::replay`] has read, and the position up to which that stays true.
     scanned: Mutex<Option<(Scan, u64)>>,
 }
@@ -70,6 +96,7 @@ impl Journal {
             file,
             key: start.key,
             ring_bytes: start.ring_bytes,
+            horizon: AtomicU64::new(start.horizon),
             scanned: Mutex::default(),
         }
     }
@@ -91,6 +118,32 @@ impl Journal {
             key: self.key,
             ring_bytes: self.ring_bytes,
             from,
+            horizon: self.horizon.load(Ordering::Relaxed),
+        }
+    }
+
+    /// Raises the horizon if a frame that ends at `end` would pass it. Returns whether it did: then [`Journal::start`] must be
+    /// saved before the frame is written.
+    pub(crate) fn raise_horizon(&self, end: u64) -> bool {
+        let passes = end > self.horizon.load(Ordering::Relaxed);
+        if passes {
+            self.horizon
+                .store(end + space::slack(self.ring_bytes), Ordering::Relaxed);
+        }
+        passes
+    }
+
+    /// The position up to which later frames are searched, if the log seems to end at `end`.
+    ///
+    /// The horizon may be stale, and hostd 0.3 ignores it. So it counts only if the mark confirms the end. The mark of a
+    /// process that was killed can be one commit behind.
+    fn search_limit(&self, end: Boundary, marked: u64) -> u64 {
+        let horizon = self.horizon.load(Ordering::Relaxed);
+        let is_confirmed = marked > 0 && matches!(end.number.checked_sub(marked), Some(0 | 1));
+        if is_confirmed && end.position <= horizon {
+            horizon
+        } else {
+            end.position + self.ring_bytes
         }
     }
 
@@ -152,10 +205,11 @@ impl Journal {
     }
 
     /// Reads every frame from `from` on, and applies it to `journal_index`. Fails with [`io::ErrorKind::InvalidData`] if an
-    /// acknowledged frame is missing.
+    /// acknowledged frame is missing. `marked` is the number in `log.mark`.
     pub(crate) fn replay(
         &self,
         from: Boundary,
+        marked: u64,
         journal_index: &mut JournalIndex,
     ) -> io::Result<Replayed> {
         let mut scan = Scan::new(self.start(from), self.file.len()?);
@@ -190,8 +244,9 @@ impl Journal {
             last = Some((position, frame.length));
             replayed.meta = Some(frame.meta);
         }
-        let missing = replayed.space.end().number + 1;
-        let later = scan.newest(&*self.file)?;
+        let end = replayed.space.end();
+        let missing = end.number + 1;
+        let later = scan.newest(&*self.file, end.position..self.search_limit(end, marked))?;
         if later > missing {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidData,

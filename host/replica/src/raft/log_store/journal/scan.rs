@@ -4,6 +4,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt, io,
+    ops::Range,
 };
 
 use redb::StorageBackend;
@@ -85,10 +86,16 @@ impl Scan {
         }
     }
 
-    /// The highest number of a frame in the whole ring. Lost writes leave a gap of any size, so this reads all the rest.
-    pub(super) fn newest(&mut self, file: &dyn StorageBackend) -> io::Result<u64> {
-        for offset in (0..self.file_bytes).step_by(self.piece_bytes as usize) {
-            if !self.seen.contains(&offset) {
+    /// The highest number of a frame at these positions, or in what was read before.
+    pub(super) fn newest(
+        &mut self,
+        file: &dyn StorageBackend,
+        positions: Range<u64>,
+    ) -> io::Result<u64> {
+        let first = positions.start - positions.start % self.piece_bytes;
+        for position in (first..positions.end).step_by(self.piece_bytes as usize) {
+            let offset = position % self.start.ring_bytes;
+            if offset < self.file_bytes && !self.seen.contains(&offset) {
                 self.load(file, offset)?;
             }
         }

@@ -24,7 +24,7 @@ pub(crate) struct Boundary {
 #[derive(Debug)]
 pub(crate) struct Space {
     ring_bytes: u64,
-    start: u64,
+    start: Boundary,
     end: Boundary,
     /// Places at which the used space may begin later, oldest first.
     boundaries: VecDeque<Boundary>,
@@ -34,7 +34,7 @@ impl Space {
     pub(crate) fn new(ring_bytes: u64, start: Boundary) -> Self {
         Self {
             ring_bytes,
-            start: start.position,
+            start,
             end: start,
             boundaries: VecDeque::new(),
         }
@@ -45,7 +45,7 @@ impl Space {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.start == self.end.position
+        self.start.position == self.end.position
     }
 
     /// Where the next frame may begin: after the last one, or at the beginning of the ring.
@@ -69,7 +69,7 @@ impl Space {
 
     /// Where the block with the oldest frame comes round again.
     fn limit(&self) -> u64 {
-        self.start - self.start % BLOCK_BYTES + self.ring_bytes
+        self.start.position - self.start.position % BLOCK_BYTES + self.ring_bytes
     }
 
     /// The next block, if the used space ends within a block that is in use. Only frames of hostd 0.2 leave it so.
@@ -90,7 +90,7 @@ impl Space {
     /// Marks the space up to the end of a new frame as used.
     pub(crate) fn take(&mut self, end: Boundary) {
         let last = self.boundaries.back();
-        let last = last.map_or(self.start, |boundary| boundary.position);
+        let last = last.map_or(self.start.position, |boundary| boundary.position);
         if end.position - last >= self.ring_bytes / PARTS {
             self.boundaries.push_back(end);
         }
@@ -99,21 +99,36 @@ impl Space {
 
     /// Whether so little space is free that some must be freed.
     pub(crate) fn is_scarce(&self) -> bool {
-        self.end.position - self.start > self.ring_bytes / 4 * 3
+        self.end.position - self.start.position > self.ring_bytes / 4 * 3
     }
 
     /// Where the used space should begin: after its oldest part, and after all following parts that are not needed.
     /// `needed` is the first position that is needed.
     pub(crate) fn next_start(&self, needed: Option<u64>) -> Boundary {
+        let start = self.last_unneeded(needed);
+        start
+            .or(self.boundaries.front().copied())
+            .unwrap_or(self.end)
+    }
+
+    /// Where the used space can begin without moving an entry.
+    pub(crate) fn needed_start(&self, needed: Option<u64>) -> Boundary {
+        self.last_unneeded(needed).unwrap_or(self.start)
+    }
+
+    /// Whether a start would read much that is not needed any more.
+    pub(crate) fn has_much_unneeded(&self, needed: Option<u64>) -> bool {
+        self.needed_start(needed).position - self.start.position > slack(self.ring_bytes)
+    }
+
+    fn last_unneeded(&self, needed: Option<u64>) -> Option<Boundary> {
         let unneeded = |boundary: &&Boundary| needed.is_none_or(|at| boundary.position <= at);
-        let free = self.boundaries.iter().take_while(unneeded).last();
-        let start = free.or(self.boundaries.front()).copied();
-        start.unwrap_or(self.end)
+        self.boundaries.iter().take_while(unneeded).last().copied()
     }
 
     /// Frees the space before this place.
     pub(crate) fn free(&mut self, start: Boundary) {
-        self.start = start.position;
+        self.start = start;
         let is_freed = |boundary: &mut Boundary| boundary.position <= start.position;
         while self.boundaries.pop_front_if(is_freed).is_some() {}
     }
@@ -122,4 +137,9 @@ impl Space {
 /// How much of a ring is prepared at once.
 pub(super) fn part(ring_bytes: u64) -> u64 {
     (ring_bytes / PARTS).max(BLOCK_BYTES)
+}
+
+/// How much a start may read before the needed frames, and after them. Moving either limit costs a commit of `log.redb`.
+pub(super) fn slack(ring_bytes: u64) -> u64 {
+    ring_bytes / 8
 }
