@@ -124,7 +124,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     phases: Vec<Phase>,
 
-    /// growth: updates of the phase update [default: as many as orders]
+    /// growth: updates in each of the two passes of the phase update [default: as many as orders]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) updates: Option<u64>,
 
@@ -144,7 +144,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     subscribers: Option<u32>,
 
-    /// Rounds over all loads [default: 5; transfer, tpcc, outbox, live: 3; quick: 1]
+    /// Rounds over all loads [default: 5; transfer, tpcc, growth's reads, outbox, live: 3; quick: 1]
     #[arg(long, value_name = "N")]
     pub(crate) rounds: Option<usize>,
 
@@ -152,7 +152,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "SECONDS", value_parser = seconds)]
     pub(crate) seconds: Option<Duration>,
 
-    /// Seconds before each measurement [default: 1; transfer, outbox: 0.2; live: 0.3; tpcc: 0; quick: 0.4]
+    /// Seconds before each measurement [default: 1; transfer, outbox: 0.2; live: 0.3; quick: 0.4]
     #[arg(long, value_name = "SECONDS", value_parser = seconds)]
     pub(crate) warmup: Option<Duration>,
 
@@ -232,7 +232,7 @@ pub(crate) enum Phase {
     Insert,
     /// Update random orders
     Update,
-    /// Reads and short scans with empty caches
+    /// Reads and scans, with empty caches and with filled ones
     Read,
     /// Add a third index
     Index,
@@ -355,12 +355,16 @@ impl Options {
 
     /// Rounds and timing of a scenario that has a `usual` timing of its own.
     pub(crate) fn short_rounds(&self, usual: Timing) -> (usize, Timing) {
-        let rounds = self.rounds.unwrap_or(if self.quick { 1 } else { 3 });
         let timing = Timing {
             warmup: self.warmup.unwrap_or(usual.warmup),
             duration: self.seconds.unwrap_or(usual.duration),
         };
-        (rounds.max(1), timing)
+        (self.few_rounds(), timing)
+    }
+
+    /// Rounds of a scenario in which each takes long.
+    pub(crate) fn few_rounds(&self) -> usize {
+        self.rounds.unwrap_or(if self.quick { 1 } else { 3 }).max(1)
     }
 
     /// Requests in the backlog of the scenario `outbox`.

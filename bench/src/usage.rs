@@ -1,6 +1,5 @@
 //! What servers have read, written and computed, and the space that their files take.
 
-use std::convert::Infallible;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -92,18 +91,6 @@ async fn when_below(pids: &[u32], cpu_share: f64) -> Result<Usage> {
             begun.elapsed() < WITHIN,
             "the servers are still busy {WITHIN:?} after their load"
         );
-    }
-}
-
-/// Adds the CPU time of each idle second to `cpu_seconds`.
-pub(crate) async fn count_idling(pids: &[u32], cpu_seconds: &mut f64) -> Result<Infallible> {
-    loop {
-        let before = Usage::of(pids)?;
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        let used = Usage::of(pids)?.since(before);
-        if used.cpu_seconds < IDLE_SHARE && used.read_bytes + used.written_bytes < IDLE_BYTES {
-            *cpu_seconds += used.cpu_seconds;
-        }
     }
 }
 

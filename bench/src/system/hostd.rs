@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use cluster_tests::{Launch, Node, Process};
 use hostd_client::{Client, Credentials, NodeStatus};
-use hostd_protocol::{Health, PluginInfo, Reply, Role};
+use hostd_protocol::{Health, PluginChange, PluginInfo, Reply, Role};
 use tokio::time::{Instant, sleep};
 
 use super::{Rows, Work, key, resp};
@@ -16,12 +16,16 @@ use crate::load::Lane;
 use crate::options::Options;
 use crate::random::Random;
 use crate::shape::Shape;
+use crate::usage::{self, Usage};
 
 /// Nodes of a cluster, unless a scenario has another number.
 pub(crate) const NODES: usize = 3;
 
 /// A node that starts more slowly than this counts as broken. One that copies millions of rows needs a while.
 const START_WITHIN: Duration = Duration::from_mins(30);
+
+/// A checkpoint that takes longer counts as stuck.
+const CHECKPOINT_WITHIN: Duration = Duration::from_mins(10);
 
 /// The programs and plugins to measure.
 #[derive(Clone, Debug)]
@@ -177,7 +181,7 @@ impl Hostd {
 
     /// Disk space of the first node, without its log and snapshots.
     pub(crate) fn state_bytes(&self) -> u64 {
-        crate::usage::disk_bytes(&self.nodes[0].launch.directory(), &["log", "snapshots"])
+        usage::disk_bytes(&self.nodes[0].launch.directory(), &["log", "snapshots"])
     }
 
     /// The last lines of each node's log.
@@ -263,20 +267,34 @@ impl Hostd {
         resp::fill(leader, rows).await
     }
 
-    /// Waits until every node has a durable checkpoint of all writes, for a minute at most.
-    pub(crate) async fn rest(&self) -> Result<()> {
-        let deadline = Instant::now() + Duration::from_mins(1);
-        // One connection for all requests: handshakes would count as the nodes' work.
+    /// Waits until every node has a durable checkpoint of all writes, for a minute at most. Returns whether they have.
+    pub(crate) async fn rest(&self) -> Result<bool> {
         let client = self.client().await?;
-        while Instant::now() < deadline {
-            let status = client.status().await?;
-            if status.iter().all(|row| row.checkpoint == row.last_log) {
-                break;
-            }
-            sleep(Duration::from_millis(300)).await;
-        }
+        let is_durable = |row: &NodeStatus| row.checkpoint == row.last_log;
+        let rested = wait_for_all(&client, Duration::from_mins(1), is_durable).await;
         client.close().await;
-        Ok(())
+        rested
+    }
+
+    /// The nodes' counters after a checkpoint of all writes, and after the merges that follow. Nobody may write meanwhile.
+    ///
+    /// A snapshot or a verification would read all rows. So this lowers the limit on changes, which makes a checkpoint due.
+    /// With hardly any changes, and in hostd 0.3.0, it comes only after its usual 30 s.
+    pub(crate) async fn settled_usage(&self) -> Result<Usage> {
+        let limit = |bytes: Option<u64>| PluginChange::Limit {
+            plugin: None,
+            values: vec![("overlay_bytes_max".to_owned(), bytes)],
+        };
+        let client = self.client().await?;
+        let status = client.status().await?;
+        let written = status.iter().map(|row| row.last_log).max().unwrap_or(0);
+        client.change_plugins(limit(Some(4 << 10))).await?;
+        let is_durable = |row: &NodeStatus| row.checkpoint >= written;
+        let is_written = wait_for_all(&client, CHECKPOINT_WITHIN, is_durable).await?;
+        ensure!(is_written, "no checkpoint within {CHECKPOINT_WITHIN:?}");
+        client.change_plugins(limit(None)).await?;
+        client.close().await;
+        usage::when_idle(&self.pids()).await
     }
 
     /// The lanes of a load over this many keys: clients that share this many connections, each
@@ -384,6 +402,22 @@ impl Hostd {
             sleep(Duration::from_millis(50)).await;
         }
     }
+}
+
+/// Whether `holds` becomes true of all nodes in time. It uses one connection: handshakes would count as the nodes' work.
+async fn wait_for_all(
+    client: &Client,
+    within: Duration,
+    holds: impl Fn(&NodeStatus) -> bool,
+) -> Result<bool> {
+    let deadline = Instant::now() + within;
+    while Instant::now() < deadline {
+        if client.status().await?.iter().all(&holds) {
+            return Ok(true);
+        }
+        sleep(Duration::from_millis(300)).await;
+    }
+    Ok(false)
 }
 
 fn is_whole(rows: &[NodeStatus], nodes: usize, plugins: usize) -> bool {

@@ -84,7 +84,11 @@ impl Postgres {
             "--no-sync",
         ]);
         initdb.arg(dir.join("primary"));
-        tool::run(&mut initdb.into()).await?;
+        let mut made = tool::run(&mut initdb.into()).await;
+        if postgres.programs.user.is_some() {
+            made = made.context("as the user nobody, who needs access to --dir");
+        }
+        made?;
         postgres.serve("primary", postgres.primary)?;
         postgres.wait_for("SELECT true").await?;
         Ok(postgres)

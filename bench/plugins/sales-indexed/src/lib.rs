@@ -5,7 +5,7 @@
 #[path = "../../sales/src/orders.rs"]
 mod orders;
 
-use hostd_sdk::{Timestamp, prelude::*};
+use hostd_sdk::prelude::*;
 use orders::Orders;
 
 #[derive(Record)]
@@ -16,7 +16,7 @@ struct Order {
     id: String,
     customer: String,
     product: String,
-    placed: Timestamp,
+    placed: i64,
     cents: u32,
     note: Vec<u8>,
 }

@@ -4,7 +4,7 @@
 
 mod orders;
 
-use hostd_sdk::{Timestamp, prelude::*};
+use hostd_sdk::prelude::*;
 use orders::Orders;
 
 #[derive(Record)]
@@ -15,7 +15,7 @@ struct Order {
     id: String,
     customer: String,
     product: String,
-    placed: Timestamp,
+    placed: i64,
     cents: u32,
     note: Vec<u8>,
 }

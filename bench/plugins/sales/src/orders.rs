@@ -44,7 +44,8 @@ impl Orders {
     /// Stores the orders with the numbers `from..to`, and replies with their count.
     #[write]
     fn place(ctx: &Context, from: u64, to: u64, customers: u64, note_bytes: u32) -> Result<u64> {
-        let placed = ctx.timestamp();
+        // A `Timestamp` has the same size, but needs cluster version 13, which rules out a comparison with state format 1.
+        let placed = ctx.now().as_nanos() as i64;
         for mut random in (from..to).map(Random) {
             ctx.table::<Order>().put(&Order {
                 id: random.key(),
@@ -80,18 +81,35 @@ impl Orders {
         order.is_some().into()
     }
 
-    /// Reads 20 orders in the order of the keys, and replies with their sum.
+    /// Reads orders in the order of the keys, and replies with their count.
     #[read]
-    fn browse(view: &View, number: u64) -> u64 {
+    fn browse(view: &View, limit: u32, number: u64) -> u64 {
         let orders = view.table::<Order>().all().range(Random(number).key()..);
-        orders.limit(20).map(|order| u64::from(order.cents)).sum()
+        read_all(orders.limit(limit))
     }
 
-    /// Reads the orders of a customer through an index, and replies with their sum.
+    /// Counts what `browse` reads. It decodes no row, so more of its cost is the store's.
     #[read]
-    fn spent(view: &View, number: u64) -> u64 {
-        let index = view.table::<Order>().index(Order::BY_CUSTOMER);
-        let orders = index.eq(customer(number));
-        orders.map(|order| u64::from(order.cents)).sum()
+    fn tally(view: &View, limit: u32, number: u64) -> u64 {
+        let orders = view.table::<Order>().all().range(Random(number).key()..);
+        orders.limit(limit).count() as u64
     }
+
+    /// Reads the orders of a customer through an index, and replies with their count.
+    #[read]
+    fn bought(view: &View, number: u64) -> u64 {
+        let index = view.table::<Order>().index(Order::BY_CUSTOMER);
+        read_all(index.eq(customer(number)))
+    }
+
+    /// Replies with its argument: a call without the store.
+    #[read]
+    fn repeat(_view: &View, number: u64) -> u64 {
+        number
+    }
+}
+
+/// Counts the orders. A query's own `count` would read only their keys.
+fn read_all(orders: impl Iterator<Item = Order>) -> u64 {
+    orders.map(|order| u64::from(!order.id.is_empty())).sum()
 }

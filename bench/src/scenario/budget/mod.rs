@@ -113,6 +113,10 @@ async fn budget(
             && profiled.iter().any(|it| it.allocations > 0),
         "hostd lacks symbols, or the names in bench/src/scenario/budget are outdated: {profiled:?}"
     );
+    ensure!(
+        traced[Stage::Log as usize].system_calls > 0,
+        "strace saw no system call of the log: {traced:?}"
+    );
     let stages = Stage::ALL.map(|stage| {
         let mut counts = profiled[stage as usize];
         counts += traced[stage as usize];
@@ -151,7 +155,8 @@ async fn measure<C: Counter>(
     counter.take(pids[0], add).await?;
 
     say(&format!("{name}: waiting for the checkpoint"));
-    hostd.rest().await?;
+    let is_written = hostd.rest().await?;
+    ensure!(is_written, "{name}: the checkpoint does not come");
     usage::when_disk_is_idle(&pids).await?;
     // The other threads only tick and answer requests for the status meanwhile.
     let add = |thread: &str, _: &str, counts| {

@@ -1,6 +1,7 @@
 //! Measures how the costs of one node change with the size of its state: orders with random keys and two indexes.
 
 mod orders;
+mod reads;
 
 use std::convert::Infallible;
 use std::path::Path;
@@ -11,15 +12,15 @@ use clap::ValueEnum;
 use hostd_protocol::MemberChange;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::cpu::Threads;
 use crate::figures::{Figures, mib};
+use crate::median::median;
 use crate::options::{Options, Phase};
 use crate::progress::say;
 use crate::report::format::count;
 use crate::system::Rows;
 use crate::system::hostd::{Binaries, Hostd};
 use crate::usage::{self, Usage};
-use orders::Orders;
+use orders::{Loaded, Orders};
 
 /// An index or a snapshot that takes longer counts as stuck.
 const WORK_WITHIN: Duration = Duration::from_hours(1);
@@ -50,7 +51,7 @@ pub(crate) async fn run(
             count: rows.count,
             value_bytes: rows.value_bytes,
         },
-        phase: Phase::Insert,
+        label: String::new(),
         figures: Figures::new(format!(
             "{} orders of {} B",
             count(rows.count as f64),
@@ -61,7 +62,7 @@ pub(crate) async fn run(
         .iter()
         .filter(|it| options.wants_phase(**it))
     {
-        growth.phase = phase;
+        growth.label = format!("{phase:?}").to_lowercase();
         let ended = match phase {
             Phase::Insert => growth.insert().await,
             Phase::Update => growth.update().await,
@@ -85,7 +86,8 @@ struct Growth<'a> {
     options: &'a Options,
     hostd: Hostd,
     orders: Orders,
-    phase: Phase,
+    /// What the names of the next figures begin with.
+    label: String,
     figures: Figures,
 }
 
@@ -110,13 +112,21 @@ impl Growth<'_> {
         Ok(())
     }
 
+    /// The first pass begins without replaced rows, so only the second pays for all merges that drop them.
     async fn update(&mut self) -> Result<()> {
+        self.update_once().await?;
+        self.label.push_str(" again");
+        self.update_once().await
+    }
+
+    async fn update_once(&mut self) -> Result<()> {
         let updates = self.options.updates.unwrap_or(self.orders.count);
         let (before, mut most) = (self.usage()?, 0);
         let loaded = tokio::select! {
             loaded = under_load(self.options, self.orders, self.orders.amend(updates)) => loaded?,
             never = watch_disk(&self.hostd, &mut most) => match never {},
         };
+        let updates = updates + loaded.writes;
         self.record(loaded);
         self.add_costs(before, updates).await?;
         let most = most.max(self.hostd.state_bytes()) as f64;
@@ -125,52 +135,19 @@ impl Growth<'_> {
         Ok(())
     }
 
-    /// A restart empties the node's caches, and not the kernel's. Each kind of read gets a twentieth of the rows at most.
+    /// Each round begins with a restart, which empties the node's caches and not the kernel's.
     async fn read(&mut self) -> Result<()> {
-        self.hostd.kill(1)?;
-        self.hostd.restart(1).await?;
-        usage::when_idle(&self.hostd.pids()).await?;
-        let (all, customers) = (self.orders.count, self.orders.customers());
-        let rows = all.div_ceil(20).min(200_000);
-        for (name, command, first_seed, calls, numbers, found) in [
-            ("a cold row", "find", 0, rows, 0..all, Some(rows)),
-            ("the same row again", "find", 0, rows, 0..all, Some(rows)),
-            ("an absent row", "find", 0, rows, all..2 * all, Some(0)),
-            (
-                "a scan of 20 rows",
-                "browse",
-                rows,
-                rows.div_ceil(20),
-                0..all,
-                None,
-            ),
-            (
-                "10 rows by an index",
-                "spent",
-                0,
-                rows.div_ceil(10),
-                0..customers,
-                None,
-            ),
-        ] {
-            let (before, seeds) = (self.usage()?, first_seed..first_seed + calls);
-            let pid = self.hostd.pids()[0];
-            let threads = Threads::of(pid)?;
-            let sum = self.orders.read(command, seeds, numbers).await? as u64;
-            let cpu_seconds = Threads::of(pid)?.seconds_since(&threads);
-            let used = self.usage()?.since(before);
-            ensure!(
-                found.is_none_or(|it| it == sum),
-                "{calls} reads of {name} found {sum}"
-            );
-            self.add(
-                &format!("CPU for {name}, µs"),
-                1e6 * cpu_seconds / calls as f64,
-            );
-            self.add(
-                &format!("bytes read for {name}"),
-                used.read_bytes as f64 / calls as f64,
-            );
+        let mut rounds = Vec::new();
+        for _ in 0..self.options.few_rounds() {
+            self.hostd.kill(1)?;
+            self.hostd.restart(1).await?;
+            let pids = self.hostd.pids();
+            say("waiting for the node to scrub its state");
+            usage::when_idle(&pids).await?;
+            rounds.push(reads::measure(self.orders, pids[0]).await?);
+        }
+        for (index, (name, _)) in rounds[0].iter().enumerate() {
+            self.add(name, median(rounds.iter().map(|round| round[index].1)));
         }
         Ok(())
     }
@@ -217,6 +194,9 @@ impl Growth<'_> {
         if let Ok(failed) = timeout(load, self.orders.amend(u64::MAX)).await {
             failed?;
         }
+        // Updates leave the number of keys alone, so only new orders can show that the end of the log was lost.
+        let last = self.orders.count..self.orders.count + 10;
+        let placed = self.orders.place(last.clone()).await?;
         self.hostd.kill(1)?;
         let begun = Instant::now();
         self.hostd.restart(1).await?;
@@ -233,6 +213,11 @@ impl Growth<'_> {
         self.add(
             "longest write afterwards, ms",
             1e3 * loaded.longest_write.as_secs_f64(),
+        );
+        let left = self.orders.cancel(last).await?;
+        ensure!(
+            left == placed,
+            "{left} of the last {placed} orders are left"
         );
         let found = self.hostd.plugin().await?.keys;
         ensure!(found == keys, "{found} of {keys} keys are left");
@@ -283,6 +268,7 @@ impl Growth<'_> {
     /// Deletes 90 % of the orders, and leaves the node without writes.
     async fn delete(&mut self) -> Result<()> {
         let all = self.orders.count;
+        let keys_per_order = self.hostd.plugin().await?.keys / all;
         self.orders.count = all.div_ceil(10);
         let deleted = self.orders.cancel(self.orders.count..all);
         self.record(under_load(self.options, self.orders, deleted).await?);
@@ -290,19 +276,20 @@ impl Growth<'_> {
             Instant::now(),
             self.options.minutes.unwrap_or(SHRINK_WITHIN),
         );
-        let mut ratio = self.disk_ratio().await?;
-        while ratio > SHRINK_TO && begun.elapsed() < within {
-            say(&format!(
-                "the state takes {ratio:.2} times its keys and values"
-            ));
-            sleep(
-                within
-                    .saturating_sub(begun.elapsed())
-                    .min(Duration::from_secs(15)),
-            )
-            .await;
-            ratio = self.disk_ratio().await?;
-        }
+        let left = self.hostd.plugin().await?;
+        ensure!(
+            left.keys == keys_per_order * self.orders.count,
+            "{} keys are left",
+            left.keys
+        );
+        say("waiting for free space");
+        let ratio = loop {
+            let ratio = self.hostd.state_bytes() as f64 / left.data_bytes as f64;
+            if ratio <= SHRINK_TO || begun.elapsed() >= within {
+                break ratio;
+            }
+            sleep(Duration::from_secs(1)).await;
+        };
         self.add("wait for free space, s", begun.elapsed().as_secs_f64());
         self.add("disk over keys and values", ratio);
         Ok(())
@@ -310,23 +297,14 @@ impl Growth<'_> {
 
     /// Adds the costs for each of `rows`, with those of the last checkpoint and of the merges after it.
     async fn add_costs(&mut self, before: Usage, rows: u64) -> Result<()> {
-        // The wait for the checkpoint is as long for few rows as for many, and would make few look expensive.
-        let (pids, mut idling) = (self.hostd.pids(), 0.0);
-        tokio::select! {
-            rested = self.hostd.rest() => rested?,
-            failed = usage::count_idling(&pids, &mut idling) => match failed? {},
-        }
-        let used = usage::when_idle(&pids).await?.since(before);
-        self.add(
-            "CPU for a row, µs",
-            1e6 * (used.cpu_seconds - idling) / rows as f64,
-        );
+        let used = self.hostd.settled_usage().await?.since(before);
+        self.add("CPU for a row, µs", 1e6 * used.cpu_seconds / rows as f64);
         self.add(
             "bytes written for a row",
             used.written_bytes as f64 / rows as f64,
         );
         self.add("bytes read for a row", used.read_bytes as f64 / rows as f64);
-        let ratio = self.disk_ratio().await?;
+        let ratio = self.hostd.state_bytes() as f64 / self.hostd.plugin().await?.data_bytes as f64;
         self.add("disk over keys and values", ratio);
         Ok(())
     }
@@ -341,24 +319,12 @@ impl Growth<'_> {
     }
 
     fn add(&mut self, name: &str, value: f64) {
-        let phase = format!("{:?}", self.phase).to_lowercase();
-        self.figures.add(format!("{phase}: {name}"), value);
+        self.figures.add(format!("{}: {name}", self.label), value);
     }
 
     fn usage(&self) -> Result<Usage> {
         Usage::of(&self.hostd.pids())
     }
-
-    async fn disk_ratio(&self) -> Result<f64> {
-        Ok(self.hostd.state_bytes() as f64 / self.hostd.plugin().await?.data_bytes as f64)
-    }
-}
-
-/// Work that ran beside the steady writer.
-struct Loaded<T> {
-    result: T,
-    elapsed: Duration,
-    longest_write: Duration,
 }
 
 async fn under_load<T>(
@@ -366,13 +332,7 @@ async fn under_load<T>(
     orders: Orders,
     work: impl Future<Output = Result<T>>,
 ) -> Result<Loaded<T>> {
-    let begun = Instant::now();
-    let (result, longest_write) = orders.amend_during(options.writes, Box::pin(work)).await?;
-    Ok(Loaded {
-        result,
-        elapsed: begun.elapsed(),
-        longest_write,
-    })
+    orders.amend_during(options.writes, Box::pin(work)).await
 }
 
 /// Keeps the largest size of the state on disk in `most_bytes`.

@@ -36,6 +36,15 @@ pub(super) struct Orders {
     pub(super) value_bytes: usize,
 }
 
+/// Work that ran beside the steady writer.
+pub(super) struct Loaded<T> {
+    pub(super) result: T,
+    pub(super) elapsed: Duration,
+    pub(super) longest_write: Duration,
+    /// Updates of the steady writer.
+    pub(super) writes: u64,
+}
+
 impl Orders {
     /// Each has ten orders on average.
     pub(super) fn customers(self) -> u64 {
@@ -64,44 +73,53 @@ impl Orders {
         self.in_parts(0..updates, PIPELINE, calls).await
     }
 
-    /// Calls a read once for each seed, with a random one of `numbers`.
+    /// Calls a read once for each seed in each pass, with a random one of `numbers`.
     pub(super) async fn read(
         self,
         command: &str,
         seeds: Range<u64>,
+        passes: u64,
         numbers: Range<u64>,
     ) -> Result<i64> {
-        let call = |seed: u64| {
+        let calls = seeds.end - seeds.start;
+        let call = |index: u64| {
+            let seed = seeds.start + index % calls;
             let offset = Random::new(!seed).below(numbers.end - numbers.start);
             format!("{command} {}", numbers.start + offset)
         };
-        self.in_parts(seeds, PIPELINE, |part| part.map(call).collect())
+        self.in_parts(0..passes * calls, PIPELINE, |part| part.map(call).collect())
             .await
     }
 
-    /// Updates random orders at a steady rate until `work` ends. Returns its result, and the longest wait of a write.
+    /// Updates random orders at a steady rate until `work` ends.
     pub(super) async fn amend_during<T>(
         self,
         per_second: u32,
         work: impl Future<Output = Result<T>>,
-    ) -> Result<(T, Duration)> {
-        let is_done = Cell::new(false);
+    ) -> Result<Loaded<T>> {
+        let (begun, is_done) = (Instant::now(), Cell::new(false));
         let work = async { work.await.inspect(|_| is_done.set(true)) };
         let writer = async {
             let mut connection = Connection::open(self.address).await?;
             let mut ticks = interval(Duration::from_secs(1) / TICKS);
             ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
-            let mut longest = Duration::ZERO;
+            let (mut longest, mut writes) = (Duration::ZERO, 0);
             while !is_done.get() {
                 ticks.tick().await;
                 let calls = (0..per_second.div_ceil(TICKS)).map(|_| self.amendment());
                 let sent = Instant::now();
-                send(&mut connection, calls.collect()).await?;
+                writes += send(&mut connection, calls.collect()).await? as u64;
                 longest = longest.max(sent.elapsed());
             }
-            anyhow::Ok(longest)
+            anyhow::Ok((longest, writes))
         };
-        tokio::try_join!(work, writer)
+        let (result, (longest_write, writes)) = tokio::try_join!(work, writer)?;
+        Ok(Loaded {
+            result,
+            elapsed: begun.elapsed(),
+            longest_write,
+            writes,
+        })
     }
 
     fn note_bytes(self) -> usize {

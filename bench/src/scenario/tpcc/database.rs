@@ -73,10 +73,12 @@ impl Database {
     /// The counters after a checkpoint on each node, and after all background work.
     pub(super) async fn settled_usage(&self) -> Result<Usage> {
         match self {
-            Self::Hostd(hostd) => hostd.rest().await?,
-            Self::Postgres(postgres) => postgres.checkpoint().await?,
+            Self::Hostd(hostd) => hostd.settled_usage().await,
+            Self::Postgres(postgres) => {
+                postgres.checkpoint().await?;
+                usage::when_idle(&postgres.pids()).await
+            }
         }
-        usage::when_idle(&self.pids()).await
     }
 
     /// Disk space of one node, without its log.

@@ -10,11 +10,12 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use crate::cpu::Meter;
 use crate::figures::{Figures, mib};
-use crate::load::{self, Lane};
+use crate::load::{self, Lane, Measured};
 use crate::notes::kept;
 use crate::options::{Options, System, Timing};
 use crate::paths::sub;
@@ -39,57 +40,26 @@ pub(crate) async fn run(
         (100, 2_000, 20)
     };
     let scale = Scale::new(options.warehouses, percent);
-    let clients = options.clients.unwrap_or(DISTRICTS * scale.warehouses);
-    let size = if nodes == 1 {
-        "one node"
-    } else {
-        "three nodes"
-    };
-    let mut sides = Vec::new();
-    if options.includes(System::Postgres)
-        && (nodes == 1 || options.includes(System::PostgresStandby))
-    {
-        say(&format!("filling PostgreSQL, {size}"));
-        let clients = options.postgres_clients.unwrap_or(clients);
-        let filled = database::filled_postgres(&sub(dir, "postgres")?, nodes, scale, clients).await;
-        if let Some(postgres) = kept(filled, "PostgreSQL", notes) {
-            sides.push(Side::new(
-                format!("PostgreSQL, {size}"),
-                Database::Postgres(postgres),
-                scale,
-                clients,
-            ));
-        }
-    }
-    if let Some(binaries) = binaries {
-        say(&format!("filling hostd, {size}"));
-        let hostd = database::filled_hostd(binaries, &sub(dir, "hostd")?, nodes, scale).await?;
-        say(&format!("hostd runs as {:?}", hostd.pids()));
-        sides.push(Side::new(
-            format!("hostd, {size}"),
-            Database::Hostd(hostd),
-            scale,
-            clients,
-        ));
-    }
+    let mut sides = Box::pin(fill(options, binaries, dir, nodes, scale, notes)).await?;
     compare_replies(&sides, scale, compared).await?;
     let mut before = Vec::new();
     for side in &sides {
         before.push(side.database.settled_usage().await?);
     }
     let (rounds, timing) = options.short_rounds(Timing {
-        warmup: Duration::ZERO,
         duration: Duration::from_secs(seconds),
+        ..options.timing()
     });
-    for round in 1..=rounds as u64 {
-        for side in &mut sides {
-            side.round(round, timing)
-                .await
-                .context(side.figures.title.clone())?;
+    for round in 1..=rounds {
+        for (side, before) in sides.iter_mut().zip(&before) {
+            let ended = side.round(round, timing).await;
+            ended.with_context(|| side.describe())?;
+            if round < rounds {
+                side.rest().await?;
+            } else {
+                side.summarise(*before).await?;
+            }
         }
-    }
-    for (side, before) in sides.iter_mut().zip(before) {
-        side.summarise(before).await?;
     }
     if let [postgres, hostd] = &mut sides[..] {
         let ratio = hostd.rounds.ratio(&postgres.rounds, |it| it.per_second);
@@ -97,16 +67,63 @@ pub(crate) async fn run(
             .figures
             .add("over PostgreSQL, median of the rounds", ratio);
         notes.push(format!(
-            "TPC-C, {size}: both systems gave the same replies to {compared} calls."
+            "TPC-C, {}: both systems gave the same replies to {compared} calls.",
+            size(nodes)
         ));
     }
     for side in &mut sides {
-        side.restart().await?;
+        side.restart(timing).await?;
         let title = &side.figures.title;
-        side.audit().await.context(title.clone())?;
+        side.audit().await.with_context(|| side.describe())?;
         notes.push(format!("{title}: consistency conditions 1 to 4 hold, and it has as many orders as it acknowledged."));
     }
     Ok(sides.into_iter().map(|side| side.figures).collect())
+}
+
+fn size(nodes: usize) -> &'static str {
+    if nodes == 1 {
+        "one node"
+    } else {
+        "three nodes"
+    }
+}
+
+/// Starts and fills the selected systems, both at the same time.
+async fn fill(
+    options: &Options,
+    binaries: Option<&Binaries>,
+    dir: &Path,
+    nodes: usize,
+    scale: Scale,
+    notes: &mut Vec<String>,
+) -> Result<Vec<Side>> {
+    let clients = options.clients.unwrap_or(DISTRICTS * scale.warehouses);
+    let side = |name: &str, database: Database, clients: u64| {
+        let title = format!("{name}, {}", size(nodes));
+        say(&format!("{title}: filled, runs as {:?}", database.pids()));
+        Side::new(title, database, scale, clients)
+    };
+    let postgres = async {
+        let is_wanted = options.includes(System::Postgres)
+            && (nodes == 1 || options.includes(System::PostgresStandby));
+        if !is_wanted {
+            return anyhow::Ok(None);
+        }
+        let clients = options.postgres_clients.unwrap_or(clients);
+        let filled = database::filled_postgres(&sub(dir, "postgres")?, nodes, scale, clients).await;
+        let filled = kept(filled, "PostgreSQL", notes);
+        Ok(filled.map(|it| side("PostgreSQL", Database::Postgres(it), clients)))
+    };
+    let hostd = async {
+        let Some(binaries) = binaries else {
+            return anyhow::Ok(None);
+        };
+        let filled = database::filled_hostd(binaries, &sub(dir, "hostd")?, nodes, scale).await?;
+        Ok(Some(side("hostd", Database::Hostd(filled), clients)))
+    };
+    say(&format!("filling {} warehouses", scale.warehouses));
+    let (postgres, hostd) = tokio::try_join!(postgres, hostd)?;
+    Ok(postgres.into_iter().chain(hostd).collect())
 }
 
 /// Sends the same calls to all systems, one at a time.
@@ -136,6 +153,8 @@ struct Side {
     database: Database,
     scale: Scale,
     clients: u64,
+    /// They last for all rounds: a new backend of PostgreSQL has to plan its statements and to map the buffers.
+    connected: Vec<Arc<Mutex<Client>>>,
     counts: Arc<Counts>,
     rounds: Rounds,
     figures: Figures,
@@ -155,32 +174,53 @@ impl Side {
             database,
             scale,
             clients,
+            connected: Vec::new(),
             counts: Arc::default(),
             rounds: Rounds::default(),
             figures: Figures::new(title),
         }
     }
 
-    async fn round(&mut self, round: u64, timing: Timing) -> Result<()> {
-        let mut clients = Vec::new();
-        for number in 0..self.clients {
-            clients.push(Client {
-                link: self.database.connect().await?,
-                terminal: Terminal::new(self.scale, number, round),
-                counts: Arc::clone(&self.counts),
-            });
+    /// The context of an error.
+    fn describe(&self) -> String {
+        match &self.database {
+            Database::Hostd(hostd) => format!("{}\n{}", hostd.logs(), self.figures.title),
+            Database::Postgres(_) => self.figures.title.clone(),
         }
-        let pids = self.database.pids();
-        let meter = Meter::start(&pids)?;
-        let measured = load::run(clients, timing).await?;
+    }
+
+    /// Runs the clients, which connect the first time.
+    async fn load(&mut self, timing: Timing) -> Result<Measured> {
+        for number in self.connected.len() as u64..self.clients {
+            let client = Client {
+                link: self.database.connect().await?,
+                terminal: Terminal::new(self.scale, number, 1),
+                counts: Arc::clone(&self.counts),
+            };
+            self.connected.push(Arc::new(Mutex::new(client)));
+        }
+        let measured = load::run(self.connected.clone(), timing).await?;
+        let error = &measured.first_error;
+        ensure!(error.is_empty(), "a call failed: {error}");
+        Ok(measured)
+    }
+
+    async fn round(&mut self, round: usize, timing: Timing) -> Result<()> {
+        self.load(timing.only_warmup()).await?;
+        let meter = Meter::start(&self.database.pids())?;
+        let measured = self.load(timing.without_warmup()).await?;
         self.rounds.add(&measured, &meter.stop()?)?;
         say(&format!(
             "{}, round {round}: {:.0} a second",
             self.figures.title,
             measured.per_second()
         ));
-        // Background work must not fall into the other system's turn. Only a checkpoint that PostgreSQL spreads over
-        // minutes is not waited for.
+        Ok(())
+    }
+
+    /// Keeps background work out of the other system's turn, except for a checkpoint that PostgreSQL spreads over minutes.
+    async fn rest(&self) -> Result<()> {
+        let pids = self.database.pids();
         if let Database::Hostd(_) = self.database {
             self.database.settled_usage().await?;
         } else if let Ok(idle) = timeout(Duration::from_secs(20), usage::when_idle(&pids)).await {
@@ -194,6 +234,7 @@ impl Side {
         let (rounds, nodes) = (&self.rounds, self.database.pids().len() as f64);
         let count = self.counts.transactions.load(Relaxed) as f64;
         for (name, value) in [
+            ("transactions", count),
             ("transactions a second", rounds.median(|it| it.per_second)),
             ("median latency, ms", rounds.median(|it| it.p50_us) / 1e3),
             ("p99, ms", rounds.median(|it| it.p99_us) / 1e3),
@@ -208,6 +249,10 @@ impl Side {
             (
                 "CPU of the client, µs",
                 rounds.median(|it| it.client_cpu_us),
+            ),
+            (
+                "CPU of other processes, % of the machine",
+                100.0 * rounds.median(|it| it.foreign_share),
             ),
             (
                 "bytes that a node writes for a transaction",
@@ -233,8 +278,12 @@ impl Side {
         Ok(())
     }
 
-    /// Kills hostd's first node, and starts it again.
-    async fn restart(&mut self) -> Result<()> {
+    /// Kills hostd's first node, and starts it again. More load comes first, so that it has a log to replay.
+    async fn restart(&mut self, timing: Timing) -> Result<()> {
+        if let Database::Hostd(_) = self.database {
+            let duration = timing.duration / 4;
+            self.load(Timing { duration, ..timing }).await?;
+        }
         if let Database::Hostd(hostd) = &mut self.database {
             hostd.kill(1)?;
             let begun = Instant::now();
@@ -269,10 +318,12 @@ struct Client {
     counts: Arc<Counts>,
 }
 
-impl Lane for Client {
+impl Lane for Arc<Mutex<Client>> {
     async fn once(&mut self) -> Result<()> {
-        let (call, sent, counts) = (self.terminal.call(), Instant::now(), &self.counts);
-        self.link.call(&call).await?;
+        let mut client = self.lock().await;
+        let (call, sent) = (client.terminal.call(), Instant::now());
+        client.link.call(&call).await?;
+        let counts = &client.counts;
         counts
             .longest_us
             .fetch_max(sent.elapsed().as_micros() as u64, Relaxed);

@@ -7,8 +7,8 @@ use crate::random::Random;
 
 const DATE: &str = "2020-01-01T00:00:00Z";
 
-/// Rows in one call, at most.
-const BATCH: usize = 500;
+/// Rows in one call, at most. The widest must fit into a command's fuel.
+const BATCH: usize = 250;
 
 /// The rows of one table.
 type Part = (&'static str, Vec<Value>);

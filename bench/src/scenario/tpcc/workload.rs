@@ -82,13 +82,13 @@ pub(crate) struct Terminal {
 }
 
 impl Terminal {
-    /// The same number and round give the same calls.
-    pub(crate) fn new(scale: Scale, number: u64, round: u64) -> Self {
+    /// The same number and seed give the same calls.
+    pub(crate) fn new(scale: Scale, number: u64, seed: u64) -> Self {
         Self {
             scale,
             warehouse: number % scale.warehouses + 1,
             district: number / scale.warehouses % DISTRICTS + 1,
-            random: Random::new(((round + 1) << 32) + number),
+            random: Random::new(((seed + 1) << 32) + number),
         }
     }
 
