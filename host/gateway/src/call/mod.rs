@@ -24,6 +24,9 @@ use crate::{Caller, Mode, Service, Submission};
 
 /// Time after which a connection's task lets others run. Reads run on it, and thousands that become ready together would
 /// otherwise delay Raft's heartbeats.
+///
+/// Each stage of a task takes one step before it looks at the time, and a task that has done nothing does not wake itself.
+/// Otherwise it would spin on a machine where reading alone takes this long.
 pub(crate) const SLICE: Duration = Duration::from_micros(500);
 
 /// A client of any frontend.

@@ -103,7 +103,7 @@ impl<S: Service> RequestStream<S> {
                         }
                         answers.extend(waiting.pop_front().map(answer));
                     }
-                    while stream.has_room() && started.elapsed() < SLICE {
+                    while stream.has_room() {
                         let Poll::Ready(Some(answer)) = answers.poll_next_unpin(context) else {
                             break;
                         };
@@ -113,6 +113,9 @@ impl<S: Service> RequestStream<S> {
                         }
                         stream.push(&answer);
                         moved = true;
+                        if started.elapsed() >= SLICE {
+                            break;
+                        }
                     }
                     let full = !stream.has_room();
                     stream.poll_flush(context)?;
@@ -124,7 +127,7 @@ impl<S: Service> RequestStream<S> {
                     if stream.is_done() && (is_quiet || is_answered && revoked.is_some()) {
                         return Poll::Ready(Ok(()));
                     }
-                    if started.elapsed() >= SLICE {
+                    if moved && started.elapsed() >= SLICE {
                         context.waker().wake_by_ref();
                         return Poll::Pending;
                     }

@@ -46,6 +46,29 @@ async fn a_node_that_closes_ends_open_connections() {
 }
 
 #[tokio::test]
+async fn a_connection_that_exceeds_every_time_slice_answers_and_then_rests() {
+    const EXPECTED: &[u8] = b"+PONG\r\n$1\r\n\x07\r\n+PONG\r\n";
+    let world = World::new(Limits::default()).await;
+    let mut stream = TcpStream::connect(world.address).await.unwrap();
+    stream.write_all(b"AUTH right\r\n").await.unwrap();
+    stream.read_exact(&mut [0; 5]).await.unwrap();
+
+    world.service.slow.store(true, Ordering::Relaxed);
+    let sent = commands(&[&["PING"], &["big", "1"], &["PING"]]);
+    stream.write_all(sent.as_bytes()).await.unwrap();
+    let mut replies = [0; EXPECTED.len()];
+    let read = timeout(Duration::from_mins(1), stream.read_exact(&mut replies));
+    read.await.expect("it makes progress").unwrap();
+    assert_eq!(replies, EXPECTED);
+
+    // Each poll verifies the caller.
+    world.service.verified.store(0, Ordering::Relaxed);
+    tokio::time::sleep(Duration::from_millis(200)).await;
+    let polls = world.service.verified.load(Ordering::Relaxed);
+    assert!(polls < 10, "an idle connection was polled {polls} times");
+}
+
+#[tokio::test]
 async fn only_a_client_that_has_logged_in_may_send_large_commands() {
     const REFUSED: &str = "-NOAUTH Authentication required.\r\n";
     let world = World::new(Limits::default()).await;

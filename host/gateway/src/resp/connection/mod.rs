@@ -191,26 +191,7 @@ impl<'a, S: Service, T: Io> Connection<'a, S, T> {
             if self.socket.is_peer_closed && self.in_flight.is_blocked() {
                 return Poll::Ready(Err(Ended::Gone));
             }
-            // A blocked client is in a wait queue with others, so it must notice when it is woken.
-            while (self.socket.has_room() || self.in_flight.is_blocked()) && in_time() {
-                if self.in_flight.is_nothing() || self.in_flight.is_blocked() {
-                    self.push_invalidations(context, &in_time);
-                }
-                if self.in_flight.is_nothing() && !self.begin(begun) {
-                    break;
-                }
-                if self.in_flight.is_nothing() {
-                    moved = true;
-                    continue;
-                }
-                if self.poll_in_flight(context).is_pending() {
-                    break;
-                }
-                if self.in_flight.is_nothing() {
-                    self.batch_size.end(Instant::now());
-                }
-                moved = true;
-            }
+            moved |= self.run_commands(context, begun, &in_time);
             let subscriptions = self.session.subscriptions.as_ref();
             if self.in_flight.is_blocked() && subscriptions.and_then(Subscriptions::ended).is_some()
             {
@@ -235,7 +216,7 @@ impl<'a, S: Service, T: Io> Connection<'a, S, T> {
             if self.is_done() {
                 return Poll::Ready(Ok(()));
             }
-            if !in_time() {
+            if moved && !in_time() {
                 context.waker().wake_by_ref();
                 return Poll::Pending;
             }
@@ -268,6 +249,38 @@ impl<'a, S: Service, T: Io> Connection<'a, S, T> {
                 return Poll::Pending;
             }
         }
+    }
+
+    /// Begins commands and queues their answers. Returns whether there may be more to do.
+    fn run_commands(
+        &mut self,
+        context: &mut Context<'_>,
+        now: Instant,
+        in_time: &impl Fn() -> bool,
+    ) -> bool {
+        let mut moved = false;
+        // A blocked client is in a wait queue with others, so it must notice when it is woken.
+        while self.socket.has_room() || self.in_flight.is_blocked() {
+            if self.in_flight.is_nothing() || self.in_flight.is_blocked() {
+                moved |= self.push_invalidations(context, in_time);
+            }
+            if self.in_flight.is_nothing() && !self.begin(now) {
+                break;
+            }
+            if !self.in_flight.is_nothing() {
+                if self.poll_in_flight(context).is_pending() {
+                    break;
+                }
+                if self.in_flight.is_nothing() {
+                    self.batch_size.end(Instant::now());
+                }
+            }
+            moved = true;
+            if !in_time() {
+                break;
+            }
+        }
+        moved
     }
 
     /// Queues the next answers of the commands that run.

@@ -38,7 +38,7 @@ impl<S: Service, T: Io> Connection<'_, S, T> {
         }
         let version = self.session.version;
         let mut moved = false;
-        while !self.session.ends && self.socket.has_room_for_messages() && in_time() {
+        while !self.session.ends && self.socket.has_room_for_messages() && (!moved || in_time()) {
             let room = self.session.peer.permit.budget().max(SMALL_BYTES);
             let output = self.socket.output();
             match subscriptions.poll_message(context, version, room, output) {
@@ -54,18 +54,19 @@ impl<S: Service, T: Io> Connection<'_, S, T> {
         moved
     }
 
-    /// Passes on what has become invalid in the client's cache. No read may be under way.
+    /// Passes on what has become invalid in the client's cache. No read may be under way. Returns whether there was any.
     pub(super) fn push_invalidations(
         &mut self,
         context: &mut Context<'_>,
         in_time: &impl Fn() -> bool,
-    ) {
+    ) -> bool {
+        let mut moved = false;
         while let Some(tracking) = &mut self.session.tracking
             && self.socket.has_room_for_messages()
-            && in_time()
+            && (!moved || in_time())
         {
             match tracking.poll_next(context, &self.session.client) {
-                Poll::Pending => return,
+                Poll::Pending => break,
                 Poll::Ready(Ok(invalid)) => self.push_invalidation(invalid),
                 Poll::Ready(Err(error)) => {
                     self.push_invalidation(Invalid::All);
@@ -74,7 +75,9 @@ impl<S: Service, T: Io> Connection<'_, S, T> {
                     self.end_for(&error);
                 }
             }
+            moved = true;
         }
+        moved
     }
 
     fn push_invalidation(&mut self, invalid: Invalid) {

@@ -208,6 +208,10 @@ pub struct TestService {
     pub revoked: Arc<AtomicBool>,
     /// Whether it reports an outage, and refuses watches.
     pub cut_off: Arc<AtomicBool>,
+    /// Whether verifying a caller takes longer than a connection's time slice.
+    pub slow: Arc<AtomicBool>,
+    /// How often a caller was verified.
+    pub verified: Arc<AtomicUsize>,
     pub handled: Arc<AtomicUsize>,
     pub principals: Arc<Mutex<Vec<String>>>,
     /// The reasons of refusals, as the audit log gets them.
@@ -225,6 +229,8 @@ impl Default for TestService {
             certificates_revoked: Arc::default(),
             revoked: Arc::default(),
             cut_off: Arc::default(),
+            slow: Arc::default(),
+            verified: Arc::default(),
             handled: Arc::default(),
             principals: Arc::default(),
             refusals: Arc::default(),
@@ -263,6 +269,10 @@ impl Authenticator for TestService {
     }
 
     fn verify(&self, caller: &Caller) -> Result<(), Failure> {
+        self.verified.fetch_add(1, Ordering::Relaxed);
+        if self.slow.load(Ordering::Relaxed) {
+            std::thread::sleep(Duration::from_millis(1));
+        }
         let is_certified = matches!(caller.credential, Some(Credential::Certificate(_)));
         if self.revoked.load(Ordering::Relaxed)
             || (is_certified && self.certificates_revoked.load(Ordering::Relaxed))
