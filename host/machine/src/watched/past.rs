@@ -15,12 +15,16 @@ use super::collect::{Collector, Unsaved};
 use crate::Fault;
 use crate::store::{BESIDE, Beside, Format, decode_first};
 
-/// Chunks of changes by number, from 1. Under 0 is the [`Head`].
+/// Chunks of changes, or their pieces, by number from 1. Under 0 is the [`Head`].
 const PAST: TableDefinition<u64, &[u8]> = BESIDE;
 
 /// Size of a chunk in memory, unless a single change is larger. Stored, it takes less. redb stores a value in pages
 /// of the next power of two, so this fills 64 KiB well.
 const CHUNK_BYTES: usize = 60 << 10;
+
+/// In format 2, a longer chunk is stored in pieces of this size and a last, shorter one. A piece fills its page, while a
+/// whole chunk can leave half of it empty.
+const PIECE_BYTES: usize = (16 << 10) - 64;
 
 /// Size of the checksum at the start of a chunk.
 const CHECK_BYTES: usize = 8;
@@ -101,7 +105,7 @@ fn save(transaction: &WriteTransaction, index: u64, new: &NewPast) -> Result<(),
     let mut bytes = 0;
     for changed in &unsaved.changed {
         if !chunk.is_empty() && bytes + changed.size_bytes() > CHUNK_BYTES {
-            append(&mut table, &mut head, &chunk)?;
+            append(&mut table, &mut head, &chunk, *format)?;
             chunk.clear();
             bytes = 0;
         }
@@ -109,7 +113,7 @@ fn save(transaction: &WriteTransaction, index: u64, new: &NewPast) -> Result<(),
         bytes += changed.size_bytes();
     }
     if !chunk.is_empty() {
-        append(&mut table, &mut head, &chunk)?;
+        append(&mut table, &mut head, &chunk, *format)?;
     }
     head.until = index;
     drop_oldest(&mut table, &mut head, unsaved.bytes_max)?;
@@ -127,12 +131,41 @@ fn append(
     table: &mut redb::Table<'_, u64, &'static [u8]>,
     head: &mut Head,
     changed: &[&LazyChanged],
+    format: Format,
 ) -> Result<(), Fault> {
     let chunk = sealed(changed);
-    table.insert(head.next, chunk.as_slice())?;
-    head.next += 1;
+    let is_split = format == Format::Runs && chunk.len() > PIECE_BYTES;
+    let step = if is_split {
+        PIECE_BYTES
+    } else {
+        chunk.len() + 1
+    };
+    // The last piece may be empty.
+    for start in (0..=chunk.len()).step_by(step) {
+        table.insert(head.next, &chunk[start..chunk.len().min(start + step)])?;
+        head.next += 1;
+    }
     head.bytes += chunk.len() as u64;
     Ok(())
+}
+
+/// Reads the chunk that begins at `number`, and moves that behind it. `None` if a piece is missing.
+fn read_chunk(
+    table: &impl ReadableTable<u64, &'static [u8]>,
+    number: &mut u64,
+) -> Result<Option<Vec<u8>>, Fault> {
+    let mut chunk = Vec::new();
+    while let Some(piece) = table.get(*number)? {
+        *number += 1;
+        chunk.extend_from_slice(piece.value());
+        // A whole chunk can have the size of a piece.
+        if piece.value().len() != PIECE_BYTES
+            || (chunk.len() == PIECE_BYTES && opened(&chunk).is_some())
+        {
+            return Ok(Some(chunk));
+        }
+    }
+    Ok(None)
 }
 
 fn drop_oldest(
@@ -142,18 +175,20 @@ fn drop_oldest(
 ) -> Result<(), Fault> {
     let has_too_many = |head: &Head| head.bytes > bytes_max as u64 && head.first < head.next;
     while has_too_many(head) {
-        let chunk = table.remove(head.first)?;
-        let bytes = chunk.as_ref().map(redb::AccessGuard::value);
+        let first = head.first;
+        let chunk = read_chunk(&*table, &mut head.first)?;
+        for number in first..head.first {
+            table.remove(number)?;
+        }
+        let bytes = chunk.as_deref();
         head.bytes = head
             .bytes
             .saturating_sub(bytes.map_or(0, <[u8]>::len) as u64);
-        head.first += 1;
         // Only the last chunk that is dropped says where the others begin.
         if bytes.is_some() && has_too_many(head) {
             continue;
         }
         let last = bytes.and_then(|bytes| Some(opened(bytes)?.last()?.revision));
-        drop(chunk);
         let Some(last) = last else {
             // The chunk is damaged, so it is unknown with which revision the next one begins.
             table.retain(|_, _| false)?;
@@ -187,18 +222,18 @@ pub(crate) fn load(database: &Database, index: u64) -> Result<Past, Fault> {
         from: head.from,
         changed: Vec::new(),
     };
-    let mut bytes = 0;
-    for number in head.first..head.next {
-        let chunk = table.get(number)?;
-        bytes += chunk.as_ref().map_or(0, |it| it.value().len() as u64);
+    let (mut number, mut bytes) = (head.first, 0);
+    while number < head.next {
+        let chunk = read_chunk(&table, &mut number)?;
+        bytes += chunk.as_ref().map_or(0, |it| it.len() as u64);
         // After a lost write, a chunk from before a gap can be in its place.
         let belongs = |changed: &Vec<Changed>| {
             changed
                 .iter()
                 .all(|it| it.revision.index >= head.from.index)
-                && (number + 1 < head.next || bytes == head.bytes)
+                && (number < head.next || bytes == head.bytes)
         };
-        let Some(changed) = chunk.and_then(|it| opened(it.value())).filter(belongs) else {
+        let Some(changed) = chunk.and_then(|it| opened(&it)).filter(belongs) else {
             tracing::warn!(
                 "the saved changes for watchers are damaged and were dropped; watchers cannot \
                  continue from before this start"
@@ -236,6 +271,7 @@ fn opened(chunk: &[u8]) -> Option<Vec<Changed>> {
 #[cfg(test)]
 mod tests {
     use hostd_protocol::{Change, ChangeEvent};
+    use redb::ReadableTableMetadata;
     use redb::backends::InMemoryBackend;
 
     use super::*;
@@ -330,6 +366,48 @@ mod tests {
         assert!(past.from > Revision::start_of(50));
         assert!(past.changed[0].revision >= past.from);
         assert_eq!(past.changed.last().unwrap().revision.index, 98);
+    }
+
+    #[test]
+    fn large_changes_fill_their_pages() {
+        let disk = Disk::new();
+        let all: Vec<_> = (1..10).map(|index| changed(index, 140_000)).collect();
+        disk.save(0, 10, 1, all.clone());
+        assert_eq!(load(&disk.0, 10).unwrap().changed, all[2..]);
+        let table = disk.0.begin_read().unwrap().open_table(PAST).unwrap();
+        let stats = table.stats().unwrap();
+        assert!(
+            stats.fragmented_bytes() < stats.stored_bytes() / 4,
+            "{stats:?}"
+        );
+    }
+
+    #[test]
+    fn chunks_of_both_formats_are_read_wherever_they_end() {
+        let disk = Disk::new();
+        let transaction = disk.0.begin_write().unwrap();
+        let mut table = transaction.open_table(PAST).unwrap();
+        let mut head = Head {
+            from: Revision::default(),
+            until: 0,
+            first: 1,
+            next: 1,
+            bytes: 0,
+        };
+        for bytes in [PIECE_BYTES, 2 * PIECE_BYTES]
+            .into_iter()
+            .flat_map(|end| end - 40..end)
+        {
+            let change = LazyChanged::from(changed(1, bytes));
+            for format in [Format::Table, Format::Runs] {
+                let mut number = head.next;
+                append(&mut table, &mut head, &[&change], format).unwrap();
+                // hostd 0.3.0 reads only whole chunks.
+                assert!(format == Format::Runs || head.next == number + 1);
+                let chunk = read_chunk(&table, &mut number).unwrap();
+                assert_eq!((number, chunk), (head.next, Some(sealed(&[&change]))));
+            }
+        }
     }
 
     #[test]
