@@ -151,6 +151,18 @@ fn a_broken_copy_resumes_and_its_planted_bugs_are_found() {
     }
 }
 
+/// Whether a run shows them depends on when it merges, so this tries a few seeds, from those in `bugs.txt` on.
+#[test]
+fn planted_bugs_of_the_store_are_found() {
+    let output = Command::new(env!("CARGO_BIN_EXE_hostd-sim"))
+        .args(["bugs", "merge-drops-tombstones", "delete-named-pages"])
+        .args(["--seeds", "8", "--plugins"])
+        .arg(plugins())
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{output:?}");
+}
+
 /// Clients that call between plugins and use the outbox, while leaders change and snapshots are restored.
 const CALLS_AND_OUTBOX: [&str; 6] = [
     "--seed",
