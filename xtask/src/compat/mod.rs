@@ -7,6 +7,7 @@ mod examples;
 mod libraries;
 mod load;
 mod release;
+mod rows;
 mod tree;
 mod upgrade;
 

@@ -76,7 +76,9 @@ impl Release {
     /// Builds the programs. The newest release gets `xtask/features`, so that it shares the dependencies of the tests.
     pub(super) fn build(&self) -> Result<Libraries> {
         if !self.has("xtask/features") && !self.precedes(NEWEST) {
-            let script = r#"cp -r "$1/xtask/features" xtask && sed -i '/^members = /a "xtask/features",' Cargo.toml"#;
+            let script = r#"cp -r "$1/xtask/features" xtask
+                cat "$1/xtask/src/compat/features.toml" >> xtask/features/Cargo.toml
+                sed -i '/^members = /a "xtask/features",' Cargo.toml"#;
             run::run(&mut shell(&self.tree.root, script, &[&workspace_root()]))?;
         }
         let mut cargo = self.tree.cargo(&["build", "--workspace"]);

@@ -7,7 +7,8 @@ use cluster_tests::{Adapter, Artifacts, Cluster, Hostctl, Signal, WAIT_TIMEOUT, 
 
 use super::libraries::list;
 use super::load::{Caller, Load, Round};
-use super::release::Release;
+use super::release::{NEWEST, Release};
+use super::rows;
 use super::tree::empty_directory;
 
 /// Plugins of the release, each with a write.
@@ -50,20 +51,29 @@ fn upgrade(
         .then(|| release.plugin(MIGRATED))
         .transpose()?;
     let round = start_nodes(cluster, release)?;
+    rows::write(cluster)?;
     let mut load = start_clients(cluster, release, today, &round)?;
     let old_version = versions(cluster)?[0];
-    cluster.artifacts.hostd.clone_from(&today.hostd);
+    let old = cluster.artifacts.clone();
 
     // A new node follows an old leader. It restarts once more, so that it also gets the signal there.
     lead(cluster, 3)?;
-    restart(cluster, &mut load, 1, signal)?;
-    restart(cluster, &mut load, 1, signal)?;
+    copy_state(cluster, 4, today)?;
+    save_snapshot(cluster, 3, today, &old)?;
+    restart(cluster, &mut load, 1, signal, today)?;
+    if !release.precedes(NEWEST) {
+        // Until the cluster version rises, a node can go back.
+        restart(cluster, &mut load, 1, signal, &old)?;
+    }
+    restart(cluster, &mut load, 1, signal, today)?;
     // Old nodes follow a new leader.
     lead(cluster, 1)?;
+    copy_state(cluster, 5, &old)?;
+    save_snapshot(cluster, 1, today, &old)?;
     if let Some(migrated) = &migrated {
         upgrade_plugin(cluster, migrated, &["--allow-breaking"])?;
     }
-    restart(cluster, &mut load, 2, signal)?;
+    restart(cluster, &mut load, 2, signal, today)?;
     let mixed = versions(cluster)?;
     ensure!(
         mixed == [old_version; 3],
@@ -71,7 +81,7 @@ fn upgrade(
     );
     // The last old node gets the signal while it leads.
     lead(cluster, 3)?;
-    restart(cluster, &mut load, 3, signal)?;
+    restart(cluster, &mut load, 3, signal, today)?;
 
     let status = cluster.hostctl().timeout(TIMEOUT).json(&["status"])?;
     let supported = list(&status[0]["honours"]).iter();
@@ -82,7 +92,12 @@ fn upgrade(
     wait_for("the cluster version rises", WAIT_TIMEOUT, || {
         versions(cluster).is_ok_and(|versions| versions == [newest; 3])
     })?;
-    restart(cluster, &mut load, 1, signal)?;
+    restart(cluster, &mut load, 1, signal, today)?;
+    rows::wait_for_conversion(cluster)?;
+    // This node then has the rows only in its converted file, and in no cache.
+    restart(cluster, &mut load, 2, signal, today)?;
+    rows::check(cluster)?;
+    save_snapshot(cluster, 2, &old, today)?;
     upgrade_plugin(cluster, &today.plugin("kv")?, &[])?;
     load.wait_for_round()?;
     let rounds = load.finish()?;
@@ -160,8 +175,14 @@ fn start_clients(
     Ok(load)
 }
 
-/// Ends a node, starts today's hostd on its data, and compares the states.
-fn restart(cluster: &mut Cluster, load: &mut Load, id: u64, signal: Signal) -> Result<()> {
+/// Ends a node, starts the hostd of `programs` on its data, and compares the states.
+fn restart(
+    cluster: &mut Cluster,
+    load: &mut Load,
+    id: u64,
+    signal: Signal,
+    programs: &Artifacts,
+) -> Result<()> {
     // So the log has entries after the last checkpoint.
     load.wait_for_round()?;
     let node = cluster.node(id)?;
@@ -171,11 +192,44 @@ fn restart(cluster: &mut Cluster, load: &mut Load, id: u64, signal: Signal) -> R
     }
     let launch = node.launch.clone();
     load.wait_for_round()?;
+    cluster.artifacts.hostd.clone_from(&programs.hostd);
     cluster.start(launch)?;
     cluster.wait_voters(3)?;
     load.wait_for_round()?;
     let (index, _) = cluster.compare_digests()?;
-    eprintln!("node {id} has started with today's hostd; all digests agree at entry {index}");
+    let hostd = programs.hostd.display();
+    eprintln!("node {id} has started with {hostd}; all digests agree at entry {index}");
+    Ok(())
+}
+
+/// Lets a fourth node join by a snapshot from the leader, compares the states, and removes it.
+fn copy_state(cluster: &mut Cluster, id: u64, programs: &Artifacts) -> Result<()> {
+    cluster.artifacts.hostd.clone_from(&programs.hostd);
+    let launch = cluster.launch_joining(id)?;
+    cluster.start(launch)?;
+    cluster.wait_voters(4)?;
+    cluster.compare_digests()?;
+    let log = cluster.node(id)?.log_since_start();
+    ensure!(
+        log.contains("receiving a snapshot"),
+        "node {id} has joined without a snapshot"
+    );
+    cluster.forget(id);
+    let hostctl = cluster.hostctl().timeout(TIMEOUT);
+    hostctl.ok(["member", "remove", &id.to_string()])?;
+    cluster.wait_voters(3).map(drop)
+}
+
+/// One version's hostctl verifies the cluster and saves a snapshot at a node, and the other's checks the file.
+fn save_snapshot(cluster: &Cluster, id: u64, saver: &Artifacts, checker: &Artifacts) -> Result<()> {
+    let address = cluster.address(id)?;
+    let hostctl = |programs: &Artifacts| {
+        Hostctl::new(&programs.hostctl, vec![address.clone()], &cluster.pki()).timeout(TIMEOUT)
+    };
+    let file = format!("{}/{id}.snapshot", cluster.directory().display());
+    hostctl(saver).ok(["verify"])?;
+    hostctl(saver).ok(["snapshot", "save", file.as_str()])?;
+    hostctl(checker).ok(["snapshot", "check", file.as_str()])?;
     Ok(())
 }
 
