@@ -142,7 +142,7 @@ impl Growth<'_> {
             self.hostd.kill(1)?;
             self.hostd.restart(1).await?;
             let pids = self.hostd.pids();
-            say("waiting for the node to scrub its state");
+            // The reads end before the scrub begins.
             usage::when_idle(&pids).await?;
             rounds.push(reads::measure(self.orders, pids[0]).await?);
         }

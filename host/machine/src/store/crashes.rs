@@ -230,7 +230,7 @@ impl Node {
     /// Enough pauses for a scrub of all runs, and for another attempt to copy the file.
     fn idle(&self) -> Result<(), Fault> {
         let mut maintenance = Maintenance::new(&self.store);
-        (0..80).try_for_each(|_| maintenance.step().map(drop))
+        (0..100).try_for_each(|_| maintenance.step().map(drop))
     }
 }
 

@@ -30,6 +30,8 @@ impl Store {
         load: impl FnOnce(Arc<Base>, &Checkpoint) -> Result<T, Fault>,
     ) -> Result<T, InstallError> {
         let mut writer = self.writer();
+        // The new state's indexes need this memory while the old ones are still there.
+        writer.retained.newest().0.row_cache.clear();
         // An earlier attempt may have left rows.
         writer.drop_incoming()?;
         let received = writer

@@ -20,7 +20,7 @@ const SCRUB_UNITS: u64 = 16;
 const SCRUB_PAUSES: u32 = 24 * 60 * 60;
 
 /// Pauses before the first scrub. A node that has just started needs its disk for the replay, and to fill its caches.
-const FIRST_SCRUB_PAUSES: u32 = 10;
+const FIRST_SCRUB_PAUSES: u32 = 30;
 
 /// What a step of the conversion moves, and the free space that it leaves on the disk, in units.
 const CONVERSION_UNITS: u64 = 8;

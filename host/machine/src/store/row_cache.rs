@@ -115,6 +115,12 @@ impl RowCache {
         }
     }
 
+    pub(super) fn clear(&self) {
+        for mut shard in self.shards.iter().map(Mutex::lock) {
+            (shard.young, shard.old) = Default::default();
+        }
+    }
+
     pub(super) fn metrics(&self) -> CacheMetrics {
         let mut metrics = CacheMetrics::default();
         for shard in self.shards.iter().map(Mutex::lock) {
