@@ -94,7 +94,15 @@ pub(crate) async fn caught_up_voter(replica: &Replica) -> Option<NodeId> {
 }
 
 /// The voter that should lead after this node.
-pub(super) async fn best_voter(replica: &Replica) -> Option<NodeId> {
-    let caught_up = caught_up_voter(replica).await;
+pub(super) async fn best_voter(
+    replica: &Replica,
+    deadline: tokio::time::Instant,
+) -> Option<NodeId> {
+    // A voter that has just died must not use up the time for the handover.
+    let within = deadline.saturating_duration_since(tokio::time::Instant::now()) / 4;
+    let caught_up = tokio::time::timeout(within, caught_up_voter(replica))
+        .await
+        .ok()
+        .flatten();
     caught_up.or_else(|| voters_by_log(replica).first().copied())
 }

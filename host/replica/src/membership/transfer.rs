@@ -108,12 +108,12 @@ async fn ready_voter(
                 }
                 id
             }
-            None => best_voter(replica)
+            None => best_voter(replica, deadline)
                 .await
                 .ok_or_else(|| invalid("there is no other voter that can be reached".into()))?,
         };
         let is_ready = match to {
-            Some(_) => has_caught_up(replica, target).await,
+            Some(_) => timeout_at(deadline, has_caught_up(replica, target)).await == Ok(true),
             // If all are behind in applying, one of them is better than no leader.
             None => in_sync(replica, target),
         };

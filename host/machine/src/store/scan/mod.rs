@@ -66,6 +66,8 @@ pub(crate) struct Scan<'a> {
     merge: Merge<'a>,
     keys_only: bool,
     tracked: Option<Box<Tracked<'a>>>,
+    /// Until its first row on disk decides whether its rows count for a footprint.
+    uncounted: Option<&'a Layers>,
     footprint: Option<&'a Footprint>,
 }
 
@@ -132,12 +134,12 @@ impl Layers {
                 reached: None,
             })
         });
-        let from = if span.reverse { span.end } else { span.start };
         Ok(Scan {
             merge,
             keys_only: span.keys_only,
             tracked,
-            footprint: self.count_seek(Sought::new(from)),
+            uncounted: Some(self),
+            footprint: None,
         })
     }
 
@@ -176,6 +178,12 @@ impl Scan<'_> {
                 Ok(next) => next,
                 Err(fault) => return Some(Err(fault)),
             };
+            if let Some(layers) = self
+                .uncounted
+                .take_if(|_| matches!(found, Found::Stored(_)))
+            {
+                self.footprint = layers.count_seek(Sought::new(&key));
+            }
             let row = match found {
                 Found::Row(row) => Ok(row),
                 Found::Stored(_) if self.keys_only => Ok(Row::default()),
