@@ -124,7 +124,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 }
             }
             if !group.is_empty() {
-                let applied = self.apply.run(|applier| applier.apply(group)).await?;
+                let applied = self.apply.apply(group).await;
                 if let Err(ApplyFault::Gap) = applied {
                     // So that `--recover` replaces the data instead of using it.
                     let noted = self.log.note(Fact::Contradicted, true).await;

@@ -39,7 +39,7 @@ pub(crate) type Item = (LogEntry, Option<ApplyResponder<TypeConfig>>);
 pub(crate) struct Applier {
     pub(super) machine: Machine,
     pub(super) membership: watch::Sender<Arc<StoredMembership>>,
-    pub(super) flushes: Flushes,
+    pub(super) flusher: Flusher,
     pub(super) stopped: bool,
     pub(super) applied_next: watch::Sender<u64>,
     pub(super) time: Arc<AtomicU64>,
@@ -59,13 +59,6 @@ pub(crate) struct Applier {
     pub(super) mid_batch: MidBatchSnapshots,
     /// What is on disk by now, while the last view may still have it.
     pub(super) frozen: Option<Frozen>,
-}
-
-/// Checkpoints being written.
-pub(super) struct Flushes {
-    pub(super) flusher: Flusher,
-    /// Why the last one failed: nothing may be applied after it.
-    pub(super) failed: Option<ApplyFault>,
 }
 
 impl Applier {
@@ -92,7 +85,7 @@ impl Applier {
 
     /// Applies entries in order, answering those who wait.
     pub(crate) fn apply(&mut self, items: Vec<Item>) -> Result<(), ApplyFault> {
-        if let Some(fault) = &self.flushes.failed {
+        if let Some(fault) = &*self.fault.borrow() {
             return Err(fault.clone());
         }
         let mut answers = Vec::new();
@@ -145,7 +138,7 @@ impl Applier {
     fn publish_state(&mut self) {
         self.machine.publish();
         if let Some(frozen) = self.frozen.take() {
-            self.flushes.flusher.free(frozen);
+            self.flusher.free(frozen);
         }
     }
 
@@ -226,7 +219,7 @@ impl Applier {
         }
         if let Some(job) = applied.flush {
             *self.measures.checkpoint_begun.lock() = Some(begun);
-            self.flushes.flusher.start(job)?;
+            self.flusher.start(job)?;
         }
         let bytes = self.machine.overlay_bytes();
         let answer = Applied {
@@ -243,7 +236,7 @@ impl Applier {
 
     /// Waits for the flush that is under way, if one is.
     fn await_flush(&mut self) -> Result<(), ApplyFault> {
-        if let Some(flushed) = self.flushes.flusher.wait()? {
+        if let Some(flushed) = self.flusher.wait()? {
             self.take_flushed(flushed);
         }
         Ok(())
@@ -251,13 +244,13 @@ impl Applier {
 
     pub(super) fn take_finished_flush(&mut self) {
         // It may have been taken already, by a checkpoint that waited for it.
-        match self.flushes.flusher.finished() {
+        match self.flusher.finished() {
             Some(Ok(flushed)) => {
                 self.take_flushed(flushed);
                 // An idle node would otherwise keep the changes in memory as well.
                 self.publish_state();
             }
-            Some(Err(fault)) => self.fail_store(fault.into()),
+            Some(Err(fault)) => self.stop(&fault.into()),
             None => {}
         }
     }
@@ -267,15 +260,10 @@ impl Applier {
         if self.fault.borrow().is_some() {
             return false;
         }
-        self.flushes.flusher.maintain().unwrap_or_else(|fault| {
-            self.fail_store(fault.into());
+        self.flusher.maintain().unwrap_or_else(|fault| {
+            self.stop(&fault.into());
             false
         })
-    }
-
-    fn fail_store(&mut self, fault: ApplyFault) {
-        self.stop(&fault);
-        self.flushes.failed = Some(fault);
     }
 
     fn take_flushed(&mut self, flushed: Flushed) {

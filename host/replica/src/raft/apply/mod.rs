@@ -29,7 +29,7 @@ use tokio::sync::{Notify, oneshot, watch};
 pub use self::applier::quarantined;
 pub(crate) use self::{applier::Item, fault::ApplyFault};
 use self::{
-    applier::{Applier, Flushes, durable_membership, next_index},
+    applier::{Applier, durable_membership, next_index},
     flusher::{Chore, Flusher},
 };
 use crate::{
@@ -82,6 +82,10 @@ impl Progress {
 }
 
 type Job = Box<dyn FnOnce(&mut Applier) + Send>;
+
+fn stopped() -> ApplyFault {
+    ApplyFault::failed("the apply thread has stopped")
+}
 
 /// Gives work to the apply thread.
 pub(crate) struct ApplyHandle {
@@ -142,10 +146,7 @@ impl ApplyHandle {
         let applier = |flusher| Applier {
             machine,
             membership,
-            flushes: Flushes {
-                flusher,
-                failed: None,
-            },
+            flusher,
             stopped: false,
             applied_next,
             time,
@@ -267,6 +268,24 @@ impl ApplyHandle {
         }
     }
 
+    /// Has entries applied, and waits for that unless they are this node's own proposals. Of those only a few are under way,
+    /// and the apply thread answers them. So it finds the next one in its queue, however busy the threads that serve are.
+    ///
+    /// Raft's applied index can therefore be ahead: use [`Progress`].
+    pub(crate) async fn apply(&self, items: Vec<Item>) -> Result<(), ApplyFault> {
+        let is_proposal = |(entry, responder): &Item| {
+            responder.is_some() && matches!(entry.payload, openraft::EntryPayload::Normal(_))
+        };
+        match &self.runner {
+            Runner::Thread(jobs) if items.iter().all(is_proposal) => {
+                // The applier reports a fault itself.
+                let job = Box::new(|applier: &mut Applier| drop(applier.apply(items)));
+                jobs.send(job).map_err(|_| stopped())
+            }
+            _ => self.run(|applier| applier.apply(items)).await?,
+        }
+    }
+
     /// Runs a function on the machine's thread, after everything that was asked before.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
@@ -284,7 +303,6 @@ impl ApplyHandle {
                     // The caller may have gone away.
                     drop(sender.send(function(applier)));
                 });
-                let stopped = || ApplyFault::failed("the apply thread has stopped");
                 jobs.send(job).map_err(|_| stopped())?;
                 receiver.await.map_err(|_| stopped())
             }
