@@ -36,7 +36,6 @@ use crate::certificates;
 use crate::config::{ExtendedConfig, Redirect};
 use crate::end_users::EndUsers;
 use crate::enroll::Issuer;
-use crate::fair_queue::FairQueue;
 use crate::memory::Budget;
 use crate::metrics::Calls;
 use crate::visibility::Visibility;
@@ -71,7 +70,7 @@ pub(crate) struct Service {
     pub(crate) audit: AuditLog,
     /// A [`Serving`].
     serving: Arc<AtomicU8>,
-    long_queries: FairQueue,
+    long_queries: query::LongQueries,
     live: LiveQueries,
     /// The budget of `--memory`.
     memory_bytes: usize,
@@ -108,7 +107,7 @@ impl Service {
         let budget = Budget::of(config);
         let views = replica.views();
         let issuer = Issuer::open(&replica, config);
-        let long_queries = FairQueue::new(LONG_QUERIES_MAX);
+        let long_queries = query::LongQueries::new(LONG_QUERIES_MAX);
         replica.answer_reads(query::pipelined_reader(
             long_queries.clone(),
             budget.pipelines,

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use hostd_gateway::{Caller, ClientKey};
 use hostd_machine::{Budget, Fault, QueryTime, View};
@@ -14,7 +14,7 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::time::{Duration, Instant, timeout_at};
 
 use super::{failure, unreadable};
-use crate::fair_queue::FairQueue;
+use crate::fair_queue::{FairQueue, Turn};
 
 /// How long reads run before other tasks get the thread.
 pub(super) const SLICE: Duration = Duration::from_micros(500);
@@ -28,6 +28,42 @@ const REPLIES_BYTES_MIN: usize = 64 << 10;
 /// The leader does not know the clients' addresses, so all pipelined reads count as those of one client when long queries take
 /// turns.
 const FROM: ClientKey = ClientKey::Network(IpAddr::V6(Ipv6Addr::UNSPECIFIED));
+
+/// The queries that run on other threads. Clones are the same.
+#[derive(Clone, Debug)]
+pub(super) struct LongQueries {
+    pub(super) turns: FairQueue,
+    /// A bit for the hash of each command whose last run was long. A wrong guess only costs a change of thread.
+    commands: Arc<AtomicU64>,
+}
+
+impl LongQueries {
+    pub(super) fn new(at_once: usize) -> Self {
+        Self {
+            turns: FairQueue::new(at_once),
+            commands: Arc::default(),
+        }
+    }
+
+    /// A turn for a command whose short run would probably be wasted. It may be short this time, so it never waits for one.
+    fn turn_at_once(&self, command: &str) -> Option<Turn> {
+        let was_long = self.commands.load(Ordering::Relaxed) & bit_of(command) != 0;
+        was_long.then(|| self.turns.try_take())?
+    }
+
+    fn note(&self, command: &str, fuel: u64) {
+        if fuel > Budget::SHORT_FUEL {
+            self.commands.fetch_or(bit_of(command), Ordering::Relaxed);
+        } else {
+            self.commands.fetch_and(!bit_of(command), Ordering::Relaxed);
+        }
+    }
+}
+
+fn bit_of(command: &str) -> u64 {
+    let add = |hash: u64, byte| hash.wrapping_mul(257) ^ u64::from(byte);
+    1 << (command.bytes().fold(0, add) % 61)
+}
 
 /// A read to run.
 pub(super) struct Query<'a> {
@@ -55,7 +91,7 @@ impl<'a> Query<'a> {
         &self,
         time: QueryTime,
         view: impl Fn() -> Arc<View>,
-        fair_queue: &FairQueue,
+        long_queries: &LongQueries,
     ) -> Result<Option<Found>, CallError> {
         let Query {
             principal,
@@ -64,23 +100,31 @@ impl<'a> Query<'a> {
             call,
             deadline,
         } = *self;
-        let found = run_query(&view(), time, (principal, claims), call, Budget::Short)?;
-        let is_long = found.as_ref().is_some_and(|found| {
-            matches!(&found.outcome, Err(rejection) if rejection.code == RejectionCode::FuelExhausted)
-        });
-        if !is_long {
-            return Ok(found);
-        }
-        let turn = timeout_at(deadline, fair_queue.take(from.clone()));
-        let _turn = turn.await.map_err(|_| too_many_long_queries())?;
+        let _turn = if let Some(turn) = long_queries.turn_at_once(&call.command) {
+            turn
+        } else {
+            let found = run_query(&view(), time, (principal, claims), call, Budget::Short)?;
+            let is_long = found.as_ref().is_some_and(|found| {
+                matches!(&found.outcome, Err(rejection) if rejection.code == RejectionCode::FuelExhausted)
+            });
+            if !is_long {
+                return Ok(found);
+            }
+            let turn = timeout_at(deadline, long_queries.turns.take(from.clone()));
+            turn.await.map_err(|_| too_many_long_queries())?
+        };
         let view = view();
         let (principal, claims) = (principal.to_owned(), claims.map(str::to_owned));
         let call = call.clone();
-        off_thread(move || {
+        let found = off_thread(move || {
             let caller = (principal.as_str(), claims.as_deref());
             run_query(&view, time, caller, &call, Budget::Full)
         })
-        .await
+        .await?;
+        if let Some(found) = &found {
+            long_queries.note(&self.call.command, found.fuel);
+        }
+        Ok(found)
     }
 }
 
@@ -138,16 +182,16 @@ pub(super) fn query_fault(fault: Fault) -> CallError {
 }
 
 /// Answers the reads between the writes of pipelines. The leader does this for the clients of all nodes.
-pub(super) fn pipelined_reader(long_queries: FairQueue, all_bytes_max: usize) -> Reader {
+pub(super) fn pipelined_reader(long_queries: LongQueries, all_bytes_max: usize) -> Reader {
     let all = Arc::<AtomicUsize>::default();
     Arc::new(move |reads, deadline| {
-        let fair_queue = long_queries.clone();
+        let long_queries = long_queries.clone();
         let replies = Replies {
             all: Arc::clone(&all),
             all_bytes_max,
             bytes: 0,
         };
-        Box::pin(async move { answer_all(reads, deadline, &fair_queue, replies).await })
+        Box::pin(async move { answer_all(reads, deadline, &long_queries, replies).await })
     })
 }
 
@@ -181,7 +225,7 @@ impl Drop for Replies {
 async fn answer_all(
     reads: Vec<(Arc<View>, Command)>,
     deadline: Instant,
-    fair_queue: &FairQueue,
+    long_queries: &LongQueries,
     mut replies: Replies,
 ) -> Vec<Result<Outcome, Failure>> {
     let mut answers = Vec::with_capacity(reads.len());
@@ -192,7 +236,7 @@ async fn answer_all(
             resumed = Instant::now();
         }
         let answer = if replies.has_budget() {
-            answer(&view, read, deadline, fair_queue).await
+            answer(&view, read, deadline, long_queries).await
         } else {
             Err(Failure::new(
                 FailureCode::Overloaded,
@@ -214,7 +258,7 @@ async fn answer(
     view: &Arc<View>,
     read: Command,
     deadline: Instant,
-    fair_queue: &FairQueue,
+    long_queries: &LongQueries,
 ) -> Result<Outcome, Failure> {
     let Some((principal, call)) = call_of(read) else {
         return Err(Failure::new(
@@ -230,7 +274,7 @@ async fn answer(
         call: &call,
         deadline,
     };
-    let found = query.run(QueryTime::OfView, || Arc::clone(view), fair_queue);
+    let found = query.run(QueryTime::OfView, || Arc::clone(view), long_queries);
     match found.await {
         Ok(Some(found)) => Ok(found.outcome),
         Ok(None) => Err(Failure::new(
@@ -272,4 +316,21 @@ pub(super) fn too_many_long_queries() -> CallError {
 
 pub(super) fn crashed() -> CallError {
     failure(FailureCode::Fault, "the thread of the query has crashed")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_command_that_was_long_begins_as_a_long_query_unless_it_would_wait() {
+        let long_queries = LongQueries::new(1);
+        long_queries.note("report", Budget::SHORT_FUEL + 1);
+        assert!(long_queries.turn_at_once("get").is_none());
+        let turn = long_queries.turn_at_once("report").unwrap();
+        assert!(long_queries.turn_at_once("report").is_none());
+        drop(turn);
+        long_queries.note("report", 5);
+        assert!(long_queries.turn_at_once("report").is_none());
+    }
 }

@@ -72,7 +72,7 @@ impl Service {
         if self.replica.quarantined() {
             return Err(hostd_replica::quarantined().into());
         }
-        let turn = timeout_at(deadline, self.long_queries.take(caller.key()));
+        let turn = timeout_at(deadline, self.long_queries.turns.take(caller.key()));
         let turn = turn.await.map_err(|_| too_many_long_queries())?;
         self.check_credential(caller)?;
         let view = self.views.latest();

@@ -18,9 +18,6 @@ use crate::sandbox::{
 };
 use crate::store::ReadSet;
 
-/// Fuel of a query that must not block its thread: about a millisecond.
-const SHORT_FUEL: u64 = 1_000_000;
-
 /// How long a query may run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Budget {
@@ -30,6 +27,11 @@ pub enum Budget {
     Short,
     /// Ten times what a command may use.
     Full,
+}
+
+impl Budget {
+    /// Fuel of a query that must not block its thread: about a millisecond.
+    pub const SHORT_FUEL: u64 = 1_000_000;
 }
 
 /// The time that a query sees. It always sees the state of its view.
@@ -321,7 +323,7 @@ impl View {
             layers,
             limits: Arc::clone(limits),
             fuel_max: match budget {
-                Budget::Short => limits.fuel_per_command.min(SHORT_FUEL),
+                Budget::Short => limits.fuel_per_command.min(Budget::SHORT_FUEL),
                 Budget::Full => target.installed.query_fuel,
             },
             // No other node runs this query, so it need not follow the cluster version in force.

@@ -269,7 +269,7 @@ impl Connection {
         view: &Arc<View>,
         sender: RunSender,
     ) -> impl Future<Output = ()> + use<> {
-        let (live, queue) = (self.live().clone(), self.service.long_queries.clone());
+        let (live, queue) = (self.live().clone(), self.service.long_queries.turns.clone());
         let (client, identity) = (self.caller.key(), self.identity.clone());
         let (key, view) = (Arc::clone(&task.key), Arc::clone(view));
         async move {
