@@ -380,7 +380,7 @@ impl Added<'_> {
     /// Copies the next rows.
     fn load(&mut self) {
         let (count, reverse) = (std::mem::take(&mut self.rows_next), self.keys.reverse);
-        let Some(bounds) = self.keys.bounds() else {
+        let Some(bounds) = self.keys.keys() else {
             return;
         };
         let table = self.changes.table.read();
@@ -388,7 +388,7 @@ impl Added<'_> {
         // Keys move between the two lists, so both are read under one lock.
         let retired = self.changes.version.as_ref().map(|_| &table.retired);
         for list in [Some(&table.added), retired].into_iter().flatten() {
-            let range = list.range::<[u8], _>(bounds);
+            let range = list.range::<Key, _>(bounds);
             let sorted = listed.len();
             if reverse {
                 listed.extend(range.rev().take(count));
@@ -409,6 +409,12 @@ impl Added<'_> {
         if let Some((last, _)) = listed.get(count - 1) {
             self.keys.pass(Key::clone(last));
             self.rows_next = (2 * count).min(ROWS_MAX);
+        }
+        // Copying a row takes an atomic instruction, which would wait for each cache miss in turn.
+        for (_, slot) in &listed {
+            if let Some(Some(row)) = &table.slots[**slot as usize].newest.change {
+                row.value.touch();
+            }
         }
         let mut rows = Vec::with_capacity(listed.len());
         rows.extend(listed.into_iter().filter_map(|(key, slot)| {

@@ -6,12 +6,12 @@ use redb::WriteTransaction;
 
 use super::database::{Writer, begin, free_replaced};
 use super::digest::row_hash;
-use super::key::Sought;
 use super::legacy::ROWS;
-use super::lsm::{PageWriter, Partition, RunWriter, row_bytes, unwound};
+use super::lsm::{PageWriter, Partition, RunRow, RunWriter, row_bytes, unwound};
+use super::row_cache::BATCH_CHANGES;
 use super::tree::Tree;
 use super::versions::Change;
-use super::{Base, Changes, Checkpoint, Key, Layers, StateDigest, Store};
+use super::{Base, Changes, Checkpoint, Key, Layers, Revision, StateDigest, Store};
 use crate::{Fault, Position};
 
 /// A checkpoint does overdue merges of up to so many times its own size: more than its rows cause in the long run.
@@ -138,6 +138,7 @@ impl FlushJob {
 }
 
 /// Adds a run to each partition that has some of these sorted changes, and updates the digest.
+#[hostd_planted::site("wrong-row")]
 fn add_runs(
     transaction: &WriteTransaction,
     tree: &mut Tree,
@@ -149,6 +150,9 @@ fn add_runs(
         return Ok(());
     }
     let mut out = PageWriter::new(transaction, &tree.pages)?;
+    // The command that replaced a row has brought it into the cache.
+    let batches = changes.chunks(BATCH_CHANGES);
+    let mut cached = batches.flat_map(|batch| before.row_cache.peek_all(batch, summed));
     while let Some((first, _)) = changes.first() {
         let number = tree.part_of(first);
         let next = tree.partitions.get(number + 1);
@@ -156,7 +160,8 @@ fn add_runs(
         let partition = &mut tree.partitions[number];
         let (mut run, mut live) = (RunWriter::new(&mut out), partition.live_bytes);
         for (key, change) in &changes[..count] {
-            match replaced(before, partition, key)? {
+            let replaced = cached.next().flatten();
+            match replaced.map_or_else(|| read_summed(partition, key), Ok)? {
                 Some((hash, bytes)) => {
                     digest.remove(&hash);
                     live = live.saturating_sub(bytes);
@@ -176,27 +181,17 @@ fn add_runs(
     Ok(())
 }
 
-/// The hash and the size of the row that a key has so far. The command that changed it has brought it into the cache.
-#[hostd_planted::site("wrong-row")]
-fn replaced(
-    before: &Base,
-    partition: &Partition,
-    key: &[u8],
-) -> Result<Option<([u8; 32], u64)>, Fault> {
-    let sum = |revision, value: &[u8]| {
-        (
-            row_hash(key, revision, value),
-            row_bytes(key, Some(value.len())),
-        )
-    };
-    if let Some(known) = before.row_cache.peek(Sought::new(key), sum) {
-        return Ok(known);
-    }
-    let Some(row) = partition.get(key)? else {
-        return Ok(None);
-    };
-    let row = row.read()?;
-    Ok(Some(sum(row.revision, &row.value)))
+/// The hash and the size of a row.
+fn summed(key: &[u8], revision: Revision, value: &[u8]) -> ([u8; 32], u64) {
+    (
+        row_hash(key, revision, value),
+        row_bytes(key, Some(value.len())),
+    )
+}
+
+fn read_summed(partition: &Partition, key: &[u8]) -> Result<Option<([u8; 32], u64)>, Fault> {
+    let row = partition.get(key)?.map(RunRow::read).transpose()?;
+    Ok(row.map(|row| summed(key, row.revision, &row.value)))
 }
 
 impl Flushed {

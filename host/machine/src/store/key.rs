@@ -38,6 +38,12 @@ impl Remaining {
         }
     }
 
+    /// As [`Self::bounds`]. Short keys are compared faster than slices.
+    pub(super) fn keys(&self) -> Option<(Bound<&Key>, Bound<&Key>)> {
+        self.bounds()
+            .map(|_| (self.start.as_ref(), self.end.as_ref()))
+    }
+
     /// `None` if no key is left.
     pub(super) fn bounds(&self) -> Option<Bounds<'_>> {
         let bounds = [&self.start, &self.end].map(|bound| bound.as_ref().map(|key| &**key));

@@ -18,6 +18,9 @@ const SHARDS: usize = 64;
 /// The largest value that is cached. A larger one takes longer to copy than to find on disk.
 const VALUE_BYTES_MAX: usize = 64 << 10;
 
+/// Changes of a checkpoint that are looked up together. A shard stays locked for a 64th of them.
+pub(super) const BATCH_CHANGES: usize = 2048;
+
 /// What the allocator adds to a row on average.
 const ROUNDING_BYTES: usize = 16;
 
@@ -99,14 +102,43 @@ impl RowCache {
         Some(seen)
     }
 
-    /// As [`Self::get`] for the newest checkpoint, but it does not count as a use of the row.
+    /// As [`Self::get`] with the newest checkpoint for the key of each change, but it does not count as a use of the rows.
     #[expect(clippy::option_option, reason = "that a row is missing is known too")]
-    pub(super) fn peek<T>(
+    pub(super) fn peek_all<T: Clone>(
         &self,
-        key: Sought<'_>,
-        read: impl FnOnce(Revision, &[u8]) -> T,
-    ) -> Option<Option<T>> {
-        Some(self.shard(key.hash).find(key)?.read(read))
+        changes: &[(Key, Change)],
+        read: impl Fn(&[u8], Revision, &[u8]) -> T,
+    ) -> Vec<Option<Option<T>>> {
+        let mut known = vec![None; changes.len()];
+        self.visit(changes, |shard, number, key| {
+            let read = |revision, value: &[u8]| read(key.key, revision, value);
+            known[number] = shard.find(key).map(|cached| cached.read(read));
+        });
+        known
+    }
+
+    /// Calls `visit` with the shard, the number and the key of each change, in any order. The rows of a shard are fetched from
+    /// memory together, which takes a fraction of the time.
+    fn visit(
+        &self,
+        changes: &[(Key, Change)],
+        mut visit: impl FnMut(&mut Shard, usize, Sought<'_>),
+    ) {
+        let keys = changes.iter().map(|(key, _)| Sought::new(key));
+        let mut keys: Vec<_> = keys.enumerate().collect();
+        keys.sort_unstable_by_key(|(_, key)| shard_of(key.hash));
+        for keys in keys.chunk_by(|(_, one), (_, next)| shard_of(one.hash) == shard_of(next.hash)) {
+            let mut shard = self.shard(keys[0].1.hash);
+            let likely = |(_, key): &(usize, Sought<'_>)| shard.young.rows.find(key.hash, |_| true);
+            // The second loop has no branch that depends on what it reads.
+            let rows: Vec<_> = keys.iter().filter_map(likely).collect();
+            for row in rows {
+                row.touch();
+            }
+            for (number, key) in keys {
+                visit(&mut shard, *number, *key);
+            }
+        }
     }
 
     pub(super) fn resize(&self, bytes_max: usize) {
@@ -135,8 +167,8 @@ impl RowCache {
     /// Brings the rows of the keys with these hashes into the processor's cache.
     pub(super) fn prefetch(&self, hashes: &[u64]) {
         for hash in hashes {
-            if let Some(CachedRow(bytes)) = self.shard(*hash).young.rows.find(*hash, |_| true) {
-                std::hint::black_box((bytes.first().copied(), bytes.last().copied()));
+            if let Some(row) = self.shard(*hash).young.rows.find(*hash, |_| true) {
+                row.touch();
             }
         }
     }
@@ -155,20 +187,24 @@ impl RowCache {
         for shard in &self.shards {
             shard.lock().newest = number;
         }
-        for (key, change) in changes {
-            let key = Sought::new(key);
-            let mut shard = self.shard(key.hash);
-            // A row that was written without being read, such as an entry of an index, may never be looked up.
-            if shard.find(key).is_some() {
-                shard.cache(key, change.as_ref());
-            }
+        for changes in changes.chunks(BATCH_CHANGES) {
+            self.visit(changes, |shard, at, key| {
+                // A row that was written without being read, such as an entry of an index, may never be looked up.
+                if shard.find(key).is_some() {
+                    shard.cache(key, changes[at].1.as_ref());
+                }
+            });
         }
     }
 
     fn shard(&self, hash: u64) -> MutexGuard<'_, Shard> {
-        // Not the bits of the hash that the shard's own table uses.
-        self.shards[(hash >> 40) as usize % SHARDS].lock()
+        self.shards[shard_of(hash)].lock()
     }
+}
+
+/// It does not use the bits of the hash that the shard's own table uses.
+fn shard_of(hash: u64) -> usize {
+    (hash >> 40) as usize % SHARDS
 }
 
 impl Shard {
@@ -216,7 +252,11 @@ impl Rows {
     }
 
     fn find(&self, key: Sought<'_>) -> Option<&CachedRow> {
-        self.rows.find(key.hash, |cached| cached.key() == key.key)
+        self.rows.find(key.hash, |cached| {
+            // The value then arrives together with the key.
+            cached.touch();
+            cached.key() == key.key
+        })
     }
 
     fn put(&mut self, key: Sought<'_>, cached: CachedRow) {
@@ -259,6 +299,12 @@ impl CachedRow {
         ];
         let header: Header = numbers.map(u32::to_ne_bytes);
         Self([header.as_flattened(), key, value].concat().into())
+    }
+
+    /// Brings both ends and the middle into the processor's cache.
+    fn touch(&self) {
+        let last = self.0.len() - 1;
+        std::hint::black_box([0, last / 2, last].map(|at| self.0[at]));
     }
 
     /// A number of the header.

@@ -103,10 +103,10 @@ impl Layers {
         let keys = Remaining::new(span.start, span.end, span.reverse);
         let mut merge = Merge::new(span.reverse);
         for writes in std::iter::once(writes).chain(self.callers.iter().rev()) {
-            let Some(bounds) = keys.bounds().filter(|_| !writes.is_empty()) else {
+            let Some(bounds) = keys.keys().filter(|_| !writes.is_empty()) else {
                 continue;
             };
-            let written = writes.range::<[u8], _>(bounds).map(|(key, write)| {
+            let written = writes.range::<Key, _>(bounds).map(|(key, write)| {
                 let revision = Revision::default();
                 let row = write.clone().map(|value| Row { revision, value });
                 Ok((key.clone(), Found::of(row, true)))
