@@ -57,6 +57,11 @@ impl ReplaySource {
         self.store.retained.forget_before(first);
     }
 
+    /// Whether a snapshot is faster than applying the log from its first entry, and no replay begins there any more.
+    pub fn has_long_history(&self) -> bool {
+        self.store.retained.has_long_history()
+    }
+
     /// Begins at the newest checkpoint that is before the entry at `from`, or at the oldest that is
     /// retained. One at a time: the pool of instances has room for one.
     pub fn begin(&self, from: u64) -> Result<Replay, Fault> {

@@ -8,6 +8,7 @@
 //!
 //! It must not know why a request is allowed or refused.
 
+mod downloads;
 mod rate_limit;
 
 use std::borrow::Cow;
@@ -26,6 +27,7 @@ use hostd_schema::ResolvedCall;
 use serde::Serialize;
 use tokio::time::Instant;
 
+use self::downloads::Downloads;
 use self::rate_limit::RateLimit;
 
 /// The files for what administrators did, and for refused requests.
@@ -50,6 +52,7 @@ const REPORT_CHECK: Duration = Duration::from_secs(5);
 pub struct AuditLog {
     done: Arc<Writer>,
     refused: Arc<Writer>,
+    downloads: Arc<Mutex<Downloads>>,
 }
 
 /// The lines of one file.
@@ -94,6 +97,7 @@ impl AuditLog {
         Self {
             done: Writer::new("failed", None),
             refused: Writer::new("refused", None),
+            downloads: Arc::default(),
         }
     }
 
@@ -102,6 +106,7 @@ impl AuditLog {
         Ok(Self {
             done: Writer::open("failed", directory.join(AUDIT_FILE))?,
             refused: Writer::open("refused", directory.join(REFUSED_FILE))?,
+            downloads: Arc::default(),
         })
     }
 
@@ -110,6 +115,15 @@ impl AuditLog {
         for writer in [&self.done, &self.refused] {
             writer.report_omitted(&mut writer.current_limit());
         }
+    }
+
+    /// Whether a successful read of a part of this snapshot is to be noted.
+    pub(crate) fn is_download_due(&self, caller: &Caller, snapshot: String) -> bool {
+        let mut downloads = self
+            .downloads
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        downloads.is_due(caller, snapshot, Instant::now())
     }
 
     /// Notes the outcome of an administrator's request, or that a request was refused.

@@ -17,6 +17,11 @@ use crate::options::{LogFormat, LogLevel};
 /// How long a process that ends waits for its last lines to be written.
 const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// The filter for libraries at the usual levels. These parts of openraft only say that Raft has stopped, also when that is
+/// intended. The node reports the reason itself.
+const LIBRARY_ERRORS: &str =
+    "error,openraft::core=off,openraft::raft::raft_inner=off,openraft::raft::stream_append=off";
+
 /// Every line that this process writes to standard error goes through here. `None` where no thread could be started.
 static STANDARD_ERROR: OnceLock<Option<Lines>> = OnceLock::new();
 
@@ -57,7 +62,7 @@ pub fn start(level: LogLevel, format: LogFormat) {
     let library_level = match level {
         "off" => "off",
         "debug" | "trace" => "info",
-        _ => "error",
+        _ => LIBRARY_ERRORS,
     };
     let filter = own
         .iter()

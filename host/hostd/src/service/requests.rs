@@ -8,7 +8,7 @@ use hostd_protocol::operation::{Operation, Right};
 use hostd_protocol::text::check_address;
 use hostd_protocol::{
     CallError, Command, Failure, FailureCode, FullScan, MemberChange, Policy, Reply, Request,
-    Response,
+    Response, SnapshotRequest,
 };
 use tokio::time::Instant;
 
@@ -30,6 +30,10 @@ impl Service {
     ) -> Result<Response, CallError> {
         let operation = request.operation();
         self.until_served(&operation).await?;
+        let download = match &request {
+            Request::Snapshot(SnapshotRequest::Read { id, .. }) => Some(id.clone()),
+            _ => None,
+        };
         let answer = async {
             self.check_access(caller, &operation).await?;
             self.check_cluster_version(&operation).await?;
@@ -41,7 +45,11 @@ impl Service {
             // The request comes again, and its outcome is noted then.
             Err(error) if error.is_still_compiling() => false,
             Err(error) if audit::is_refusal(error) => true,
-            _ => operation.is_audited,
+            Err(_) => operation.is_audited,
+            Ok(_) => {
+                operation.is_audited
+                    && download.is_none_or(|id| self.audit.is_download_due(caller, id))
+            }
         };
         if is_noted {
             self.audit

@@ -14,6 +14,9 @@ const RETAINED_MAX: usize = 16;
 const RETAINED_SHARE: u64 = 16;
 const RETAINED_UNITS: u64 = 16;
 
+/// After so many units of rows were written, a snapshot is faster than running the commands again.
+const LONG_HISTORY_UNITS: u64 = 16;
+
 type Retained = (Arc<Base>, Checkpoint);
 
 /// The last checkpoints, at least one.
@@ -55,6 +58,14 @@ impl RetainedCheckpoints {
     /// Releases checkpoints whose next log entries were purged, except the newest checkpoint.
     pub(crate) fn forget_before(&self, first: u64) {
         self.release(|(_, at), _| next(at) < first);
+    }
+
+    /// Whether many rows were written, and the empty state is not retained any more. Of replaced rows, only those since the
+    /// start count.
+    pub(crate) fn has_long_history(&self) -> bool {
+        let newest = self.newest().0.tree.load_full();
+        newest.disk_bytes() + newest.released_bytes > LONG_HISTORY_UNITS * self.unit_bytes
+            && self.before(0).1.position.is_some()
     }
 
     fn release(&self, is_useless: impl Fn(&Retained, usize) -> bool) {

@@ -223,8 +223,10 @@ pub(crate) fn read_rows(
                     if last.as_ref().is_some_and(|last| *last >= key) {
                         return Err(damaged("its rows are out of order"));
                     }
-                    let (row, hash) = Row::decode(&key, &row)
-                        .map_err(|fault| InstallError::Damaged(fault.to_string()))?;
+                    let (row, hash) = Row::decode(&key, &row).map_err(|fault| match fault {
+                        Fault::Corrupt(what) => InstallError::Damaged(what),
+                        other => InstallError::Damaged(other.to_string()),
+                    })?;
                     summed.digest.add(&hash);
                     take(&key, row, &hash)?;
                     summed.rows += 1;

@@ -251,6 +251,19 @@ fn only_the_first_scan_passes_the_removed_front_of_a_queue() {
 }
 
 #[test]
+fn a_history_is_long_after_many_writes_also_of_the_same_rows() {
+    let mut state = State::new(Format::Runs, 16 << 10);
+    state.write([0], Some(10));
+    state.store.retained.forget_before(u64::MAX);
+    assert!(!state.store.retained.has_long_history());
+    for _ in 0..8 {
+        state.write(0..200, Some(1_000));
+        state.settle();
+    }
+    assert!(state.store.retained.has_long_history());
+}
+
+#[test]
 fn retained_checkpoints_keep_little_space_and_readers_only_their_own_rows() {
     for format in [Format::Table, Format::Runs] {
         let mut state = State::new(format, 16 << 10);

@@ -178,7 +178,9 @@ impl Replica {
                     }
                 }
             }
-            if self.replaces() {
+            if self.committed_index() > self.applied_index() {
+                reason = "this node is catching up, by a snapshot or the log".into();
+            } else if self.replaces() {
                 reason += "; a node that comes back with an empty directory needs a majority of the voters without itself";
             }
             complaints.complain("joining", &reason);

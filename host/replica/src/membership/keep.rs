@@ -61,9 +61,15 @@ async fn keep_once(replica: &Replica) -> bool {
     if let Ok(_turn) = turn(replica, deadline).await
         // Another task may have done it while this one waited for its turn.
         && let Some(Intended::Now(change)) = intended(replica, &ready)
-        && let Err(refusal) = propose(replica, change, deadline).await
     {
-        tracing::debug!(reason = %refusal.failure, "cannot change the membership yet");
+        if let ChangeMembers::AddVoterIds(ids) = &change
+            && let Some(&node) = ids.first()
+        {
+            tracing::info!(node, "a learner is in sync and becomes a voter");
+        }
+        if let Err(refusal) = propose(replica, change, deadline).await {
+            tracing::debug!(reason = %refusal.failure, "cannot change the membership yet");
+        }
     }
     true
 }
@@ -136,7 +142,6 @@ fn intended(replica: &Replica, ready: &[NodeId]) -> Option<Intended> {
                 return Some(Intended::Now(ChangeMembers::RemoveNodes([id].into())));
             }
             Some(Standing::Voter) if ready.contains(&id) && in_sync(replica, id) => {
-                tracing::info!(node = id, "a learner is in sync and becomes a voter");
                 return Some(Intended::Now(ChangeMembers::AddVoterIds([id].into())));
             }
             Some(Standing::Voter) => later = true,

@@ -91,13 +91,13 @@ async fn purge(
             "the log is no longer kept for a member that is behind or does not answer"
         );
     }
-    if decision.first > first {
-        inner
-            .raft
-            .trigger()
-            .purge_log(decision.first - 1)
-            .await
-            .ok()?;
+    // A short log can stand for much work. Without entry 0, which only an empty node lacks, Raft sends that node a snapshot.
+    let keep_from = match decision.first {
+        0 if inner.replay_source.has_long_history() => 1,
+        index => index,
+    };
+    if keep_from > first {
+        inner.raft.trigger().purge_log(keep_from - 1).await.ok()?;
     }
     Some(decision)
 }
