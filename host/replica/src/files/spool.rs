@@ -13,6 +13,9 @@ pub(crate) const CHUNK_BYTES_MAX: usize = 64 << 20;
 /// Size of the length before each chunk.
 pub(super) const LENGTH_BYTES: usize = 4;
 
+/// The space of a large file is freed in steps of this size.
+const FREED_BYTES: u64 = 32 << 20;
+
 /// A filled file; removed when dropped.
 #[derive(Debug)]
 pub(crate) struct SpoolFile(PathBuf);
@@ -41,10 +44,28 @@ impl SpoolFile {
 
 impl Drop for SpoolFile {
     fn drop(&mut self) {
-        if let Err(error) = std::fs::remove_file(&self.0) {
+        if let Err(error) = remove_gradually(&self.0) {
             tracing::warn!(path = %self.0.display(), %error, "cannot remove a received snapshot");
         }
     }
+}
+
+/// Removes the name at once. Freeing gigabytes in one call would hold up every sync on the same disk, the log's too.
+fn remove_gradually(path: &Path) -> io::Result<()> {
+    let file = File::options().write(true).open(path)?;
+    std::fs::remove_file(path)?;
+    let steps = file.metadata()?.len() / FREED_BYTES;
+    if steps > 1 {
+        // After an error, closing the file frees the rest.
+        let cut = move |step| {
+            file.set_len(step * FREED_BYTES)
+                .and_then(|()| file.sync_data())
+        };
+        std::thread::Builder::new()
+            .name("remove".into())
+            .spawn(move || (0..steps).rev().try_for_each(cut))?;
+    }
+    Ok(())
 }
 
 /// Removes files of an earlier process.
@@ -91,6 +112,20 @@ fn next_chunk(reader: &mut impl Read) -> io::Result<Option<Vec<u8>>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_large_file_loses_its_name_at_once_and_is_then_truncated() {
+        let directory = tempfile::tempdir().unwrap();
+        let spool = SpoolFile::to_make(directory.path());
+        let file = File::create(spool.path()).unwrap();
+        file.set_len(3 * FREED_BYTES + 1).unwrap();
+        drop(spool);
+        assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0);
+        assert!((0..6_000).any(|_| {
+            std::thread::sleep(std::time::Duration::from_millis(10));
+            file.metadata().unwrap().len() == 0
+        }));
+    }
 
     #[test]
     fn leftovers_of_an_earlier_process_are_removed() {
