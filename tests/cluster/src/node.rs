@@ -97,6 +97,10 @@ impl Launch {
             command.arg("--plugin").arg(plugin);
         }
         command.args(&self.flags);
+        if self.is_test {
+            // Tests bound a node's buffers by its resident memory, to which huge pages add whenever the kernel has some.
+            command.env("MIMALLOC_ALLOW_THP", "0");
+        }
         for (name, _) in std::env::vars_os() {
             let is_proxy =
                 name.eq_ignore_ascii_case("HTTPS_PROXY") || name.eq_ignore_ascii_case("NO_PROXY");

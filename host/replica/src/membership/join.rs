@@ -179,7 +179,7 @@ impl Replica {
                 }
             }
             if self.committed_index() > self.applied_index() {
-                reason = "this node is catching up, by a snapshot or the log".into();
+                reason += "; this node is catching up";
             } else if self.replaces() {
                 reason += "; a node that comes back with an empty directory needs a majority of the voters without itself";
             }

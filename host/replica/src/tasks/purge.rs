@@ -92,8 +92,9 @@ async fn purge(
         );
     }
     // A short log can stand for much work. Without entry 0, which only an empty node lacks, Raft sends that node a snapshot.
+    // The only voter keeps it: nothing else could rebuild its state.
     let keep_from = match decision.first {
-        0 if inner.replay_source.has_long_history() => 1,
+        0 if inner.replay_source.has_long_history() && !replica.others_voting().is_empty() => 1,
         index => index,
     };
     if keep_from > first {

@@ -136,7 +136,7 @@ impl History {
         mut visit: impl FnMut(&LogEntry) -> Result<(), HistoryError>,
     ) -> Result<(), HistoryError> {
         let first = self.reader.first().unwrap_or(0);
-        let start = position.map_or(first, |position| position.index + 1);
+        let start = position.map_or(0, |position| position.index + 1);
         if first > start {
             return Err(HistoryError::Absent(format!(
                 "the state ends with entry {} and the log begins with entry {first}: the entries between are lost",

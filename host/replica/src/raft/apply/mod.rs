@@ -278,8 +278,12 @@ impl ApplyHandle {
         };
         match &self.runner {
             Runner::Thread(jobs) if items.iter().all(is_proposal) => {
-                // The applier reports a fault itself.
-                let job = Box::new(|applier: &mut Applier| drop(applier.apply(items)));
+                let job = Box::new(|applier: &mut Applier| {
+                    // The applier reports all other faults itself.
+                    if let Err(gap @ ApplyFault::Gap) = applier.apply(items) {
+                        applier.stop(&gap);
+                    }
+                });
                 jobs.send(job).map_err(|_| stopped())
             }
             _ => self.run(|applier| applier.apply(items)).await?,
