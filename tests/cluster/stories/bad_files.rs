@@ -89,9 +89,15 @@ fn each_damage(name: &str) {
         let path = file(cluster, name)?;
         let whole = std::fs::read(&path)?;
         let mut header = whole.clone();
-        header[..64].fill(0);
-        let mut damages = vec![("a zeroed header", header), ("an empty file", Vec::new())];
         let positions = find(&whole);
+        if name == JOURNAL {
+            // It has only the headers of frames, and its first frames are purged. This covers one after the checkpoint.
+            let last_values = &positions[positions.len() - 100..];
+            header[last_values[0]..last_values[2]].fill(0);
+        } else {
+            header[..64].fill(0);
+        }
+        let mut damages = vec![("a zeroed header", header), ("an empty file", Vec::new())];
         if let Some(last) = positions.last() {
             let mut flipped = whole.clone();
             for position in &positions {
