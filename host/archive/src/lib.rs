@@ -1,1 +1,25 @@
-//! x
+//! The archive of continuous backup: immutable objects in a directory or a bucket. `docs/archive.md` has its format.
+//!
+//! The names of the objects say all that is needed to plan a restore, to find gaps and to prune. So no object is ever
+//! changed, two nodes that upload at once only overlap, and a node needs no private key.
+//!
+//! This crate must not know: what log entries and rows contain, consensus, and which node uploads.
+
+#![forbid(unsafe_code)]
+#![cfg_attr(not(test), warn(clippy::unwrap_used))]
+
+mod archive;
+mod envelope;
+mod keys;
+mod location;
+mod name;
+mod store;
+mod timeline;
+
+pub use archive::{Archive, ReadError, wait};
+pub use envelope::{Unreadable, check, seal, unseal};
+pub use keys::{Identities, Recipients};
+pub use location::{Access, Location};
+pub use name::{Name, RowSet, Segment};
+pub use store::{MemoryStore, Pending, Store, Visitor};
+pub use timeline::{Missing, Timeline};

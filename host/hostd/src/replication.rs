@@ -66,6 +66,7 @@ pub(crate) async fn open(
         unavailable_after: timing.election_timeout() * UNAVAILABLE_AFTER,
     };
     let parts = ReplicaParts {
+        backup: None,
         log,
         machine,
         transport: Arc::new(transport(&credentials, &doors.quic)?),

@@ -102,6 +102,9 @@ pub const VERSION_ACCOUNTING: u32 = hostd_protocol::migration::CLUSTER_VERSION;
 /// From this version on, subjects of the form `:NAME:SUB` belong to the identity provider of that name.
 pub const VERSION_PROVIDERS: u32 = 13;
 
+/// From this version on, nodes agree on who uploads to an archive, and a restored cluster names its parent.
+pub const VERSION_BACKUP: u32 = 13;
+
 /// From this version on, nodes write their states in format 2, which an older hostd cannot open.
 pub(crate) const VERSION_RUNS: u32 = 13;
 

@@ -20,7 +20,7 @@
 //! | `callees`, `catalogue`, `migrations`, `removals`, `system`, `watched`, `writers` | parts of the state that know plugins |
 //! | `state`, `view` | all parts together; the same for readers |
 //! | `verification`, `machine` | sums of the rows; applies log entries |
-//! | `replay`, `restore` | uses of a machine that is not the node's own |
+//! | `replay`, `rebuild`, `restore` | uses of a machine that is not the node's own |
 
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
@@ -39,6 +39,7 @@ mod outbox;
 pub mod policy;
 mod position;
 mod prefetch;
+mod rebuild;
 mod removals;
 mod replay;
 mod restore;
@@ -58,10 +59,10 @@ mod writers;
 
 pub use catalogue::Catalogue;
 pub use cluster_version::{
-    VERSION_ACCOUNTING, VERSION_ATTEMPTS, VERSION_CALLS, VERSION_CERTIFICATES, VERSION_DATABASES,
-    VERSION_DATES, VERSION_END_USERS, VERSION_FAILED_TIMERS, VERSION_OUTBOX, VERSION_PROVIDERS,
-    VERSION_REQUEST_SCOPE, VERSION_RESUMED_SNAPSHOTS, VERSION_SCHEMA, VERSION_TIMESTAMPS,
-    VERSION_UNHANDLED_TIMERS, VERSION_VISITOR_WRITES, arguments_max,
+    VERSION_ACCOUNTING, VERSION_ATTEMPTS, VERSION_BACKUP, VERSION_CALLS, VERSION_CERTIFICATES,
+    VERSION_DATABASES, VERSION_DATES, VERSION_END_USERS, VERSION_FAILED_TIMERS, VERSION_OUTBOX,
+    VERSION_PROVIDERS, VERSION_REQUEST_SCOPE, VERSION_RESUMED_SNAPSHOTS, VERSION_SCHEMA,
+    VERSION_TIMESTAMPS, VERSION_UNHANDLED_TIMERS, VERSION_VISITOR_WRITES, arguments_max,
 };
 pub use dates::{CORRECTION_NS, Dates};
 pub use fault::{Fault, OpenError};
@@ -69,6 +70,7 @@ pub use machine::{Applied, Durable, Input, Machine};
 pub use machine::{CallRecord, Called, Change, NestedCall, Sink, Subject};
 pub use outbox::{OutboxVersion, RequestRecord};
 pub use position::Position;
+pub use rebuild::Rebuild;
 pub use replay::{Replay, ReplaySource};
 pub use restore::{SnapshotSum, check_snapshot, restore};
 pub use sandbox::{
@@ -76,6 +78,7 @@ pub use sandbox::{
     is_name,
 };
 pub use store::{CacheMetrics, Maintenance, StateFile, StoreMetrics, StoreOptions};
+pub use store::{ChangedCursor, ChangedRows, KeptChanges};
 pub use store::{FlushJob, Flushed, Frozen, InstallError, SnapshotReader, set_row_cache_bytes};
 pub use store::{ReadIndex, ReadSet, WriteSet, WrittenKeys};
 pub use verification::{

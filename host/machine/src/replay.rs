@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use hostd_protocol::migration::{MigrationReport, UpgradeOptions};
-use hostd_protocol::{Entry, PluginDescription, Rejection, RejectionCode, Revision};
+use hostd_protocol::{Entry, PluginDescription, Rejection, RejectionCode, Revision, TimeNs};
 use parking_lot::Mutex;
 
 use crate::catalogue::{Catalogue, Installed};
@@ -14,7 +14,8 @@ use crate::machine::{Applied, CallRecord, Input, Machine};
 use crate::moment::Moment;
 use crate::sandbox::{CompileError, Engine, Plugin};
 use crate::state::State;
-use crate::store::Store;
+use crate::store::{Layers, SnapshotReader, Store, Table};
+use crate::system::{PARENT, System};
 use crate::view::View;
 use crate::{Fault, Position};
 
@@ -24,8 +25,8 @@ const STEPS_MAX: u32 = 100_000;
 /// Where replays begin. Cloning is cheap.
 #[derive(Clone)]
 pub struct ReplaySource {
-    engine: Arc<Engine>,
-    store: Store,
+    pub(crate) engine: Arc<Engine>,
+    pub(crate) store: Store,
 }
 
 /// A copy of the machine.
@@ -62,17 +63,35 @@ impl ReplaySource {
         self.store.retained.has_long_history()
     }
 
-    /// Begins at the newest checkpoint that is before the entry at `from`, or at the oldest that is
-    /// retained. One at a time: the pool of instances has room for one.
-    pub fn begin(&self, from: u64) -> Result<Replay, Fault> {
+    /// A snapshot of the newest checkpoint, with the cluster's time there; `None` before the first.
+    pub fn snapshot(&self) -> Result<Option<(SnapshotReader, TimeNs)>, Fault> {
+        let (rows, checkpoint) = self.store.retained.newest();
+        let time = System::load(&Layers::new(Arc::clone(&rows)))?.running.time;
+        let read = |position| (SnapshotReader::new(rows, position, checkpoint.digest), time);
+        Ok(checkpoint.position.map(read))
+    }
+
+    /// The cluster from which this one was restored, and the log index at which.
+    pub fn parent(&self) -> Result<Option<(String, u64)>, Fault> {
+        Layers::new(self.store.retained.newest().0).value(&Table::System.key(&[PARENT]))
+    }
+
+    pub(crate) fn machine(&self, from: u64) -> Result<Machine, Fault> {
         let (rows, checkpoint) = self.store.retained.before(from);
         let state = State::load(&self.engine, rows, &checkpoint)?;
         let (engine, store) = (Arc::clone(&self.engine), self.store.clone());
         let mut machine = Machine::new(engine, store, state, &checkpoint);
+        machine.is_replay = true;
+        Ok(machine)
+    }
+
+    /// Begins at the newest checkpoint that is before the entry at `from`, or at the oldest that is
+    /// retained. One at a time: the pool of instances has room for one.
+    pub fn begin(&self, from: u64) -> Result<Replay, Fault> {
+        let mut machine = self.machine(from)?;
         let calls = Arc::<Mutex<Vec<CallRecord>>>::default();
         let taken = Arc::clone(&calls);
         machine.record(Box::new(move |call| taken.lock().push(call)));
-        machine.is_replay = true;
         Ok(Replay {
             machine,
             calls,

@@ -12,7 +12,7 @@ use crate::machine::Machine;
 use crate::outbox::endpoints::PAUSES;
 use crate::sandbox::Engine;
 use crate::store::{InstallError, Revision, Row, StateDigest, Table, decode, encode, read_rows};
-use crate::system::{BOOTSTRAP, ENGINE, MEMBERSHIP, RUNNING, Running};
+use crate::system::{BOOTSTRAP, ENGINE, MEMBERSHIP, PARENT, RUNNING, Running};
 use crate::{Fault, OpenError, Position};
 
 /// Sums of the rows of a snapshot.
@@ -93,7 +93,7 @@ pub fn restore(
 fn is_of_the_cluster(key: &[u8]) -> bool {
     let system = |name: &[u8]| Table::System.key(&[name]);
     key.first() == Some(&(Table::Session as u8))
-        || [ENGINE, BOOTSTRAP, MEMBERSHIP, PAUSES]
+        || [ENGINE, BOOTSTRAP, MEMBERSHIP, PARENT, PAUSES]
             .iter()
             .any(|name| *system(name) == *key)
 }

@@ -78,6 +78,8 @@ const DATES: &[u8] = b"dates";
 pub(crate) const ENGINE: &[u8] = b"engine";
 const LIMITS: &[u8] = b"limits";
 pub(crate) const BOOTSTRAP: &[u8] = b"founding";
+/// The cluster from which this one was restored, and the log index at which.
+pub(crate) const PARENT: &[u8] = b"parent";
 const POLICY: &[u8] = b"policy";
 const REMOVALS: &[u8] = b"removals";
 const REVOKED: &[u8] = b"revoked";

@@ -61,6 +61,40 @@ pub struct ReplicaParts<T> {
     pub entropy: Entropy,
     /// Measures the free space for log and state.
     pub disk_space: MeasureDiskSpace,
+    /// The continuous backup, if there is one.
+    pub backup: Option<Backup>,
+}
+
+/// The settings of a continuous backup.
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct Backup {
+    /// Where the archive is.
+    pub store: Arc<dyn hostd_archive::Store>,
+    /// For whom it is encrypted.
+    pub recipients: hostd_archive::Recipients,
+    /// How far back it reaches.
+    pub keep: Duration,
+    /// What a node keeps at most while the store is behind; by default as much as for a member that catches up.
+    pub backlog_bytes: Option<u64>,
+    /// An object ends once its content has this size.
+    pub object_bytes: usize,
+}
+
+impl Backup {
+    /// The default of `keep`.
+    pub const KEEP: Duration = Duration::from_hours(7 * 24);
+
+    /// An unencrypted backup to this store.
+    pub fn to(store: Arc<dyn hostd_archive::Store>) -> Self {
+        Self {
+            store,
+            recipients: hostd_archive::Recipients::default(),
+            keep: Self::KEEP,
+            backlog_bytes: None,
+            object_bytes: 8 << 20,
+        }
+    }
 }
 
 /// Tells the time, in nanoseconds since the Unix epoch.

@@ -12,6 +12,8 @@
 //! open                                          connects all parts
 //! network                                       the transport, and the answers to other nodes
 //! inspect                                       backups, history, dry runs, verification
+//! archiver                                      uploads the continuous backup
+//! archived                                      the content of its objects
 //! tasks                                         what runs beside the requests
 //! membership   prepare   enroll   certificates  what the members do together
 //! issuers                                       whose tokens the members accept
@@ -32,6 +34,8 @@
 #![forbid(unsafe_code)]
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
+mod archived;
+mod archiver;
 mod certificates;
 mod clock;
 mod config;
@@ -58,17 +62,21 @@ pub mod types;
 mod watch;
 
 pub use config::{
-    Bootstrap, CheckpointPolicy, Clock, DiskSpace, Entropy, MeasureDiskSpace, ProposeLimits,
-    ReplicaConfig, ReplicaParts, Timing, Uptime,
+    Backup, Bootstrap, CheckpointPolicy, Clock, DiskSpace, Entropy, MeasureDiskSpace,
+    ProposeLimits, ReplicaConfig, ReplicaParts, Timing, Uptime,
 };
 pub use files::{
     FileBackend, JOURNAL_FILE, LOG_FILE, LogDisk, MARK_FILE, STATE_FILE, Untouched, once_free,
     open_database,
 };
 pub use inspect::{
+    archive::{
+        ArchiveError, ArchiveProgress, ArchiveReader, ArchiveSource, Depth, Recovery, Verified,
+    },
     backup::{
-        Checked, OUTBOX_PAUSED, Restoration, Restored, SnapshotError, SnapshotFile, SnapshotHeader,
-        Survivor, Syncing, begin_from_survivor, finish_restore, restore, write_snapshot,
+        Checked, OUTBOX_PAUSED, Restoration, Restored, RestoredMoment, SnapshotError, SnapshotFile,
+        SnapshotHeader, Survivor, Syncing, begin_from_survivor, finish_restore, restore,
+        restore_moment, write_snapshot,
     },
     history::{Compared, History, HistoryError},
 };

@@ -244,6 +244,29 @@ pub enum PeerRequest {
         /// Log index of the checkpoint.
         checkpoint: u64,
     },
+    /// Any node: how far is your backup? Sent from cluster version 13 on.
+    Backup,
+}
+
+/// A node's backup, for the other members.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct BackupReport {
+    pub(crate) status: hostd_protocol::backup::BackupStatus,
+    /// The number in the name of its marker, once that is in its archive.
+    pub(crate) process: Option<u64>,
+    pub(crate) archived: Archived,
+    pub(crate) is_quarantined: bool,
+}
+
+/// What an archive has. Each end is the index of the first entry that is not included.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Archived {
+    /// Entries that no node needs to keep for it.
+    pub(crate) log: std::ops::Range<u64>,
+    /// The newest checkpoint.
+    pub(crate) rows_end: u64,
+    /// The newest state that can be restored.
+    pub(crate) restorable_end: u64,
 }
 
 /// The issuers whose tokens a node accepts, by their names.
@@ -344,6 +367,8 @@ pub enum PeerResponse {
     Issuers(Issuers),
     /// To `RowsRead`.
     RowsRead(u64),
+    /// To `Backup`; `None` from a node that has none.
+    Backup(Option<Box<BackupReport>>),
 }
 
 /// The results of commands, in their order.

@@ -19,6 +19,7 @@ use thiserror::Error;
 use tokio::sync::watch;
 
 use crate::{
+    archiver,
     clock::ClusterClock,
     config::{MeasureDiskSpace, ReplicaConfig, ReplicaParts},
     files::{partial::Incoming, spool},
@@ -37,8 +38,9 @@ use crate::{
         state_machine::StateMachine,
     },
     replica::{
-        Hooks, LeaderContact, Leadership, LowDisk, Outage, Prepared, Replica, ReplicaInner, Rounds,
-        TakingSnapshot, Verification, watch_faults, watch_leadership, watchers,
+        Archiving, Hooks, LeaderContact, Leadership, LowDisk, Outage, Prepared, Replica,
+        ReplicaInner, Rounds, TakingSnapshot, Verification, watch_faults, watch_leadership,
+        watchers,
     },
     tasks,
     types::{GROUP, LogId, Node, Standing, position_log_id},
@@ -95,6 +97,7 @@ impl Replica {
             uptime,
             entropy,
             disk_space,
+            backup,
         } = parts;
         let random = || {
             let mut bytes = [0; 8];
@@ -122,6 +125,8 @@ impl Replica {
         let next = machine.position().map_or(0, |position| position.index + 1);
         let hub = Hub::new(past, Revision::start_of(next), config.watch_bytes);
         let hub = Arc::new(hub);
+        let archiving = backup
+            .map(|settings| Archiving::new(settings, machine.keep_changes(), Arc::clone(&entropy)));
         let views = machine.views();
         let replay_source = machine.replay_source();
         let verification = Verification::new(machine.verifier());
@@ -210,6 +215,7 @@ impl Replica {
             reads: Rounds::new(READ_ROUNDS_MAX),
             ticks: Rounds::new(1),
             log,
+            archiving,
             backlog: Backlog::default(),
             retention: Mutex::default(),
             incoming: Incoming::new(config.spool.clone()),
@@ -254,6 +260,9 @@ impl Replica {
         let mut running = inner.tasks.lock();
         running.spawn(tasks::divergence::watch(self.clone()));
         running.spawn(tasks::purge::follow(self.clone(), Arc::clone(&disk_space)).map(drop));
+        if inner.archiving.is_some() {
+            running.spawn(archiver::run(self.clone(), Arc::clone(&disk_space)));
+        }
         running.spawn(tasks::clock::keep(self.clone()));
         running.spawn(tasks::timekeeper::run(self.clone()));
         running.spawn(tasks::timekeeper::run_work(self.clone()));

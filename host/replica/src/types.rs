@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, fmt, ops::Range};
 
 use bytes::Bytes;
 use hostd_machine::Position;
-use hostd_protocol::{Entry, NodeId, Outcome, codec};
+use hostd_protocol::{Entry, NodeId, Outcome, TimeNs, codec};
 use openraft::{
     EntryPayload, RaftTypeConfig,
     impls::{BoxedErrorSource, InlineBatch, leader_id_std},
@@ -95,6 +95,16 @@ pub(crate) fn position(log_id: &LogId) -> Position {
 /// A position as Raft has it.
 pub(crate) fn position_log_id(position: Position) -> LogId {
     log_id(position.term, position.index)
+}
+
+/// The cluster's time at an entry, unless it is one of Raft's own.
+pub(crate) fn time_of(entry: &LogEntry) -> Option<TimeNs> {
+    let EntryPayload::Normal(payload) = &entry.payload else {
+        return None;
+    };
+    // Every kind of entry begins with its time, so the commands need not be decoded.
+    let (_kind, time): (u32, TimeNs) = codec::decode_prefix(payload.bytes()).ok()?;
+    Some(time)
 }
 
 /// What the membership knows about a node.

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use hostd_protocol::{EngineIdentity, Revision};
 
 use super::{Durable, Machine};
-use crate::cluster_version::VERSION_RUNS;
+use crate::cluster_version::{VERSION_BACKUP, VERSION_RUNS};
 use crate::outbox::endpoints::Pauses;
 use crate::state::State;
 use crate::store::{
     Checkpoint, FlushJob, Flushed, Format, Frozen, InstallError, Key, Row, SnapshotReader, Table,
     decode,
 };
-use crate::system::{BOOTSTRAP, Bootstrap, ENGINE};
+use crate::system::{BOOTSTRAP, Bootstrap, ENGINE, PARENT};
 use crate::{Fault, Position};
 
 impl Durable {
@@ -44,7 +44,22 @@ impl Machine {
         let past = self.collector.save(follows, position.index, format);
         self.frozen_membership.clone_from(&state.system.membership);
         let layers = &mut state.layers;
-        Ok(FlushJob::new(&self.store, layers, position, format, past))
+        let mut job = FlushJob::new(&self.store, layers, position, format, past);
+        let kept = self.kept_changes.clone();
+        job.keep = kept.map(|kept| (kept, state.system.running.time));
+        Ok(job)
+    }
+
+    /// Writes the state to disk as a checkpoint does, but without a log entry. Apply nothing afterwards.
+    pub fn save(&mut self) -> Result<(), Fault> {
+        if let Some(position) = self
+            .position()
+            .filter(|it| Some(*it) != self.durable.position)
+        {
+            let flushed = self.freeze(position)?.run()?;
+            self.flushed(flushed);
+        }
+        Ok(())
     }
 
     /// Notes that a checkpoint is on disk, and returns the memory that was frozen for it. The last view that uses it
@@ -93,6 +108,10 @@ impl Machine {
         self.state = state;
         self.instances.clear();
         self.frozen_membership = None;
+        // They may be of a state that was wrong.
+        if let Some(kept) = &self.kept_changes {
+            kept.release_before(u64::MAX);
+        }
         self.collector
             .begin_anew(self.state.checkpoint.unwrap_or(0));
         self.publish();
@@ -113,6 +132,8 @@ impl Machine {
         cluster: &str,
         membership: &[u8],
     ) -> Result<bool, Fault> {
+        let last = self.position().map_or(0, |position| position.index);
+        let names_parent = self.cluster_version() >= VERSION_BACKUP;
         let State {
             system,
             layers,
@@ -123,6 +144,7 @@ impl Machine {
         let bootstrap = bootstrap.ok_or_else(|| {
             Fault::Corrupt("the state is of a cluster that was not founded".into())
         })?;
+        let parent = (bootstrap.cluster.clone(), last);
         let bootstrap = Bootstrap {
             cluster: cluster.to_owned(),
             ..bootstrap
@@ -133,6 +155,9 @@ impl Machine {
         sessions.close_all();
         sessions.save(layers, revision)?;
         system.skip_sessions(position.index, layers, revision);
+        if names_parent {
+            layers.set_value(Table::System.key(&[PARENT]), &parent, revision);
+        }
         system.rename(bootstrap, layers, revision);
         if let Some(runs) = system.engine().cloned() {
             let own = self.engine.with_own_target(&runs);

@@ -42,7 +42,7 @@ pub use record::{CallRecord, Called, Change, NestedCall, Sink, Subject};
 use crate::moment::Moment;
 use crate::sandbox::{Engine, Event, LogInstances};
 use crate::state::State;
-use crate::store::{Checkpoint, FlushJob, Maintenance, Store, StoreOptions};
+use crate::store::{Checkpoint, FlushJob, KeptChanges, Maintenance, Store, StoreOptions};
 use crate::verification::Verifier;
 use crate::view::{View, Views};
 use crate::watched::{self, Collector, LazyChanged, Past};
@@ -113,6 +113,8 @@ pub struct Machine {
     recorder: Option<Recorder>,
     /// What commands change, for watchers.
     collector: Collector,
+    /// What checkpoints change, for the archive.
+    kept_changes: Option<Arc<KeptChanges>>,
     /// Whether this is a copy that replays applied entries. It writes no plugin's message to the node's log.
     pub(crate) is_replay: bool,
 }
@@ -184,6 +186,7 @@ impl Machine {
             frozen_membership: None,
             recorder: None,
             collector: Collector::default(),
+            kept_changes: None,
             is_replay: false,
         }
     }
@@ -198,6 +201,17 @@ impl Machine {
         let from = self.state.checkpoint.map_or(0, |index| index + 1);
         self.collector.keep(Revision::start_of(from), bytes_max);
         Ok(past)
+    }
+
+    /// Keeps the changed rows of each checkpoint from now on, until they are released.
+    pub fn keep_changes(&mut self) -> Arc<KeptChanges> {
+        Arc::clone(self.kept_changes.get_or_insert_default())
+    }
+
+    /// Whether the cluster ran on another target, where the same entries can have other results.
+    pub fn is_of_other_target(&self) -> bool {
+        let runs = self.state.system.engine();
+        runs.is_some_and(|runs| self.engine.with_own_target(runs) != **runs)
     }
 
     /// The last entry applied.

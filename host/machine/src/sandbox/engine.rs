@@ -150,7 +150,7 @@ impl Engine {
         }
     }
 
-    /// The same engine, but it loads the state of any target. It must apply no entries to that state.
+    /// The same engine, but it loads the state of any target. Entries can have other results on such a state.
     pub(crate) fn for_restore(self) -> Self {
         Self {
             restores: true,

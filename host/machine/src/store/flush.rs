@@ -2,12 +2,15 @@
 
 use std::sync::Arc;
 
+use hostd_protocol::TimeNs;
 use redb::WriteTransaction;
 
+use super::changed::{ChangedRows, KeptChanges};
 use super::database::{Writer, begin, free_replaced};
 use super::digest::row_hash;
+use super::key::Sought;
 use super::legacy::ROWS;
-use super::lsm::{PageWriter, Partition, RunRow, RunWriter, row_bytes, unwound};
+use super::lsm::{PageWriter, Partition, Run, RunRow, RunWriter, row_bytes, unwound};
 use super::row_cache::BATCH_CHANGES;
 use super::tree::Tree;
 use super::versions::Change;
@@ -35,6 +38,8 @@ pub struct FlushJob {
     format: Format,
     /// Writes what this node keeps beside the state.
     beside: Option<Beside>,
+    /// Where the changed rows are kept, and the time of the checkpoint.
+    pub(crate) keep: Option<(Arc<KeptChanges>, TimeNs)>,
 }
 
 /// Writes something else in the transaction of a checkpoint.
@@ -75,7 +80,23 @@ impl FlushJob {
             position,
             format,
             beside,
+            keep: None,
         }
+    }
+
+    /// The digest that the state would have after [`Self::run`].
+    pub fn digest(&self) -> Result<[u8; 32], Fault> {
+        let (before, last) = self.store.retained.newest();
+        let mut digest = StateDigest::from_bytes(&last.digest);
+        for (key, change) in self.changes.all() {
+            if let Some(row) = before.get(Sought::new(&key))? {
+                digest.remove(&row.hash(&key));
+            }
+            if let Some(row) = change {
+                digest.add(&row.hash(&key));
+            }
+        }
+        Ok(digest.to_bytes())
     }
 
     /// Writes all changes, sorted, with the applied position and the digest, in one transaction,
@@ -111,7 +132,7 @@ impl FlushJob {
         }
         let in_runs = changes.partition_point(|(key, _)| tree.legacy_of(key).is_none());
         let disk_bytes = tree.disk_bytes();
-        add_runs(
+        let runs = add_runs(
             &transaction,
             &mut tree,
             &before,
@@ -132,12 +153,22 @@ impl FlushJob {
         let checkpoint = Checkpoint::new(self.position, digest);
         writer.commit(transaction, &checkpoint, &mut tree)?;
         let base = before.followed_by(tree, &changes);
+        if let Some((kept, time)) = self.keep {
+            kept.push(ChangedRows {
+                first: last.position.map_or(0, |position| position.index + 1),
+                position: self.position,
+                time,
+                digest: checkpoint.digest,
+                runs,
+                rest: changes[in_runs..].to_vec(),
+            });
+        }
         writer.retained.add(Arc::clone(&base), checkpoint);
         Ok(Flushed { checkpoint, base })
     }
 }
 
-/// Adds a run to each partition that has some of these sorted changes, and updates the digest.
+/// Adds a run to each partition that has some of these sorted changes, and updates the digest. Returns the runs.
 #[hostd_planted::site("wrong-row")]
 fn add_runs(
     transaction: &WriteTransaction,
@@ -145,9 +176,10 @@ fn add_runs(
     before: &Base,
     mut changes: &[(Key, Change)],
     digest: &mut StateDigest,
-) -> Result<(), Fault> {
+) -> Result<Vec<Arc<Run>>, Fault> {
+    let mut runs = Vec::new();
     if changes.is_empty() {
-        return Ok(());
+        return Ok(runs);
     }
     let mut out = PageWriter::new(transaction, &tree.pages)?;
     // The command that replaced a row has brought it into the cache.
@@ -175,10 +207,12 @@ fn add_runs(
             }
             run.push(key, change.as_ref().map(|row| (row.revision, &*row.value)))?;
         }
-        *partition = partition.with(partition.runs.len(), run.finish()?, live);
+        let run = run.finish()?;
+        runs.extend(run.clone());
+        *partition = partition.with(partition.runs.len(), run, live);
         changes = &changes[count..];
     }
-    Ok(())
+    Ok(runs)
 }
 
 /// The hash and the size of a row.

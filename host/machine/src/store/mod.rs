@@ -15,6 +15,7 @@
 mod base;
 mod bytes;
 mod caches;
+mod changed;
 mod changes;
 #[cfg(test)]
 mod crashes;
@@ -51,6 +52,7 @@ mod versions;
 
 pub(crate) use base::Base;
 pub use caches::{CacheMetrics, StoreMetrics, set_row_cache_bytes};
+pub use changed::{ChangedCursor, ChangedRows, KeptChanges};
 pub(crate) use changes::Changes;
 pub(crate) use database::{BESIDE, Store};
 pub(crate) use digest::StateDigest;

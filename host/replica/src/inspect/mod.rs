@@ -3,6 +3,8 @@
 //! Everything here only reads what a node has, and writes to files of its own. This module must not know how entries are
 //! proposed or applied.
 
+pub(crate) mod archive;
 pub(crate) mod backup;
+mod entry;
 pub(crate) mod history;
 mod verify;

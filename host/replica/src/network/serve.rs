@@ -55,6 +55,7 @@ impl Replica {
             PeerRequest::Certificates => {
                 Ok(PeerResponse::Certificates(self.own_certificate_warnings()))
             }
+            PeerRequest::Backup => Ok(PeerResponse::Backup(self.backup_report().map(Box::new))),
             PeerRequest::Issuers => {
                 let own = self.inner().hooks.issuers.get();
                 Ok(PeerResponse::Issuers(own.cloned().unwrap_or_default()))

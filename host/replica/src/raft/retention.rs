@@ -47,13 +47,15 @@ pub(crate) struct Budget {
 
 impl Budget {
     fn allows(self, hold: Hold) -> bool {
-        let bytes_max = if hold.catches_up {
-            CATCH_UP_BYTES_MIN.max(self.state_bytes.saturating_mul(CATCH_UP_STATES))
-        } else {
-            self.state_bytes.saturating_mul(AWAY_STATES)
-        };
-        let fits = |free: u64| hold.bytes <= free.saturating_add(hold.bytes) / DISK_PART;
-        hold.bytes <= bytes_max && self.free_bytes.is_none_or(fits)
+        let away = self.state_bytes.saturating_mul(AWAY_STATES);
+        self.allows_backlog(hold.bytes, (!hold.catches_up).then_some(away))
+    }
+
+    /// Whether so many bytes may be kept. Without a limit of its own, that of a member that catches up applies.
+    pub(crate) fn allows_backlog(self, bytes: u64, bytes_max: Option<u64>) -> bool {
+        let catch_up = CATCH_UP_BYTES_MIN.max(self.state_bytes.saturating_mul(CATCH_UP_STATES));
+        let fits = |free: u64| bytes <= free.saturating_add(bytes) / DISK_PART;
+        bytes <= bytes_max.unwrap_or(catch_up) && self.free_bytes.is_none_or(fits)
     }
 }
 
@@ -73,6 +75,8 @@ pub(crate) struct Decision {
     pub(crate) kept: Vec<Hold>,
     /// Holds that have just exceeded the budget.
     pub(crate) given_up: Vec<Hold>,
+    /// Entries stay because they are not archived yet.
+    pub(crate) awaits_archive: bool,
 }
 
 /// The needs of the other members.

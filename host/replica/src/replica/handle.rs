@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 use tokio::{sync::watch, task::JoinSet};
 
 use super::{
+    archiving::Archiving,
     contact::{LeaderContact, Outage},
     low_disk::LowDisk,
     meter::Meter,
@@ -96,6 +97,7 @@ pub(crate) struct ReplicaInner {
     pub(crate) ticks: Arc<Rounds<()>>,
     pub(crate) log: LogStore,
     pub(crate) retention: Mutex<Retention>,
+    pub(crate) archiving: Option<Archiving>,
     pub(crate) backlog: Backlog,
     pub(crate) incoming: Incoming,
     pub(crate) writer: Arc<LogWriter>,

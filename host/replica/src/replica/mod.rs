@@ -3,6 +3,7 @@
 //! Other modules add methods to [`Replica`] for what they do. This one must not know them: how members change, what runs
 //! beside the requests, how states are inspected, and how messages travel.
 
+mod archiving;
 mod contact;
 mod facts;
 mod handle;
@@ -20,6 +21,7 @@ mod verification;
 pub(crate) mod watchers;
 
 pub(crate) use self::{
+    archiving::Archiving,
     contact::{LeaderContact, Outage},
     facts::REQUEST_TIMEOUT,
     handle::{Hooks, ReplicaInner, TakingSnapshot},

@@ -83,9 +83,9 @@ async fn report(
     }
 }
 
-/// The digest of this leader's last checkpoint, if a majority of the voters has the same. It waits until they have
+/// The digest of this node's last checkpoint, if a majority of the voters has the same. It waits until they have
 /// written it, and calls `on_lag` if followers keep it waiting.
-pub(super) async fn agreed(
+pub(crate) async fn agreed(
     replica: &Replica,
     on_lag: &(dyn Fn() + Sync),
 ) -> Option<CheckpointDigest> {
@@ -115,14 +115,20 @@ pub(super) async fn agreed(
         verdict = judge_all(&digests);
     }
     match verdict {
-        Verdict::Agreed => Some(CheckpointDigest {
-            index,
-            digest: durable.digest,
-        }),
+        Verdict::Agreed => {
+            if let Some(archiving) = &inner.archiving {
+                let confirmed = &mut archiving.state.lock().confirmed;
+                *confirmed = index.max(*confirmed);
+            }
+            Some(CheckpointDigest {
+                index,
+                digest: durable.digest,
+            })
+        }
         Verdict::InMinority => {
             tracing::error!(
                 index,
-                "this leader's state differs from the majority's at the last checkpoint"
+                "this node's state differs from the majority's at the last checkpoint"
             );
             inner.quarantine().await;
             None

@@ -1,6 +1,6 @@
-//! Tells Raft about durable checkpoints, and purges the log before them as far as no member needs it.
+//! Tells Raft about durable checkpoints, and purges the log before them as far as no member or archive needs it.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, ops::Range, time::Duration};
 
 use hostd_protocol::NodeId;
 use openraft::async_runtime::WatchReceiver;
@@ -43,7 +43,7 @@ pub(crate) async fn follow(replica: Replica, disk_space: MeasureDiskSpace) -> Op
         loop {
             if is_due || inner.retention.lock().has_laggard() {
                 let decision = purge(&replica, position.index, &disk_space).await?;
-                is_due = !decision.kept.is_empty();
+                is_due = !decision.kept.is_empty() || decision.awaits_archive;
                 let sizes: Vec<u64> = decision.kept.iter().map(|hold| hold.bytes).collect();
                 if sizes != logged && replica.is_leader() && news.is_due() {
                     logged = sizes;
@@ -71,16 +71,15 @@ async fn purge(
     // Entries that stay only for another member must not pin old checkpoints too.
     inner.replay_source.forget_before(end);
     let answers = ask_members(replica).await;
-    let plugins = inner.views.latest().plugins();
-    let budget = Budget {
-        state_bytes: plugins.iter().map(|plugin| plugin.data_bytes).sum(),
-        free_bytes: disk_space().map(|space| space.free_bytes),
-    };
+    let budget = budget(replica, disk_space);
+    let unarchived = keep_for_archive(replica, first..end, budget);
     let bytes_of = |indexes| log.bytes_of(indexes);
     let retention = &inner.retention;
-    let decision = retention
-        .lock()
-        .decide(first..end, &answers, budget, bytes_of);
+    let mut decision =
+        retention
+            .lock()
+            .decide(first..end.min(unarchived), &answers, budget, bytes_of);
+    decision.awaits_archive = unarchived < end;
     for hold in &decision.given_up {
         observe::given_up(hold.member, end);
         tracing::info!(
@@ -97,10 +96,45 @@ async fn purge(
         0 if inner.replay_source.has_long_history() && !replica.others_voting().is_empty() => 1,
         index => index,
     };
+    let keep_from = keep_from.min(unarchived);
     if keep_from > first {
         inner.raft.trigger().purge_log(keep_from - 1).await.ok()?;
     }
     Some(decision)
+}
+
+/// The sizes that limit what this node keeps for others.
+pub(crate) fn budget(replica: &Replica, disk_space: &MeasureDiskSpace) -> Budget {
+    let plugins = replica.inner().views.latest().plugins();
+    Budget {
+        state_bytes: plugins.iter().map(|plugin| plugin.data_bytes).sum(),
+        free_bytes: disk_space().map(|space| space.free_bytes),
+    }
+}
+
+/// Index of the first entry that stays for the archive. `spare` are those that this node itself does not need.
+fn keep_for_archive(replica: &Replica, spare: Range<u64>, budget: Budget) -> u64 {
+    let inner = replica.inner();
+    let Some(archiving) = &inner.archiving else {
+        return u64::MAX;
+    };
+    let first = spare
+        .start
+        .max(archiving.state.lock().report.archived.log.end);
+    if first >= spare.end {
+        return first;
+    }
+    let bytes = inner.log.bytes_of(first..spare.end);
+    if budget.allows_backlog(bytes, archiving.settings.backlog_bytes) {
+        return first;
+    }
+    tracing::warn!(
+        first,
+        last = spare.end - 1,
+        bytes,
+        "the backup is too far behind, and these entries are no longer kept for it; see `hostctl backup status`"
+    );
+    spare.end
 }
 
 fn log_holds(decision: &Decision) {

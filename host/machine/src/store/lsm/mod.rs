@@ -22,6 +22,6 @@ mod run;
 pub(super) use block::row_bytes;
 pub(super) use merged::KeyRange;
 pub(super) use pages::{Caching, DISK_PAGE_BYTES, PAGES, PageWriter, Pages, checksum, unwound};
-pub(super) use partition::{Partition, PartitionRecord, PartitionRows};
+pub(super) use partition::{Partition, PartitionRecord, PartitionRows, visit_run};
 pub(super) use policy::{Urgency, partition_bytes, plan};
 pub(super) use run::{Run, RunRow, RunWriter};

@@ -12,8 +12,8 @@ use super::merged::{Cursor, KeyRange, Merged};
 use super::pages::{Caching, PageWriter, Pages};
 use super::run::{Run, RunRecord, RunRow, RunWriter};
 use crate::Fault;
-use crate::store::Key;
 use crate::store::gaps::{Gap, Gaps};
+use crate::store::{Key, Revision};
 
 /// After so many tombstones in a row, a scan looks for a gap that an earlier one has found.
 const GAP_TOMBSTONES: u64 = 16;
@@ -147,14 +147,38 @@ impl Partition {
 }
 
 fn copy(entry: &Cursor, to: &mut RunWriter<'_, '_>) -> Result<(), Fault> {
-    match entry.row() {
-        None => to.push(entry.key(), None),
-        Some((revision, Content::Inline(value))) => to.push(entry.key(), Some((revision, value))),
+    read(entry, |key, row| to.push(key, row))?
+}
+
+#[inline]
+fn read<T>(
+    entry: &Cursor,
+    take: impl FnOnce(&[u8], Option<(Revision, &[u8])>) -> T,
+) -> Result<T, Fault> {
+    Ok(match entry.row() {
+        None => take(entry.key(), None),
+        Some((revision, Content::Inline(value))) => take(entry.key(), Some((revision, value))),
         Some((revision, Content::Large(extent))) => {
             let value = entry.run.pages.read(&extent)?;
-            to.push(entry.key(), Some((revision, &value)))
+            take(entry.key(), Some((revision, &value)))
         }
+    })
+}
+
+/// Visits the rows and tombstones of a run from a key on. Returns the key for which `visit` has returned false.
+pub(crate) fn visit_run(
+    run: &Arc<Run>,
+    start: &[u8],
+    mut visit: impl FnMut(&[u8], Option<(Revision, &[u8])>) -> bool,
+) -> Result<Option<Vec<u8>>, Fault> {
+    let mut entries = Merged::new(std::slice::from_ref(run), KeyRange::bulk(start, None))?;
+    while let Some(entry) = entries.current() {
+        if !read(entry, &mut visit)? {
+            return Ok(Some(entry.key().to_vec()));
+        }
+        entries.advance()?;
     }
+    Ok(None)
 }
 
 /// The rows of a partition in a range.

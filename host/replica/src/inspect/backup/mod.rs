@@ -3,12 +3,14 @@
 //!
 //! `format` reads and writes the file, `directory` manages the snapshots that a node keeps, `take` makes
 //! one, and `restore` makes a new cluster from one. `alone` makes one without a majority, and
-//! `survivor` makes a new cluster from a node's own files. Permissions are checked by the callers.
+//! `survivor` makes a new cluster from a node's own files, and `point_in_time` from an archive.
+//! Permissions are checked by the callers.
 
 mod alone;
 mod directory;
 mod error;
 mod format;
+mod point_in_time;
 mod restore;
 mod survivor;
 mod take;
@@ -16,6 +18,7 @@ mod take;
 pub use self::{
     error::SnapshotError,
     format::{Checked, SnapshotFile, SnapshotHeader, Syncing, write as write_snapshot},
+    point_in_time::{RestoredMoment, restore_moment},
     restore::{OUTBOX_PAUSED, Restoration, Restored, finish_restore, restore},
     survivor::{Survivor, begin_from_survivor},
 };

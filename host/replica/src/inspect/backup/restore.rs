@@ -119,22 +119,32 @@ pub fn restore(
     engine: Arc<Engine>,
     restoration: &Restoration,
 ) -> Result<Restored, SnapshotError> {
+    stage(directory, |state, log| {
+        restore_into(snapshot, state, log, engine, restoration)
+    })
+}
+
+/// Lets `fill` write a new state and a new log, and moves their files into `directory` if it succeeds.
+pub(super) fn stage<T, E: From<SnapshotError>>(
+    directory: &Path,
+    fill: impl FnOnce(FileBackend, LogDisk) -> Result<T, E>,
+) -> Result<T, E> {
     let io = |error: io::Error| SnapshotError::io("write", directory)(error);
     finish_restore(directory).map_err(io)?;
     if [STATE_FILE, LOG_FILE, JOURNAL_FILE, MARK_FILE]
         .iter()
         .any(|name| directory.join(name).exists())
     {
-        return Err(SnapshotError::Occupied(directory.to_owned()));
+        return Err(SnapshotError::Occupied(directory.to_owned()).into());
     }
     let staging = directory.join(STAGING);
     remove(&staging).map_err(io)?;
     hostd_files::create_private(&staging).map_err(io)?;
-    let made = || -> Result<Restored, SnapshotError> {
+    let made = || -> Result<T, E> {
         let state =
             open_database(&staging.join(STATE_FILE), true, STATE_GROWTH_BYTES).map_err(io)?;
         let log = LogDisk::open(&staging, true).map_err(io)?;
-        restore_into(snapshot, state, log, engine, restoration)
+        fill(state, log)
     };
     let made = made();
     let moved = match &made {

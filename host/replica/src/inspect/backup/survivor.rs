@@ -18,8 +18,11 @@ use redb::StorageBackend;
 use super::restore::{Restoration, STATE_GROWTH_BYTES};
 use crate::{
     files::{LOG_FILE, LogDisk, STATE_FILE, Untouched, open_database},
-    inspect::history::{Content, History, HistoryError, content},
-    types::{LogEntry, Membership, StoredMembership, position},
+    inspect::{
+        entry::content,
+        history::{History, HistoryError},
+    },
+    types::{Membership, StoredMembership, position, time_of},
 };
 
 /// What a node that does not run has of its cluster.
@@ -61,7 +64,7 @@ impl Survivor {
         history.walk_behind(machine.position(), |entry| {
             match &entry.payload {
                 EntryPayload::Membership(newer) => membership.clone_from(newer),
-                EntryPayload::Normal(_) => time = time.max(time_of(entry)?),
+                EntryPayload::Normal(_) => time = time.max(time_of(entry).unwrap_or(0)),
                 EntryPayload::Blank => {}
             }
             Ok(())
@@ -102,14 +105,6 @@ fn members(membership: &Membership) -> Vec<(NodeId, String, bool)> {
     nodes
         .map(|(id, node)| (*id, node.address.clone(), votes(*id)))
         .collect()
-}
-
-fn time_of(entry: &LogEntry) -> Result<TimeNs, HistoryError> {
-    Ok(match content(entry)? {
-        Content::Entry(Entry::Batch(batch)) => batch.time,
-        Content::Entry(Entry::Checkpoint { time, .. }) => time,
-        Content::Blank | Content::Membership(_) => 0,
-    })
 }
 
 /// Makes the files of a new cluster's only node in `into`, with everything that the node in

@@ -15,11 +15,8 @@ mod writes;
 
 use std::{io, sync::Arc};
 
-use hostd_machine::{
-    Engine, Fault, Input, Machine, OpenError, Position, Replay, ReplaySource, View,
-};
-use hostd_protocol::{Entry, Failure, FailureCode, NodeId, codec};
-use openraft::EntryPayload;
+use hostd_machine::{Engine, Fault, Machine, OpenError, Position, Replay, ReplaySource, View};
+use hostd_protocol::{Failure, FailureCode, NodeId};
 use redb::StorageBackend;
 use thiserror::Error;
 
@@ -27,9 +24,10 @@ pub use effects::Compared;
 
 use crate::{
     files::LogDisk,
+    inspect::entry::{Content, content},
     raft::log_store::{LogDatabase, LogReader, OpenLogError},
     replica::Replica,
-    types::{GROUP, LogEntry, StoredMembership, position},
+    types::{GROUP, LogEntry, position},
 };
 
 /// Bytes of entries that are read at once.
@@ -207,41 +205,6 @@ impl History {
             }
         }
         Ok(())
-    }
-}
-
-/// The content of a log entry.
-pub(crate) enum Content {
-    Blank,
-    Membership(Vec<u8>),
-    Entry(Entry),
-}
-
-pub(crate) fn content(entry: &LogEntry) -> Result<Content, HistoryError> {
-    Ok(match &entry.payload {
-        EntryPayload::Blank => Content::Blank,
-        EntryPayload::Membership(membership) => {
-            let stored = StoredMembership::new(Some(entry.log_id), membership.clone());
-            Content::Membership(codec::encode(&stored))
-        }
-        // The apply thread may still need the decoded form.
-        EntryPayload::Normal(payload) => {
-            let decoded = codec::decode(payload.bytes());
-            Content::Entry(decoded.map_err(|error| {
-                io::Error::other(format!("entry {}: {error}", entry.log_id.index()))
-            })?)
-        }
-    })
-}
-
-impl Content {
-    /// The content as input of the machine.
-    pub(crate) fn input(self: &Content) -> Input<'_> {
-        match self {
-            Content::Blank => Input::Blank,
-            Content::Membership(bytes) => Input::Membership(bytes),
-            Content::Entry(entry) => Input::Entry(entry.clone()),
-        }
     }
 }
 

@@ -39,11 +39,11 @@ pub(crate) use self::{
     error::Contradiction,
     reader::LogReader,
     record::Fact,
+    record::{Record, read_entry},
     writer::LogWriter,
 };
 use self::{
     group::{Group, State},
-    record::Record,
     writer::{Done, Write},
 };
 use crate::{

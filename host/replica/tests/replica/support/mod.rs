@@ -195,6 +195,7 @@ pub async fn parts<T: Transport>(
     let state = once_free(|| open_database(&directory.join("state.redb"), true, 1 << 20)).await?;
     let machine = Machine::open(engine, state).expect("the state opens");
     Ok(ReplicaParts {
+        backup: None,
         log: once_free(|| LogDisk::open(directory, true)).await?,
         machine,
         transport,

@@ -1,0 +1,186 @@
+//! Lists, writes and reads the objects of one cluster. It must not know which are needed.
+
+use std::collections::VecDeque;
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use thiserror::Error;
+
+use crate::envelope::{Unreadable, check, unseal};
+use crate::keys::Identities;
+use crate::name::{Name, is_cluster};
+use crate::store::{Pending, Store};
+use crate::timeline::Timeline;
+
+/// Limits for the objects that are fetched ahead of their reader.
+const AHEAD_OBJECTS: usize = 16;
+const AHEAD_BYTES: u64 = 32 << 20;
+
+/// A cluster's folder in a store. Cloning is cheap.
+#[derive(Clone)]
+pub struct Archive {
+    /// Where it is.
+    pub store: Arc<dyn Store>,
+    /// The cluster's identity.
+    pub cluster: Arc<str>,
+}
+
+/// Why an object was not read.
+#[derive(Debug, Error)]
+pub enum ReadError {
+    /// The store has failed.
+    #[error(transparent)]
+    Store(#[from] io::Error),
+    /// The object is of no use.
+    #[error("{0} {1}")]
+    Object(Name, Unreadable),
+}
+
+impl ReadError {
+    /// Whether the object is missing or damaged, so that neither another key nor another attempt helps.
+    pub fn is_loss(&self) -> bool {
+        matches!(
+            self,
+            Self::Object(_, Unreadable::Missing | Unreadable::Damaged(_))
+        )
+    }
+
+    /// The error for an object whose content is not what its name says.
+    pub fn damaged(name: Name, how: impl ToString) -> Self {
+        Self::Object(name, Unreadable::Damaged(how.to_string()))
+    }
+}
+
+/// Blocks this thread until requests to a [`Store`] have ended.
+pub fn wait<T>(requests: impl Future<Output = T>) -> T {
+    // Within a task, tokio would put off the wake-up until the task yields.
+    pollster::block_on(tokio::task::coop::unconstrained(requests))
+}
+
+impl Archive {
+    /// The clusters that have a folder in a store.
+    pub async fn all_in(store: &Arc<dyn Store>) -> io::Result<Vec<Self>> {
+        let mut folders = store.folders().await?;
+        folders.retain(|folder| is_cluster(folder));
+        folders.sort();
+        let of = |cluster: String| Self {
+            store: Arc::clone(store),
+            cluster: cluster.into(),
+        };
+        Ok(folders.into_iter().map(of).collect())
+    }
+
+    /// An object's path in the store.
+    pub fn path(&self, name: &Name) -> String {
+        format!("{}/{name}", self.cluster)
+    }
+
+    /// Lists all objects. `listed` is called for each.
+    pub async fn list(&self, listed: impl Fn() + Send + 'static) -> io::Result<Timeline> {
+        let all = move |_: &Name| {
+            listed();
+            true
+        };
+        let timeline = self.add(Timeline::default(), "", None, all).await?;
+        if timeline.missing().is_empty() {
+            return Ok(timeline);
+        }
+        // Of two objects that are uploaded during a listing, it may show only the later one.
+        let end = Some(timeline.end());
+        self.add(timeline, "", None, move |name| name.last() < end)
+            .await
+    }
+
+    /// Lists only the start, and the log from the entry at `index` on. That is quick however large the archive is.
+    pub async fn list_log(&self, index: u64) -> io::Result<Timeline> {
+        let timeline = self
+            .add(Timeline::default(), "/start", None, |_| true)
+            .await?;
+        let after = format!("{}/log/{index:016}", self.cluster);
+        self.add(timeline, "/log", Some(after), |_| true).await
+    }
+
+    /// Lists only the writers.
+    pub async fn list_writers(&self) -> io::Result<Timeline> {
+        self.add(Timeline::default(), "/writers", None, |_| true)
+            .await
+    }
+
+    async fn add(
+        &self,
+        timeline: Timeline,
+        folder: &str,
+        after: Option<String>,
+        is_wanted: impl Fn(&Name) -> bool + Send + 'static,
+    ) -> io::Result<Timeline> {
+        let timeline = Arc::new(Mutex::new(timeline));
+        let (filled, prefix) = (Arc::clone(&timeline), format!("{}/", self.cluster));
+        let visit = move |path: &str, bytes| {
+            let name = path.strip_prefix(&prefix).and_then(Name::parse);
+            if let Some(name) = name.filter(&is_wanted) {
+                filled.lock().insert(name, bytes);
+            }
+        };
+        let folder = format!("{}{folder}", self.cluster);
+        self.store.list(folder, after, Box::new(visit)).await?;
+        Ok(std::mem::take(&mut *timeline.lock()))
+    }
+
+    /// Stores an object that was [sealed](crate::seal) for its path, or an empty marker.
+    pub fn put(&self, name: &Name, sealed: Bytes) -> Pending<()> {
+        self.store.put(self.path(name), sealed)
+    }
+
+    /// An object as it is stored, if it exists.
+    pub fn get(&self, name: &Name) -> Pending<Option<Bytes>> {
+        self.store.get(self.path(name))
+    }
+
+    /// Deletes objects.
+    pub fn delete(&self, names: &[Name]) -> Pending<()> {
+        self.store
+            .delete(names.iter().map(|name| self.path(name)).collect())
+    }
+
+    /// The content of what [`Self::get`] has returned. Without `identities`, it only compares the checksum, and returns no bytes.
+    pub fn open(
+        &self,
+        name: &Name,
+        sealed: Option<Bytes>,
+        identities: Option<&Identities>,
+    ) -> Result<Vec<u8>, ReadError> {
+        let opened = match (sealed, identities) {
+            (None, _) => Err(Unreadable::Missing),
+            (Some(sealed), None) => check(&self.path(name), &sealed).map(|()| Vec::new()),
+            (Some(sealed), Some(keys)) => unseal(&self.path(name), &sealed, keys),
+        };
+        opened.map_err(|why| ReadError::Object(name.clone(), why))
+    }
+
+    /// [Opens](Self::open) objects of known sizes in their order, and fetches the next ones meanwhile. It blocks.
+    pub fn read(
+        &self,
+        mut objects: impl Iterator<Item = (Name, u64)>,
+        identities: Option<&Identities>,
+    ) -> impl Iterator<Item = Result<(Name, Vec<u8>), ReadError>> {
+        let (mut ahead, mut ahead_bytes, mut window) = (VecDeque::new(), 0, 0);
+        std::iter::from_fn(move || {
+            // It grows, because many readers need only the first object.
+            window = AHEAD_OBJECTS.min(2 * window + 1);
+            while ahead.len() < window
+                && ahead_bytes < AHEAD_BYTES
+                && let Some((name, bytes)) = objects.next()
+            {
+                ahead_bytes += bytes.min(AHEAD_BYTES);
+                ahead.push_back((self.get(&name), name, bytes.min(AHEAD_BYTES)));
+            }
+            let (request, name, bytes) = ahead.pop_front()?;
+            ahead_bytes -= bytes;
+            let sealed = wait(request).map_err(ReadError::from);
+            let content = sealed.and_then(|sealed| self.open(&name, sealed, identities));
+            Some(content.map(|content| (name, content)))
+        })
+    }
+}

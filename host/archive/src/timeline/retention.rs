@@ -1,0 +1,64 @@
+//! When a snapshot is due, and what is pruned.
+
+use std::time::Duration;
+
+use hostd_protocol::TimeNs;
+
+use super::Timeline;
+use crate::name::{Name, RowSet};
+
+/// A restore merges at most so many times the size of its snapshot, or so many bytes if that is more.
+const CHANGES_FACTOR: u64 = 4;
+const CHANGES_BYTES_MIN: u64 = 256 << 20;
+
+/// The age at which a snapshot is replaced, unless half of the retention period is less.
+const SNAPSHOT_AGE_MAX: Duration = Duration::from_hours(24);
+
+fn age(time: TimeNs, now: TimeNs) -> Duration {
+    Duration::from_nanos(now.saturating_sub(time))
+}
+
+impl Timeline {
+    /// Whether the changes since the last snapshot call for another, which shortens restores and lets old objects go.
+    pub fn wants_snapshot(&self, now: TimeNs, keep: Duration) -> bool {
+        let last = self.snapshots().last();
+        let since = || self.sets_from(Some(last.map_or(0, |set| set.end())));
+        let bytes = |set| self.sets[&set].bytes;
+        let bytes_max = CHANGES_BYTES_MIN.max(CHANGES_FACTOR * last.map_or(0, bytes));
+        since().next().is_some_and(|oldest| {
+            age(oldest.time, now) >= SNAPSHOT_AGE_MAX.min(keep / 2)
+                || since().map(bytes).sum::<u64>() >= bytes_max
+        })
+    }
+
+    /// The start to record, if none is yet.
+    pub fn unrecorded_start(&self) -> Option<u64> {
+        self.first_restorable().filter(|_| self.start.is_none())
+    }
+
+    /// A later snapshot with which the archive can begin, and still restore every moment of the retention period.
+    pub fn next_start(&self, now: TimeNs, keep: Duration) -> Option<RowSet> {
+        let old = self.snapshots().filter(|set| age(set.time, now) >= keep);
+        old.last().filter(|set| set.end() > self.start())
+    }
+
+    /// The objects that no state from the one with the end `start` on needs.
+    pub fn obsolete(&self, start: u64) -> Vec<Name> {
+        let newest = self.snapshots().last().map_or(0, |set| set.last);
+        let is_abandoned = |set: &RowSet| set.last < newest && self.sets[set].total.is_none();
+        // A snapshot whose last part was lost looks the same. If it is needed, its other parts stay for a repair.
+        let is_needed = |end| end == start || self.changes_from(end).is_some();
+        let is_obsolete = |name: &&Name| match name {
+            // The segment of the checkpoint's own entry stays: it may be the last one that has the correction of dates.
+            Name::Log(segment) => segment.last + 1 < start,
+            Name::Rows { set, .. } if set.first.is_some() => set.end() <= start,
+            Name::Rows { set, .. } => {
+                let is_spare = self.is_reachable(set.end()) || !is_needed(set.end());
+                set.end() < start || is_abandoned(set) && is_spare
+            }
+            Name::Gap(index) | Name::Start(index) => *index < start,
+            Name::Writer(..) | Name::Parent(..) => false,
+        };
+        self.objects.keys().filter(is_obsolete).cloned().collect()
+    }
+}

@@ -1,0 +1,90 @@
+//! Uploads the log. Only applied entries go, since those are committed.
+
+use std::{io, time::Duration};
+
+use bytes::Bytes;
+use hostd_archive::{Name, Segment};
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::uploader::{RETRY, Uploader};
+use crate::{archived, types::time_of};
+
+/// From one upload to the next, unless entries are left over. With the time of an upload, it limits what can be lost.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+impl Uploader<'_> {
+    pub(super) async fn upload_log(&self) {
+        const WORK: &str = "upload the log";
+        while self.archiving.note(WORK, self.find_end().await).is_none() {
+            sleep(RETRY).await;
+        }
+        loop {
+            let due = Instant::now() + INTERVAL;
+            if self.archiving.note(WORK, self.upload_segment().await) != Some(true) {
+                let _ = timeout_at(due, self.archiving.hurry.notified()).await;
+            }
+        }
+    }
+
+    /// A listing of the whole archive can take minutes, and the log must not wait for it.
+    async fn find_end(&self) -> io::Result<()> {
+        let tail = self
+            .archive
+            .list_log(self.first_entry().saturating_sub(1))
+            .await?;
+        for (name, bytes) in tail.objects() {
+            self.known.lock().timeline.insert(name.clone(), bytes);
+        }
+        self.publish();
+        Ok(())
+    }
+
+    /// Uploads the first entries that this node has and the archive lacks. Returns whether more are waiting.
+    async fn upload_segment(&self) -> io::Result<bool> {
+        let inner = self.replica.inner();
+        let applied = *inner.progress.applied_next.borrow();
+        let first = self.first_entry();
+        let logged = self.timeline(|timeline| timeline.logged_around(first));
+        let wanted = logged.end..applied.min(self.timeline(|it| it.next_logged(logged.end)));
+        if wanted.is_empty() {
+            return Ok(false);
+        }
+        if logged.is_empty() && first > 0 {
+            self.record_gap(first).await?;
+        }
+        let (reader, seal) = (inner.log.reader(), self.sealer());
+        let bytes_max = self.archiving.settings.object_bytes;
+        let correction = inner.views.latest().dates().correction();
+        let read = self.beside(move || {
+            let entries = reader.read(wanted.clone(), bytes_max)?;
+            if entries.first().map(|entry| entry.log_id.index()) != Some(wanted.start) {
+                return Ok(None);
+            }
+            let times = || entries.iter().filter_map(time_of);
+            let segment = Segment {
+                first: wanted.start,
+                last: wanted.start + entries.len() as u64 - 1,
+                first_time: times().next().unwrap_or(0),
+                last_time: times().max().unwrap_or(0),
+                correction,
+            };
+            let content = archived::write_entries(&entries);
+            Ok(Some((segment, seal(&Name::Log(segment), &content)?)))
+        });
+        // They were purged meanwhile.
+        let Some((segment, sealed)) = read.await? else {
+            return Ok(false);
+        };
+        self.put(Name::Log(segment), sealed).await?;
+        Ok(segment.last + 1 < applied)
+    }
+
+    /// Records that the entries before `first` were never uploaded, so that nobody takes them for lost objects.
+    async fn record_gap(&self, first: u64) -> io::Result<()> {
+        let gap = Name::Gap(first - 1);
+        if self.timeline(|it| first > it.start() && it.size_of(&gap).is_none()) {
+            self.put(gap, Bytes::new()).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,214 @@
+//! Uploads changed rows and snapshots, once a majority has confirmed their digests.
+
+use std::{io, time::Duration};
+
+use hostd_archive::{Name, RowSet};
+use hostd_machine::{ChangedCursor, Fault};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::uploader::{POLL, RETRY, Uploader, durable_end, until};
+use crate::{
+    archived::{self, Head},
+    tasks::divergence,
+};
+
+const CHANGES: &str = "upload changed rows";
+const SNAPSHOT: &str = "upload a snapshot";
+
+/// An upload is given up when a part fails or hangs for so long. Its rows keep disk space from being reused.
+const PART_TIMEOUT: Duration = Duration::from_mins(2);
+
+/// How long a snapshot waits for the entries and the changed rows before it.
+const ORDER_TIMEOUT: Duration = Duration::from_secs(10);
+
+impl Uploader<'_> {
+    /// Changed rows go after their entries and after the rows before them. So if either is missing, it was lost.
+    pub(super) async fn upload_changes(&self) {
+        until(|| self.known.lock().is_listed).await;
+        loop {
+            let next = self.archiving.changes.first().filter(|rows| {
+                let index = rows.position.index;
+                self.has_logged(index)
+                    && self
+                        .timeline(|it| it.is_reachable(rows.first) && !it.is_reachable(index + 1))
+            });
+            let Some(rows) = next else {
+                self.archiving.state.lock().errors.remove(CHANGES);
+                sleep(POLL).await;
+                continue;
+            };
+            let head = Head {
+                position: rows.position,
+                digest: rows.digest,
+            };
+            let set = self.new_set(Some(rows.first), head, rows.time);
+            let mut cursor = ChangedCursor::default();
+            let fill = move |out: &mut Vec<u8>, bytes| {
+                archived::frame(out, |out| rows.encode(&mut cursor, out, bytes))
+            };
+            self.upload(CHANGES, set, head, Box::new(fill)).await;
+        }
+    }
+
+    pub(super) async fn upload_snapshots(&self) {
+        until(|| self.known.lock().is_listed).await;
+        loop {
+            let (now, keep) = (self.replica.now(), self.archiving.settings.keep);
+            let is_broken = self.is_chain_broken();
+            if is_broken || self.timeline(|it| it.wants_snapshot(now, keep)) {
+                self.upload_snapshot(is_broken).await;
+            } else {
+                self.archiving.state.lock().errors.remove(SNAPSHOT);
+            }
+            sleep(RETRY).await;
+        }
+    }
+
+    /// Whether no changed rows lead from the archive to this node's checkpoint.
+    fn is_chain_broken(&self) -> bool {
+        // In this order: rows are kept before their checkpoint counts as durable.
+        let durable = durable_end(self.replica);
+        let oldest = self.archiving.changes.first();
+        let base = oldest.map_or(durable, |rows| rows.first);
+        self.timeline(|it| it.checkpoints(base..u64::MAX).next().is_none())
+    }
+
+    async fn upload_snapshot(&self, is_broken: bool) {
+        let source = self.replica.inner().replay_source.clone();
+        let read = self.beside(move || source.snapshot().map_err(io::Error::other));
+        let (reader, time) = match read.await {
+            Ok(Some(snapshot)) => snapshot,
+            none => return drop(self.archiving.note(SNAPSHOT, none)),
+        };
+        let head = Head {
+            position: reader.position(),
+            digest: reader.digest(),
+        };
+        let set = self.new_set(None, head, time);
+        // This node may be behind another that has uploaded.
+        if self.timeline(|it| it.snapshots().any(|other| other.last >= set.last)) {
+            return;
+        }
+        let is_next = || {
+            self.has_logged(set.last)
+                && (is_broken || self.timeline(|it| it.is_reachable(set.end())))
+        };
+        let _ = timeout(ORDER_TIMEOUT, until(is_next)).await;
+        let mut chunks = reader.peekable();
+        let fill = move |out: &mut Vec<u8>, bytes| {
+            for chunk in chunks.by_ref() {
+                archived::frame(out, |out| chunk.map(|chunk| out.extend(chunk)))?;
+                if out.len() >= bytes {
+                    break;
+                }
+            }
+            Ok(chunks.peek().is_none())
+        };
+        self.archiving.state.lock().report.status.snapshot_bytes = Some(0);
+        let is_done = self.upload(SNAPSHOT, set, head, Box::new(fill)).await;
+        let bytes = self
+            .archiving
+            .state
+            .lock()
+            .report
+            .status
+            .snapshot_bytes
+            .take();
+        if is_done {
+            tracing::info!(index = set.last, bytes, "a snapshot is in the archive");
+        }
+    }
+
+    fn new_set(&self, first: Option<u64>, head: Head, time: u64) -> RowSet {
+        RowSet {
+            first,
+            last: head.position.index,
+            time,
+            upload: self.archiving.random() as u32,
+        }
+    }
+
+    /// Whether the entry at `index` is uploaded, or recorded as skipped.
+    fn has_logged(&self, index: u64) -> bool {
+        let first = self.first_entry();
+        let logged = self.timeline(|it| it.logged_around(first));
+        logged.end > index && !logged.is_empty()
+    }
+
+    /// Whether a majority has had this node's digest at the checkpoint at `index`, or at a later one.
+    async fn is_confirmed(&self, index: u64) -> bool {
+        let is_known = || self.archiving.state.lock().confirmed >= index;
+        if !is_known() {
+            divergence::agreed(self.replica, &|| {}).await;
+        }
+        is_known()
+    }
+
+    /// Uploads all parts of a set, or deletes them again. Returns whether it is complete.
+    async fn upload(&self, work: &'static str, set: RowSet, head: Head, fill: Fill) -> bool {
+        if self.is_confirmed(set.last).await {
+            let mut stored = Vec::new();
+            let uploaded = self
+                .upload_parts(work, (set, head), fill, &mut stored)
+                .await;
+            if self.archiving.note(work, uploaded).is_some() {
+                return true;
+            }
+            // They may be what fills the store. If this fails too, they are pruned later.
+            drop(self.archive.delete(&stored).await);
+        }
+        sleep(RETRY).await;
+        false
+    }
+
+    /// `stored` gets the parts that can be deleted after an error.
+    async fn upload_parts(
+        &self,
+        work: &'static str,
+        (set, head): (RowSet, Head),
+        mut fill: Fill,
+        stored: &mut Vec<Name>,
+    ) -> io::Result<()> {
+        let bytes_max = self.archiving.settings.object_bytes;
+        let mut content = Vec::new();
+        for part in 0.. {
+            let seal = self.sealer();
+            let next = self.beside(move || {
+                archived::begin_part(head, &mut content);
+                let is_last = fill(&mut content, bytes_max).map_err(io::Error::other)?;
+                let sealed = seal(&Name::Rows { set, part, is_last }, &content)?;
+                Ok((fill, content, is_last, sealed))
+            });
+            let (is_last, sealed);
+            (fill, content, is_last, sealed) = next.await?;
+            let name = Name::Rows { set, part, is_last };
+            if is_last {
+                // An attempt that seems to fail may complete the set, and others may then rely on it.
+                stored.clear();
+            }
+            let begun = Instant::now();
+            while let Err(error) =
+                timeout(PART_TIMEOUT, self.put(name.clone(), sealed.clone())).await?
+            {
+                if begun.elapsed() >= PART_TIMEOUT {
+                    return Err(error);
+                }
+                self.archiving.note::<()>(work, Err(error));
+                sleep(RETRY).await;
+            }
+            self.archiving.note(work, Ok(()));
+            if set.first.is_none() {
+                let status = &mut self.archiving.state.lock().report.status;
+                *status.snapshot_bytes.get_or_insert(0) += sealed.len() as u64;
+            }
+            if is_last {
+                break;
+            }
+            stored.push(name);
+        }
+        Ok(())
+    }
+}
+
+/// Appends the next rows to a part until it has so many bytes. Returns whether they were the last.
+type Fill = Box<dyn FnMut(&mut Vec<u8>, usize) -> Result<bool, Fault> + Send>;

@@ -1,0 +1,130 @@
+//! What the tasks of the uploading node share: the archive, and its list of objects.
+
+use std::{io, time::Duration};
+
+use bytes::Bytes;
+use hostd_archive::{Archive, Name, Timeline};
+use parking_lot::Mutex;
+use tokio::time::sleep;
+
+use crate::replica::{Archiving, Replica};
+
+/// Pause between two looks for work.
+pub(super) const POLL: Duration = Duration::from_millis(200);
+
+/// Pause after a failed attempt.
+pub(super) const RETRY: Duration = Duration::from_secs(1);
+
+pub(super) struct Uploader<'a> {
+    pub(super) replica: &'a Replica,
+    pub(super) archiving: &'a Archiving,
+    pub(super) archive: Archive,
+    pub(super) known: Mutex<Known>,
+}
+
+#[derive(Default)]
+pub(super) struct Known {
+    pub(super) timeline: Timeline,
+    /// Whether all objects were listed, and not only the end of the log.
+    pub(super) is_listed: bool,
+    /// While the archive is listed: the uploads since that began.
+    pub(super) meanwhile: Option<Vec<(Name, u64)>>,
+}
+
+/// Index of the first entry after the checkpoint on this node's disk.
+pub(super) fn durable_end(replica: &Replica) -> u64 {
+    let position = replica.inner().progress.durable.borrow().position;
+    position.map_or(0, |position| position.index + 1)
+}
+
+pub(super) async fn until(is_met: impl Fn() -> bool) {
+    while !is_met() {
+        sleep(POLL).await;
+    }
+}
+
+impl<'a> Uploader<'a> {
+    pub(super) fn new(replica: &'a Replica, archiving: &'a Archiving, archive: Archive) -> Self {
+        Self {
+            replica,
+            archiving,
+            archive,
+            known: Mutex::default(),
+        }
+    }
+
+    pub(super) fn timeline<T>(&self, read: impl FnOnce(&Timeline) -> T) -> T {
+        read(&self.known.lock().timeline)
+    }
+
+    /// Runs work on a thread that serves no clients.
+    pub(super) async fn beside<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> io::Result<T> + Send + 'static,
+    ) -> io::Result<T> {
+        let done = self.replica.inner().config.mode.beside(work).await;
+        done.ok_or_else(|| io::Error::other("the node is stopping"))?
+    }
+
+    /// A function that compresses and encrypts the content of an object.
+    pub(super) fn sealer(&self) -> impl Fn(&Name, &[u8]) -> io::Result<Bytes> + Send + use<> {
+        let archive = self.archive.clone();
+        let recipients = self.archiving.settings.recipients.clone();
+        move |name, content| hostd_archive::seal(&archive.path(name), content, &recipients)
+    }
+
+    /// Makes one attempt to store an object.
+    pub(super) async fn put(&self, name: Name, sealed: Bytes) -> io::Result<()> {
+        if self.replica.quarantined() {
+            return Err(io::Error::other(
+                "this node's state differs from the majority's",
+            ));
+        }
+        let bytes = sealed.len() as u64;
+        self.archive.put(&name, sealed).await?;
+        self.archiving.state.lock().report.status.uploaded_bytes += bytes;
+        {
+            let mut known = self.known.lock();
+            if let Some(meanwhile) = &mut known.meanwhile {
+                meanwhile.push((name.clone(), bytes));
+            }
+            known.timeline.insert(name, bytes);
+        }
+        self.publish();
+        Ok(())
+    }
+
+    /// Index of the first entry that this node has and the archive is to keep.
+    pub(super) fn first_entry(&self) -> u64 {
+        let first = self.replica.inner().log.reader().first();
+        first.unwrap_or(0).max(self.timeline(Timeline::start))
+    }
+
+    /// Says how far the archive is, so that the members release what they keep for it.
+    pub(super) fn publish(&self) {
+        let first = self.first_entry();
+        let known = self.known.lock();
+        let timeline = &known.timeline;
+        let mut log = timeline.logged_around(first);
+        if log.start <= timeline.start() {
+            log.start = 0;
+        }
+        let report = &mut self.archiving.state.lock().report;
+        let archived = &mut report.archived;
+        if known.is_listed {
+            let mut coverage = timeline.coverage();
+            // A snapshot can be ahead of entries that are on their way.
+            coverage.gaps.retain(|gap| gap.first < log.end);
+            let ends = coverage.restorable.iter().map(|it| it.last.index + 1);
+            archived.restorable_end = ends.max().unwrap_or(0).min(log.end);
+            let newest = timeline.checkpoints(0..u64::MAX).next_back();
+            archived.rows_end = newest.map_or(0, |(end, _)| end);
+            report.status.coverage = Some(coverage);
+            self.archiving.changes.release_before(archived.rows_end);
+        } else if archived.restorable_end > log.start && archived.restorable_end == archived.log.end
+        {
+            archived.restorable_end = log.end;
+        }
+        archived.log = log;
+    }
+}

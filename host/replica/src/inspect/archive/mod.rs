@@ -1,0 +1,16 @@
+//! Reads an archive, without a cluster. Everything here blocks.
+//!
+//! `reader` finds a moment and reads objects. `recovery` builds the state of a moment from them, and `verify` all states.
+//! A damaged object counts as missing from then on, and both look for a way without it.
+
+mod error;
+mod reader;
+mod recovery;
+mod verify;
+
+pub use self::{
+    error::ArchiveError,
+    reader::{ArchiveProgress, ArchiveReader, ArchiveSource},
+    recovery::Recovery,
+    verify::{Depth, Verified},
+};
