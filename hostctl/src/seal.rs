@@ -9,7 +9,6 @@ use age::x25519::Identity;
 use age::{DecryptError, EncryptError};
 
 use crate::exit::Exit;
-use crate::input;
 
 /// Prefix of the tags of sealed objects.
 pub(crate) const SEALED: &str = "sealed:";
@@ -34,12 +33,7 @@ impl fmt::Debug for Key {
 impl Key {
     pub(crate) fn read(file: &Path) -> Result<Self, Exit> {
         let name = file.display();
-        let text = input::text_file(file)
-            .map_err(|error| Exit::Usage(format!("the key file {name}: {error}")))?;
-        let lines = text.lines().map(str::trim);
-        let keys: Vec<_> = lines
-            .filter(|line| !line.is_empty() && !line.starts_with('#'))
-            .collect();
+        let keys = hostd_archive::read_key_file(file).map_err(Exit::Usage)?;
         let identities: Option<Vec<Identity>> = keys.iter().map(|key| key.parse().ok()).collect();
         match identities {
             Some(identities) if !identities.is_empty() => Ok(Self {

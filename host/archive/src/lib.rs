@@ -14,12 +14,14 @@ mod keys;
 mod location;
 mod name;
 mod store;
+mod target;
 mod timeline;
 
 pub use archive::{Archive, ReadError, wait};
 pub use envelope::{Unreadable, check, seal, unseal};
-pub use keys::{Identities, Recipients};
+pub use keys::{Identities, Recipients, read_key_file};
 pub use location::{Access, Location};
 pub use name::{Name, RowSet, Segment};
 pub use store::{MemoryStore, Pending, Store, Visitor};
+pub use target::parse_target;
 pub use timeline::{Missing, Timeline};

@@ -78,6 +78,7 @@ tests! {
     socket
     glob
     snapshot
+    archive
     guest_memory
     upload
     calls

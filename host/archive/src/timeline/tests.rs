@@ -1,1 +1,367 @@
+//! Examples, and random archives that are compared with a naive model. The time of an entry is its index plus one.
 
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::time::Duration;
+
+use rand_xoshiro::Xoshiro256PlusPlus;
+use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
+
+use super::{Missing, Timeline};
+use crate::name::{Name, RowSet, Segment};
+
+/// Number of entries in a random archive.
+const END: u64 = 30;
+
+fn log(Range { start, end }: Range<u64>) -> Name {
+    Name::Log(Segment {
+        first: start,
+        last: end - 1,
+        first_time: start + 1,
+        last_time: end,
+        correction: 0,
+    })
+}
+
+fn set(first: Option<u64>, end: u64) -> RowSet {
+    RowSet {
+        first,
+        last: end - 1,
+        time: end,
+        upload: 7,
+    }
+}
+
+fn part(set: RowSet, part: u32, total: u32) -> Name {
+    let is_last = part + 1 == total;
+    Name::Rows { set, part, is_last }
+}
+
+fn snapshot(end: u64) -> Name {
+    part(set(None, end), 0, 1)
+}
+
+fn changes(entries: Range<u64>) -> Name {
+    part(set(Some(entries.start), entries.end), 0, 1)
+}
+
+fn timeline(names: &[Name]) -> Timeline {
+    let mut timeline = Timeline::default();
+    for name in names {
+        timeline.insert(name.clone(), 10);
+    }
+    timeline
+}
+
+fn ranges(timeline: &Timeline) -> Vec<(u64, u64)> {
+    let ranges = timeline.coverage().restorable.into_iter();
+    ranges.map(|it| (it.first.index, it.last.index)).collect()
+}
+
+#[test]
+fn names_are_fixed_and_nothing_else_is_taken_for_one() {
+    for (name, path) in [
+        (log(3..10), "log/0000000000000009_3_4_10_0"),
+        (snapshot(10), "snapshots/0000000000000009_0_10_7_00000_end"),
+        (
+            part(set(Some(0), 10), 1, 3),
+            "changes/0000000000000009_0_10_7_00001",
+        ),
+        (Name::Gap(5), "gaps/0000000000000005"),
+        (Name::Start(0), "start/0000000000000000"),
+        (Name::Writer(2, 99), "writers/2_99"),
+        (
+            Name::Parent("0123456789abcdef".into(), 5),
+            "parent/0123456789abcdef_5",
+        ),
+    ] {
+        assert_eq!(name.to_string(), path);
+        assert_eq!(Name::parse(path), Some(name));
+        for suffix in [".bak", "_1", "/1", " (copy)"] {
+            assert_eq!(Name::parse(&format!("{path}{suffix}")), None);
+        }
+    }
+    for path in [
+        "",
+        "log/",
+        "gaps/5",
+        "log/0000000000000009_10_0_0_0",
+        "start/18446744073709551615",
+        "parent/.._1",
+    ] {
+        assert_eq!(Name::parse(path), None, "{path}");
+    }
+}
+
+#[test]
+fn a_recorded_gap_is_no_loss() {
+    let mut it = timeline(&[log(0..4), log(2..5), log(8..15), snapshot(10)]);
+    let gaps = |it: &Timeline| -> Vec<_> {
+        let gaps = it.coverage().gaps.into_iter();
+        gaps.map(|gap| (gap.first, gap.last, gap.is_recorded))
+            .collect()
+    };
+    assert_eq!(ranges(&it), [(0, 4), (9, 14)]);
+    assert_eq!(gaps(&it), [(5, 8, false)]);
+    assert_eq!(it.missing(), [Missing::Entries(5..8)]);
+    it.insert(Name::Gap(5), 0);
+    assert_eq!(gaps(&it), [(5, 8, true)]);
+    assert_eq!(it.missing(), []);
+}
+
+#[test]
+fn a_lost_object_is_named() {
+    let base = set(None, 5);
+    let (head, tail) = (part(base, 0, 2), part(base, 1, 2));
+    let whole = timeline(&[
+        Name::Start(5),
+        head.clone(),
+        tail.clone(),
+        log(5..9),
+        log(9..12),
+        changes(5..8),
+        changes(8..12),
+    ]);
+    assert_eq!(whole.missing(), []);
+    for (lost, missing) in [
+        (vec![log(5..9)], Missing::Entries(5..9)),
+        (vec![log(9..12)], Missing::Entries(9..12)),
+        (vec![changes(5..8)], Missing::Checkpoint(7)),
+        (vec![head.clone()], Missing::Part(base, 0)),
+        (vec![tail.clone()], Missing::Part(base, 1)),
+        (vec![head, tail], Missing::Snapshot(4)),
+    ] {
+        assert_eq!(
+            whole.without(|name| lost.contains(name)).missing(),
+            [missing]
+        );
+    }
+}
+
+#[test]
+fn a_route_begins_at_the_newest_snapshot_unless_one_step_is_enough() {
+    let it = timeline(&[changes(0..3), changes(3..6), snapshot(6), changes(6..9)]);
+    assert_eq!(it.route(0, 9).unwrap(), [set(None, 6), set(Some(6), 9)]);
+    assert_eq!(it.route(3, 6).unwrap(), [set(Some(3), 6)]);
+    assert_eq!(it.route(0, 7), None);
+}
+
+#[test]
+fn old_changes_call_for_a_snapshot_after_which_they_are_pruned() {
+    let keep = Duration::from_nanos(100);
+    let (abandoned, under_way) = (part(set(None, 3), 0, 2), part(set(None, 9), 0, 2));
+    let mut it = timeline(&[
+        log(0..3),
+        log(3..9),
+        changes(0..6),
+        abandoned.clone(),
+        under_way,
+    ]);
+    assert_eq!(
+        [55, 56].map(|now| it.wants_snapshot(now, keep)),
+        [false, true]
+    );
+    assert_eq!(it.next_start(1000, keep), None);
+    it.insert(snapshot(6), 10);
+    assert!(!it.wants_snapshot(1000, keep));
+    assert_eq!(
+        [105, 106].map(|now| it.next_start(now, keep)),
+        [None, Some(set(None, 6))]
+    );
+    assert_eq!(it.obsolete(6), [log(0..3), abandoned, changes(0..6)]);
+}
+
+/// What two nodes have uploaded of one history, shuffled. With a seed that 4 divides, nothing is lost.
+fn random_archive(seed: u64) -> Vec<Name> {
+    let mut random = Xoshiro256PlusPlus::seed_from_u64(seed);
+    let mut below = |end: u64| random.next_u64() % end;
+    let (mut names, mut logged, mut checkpoint) = (Vec::new(), 0, 0);
+    for end in 1..=END {
+        if below(3) == 0 || end == END {
+            names.push(log(logged..end));
+            logged = end;
+        }
+        if below(10) == 0 {
+            names.push(log(end.saturating_sub(1 + below(9))..end));
+        }
+        if below(4) == 0 {
+            for upload in 0..=below(3) as u32 {
+                let first = (upload == 0 || below(2) == 0).then_some(checkpoint);
+                let (set, total) = (
+                    RowSet {
+                        upload,
+                        ..set(first, end)
+                    },
+                    1 + below(3) as u32,
+                );
+                let uploaded = total - u32::from(upload > 0 && below(4) == 0);
+                names.extend((0..uploaded).map(|number| part(set, number, total)));
+            }
+            checkpoint = end;
+        }
+    }
+    names.retain(|_| below(12) >= seed % 4);
+    names.push(Name::Start(0));
+    names.sort_by_cached_key(|_| below(1000));
+    names
+}
+
+/// What can be had from some objects, found by trying.
+struct Model {
+    sets: Vec<RowSet>,
+    entries: BTreeSet<u64>,
+    checkpoints: BTreeSet<u64>,
+    /// The ends of all states that can be restored.
+    states: BTreeSet<u64>,
+}
+
+fn model(names: &[Name]) -> Model {
+    let (mut sets, mut entries) = (Vec::new(), BTreeSet::new());
+    for name in names {
+        match *name {
+            Name::Log(segment) => entries.extend(segment.first..=segment.last),
+            Name::Rows {
+                set, part: last, ..
+            } if (0..=last).all(|it| names.contains(&part(set, it, last + 1))) => sets.push(set),
+            _ => {}
+        }
+    }
+    let (mut checkpoints, mut states) = (BTreeSet::from([0]), BTreeSet::from([0]));
+    for end in 1..=END {
+        let has_base = |set: &RowSet| checkpoints.contains(&set.first.unwrap_or(0));
+        if sets.iter().any(|set| set.end() == end && has_base(set)) {
+            checkpoints.insert(end);
+        }
+        if checkpoints.contains(&end) || states.contains(&(end - 1)) && entries.contains(&(end - 1))
+        {
+            states.insert(end);
+        }
+    }
+    Model {
+        sets,
+        entries,
+        checkpoints,
+        states,
+    }
+}
+
+/// Follows the plan for a restore. Returns whether there is one.
+fn restores(it: &Timeline, model: &Model, end: u64) -> bool {
+    let Some(base) = it.base_of(end) else {
+        return false;
+    };
+    assert_eq!(model.checkpoints.range(..=end).next_back(), Some(&base));
+    let mut at = 0;
+    for set in it.route(0, base).unwrap() {
+        assert!(model.sets.contains(&set));
+        assert_eq!(set.first.unwrap_or(0), at);
+        at = set.end();
+    }
+    assert_eq!(at, base);
+    for segment in it.segments_of(base..end) {
+        assert!(it.size_of(&Name::Log(segment)).is_some());
+        assert!((segment.first..=segment.last).contains(&at));
+        at = segment.last + 1;
+    }
+    assert!(at >= end);
+    true
+}
+
+#[test]
+fn neither_order_nor_repetition_matters() {
+    let answers = |it: Timeline| {
+        let routes: Vec<_> = (0..=END)
+            .map(|end| it.route(0, end).map(|sets| sets.len()))
+            .collect();
+        (it.coverage(), it.missing(), it.obsolete(10), routes)
+    };
+    for seed in 0..300 {
+        let names = random_archive(seed);
+        let mut twice = [&names[..], &names].concat();
+        twice.sort();
+        assert_eq!(
+            answers(timeline(&names)),
+            answers(timeline(&twice)),
+            "seed {seed}"
+        );
+    }
+}
+
+#[test]
+fn exactly_the_states_of_the_model_are_offered() {
+    for seed in 0..1000 {
+        let names = random_archive(seed);
+        let (it, model) = (timeline(&names), model(&names));
+        let (ranges, gaps, missing) = (ranges(&it), it.coverage().gaps, it.missing());
+        assert!(seed % 4 > 0 || missing.is_empty(), "seed {seed}");
+        for index in 0..END {
+            let (end, case) = (index + 1, format!("seed {seed}, entry {index}"));
+            let is_state = model.states.contains(&end);
+            assert_eq!(restores(&it, &model, end), is_state, "{case}");
+            let in_ranges = ranges
+                .iter()
+                .filter(|it| (it.0..=it.1).contains(&index))
+                .count();
+            let in_gaps = gaps
+                .iter()
+                .filter(|it| (it.first..=it.last).contains(&index))
+                .count();
+            assert_eq!(in_ranges + in_gaps, usize::from(index < it.end()), "{case}");
+            // A gap counts the checkpoints within it.
+            assert!(
+                (in_ranges == 1) == is_state || model.checkpoints.contains(&end),
+                "{case}"
+            );
+            if model.entries.last() >= Some(&index) {
+                let names_it =
+                    |it: &Missing| matches!(it, Missing::Entries(lost) if lost.contains(&index));
+                assert_ne!(
+                    missing.iter().any(names_it),
+                    model.entries.contains(&index),
+                    "{case}"
+                );
+            }
+        }
+        for gap in gaps {
+            let states = model.states.range(gap.first + 1..=gap.last + 1);
+            assert_eq!(gap.checkpoints, states.count() as u64, "seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn pruning_keeps_every_moment_of_the_period_also_if_it_is_interrupted() {
+    let mut pruned = 0;
+    for seed in 0..500 {
+        let (mut names, keep) = (random_archive(seed), seed % 29);
+        let (it, before) = (timeline(&names), model(&names));
+        let start = it
+            .next_start(END, Duration::from_nanos(keep))
+            .map_or(0, |set| set.end());
+        assert!(start <= END - keep, "seed {seed}");
+        names.push(Name::Start(start));
+        let obsolete = timeline(&names).obsolete(start);
+        pruned += obsolete.len();
+        for step in [2, 1] {
+            names.retain(|name| !obsolete.iter().step_by(step).any(|it| it == name));
+            let (it, after) = (timeline(&names), model(&names));
+            assert!(seed % 4 > 0 || it.missing().is_empty(), "seed {seed}");
+            for end in 0..=END {
+                let is_kept = end >= start && before.states.contains(&end);
+                assert_eq!(
+                    restores(&it, &after, end),
+                    is_kept,
+                    "seed {seed}, end {end}"
+                );
+            }
+        }
+        assert!(
+            names
+                .iter()
+                .filter_map(Name::last)
+                .all(|last| last + 1 >= start),
+            "seed {seed}"
+        );
+    }
+    assert!(pruned > 1000, "{pruned}");
+}

@@ -1,5 +1,6 @@
 //! The fuzz targets, one file for each.
 
+mod archive;
 mod arguments;
 mod calls;
 mod certificate;
@@ -64,6 +65,7 @@ pub const TARGETS: &[Target] = &[
     socket::TARGET,
     glob::TARGET,
     snapshot::TARGET,
+    archive::TARGET,
     guest_memory::TARGET,
     upload::TARGET,
     calls::TARGET,

@@ -19,7 +19,13 @@ use cluster_tests::workspace_root;
 use source::Module;
 
 /// Crates whose modules are layers. The first lines of each module say what it must not know.
-const LAYERED: [&str; 4] = ["host/gateway", "host/hostd", "host/machine", "host/replica"];
+const LAYERED: [&str; 5] = [
+    "host/archive",
+    "host/gateway",
+    "host/hostd",
+    "host/machine",
+    "host/replica",
+];
 
 /// Crates whose first lines say it for all of their modules.
 const FLAT: [&str; 6] = [

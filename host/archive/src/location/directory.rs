@@ -1,0 +1,251 @@
+//! The store for a directory.
+//!
+//! The one of `object_store` does not suit a backup: it makes a vanished root anew, lists it as empty, and hides the files
+//! of interrupted writes without ever removing them.
+
+use std::fmt;
+use std::fs::{self, DirBuilder, DirEntry, File};
+use std::hash::{BuildHasher as _, RandomState};
+use std::io::{self, ErrorKind, Read as _, Write as _};
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::sync::{Semaphore, oneshot};
+use tokio::time::timeout;
+
+use super::requests::{Access, Requests, THREADS_MAX};
+use crate::envelope::OBJECT_BYTES_MAX;
+use crate::store::{Pending, Store, Visitor};
+
+/// Time limits for a request about one object, and about many.
+const TIMEOUT: Duration = Duration::from_mins(2);
+const BULK_TIMEOUT: Duration = Duration::from_hours(1);
+
+/// Prefix of a file that is being written.
+const PARTIAL: &str = ".hostd-partial-";
+
+/// The age at which a writer's listing removes such a file. Other nodes may be writing the younger ones.
+const PARTIAL_AGE_MAX: Duration = Duration::from_hours(1);
+
+pub(super) struct Directory {
+    root: Arc<Root>,
+    requests: Arc<Requests>,
+    /// Requests wait here, because the runtime's queue would keep the cancelled ones and their bytes.
+    threads: Arc<Semaphore>,
+}
+
+struct Root {
+    path: PathBuf,
+    access: Access,
+    was_there: AtomicBool,
+    was_mounted: AtomicBool,
+}
+
+/// Fails once nobody waits for the request.
+type Proceed<'a> = &'a dyn Fn() -> io::Result<()>;
+
+impl Directory {
+    pub(super) fn open(path: PathBuf, access: Access) -> io::Result<Self> {
+        Ok(Self {
+            root: Arc::new(Root {
+                path,
+                access,
+                was_there: false.into(),
+                was_mounted: false.into(),
+            }),
+            requests: Requests::new()?,
+            threads: Arc::new(Semaphore::new(THREADS_MAX)),
+        })
+    }
+
+    fn start<T: Send + 'static>(
+        &self,
+        within: Duration,
+        work: impl FnOnce(&Root, Proceed) -> io::Result<T> + Send + 'static,
+    ) -> Pending<T> {
+        let (root, threads) = (Arc::clone(&self.root), Arc::clone(&self.threads));
+        let request = async move {
+            let thread = threads.acquire_owned().await;
+            let (answer, answered) = oneshot::channel();
+            tokio::task::spawn_blocking(move || {
+                let proceed = || {
+                    let is_awaited = !answer.is_closed();
+                    is_awaited
+                        .then_some(())
+                        .ok_or(ErrorKind::Interrupted.into())
+                };
+                let done = root.check().and_then(|()| work(&root, &proceed));
+                // If the root has vanished meanwhile, objects only seem to be missing.
+                drop((answer.send(root.check().and(done)), thread));
+            });
+            answered.await.map_err(io::Error::other)?
+        };
+        let name = self.to_string();
+        self.requests.start(async move {
+            let hangs = |_| Err(io::Error::new(ErrorKind::TimedOut, "it does not answer"));
+            let done = timeout(within, request).await.unwrap_or_else(hangs);
+            done.map_err(|error| io::Error::new(error.kind(), format!("{name}: {error}")))
+        })
+    }
+}
+
+fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+impl Root {
+    /// Fails unless the directory is there. Making it a second time would put the backup on the disk below a lost mount.
+    fn check(&self) -> io::Result<()> {
+        let parent = self.path.join("..");
+        if self.access == Access::Write && !self.was_there.load(Relaxed) && !self.path.exists() {
+            hostd_files::create_private(&self.path)?;
+            File::open(&parent)?.sync_all()?;
+        }
+        let gone = |text| Err(io::Error::new(ErrorKind::NotFound, text));
+        let Some(found) = if_found(fs::metadata(&self.path))? else {
+            return gone(if self.was_there.load(Relaxed) {
+                "the directory is gone; mount its disk, or make it again"
+            } else {
+                "there is no such directory"
+            });
+        };
+        let is_mounted = fs::metadata(parent)?.dev() != found.dev();
+        self.was_there.store(true, Relaxed);
+        if self.was_mounted.fetch_or(is_mounted, Relaxed) && !is_mounted {
+            return gone("its disk is no longer mounted");
+        }
+        Ok(())
+    }
+
+    /// Makes the folders of an object, and never the root.
+    fn make_folders(&self, path: &str) -> io::Result<PathBuf> {
+        let (mut folder, mut mode) = (self.path.clone(), 0o700);
+        for part in Path::new(path).parent().into_iter().flatten() {
+            let inner = folder.join(part);
+            match DirBuilder::new().mode(mode).create(&inner) {
+                Ok(()) => {
+                    hostd_files::give_to_owner_of(&folder, &File::open(&inner)?, &inner);
+                    File::open(&folder)?.sync_all()?;
+                }
+                Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
+                Err(error) => return Err(error),
+            }
+            // The cluster's folder alone decides who can read.
+            (folder, mode) = (inner, 0o777);
+        }
+        Ok(folder)
+    }
+
+    fn put(&self, path: &str, bytes: &[u8], proceed: Proceed) -> io::Result<()> {
+        self.access.check_write()?;
+        let random = RandomState::new().hash_one(path);
+        let partial = self.make_folders(path)?.join(format!("{PARTIAL}{random}"));
+        let mut file = hostd_files::open(&partial, File::options().write(true).create_new(true))?;
+        file.write_all(bytes)
+            .and_then(|()| file.sync_all())
+            .and_then(|()| proceed())
+            .and_then(|()| hostd_files::rename_durably(&partial, &self.path.join(path)))
+            .inspect_err(|_| drop(fs::remove_file(&partial)))
+    }
+
+    fn get(&self, path: &str) -> io::Result<Bytes> {
+        let file = File::open(self.path.join(path))?;
+        let size = file.metadata()?.len().min(OBJECT_BYTES_MAX + 1);
+        let mut bytes = Vec::with_capacity(size as usize);
+        file.take(size).read_to_end(&mut bytes)?;
+        Ok(bytes.into())
+    }
+
+    fn list(
+        &self,
+        folder: &str,
+        after: &str,
+        visit: &mut Visitor,
+        proceed: Proceed,
+    ) -> io::Result<()> {
+        let entries = if_found(fs::read_dir(self.path.join(folder)))?;
+        for entry in entries.into_iter().flatten() {
+            proceed()?;
+            let entry = entry?;
+            let name = entry.file_name().to_string_lossy().into_owned();
+            let path = format!("{folder}/{name}");
+            let is_wanted = path.as_str() > after;
+            if name.starts_with(PARTIAL) {
+                drop(self.remove_if_abandoned(&entry));
+            } else if is_wanted || after.starts_with(&path) {
+                match if_found(fs::metadata(entry.path()))? {
+                    Some(found) if found.is_dir() => self.list(&path, after, visit, proceed)?,
+                    Some(found) if found.is_file() && is_wanted => visit(&path, found.len()),
+                    _ => {}
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn remove_if_abandoned(&self, partial: &DirEntry) -> io::Result<()> {
+        self.access.check_write()?;
+        match partial.metadata()?.modified()?.elapsed() {
+            Ok(age) if age > PARTIAL_AGE_MAX => fs::remove_file(partial.path()),
+            _ => Ok(()),
+        }
+    }
+}
+
+impl fmt::Display for Directory {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.root.path.display().fmt(out)
+    }
+}
+
+impl Store for Directory {
+    fn put(&self, path: String, bytes: Bytes) -> Pending<()> {
+        self.start(TIMEOUT, move |root, proceed| {
+            root.put(&path, &bytes, proceed)
+        })
+    }
+
+    fn get(&self, path: String) -> Pending<Option<Bytes>> {
+        self.start(TIMEOUT, move |root, _| {
+            if_found(root.get(&path))
+                .map_err(|error| io::Error::new(error.kind(), format!("{path}: {error}")))
+        })
+    }
+
+    fn delete(&self, paths: Vec<String>) -> Pending<()> {
+        self.start(BULK_TIMEOUT, move |root, proceed| {
+            root.access.check_write()?;
+            for path in paths {
+                proceed()?;
+                if_found(fs::remove_file(root.path.join(path)))?;
+            }
+            Ok(())
+        })
+    }
+
+    fn list(&self, folder: String, after: Option<String>, mut visit: Visitor) -> Pending<()> {
+        self.start(BULK_TIMEOUT, move |root, proceed| {
+            root.list(&folder, &after.unwrap_or_default(), &mut visit, proceed)
+        })
+    }
+
+    fn folders(&self) -> Pending<Vec<String>> {
+        self.start(TIMEOUT, |root, _| {
+            let mut folders = Vec::new();
+            for entry in fs::read_dir(&root.path)? {
+                let entry = entry?;
+                if entry.path().is_dir() {
+                    folders.extend(entry.file_name().into_string());
+                }
+            }
+            Ok(folders)
+        })
+    }
+}
