@@ -4,10 +4,11 @@ use std::ffi::OsString;
 use std::io::{self, ErrorKind};
 use std::os::unix::ffi::OsStringExt;
 
-use hostd_client::{ARGUMENTS_BYTES_MAX, CallOptions};
+use hostd_client::{ARGUMENTS_BYTES_MAX, CallOptions, Reply};
 
 use crate::args::{Format, Global, Read};
 use crate::exit::Exit;
+use crate::past::{self, At, Past};
 use crate::typed::{self, Declared};
 use crate::{advice, connect, live, output, reply};
 
@@ -23,9 +24,13 @@ Examples:
   hostctl call incr orders --key order-4711   repeated, it changes nothing
   hostctl call get greeting --live            now, and whenever it changes
   hostctl call order 7 --typed                times as dates, not nanoseconds
+  hostctl call get greeting --at '10m ago'    as it was then
 
 Every node takes calls and passes writes on to the leader. hostctl tries again when a node does not \
 answer; a write still takes effect once.
+
+With --at or --before, admins read the past: from a node as far as its log reaches, and otherwise from the cluster's \
+archive. The command must only read, and its reply lacks secret fields.
 
 With --live it runs until you stop it, also when nodes restart. Nil is an empty line, an empty line ends an array or a map, \
 and rejections go to standard error. With -o json, each line has a revision, and reply or rejected.")]
@@ -50,16 +55,19 @@ pub(crate) struct Call {
     read: Read,
 
     /// Idempotency key: of all writes with the same key one takes effect, and all get its reply
-    #[arg(long = "key", value_name = "IDEMPOTENCY-KEY")]
+    #[arg(long = "key", value_name = "IDEMPOTENCY-KEY", conflicts_with_all = ["at", "before", "archive"])]
     idempotency_key: Option<String>,
 
     /// Print the reply of a read now, and again whenever it changes
-    #[arg(long, conflicts_with = "idempotency_key")]
+    #[arg(long, conflicts_with_all = ["idempotency_key", "at", "before", "archive"])]
     live: bool,
 
     /// Print the reply by its declared type: times as dates, and typed JSON with -o json
     #[arg(long)]
     typed: bool,
+
+    #[command(flatten)]
+    at: At,
 }
 
 pub(crate) async fn run(global: &Global, call: Call) -> Result<(), Exit> {
@@ -81,6 +89,30 @@ pub(crate) async fn run(global: &Global, call: Call) -> Result<(), Exit> {
         key: call.idempotency_key,
         timeout: None,
     };
+    if let Some((target, source)) = call.at.chosen() {
+        let then = async |past: &mut Past| {
+            let moment = past.moment(target).await?;
+            let declared = Declared::at(&moment, &call.command, &options);
+            if let Some(declared) = &declared {
+                declared.decode_json(&mut arguments)?;
+            }
+            let read = hostd_protocol::Call {
+                plugin: options.plugin,
+                command: call.command,
+                arguments: arguments.into_iter().map(Into::into).collect(),
+                consistency: options.consistency,
+                once: None,
+                timeout_ms: 0,
+            };
+            let reply = past.call(&moment, read).await?;
+            Ok(print(
+                &reply,
+                declared.filter(|_| call.typed),
+                global.output,
+            )?)
+        };
+        return past::with(global, source, then).await;
+    }
     if call.live {
         return live::run(global, &call.command, arguments, &options, call.typed).await;
     }
@@ -99,10 +131,13 @@ pub(crate) async fn run(global: &Global, call: Call) -> Result<(), Exit> {
         Declared::refresh(&mut declared, &client, &call.command, &options).await;
     }
     client.close().await;
-    match (declared, global.output) {
-        (Some(declared), Format::Json) => output::json(&declared.json(&answer?))?,
-        (Some(declared), Format::Text) => reply::print(&declared.text(&answer?), Format::Text)?,
-        (None, format) => reply::print(&answer?, format)?,
+    Ok(print(&answer?, declared, global.output)?)
+}
+
+fn print(reply: &Reply, declared: Option<Declared>, format: Format) -> io::Result<()> {
+    match (declared, format) {
+        (Some(declared), Format::Json) => output::json(&declared.json(reply)),
+        (Some(declared), Format::Text) => reply::print(&declared.text(reply), Format::Text),
+        (None, format) => reply::print(reply, format),
     }
-    Ok(())
 }

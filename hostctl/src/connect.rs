@@ -23,10 +23,15 @@ pub(crate) fn credentials(global: &Global) -> Result<Credentials, Exit> {
 
 /// A client with the settings of the options.
 pub(crate) fn builder(global: &Global) -> Result<Builder, Exit> {
-    Ok(Client::builder()
-        .credentials(credentials(global)?)
+    Ok(builder_with(global, credentials(global)?))
+}
+
+/// As [`builder`], with certificates that are loaded already.
+pub(crate) fn builder_with(global: &Global, credentials: Credentials) -> Builder {
+    Client::builder()
+        .credentials(credentials)
         .servers(global.servers.iter().flatten())
-        .timeout(global.timeout))
+        .timeout(global.timeout)
 }
 
 /// A client for one request.

@@ -3,15 +3,17 @@
 use std::io;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use hostd_client::Client;
-use hostd_protocol::TableQuery;
+use hostd_protocol::past::Moment;
 use hostd_protocol::text::one_line;
+use hostd_protocol::{TablePage, TableQuery};
 use hostd_schema::{Dates, Index, Schema, Type, parse_duration};
 use serde_json::{Value, json};
 
 use crate::args::{Format, Global, Read};
+use crate::backup::source;
 use crate::exit::Exit;
 use crate::output::{self, Page, Table};
+use crate::past::{self, At, Past};
 use crate::{connect, schemas};
 
 #[derive(Debug, clap::Args)]
@@ -22,13 +24,27 @@ Examples:
   hostctl data shop orders --key 42            the row with this primary key
   hostctl data shop orders --reverse --limit 5
   hostctl data shop orders --index by_customer --key ada --from -1h
+  hostctl data shop orders --at '10m ago'      as they were then
+  hostctl data shop orders --before 1200-3     just before that command
 
 Secret fields are never shown. A watchable table can be read by those who may watch the keys TABLE/, or with --key \
 TABLE/KEY. Other tables, and \
 indexes with a secret field, are for admins.
 
-The JSON is {\"rows\", \"next\"}; next is the cursor for --after, or null after the last row.")]
+The past is for admins too. It comes from a node as far as its log reaches, and otherwise from the cluster's archive. \
+Bounds such as -1h then count from that moment.
+
+The JSON is {\"rows\", \"next\"}; next is the cursor for --after, or null after the last row. Rows of the past also \
+have \"at\", with revision and time.")]
 pub(crate) struct Arguments {
+    #[command(flatten)]
+    selection: Selection,
+    #[command(flatten)]
+    at: At,
+}
+
+#[derive(Debug, clap::Args)]
+struct Selection {
     /// Name of the plugin; PLUGIN@N for its database N
     plugin: String,
 
@@ -79,19 +95,38 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) async fn run(global: &Global, arguments: Arguments) -> Result<(), Exit> {
+    let Arguments { selection, at } = arguments;
+    if let Some((target, source)) = at.chosen() {
+        let then = async |past: &mut Past| {
+            let moment = past.moment(target).await?;
+            let schema = past::schema(&moment, &selection.plugin)?;
+            let page = async |query| past.rows(&moment, query).await;
+            show(global.output, selection, &schema, Some(&moment), page).await
+        };
+        return past::with(global, source, then).await;
+    }
     let client = connect::one_shot(global).await?;
-    let done = show(&client, global.output, arguments).await;
+    let now = async {
+        let schema = schemas::fetch(&client, &selection.plugin, selection.read.into()).await?;
+        let page = async |query| Ok(client.rows(query).await?);
+        show(global.output, selection, &schema, None, page).await
+    };
+    let done = now.await;
     client.close().await;
     done
 }
 
-async fn show(client: &Client, format: Format, arguments: Arguments) -> Result<(), Exit> {
-    let consistency = arguments.read.into();
-    let schema = schemas::fetch(client, &arguments.plugin, consistency).await?;
+async fn show(
+    format: Format,
+    arguments: Selection,
+    schema: &Schema,
+    at: Option<&Moment>,
+    page: impl AsyncFnMut(TableQuery) -> Result<TablePage, Exit>,
+) -> Result<(), Exit> {
     let Some(table) = arguments.table else {
-        return Ok(print_tables(&schema, format)?);
+        return Ok(print_tables(schema, format)?);
     };
-    let columns = columns(&schema, &table);
+    let columns = columns(schema, &table);
     let mut query = TableQuery {
         plugin: arguments.plugin,
         table,
@@ -102,18 +137,30 @@ async fn show(client: &Client, format: Format, arguments: Arguments) -> Result<(
         reverse: arguments.reverse,
         limit: arguments.limit,
         after: arguments.after,
-        consistency,
+        consistency: arguments.read.into(),
     };
-    date_relative_times(&schema, &mut query, SystemTime::now());
-    let (rows, next) = read(client, query).await?;
+    let now = at.map_or_else(SystemTime::now, |at| {
+        UNIX_EPOCH + Duration::from_nanos(at.point.date)
+    });
+    date_relative_times(schema, &mut query, now);
+    let (rows, next) = read(page, query).await?;
     match format {
-        Format::Json => output::json(&json!({ "rows": rows, "next": next }))?,
+        Format::Json => {
+            let mut document = json!({ "rows": null, "next": next });
+            document["rows"] = rows.into();
+            if let Some(at) = at {
+                document["at"] = json!({ "revision": past::revision_of(at), "time": source::date(at.point.date) });
+            }
+            output::json(&document)?;
+        }
         Format::Text if rows.is_empty() => output::note("no rows"),
         Format::Text => rows_page(columns, &rows).print()?,
     }
     if let Some(next) = next {
+        // A time such as "10m ago" is another moment when the command is repeated.
+        let at = at.map_or_else(String::new, |at| format!("--at {} ", past::revision_of(at)));
         output::note(&format!(
-            "there are more rows: repeat the command with --after {next}"
+            "there are more rows: repeat the command with {at}--after {next}"
         ));
     }
     Ok(())
@@ -176,12 +223,12 @@ fn absolute(ty: &Type, text: &str, now: SystemTime) -> Option<String> {
 
 /// Reads pages until there are as many rows as the query's limit. Returns them, and the cursor after them.
 async fn read(
-    client: &Client,
+    mut page: impl AsyncFnMut(TableQuery) -> Result<TablePage, Exit>,
     mut query: TableQuery,
 ) -> Result<(Vec<Value>, Option<String>), Exit> {
     let mut rows = Vec::new();
     loop {
-        let page = client.rows(query.clone()).await?;
+        let page = page(query.clone()).await?;
         for row in &page.rows {
             rows.push(serde_json::from_str(row).map_err(io::Error::from)?);
             query.limit = query.limit.saturating_sub(1);

@@ -1,12 +1,15 @@
 //! What `hostctl call` does with the types that a command declares: typed replies, and JSON arguments from files.
 
 use hostd_client::{CallOptions, Client};
-use hostd_protocol::{CallError, CommandDescription, Failure, FailureCode, Reply, database, text};
+use hostd_protocol::past::Moment;
+use hostd_protocol::{
+    CallError, CommandDescription, Failure, FailureCode, PluginDescription, Reply, database, text,
+};
 use hostd_schema::{Dates, Schema, Type};
 use serde_json::Value;
 
 use crate::exit::Exit;
-use crate::schemas;
+use crate::{past, schemas};
 
 /// A command with its plugin's schema.
 #[derive(Clone)]
@@ -23,7 +26,7 @@ impl Declared {
         command: &str,
         options: &CallOptions,
     ) -> Result<Option<Self>, CallError> {
-        let Some((plugin, description)) = find(client, command, options).await? else {
+        let Some((plugin, description)) = find(&client.commands().await?, command, options) else {
             return Ok(None);
         };
         if schemas::are_supported(client).await? != Some(false)
@@ -39,6 +42,21 @@ impl Declared {
         }
         let message = "--typed needs hostd 0.4.0 or later: upgrade the nodes, or leave it out";
         Err(Failure::new(FailureCode::Unsupported, message).into())
+    }
+
+    /// As [`Declared::fetch`], at a moment of the past.
+    pub(crate) fn at(moment: &Moment, command: &str, options: &CallOptions) -> Option<Self> {
+        let (plugin, description) = find(&moment.commands, command, options)?;
+        Some(Self {
+            description,
+            schema: past::schema(moment, &plugin).ok()?,
+            dates: Dates(moment.time_correction_ns),
+        })
+    }
+
+    /// As [`decode_json`], by these types.
+    pub(crate) fn decode_json(&self, arguments: &mut [Vec<u8>]) -> Result<(), Exit> {
+        decode(&self.description, &self.schema, arguments)
     }
 
     /// Fetches the types for a reply that has just come, because the plugin may have been upgraded. If that fails, the
@@ -113,22 +131,32 @@ pub(crate) async fn decode_json(
     options: &CallOptions,
     arguments: &mut [Vec<u8>],
 ) -> Result<(), Exit> {
-    let has_mark = |bytes: &[u8]| {
-        matches!(
-            bytes,
-            [0xef, 0xbb, 0xbf, ..] | [0xff, 0xfe, ..] | [0xfe, 0xff, ..]
-        )
-    };
     if !arguments.iter().any(|argument| has_mark(argument)) {
         return Ok(());
     }
     // Without a schema, the arguments go to the node as they are.
-    let Ok(Some((plugin, description))) = find(client, command, options).await else {
+    let plugins = client.commands().await.unwrap_or_default();
+    let Some((plugin, description)) = find(&plugins, command, options) else {
         return Ok(());
     };
     let Ok(schema) = schemas::fetch(client, &plugin, options.consistency).await else {
         return Ok(());
     };
+    decode(&description, &schema, arguments)
+}
+
+fn has_mark(bytes: &[u8]) -> bool {
+    matches!(
+        bytes,
+        [0xef, 0xbb, 0xbf, ..] | [0xff, 0xfe, ..] | [0xfe, 0xff, ..]
+    )
+}
+
+fn decode(
+    description: &CommandDescription,
+    schema: &Schema,
+    arguments: &mut [Vec<u8>],
+) -> Result<(), Exit> {
     let indexes: Vec<_> = description.indexes(arguments).collect();
     for (index, argument) in indexes.into_iter().zip(arguments) {
         let declared = schema
@@ -148,12 +176,11 @@ pub(crate) async fn decode_json(
 }
 
 /// The command that a call names, with the name of its plugin.
-async fn find(
-    client: &Client,
+fn find(
+    plugins: &[PluginDescription],
     command: &str,
     options: &CallOptions,
-) -> Result<Option<(String, CommandDescription)>, CallError> {
-    let plugins = client.commands().await?;
+) -> Option<(String, CommandDescription)> {
     let find = |wanted: Option<&str>, name: &str| {
         let mut plugins = plugins.iter().filter(|plugin| {
             wanted.is_none_or(|wanted| database::split(wanted).0.eq_ignore_ascii_case(&plugin.name))
@@ -171,5 +198,5 @@ async fn find(
             .split_once('.')
             .and_then(|(plugin, name)| find(Some(plugin), name))
     };
-    Ok(find(options.plugin.as_deref(), command).or_else(qualified))
+    find(options.plugin.as_deref(), command).or_else(qualified)
 }

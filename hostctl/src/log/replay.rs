@@ -14,10 +14,8 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::args::{Format, Global, node_id};
 use crate::exit::Exit;
+use crate::past::STACK_BYTES;
 use crate::{output, reply};
-
-/// Native stack for guest code: as much as on a node.
-const STACK_BYTES: usize = 16 << 20;
 
 /// Bytes of one line on standard input.
 const LINE_BYTES_MAX: u64 = ARGUMENTS_BYTES_MAX as u64;
@@ -53,7 +51,6 @@ pub(crate) struct Replay {
 }
 
 pub(super) fn run(global: &Global, replay: Replay) -> Result<(), Exit> {
-    // The stack is as large as on a node, so that plugins may recurse as deeply.
     std::thread::scope(|scope| {
         std::thread::Builder::new()
             .stack_size(STACK_BYTES)

@@ -13,7 +13,7 @@ use crate::live_plugins::{VERSION, fixture, with_version};
 use crate::support::{make_wrong, set, story};
 
 /// Fields of JSON documents that differ from run to run.
-const VOLATILE: [&str; 15] = [
+const VOLATILE: [&str; 16] = [
     "applied",
     "available",
     "engine",
@@ -28,6 +28,7 @@ const VOLATILE: [&str; 15] = [
     "first_log",
     "index",
     "last_log",
+    "revision",
     "time",
 ];
 

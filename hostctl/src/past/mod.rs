@@ -1,0 +1,223 @@
+//! Chooses who answers a question about the past: a node as far as its log reaches, and the archive for what is older. It
+//! must not know how answers are printed.
+
+mod archive;
+mod join;
+mod options;
+
+use std::collections::BTreeSet;
+use std::pin::pin;
+use std::time::Duration;
+
+use hostd_client::Client;
+use hostd_protocol::backup::{Point, Target};
+use hostd_protocol::past::{Answer, Moment, Question};
+use hostd_protocol::{
+    Call, CallError, Failure, FailureCode, Reply, Revision, TablePage, TableQuery,
+};
+use hostd_schema::Schema;
+use tokio::time::timeout;
+
+use self::archive::{Archive, reason};
+pub(crate) use self::options::{At, During, Source, revision};
+use crate::args::Global;
+use crate::exit::Exit;
+use crate::progress::Progress;
+use crate::{connect, output};
+
+/// Native stack for guest code: as much as on a node, so that plugins may recurse as deeply.
+pub(crate) const STACK_BYTES: usize = 16 << 20;
+
+/// A node that answers within this time needs no spinner.
+const QUIET_FOR: Duration = Duration::from_millis(500);
+
+/// The sources of one command.
+pub(crate) struct Past {
+    source: Source,
+    /// `None` with `--archive`.
+    client: Option<Client>,
+    /// Opened when it is first needed.
+    archive: Option<Archive>,
+    /// The caller that a query sees.
+    identity: String,
+    /// The notes that were printed. Each page of an answer may repeat them.
+    noted: BTreeSet<String>,
+}
+
+/// Connects, unless the options name an archive, and runs a command.
+pub(crate) async fn with<T>(
+    global: &Global,
+    source: Source,
+    command: impl AsyncFnOnce(&mut Past) -> Result<T, Exit>,
+) -> Result<T, Exit> {
+    let mut past = Past {
+        source,
+        client: None,
+        archive: None,
+        identity: global.identity.clone(),
+        noted: BTreeSet::new(),
+    };
+    if past.source.archive.is_none() {
+        if past.source.options.timeline.is_some() {
+            let message = "--timeline needs --archive: a running cluster has only its own timeline";
+            return Err(Exit::Usage(message.into()));
+        }
+        let credentials = connect::credentials(global)?;
+        if let hostd_pki::Identity::Client { name } = credentials.identity() {
+            past.identity.clone_from(name);
+        }
+        let builder = connect::builder_with(global, credentials);
+        past.client = Some(
+            builder
+                .one_shot()
+                .connect()
+                .await
+                .map_err(|error| match error {
+                    CallError::Failed(mut failure) if failure.code == FailureCode::Unreachable => {
+                        failure.message += "; --archive reads the past without a cluster";
+                        failure.into()
+                    }
+                    error => error,
+                })?,
+        );
+    }
+    let done = command(&mut past).await;
+    if let Some(client) = past.client {
+        client.close().await;
+    }
+    done
+}
+
+impl Past {
+    /// `None` with `--archive`.
+    pub(crate) fn client(&self) -> Option<&Client> {
+        self.client.as_ref()
+    }
+
+    /// The plugins of a moment.
+    pub(crate) async fn moment(&mut self, target: Target) -> Result<Moment, Exit> {
+        match self.read(Question::Moment(target)).await? {
+            Answer::Moment(moment) => Ok(moment),
+            _ => Err(unexpected()),
+        }
+    }
+
+    /// A page of a table as it was.
+    pub(crate) async fn rows(&mut self, at: &Moment, query: TableQuery) -> Result<TablePage, Exit> {
+        match self.read(Question::Rows(at.target, query)).await? {
+            Answer::Rows(page) => Ok(page),
+            _ => Err(unexpected()),
+        }
+    }
+
+    /// What a command would have replied.
+    pub(crate) async fn call(&mut self, at: &Moment, call: Call) -> Result<Reply, Exit> {
+        match self.read(Question::Call(at.target, call)).await? {
+            Answer::Call(reply) => Ok(reply),
+            _ => Err(unexpected()),
+        }
+    }
+
+    /// Asks about one moment. A command reads only one, so it stays with the archive once the node lacks that.
+    async fn read(&mut self, question: Question) -> Result<Answer, Exit> {
+        if self.archive.is_some() {
+            return self.ask_archive(question).await;
+        }
+        match self.ask_first(question.clone()).await? {
+            Answer::OutOfReach(oldest) => {
+                let answer = self.ask_archive(question).await;
+                answer.map_err(|why| out_of_reach(oldest, &why))
+            }
+            answer => Ok(answer),
+        }
+    }
+
+    /// Asks the source that has the newest moments.
+    async fn ask_first(&mut self, question: Question) -> Result<Answer, Exit> {
+        let Some(client) = &self.client else {
+            return self.ask_archive(question).await;
+        };
+        let mut answer = pin!(client.past(question));
+        if let Ok(answer) = timeout(QUIET_FOR, &mut answer).await {
+            return Ok(answer?);
+        }
+        let _progress = Progress::start("the node reads its log");
+        Ok(answer.await?)
+    }
+
+    async fn ask_archive(&mut self, question: Question) -> Result<Answer, Exit> {
+        let archive = if let Some(archive) = &self.archive {
+            archive
+        } else {
+            let found = Archive::find(&self.source, self.client.as_ref(), &question).await?;
+            self.archive.insert(found)
+        };
+        let (answer, problems) = archive.ask(self.identity.clone(), question).await?;
+        self.note(problems.iter().map(|it| format!("warning: {it}")));
+        Ok(answer)
+    }
+
+    /// Prints the notes that were not printed yet.
+    fn note(&mut self, notes: impl IntoIterator<Item = String>) {
+        for note in notes {
+            if self.noted.insert(note.clone()) {
+                output::note(&note);
+            }
+        }
+    }
+}
+
+/// The schema that a plugin had. Its name may be followed by a database.
+pub(crate) fn schema(at: &Moment, plugin: &str) -> Result<Schema, Exit> {
+    let name = hostd_protocol::database::split(plugin).0;
+    let mut all = at.schemas.iter();
+    let Some((_, json)) = all.find(|(known, _)| known.eq_ignore_ascii_case(name)) else {
+        let names: Vec<&str> = at.schemas.keys().map(String::as_str).collect();
+        let names = if names.is_empty() {
+            "none".into()
+        } else {
+            names.join(", ")
+        };
+        return Err(Exit::invalid(format!(
+            "there was no plugin {name:?} at {}; installed then: {names}",
+            point_words(at.point)
+        )));
+    };
+    serde_json::from_str(json).map_err(|_| unexpected())
+}
+
+/// The value of `--at` that names exactly this moment.
+pub(crate) fn revision_of(at: &Moment) -> String {
+    match at.target {
+        Target::Before(next) if next.position > 0 => next.previous().to_string(),
+        Target::After(last) if last.position < u32::MAX => last.to_string(),
+        _ => at.point.index.to_string(),
+    }
+}
+
+fn point_words(point: Point) -> String {
+    match point.date {
+        0 => format!("revision {}", point.index),
+        date => format!("revision {} ({})", point.index, output::date(date)),
+    }
+}
+
+/// How far back the node reaches, and why the archive does not help.
+fn shortfall(oldest: Point, why: &Exit) -> String {
+    let oldest = point_words(oldest);
+    format!(
+        "the node reaches back only to {oldest}; for what is older: {}",
+        reason(why)
+    )
+}
+
+fn out_of_reach(oldest: Point, why: &Exit) -> Exit {
+    let code = FailureCode::Compacted(Revision::start_of(oldest.index));
+    Exit::Call(Failure::new(code, shortfall(oldest, why)).into())
+}
+
+fn unexpected() -> Exit {
+    Exit::Failed(
+        "the answer does not fit the question; use the hostctl of the nodes' version".into(),
+    )
+}
