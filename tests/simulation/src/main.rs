@@ -5,6 +5,7 @@
 
 #![deny(unsafe_code)]
 
+mod backup;
 mod campaign;
 mod chance;
 mod checks;
@@ -28,6 +29,7 @@ mod process;
 mod report;
 mod run;
 mod shrink;
+mod store;
 mod system_time;
 mod trace;
 mod workloads;

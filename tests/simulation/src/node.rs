@@ -10,7 +10,7 @@ use hostd_client::Rule;
 use hostd_machine::{Machine, StoreOptions};
 use hostd_planted as planted;
 use hostd_replica::{
-    CheckpointPolicy, JOURNAL_FILE, LOG_FILE, LogDisk, MARK_FILE, Pace, Work, WriterMode,
+    Backup, CheckpointPolicy, JOURNAL_FILE, LOG_FILE, LogDisk, MARK_FILE, Pace, Work, WriterMode,
 };
 
 use crate::chance::Chance;
@@ -21,6 +21,7 @@ use crate::host::Host;
 use crate::net::{Net, node_address};
 use crate::operations::founding_rules;
 use crate::process::Process;
+use crate::store::SimStore;
 use crate::system_time;
 use crate::trace::{Counters, Trace};
 use crate::workloads::resp::PASSWORD;
@@ -62,6 +63,8 @@ pub(crate) struct SimNode {
     pub(crate) older: bool,
     /// Whether it is started with `--policy`.
     pub(crate) guarded: bool,
+    /// Its `--backup-to`.
+    pub(crate) store: Option<SimStore>,
     /// When checkpoints are made.
     pub(crate) checkpoint: CheckpointPolicy,
     /// Its `--election-timeout`.
@@ -164,6 +167,7 @@ impl SimNode {
             recover: false,
             older: false,
             guarded: false,
+            store: None,
             checkpoint,
             election_timeout: hostd_replica::Timing::ELECTION_TIMEOUT,
             verifies: Chance::new(seed, &format!("verification {id}")).percent(60),
@@ -222,6 +226,10 @@ impl SimNode {
         }));
         let begin = Begin {
             store,
+            backup: self
+                .store
+                .as_ref()
+                .map(|it| it.backup(self.id, process.clone())),
             id: self.id,
             address: self.address(),
             formation: self.formation.clone(),
@@ -387,6 +395,7 @@ impl SimNode {
 /// The parameters of a new process.
 struct Begin {
     store: StoreOptions,
+    backup: Option<Backup>,
     id: u64,
     address: SocketAddr,
     formation: Formation,
@@ -481,7 +490,8 @@ impl Begin {
             ..Config::new(PathBuf::new())
         };
         let service = Arc::new(self.net.service.clone());
-        Node::start_with_transport(&config, self.fixtures.plugins.clone(), ground, service)
+        let plugins = self.fixtures.plugins.clone();
+        Node::start_with_backup(&config, plugins, ground, service, self.backup)
             .await
             .map_err(|error| text(&error))
     }

@@ -40,6 +40,8 @@ pub(crate) struct Plan {
     pub(crate) checkpoint: CheckpointPolicy,
     /// The longest time of a sync without a fault.
     pub(crate) sync_ms: u64,
+    /// Whether the nodes have a continuous backup.
+    pub(crate) has_backup: bool,
     /// The length of the part with faults.
     pub(crate) length_ms: u64,
     /// The faults and operations.
@@ -92,7 +94,7 @@ impl Plan {
         }
         for (position, kind) in LATER.iter().enumerate() {
             let numbers = LATER_NUMBERS * (position + 1);
-            events.extend(events_of(seed, kind.name(), only, length_ms, numbers));
+            events.extend(events_of(seed, *kind, only, length_ms, numbers));
         }
         let loses_disks = events.iter().any(|event| event.what == Renew.name());
         let alone = Alone::of(seed, loses_disks);
@@ -105,6 +107,11 @@ impl Plan {
                 .and_then(|alone| alone.checkpoint)
                 .unwrap_or(checkpoint),
             sync_ms,
+            has_backup: if only.is_empty() {
+                has_backup(seed)
+            } else {
+                only.iter().any(|name| needs_backup(name))
+            },
             length_ms,
             events,
         }
@@ -114,6 +121,12 @@ impl Plan {
     pub(crate) fn is_harmless(&self) -> bool {
         let is_harmless = |event: &Event| named(&event.what).is_some_and(Fault::is_harmless);
         self.events.iter().all(is_harmless)
+    }
+
+    /// Whether nothing happens to the cluster itself but checkpoints and handovers.
+    pub(crate) fn troubles_only_the_store(&self) -> bool {
+        let mut kinds = self.events.iter().map(|event| event.what.as_str());
+        kinds.all(|kind| needs_backup(kind) || ["checkpoint", "transfer"].contains(&kind))
     }
 
     /// The addresses of the nodes with which the cluster begins.
@@ -172,6 +185,11 @@ const LATER: &[&dyn Fault] = &[
     &operations::LossyMigration,
     &faults::SlowCheckpoints,
     &operations::BrokenCopy,
+    &operations::RestoreMoment,
+    &faults::Store::Outage,
+    &faults::Store::Cut,
+    &faults::Store::Full,
+    &faults::Store::Unreliable,
 ];
 
 /// The events of each later kind are numbered from a multiple of this.
@@ -180,16 +198,33 @@ const LATER_NUMBERS: usize = 1_000;
 /// Percentage of runs with events of a later kind.
 const LATER_PERCENT: u32 = 15;
 
+/// Percentage of the runs with a backup that have events of a kind that needs one.
+const BACKUP_PERCENT: u32 = 65;
+
+/// A backup changes the whole run. So it is in every seventh seed, which leaves out all that once found a fault.
+fn has_backup(seed: u64) -> bool {
+    seed > 16 && seed.is_multiple_of(7)
+}
+
+fn needs_backup(kind: &str) -> bool {
+    named(kind).is_some_and(Fault::needs_backup)
+}
+
 /// The events of a later kind, if there are any.
 fn events_of(
     seed: u64,
-    what: &str,
+    kind: &dyn Fault,
     only: &[String],
     length_ms: u64,
     first_number: usize,
 ) -> Vec<Event> {
+    let what = kind.name();
     let mut chance = Chance::new(seed, &format!("plan of {what}"));
-    let chosen = chance.percent(LATER_PERCENT);
+    let chosen = if kind.needs_backup() {
+        chance.percent(BACKUP_PERCENT) && has_backup(seed)
+    } else {
+        chance.percent(LATER_PERCENT)
+    };
     let wanted = if only.is_empty() {
         chosen
     } else {
@@ -287,12 +322,13 @@ mod tests {
                 assert_eq!(among_all, alone, "{kind} under seed {seed}");
             }
         }
-        assert!(happened.iter().all(|seeds| *seeds > 20), "{happened:?}");
+        assert!(happened.iter().all(|seeds| *seeds > 15), "{happened:?}");
     }
 
     #[test]
-    fn seeds_that_once_found_a_fault_have_no_lone_founder() {
+    fn seeds_that_once_found_a_fault_have_no_lone_founder_and_no_backup() {
         for seed in [5, 23, 30, 41, 72, 73, 104, 195, 367, 11349] {
+            assert!(!has_backup(seed), "seed {seed}");
             assert!(Plan::of(seed, &[]).alone.is_none(), "seed {seed}");
             assert!(
                 Plan::of(seed, &["join".to_owned()]).alone.is_none(),

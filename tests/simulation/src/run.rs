@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
+use crate::backup;
 use crate::chance::Chance;
 use crate::entropy;
 use crate::fixtures::Fixtures;
@@ -218,5 +219,6 @@ fn story(plan: &Plan, world: &mut World) -> Result<(), Violation> {
             "the nodes do not reach a common checkpoint",
         ));
     }
-    load.judge(world)
+    load.judge(world)?;
+    backup::judge(world)
 }

@@ -16,7 +16,7 @@ use tracing::{Event, Level, Metadata, Subscriber};
 
 use crate::process::Process;
 
-/// The target of events for the checks. Their fields are numbers.
+/// The target of events for the checks. Their fields are numbers, or the bytes of an entry.
 pub(crate) const OBSERVED: &str = "hostd_observed";
 
 /// The number of lines that are kept for a report.
@@ -61,6 +61,8 @@ pub(crate) struct Observation {
     pub(crate) node: u64,
     /// The event's message.
     pub(crate) what: String,
+    /// The content of an entry, if the event has it.
+    pub(crate) bytes: Vec<u8>,
     numbers: BTreeMap<&'static str, u64>,
 }
 
@@ -221,6 +223,7 @@ impl Subscriber for Listener {
             inner.observations.push(Observation {
                 node,
                 what: fields.message,
+                bytes: fields.bytes,
                 numbers: fields.numbers,
             });
         } else {
@@ -239,6 +242,7 @@ impl Subscriber for Listener {
 struct Fields {
     message: String,
     numbers: BTreeMap<&'static str, u64>,
+    bytes: Vec<u8>,
     others: String,
 }
 
@@ -246,6 +250,10 @@ impl Visit for Fields {
     fn record_u64(&mut self, field: &Field, value: u64) {
         self.numbers.insert(field.name(), value);
         let _ = write!(self.others, " {}={value}", field.name());
+    }
+
+    fn record_bytes(&mut self, _: &Field, value: &[u8]) {
+        self.bytes = value.to_vec();
     }
 
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {

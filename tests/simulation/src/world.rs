@@ -9,6 +9,7 @@ use hostd::Formation;
 use hostd_machine::VERSION_DATES;
 use hostd_replica::CheckpointPolicy;
 
+use crate::backup::Uploads;
 use crate::chance::Chance;
 use crate::checks::Invariants;
 use crate::clock::WorldTime;
@@ -75,6 +76,8 @@ pub(crate) struct World {
     pub(crate) chance: Chance,
     /// Checks of the nodes' events.
     pub(crate) invariants: Invariants,
+    /// The continuous backup, in runs that have one.
+    pub(crate) backup: Option<Uploads>,
     /// Planned changes, by time and order.
     deeds: BTreeMap<(u64, u64), Deed>,
     deeds_made: u64,
@@ -164,6 +167,9 @@ impl World {
             net,
             nodes: BTreeMap::new(),
             clients: Host::new()?,
+            backup: plan
+                .has_backup
+                .then(|| Uploads::new(plan, counters.clone())),
             trace,
             counters,
             fixtures,
@@ -191,6 +197,11 @@ impl World {
             sync_ms: plan.sync_ms,
             clock_shared_ms: u64::MAX,
         };
+        if let Some(backup) = &world.backup {
+            world
+                .trace
+                .say(&format!("the backup goes to {:?}", backup.store));
+        }
         for id in 1..=plan.nodes {
             world.add_node(id, plan.formation(id));
             if let Some(node) = world.nodes.get_mut(&id) {
@@ -227,6 +238,9 @@ impl World {
         self.trace.say("all faults have ended");
         self.net.heal();
         self.net.set_usual(Link::default());
+        if let Some(backup) = &self.backup {
+            backup.store.change_faults(Vec::clear);
+        }
         self.deeds.clear();
         self.changing = false;
         for id in self.leaving.clone() {
@@ -358,6 +372,7 @@ impl World {
         let clock = self.time.wall_clock();
         let mut node = SimNode::new(id, self.seed, disk, clock, formation, self.checkpoint);
         node.guarded = self.guarded;
+        node.store = self.backup.as_ref().map(|it| it.store.clone());
         self.nodes.insert(id, node);
     }
 
@@ -465,6 +480,9 @@ impl World {
         self.recovering.insert(id, true);
         self.judge_observations();
         self.invariants.reseeded(id);
+        if let Some(backup) = &mut self.backup {
+            backup.forget(id);
+        }
     }
 
     /// Whether a node has recovered: it votes again, or its data were undamaged. If so, it is started without
@@ -495,6 +513,9 @@ impl World {
         self.recovering.remove(&id);
         self.judge_observations();
         self.invariants.discarded(id);
+        if let Some(backup) = &mut self.backup {
+            backup.forget(id);
+        }
     }
 
     /// Lets a millisecond pass.
@@ -529,6 +550,17 @@ impl World {
             deed(self);
         }
         self.judge_observations();
+        if let Some(backup) = &mut self.backup {
+            let leader = self.invariants.leader.filter(|(id, _)| {
+                self.nodes.get(id).is_some_and(SimNode::keeps_time)
+                    && !self.invariants.is_quarantined(*id)
+            });
+            // A founder that is alone writes faster than objects as small as these can be uploaded.
+            let is_formed = self.nodes.values().filter(|node| node.is_on()).count() > 1;
+            if let Err(error) = backup.tick(now_ms, leader.filter(|_| is_formed), self.calm) {
+                self.fail(Violation::new("uploads", error));
+            }
+        }
         self.violation.clone().map_or(Ok(()), Err)
     }
 
@@ -570,6 +602,14 @@ impl World {
             }
             if let Err(violation) = self.invariants.observe(&observation) {
                 self.fail(violation);
+            }
+            if let Some(backup) = &mut self.backup {
+                let node = self.nodes.get(&observation.node);
+                let has_small_disk = node.is_none_or(|node| node.disk.room().is_some());
+                if let Err(error) = backup.observe(&observation, self.time.now_ms(), has_small_disk)
+                {
+                    self.fail(Violation::new("uploads", error));
+                }
             }
         }
     }

@@ -172,6 +172,23 @@ impl Disk {
         Ok(())
     }
 
+    /// Takes the files of a directory.
+    pub(crate) fn load(&self, directory: &Path) -> io::Result<()> {
+        for entry in std::fs::read_dir(directory)? {
+            let entry = entry?;
+            let safe = std::fs::read(entry.path())?;
+            let file = File {
+                seen: safe.clone(),
+                safe,
+                ..File::default()
+            };
+            self.lock()
+                .files
+                .insert(entry.file_name().display().to_string(), file);
+        }
+        Ok(())
+    }
+
     /// Removes all files, as if they were moved away.
     pub(crate) fn set_aside(&self) {
         self.lock().files.clear();

@@ -85,6 +85,7 @@ fn quiet(seed: u64) -> Plan {
             tail_bytes: 64 << 10,
         },
         sync_ms: 2,
+        has_backup: false,
         length_ms: 0,
         events: Vec::new(),
     }

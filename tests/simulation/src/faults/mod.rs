@@ -9,10 +9,12 @@ mod flip;
 pub(crate) mod network;
 pub(crate) mod partition;
 mod pause;
+mod store;
 
 pub(crate) use disk::{GarbledBlocks, SlowCheckpoints, fill_almost};
 pub(crate) use flip::FlipValue;
 pub(crate) use pause::Suspend;
+pub(crate) use store::Store;
 
 use crate::chance::Chance;
 use crate::world::World;
@@ -24,6 +26,11 @@ pub(crate) trait Fault: Sync {
 
     /// Whether a cluster is healthy in spite of it, and so must keep its leader.
     fn is_harmless(&self) -> bool {
+        false
+    }
+
+    /// Whether it happens only in runs whose nodes have a continuous backup.
+    fn needs_backup(&self) -> bool {
         false
     }
 

@@ -8,7 +8,10 @@ use std::sync::Arc;
 use anyhow::Result;
 use clap::ValueEnum;
 
-use super::{Workload, calls, declared_limits, end_users, floods, handovers, live, outbox, timers};
+use super::{
+    Workload, calls, declared_limits, end_users, floods, handovers, live, outbox, timers,
+    transactions,
+};
 use crate::world::{CLIENTS, World};
 
 /// A workload that `--load` can name.
@@ -30,6 +33,8 @@ pub(crate) enum Chosen {
     EndUsers,
     /// Timers that must be on time, beside writes that fill checkpoints
     Timers,
+    /// Transactions over the Redis protocol, which some of the usual runs have too
+    Transactions,
 }
 
 impl Chosen {
@@ -61,6 +66,7 @@ impl Chosen {
             Self::DeclaredLimits => "declared-limits",
             Self::EndUsers => "end-users",
             Self::Timers => "timers",
+            Self::Transactions => "transactions",
         }
     }
 
@@ -74,7 +80,8 @@ impl Chosen {
             | Self::Handovers
             | Self::DeclaredLimits
             | Self::EndUsers
-            | Self::Timers => Ok(Vec::new()),
+            | Self::Timers
+            | Self::Transactions => Ok(Vec::new()),
         }
     }
 
@@ -98,6 +105,10 @@ impl Chosen {
                 end_users::NUMBERS,
             ),
             Self::Timers => (Arc::new(timers::Timers::default()), timers::NUMBERS),
+            Self::Transactions => (
+                Arc::new(transactions::Transactions::new(world.net.local.clone())),
+                CLIENTS + 19..=CLIENTS + 21,
+            ),
             Self::Live => (Arc::new(live::Live::new(world)), live::WRITERS),
             Self::Handovers => (
                 Arc::new(handovers::Handovers::new(world.net.local.clone())),

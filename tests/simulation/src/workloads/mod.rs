@@ -295,7 +295,9 @@ impl Load {
             load.client(CLIENTS + 8, pipelines, pause_ms, world);
         }
         if !rules
-            && (limits || Chance::new(plan.seed, "transactions").percent(TRANSACTIONS_PERCENT))
+            && (limits
+                || plan.has_backup
+                || Chance::new(plan.seed, "transactions").percent(TRANSACTIONS_PERCENT))
         {
             let ports = world.net.local.clone();
             let transactions: Arc<dyn Workload> = Arc::new(transactions::Transactions::new(ports));
