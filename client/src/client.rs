@@ -457,7 +457,7 @@ impl Client {
         self.ask_within(request, self.inner.timeout).await
     }
 
-    async fn ask_within(
+    pub(crate) async fn ask_within(
         &self,
         mut request: Request,
         timeout: Duration,

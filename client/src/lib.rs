@@ -60,6 +60,7 @@ mod live;
 mod migrations;
 mod node;
 mod outbox;
+pub mod past;
 mod request;
 mod schema;
 mod session;

@@ -22,6 +22,15 @@ pub struct Dates {
 }
 
 impl Dates {
+    /// The same correction at all times.
+    pub(crate) fn fixed(correction: i64) -> Self {
+        Self {
+            from: correction,
+            to: correction,
+            since: 0,
+        }
+    }
+
     /// The correction that is fully in force in the end.
     pub fn correction(&self) -> i64 {
         self.to

@@ -76,6 +76,31 @@ impl ReplaySource {
         Layers::new(self.store.retained.newest().0).value(&Table::System.key(&[PARENT]))
     }
 
+    /// The retained checkpoints, the oldest first: the index of the first entry after each, and the cluster's time there.
+    pub fn checkpoints(&self) -> Result<Vec<(u64, TimeNs)>, Fault> {
+        let all = self.store.retained.all().into_iter();
+        all.map(|(end, rows)| Ok((end, System::load(&Layers::new(rows))?.running.time)))
+            .collect()
+    }
+
+    /// The revisions of the rows at these stored keys, if the checkpoint just before the entry at `end` is retained.
+    pub fn revisions(
+        &self,
+        end: u64,
+        [one, other]: [&[u8]; 2],
+    ) -> Result<Option<[Option<Revision>; 2]>, Fault> {
+        let mut all = self.store.retained.all().into_iter();
+        let rows = all.find(|it| it.0 == end).map(|it| Layers::new(it.1));
+        rows.map(|rows| Ok([rows.revision(one)?, rows.revision(other)?]))
+            .transpose()
+    }
+
+    /// Empties the state of a [`Rebuild`](crate::Rebuild), so that it can begin again with the first entry.
+    pub fn clear(&self) -> std::io::Result<()> {
+        assert!(self.engine.restores, "a node's own state is never cleared");
+        self.store.clear()
+    }
+
     pub(crate) fn machine(&self, from: u64) -> Result<Machine, Fault> {
         let (rows, checkpoint) = self.store.retained.before(from);
         let state = State::load(&self.engine, rows, &checkpoint)?;
@@ -104,6 +129,11 @@ impl Replay {
     /// The last entry applied; `None` before the first.
     pub fn position(&self) -> Option<Position> {
         self.machine.position()
+    }
+
+    /// Whether the cluster ran on another target, where the same entries can have other results.
+    pub fn is_of_other_target(&self) -> bool {
+        self.machine.is_of_other_target()
     }
 
     /// Applies the next entry, and returns what its calls did.

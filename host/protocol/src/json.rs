@@ -1,12 +1,16 @@
 //! Replies, changes, commands and plugins as JSON: the same in `hostctl -o json` and over HTTP.
 
+mod backup;
 mod operations;
+mod past;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value, json};
 
+pub use self::backup::{of_backups, of_coverage};
 pub use self::operations::{of_endpoint, of_failed_timer, of_logged, of_outcome, of_request};
+pub use self::past::{of_history, of_logged_command, of_reach};
 use crate::{
     Access, Argument, ArgumentKind, ArgumentType, Change, ChangeEvent, CommandDescription,
     PluginInfo, PresentKey, Reply, Revision,

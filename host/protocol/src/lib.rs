@@ -25,6 +25,7 @@ pub mod migration;
 pub mod operation;
 pub mod outbox;
 pub mod outcome;
+pub mod past;
 pub mod plugin;
 pub mod policy;
 pub mod principal;

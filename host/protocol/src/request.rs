@@ -9,10 +9,12 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
+use crate::backup::MemberBackup;
 pub use crate::call::{ARGUMENTS_MAX, Call, Consistency};
 use crate::live::{LiveRequest, LiveUpdate};
 use crate::migration::{MigrationDryRun, MigrationReport, MigrationRequest};
 use crate::outbox::{EndpointOptions, EndpointStatus, OutboxChange, OutboxPage, OutboxQuery};
+use crate::past::{Answer, Question};
 use crate::timers::{FailedTimerPage, TimerChange};
 use crate::{
     Candidate, CertificateWarning, ClockComparison, ClockInfo, DryRun, Limits, LogPage, Member,
@@ -189,6 +191,11 @@ pub enum Request {
     },
     /// How far the answering node is with its newest scan of this kind. Answered by [`Response::Progress`].
     Progress(FullScan),
+    /// Each member's continuous backup. Answered by [`Response::Backups`]. Nodes with cluster version 13 or later know it,
+    /// and the next one.
+    Backups,
+    /// A question that the node answers from its own log. Answered by [`Response::Past`].
+    Past(Box<Question>),
 }
 
 /// Work that reads the whole state.
@@ -322,4 +329,8 @@ pub enum Response {
     EndpointOptions(BTreeMap<String, EndpointOptions>),
     /// How much a [`FullScan`] has read.
     Progress(u64),
+    /// Each member's continuous backup, sorted by node.
+    Backups(Vec<(NodeId, MemberBackup)>),
+    /// The answer to a question about the past.
+    Past(Box<Answer>),
 }

@@ -78,7 +78,7 @@ pub use inspect::{
         SnapshotHeader, Survivor, Syncing, begin_from_survivor, finish_restore, restore,
         restore_moment, write_snapshot,
     },
-    history::{Compared, History, HistoryError},
+    history::{ArchivedPast, Compared, History, HistoryError, NodePast},
 };
 pub use measure::{Distribution, Measures};
 pub use membership::{FormError, Formation};

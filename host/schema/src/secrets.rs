@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use hostd_protocol::past::SecretNames;
 use serde::Deserialize;
 
-use crate::{Schema, Type};
+use crate::{Field, Schema, Type};
 
 /// The marks of an exported schema that belong to no argument or field.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -43,9 +44,122 @@ impl Secrets {
         let mut calls = self.secret_calls.iter();
         calls.any(|call| call.split_once('.') == Some((plugin, command)))
     }
+
+    /// Whether its plugin, which has this schema, declares anything secret.
+    pub fn has_any(&self, schema: &Schema) -> bool {
+        let mut arguments = schema.commands.iter().flat_map(|it| &it.arguments);
+        let replies = schema.commands.iter().map(|it| &it.reply);
+        let mut types = replies.chain(schema.tables.iter().map(|it| &it.row));
+        !(self.commands.is_empty() && self.secret_calls.is_empty())
+            || arguments.any(|it| it.secret)
+            || schema.has_secret(&Type::Any)
+            || types.any(|ty| schema.has_secret(ty))
+    }
+
+    /// The names of what its plugin, which has this schema, declares secret.
+    pub fn names(&self, schema: &Schema) -> SecretNames {
+        let mut names = SecretNames::default();
+        schema.clone().visit_fields(|owner, field| {
+            let fields = names.fields.entry(owner.into()).or_default();
+            fields.extend(field.secret.then(|| field.name.clone()));
+        });
+        for command in &schema.commands {
+            let secret = command.arguments.iter().filter(|it| it.secret);
+            let secret = secret.map(|it| it.name.clone()).collect();
+            names.arguments.insert(command.name.clone(), secret);
+        }
+        names.replies = self.commands.iter().map(|it| it.name.clone()).collect();
+        names
+    }
+
+    /// Also marks what another version declares secret. A table, type or command which that version lacks may have been
+    /// renamed, so all secret names count for it.
+    pub fn add(&mut self, schema: &mut Schema, other: &SecretNames) {
+        let is_field = |name: &String| other.fields.values().any(|it| it.contains(name));
+        schema.visit_fields(|owner, field| {
+            let own = other.fields.get(owner);
+            field.secret |=
+                own.map_or_else(|| is_field(&field.name), |it| it.contains(&field.name));
+        });
+        let mut commands = std::mem::take(&mut schema.commands);
+        for command in &mut commands {
+            let own = other.arguments.get(&command.name);
+            let is_unknown = |name: &String| command.arguments.iter().all(|it| it.name != *name);
+            // A secret argument with a new name can be any of the old ones.
+            let is_renamed = own.is_some_and(|own| own.iter().any(is_unknown));
+            for argument in &mut command.arguments {
+                let name = &argument.name;
+                argument.secret |= match own {
+                    Some(own) => is_renamed || own.contains(name),
+                    None => {
+                        is_field(name)
+                            || other.arguments.values().any(|it| it.contains(name))
+                            || schema.has_secret(&argument.ty)
+                    }
+                };
+            }
+        }
+        schema.commands = commands;
+        self.commands
+            .extend(other.replies.iter().map(|name| CommandMarks {
+                name: name.clone(),
+                secret_reply: true,
+            }));
+    }
 }
 
 impl Schema {
+    /// Its tables and types, in which no field is secret: to compare rows, never to show them.
+    pub fn revealing(&self) -> Self {
+        let mut schema = Self {
+            tables: self.tables.clone(),
+            types: self.types.clone(),
+            ..Self::default()
+        };
+        schema.visit_fields(|_, field| field.secret = false);
+        schema
+    }
+
+    /// Visits the fields of rows, named types and replies, each with its owner as [`SecretNames::fields`] names it.
+    fn visit_fields(&mut self, mut visit: impl FnMut(&str, &mut Field)) {
+        let mut walk = |owner: String, ty: &mut Type| {
+            let mut pending = vec![ty];
+            while let Some(ty) = pending.pop() {
+                match ty {
+                    Type::Option(inner) | Type::List(inner) => pending.push(inner),
+                    Type::Tuple(items) => pending.extend(items),
+                    Type::Map(key, value) => pending.extend([&mut **key, &mut **value]),
+                    Type::Record(fields) | Type::PackedRecord(fields) => {
+                        for field in fields {
+                            visit(&owner, field);
+                            pending.push(&mut field.ty);
+                        }
+                    }
+                    Type::Enum(variants) | Type::PackedEnum(variants) => {
+                        pending.extend(variants.iter_mut().flat_map(|variant| &mut variant.ty));
+                    }
+                    _ => {}
+                }
+            }
+        };
+        for table in &mut self.tables {
+            let named = match &table.row {
+                Type::Ref(name) => self.types.get_mut(name),
+                _ => None,
+            };
+            walk(
+                format!("table {}", table.name),
+                named.unwrap_or(&mut table.row),
+            );
+        }
+        for (name, ty) in &mut self.types {
+            walk(format!("type {name}"), ty);
+        }
+        for command in &mut self.commands {
+            walk(format!("reply {}", command.name), &mut command.reply);
+        }
+    }
+
     /// The names of the secret fields that a value of this type can have, at any depth. A value whose type is not declared
     /// can hold any of the named types.
     pub fn secret_fields<'a>(&'a self, ty: &'a Type) -> BTreeSet<&'a str> {
@@ -71,5 +185,39 @@ impl Schema {
     /// Whether a value of this type can have a secret field.
     pub fn has_secret(&self, ty: &Type) -> bool {
         !self.secret_fields(ty).is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn version(table: &str, command: &str, secret: bool) -> Schema {
+        let pin = json!({"name": "pin", "type": "text", "secret": secret});
+        let id = json!({"name": "id", "type": "u32"});
+        let schema = json!({
+            "types": {table: {"record": [id, pin]}},
+            "tables": [
+                {"name": table, "row": {"ref": table}},
+                {"name": "maps", "row": {"record": [{"name": "pin", "type": "text"}]}},
+            ],
+            "commands": [{"name": command, "arguments": [id, pin]}],
+        });
+        serde_json::from_value(schema).unwrap()
+    }
+
+    #[test]
+    fn secrets_of_a_later_version_are_marked_also_after_a_rename() {
+        let later = Secrets::new(r#"{"commands": [{"name": "get", "secret_reply": true}]}"#);
+        let names = later.unwrap().names(&version("cards", "add", true));
+        for (table, command) in [("cards", "add"), ("old_cards", "old_add")] {
+            let (mut secrets, mut schema) = (Secrets::default(), version(table, command, false));
+            assert!(!secrets.has_any(&schema));
+            secrets.add(&mut schema, &names);
+            assert_eq!(schema, version(table, command, true));
+            assert!(secrets.has_reply("get") && secrets.has_any(&schema));
+        }
     }
 }

@@ -108,6 +108,29 @@ impl Schema {
         primary_key.is_empty().then_some(parts)
     }
 
+    /// The fields of a primary key as a person types them. Only bytes that are not UTF-8 stay percent-encoded.
+    pub fn key_words(
+        &self,
+        table: &Table,
+        primary_key: &[u8],
+        dates: Dates,
+    ) -> Option<Vec<String>> {
+        let parts = self.key_parts(table, primary_key, dates)?;
+        let word = |(name, part): (&String, String)| {
+            if self.field(table, name)?.secret {
+                return Some("(secret)".into());
+            }
+            let is_escaped = table.key.len() > 1 || is_bytes(self.field_type(table, name).ok()?.0);
+            let plain = unescape(&part).filter(|_| is_escaped);
+            Some(
+                plain
+                    .and_then(|it| String::from_utf8(it).ok())
+                    .unwrap_or(part),
+            )
+        };
+        table.key.iter().zip(parts).map(word).collect()
+    }
+
     /// The reverse of [`Schema::key_text`].
     pub fn parse_key_text(&self, table: &Table, text: &str, dates: Dates) -> Option<Vec<u8>> {
         let mut key = Vec::new();

@@ -71,6 +71,7 @@ pub(crate) struct Service {
     /// A [`Serving`].
     serving: Arc<AtomicU8>,
     long_queries: query::LongQueries,
+    past: hostd_replica::NodePast,
     live: LiveQueries,
     /// The budget of `--memory`.
     memory_bytes: usize,
@@ -136,6 +137,7 @@ impl Service {
             })),
             redirect: config.redirect,
             long_queries,
+            past: hostd_replica::NodePast::default(),
             calls: Calls::default(),
             outbox,
             sessions: Arc::default(),

@@ -19,9 +19,6 @@ use crate::{audit, metrics};
 /// The longest time for a verification with a deadline.
 const VERIFY_MAX: Duration = Duration::from_mins(10);
 
-/// Lines of one page of the log.
-const LINES_MAX: usize = 10_000;
-
 impl Service {
     pub(super) async fn handle(
         &self,
@@ -160,17 +157,14 @@ impl Service {
                 plugin,
                 count,
             } => {
-                let count = (count as usize).min(LINES_MAX);
-                let mut page = self
-                    .replica
-                    .with_history(move |history| history.show(from, plugin.as_deref(), count))
-                    .await?;
-                let view = self.views.latest();
-                for time in page.lines.iter_mut().filter_map(|line| line.time.as_mut()) {
-                    *time = view.date(*time);
-                }
+                let page = self.past.page(&self.replica, from, plugin, count).await?;
                 Ok(Response::Log(page))
             }
+            Request::Past(question) => {
+                let answer = self.past.answer(&self.replica, principal, *question);
+                Ok(Response::Past(Box::new(answer.await?)))
+            }
+            Request::Backups => Ok(Response::Backups(self.replica.backups().await)),
             Request::DryRun { component, last } => {
                 let run = self
                     .dry_run(component, last, UpgradeOptions::default())

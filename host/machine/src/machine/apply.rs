@@ -67,6 +67,9 @@ impl Machine {
             }
             Input::Entry(Entry::Checkpoint { time, previous }) => {
                 self.state.advance(time);
+                if let (Some(kept), Some(previous)) = (&self.kept_changes, previous) {
+                    kept.agree(previous);
+                }
                 applied.diverged = self.differs(previous.as_ref());
                 self.instances.clear();
                 applied.flush = Some(self.freeze(position)?);
@@ -131,6 +134,9 @@ impl Machine {
                 let before = std::mem::replace(&mut plugins, Arc::clone(&self.state.catalogue));
                 if self.collector.note_plugins(&before, &plugins) {
                     self.state.system.removals.note_all(position.index);
+                }
+                if self.is_replay {
+                    applied.switches.push((offset, Arc::new(self.view())));
                 }
             }
             self.collector.end_command(moment.revision);

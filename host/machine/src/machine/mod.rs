@@ -81,6 +81,8 @@ pub struct Applied {
     /// The mid-batch snapshots that [`Input::WithSnapshots`] asks for. The last ones are missing if views
     /// already keep too many replaced values in memory.
     pub views: Vec<Arc<View>>,
+    /// Only in a replay: each command that changed the plugins or their databases, by its position, with the state after it.
+    pub switches: Vec<(u32, Arc<View>)>,
 }
 
 /// What is on disk: the state at the last durable checkpoint.

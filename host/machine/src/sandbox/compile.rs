@@ -34,6 +34,15 @@ const EXPORTS: [&str; 6] = [
 ];
 
 impl Plugin {
+    /// The same code, with a schema in which these names are secret too.
+    pub(crate) fn hiding(&self, names: &hostd_protocol::past::SecretNames) -> Self {
+        let mut plugin = self.clone();
+        plugin.secrets.add(Arc::make_mut(&mut plugin.schema), names);
+        mark_secrets(&mut plugin.description, &plugin.schema);
+        plugin.commands = CommandSpec::all_of(&plugin.description, &plugin.schema);
+        plugin
+    }
+
     /// Makes a component of a file's bytes. A component stays as it is; a core module with the metadata of the plugin
     /// world is wrapped.
     pub fn component_bytes(file: &[u8]) -> Result<Vec<u8>, PluginError> {

@@ -12,6 +12,7 @@ use super::{Parts, Shape, unsupported};
 use crate::Fault;
 
 /// A validated and compiled component.
+#[derive(Clone)]
 pub struct Plugin {
     pub(super) digest: [u8; 32],
     pub(super) description: PluginDescription,

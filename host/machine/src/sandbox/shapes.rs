@@ -5,6 +5,7 @@ use hostd_schema::Schema;
 use crate::store::Value;
 
 /// How a version stores one table or one kind of jobs. The state keeps it, so its JSON is part of the cluster version.
+#[derive(Clone)]
 pub(crate) struct Shape {
     /// The prefix of the rows.
     pub(crate) prefix: Vec<u8>,

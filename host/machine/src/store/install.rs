@@ -17,6 +17,22 @@ const INCOMING: TableDefinition<&[u8], &[u8]> = TableDefinition::new("incoming")
 type FormatOf = fn(&[(Key, Row)]) -> Result<Format, Fault>;
 
 impl Store {
+    /// Goes back to the state before the first entry. Only for a scratch file: the position on disk stays wrong until the
+    /// next checkpoint.
+    pub(crate) fn clear(&self) -> std::io::Result<()> {
+        let memory = redb::backends::InMemoryBackend::new();
+        let empty = Self::open(memory, super::StoreOptions::default());
+        let empty = empty.map_err(std::io::Error::other)?;
+        let (rows, checkpoint) = empty.retained.newest();
+        let position = Position { term: 0, index: 0 };
+        let chunks = super::SnapshotReader::new(rows, position, checkpoint.digest);
+        let chunks = chunks.map(|chunk| chunk.map_err(std::io::Error::other));
+        let rows = self.install(position, chunks, |_| Ok(Format::Runs), |rows, _| Ok(rows));
+        let rows = rows.map_err(std::io::Error::other)?;
+        self.retained.reset_to(rows, checkpoint);
+        Ok(())
+    }
+
     /// Replaces the state by the snapshot of the checkpoint at `expected`, if `load` accepts its rows. `format` is given the
     /// first rows, which include all of [`Table::System`].
     ///

@@ -75,6 +75,13 @@ impl RetainedCheckpoints {
         }
     }
 
+    /// The rows of each, the oldest first, with the index of the first entry after it.
+    pub(crate) fn all(&self) -> Vec<(u64, Arc<Base>)> {
+        let retained = self.checkpoints.lock();
+        let all = retained.iter();
+        all.map(|(rows, at)| (next(at), Arc::clone(rows))).collect()
+    }
+
     /// The checkpoint that is on disk now.
     pub(crate) fn newest(&self) -> Retained {
         self.before(u64::MAX)

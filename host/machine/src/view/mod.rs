@@ -8,6 +8,7 @@
 //! | `initial_snapshot` | the keys that watchers begin with |
 //! | `rows` | join tokens, uploads, versions of keys |
 //! | `table` | `hostctl data`: the rows of a declared table |
+//! | `past` | what admins read of an earlier state |
 //! | `timers` | failed timers |
 //! | `outbox` | endpoints and their requests |
 //!
@@ -15,6 +16,7 @@
 
 mod initial_snapshot;
 mod outbox;
+mod past;
 mod plugins;
 mod query;
 mod rows;

@@ -151,7 +151,12 @@ impl View {
             command,
             arguments,
         };
-        let located = match self.catalogue.locate(plugin, command) {
+        self.query_unchecked(query, budget)
+    }
+
+    /// Runs a read command at the view's time, whatever the access rules say.
+    pub fn query_unchecked(&self, query: Query<'_>, budget: Budget) -> Result<Outcome, Fault> {
+        let located = match self.catalogue.locate(query.plugin, query.command) {
             Ok(located) => located,
             Err(rejection) => return Ok(Err(rejection)),
         };

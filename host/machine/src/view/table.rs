@@ -49,11 +49,19 @@ impl View {
         identity: &str,
         query: &TableQuery,
     ) -> Result<Result<TablePage, Rejection>, Fault> {
-        let page = Scan::new(self, query).map_err(Stop::from).and_then(|scan| {
-            scan.permit(identity)?;
-            scan.page()
-        });
-        match page {
+        match Scan::new(self, query).and_then(|scan| scan.permit(identity)) {
+            Ok(()) => self.table_page_unchecked(query),
+            Err(rejection) => Ok(Err(rejection)),
+        }
+    }
+
+    /// A page of rows, whatever the access rules say.
+    pub fn table_page_unchecked(
+        &self,
+        query: &TableQuery,
+    ) -> Result<Result<TablePage, Rejection>, Fault> {
+        let scan = Scan::new(self, query).map_err(Stop::from);
+        match scan.and_then(|scan| scan.page()) {
             Ok(page) => Ok(Ok(page)),
             Err(Stop::Rejected(rejection)) => Ok(Err(rejection)),
             Err(Stop::Fault(fault)) => Err(fault),

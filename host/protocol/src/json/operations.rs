@@ -11,7 +11,7 @@ use crate::outbox::{Endpoint, EndpointOptions, EndpointStatus, Header, Pause, Re
 use crate::timers::show_id;
 use crate::{FailedTimer, LogLine, Logged, Outcome, TimeNs};
 
-fn date<D: Display>(time: TimeNs, format: fn(SystemTime) -> D) -> String {
+pub(super) fn date<D: Display>(time: TimeNs, format: fn(SystemTime) -> D) -> String {
     format(SystemTime::UNIX_EPOCH + Duration::from_nanos(time)).to_string()
 }
 
@@ -30,7 +30,7 @@ pub fn of_logged<D: Display>(tree: &Tree, format: fn(SystemTime) -> D) -> Value 
     command
 }
 
-fn of_line<D: Display>(line: &LogLine, format: fn(SystemTime) -> D) -> Value {
+pub(super) fn of_line<D: Display>(line: &LogLine, format: fn(SystemTime) -> D) -> Value {
     let (principal, plugin, what, detail, arguments) = match &line.logged {
         Logged::Call {
             principal,

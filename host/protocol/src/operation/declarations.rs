@@ -8,6 +8,8 @@ use super::Right::{Administer, Enter, Node, Observe};
 use super::{Feature, Operation, Text, declare};
 use crate::migration::{MigrationChange, MigrationRequest};
 use crate::outbox::{Delivery, OutboxChange};
+use crate::past::Question;
+use crate::text::shortened;
 use crate::{
     Command, MemberChange, PluginChange, PolicyChange, Request, Rule, SnapshotRequest, TimerAction,
     TimerChange, TokenChange, TokenRequest, hex,
@@ -58,6 +60,16 @@ const MIGRATIONS: Feature = Feature {
     lack: "cannot check or cancel a migration",
 };
 
+const BACKUPS: Feature = Feature {
+    version: 13,
+    lack: "has no continuous backup",
+};
+
+const PAST: Feature = Feature {
+    version: 13,
+    lack: "cannot search its log or read the past",
+};
+
 impl Request {
     /// Its declaration.
     pub fn operation(&self) -> Operation {
@@ -84,6 +96,7 @@ impl Request {
             Self::Status { .. } => status().vital().before_rules(),
             Self::Clocks | Self::Certificates { .. } => status(),
             Self::FailedTimerCounts => status().sent_since(FAILED_TIMERS),
+            Self::Backups => declare(Observe, Read, "backup status").sent_since(BACKUPS),
             Self::Raft => declare(Observe, Read, "cluster").local().vital(),
             Self::Metrics => declare(Observe, Read, "metrics").local().vital(),
             Self::Plugins => declare(Observe, Read, "plugin list"),
@@ -93,6 +106,7 @@ impl Request {
             }
 
             Self::Log { .. } => declare(Administer, Read, "log show"),
+            Self::Past(question) => past(question),
             Self::Verify { .. } => declare(Administer, ReadOnce, "verify"),
             Self::VerifyUnlessStalled { .. } => {
                 declare(Administer, ReadOnce, "verify").sent_since(PROGRESS)
@@ -183,6 +197,19 @@ impl Command {
             Self::Respond(delivery) => ("", response(delivery)),
         }
     }
+}
+
+fn past(question: &Question) -> Operation {
+    let name = |name: &str| shortened(name, 64).into_owned();
+    let words = match question {
+        Question::History(it) => format!("history {} {}", name(&it.plugin), name(&it.table)),
+        Question::Log(_) => "log show".into(),
+        Question::Moment(_) | Question::Secrets => "plugin schema --at".into(),
+        Question::Rows(_, it) => format!("data {} {} --at", name(&it.plugin), name(&it.table)),
+        Question::Call(_, call) => format!("call {} --at", name(&call.command)),
+    };
+    // A slow answer must not make a second node replay too.
+    declare(Administer, ReadOnce, words).sent_since(PAST)
 }
 
 fn member(change: &MemberChange) -> Operation {

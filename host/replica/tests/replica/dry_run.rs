@@ -7,13 +7,13 @@ use hostd_replica::{Formation, Replica};
 
 use crate::support::{cluster::Cluster, soon};
 
-fn fixture(name: &str) -> Vec<u8> {
+pub(crate) fn fixture(name: &str) -> Vec<u8> {
     let directory = format!("{}/../../tests/fixtures/{name}", env!("CARGO_MANIFEST_DIR"));
     let built = hostd_plugin_build::build(&directory, &hostd_plugin_build::Options::default());
     Plugin::component_bytes(&built.unwrap().component).unwrap()
 }
 
-async fn call(replica: &Replica, command: &str, arguments: &[&str]) -> Outcome {
+pub(crate) async fn call(replica: &Replica, command: &str, arguments: &[&str]) -> Outcome {
     let arguments = arguments.iter().map(|word| word.as_bytes().to_vec().into());
     let command = Command::Call {
         principal: "test".into(),

@@ -8,6 +8,7 @@ mod clock;
 mod cluster;
 mod divergence;
 mod dry_run;
+mod past;
 mod quic;
 mod replace;
 mod snapshots;

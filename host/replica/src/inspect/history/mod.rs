@@ -1,11 +1,12 @@
 //! Replays the log: to show it to people, to get the state as it was at an entry, and to try another version of a plugin.
 //! A copy of the machine does that, from one of the last checkpoints on. The node's own state is not touched.
 //!
-//! `show` and `dry_run` add what they do to [`History`].
+//! `dry_run` adds what it does to [`History`]. `past` answers questions about the past, from it or from an archive.
 
 mod dry_run;
 mod effects;
 mod inner;
+mod past;
 mod request_ids;
 mod run;
 mod secrets;
@@ -16,14 +17,16 @@ mod writes;
 use std::{io, sync::Arc};
 
 use hostd_machine::{Engine, Fault, Machine, OpenError, Position, Replay, ReplaySource, View};
-use hostd_protocol::{Failure, FailureCode, NodeId};
+use hostd_protocol::{CallError, Failure, FailureCode, NodeId, Rejection};
 use redb::StorageBackend;
 use thiserror::Error;
 
 pub use effects::Compared;
+pub use past::{ArchivedPast, NodePast};
 
 use crate::{
     files::LogDisk,
+    inspect::archive::ArchiveError,
     inspect::entry::{Content, content},
     raft::log_store::{LogDatabase, LogReader, OpenLogError},
     replica::Replica,
@@ -67,6 +70,23 @@ pub enum HistoryError {
     /// What the request asks for does not exist.
     #[error("{0}")]
     Absent(String),
+    /// The state of that time refuses the query.
+    #[error(transparent)]
+    Rejected(#[from] Rejection),
+    /// The archive could not be read, or lacks the moment.
+    #[error(transparent)]
+    Archive(#[from] ArchiveError),
+}
+
+impl From<HistoryError> for CallError {
+    fn from(error: HistoryError) -> Self {
+        match error {
+            HistoryError::Rejected(rejection) => rejection.into(),
+            HistoryError::Absent(_) | HistoryError::Moved => Failure::from(error).into(),
+            // Clients repeat after `overloaded`, which would not help.
+            error => Failure::new(FailureCode::Fault, error.to_string()).into(),
+        }
+    }
 }
 
 impl From<HistoryError> for Failure {
@@ -228,7 +248,7 @@ impl Replica {
     /// `overloaded` when it could not be done now.
     pub async fn with_history<T: Send + 'static>(
         &self,
-        query: impl Fn(&History) -> Result<T, HistoryError> + Send + 'static,
+        mut query: impl FnMut(&History) -> Result<T, HistoryError> + Send + 'static,
     ) -> Result<T, Failure> {
         let Ok(_turn) = self.inner().replaying.try_lock() else {
             return Err(Failure::new(

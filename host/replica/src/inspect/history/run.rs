@@ -54,6 +54,12 @@ impl Run {
         }
     }
 
+    /// Its line with its outcome, without secrets.
+    pub(super) fn shown(&self) -> LogLine {
+        let secret = inner::has_secret(&self.plugins, &self.record);
+        self.line(Some(shown_outcome(self.outcome(), secret)))
+    }
+
     /// The outcome without secret fields.
     fn outcome(&self) -> Outcome {
         let outcome = self.record.outcome.clone();

@@ -109,31 +109,6 @@ fn remove_fields(reply: &mut Reply, names: &BTreeSet<&str>) {
     }
 }
 
-/// The same schema in which no field of a row is secret.
-pub(super) fn revealing(schema: &Schema) -> Schema {
-    let mut schema = schema.clone();
-    let rows = schema.tables.iter_mut().map(|table| &mut table.row);
-    let mut pending: Vec<&mut Type> = rows.chain(schema.types.values_mut()).collect();
-    while let Some(ty) = pending.pop() {
-        match ty {
-            Type::Option(inner) | Type::List(inner) => pending.push(inner),
-            Type::Tuple(items) => pending.extend(items),
-            Type::Map(key, value) => pending.extend([&mut **key, &mut **value]),
-            Type::Record(fields) => {
-                for field in fields {
-                    field.secret = false;
-                    pending.push(&mut field.ty);
-                }
-            }
-            Type::Enum(variants) => {
-                pending.extend(variants.iter_mut().flat_map(|variant| &mut variant.ty));
-            }
-            _ => {}
-        }
-    }
-    schema
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -187,6 +162,6 @@ mod tests {
         remove_fields(&mut reply, &secret_names(&schema, &ty));
         let inner = Reply::Map(vec![parts(vec![])]);
         assert_eq!(reply, Reply::Map(vec![parts(vec![inner])]));
-        assert!(secret_names(&revealing(&schema), &ty).is_empty());
+        assert!(secret_names(&schema.revealing(), &ty).is_empty());
     }
 }

@@ -10,7 +10,7 @@ use hostd_schema::{Dates, Schema, Table};
 use serde_bytes::ByteBuf;
 use serde_json::Value;
 
-use super::secrets::{HIDDEN, revealing, stores_secret};
+use super::secrets::{HIDDEN, stores_secret};
 
 /// The most changes that are reported for one call.
 pub(super) const WRITES_MAX: usize = 20;
@@ -88,13 +88,13 @@ impl<'a> Writes<'a> {
 }
 
 /// Separates the `@3 ` with which [`Change::key`] names a database.
-fn split_database(key: &[u8]) -> (&[u8], &[u8]) {
+pub(super) fn split_database(key: &[u8]) -> (&[u8], &[u8]) {
     let space = key.iter().position(|byte| *byte == b' ');
     let length = space.filter(|_| key.starts_with(b"@"));
     key.split_at(length.map_or(0, |space| space + 1))
 }
 
-fn is_index_entry(schema: &Schema, key: &[u8]) -> bool {
+pub(super) fn is_index_entry(schema: &Schema, key: &[u8]) -> bool {
     schema.tables.iter().any(|table| {
         let mut indexes = table.indexes.iter();
         indexes.any(|index| key.starts_with(&table.index_prefix(index)))
@@ -112,7 +112,7 @@ impl Write<'_> {
     /// A row with its secret fields. A field that is none is like one that the version does not have.
     fn compared(&self, dates: Dates) -> Option<Value> {
         let (schema, table) = self.row?;
-        let schema = revealing(schema);
+        let schema = schema.revealing();
         let row = &schema.table(&table.name)?.row;
         let mut json = schema.value_json(row, self.value?, dates).ok()?;
         remove_nulls(&mut json);

@@ -1,0 +1,34 @@
+//! Requests about the past and its backup. It must not know archives.
+
+use std::time::Duration;
+
+pub use hostd_protocol::backup::*;
+pub use hostd_protocol::past::*;
+use hostd_protocol::{CallError, NodeId, Request, Response};
+
+use crate::client::Client;
+use crate::failure;
+
+/// The shortest deadline of a question, for which a node may replay its whole log.
+const REPLAY_TIMEOUT: Duration = Duration::from_mins(5);
+
+impl Client {
+    /// What each member says of its continuous backup, sorted by node. Needs cluster version 13.
+    pub async fn backup_status(&self) -> Result<Vec<(NodeId, MemberBackup)>, CallError> {
+        match self.ask(Request::Backups).await? {
+            Response::Backups(members) => Ok(members),
+            _ => Err(failure::unexpected()),
+        }
+    }
+
+    /// Asks one node about the past that its log reaches, and waits at least five minutes for the answer. Needs the rule
+    /// `admin`, and cluster version 13.
+    pub async fn past(&self, question: Question) -> Result<Answer, CallError> {
+        let request = Request::Past(Box::new(question));
+        let timeout = self.inner.timeout.max(REPLAY_TIMEOUT);
+        match self.ask_within(request, timeout).await? {
+            Response::Past(answer) => Ok(*answer),
+            _ => Err(failure::unexpected()),
+        }
+    }
+}

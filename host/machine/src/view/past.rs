@@ -1,0 +1,129 @@
+//! What admins read of a state of the past. The access rules of that time do not count, and the secrets of today do.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+use hostd_protocol::past::Secrets;
+use hostd_protocol::{Revision, TimeNs, database};
+
+use super::View;
+use crate::Fault;
+use crate::catalogue::{Catalogue, compile};
+use crate::dates::Dates;
+use crate::store::{Table, space_prefix};
+
+impl View {
+    /// The same state with more secrets, another correction of dates, and a clock that shows at least `time`.
+    pub fn in_retrospect(&self, secrets: &Secrets, correction: i64, time: TimeNs) -> Self {
+        Self {
+            catalogue: Arc::new(self.catalogue.hiding(secrets)),
+            dates: Dates::fixed(correction),
+            time: time.max(self.time),
+            engine: Arc::clone(&self.engine),
+            failed: self.failed.clone(),
+            layers: self.layers.snapshot(),
+            limits: Arc::clone(&self.limits),
+            policy: Arc::clone(&self.policy),
+            migrations: Arc::clone(&self.migrations),
+            usage: self.usage.clone(),
+            cluster: self.cluster.clone(),
+            runs: self.runs.clone(),
+            queries: AtomicU64::new(0),
+            ..*self
+        }
+    }
+
+    /// The plugins, to be kept without the rows.
+    pub fn shared_catalogue(&self) -> Arc<Catalogue> {
+        Arc::clone(&self.catalogue)
+    }
+
+    /// The revision and the value of the row at a [stored key](Catalogue::stored_key).
+    pub fn stored(&self, key: &[u8]) -> Result<Option<(Revision, Vec<u8>)>, Fault> {
+        let row = self.layers.get(key)?;
+        Ok(row.map(|row| (row.revision, row.value.to_vec())))
+    }
+
+    /// Index of the last entry before `index` that activated a version that is still kept; 0 if there is none.
+    pub fn activation_before(&self, index: u64) -> u64 {
+        let kept = self.catalogue.records().flat_map(|(_, it)| &it.kept);
+        let earlier = kept.map(|it| it.index).filter(|it| *it < index);
+        earlier.max().unwrap_or(0)
+    }
+
+    /// The versions that ran at an earlier entry, as far as they are kept. They describe its calls without a replay.
+    pub fn catalogue_at(&self, index: u64) -> Result<Catalogue, Fault> {
+        let mut then = Catalogue::default();
+        for (name, record) in self.catalogue.records() {
+            let Some(kept) = record.kept.iter().rfind(|it| it.index < index) else {
+                continue;
+            };
+            let plugin = match self.catalogue.get(name) {
+                Some(running) if record.active == Some(kept.digest) => Arc::clone(&running.plugin),
+                _ => compile(&self.engine, &self.layers, &kept.digest)?,
+            };
+            then.put(record.clone(), plugin, &self.limits);
+        }
+        Ok(then)
+    }
+}
+
+impl Catalogue {
+    /// What the running plugins declare secret. Those without secrets are missing.
+    pub fn secret_names(&self) -> Secrets {
+        let all = self.installed().filter(|it| self.has_secrets(&it.name));
+        let names = all.map(|it| {
+            let names = it.plugin.secrets.names(it.plugin.schema());
+            (it.name.to_string(), names)
+        });
+        names.collect()
+    }
+
+    /// Whether a running plugin declares any field, argument or reply secret.
+    pub fn has_secrets(&self, plugin: &str) -> bool {
+        self.get(plugin)
+            .is_some_and(|it| it.plugin.secrets.has_any(it.plugin.schema()))
+    }
+
+    /// The same plugins, which declare these secrets too.
+    pub fn hiding(&self, secrets: &Secrets) -> Self {
+        let mut hiding = self.clone();
+        for (name, names) in secrets {
+            if let Some(it) = self.get(name) {
+                let plugin = Arc::new(it.plugin.hiding(names));
+                hiding.put(it.record.clone(), plugin, &it.limits);
+            }
+        }
+        hiding
+    }
+
+    /// Where the state has a key of a plugin, whose name may have a database. The plugin need not run.
+    pub fn stored_key(&self, plugin: &str, key: &[u8]) -> Option<Vec<u8>> {
+        let (name, number) = database::split(plugin);
+        let mut spaces = self.record(name)?.spaces();
+        let space = spaces.nth(number.unwrap_or(0) as usize)?;
+        Some([&space_prefix(space), key].concat())
+    }
+
+    /// The stored key of the row that changes whenever a plugin's version or its [stored keys](Self::stored_key) do.
+    pub fn record_key(plugin: &str) -> Vec<u8> {
+        let name = database::split(plugin).0;
+        Table::Catalogue.key(&[name.as_bytes()]).to_vec()
+    }
+
+    /// The plugins of which a later state has migrated, emptied, exchanged or purged a database.
+    pub fn replaced_in<'a>(&'a self, later: &'a Self) -> impl Iterator<Item = &'a str> {
+        let replaced = self.records().filter(|(name, record)| {
+            let later = later.record(name);
+            later.is_none_or(|it| it.spaces().zip(record.spaces()).any(|(a, b)| a != b))
+        });
+        replaced.map(|(name, _)| name)
+    }
+
+    /// A key of a running plugin and its value as watchers see them, if they do.
+    pub fn as_watched(&self, plugin: &str, key: &[u8], value: &[u8]) -> Option<[Vec<u8>; 2]> {
+        let part = self.get(plugin)?.plugin.watched().of(key)?;
+        let value = part.show_value(value, hostd_schema::Dates::default());
+        Some([part.show_key(key)?.into_owned(), value.into_owned()])
+    }
+}

@@ -1,0 +1,85 @@
+//! Answers a question. Those about one moment read its state, which is kept for the next page.
+
+use std::io;
+
+use hostd_machine::{Budget, Query, View};
+use hostd_protocol::{
+    backup::{Point, Target},
+    past::{Answer, Moment, Question},
+};
+
+use super::{inquiry::Inquiry, source::Result};
+use crate::inspect::history::secrets::without_secrets;
+
+impl Inquiry<'_> {
+    /// A query sees `identity` as its caller.
+    pub(super) fn answer(&mut self, identity: &str, question: &Question) -> Result<Answer> {
+        match question {
+            Question::Secrets => Ok(Answer::Secrets(self.secrets.clone())),
+            Question::History(query) => self.versions(query),
+            Question::Log(query) => self.log(query),
+            Question::Moment(target) => self.read(*target, describe),
+            Question::Rows(target, query) => self.read(*target, |view, _, _| {
+                Ok(Answer::Rows(view.table_page_unchecked(query)??))
+            }),
+            Question::Call(target, call) => self.read(*target, |view, _, _| {
+                let (plugin, command) = (call.plugin.as_deref(), &call.command);
+                let query = Query {
+                    principal: identity,
+                    claims: None,
+                    plugin,
+                    command,
+                    arguments: &call.arguments,
+                };
+                let outcome = view.query_unchecked(query, Budget::Full)?;
+                let reply = without_secrets(view.catalogue(), plugin, command, outcome)?;
+                Ok(Answer::Call(reply))
+            }),
+        }
+    }
+
+    /// Hands `read` the state at a target, the target that names it from now on, and its point.
+    fn read(
+        &mut self,
+        target: Target,
+        read: impl FnOnce(&View, Target, Point) -> Result<Answer>,
+    ) -> Result<Answer> {
+        let cached = self.cache.moment.take().filter(|(known, until, _)| {
+            target != Target::Latest && [*known, Target::Before(*until)].contains(&target)
+        });
+        let state = match cached {
+            Some((_, until, view)) => Some((until, view)),
+            None => self.source.state_at(target)?,
+        };
+        let Some((until, state)) = state else {
+            return Ok(Answer::OutOfReach(self.point(self.extent.checkpoints[0])));
+        };
+        let correction = self.extent.correction;
+        let (lasting, time) = match target {
+            Target::Date(date) => (target, date.saturating_sub_signed(correction)),
+            _ => (Target::Before(until), 0),
+        };
+        let view = state.in_retrospect(self.secrets, correction, time);
+        self.cache.moment = Some((target, until, state));
+        read(
+            &view,
+            lasting,
+            self.point((until.previous().index + 1, view.time())),
+        )
+    }
+}
+
+fn describe(view: &View, target: Target, point: Point) -> Result<Answer> {
+    let commands = view.descriptions();
+    let schemas = commands.iter().map(|plugin| {
+        let json = serde_json::to_string(view.schema_named(&plugin.name)?);
+        Ok((plugin.name.clone(), json.map_err(io::Error::from)?))
+    });
+    Ok(Answer::Moment(Moment {
+        target,
+        point,
+        schemas: schemas.collect::<Result<_>>()?,
+        commands,
+        time_correction_ns: view.schema_dates().0,
+    }))
+}

@@ -1,0 +1,26 @@
+//! Answers [questions about the past](hostd_protocol::past), in the same way for a node's own log and for an archive.
+//!
+//! | file | its job |
+//! |---|---|
+//! | `source` | what both have: checkpoints, and entries after them |
+//! | `inquiry` | what all questions need: periods, secrets, notes, and the replay of an interval |
+//! | `rows` | what a command wrote, as changed fields |
+//! | `filter`, `log` | the commands of the log |
+//! | `versions` | the versions of a row |
+//! | `answer` | chooses among these, and reads the state of a moment |
+//! | `node`, `archive` | the two sources |
+//!
+//! A state is named by its *end*: the index of the first entry that it lacks. An *interval* has the entries from one
+//! checkpoint to the next.
+
+mod answer;
+mod archive;
+mod filter;
+mod inquiry;
+mod log;
+mod node;
+mod rows;
+mod source;
+mod versions;
+
+pub use self::{archive::ArchivedPast, node::NodePast};
