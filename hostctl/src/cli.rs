@@ -6,8 +6,8 @@ use hostd_install::InstallFiles;
 
 use crate::args::Global;
 use crate::{
-    bench, call, commands, data, endpoint, follow, import, log, member, outbox, pki, plugin,
-    policy, pull, snapshot, status, store, timer, token, user, watch,
+    backup, bench, call, commands, data, endpoint, follow, history, import, log, member, outbox,
+    pki, plugin, policy, pull, snapshot, status, store, timer, token, user, watch,
 };
 
 /// The command line of hostd: calls commands of plugins and manages the cluster.
@@ -45,6 +45,8 @@ pub(crate) enum Command {
     Commands(commands::Arguments),
     /// List the tables of a plugin, or print their rows
     Data(data::Arguments),
+    /// Show each version of a row: when, who, which command, and what changed
+    History(history::History),
     /// Show the members and their health
     Status(status::Status),
     /// Compare the states of all nodes, and show which keys differ
@@ -108,6 +110,9 @@ Examples:
     /// Manage join tokens, with which new nodes get their certificates
     #[command(subcommand)]
     Token(token::Command),
+    /// Show and verify the continuous backup, and restore any moment from it
+    #[command(subcommand)]
+    Backup(backup::Command),
     /// Take, download, check and restore snapshots
     #[command(subcommand)]
     Snapshot(snapshot::Command),

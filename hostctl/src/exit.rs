@@ -4,8 +4,10 @@ use std::io;
 use std::path::Path;
 use std::process::ExitCode;
 
+use hostd_archive::ReadError;
 use hostd_pki::PkiError;
 use hostd_protocol::{CallError, Failure, FailureCode, Rejection, RejectionCode};
+use hostd_replica::ArchiveError;
 
 use crate::output;
 
@@ -43,6 +45,23 @@ impl Exit {
     /// An argument or file is larger than its limit.
     pub(crate) fn too_large(message: impl Into<String>) -> Self {
         Self::Call(Failure::new(FailureCode::TooLarge, message).into())
+    }
+
+    /// An error of an archive, with a last line that says what to run instead.
+    pub(crate) fn of_archive(error: &ArchiveError, advice: Option<String>) -> Self {
+        let text = error.to_string();
+        match error {
+            // Not `Io`, for which a broken pipe is no error.
+            ArchiveError::Read(ReadError::Store(_))
+            | ArchiveError::Io(_)
+            | ArchiveError::Fault(_)
+            | ArchiveError::Open(_) => Self::Failed(text),
+            ArchiveError::Replay { .. } => Self::Differs(text),
+            _ => {
+                let mut lines = text.lines().map(str::to_owned).chain(advice);
+                Self::Invalid(lines.next().unwrap_or_default(), lines.collect())
+            }
+        }
     }
 
     /// Prints the error and returns the exit code.
@@ -130,6 +149,12 @@ pub(crate) fn message(error: &CallError) -> String {
 impl From<CallError> for Exit {
     fn from(error: CallError) -> Self {
         Self::Call(error)
+    }
+}
+
+impl From<ArchiveError> for Exit {
+    fn from(error: ArchiveError) -> Self {
+        Self::of_archive(&error, None)
     }
 }
 

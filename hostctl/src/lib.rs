@@ -8,6 +8,7 @@
 
 mod advice;
 mod args;
+mod backup;
 mod bench;
 mod beneath;
 mod call;
@@ -20,14 +21,17 @@ mod data;
 mod endpoint;
 mod exit;
 mod follow;
+mod history;
 mod import;
 mod input;
 mod live;
 mod log;
 mod member;
 mod names;
+mod new_node;
 mod outbox;
 mod output;
+mod past;
 mod pki;
 mod plugin;
 mod policy;
@@ -36,7 +40,6 @@ mod pull;
 mod reply;
 mod revocation;
 mod schemas;
-#[cfg_attr(not(feature = "seal"), path = "unsealed.rs")]
 mod seal;
 mod snapshot;
 mod status;
@@ -64,6 +67,7 @@ pub fn run(version: &'static str) -> ExitCode {
         Command::Call(call) => run_here(call::run(&global, call)),
         Command::Commands(commands) => run_here(commands::run(&global, commands)),
         Command::Data(data) => run_here(data::run(&global, data)),
+        Command::History(history) => run_here(history::run(&global, history)),
         Command::Status(status) => run_here(status::run(&global, status)),
         Command::Verify => run_here(verify::run(&global)),
         Command::Watch(watch) => run_here(watch::run(&global, watch)),
@@ -83,6 +87,7 @@ pub fn run(version: &'static str) -> ExitCode {
         Command::Endpoint(command) => run_here(endpoint::run(&global, command)),
         Command::Outbox(command) => run_here(outbox::run(&global, command)),
         Command::Token(command) => run_here(token::run(&global, command)),
+        Command::Backup(command) => run_here(backup::run(&global, command)),
         Command::Snapshot(command) => run_here(snapshot::run(&global, command)),
         Command::Store(store) => run_here(store::run(&global, store)),
         Command::Pull(pull) => pull::run(&global, pull),

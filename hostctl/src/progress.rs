@@ -11,40 +11,51 @@ use crate::output;
 /// Time before the first plain line, and between two. A command that ends earlier prints none.
 const LINE_EVERY: Duration = Duration::from_secs(5);
 
+/// Time between two pictures of the spinner.
+const TICK: Duration = Duration::from_millis(100);
+
 /// Shows progress until it is dropped.
 pub(crate) struct Progress {
     /// Keeps the message and the time, also where it is hidden.
     spinner: ProgressBar,
-    /// The thread that prints lines. It ends when the sender is dropped.
-    lines: Option<(Sender<()>, JoinHandle<()>)>,
+    /// The thread that shows it. It ends when the sender is dropped.
+    thread: Option<(Sender<()>, JoinHandle<()>)>,
 }
 
 impl Progress {
     pub(crate) fn start(message: &str) -> Self {
-        let spinner = ProgressBar::new_spinner().with_message(message.to_owned());
-        if !spinner.is_hidden() {
-            if let Ok(style) = ProgressStyle::with_template("{spinner} {msg} ({elapsed})") {
-                spinner.set_style(style);
-            }
-            spinner.enable_steady_tick(Duration::from_millis(100));
-            return Self {
-                spinner,
-                lines: None,
-            };
+        Self::show(message.to_owned(), |_| {})
+    }
+
+    /// Asks for the message whenever it is shown.
+    pub(crate) fn polling(message: impl Fn() -> String + Send + 'static) -> Self {
+        Self::show(message(), move |spinner| spinner.set_message(message()))
+    }
+
+    fn show(message: String, update: impl Fn(&ProgressBar) + Send + 'static) -> Self {
+        let spinner = ProgressBar::new_spinner().with_message(message);
+        if let Ok(style) = ProgressStyle::with_template("{spinner} {msg} ({elapsed})") {
+            spinner.set_style(style);
         }
+        spinner.tick();
         let (running, ended) = channel();
         let shown = spinner.clone();
         let print = move || {
-            while ended.recv_timeout(LINE_EVERY) == Err(RecvTimeoutError::Timeout) {
-                let (message, seconds) = (shown.message(), shown.elapsed().as_secs());
-                output::notes(&[&format!("waiting: {message} ({seconds} s)")]);
+            let pause = if shown.is_hidden() { LINE_EVERY } else { TICK };
+            while ended.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
+                update(&shown);
+                shown.tick();
+                if shown.is_hidden() {
+                    let (message, seconds) = (shown.message(), shown.elapsed().as_secs());
+                    output::notes(&[&format!("waiting: {message} ({seconds} s)")]);
+                }
             }
         };
         // The command works without it.
         let thread = std::thread::Builder::new().spawn(print).ok();
         Self {
             spinner,
-            lines: thread.map(|thread| (running, thread)),
+            thread: thread.map(|thread| (running, thread)),
         }
     }
 
@@ -57,7 +68,7 @@ impl Progress {
 
 impl Drop for Progress {
     fn drop(&mut self) {
-        if let Some((running, thread)) = self.lines.take() {
+        if let Some((running, thread)) = self.thread.take() {
             drop(running);
             // No line comes after the command's result.
             let _ = thread.join();

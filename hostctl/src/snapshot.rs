@@ -1,28 +1,23 @@
 //! `hostctl snapshot`: takes, lists and downloads snapshots of a node. It also checks and restores snapshot files, which
 //! needs no server.
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use hostd_client::{CallError, Snapshots};
-use hostd_files::create_private;
-use hostd_machine::Engine;
-use hostd_protocol::{NOTHING_NEW_TO_SNAPSHOT, NodeId, SnapshotInfo, hex};
-use hostd_replica::{
-    Checked, OUTBOX_PAUSED, Restoration, SnapshotError, SnapshotFile, Syncing, restore,
-};
+use hostd_protocol::{NOTHING_NEW_TO_SNAPSHOT, SnapshotInfo, hex};
+use hostd_replica::{Checked, SnapshotError, SnapshotFile, Syncing, restore};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
-use rustix::fs::OFlags;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 
-use crate::args::{Format, Global, member_address, node_id};
+use crate::args::{Format, Global};
 use crate::exit::Exit;
+use crate::new_node::NewNode;
 use crate::{connect, output};
 
 /// A node may make no progress for at least so long: it shows none while it writes a checkpoint.
@@ -61,27 +56,15 @@ pub(crate) enum Command {
     Restore {
         /// The snapshot file
         file: PathBuf,
-        /// Data directory to write to; DIR/node-N must be empty
-        #[arg(long, value_name = "DIR")]
-        data: PathBuf,
-        /// Number of the node
-        #[arg(long, value_name = "ID", default_value = "1", value_parser = node_id)]
-        node: NodeId,
-        /// host:port at which others reach the node; hostd updates it when it starts
-        #[arg(long, value_name = "ADDR", default_value = hostd_protocol::DEFAULT_ADDRESS, value_parser = member_address)]
-        advertise: String,
+        #[command(flatten)]
+        node: NewNode,
     },
 }
 
 pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
     match command {
         Command::Check { file } => return check(global, &file),
-        Command::Restore {
-            file,
-            data,
-            node,
-            advertise,
-        } => return restore_file(global, &file, &data, node, advertise),
+        Command::Restore { file, node } => return restore_file(global, &file, &node).await,
         Command::Now | Command::List | Command::Save { .. } => {}
     }
     let client = connect::one_shot(global).await?;
@@ -315,72 +298,19 @@ fn tell(global: &Global, file: &Path, checked: &Checked) -> Result<(), Exit> {
     )?)
 }
 
-fn restore_file(
-    global: &Global,
-    file: &Path,
-    data: &Path,
-    node: NodeId,
-    address: String,
-) -> Result<(), Exit> {
+async fn restore_file(global: &Global, file: &Path, node: &NewNode) -> Result<(), Exit> {
     let snapshot = open(file, "restoring")?;
-    let directory = data.join(format!("node-{node}"));
-    let (made, made_data) = (!directory.exists(), !data.exists());
-    create_private(&directory)?;
-    let mut options = OpenOptions::new();
-    options.create(true).truncate(false).write(true);
-    // A link would make root create its target, anywhere.
-    options.custom_flags(OFlags::NOFOLLOW.bits().cast_signed());
-    let lock = hostd_files::open(&directory.join("lock"), &options)?;
-    if lock.try_lock().is_err() {
-        return Err(Exit::invalid(format!(
-            "{} is in use by hostd; restore to another --data",
-            directory.display()
-        )));
-    }
-    let mut random = [0; 16];
-    getrandom::fill(&mut random).map_err(io::Error::other)?;
-    let (cluster, incarnation) = random.split_at(8);
-    let restoration = Restoration {
-        node,
-        address,
-        cluster: hex(cluster),
-        incarnation: u64::from_le_bytes(incarnation.try_into().unwrap_or_default()),
-    };
-    let engine = Engine::new().map_err(|fault| Exit::Failed(fault.to_string()))?;
-    let restored = restore(snapshot, &directory, Arc::new(engine), &restoration);
-    let (header, is_outbox_paused) = match restored {
-        Ok(restored) => (restored.header, restored.is_outbox_paused),
-        Err(error) => {
-            if made {
-                // Only what this command has made.
-                let _ = std::fs::remove_file(directory.join("lock"));
-                let _ = std::fs::remove_dir(&directory);
-                if made_data {
-                    let _ = std::fs::remove_dir(data);
-                }
-            }
-            return Err(refusal(&error));
-        }
-    };
-    if global.output == Format::Json {
-        return Ok(output::json(&json!({
-            "data": data.display().to_string(),
-            "node": node,
-            "cluster": restoration.cluster,
-            "index": header.index,
-            "outbox_paused": is_outbox_paused,
-        }))?);
-    }
-    output::line(&format!(
-        "restored as cluster {} at entry {}; start it with: hostd -n {node} -d {}",
-        restoration.cluster,
-        header.index,
-        data.display()
-    ))?;
-    if is_outbox_paused {
-        output::line(OUTBOX_PAUSED)?;
-    }
-    Ok(())
+    let restoring = node.restore(|directory, engine, restoration| {
+        restore(snapshot, directory, Arc::new(engine), restoration).map_err(|error| refusal(&error))
+    });
+    let (cluster, it) = restoring.await?;
+    Ok(node.report(
+        global,
+        &cluster,
+        it.header.index,
+        it.is_outbox_paused,
+        json!({}),
+    )?)
 }
 
 fn refusal(error: &SnapshotError) -> Exit {

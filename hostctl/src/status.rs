@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use hostd_machine::{VERSION_CERTIFICATES, VERSION_DATES, VERSION_FAILED_TIMERS};
+use hostd_machine::{VERSION_BACKUP, VERSION_CERTIFICATES, VERSION_DATES, VERSION_FAILED_TIMERS};
 use hostd_protocol::outbox::CLUSTER_VERSION as VERSION_OUTBOX;
 use hostd_protocol::{
     CertificateWarning, ClockComparison, EngineIdentity, Failure, FailureCode, Health, NodeId,
@@ -13,13 +13,13 @@ use hostd_protocol::{
 use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::output::{self, Page, Table};
-use crate::{connect, outbox, timer};
+use crate::{backup, connect, outbox, timer};
 
 /// Digits of a digest that people compare.
 const DIGEST_DIGITS: usize = 8;
 
-/// How long to wait for the outbox. Only a leader answers, and the status must be quick when that has lost its majority.
-const OUTBOX_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long to wait for the outbox or the backups. The status must be quick when the leader has lost its majority.
+const WARNINGS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// All columns. Scripts rely on their order.
 const COLUMNS: [&str; 13] = [
@@ -110,9 +110,17 @@ pub(crate) async fn run(global: &Global, status: Status) -> Result<(), Exit> {
     if cluster_version >= VERSION_OUTBOX
         && global.output == Format::Text
         && rows.iter().flatten().any(|row| row.leader)
-        && let Ok(Ok(endpoints)) = tokio::time::timeout(OUTBOX_TIMEOUT, client.endpoints()).await
+        && let Ok(Ok(endpoints)) = tokio::time::timeout(WARNINGS_TIMEOUT, client.endpoints()).await
     {
         warnings.extend(outbox::warnings(&endpoints));
+    }
+    if cluster_version >= VERSION_BACKUP
+        && global.output == Format::Text
+        && rows.iter().flatten().any(|row| row.leader)
+        && let Ok(Ok(members)) =
+            tokio::time::timeout(WARNINGS_TIMEOUT, client.backup_status()).await
+    {
+        warnings.extend(backup::warning(&members));
     }
     client.close().await;
     // The status is useful without them.

@@ -84,7 +84,12 @@ impl Hostctl {
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());
         // Variables of the caller's shell must not change the test.
-        for variable in ["HOSTCTL_SERVER", "HOSTCTL_PKI", "HOSTCTL_IDENTITY"] {
+        for variable in [
+            "HOSTCTL_SERVER",
+            "HOSTCTL_PKI",
+            "HOSTCTL_IDENTITY",
+            "HOSTD_BACKUP_IDENTITY",
+        ] {
             command.env_remove(variable);
         }
         command

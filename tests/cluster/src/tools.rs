@@ -52,6 +52,7 @@ tools! {
     REDIS_SERVER: "redis-server", "command -v redis-server", "apt-get install redis-server";
     RUBOCOP: "rubocop", "command -v rubocop", "apt-get install rubocop";
     RUSTFMT: "rustfmt", "cargo fmt --version", "rustup component add rustfmt";
+    SEAWEEDFS: "SeaweedFS", "command -v weed", "micromamba install -c conda-forge seaweedfs";
     SHELLCHECK: "shellcheck", "command -v shellcheck", "apt-get install shellcheck";
     SIDEKIQ: "Sidekiq", "command -v sidekiq", "apt-get install ruby-sidekiq";
     STRACE: "strace", "command -v strace", "apt-get install strace";

@@ -1,0 +1,102 @@
+//! `hostctl backup verify`: restores each timeline of an archive into a temporary file.
+
+use hostd_archive::Location;
+use hostd_replica::Depth;
+use serde_json::json;
+
+use super::{source, timeline};
+use crate::args::{Format, Global};
+use crate::exit::Exit;
+use crate::output::{self, Page};
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  hostctl backup verify /mnt/backup
+  hostctl backup verify s3://backups/shop --backup-identity key.txt --replay
+  hostctl backup verify s3://backups/shop --checksums-only
+
+Reads every object of all timelines, or of --timeline. It rebuilds each checkpoint and compares its digest with the \
+cluster's, and replays the newest entries. The temporary state is in a file without a name, so nothing stays behind. \
+A gap that the cluster has recorded is shown, but is no problem.
+
+Exit codes: 0 no problems; 4 objects are missing or damaged, or a replay differs; otherwise a timeline could not be \
+verified, as without its key.
+
+The JSON is an array, one object per timeline: timeline parent coverage problems checkpoints replayed_intervals.")]
+pub(crate) struct Verify {
+    /// The archive: DIR or s3://BUCKET/PREFIX
+    #[arg(value_parser = source::LocationParser)]
+    from: Location,
+    /// Compare only the checksum of each object, which needs no key
+    #[arg(long, conflicts_with = "replay")]
+    checksums_only: bool,
+    /// Replay all entries, which can take as long as the cluster took to apply them
+    #[arg(long)]
+    replay: bool,
+    #[command(flatten)]
+    options: source::Options,
+    #[command(flatten)]
+    scratch: source::Scratch,
+}
+
+pub(super) fn run(global: &Global, verify: &Verify) -> Result<(), Exit> {
+    let depth = match (verify.checksums_only, verify.replay) {
+        (true, _) => Depth::Checksums,
+        (_, true) => Depth::Replay,
+        _ => Depth::Restore,
+    };
+    let source = verify.options.open(&verify.from)?;
+    let progress = source::progress("verifying", &source);
+    let (mut page, mut objects) = (Page::default(), Vec::new());
+    let (mut damaged, mut failed) = (Vec::new(), None);
+    for reader in source.timelines()? {
+        let mut recovery = verify.scratch.recovery(reader)?;
+        let verified = recovery.verify(depth);
+        let reader = &recovery.reader;
+        let problems = match &verified {
+            Ok(it) => it.problems.clone(),
+            Err(error) => [reader.problems(), vec![format!("not verified: {error}")]].concat(),
+        };
+        if !problems.is_empty() {
+            damaged.push(reader.cluster().to_owned());
+        }
+        timeline::show(&mut page, reader, &problems);
+        let mut object = timeline::to_json(reader, &problems);
+        match verified {
+            Ok(it) => {
+                object["checkpoints"] = json!(it.checkpoints);
+                object["replayed_intervals"] = json!(it.replayed_intervals);
+                let done = match depth {
+                    Depth::Checksums => "only checksums".into(),
+                    _ => format!(
+                        "checkpoints: {}, replayed intervals: {}",
+                        it.checkpoints, it.replayed_intervals
+                    ),
+                };
+                timeline::field(
+                    &mut page,
+                    "verified",
+                    &format!("{done}, problems: {}", problems.len()),
+                );
+            }
+            // The other timelines may have other keys.
+            Err(error) => failed = Some(error),
+        }
+        objects.push(object);
+    }
+    drop(progress);
+    match global.output {
+        Format::Json => output::json(&objects)?,
+        Format::Text => page.print()?,
+    }
+    match failed {
+        Some(error) => Err(error.into()),
+        None if damaged.is_empty() => Ok(()),
+        None => Err(Exit::Incomplete(format!(
+            "there are problems in timeline {}. Put lost objects back from a copy; if the cluster runs, secure its \
+             state now with `hostctl snapshot save FILE`",
+            damaged.join(" and ")
+        ))),
+    }
+}
