@@ -60,6 +60,26 @@ pub(crate) async fn after_call(
     .into()
 }
 
+/// Adds a hint to the rejection of a call with `--at`. `plugins` are those of that moment.
+pub(crate) fn in_the_past(
+    rejection: &mut Rejection,
+    plugins: &[PluginDescription],
+    plugin: Option<&str>,
+    command: &str,
+) {
+    let message = &mut rejection.message;
+    match rejection.code {
+        RejectionCode::ReadOnly => {
+            *message += ", and the past can only be read; `hostd dev --from ARCHIVE` starts a copy that takes writes";
+        }
+        RejectionCode::UnknownCommand if !message.starts_with("several") => {
+            *message += " at that moment; ";
+            *message += &about_name(Some(plugins).filter(|it| !it.is_empty()), plugin, command);
+        }
+        _ => {}
+    }
+}
+
 /// What to do about a command that no plugin has.
 pub(crate) fn about_name(
     plugins: Option<&[PluginDescription]>,

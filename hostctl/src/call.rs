@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::io::{self, ErrorKind};
 use std::os::unix::ffi::OsStringExt;
 
-use hostd_client::{ARGUMENTS_BYTES_MAX, CallOptions, Reply};
+use hostd_client::{ARGUMENTS_BYTES_MAX, CallError, CallOptions, Reply};
 
 use crate::args::{Format, Global, Read};
 use crate::exit::Exit;
@@ -97,14 +97,23 @@ pub(crate) async fn run(global: &Global, call: Call) -> Result<(), Exit> {
                 declared.decode_json(&mut arguments)?;
             }
             let read = hostd_protocol::Call {
-                plugin: options.plugin,
-                command: call.command,
+                plugin: options.plugin.clone(),
+                command: call.command.clone(),
                 arguments: arguments.into_iter().map(Into::into).collect(),
                 consistency: options.consistency,
                 once: None,
                 timeout_ms: 0,
             };
-            let reply = past.call(&moment, read).await?;
+            let mut answer = past.call(&moment, read).await;
+            if let Err(Exit::Call(CallError::Rejected(rejection))) = &mut answer {
+                advice::in_the_past(
+                    rejection,
+                    &moment.commands,
+                    options.plugin.as_deref(),
+                    &call.command,
+                );
+            }
+            let reply = answer?;
             Ok(print(
                 &reply,
                 declared.filter(|_| call.typed),

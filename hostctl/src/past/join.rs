@@ -191,7 +191,7 @@ impl Past {
         }
     }
 
-    /// Adds the rows that did not fit into an answer, and prints its notes.
+    /// Adds the rows that did not fit into an answer, and takes its notes.
     async fn whole_page(&mut self, query: &LogQuery, answer: Answer) -> Result<LogExcerpt, Exit> {
         let Answer::Log(mut page) = answer else {
             return Err(moved());

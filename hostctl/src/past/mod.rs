@@ -5,7 +5,6 @@ mod archive;
 mod join;
 mod options;
 
-use std::collections::BTreeSet;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -40,8 +39,8 @@ pub(crate) struct Past {
     archive: Option<Archive>,
     /// The caller that a query sees.
     identity: String,
-    /// The notes that were printed. Each page of an answer may repeat them.
-    noted: BTreeSet<String>,
+    /// Printed at the end, where a long listing does not push them off the screen.
+    notes: Vec<String>,
 }
 
 /// Connects, unless the options name an archive, and runs a command.
@@ -55,7 +54,7 @@ pub(crate) async fn with<T>(
         client: None,
         archive: None,
         identity: global.identity.clone(),
-        noted: BTreeSet::new(),
+        notes: Vec::new(),
     };
     if past.source.archive.is_none() {
         if past.source.options.timeline.is_some() {
@@ -67,21 +66,17 @@ pub(crate) async fn with<T>(
             past.identity.clone_from(name);
         }
         let builder = connect::builder_with(global, credentials);
-        past.client = Some(
-            builder
-                .one_shot()
-                .connect()
-                .await
-                .map_err(|error| match error {
-                    CallError::Failed(mut failure) if failure.code == FailureCode::Unreachable => {
-                        failure.message += "; --archive reads the past without a cluster";
-                        failure.into()
-                    }
-                    error => error,
-                })?,
-        );
+        past.client = Some(builder.one_shot().connect().await?);
     }
-    let done = command(&mut past).await;
+    let mut done = command(&mut past).await;
+    if let Err(Exit::Call(CallError::Failed(failure))) = &mut done
+        && failure.code == FailureCode::Unreachable
+    {
+        failure.message += "; --archive reads the past without a cluster";
+    }
+    for note in &past.notes {
+        output::note(note);
+    }
     if let Some(client) = past.client {
         client.close().await;
     }
@@ -157,11 +152,11 @@ impl Past {
         Ok(answer)
     }
 
-    /// Prints the notes that were not printed yet.
+    /// Keeps each note once: every page of an answer may repeat it.
     fn note(&mut self, notes: impl IntoIterator<Item = String>) {
         for note in notes {
-            if self.noted.insert(note.clone()) {
-                output::note(&note);
+            if !self.notes.contains(&note) {
+                self.notes.push(note);
             }
         }
     }
