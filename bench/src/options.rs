@@ -101,6 +101,10 @@ pub(crate) struct Options {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=10_000))]
     pub(crate) postgres_clients: Option<u64>,
 
+    /// tpcc: compare hostd without and with --backup-to a directory, and leave out PostgreSQL
+    #[arg(long)]
+    pub(crate) backup: bool,
+
     /// growth: numbers of orders
     #[arg(
         long,
@@ -303,6 +307,10 @@ impl Options {
                     && !self.languages
                     && !self.script),
             "--baseline, --chart, --languages and --script are for the scenario transfer: `cargo xtask bench transfer …`"
+        );
+        ensure!(
+            !self.backup || self.wants(Scenario::Tpcc),
+            "--backup is for the scenario tpcc: `cargo xtask bench tpcc --backup`"
         );
         for (index, peer) in self.peers.iter().enumerate() {
             let others = &self.peers[..index];

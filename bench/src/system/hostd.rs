@@ -81,6 +81,13 @@ impl Binaries {
         })
     }
 
+    /// The same hostd with a continuous backup to this directory.
+    pub(crate) fn with_backup(mut self, archive: &Path) -> Self {
+        self.flags
+            .push(format!("--backup-to={}", archive.display()));
+        self
+    }
+
     /// The file of a plugin.
     pub(crate) fn plugin(&self, name: &str) -> Result<PathBuf> {
         let beside = self.plugins.first().context("no plugin is known")?;

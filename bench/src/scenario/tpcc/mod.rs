@@ -1,5 +1,6 @@
 //! A workload after TPC-C, without keying and think times, on hostd and PostgreSQL in turns.
 
+mod backup;
 pub(super) mod database;
 mod population;
 pub(super) mod workload;
@@ -23,10 +24,11 @@ use crate::progress::say;
 use crate::system::hostd::Binaries;
 use crate::turns::Rounds;
 use crate::usage::{self, Usage};
+use backup::Backup;
 use database::{Database, Link};
 use workload::{Call, DISTRICTS, Scale, Terminal};
 
-/// Measures both systems with so many nodes each. PostgreSQL's figures come first.
+/// Measures both systems with so many nodes each. PostgreSQL's figures come first, or with `--backup` those without one.
 pub(crate) async fn run(
     options: &Options,
     binaries: Option<&Binaries>,
@@ -43,8 +45,11 @@ pub(crate) async fn run(
     let mut sides = Box::pin(fill(options, binaries, dir, nodes, scale, notes)).await?;
     compare_replies(&sides, scale, compared).await?;
     let mut before = Vec::new();
-    for side in &sides {
+    for side in &mut sides {
         before.push(side.database.settled_usage().await?);
+        if let Some(backup) = &mut side.backup {
+            backup.take_uploaded_bytes().await?;
+        }
     }
     let (rounds, timing) = options.short_rounds(Timing {
         duration: Duration::from_secs(seconds),
@@ -61,11 +66,16 @@ pub(crate) async fn run(
             }
         }
     }
-    if let [postgres, hostd] = &mut sides[..] {
-        let ratio = hostd.rounds.ratio(&postgres.rounds, |it| it.per_second);
+    if let [other, hostd] = &mut sides[..] {
+        let ratio = hostd.rounds.ratio(&other.rounds, |it| it.per_second);
+        let other = if options.backup {
+            "no backup"
+        } else {
+            "PostgreSQL"
+        };
         hostd
             .figures
-            .add("over PostgreSQL, median of the rounds", ratio);
+            .add(format!("over {other}, median of the rounds"), ratio);
         notes.push(format!(
             "TPC-C, {}: both systems gave the same replies to {compared} calls.",
             size(nodes)
@@ -104,7 +114,8 @@ async fn fill(
         Side::new(title, database, scale, clients)
     };
     let postgres = async {
-        let is_wanted = options.includes(System::Postgres)
+        let is_wanted = !options.backup
+            && options.includes(System::Postgres)
             && (nodes == 1 || options.includes(System::PostgresStandby));
         if !is_wanted {
             return anyhow::Ok(None);
@@ -121,9 +132,24 @@ async fn fill(
         let filled = database::filled_hostd(binaries, &sub(dir, "hostd")?, nodes, scale).await?;
         Ok(Some(side("hostd", Database::Hostd(filled), clients)))
     };
+    let with_backup = async {
+        let Some(binaries) = binaries.filter(|_| options.backup) else {
+            return anyhow::Ok(None);
+        };
+        let binaries = binaries.clone().with_backup(&sub(dir, "archive")?);
+        let filled = database::filled_hostd(&binaries, &sub(dir, "backup")?, nodes, scale).await?;
+        Ok(Some(Side {
+            backup: Some(Backup::new(filled.client().await?)),
+            ..side("hostd with backup", Database::Hostd(filled), clients)
+        }))
+    };
     say(&format!("filling {} warehouses", scale.warehouses));
-    let (postgres, hostd) = tokio::try_join!(postgres, hostd)?;
-    Ok(postgres.into_iter().chain(hostd).collect())
+    let (postgres, hostd, with_backup) = tokio::try_join!(postgres, hostd, with_backup)?;
+    Ok(postgres
+        .into_iter()
+        .chain(hostd)
+        .chain(with_backup)
+        .collect())
 }
 
 /// Sends the same calls to all systems, one at a time.
@@ -151,6 +177,7 @@ async fn compare_replies(sides: &[Side], scale: Scale, calls: u64) -> Result<()>
 /// One of the compared systems.
 struct Side {
     database: Database,
+    backup: Option<Backup>,
     scale: Scale,
     clients: u64,
     /// They last for all rounds: a new backend of PostgreSQL has to plan its statements and to map the buffers.
@@ -172,6 +199,7 @@ impl Side {
     fn new(title: String, database: Database, scale: Scale, clients: u64) -> Self {
         Self {
             database,
+            backup: None,
             scale,
             clients,
             connected: Vec::new(),
@@ -199,7 +227,14 @@ impl Side {
             };
             self.connected.push(Arc::new(Mutex::new(client)));
         }
-        let measured = load::run(self.connected.clone(), timing).await?;
+        let load = load::run(self.connected.clone(), timing);
+        let measured = match &mut self.backup {
+            Some(backup) => tokio::select! {
+                measured = load => measured?,
+                Err(error) = backup.watch_lag() => return Err(error),
+            },
+            None => load.await?,
+        };
         let error = &measured.first_error;
         ensure!(error.is_empty(), "a call failed: {error}");
         Ok(measured)
@@ -264,6 +299,13 @@ impl Side {
             ),
         ] {
             self.figures.add(name, value);
+        }
+        if let Some(backup) = &mut self.backup {
+            let bytes = backup.take_uploaded_bytes().await? as f64;
+            self.figures
+                .add("archive bytes for a transaction", bytes / count);
+            self.figures
+                .add("largest lag of the backup, ms", backup.lag_ms_max as f64);
         }
         if let Database::Hostd(hostd) = &self.database {
             self.figures.add(
