@@ -76,7 +76,7 @@ impl Past {
         activate(&replica, first, false).await;
         run("place ada 5").await;
         run("place bob 6; remove-order 2").await;
-        run("place-many 1000; pay 1").await;
+        run("place-many 20; pay 1").await;
         activate(&replica, second, true).await;
         run("set-email 1 a@b; remove-order 1").await;
         run("note before").await;
@@ -297,14 +297,14 @@ async fn the_log_is_filtered_and_lists_changed_rows(past: &mut Past, paid: &LogL
         .iter()
         .map(|it| it.key[0].parse::<u32>().unwrap())
         .collect();
-    assert_eq!(keys, Vec::from_iter(3..1_003));
+    assert_eq!(keys, Vec::from_iter(3..23));
     let rest = past
         .log(LogQuery {
-            skipped_rows: 998,
+            skipped_rows: 18,
             ..of("place-many")
         })
         .await;
-    assert_eq!(rest.commands[0].rows.as_deref(), Some(&many[998..]));
+    assert_eq!(rest.commands[0].rows.as_deref(), Some(&many[18..]));
     let pay = past.log(of("pay")).await.commands.remove(0);
     assert_eq!(pay.lines[0], *paid);
     assert_eq!(
@@ -462,4 +462,58 @@ async fn a_version_in_a_gap_has_no_writer(past: &Past, paid: &LogLine) {
     assert_eq!(name(&version.line), "unknown");
     assert_eq!(words(&version.change), r#"updated status:"open">"paid""#);
     assert!(history.reach.notes[0].contains("are in a gap"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn commands_of_one_entry_are_told_apart_and_pages_lose_none() {
+    let cluster = Cluster::new();
+    let (replica, node) = (cluster.start(1).await, NodePast::default());
+    replica.form(Formation::Alone).await.unwrap();
+    activate(&replica, fixture("orders"), false).await;
+    call(&replica, "place", &["ada", "5"]).await.unwrap();
+    let log = async |query| {
+        as_log(
+            node.answer(&replica, "test", Question::Log(query))
+                .await
+                .unwrap(),
+        )
+    };
+    let last = |count, detail| LogQuery {
+        caller: Some("test".into()),
+        count,
+        detail,
+        is_newest: true,
+        ..LogQuery::default()
+    };
+
+    let emails = [b"a", b"b"].map(|email| Command::Call {
+        principal: "test".into(),
+        plugin: None,
+        command: "set-email".into(),
+        arguments: [b"1", email].map(|it| it.to_vec().into()).into(),
+        once: None,
+    });
+    replica.propose(&emails, None, false, soon()).await;
+    equal_states(&[&replica]).await;
+    let second = log(last(1, Detail::Rows)).await.commands.remove(0);
+    assert_eq!(words(&second.rows.unwrap()[0]), r#"updated email:"a">"b""#);
+    let between = first_row(Target::Before(revision(&second.lines[0])));
+    let between = node.answer(&replica, "test", between).await;
+    assert!(matches!(between, Ok(Answer::Rows(page)) if page.rows[0].contains(r#""email":"a""#)));
+
+    let close = |session| Command::CloseSession {
+        principal: "test".into(),
+        session,
+    };
+    let many: Vec<_> = (0..10_010).map(close).collect();
+    replica.propose(&many, None, false, soon()).await;
+    equal_states(&[&replica]).await;
+    let first = log(last(10_005, Detail::Cheap)).await;
+    let rest = log(*first.next.unwrap()).await;
+    assert_eq!((rest.commands.len(), rest.next), (5, None));
+    for (command, session) in first.commands.iter().chain(&rest.commands).zip(5..) {
+        assert!(
+            matches!(&command.lines[0].logged, Logged::Own { detail, .. } if *detail == session.to_string())
+        );
+    }
 }

@@ -387,10 +387,14 @@ impl<'a, 'b> Search<'a, 'b> {
         let extent = &self.inquiry.extent;
         let interval = extent.interval_of(index).map(|it| extent.until_gap(it));
         let Some(interval) = interval.filter(|it| it.contains(&index)) else {
-            if index < extent.checkpoints[0].0 && self.query.detail != Detail::Cheap {
-                self.lacks_details = true;
+            if !extent.is_node {
+                self.note_unknown("the archive has no checkpoint that leads to them");
+            } else if self.query.detail == Detail::Cheap {
+                self.note_unknown(
+                    "no checkpoint before them is kept; --outcomes gets them from the archive",
+                );
             } else {
-                self.note_unknown("no checkpoint before them is kept");
+                self.lacks_details = true;
             }
             return Ok(None);
         };
