@@ -116,3 +116,24 @@ tests:
           - { labels: '{alertname="HostdOutboxPaused"}', value: 1 }
           - { labels: '{alertname="HostdNoJwtKeys"}', value: 1 }
           - { labels: '{alertname="HostdMixedVersions"}', value: 1 }
+
+  # The backup's store is gone for three minutes, and later for so long that a gap remains.
+  - interval: 1m
+    input_series:
+      - { series: 'hostd_backup_lag_seconds{job="hostd", instance="a"}', values: "1x4 60+60x2 1x11 60+60x19 1x20" }
+      - { series: 'hostd_backup_failing{job="hostd", instance="a"}', values: "0x4 1x2 0x11 1x19 0x20" }
+      - { series: 'hostd_backup_gaps{job="hostd", instance="a"}', values: "0x39 1x20" }
+      - { series: 'hostd_backup_gaps{job="hostd", instance="b"}', values: "0x39 1x20" }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 7m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="HostdBackupLagging"}', value: 1 }
+          - { labels: '{alertname="HostdBackupFailing"}', value: 1 }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 50m
+        exp_samples:
+          - { labels: '{alertname="HostdBackupGap"}', value: 1 }

@@ -177,6 +177,33 @@ groups:
           summary: Nothing is sent to the endpoint {{ $labels.endpoint }}, because it is paused
           description: An operator has paused it, or the cluster was restored. hostctl outbox resume ends that.
 
+      - alert: HostdBackupLagging
+        expr: hostd_backup_lag_seconds{job="hostd"} > 60
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: The backup of {{ $labels.instance }} lacks the writes of the last {{ $value | humanizeDuration }}
+          description: They would be lost with the nodes. hostctl backup status says why.
+
+      - alert: HostdBackupFailing
+        expr: hostd_backup_failing{job="hostd"} == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} cannot write, list or prune its archive"
+          description: hostctl backup status has the error.
+
+      - alert: HostdBackupGap
+        expr: max by (job) (hostd_backup_gaps{job="hostd"}) > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: Some moments cannot be restored from the archive
+          description: hostctl backup status lists the gaps, and what can be restored.
+
       - alert: HostdNoJwtKeys
         expr: hostd_jwt_keys{job="hostd"} == 0
         for: 2m

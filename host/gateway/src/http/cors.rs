@@ -42,7 +42,7 @@ pub(super) async fn share(
     headers.append(VARY, HeaderValue::from_static("Origin"));
     if let Some(origin) = origin {
         headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
-        let exposed = HeaderValue::from_static("ETag, Hostd-Revision, Retry-After");
+        let exposed = HeaderValue::from_static("ETag, Hostd-Revision, Retry-After, Hostd-Reach");
         headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, exposed);
     }
     response

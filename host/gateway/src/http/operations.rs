@@ -1,10 +1,11 @@
-//! What operators look at and repair: rows of tables, the log, failed timers and the outbox. Each answer has the JSON
-//! that `hostctl -o json` prints.
+//! What operators look at and repair: rows of tables, their history, the log, the backup, failed timers and the outbox.
+//! Each answer has the JSON that `hostctl -o json` prints.
 
+mod backup;
 mod data;
-mod log;
 mod outbox;
 mod parameters;
+mod past;
 mod timers;
 
 use super::route::Route;
@@ -14,10 +15,11 @@ use crate::Service;
 /// The routes of all operations.
 pub(super) fn routes<S: Service>() -> impl Iterator<Item = Route<S>> {
     [
+        backup::routes(),
         cluster::routes(),
         data::routes(),
-        log::routes(),
         outbox::routes(),
+        past::routes(),
         policy::routes(),
         schemas::routes(),
         timers::routes(),

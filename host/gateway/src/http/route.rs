@@ -88,6 +88,13 @@ impl<S: Service> Route<S> {
         self
     }
 
+    /// Describes a header of the answer.
+    pub(super) fn header(mut self, name: &str, description: &str) -> Self {
+        self.description["responses"]["200"]["headers"][name] =
+            json!({ "description": description, "schema": text() });
+        self
+    }
+
     /// Describes `ETag` and `If-None-Match`.
     pub(super) fn tagged(mut self) -> Self {
         let responses = &mut self.description["responses"];
@@ -120,7 +127,7 @@ impl Parameter {
         let (description, schema) = match *self {
             Self::Text(_, description) => (description, text()),
             Self::Repeated(_, description) => (description, array(&text())),
-            Self::Flag(_, description) => (description, json!({ "type": "boolean" })),
+            Self::Flag(_, description) => (description, boolean()),
             Self::Limit => (
                 "How many at most",
                 json!({ "type": "integer", "minimum": 1, "maximum": LIMIT_MAX, "default": LIMIT }),
@@ -140,7 +147,16 @@ pub(super) fn text() -> Value {
 }
 
 pub(super) fn text_or_null() -> Value {
-    json!({ "type": ["string", "null"] })
+    nullable(text())
+}
+
+pub(super) fn nullable(mut schema: Value) -> Value {
+    schema["type"] = json!([schema["type"], "null"]);
+    schema
+}
+
+pub(super) fn boolean() -> Value {
+    json!({ "type": "boolean" })
 }
 
 pub(super) fn integer() -> Value {

@@ -1,6 +1,7 @@
 //! `/metrics`, in the text format of OpenMetrics 1.0. Metrics that etcd has too have the same names with the prefix
 //! `hostd`. It must not know HTTP.
 
+mod backup;
 mod calls;
 mod outbox;
 mod page;
@@ -127,6 +128,8 @@ impl Collector for Snapshot {
         self.health(&mut page)?;
         self.disk_and_network(&mut page)?;
         store::encode(&self.store, &mut page)?;
+        let backup = self.replica.backup_status();
+        backup::encode(self.status.id, backup.as_ref(), &mut page)?;
         self.plugins(&mut page)?;
         self.endpoints.encode(&mut page)?;
         self.live_queries(&mut page)?;

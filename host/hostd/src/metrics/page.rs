@@ -3,7 +3,9 @@
 use std::fmt;
 
 use hostd_replica::Distribution;
-use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet, MetricEncoder, NoLabelSet};
+use prometheus_client::encoding::{
+    DescriptorEncoder, EncodeGaugeValue, EncodeLabelSet, MetricEncoder, NoLabelSet,
+};
 use prometheus_client::metrics::MetricType;
 
 /// A page of metrics that is being written.
@@ -11,21 +13,43 @@ pub(super) struct Page<'a>(pub(super) DescriptorEncoder<'a>);
 
 impl Page<'_> {
     pub(super) fn seconds(&mut self, name: &str, help: &str, ns: i64) -> fmt::Result {
-        self.0
-            .encode_descriptor(name, help, None, MetricType::Gauge)?
-            .encode_gauge(&seconds(ns))
+        self.optional_gauge(name, help, Some(seconds(ns)))
     }
 
     pub(super) fn gauge(&mut self, name: &str, help: &str, value: u64) -> fmt::Result {
-        self.0
-            .encode_descriptor(name, help, None, MetricType::Gauge)?
-            .encode_gauge(&value)
+        self.optional_gauge(name, help, Some(value))
     }
 
     pub(super) fn counter(&mut self, name: &str, help: &str, value: u64) -> fmt::Result {
-        self.0
-            .encode_descriptor(name, help, None, MetricType::Counter)?
-            .encode_counter::<NoLabelSet, _, u64>(&value, None)
+        self.optional_counter(name, help, Some(value))
+    }
+
+    /// Without a value, the gauge is described but has no sample.
+    pub(super) fn optional_gauge(
+        &mut self,
+        name: &str,
+        help: &str,
+        value: Option<impl EncodeGaugeValue>,
+    ) -> fmt::Result {
+        let mut encoder = self
+            .0
+            .encode_descriptor(name, help, None, MetricType::Gauge)?;
+        value.map_or(Ok(()), |value| encoder.encode_gauge(&value))
+    }
+
+    /// Without a value, the counter is described but has no sample.
+    pub(super) fn optional_counter(
+        &mut self,
+        name: &str,
+        help: &str,
+        value: Option<u64>,
+    ) -> fmt::Result {
+        let mut encoder = self
+            .0
+            .encode_descriptor(name, help, None, MetricType::Counter)?;
+        value.map_or(Ok(()), |value| {
+            encoder.encode_counter::<NoLabelSet, _, u64>(&value, None)
+        })
     }
 
     pub(super) fn histogram(

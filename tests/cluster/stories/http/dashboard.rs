@@ -45,6 +45,15 @@ fn visit(browser: &mut Browser, page: &str, selector: &str, text: &str) -> Resul
     Ok(())
 }
 
+fn start_with_backup(cluster: &mut Cluster, node: u64) -> Result<()> {
+    let mut launch = cluster.launch(node)?;
+    let archive = cluster.directory().join("archive");
+    launch
+        .flags
+        .push(format!("--backup-to={}", archive.display()));
+    cluster.start(launch).map(drop)
+}
+
 /// Leaves two failed timers, and two failed requests to the endpoint `crm`.
 fn cause_failures(cluster: &Cluster) -> Result<Mock> {
     let hostctl = cluster.hostctl().timeout("40s");
@@ -71,7 +80,7 @@ fn an_admin_calls_commands_follows_rows_and_repairs() {
         return;
     }
     story_with(&["orders", "webhook", "hostile"], 0, |cluster| {
-        cluster.start(cluster.launch(NODE)?)?;
+        start_with_backup(cluster, NODE)?;
         let _mock = cause_failures(cluster)?;
         let browser = &mut log_in(cluster, NODE, "ann", &[&["admin"]])?;
         visit(browser, "overview", ".figure", &format!("node {NODE}"))?;
@@ -79,7 +88,9 @@ fn an_admin_calls_commands_follows_rows_and_repairs() {
         follow_changes(cluster, browser)?;
         visit(browser, "log?plugin=orders", "#log td", MARKUP)?;
         ensure!(browser.run("document.querySelector('main img') == null")? == true);
+        find_a_mistake(cluster, browser)?;
         repair(cluster, browser)?;
+        read_the_backup(browser)?;
         visit(browser, "overview", ".chart", "Calls per second")?;
         browser.wait("document.querySelector('.chart path.line') != null")
     });
@@ -118,6 +129,72 @@ fn follow_changes(cluster: &Cluster, browser: &mut Browser) -> Result<()> {
     Ok(())
 }
 
+fn find_a_mistake(cluster: &Cluster, browser: &mut Browser) -> Result<()> {
+    cluster.hostctl().call(&["remove-order", "2"])?;
+    browser.run("type('command', 'pay'); press('Find')")?;
+    see(
+        browser,
+        ".reach",
+        "hostctl log show --plugin=orders --command=pay",
+    )?;
+    ensure!(browser.run("document.querySelectorAll('#log tbody tr').length")? == 1);
+    browser.run("document.querySelector('#log td a').click()")?;
+    see(browser, "#changed del", "open")?;
+    see(browser, "#changed ins", "paid")?;
+
+    visit(browser, "data/orders/orders", "#rows td", MARKUP)?;
+    browser.run("named('#rows a', 'History').click()")?;
+    see(browser, "#history ins", MARKUP)?;
+    ensure!(browser.run("document.querySelector('main img') == null")? == true);
+    visit(browser, "data/orders/orders?key=2", "#rows", "No rows")?;
+    browser.run("press('History')")?;
+    see(browser, ".reach", "hostctl history orders orders 2")?;
+    visit(
+        browser,
+        "data/orders/orders?key=2&history=2",
+        "#history del",
+        "grace",
+    )?;
+    let calls =
+        browser.run("[...document.querySelectorAll('.versions b')].map((one) => one.innerText)")?;
+    ensure!(
+        calls == json!(["orders.remove-order", "orders.pay", "orders.place"]),
+        "{calls}"
+    );
+    ensure!(browser.run("named('.versions dt', 'card').nextSibling.innerText")? == "secret");
+    Ok(())
+}
+
+/// Changes the node's answers: it fails, and its archive has a gap from 6 to 8 o'clock of ten hours.
+const OUTAGE: &str = "
+    var fetchReally = fetch;
+    window.fetch = async (url, options) => {
+        const answer = await fetchReally(url, options);
+        if (!url.endsWith('/v1/backup')) return answer;
+        const [member] = await answer.json();
+        const at = (hour) => ({ index: hour * 10, time: new Date(Date.UTC(2025, 0, 1, hour)) });
+        member.coverage.restorable = [{ first: at(0), last: at(6) }, { first: at(8), last: at(10) }];
+        member.coverage.gaps = [{ first: 61, last: 79, from: at(6).time, until: at(8).time, checkpoints: 0, recorded: true }];
+        return Response.json([{ ...member, lag_ms: 0, error: 'cannot upload: disk full' }]);
+    }";
+
+fn read_the_backup(browser: &mut Browser) -> Result<()> {
+    visit(browser, "backup", "#backup td", "restorable")?;
+    browser.run(OUTAGE)?;
+    visit(browser, "backup?again", "#backup .notice", "disk full")?;
+    see(browser, "#backup td", "61 to 79")?;
+    let tenths =
+        "(bar) => [bar.className, Math.round(10 * bar.offsetWidth / bar.parentNode.offsetWidth)]";
+    let bars = browser.run(&format!(
+        "[...document.querySelector('.bars').children].map({tenths})"
+    ))?;
+    ensure!(
+        bars == json!([["good", 6], ["bad", 2], ["good", 2]]),
+        "{bars}"
+    );
+    Ok(())
+}
+
 fn repair(cluster: &Cluster, browser: &mut Browser) -> Result<()> {
     let hostctl = cluster.hostctl();
     visit(browser, "timers", "#timers td", "gated-seat%207")?;
@@ -148,6 +225,13 @@ fn a_viewer_is_told_the_missing_rule_and_is_refused_only_once() {
         cluster.hostctl().call(&["place", "grace", "7"])?;
         see(browser, "#rows td", "grace")?;
         visit(browser, "log", "#log .refused", "log in as an admin")?;
+        visit(
+            browser,
+            "data/orders/orders?history=1",
+            "#history .refused",
+            "log in as an admin",
+        )?;
+        visit(browser, "backup", "#backup .refused", "log in as an admin")?;
         visit(browser, "timers", "#timers .refused", "log in as an admin")?;
         ensure!(browser.run("shows('main', 'policy allow')")? == false);
         visit(browser, "call/orders/pay", "h2", "orders.pay")?;
@@ -194,6 +278,7 @@ fn an_operator_logs_in_and_out_beside_visitors_behind_a_balancer() {
         submit_login(browser, "zoë", &secret)?;
         see(browser, "#viewer", "zoë")?;
         see(browser, "#log td", "grace")?;
+        visit(browser, "backup", "#backup .command", "--backup-to")?;
         visit(browser, "source/metrics", "pre", "hostd_server_version")?;
         visit(browser, "overview", "select", "2")?;
         visit(browser, "data/orders/orders", "#following", "live")?;
@@ -271,6 +356,75 @@ fn the_routes_of_operators_answer_as_hostctl_does() {
             ensure!(post(&[], r#"{"all": false}"#)?.status == 400);
             let done = post(&[], &body)?.json()?;
             ensure!(done[counted] == 1, "{done}");
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn the_past_and_the_backup_are_read_over_http() {
+    story_with(&["orders"], 0, |cluster| {
+        start_with_backup(cluster, 1)?;
+        let (hostctl, address) = (cluster.hostctl(), cluster.address(1)?);
+        for call in [
+            &["place", "grace", "7"][..],
+            &["pay", "1"],
+            &["remove-order", "1"],
+        ] {
+            hostctl.call(call)?;
+        }
+        let history = get(&address, "/v1/history/orders/orders?key=1&exhaustive=true")?.json()?;
+        let paid = &history["versions"][1];
+        let fields = json!([{ "name": "status", "old": "open", "new": "paid" }]);
+        ensure!(paid["fields"] == fields, "{history}");
+        ensure!(!history.to_string().contains(r#""4242""#), "{history}");
+
+        let [revision, time] =
+            ["revision", "time"].map(|name| paid[name].as_str().unwrap_or_default());
+        for filter in [
+            "command=pay&caller=admin".to_owned(),
+            format!("since={revision}&until={revision}"),
+            format!("since={0}&until={0}", paid["index"]),
+            format!("since={time}&until={time}"),
+        ] {
+            let log = get(
+                &address,
+                &format!("/v1/log?plugin=orders&rows=true&{filter}"),
+            )?
+            .json()?;
+            ensure!(
+                log[0]["rows"][0]["fields"] == fields && log[1].is_null(),
+                "{filter}: {log}"
+            );
+        }
+        ensure!(get(&address, "/v1/log?caller=nobody")?.json()? == json!([]));
+        for route in [
+            "/v1/log?since=noon",
+            "/v1/log?until=2025-01-31T12:00:00.5%2B02:00",
+            "/v1/history/orders/orders",
+        ] {
+            ensure!(get(&address, route)?.status == 400, "{route}");
+        }
+
+        wait_for("the call can be restored", WAIT_TIMEOUT, || {
+            let members = get(&address, "/v1/backup").and_then(|answer| answer.json());
+            members.is_ok_and(|it| {
+                it[0]["coverage"]["restorable"][0]["last"]["index"].as_u64()
+                    >= paid["index"].as_u64()
+            })
+        })?;
+        let metrics = get(&address, "/metrics")?.text();
+        for sample in [
+            "enabled 1",
+            "is_uploader 1",
+            "failing 0",
+            "failures_total 0",
+            "gaps 0",
+        ] {
+            ensure!(
+                metrics.contains(&format!("\nhostd_backup_{sample}\n")),
+                "{sample}: {metrics}"
+            );
         }
         Ok(())
     });

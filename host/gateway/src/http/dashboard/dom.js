@@ -47,6 +47,9 @@ export const button = (text, onclick, style = "") => make(`button.${style}`, { t
 /** @type {(title: Child, ...tools: Child[]) => HTMLElement} */
 export const heading = (title, ...tools) => make("div.heading", {}, make("h2", {}, title), ...tools);
 
+/** @type {(name: string, value: Child) => HTMLElement} */
+export const figure = (name, value) => make("div.card.figure", {}, quiet(name), make("b", {}, value));
+
 /** @type {(text: string, control: HTMLElement) => HTMLElement} */
 export const labelled = (text, control) => make("label.labelled", {}, quiet(text), control);
 

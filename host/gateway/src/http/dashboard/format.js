@@ -14,6 +14,12 @@ export const rounded = (number) => number.toLocaleString("en", { maximumFraction
 /** @type {(time: number) => string} */
 export const seconds = (time) => (time >= 1 ? `${rounded(time)} s` : `${rounded(time * 1000)} ms`);
 
+/** @type {(ms: number) => string} */
+export function duration(ms) {
+  const [unit, length] = Object.entries({ days: 86_400_000, h: 3_600_000, min: 60_000 }).find(([, one]) => ms >= 2 * one) ?? ["s", 1000];
+  return `${rounded(ms / length)} ${unit}`;
+}
+
 /** @type {(bytes: number) => string} */
 export function size(bytes) {
   const units = ["B", "KiB", "MiB", "GiB", "TiB"];

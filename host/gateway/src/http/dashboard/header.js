@@ -1,5 +1,6 @@
 // The state of the cluster at the top of every page.
 
+import { backupProblems } from "./backup.js";
 import { fill, find, make } from "./dom.js";
 import { count } from "./format.js";
 import { total } from "./metrics.js";
@@ -15,9 +16,9 @@ function state() {
   return members.every((member) => member.health === "ok") ? ["healthy", "good"] : ["degraded", "warn"];
 }
 
-/** @type {(id: string, metric: string) => void} */
-function showBadge(id, metric) {
-  const failed = cluster.metrics ? total(cluster.metrics, metric) : 0;
+/** @type {(id: string, measure: (metrics: import("./metrics.js").Metrics) => number) => void} */
+function showBadge(id, measure) {
+  const failed = cluster.metrics ? measure(cluster.metrics) : 0;
   Object.assign(find(id), { hidden: failed === 0, textContent: count(failed) });
 }
 
@@ -26,7 +27,7 @@ export function clearHeader() {
   document.title = "hostd";
   Object.assign(find("state"), { textContent: "loading", className: "pill" });
   fill(find("seen"));
-  for (const id of ["problems", "failed-timers", "failed-requests"]) Object.assign(find(id), { hidden: true, textContent: "" });
+  for (const id of ["problems", "failed-timers", "failed-requests", "backup-problems"]) Object.assign(find(id), { hidden: true, textContent: "" });
 }
 
 export function showHeader() {
@@ -38,6 +39,7 @@ export function showHeader() {
   const problem = (line) => make(`li.notice.${line.startsWith("[-]") ? "bad" : "warn"}`, {}, line.slice(3));
   fill(find("problems"), ...cluster.problems.map(problem));
   find("problems").hidden = cluster.problems.length === 0;
-  showBadge("failed-timers", "plugin_failed_timers");
-  showBadge("failed-requests", "outbox_failed");
+  showBadge("failed-timers", (metrics) => total(metrics, "plugin_failed_timers"));
+  showBadge("failed-requests", (metrics) => total(metrics, "outbox_failed"));
+  showBadge("backup-problems", backupProblems);
 }

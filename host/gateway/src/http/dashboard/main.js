@@ -1,5 +1,6 @@
 // Shows the page that the address names, or the login form.
 
+import { backupPage } from "./backup.js";
 import { commandsPage } from "./commands.js";
 import { dataPage } from "./data.js";
 import { fill, find } from "./dom.js";
@@ -21,7 +22,7 @@ import { timersPage } from "./timers.js";
  */
 
 /** @type {Record<string, Page>} */
-const PAGES = { overview: overviewPage, call: commandsPage, data: dataPage, log: logPage, timers: timersPage, outbox: outboxPage, source: sourcePage };
+const PAGES = { overview: overviewPage, call: commandsPage, data: dataPage, log: logPage, timers: timersPage, outbox: outboxPage, backup: backupPage, source: sourcePage };
 
 let shown = new AbortController();
 

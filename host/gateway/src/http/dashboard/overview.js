@@ -2,7 +2,7 @@
 
 import { pluginNames } from "./api.js";
 import { chart } from "./chart.js";
-import { code, empty, fill, heading, make, pill, quiet, select, table } from "./dom.js";
+import { code, empty, figure, fill, heading, make, pill, quiet, select, table } from "./dom.js";
 import { count, counted, rounded, seconds, size } from "./format.js";
 import { total } from "./metrics.js";
 import { cluster, GAP_MS, isRemoved, onReading, retryMonitor } from "./monitor.js";
@@ -27,7 +27,7 @@ function figures(members) {
     "Healthy members": `${members.filter((member) => member.health === "ok").length} of ${members.length}`,
     "Entries applied": count(most("applied")),
     "Largest data size": size(most("data_bytes")),
-  }).map(([name, value]) => make("div.card.figure", {}, quiet(name), make("b", {}, value)));
+  }).map(([name, value]) => figure(name, value));
 }
 
 /** @param {any[]} members */

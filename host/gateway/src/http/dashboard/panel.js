@@ -47,6 +47,12 @@ export class Panel {
     }
   }
 
+  /** Loads what the node has to replay its log for, and says so meanwhile. */
+  replay() {
+    fill(this.#notice, make("p.notice", { role: "status" }, "The node replays its log…", make("progress")));
+    return this.refresh();
+  }
+
   /** Loads unless the last request was refused. */
   async update() {
     return !this.isRefused && this.refresh();

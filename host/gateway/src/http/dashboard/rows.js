@@ -1,8 +1,9 @@
 // One page of a table's rows, which follows the table's changes.
 
 import { get, path, query } from "./api.js";
-import { empty, fill, labelled, make, pill, quiet, select, toggle } from "./dom.js";
+import { button, empty, fill, labelled, make, pill, quiet, select, toggle } from "./dom.js";
 import { counted } from "./format.js";
+import { historyView, keyOf } from "./history.js";
 import { EVERY_MS } from "./monitor.js";
 import { Panel } from "./panel.js";
 import { current, go, link } from "./route.js";
@@ -22,11 +23,17 @@ const previous = new Map();
 function filters(table, selection) {
   const fields = table.indexes.find(({ name }) => name === selection.index)?.fields ?? table.key;
   const inputs = fields.map((_, at) => make("input", { id: `key-${at}`, value: selection.key[at], placeholder: "any", autocomplete: "off", autocapitalize: "off" }));
-  // Only leading fields select rows.
-  const update = () => inputs.forEach((input, at) => (input.disabled = inputs.slice(0, at).some(({ value }) => !value)));
+  const entered = () => inputs.filter((input) => input.value && !input.disabled).map((input) => input.value);
+  const history = button("History", () => go({ ...selection, key: entered(), history: entered() }));
+  history.title = "The versions of the row with this key, also of a deleted one";
+  const update = () => {
+    // Only leading fields select rows.
+    inputs.forEach((input, at) => (input.disabled = inputs.slice(0, at).some(({ value }) => !value)));
+    history.disabled = entered().length < inputs.length;
+  };
   const onsubmit = (event) => {
     event.preventDefault();
-    go({ ...selection, key: inputs.filter((input) => input.value && !input.disabled).map((input) => input.value) });
+    go({ ...selection, key: entered() });
   };
   update();
   const orders = [["", "primary key"], ...table.indexes.map(({ name }) => [name, name])];
@@ -35,6 +42,7 @@ function filters(table, selection) {
     table.indexes.length > 0 && labelled("sorted by", index),
     ...inputs.map((input, at) => labelled(fields[at], input)),
     make("button", { id: "find" }, "Find"),
+    !selection.index && inputs.length > 0 && history,
     toggle("Last first", "reverse", selection.reverse, (reverse) => go({ ...selection, reverse })));
 }
 
@@ -51,10 +59,19 @@ export async function rowsView(plugin, schema, table, parameters, signal) {
   const selection = { index: parameters.get("index") ?? "", key: parameters.getAll("key"), reverse: parameters.has("reverse") };
   const after = parameters.get("after") ?? "";
   const route = path`/v1/data/${plugin}/${table.name}` + query({ ...selection, after, limit: PAGE_ROWS });
+  // The one row of a table without key fields has the empty key, which a link writes as `history=`.
+  const opened = parameters.has("history") && parameters.getAll("history").slice(0, table.key.length);
+  const here = (history) => link(current().names, { ...selection, after, history });
+  const historyLink = (row) => {
+    const key = keyOf(schema, table, row);
+    if (!key) return make("span.quiet", { title: "No history: the key is not text" }, "–");
+    return make("a", { href: here(key.length ? key : [""]), "aria-current": JSON.stringify(key) === JSON.stringify(opened) && "true" }, "History");
+  };
+  const none = selection.key.length && !selection.index ? "No rows. With the whole key, History also finds a deleted one." : "No rows.";
   let known;
   const panel = new Panel(() => get(route), (page) => {
     const texts = page.rows.map((row) => JSON.stringify(row));
-    const shown = texts.length ? recordsTable(schema, resolve(schema, table.row)[1], page.rows) : empty("No rows.");
+    const shown = texts.length ? recordsTable(schema, resolve(schema, table.row)[1], page.rows, historyLink) : empty(none);
     shown.querySelectorAll(":scope > table > tbody > tr").forEach((row, at) => row.classList.toggle("fresh", known?.has(texts[at]) === false));
     known = new Set(texts);
     return make("div", { id: "rows" }, shown, (texts.length > 0 || after !== "") && pager(selection, after, page));
@@ -79,5 +96,5 @@ export async function rowsView(plugin, schema, table, parameters, signal) {
     readOften();
   }
   const title = make("div.heading", {}, make("h2", { tabindex: -1 }, quiet(`${plugin} / `), table.name), state);
-  return [title, filters(table, selection), panel.element];
+  return [title, filters(table, selection), opened ? make("div.beside", {}, historyView(plugin, schema, table, opened, here()), panel.element) : panel.element];
 }

@@ -43,11 +43,12 @@ function fieldsOf(declared, rows) {
   return [...known, ...[...names].map((name) => ({ name, type: "any" }))];
 }
 
-/** @type {(schema: Types, declared: any[], rows: any[]) => HTMLElement} */
-export function recordsTable(schema, declared, rows) {
+/** `tool` makes a first cell for each row. @type {(schema: Types, declared: any[], rows: any[], tool?: (row: any) => Node) => HTMLElement} */
+export function recordsTable(schema, declared, rows, tool) {
   const fields = fieldsOf(declared, rows);
   const columns = fields.map(({ name, type }) => `${name}|${isNumber(resolve(schema, type)[0]) ? "number" : ""}`);
-  return table(columns, rows.map((row) => fields.map(({ name, type }) => showValue(schema, type, row[name]))), "records");
+  const cells = (row) => fields.map(({ name, type }) => showValue(schema, type, row[name]));
+  return table(tool ? ["|tool", ...columns] : columns, rows.map((row) => (tool ? [tool(row), ...cells(row)] : cells(row))), "records");
 }
 
 const isObject = (value) => typeof value === "object" && value !== null && !Array.isArray(value);
