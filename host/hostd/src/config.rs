@@ -87,6 +87,14 @@ pub struct ExtendedConfig {
     /// of a control group's limit. It also lowers [`Config::watch_bytes`] and [`Config::client_memory_bytes`] if they have
     /// their defaults.
     pub memory_bytes: Option<usize>,
+    /// Where the archive of the continuous backup is: a directory, or `s3://BUCKET/PREFIX`.
+    pub backup_to: Option<String>,
+    /// How far back the archive reaches. `None`: seven days.
+    pub backup_keep: Option<Duration>,
+    /// For whom the archive is encrypted: public age keys, or files of them.
+    pub backup_recipients: Vec<String>,
+    /// What this node keeps at most while the archive is behind. `None`: as much as for a member that catches up.
+    pub backup_backlog_bytes: Option<u64>,
     /// `--watch-history` is given, so it counts even if it equals the default.
     pub(crate) is_watch_history_set: bool,
 }
@@ -114,6 +122,10 @@ impl From<Config> for ExtendedConfig {
             trusted_proxies: Vec::new(),
             jwt_providers: Vec::new(),
             memory_bytes: None,
+            backup_to: None,
+            backup_keep: None,
+            backup_recipients: Vec::new(),
+            backup_backlog_bytes: None,
             is_watch_history_set: false,
         }
     }

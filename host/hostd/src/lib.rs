@@ -9,6 +9,7 @@
 
 mod access;
 mod audit;
+mod backup;
 mod browsers;
 mod certificates;
 mod config;

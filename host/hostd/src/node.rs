@@ -16,7 +16,7 @@ use hostd_protocol::{
     Call, CallError, Consistency, Failure, FailureCode, NodeId, PluginChange, Rejection,
     RejectionCode, Reply, UPLOAD_CHUNK_BYTES,
 };
-use hostd_replica::{JOURNAL_FILE, WriterMode};
+use hostd_replica::{Backup, JOURNAL_FILE, WriterMode};
 use hostd_schema::ResolvedCall;
 use tokio::time::Instant;
 
@@ -27,13 +27,16 @@ use crate::environment::{self, Environment};
 use crate::memory::{self, Budget};
 use crate::plugins::PluginFile;
 use crate::reload::{Hangup, Reload};
-use crate::service::{ReadSink, Service};
+use crate::service::{ReadSink, Service, Serving};
 use crate::start_error::StartError;
 use crate::starting::Progress;
-use crate::{endpoint_secrets, enroll, plugins, policy, recover, replication, restore};
+use crate::{backup, endpoint_secrets, enroll, plugins, policy, recover, replication, restore};
 
 /// How long a node that stops waits for its checkpoint.
 const STOP_CHECKPOINT: Duration = Duration::from_secs(2);
+
+/// How long a node that stops waits for its backup, before the handover and again after the last request.
+const STOP_BACKUP: Duration = Duration::from_secs(2);
 
 /// How long a node that stops waits for another one to take over leadership, and again for requests under way.
 const STOP_GRACE: Duration = Duration::from_secs(5);
@@ -45,6 +48,18 @@ const SERVING_PAUSE: Duration = Duration::from_millis(100);
 /// How long an embedded call may take.
 const CALL_TIMEOUT_MS: u32 = 10_000;
 
+/// What a start can be given beside its [`Environment`].
+#[derive(Default)]
+pub(crate) struct Extras {
+    /// For the requests of the outbox. `None`: HTTP, unless the node is simulated.
+    pub(crate) transport: Option<Arc<dyn Transport>>,
+    pub(crate) backup: Option<Backup>,
+    pub(crate) reads: Option<ReadSink>,
+    /// The state is a private copy of another cluster's: see [`policy::take_over`].
+    pub(crate) is_copy: bool,
+    pub(crate) progress: Progress,
+}
+
 /// A running node. [`shutdown`](Self::shutdown) stops it in order. Dropping it works like a crash, which loses no data.
 pub struct Node {
     id: NodeId,
@@ -53,7 +68,7 @@ pub struct Node {
     service: Service,
     gateway: Gateway,
     outbox: Dispatcher,
-    replica: hostd_replica::Replica,
+    pub(crate) replica: hostd_replica::Replica,
     endpoint: quinn::Endpoint,
     /// Reads certificates again when they change on disk.
     _reload: Option<Reload>,
@@ -104,6 +119,7 @@ impl Node {
         endpoint_secrets::check(&config)?;
         crate::browsers::check_providers(&config)?;
         memory::resolve(&mut config)?;
+        let backup = backup::open(&config)?;
         let port = progress.open_port(&config);
         let engine = Engine::new()?.keep_compiled(data_dir::compiled(&config.data));
         let engine = Arc::new(match config.rules_max {
@@ -136,9 +152,11 @@ impl Node {
                 config.clone(),
                 files.clone(),
                 environment,
-                None,
-                None,
-                progress.clone(),
+                Extras {
+                    backup: backup.clone(),
+                    progress: progress.clone(),
+                    ..Extras::default()
+                },
             ))
             .await?;
             recover::done(data);
@@ -182,9 +200,7 @@ impl Node {
             config.clone().into(),
             files,
             environment,
-            None,
-            None,
-            Progress::default(),
+            Extras::default(),
         ))
     }
 
@@ -196,13 +212,27 @@ impl Node {
         environment: Environment,
         transport: Arc<dyn Transport>,
     ) -> BoxFuture<'_, Result<Self, StartError>> {
+        Self::start_with_backup(config, files, environment, transport, None)
+    }
+
+    /// As [`Node::start_with_transport`], with a continuous backup to the given store.
+    #[inline(never)]
+    pub fn start_with_backup(
+        config: &Config,
+        files: Vec<PluginFile>,
+        environment: Environment,
+        transport: Arc<dyn Transport>,
+        backup: Option<Backup>,
+    ) -> BoxFuture<'_, Result<Self, StartError>> {
         Box::pin(Self::start_with(
             config.clone().into(),
             files,
             environment,
-            Some(transport),
-            None,
-            Progress::default(),
+            Extras {
+                transport: Some(transport),
+                backup,
+                ..Extras::default()
+            },
         ))
     }
 
@@ -210,12 +240,10 @@ impl Node {
         config: ExtendedConfig,
         files: Vec<PluginFile>,
         environment: Environment,
-        transport: Option<Arc<dyn Transport>>,
-        reads: Option<ReadSink>,
-        progress: Progress,
+        extras: Extras,
     ) -> Result<Self, StartError> {
         let config = &config;
-        let transport = transport.unwrap_or_else(|| match environment.mode {
+        let transport = extras.transport.unwrap_or_else(|| match environment.mode {
             WriterMode::Thread => Arc::new(HttpTransport::from_env()),
             WriterMode::Task(_) => Arc::new(Offline),
         });
@@ -229,8 +257,9 @@ impl Node {
         let address = endpoint.local_addr()?;
         let credentials = environment.credentials.get();
         let cluster_name = credentials.cluster().unwrap_or_default().to_owned();
-        let replica = replication::open(config, environment, address).await?;
-        progress.wait("waiting for other nodes");
+        let replica =
+            replication::open(config, environment, address, extras.backup.clone()).await?;
+        extras.progress.wait("waiting for other nodes");
         if config.recover && replica.is_initialized() {
             if let Some(outdated) = replication::outdated(config, &replica).await {
                 replica.shutdown().await;
@@ -240,6 +269,9 @@ impl Node {
         }
         let budget = Budget::of(config);
         budget.log();
+        if let Some(backup) = &extras.backup {
+            backup::log(backup);
+        }
         let secrets = config.endpoint_secrets.clone();
         let outbox = Dispatcher::start(replica.clone(), transport, secrets, entropy);
         let mut service = Service::new(
@@ -250,8 +282,11 @@ impl Node {
             room,
             outbox.outbox(),
         );
-        if let Some(sink) = reads {
+        if let Some(sink) = extras.reads {
             service = service.with_read_sink(sink);
+        }
+        if extras.is_copy {
+            service.serve(Serving::Nobody);
         }
         let peers = replica.clone();
         let gateway = Gateway::serve(
@@ -275,6 +310,11 @@ impl Node {
             let starts_cluster = replication::form(config, &replica, address).await?;
             // Before that, no rules of the machine apply, and features that need newer ones are refused.
             let cluster = replica.bootstrapped().await;
+            if extras.is_copy {
+                policy::take_over(&replica).await.map_err(|error| {
+                    StartError::Fault(format!("cannot become the copy's admin: {error}"))
+                })?;
+            }
             policy::bootstrap(&service, &config.policy, starts_cluster).await?;
             plugins::install(&replica, files).await;
             Ok::<_, StartError>(cluster)
@@ -362,6 +402,7 @@ impl Node {
         &self,
         principal: &str,
         component: &[u8],
+        options: UpgradeOptions,
         mut compiling: impl FnMut(),
     ) -> Result<Reply, CallError> {
         let digest = *blake3::hash(component).as_bytes();
@@ -377,9 +418,7 @@ impl Node {
                 .change_plugins(principal, change, deadline())
                 .await?;
         }
-        // An author who takes a field out and puts it back has no flag to give, and expects its values.
-        let (mut options, replace) = (UpgradeOptions::default(), true);
-        options.keep_old_values = true;
+        let replace = true;
         loop {
             let result = if self.service.cluster_version(deadline()).await?
                 < hostd_machine::VERSION_ACCOUNTING
@@ -466,8 +505,10 @@ impl Node {
         self.outbox.shutdown().await;
         // Before the handover: if all nodes stop at once, there is no next leader to log it.
         self.replica.checkpoint_before_stop(STOP_CHECKPOINT).await;
+        self.replica.archive_before_stop(STOP_BACKUP).await;
         self.replica.hand_over(STOP_GRACE).await;
         self.gateway.shutdown(STOP_GRACE).await;
+        self.replica.archive_before_stop(STOP_BACKUP).await;
         self.service.audit.report_omitted();
         self.replica.shutdown().await;
         self.endpoint.close(0u32.into(), b"the node stops");

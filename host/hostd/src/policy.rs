@@ -1,4 +1,4 @@
-//! `--policy`: access rules for a new cluster, from a file.
+//! `--policy`: access rules for a new cluster, from a file. Also those of a private copy.
 //!
 //! A node with this flag serves no clients until the cluster has access rules, so that a cluster that must be guarded is never
 //! open by mistake.
@@ -8,18 +8,23 @@
 use std::path::Path;
 use std::time::Duration;
 
+use hostd_pki::ADMIN;
 use hostd_protocol::operation::EXACT_RULES;
 use hostd_protocol::{
-    CallError, Failure, FailureCode, Grant, PolicyChange, RULES_FILE_BYTES_MAX, RejectionCode,
-    Rule, read_rules,
+    CallError, Command, Failure, FailureCode, Grant, PolicyChange, RULES_FILE_BYTES_MAX,
+    RejectionCode, Rule, TokenChange, read_rules,
 };
+use hostd_replica::Replica;
 use tokio::time::{Instant, sleep};
 
-use crate::config::ConfigError;
+use crate::config::{ConfigError, DEFAULT_IDENTITY};
 use crate::service::{Service, Serving};
 
 /// How long one attempt may take before it is tried again.
 const ATTEMPT: Duration = Duration::from_secs(5);
+
+/// How long a private copy may take to elect itself, and to log a change.
+const TAKE_OVER_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -77,6 +82,50 @@ pub(crate) async fn bootstrap(
         sleep(PAUSE).await;
     }
     service.serve(Serving::Everybody);
+    Ok(())
+}
+
+/// Makes a private copy's own certificate and password its admins, before it serves clients. The other rules stay. The
+/// secrets of users and the join tokens go: the real cluster may have withdrawn them since.
+pub(crate) async fn take_over(replica: &Replica) -> Result<(), CallError> {
+    let deadline = || Instant::now() + TAKE_OVER_TIMEOUT;
+    let begin_by = deadline();
+    while replica.read_barrier(begin_by).await.is_err() && Instant::now() < begin_by {
+        sleep(PAUSE).await;
+    }
+    let view = replica.views().latest();
+    let policy = view.policy();
+    let change = |principal: &str, change| Command::Policy {
+        principal: principal.into(),
+        change,
+    };
+    let mut commands = Vec::new();
+    // Without rules, everybody who gets in is an admin.
+    if let Some((admin, _)) = policy
+        .rules
+        .iter()
+        .find(|(_, it)| it.contains(&Grant::Admin))
+    {
+        let rules = [ADMIN, DEFAULT_IDENTITY].map(|name| Rule {
+            identity: name.into(),
+            grant: Grant::Admin,
+        });
+        commands.push(change(admin, PolicyChange::Allow(rules.into())));
+    }
+    for name in policy.revoked.keys().cloned() {
+        commands.push(change(ADMIN, PolicyChange::AcceptCertificates { name }));
+    }
+    for name in policy.users.keys().cloned() {
+        commands.push(change(ADMIN, PolicyChange::RemoveUser { name }));
+    }
+    let tokens = view.tokens(view.time());
+    for token in tokens.map_err(|fault| Failure::new(FailureCode::Fault, fault.to_string()))? {
+        let (principal, change) = (ADMIN.into(), TokenChange::Revoke { id: token.id });
+        commands.push(Command::Token { principal, change });
+    }
+    for command in commands {
+        replica.write(command, deadline()).await??;
+    }
     Ok(())
 }
 

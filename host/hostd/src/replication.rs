@@ -11,8 +11,8 @@ use hostd_protocol::Limits;
 use hostd_quic::Profile;
 use hostd_replica::network::quic::QuicTransport;
 use hostd_replica::{
-    Bootstrap, Entropy, FormError, Formation, LOG_FILE, OpenError, OpenLogError, ProposeLimits,
-    Replica, ReplicaConfig, ReplicaParts, Timing,
+    Backup, Bootstrap, Entropy, FormError, Formation, LOG_FILE, OpenError, OpenLogError,
+    ProposeLimits, Replica, ReplicaConfig, ReplicaParts, Timing,
 };
 use tokio::net::lookup_host;
 
@@ -30,6 +30,7 @@ pub(crate) async fn open(
     config: &ExtendedConfig,
     environment: Environment,
     address: SocketAddr,
+    backup: Option<Backup>,
 ) -> Result<Replica, StartError> {
     let Environment {
         credentials,
@@ -66,7 +67,7 @@ pub(crate) async fn open(
         unavailable_after: timing.election_timeout() * UNAVAILABLE_AFTER,
     };
     let parts = ReplicaParts {
-        backup: None,
+        backup,
         log,
         machine,
         transport: Arc::new(transport(&credentials, &doors.quic)?),

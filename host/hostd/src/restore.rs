@@ -7,7 +7,7 @@ use hostd_machine::Engine;
 use hostd_protocol::NodeId;
 use hostd_replica::{OUTBOX_PAUSED, Restoration, SnapshotError, SnapshotFile};
 
-use crate::config::{Config, ConfigError};
+use crate::config::{Config, ConfigError, Formation};
 use crate::data_dir::DataDir;
 use crate::environment::system_entropy;
 use crate::replication::new_cluster_id;
@@ -33,7 +33,7 @@ pub(crate) fn restore(
     progress: &Progress,
 ) -> Result<(), StartError> {
     let Some(file) = &config.restore else {
-        return Ok(());
+        return refuse_interrupted(config, data);
     };
     progress.work("restoring the snapshot", file);
     let restoration = restoration(config.node_id, config.address(listening));
@@ -50,6 +50,17 @@ pub(crate) fn restore(
     );
     if restored.is_outbox_paused {
         tracing::warn!("{OUTBOX_PAUSED}");
+    }
+    Ok(())
+}
+
+/// A node must not bootstrap an empty cluster where its operator expects a restored one.
+fn refuse_interrupted(config: &Config, data: &DataDir) -> Result<(), StartError> {
+    if config.formation == Formation::Found && data.is_empty() && data.file("restoring").exists() {
+        return Err(StartError::DataDir {
+            path: data.path().into(),
+            detail: "a restore into it has not finished; run it again, or remove this directory to start without data".into(),
+        });
     }
     Ok(())
 }

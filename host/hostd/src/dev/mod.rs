@@ -1,7 +1,12 @@
 //! `hostd dev`: one node for the author of a plugin. It builds the plugin, runs it, prints each call with what it did,
-//! and builds and activates it again when its source changes. It must not know the log or other nodes.
+//! and builds and activates it again when its source changes. With `--from` it begins with a copy of a real cluster.
+//! It must not know the log or other nodes.
 
 mod changes;
+mod clock;
+mod copy;
+mod migrations;
+mod outline;
 mod print;
 mod source;
 
@@ -14,17 +19,24 @@ use clap::Args;
 use futures_util::future::BoxFuture;
 use hostd_gateway::Listeners;
 use hostd_machine::{Engine, Plugin, View};
+use hostd_outbox::Offline;
 use hostd_plugin_build::Inputs;
-use hostd_protocol::{Activated, CallError};
+use hostd_protocol::Activated;
+use hostd_protocol::migration::UpgradeOptions;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::task::JoinSet;
 
 use crate::browsers;
 use crate::config::{Config, ExtendedConfig};
 use crate::data_dir::{self, DataDir};
 use crate::environment::{self, Environment};
-use crate::node::Node;
+use crate::node::{Extras, Node};
+use crate::restore::restoration;
 use crate::start_error::StartError;
-use crate::starting::{PROGRESS_EVERY, Progress};
+use crate::starting::PROGRESS_EVERY;
 use changes::Changes;
+use copy::{CopyOptions, PrivateCopy};
+use migrations::Migrations;
 use source::Source;
 
 /// The default directory of the node's data, inside the plugin's directory.
@@ -43,14 +55,18 @@ Examples:
   hostd dev --plugin ~/votes             the directory of a plugin, built when it changes
   hostd dev --plugin votes.wasm          a component, activated again when the file changes
   hostd dev --plugin . --plugin ticket   with a plugin that it calls
+  hostd dev --from /backup --plugin .    on a private copy of a cluster's data
+  hostd dev --clock 10m                  move the clock of that copy forward
   hostctl call vote cats                 in another terminal, with the HOSTCTL_PKI that is printed
 
 Prints each call with its outcome, its changes, its calls of other plugins, its requests and the fuel that it used. The plugin's memory is dropped after \
 each call, as a real node may do at any time: keep data in the state. The state stays when hostd dev is \
-started again, in target/hostd-dev of the plugin; --fresh deletes it.")]
+started again, in target/hostd-dev of the plugin; --fresh deletes it.
+
+A copy sends nothing, archives nothing, holds its clock, prints calls without their data, and is removed at the end.")]
 pub struct DevOptions {
     /// The directory of a plugin in Rust, Go or TypeScript, a component, or the name of one that comes with hostd; repeatable
-    #[arg(long, value_name = "PATH", required = true)]
+    #[arg(long, value_name = "PATH", required_unless_present_any = ["from", "clock"])]
     plugin: Vec<PathBuf>,
 
     /// Address to listen on
@@ -97,6 +113,14 @@ pub struct DevOptions {
     /// Delete the state of earlier runs
     #[arg(long)]
     fresh: bool,
+
+    #[command(flatten)]
+    copy: CopyOptions,
+
+    /// Start nothing, but tell the copy that runs in --data to advance its clock by a duration, to let it run, or to hold it
+    #[arg(long, value_name = "DURATION|run|hold", value_parser = clock::parse, allow_hyphen_values = true)]
+    #[arg(conflicts_with_all = ["CopyOptions", "fresh", "listen"])]
+    clock: Option<clock::Order>,
 }
 
 /// Runs until `stop`.
@@ -118,10 +142,13 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
         .map(|path| Source::new(path))
         .collect::<Result<_, _>>()?;
     let data = match options.data {
-        Some(data) => data,
+        Some(data) => std::path::absolute(data)?,
         // Not beside a plugin that comes with hostd.
         None => beside(options.plugin.iter().find(|path| path.exists()))?,
     };
+    if let Some(order) = options.clock {
+        return clock::tell(&data, order).await;
+    }
     let cors = browsers::origins(&options.cors)?;
     let jwt = browsers::jwt(
         options.jwt_issuer,
@@ -144,41 +171,55 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
     }
     crate::endpoint_secrets::check(&config)?;
     crate::memory::resolve(&mut config)?;
+    let copy = PrivateCopy::prepare(options.copy, &mut config.base)?;
 
     let engine = Arc::new(Engine::new()?.keep_compiled(data_dir::compiled(&data)));
     let credentials = environment::credentials(&config)?;
     let directory = DataDir::open(&config.data, config.node_id)?;
     let doors = Listeners::bind(config.listen, &credentials, config.require).await?;
-    let mut environment =
+    if let Some(copy) = &copy {
+        // A terminal that is closed must not leave real data behind.
+        let mut hangup = signal(SignalKind::hangup())?;
+        stop = Box::pin(async move {
+            tokio::select! {
+                () = stop => {}
+                _ = hangup.recv() => {}
+            }
+        });
+        let restoration = restoration(config.node_id, doors.quic.local_addr()?.to_string());
+        let restore = copy.restore(directory.path().into(), Arc::clone(&engine), restoration);
+        tokio::select! {
+            biased;
+            () = &mut stop => return Ok(()),
+            restored = restore => restored?,
+        }
+    }
+    let environment =
         Environment::of_system(&config, engine, credentials.into(), doors, &directory).await?;
-    let views = environment.machine.views();
-    let for_calls = environment.machine.views();
-    let sink = move |record| print::call(&record, &for_calls.latest());
-    environment.machine.develop(Box::new(sink));
-    let node = Node::start_with(
-        config,
-        Vec::new(),
-        environment,
-        None,
-        Some(Arc::new(print::read)),
-        Progress::default(),
-    )
-    .await?;
+    let (views, is_copy) = (environment.machine.views(), copy.is_some());
+    let node = start(config.clone(), environment, is_copy).await?;
+    let mut migrations = Migrations::default();
     let mut watched: Vec<_> = sources
         .iter()
         .map(|source| (source, Changes::default()))
         .collect();
     for (source, changes) in &mut watched {
-        take_up_and_watch(&node, source, changes).await;
+        take_up_and_watch(&node, source, changes, &mut migrations, is_copy).await;
     }
     warn_of_plugins(&views.latest());
-    print::ready(node.address(), &data);
+    let mut orders = JoinSet::new();
+    if let Some(copy) = &copy {
+        orders.spawn(clock::listen(&config.data, node.replica.clone()).await?);
+        print::about_copy(&data, &copy.password_file());
+    }
+    print::ready(node.address(), &config.data, !sources.is_empty());
     loop {
         tokio::select! {
             () = &mut stop => break,
             reason = node.fault() => return Err(StartError::Fault(reason)),
             () = tokio::time::sleep(POLL_EVERY) => {}
         }
+        migrations.report(&views.latest());
         for (source, changes) in &mut watched {
             if changes.changed().is_none() {
                 continue;
@@ -186,19 +227,56 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
             tokio::time::sleep(SETTLE).await;
             if let Some(file) = changes.changed() {
                 print::changed(&file);
-                take_up_and_watch(&node, source, changes).await;
+                take_up_and_watch(&node, source, changes, &mut migrations, is_copy).await;
                 warn_of_plugins(&views.latest());
             }
         }
     }
+    orders.shutdown().await;
     node.shutdown().await;
     Ok(())
 }
 
+/// Starts a node that prints its calls.
+async fn start(
+    config: ExtendedConfig,
+    mut environment: Environment,
+    is_copy: bool,
+) -> Result<Node, StartError> {
+    let views = environment.machine.views();
+    let mut extras = Extras {
+        is_copy,
+        ..Extras::default()
+    };
+    if is_copy {
+        // Plugins keep their memory, as in the real cluster.
+        let sink = move |record| outline::call(&record, &views.latest());
+        environment.machine.record(Box::new(sink));
+        environment.uptime = environment.uptime.for_manual_clock();
+        extras.reads = Some(Arc::new(outline::read));
+        extras.transport = Some(Arc::new(Offline));
+    } else {
+        let sink = move |record| print::call(&record, &views.latest());
+        environment.machine.develop(Box::new(sink));
+        extras.reads = Some(Arc::new(print::read));
+    }
+    Node::start_with(config, Vec::new(), environment, extras).await
+}
+
 /// Builds and activates the plugin, and tells `changes` which files the build has read.
-async fn take_up_and_watch(node: &Node, source: &Source, changes: &mut Changes) {
+async fn take_up_and_watch(
+    node: &Node,
+    source: &Source,
+    changes: &mut Changes,
+    migrations: &mut Migrations,
+    is_copy: bool,
+) {
     let begun = changes.begin_build();
-    let is_active = take_up(node, source).await;
+    let activated = take_up(node, source, is_copy).await;
+    let is_active = activated.is_some();
+    if let Some(activated) = activated.filter(|it| it.result == "migrating") {
+        migrations.begun(activated.plugin);
+    }
     // A failed build may not have reached the files of the one before.
     let mut inputs = if is_active {
         Inputs::default()
@@ -217,8 +295,8 @@ async fn take_up_and_watch(node: &Node, source: &Source, changes: &mut Changes) 
     changes.end_build(begun, inputs, !is_active || listed.is_err());
 }
 
-/// Builds the plugin and activates it. Returns whether that has worked. Errors are printed, for the author to correct.
-async fn take_up(node: &Node, source: &Source) -> bool {
+/// Builds the plugin and activates it. Errors are printed, for the author to correct.
+async fn take_up(node: &Node, source: &Source, is_copy: bool) -> Option<Activated> {
     print::building(source.path());
     let building = source.clone();
     let built = tokio::task::spawn_blocking(move || building.build()).await;
@@ -226,7 +304,7 @@ async fn take_up(node: &Node, source: &Source) -> bool {
         Ok(component) => component,
         Err(error) => {
             print::not_built(source.path(), &error);
-            return false;
+            return None;
         }
     };
     for warning in Plugin::warnings(&component) {
@@ -240,12 +318,24 @@ async fn take_up(node: &Node, source: &Source) -> bool {
             print::compiling(source.path(), begun.elapsed());
         }
     };
-    let upgraded = node.upgrade("developer", &component, compiling).await;
+    let mut options = UpgradeOptions::default();
+    // An author who takes a field out and puts it back has no flag to give, and expects its values. A copy shows what
+    // the real cluster would do to its data.
+    (options.keep_old_values, options.check_renames) = (!is_copy, is_copy);
+    let principal = if is_copy {
+        hostd_pki::ADMIN
+    } else {
+        "developer"
+    };
+    let upgraded = node
+        .upgrade(principal, &component, options, compiling)
+        .await;
+    let upgraded = upgraded.map(|reply| Activated::from(&reply));
     match &upgraded {
-        Ok(reply) => print::taken_up(&Activated::from(reply)),
-        Err(error) => print::not_taken_up(error),
+        Ok(activated) => print::taken_up(activated),
+        Err(error) => print::not_taken_up(error, is_copy),
     }
-    upgraded.is_ok()
+    upgraded.ok()
 }
 
 /// Names the declared calls that would fail, such as those of a plugin that is not among the options, and the
@@ -272,13 +362,4 @@ fn beside(plugin: Option<&PathBuf>) -> Result<PathBuf, StartError> {
         plugin.parent().map(Path::to_owned).unwrap_or_default()
     };
     Ok(directory.join(DATA))
-}
-
-/// Advice for an upgrade that the cluster refuses.
-fn advice(error: &CallError) -> &'static str {
-    if error.message().contains("neither read nor migrate") {
-        "; or start again with --fresh, without the old state"
-    } else {
-        ""
-    }
 }

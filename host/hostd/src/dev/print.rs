@@ -5,14 +5,14 @@ use std::fmt::Write as _;
 use std::io::Write as _;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::time::Duration;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, UNIX_EPOCH};
 
 use hostd_machine::{CallRecord, Called, Change, NestedCall, RequestRecord, Subject, View};
 use hostd_protocol::text::{one_line, shortened, terminal};
-use hostd_protocol::{Activated, Call, CallError, Outcome, show, show_bytes};
+use hostd_protocol::{Activated, Call, CallError, Outcome, TimeNs, show, show_bytes};
+use hostd_replica::{ArchiveProgress, RestoredMoment};
 use hostd_schema::{Dates, Finding, Schema};
-
-use super::advice;
 
 /// Characters of a value that are shown.
 const SHOWN_CHARS: usize = 100;
@@ -100,10 +100,14 @@ pub(super) fn read(_principal: &str, call: &Call, came_to: &Outcome, fuel: u64) 
     ));
 }
 
-pub(super) fn ready(address: SocketAddr, data: &Path) {
+pub(super) fn ready(address: SocketAddr, data: &Path, has_sources: bool) {
+    let watching = if has_sources {
+        "The plugin is built and activated again when its source changes. "
+    } else {
+        ""
+    };
     say(&format!(
-        "\nready on {address}. In another terminal:\n\n  export HOSTCTL_PKI={}{}\n  hostctl commands\n\nThe plugin is \
-         built and activated again when its source changes. Ctrl-C ends hostd dev.\n",
+        "\nready on {address}. In another terminal:\n\n  export HOSTCTL_PKI={}{}\n  hostctl commands\n\n{watching}Ctrl-C ends hostd dev.\n",
         quoted(&data.join("pki")),
         if address.to_string() == hostd_protocol::DEFAULT_ADDRESS {
             String::new()
@@ -111,6 +115,50 @@ pub(super) fn ready(address: SocketAddr, data: &Path) {
             format!(" HOSTCTL_SERVER={address}")
         }
     ));
+}
+
+pub(super) fn restoring(progress: &ArchiveProgress) {
+    say(&format!(
+        "still restoring: {} objects listed, {:.1} of {:.1} MB read, {} entries replayed",
+        progress.listed.load(Relaxed),
+        progress.read_bytes.load(Relaxed) as f64 / 1e6,
+        progress.planned_bytes.load(Relaxed) as f64 / 1e6,
+        progress.replayed.load(Relaxed)
+    ));
+}
+
+pub(super) fn restored(moment: &RestoredMoment) {
+    for problem in &moment.problems {
+        say(&format!("warning: {problem}; the copy did not need it"));
+    }
+    let last = moment.until.previous();
+    let revision = match moment.until.position {
+        0 => last.index.to_string(),
+        _ => last.to_string(),
+    };
+    let (cluster, date) = (&moment.parent, date(moment.date));
+    say(&format!(
+        "restored: cluster {cluster} at revision {revision}, {date}"
+    ));
+}
+
+/// How to use a copy.
+pub(super) fn about_copy(data: &Path, password: &Path) {
+    let (data, password) = (quoted(data), quoted(password));
+    say(&format!(
+        "
+This is a private copy. It sends nothing, archives nothing, and is removed at the end.
+The password for the dashboard, HTTP and Redis is in {password}
+Calls are printed without their data: `hostctl log show REVISION` has them.
+The clock is held, so no timer fires and no key expires. To move it:
+
+  hostd dev --data {data} --clock 10m    # forward, with the timers on the way
+  hostd dev --data {data} --clock run    # until --clock hold"
+    ));
+}
+
+pub(super) fn date(date: TimeNs) -> impl std::fmt::Display {
+    humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_nanos(date))
 }
 
 /// A path as one word for a shell.
@@ -160,11 +208,17 @@ pub(super) fn taken_up(activated: &Activated) {
     say(&format!("{result}: {plugin} {}", one_line(version)));
 }
 
-pub(super) fn not_taken_up(error: &CallError) {
+pub(super) fn not_taken_up(error: &CallError, is_copy: bool) {
+    let advice = if is_copy {
+        "; the copy's data are unchanged"
+    } else if error.message().contains("neither read nor migrate") {
+        "; or start again with --fresh, without the old state"
+    } else {
+        ""
+    };
     say(&format!(
-        "the previous version continues: {}{}",
-        one_line(error.message()),
-        advice(error)
+        "the previous version continues: {}{advice}",
+        one_line(error.message())
     ));
 }
 
@@ -195,7 +249,7 @@ fn written(changes: &[Change], plugin: &str, view: &View) -> impl Iterator<Item 
     })
 }
 
-fn is_index_entry(schema: &Schema, key: &[u8]) -> bool {
+pub(super) fn is_index_entry(schema: &Schema, key: &[u8]) -> bool {
     schema.tables.iter().any(|table| {
         let mut indexes = table.indexes.iter();
         indexes.any(|index| key.starts_with(&table.index_prefix(index)))
@@ -239,7 +293,7 @@ fn cut(text: &str) -> String {
     }
 }
 
-fn say(text: &str) {
+pub(super) fn say(text: &str) {
     // The output may be closed. That is no reason to stop.
     let mut out = std::io::stdout().lock();
     let _ = writeln!(out, "{}", terminal(text)).and_then(|()| out.flush());

@@ -49,6 +49,38 @@ struct AddedOptions {
     #[arg(long, value_name = "SIZE", env = "HOSTD_MEMORY")]
     #[serde(default, deserialize_with = "values::de::text")]
     memory: Option<String>,
+
+    /// Back up continuously to this directory, or to s3://BUCKET/PREFIX with the keys in the AWS_* variables; give it to
+    /// every node
+    #[arg(
+        long,
+        value_name = "DIR|URL",
+        env = "HOSTD_BACKUP_TO",
+        hide_env_values = true
+    )]
+    backup_to: Option<String>,
+
+    /// How far back the backup reaches, such as 36h or 30d [default: 7d]
+    #[arg(long, value_name = "DURATION", env = "HOSTD_BACKUP_KEEP")]
+    #[serde(default, deserialize_with = "values::de::text")]
+    backup_keep: Option<String>,
+
+    /// Encrypt the backup for this public key (age1…), or for those in a file; repeatable
+    #[arg(
+        long,
+        value_name = "KEY|FILE",
+        env = "HOSTD_BACKUP_RECIPIENT",
+        hide_env_values = true,
+        value_delimiter = ','
+    )]
+    #[serde(default, deserialize_with = "values::de::list")]
+    backup_recipient: Vec<String>,
+
+    /// What this node keeps at most while the backup is behind; beyond it, the backup gets a gap [default: as much as for a
+    /// member that catches up]
+    #[arg(long, value_name = "SIZE", env = "HOSTD_BACKUP_BACKLOG")]
+    #[serde(default, deserialize_with = "values::de::text")]
+    backup_backlog: Option<String>,
 }
 
 impl AddedOptions {
@@ -58,6 +90,10 @@ impl AddedOptions {
             trusted_proxy: sources::list(self.trusted_proxy, file.trusted_proxy),
             jwt_provider: sources::list(self.jwt_provider, file.jwt_provider),
             memory: self.memory.or(file.memory),
+            backup_to: self.backup_to.or(file.backup_to),
+            backup_keep: self.backup_keep.or(file.backup_keep),
+            backup_recipient: sources::list(self.backup_recipient, file.backup_recipient),
+            backup_backlog: self.backup_backlog.or(file.backup_backlog),
         }
     }
 
@@ -73,6 +109,19 @@ impl AddedOptions {
                 )
             })?;
             config.memory_bytes = Some(memory::check(bytes)?);
+        }
+        config.backup_to = self.backup_to;
+        config.backup_recipients = self.backup_recipient;
+        if let Some(text) = &self.backup_keep {
+            let advice =
+                format!("{text:?} is not a duration with a unit; write one such as 36h or 7d");
+            let keep = hostd_schema::parse_duration(text.trim());
+            config.backup_keep = Some(keep.ok_or(ConfigError::flag("--backup-keep", advice))?);
+        }
+        if let Some(text) = &self.backup_backlog {
+            let bytes =
+                values::size(text).map_err(|error| ConfigError::flag("--backup-backlog", error))?;
+            config.backup_backlog_bytes = Some(bytes as u64);
         }
         browsers::check_providers(config)
     }

@@ -9,6 +9,8 @@
 //! larger differences are corrected in the dates and not in the clock. And after a majority of the machines was off, the
 //! wall clocks show for how long.
 //!
+//! The clock of a private copy is manual instead: see [`Uptime::for_manual_clock`].
+//!
 //! This module must not know who leads, or when clocks are compared: [`crate::tasks::clock`] decides that.
 
 mod compare;
@@ -35,6 +37,22 @@ const DRIFT: TimeNs = 500;
 
 /// The anchor is saved again when it has moved by this much.
 const KEPT_EXACTLY_NS: u64 = 10_000_000;
+
+/// [`Uptime::kept`] of a manual clock, which has no offset from the uptime.
+const MANUAL: i64 = i64::MIN;
+
+/// The uptime in the anchor of a clock that is held. It never comes, so no time passes.
+const NEVER: TimeNs = TimeNs::MAX;
+
+impl Uptime {
+    /// For a cluster of one node: holds its clock at the last applied entry, until
+    /// [`Replica::advance_clock`](crate::Replica::advance_clock) or [`Replica::run_clock`](crate::Replica::run_clock).
+    /// It is never compared with the wall clock.
+    pub fn for_manual_clock(self) -> Self {
+        let kept = Some(MANUAL);
+        Self { kept, ..self }
+    }
+}
 
 /// The cluster's clock, as one node has it.
 pub(crate) struct ClusterClock {
@@ -107,6 +125,9 @@ impl Anchor {
 impl ClusterClock {
     pub(crate) fn new(wall: Clock, uptime: Uptime) -> Arc<Self> {
         let anchor = uptime.kept.map(|kept| {
+            if kept == MANUAL {
+                return Anchor::new(0, NEVER);
+            }
             let at = (uptime.now)();
             Anchor::new(at.saturating_add_signed(kept), at)
         });
@@ -121,6 +142,20 @@ impl ClusterClock {
             uptime,
             new_report: Notify::new(),
         })
+    }
+
+    pub(crate) fn is_manual(&self) -> bool {
+        self.uptime.kept == Some(MANUAL)
+    }
+
+    pub(crate) fn is_held(&self) -> bool {
+        self.state.lock().anchor.is_some_and(|it| it.at == NEVER)
+    }
+
+    /// Stops a manual clock at this time, until [`ClusterClock::begin`].
+    pub(crate) fn hold(&self, time: TimeNs) {
+        assert!(self.is_manual(), "only a copy's clock can be held");
+        self.state.lock().anchor = Some(Anchor::new(time, NEVER));
     }
 
     /// The machine's wall clock.
@@ -162,6 +197,7 @@ impl ClusterClock {
         let uptime = self.uptime();
         match &mut state.anchor {
             Some(anchor) if anchor.time_at(uptime) >= applied => anchor.time_at(uptime),
+            Some(Anchor { at: NEVER, .. }) => applied,
             // Proposals are only accepted once the clock is known.
             anchor => {
                 *anchor = Some(Anchor::new(applied, uptime));

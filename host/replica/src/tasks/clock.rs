@@ -47,6 +47,10 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Runs until the replica stops.
 pub(crate) async fn keep(replica: Replica) {
     let clock = &replica.inner().clock;
+    if clock.is_manual() {
+        replica.inner().proposer.open();
+        return;
+    }
     let mut leadership = replica.leadership();
     let mut keeper = Keeper::default();
     loop {

@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use hostd_protocol::{Command, EngineIdentity};
+use futures_util::future::BoxFuture;
+use hostd_protocol::{Command, EngineIdentity, Failure, FailureCode, TimeNs};
 use tokio::time::Instant;
 
 use super::turns::{CHECK_INTERVAL, REST, Turns};
@@ -11,6 +12,9 @@ use crate::{messages::Refusal, replica::Replica};
 
 /// The shortest pause between two steps of background work.
 const STEP_REST_MIN: Duration = Duration::from_micros(100);
+
+/// The most steps in which a manual clock is advanced.
+const ADVANCE_STEPS: TimeNs = 1_000;
 
 /// Bootstraps the cluster and fires timers, until the replica stops.
 pub(crate) async fn run(replica: Replica) {
@@ -71,6 +75,10 @@ async fn wake(replica: &Replica) -> Result<Duration, Refusal> {
     let Some(due) = inner.views.latest().next_timer() else {
         return Ok(CHECK_INTERVAL);
     };
+    // A timer can be due at the very moment of a copy, such as the next step of a job.
+    if inner.clock.is_held() {
+        return Ok(CHECK_INTERVAL);
+    }
     let now = replica.now();
     if due > now {
         return Ok(Duration::from_nanos(due - now));
@@ -78,6 +86,41 @@ async fn wake(replica: &Replica) -> Result<Duration, Refusal> {
     log(replica, &Command::Wake).await?;
     // More timers may be due than one `Wake` fires.
     Ok(REST)
+}
+
+impl Replica {
+    /// Lets a [manual clock](crate::Uptime::for_manual_clock) run from where it is, or holds it there.
+    pub fn run_clock(&self, runs: bool) {
+        let (clock, now) = (&self.inner().clock, self.now());
+        clock.hold(now);
+        if runs {
+            clock.begin(now);
+        }
+    }
+
+    /// Moves a manual clock forward and holds it there. It stops at the timers on its way and fires them, so one that
+    /// sets itself again fires again.
+    #[inline(never)]
+    pub fn advance_clock(&self, by: Duration) -> BoxFuture<'_, Result<(), Failure>> {
+        Box::pin(async move {
+            let mut time = self.now();
+            let Ok(end) = i64::try_from(u128::from(time) + by.as_nanos()) else {
+                let message = "the clock cannot go beyond the year 2262";
+                return Err(Failure::new(FailureCode::InvalidArgument, message));
+            };
+            let end = end as TimeNs;
+            let step = (end - time).div_ceil(ADVANCE_STEPS);
+            let due = || self.views().latest().next_timer().filter(|due| *due <= end);
+            loop {
+                time = due().unwrap_or(end).max(time + step).min(end);
+                self.inner().clock.hold(time);
+                log(self, &Command::Wake).await.map_err(|it| it.failure)?;
+                if time == end && due().is_none() {
+                    return Ok(());
+                }
+            }
+        })
+    }
 }
 
 /// Logs steps as long as there is work, and returns when to check again.
