@@ -53,6 +53,7 @@ impl Seaweed {
         })
     }
 
+    /// For 15 s after its start, the server holds back uploads. That is most of the time of this story.
     fn start(&mut self) -> Result<Process> {
         let mut process = Process::start("weed", &mut self.command, self.directory.path())?;
         wait_for("the S3 server", WAIT_TIMEOUT, || {

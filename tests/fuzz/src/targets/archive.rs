@@ -17,7 +17,7 @@ pub(super) const TARGET: Target = Target {
     run,
     seeds,
     bytes_max: 1024,
-    inputs: 5000,
+    inputs: 20_000,
 };
 
 /// The most that an object may declare, and zstd's own memory.
