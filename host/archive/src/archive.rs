@@ -95,11 +95,15 @@ impl Archive {
 
     /// Lists only the start, and the log from the entry at `index` on. That is quick however large the archive is.
     pub async fn list_log(&self, index: u64) -> io::Result<Timeline> {
-        let timeline = self
-            .add(Timeline::default(), "/start", None, |_| true)
-            .await?;
+        let timeline = self.list_start().await?;
         let after = format!("{}/log/{index:016}", self.cluster);
         self.add(timeline, "/log", Some(after), |_| true).await
+    }
+
+    /// Lists only the start.
+    pub async fn list_start(&self) -> io::Result<Timeline> {
+        self.add(Timeline::default(), "/start", None, |_| true)
+            .await
     }
 
     /// Lists only the writers.

@@ -57,6 +57,27 @@ pub(crate) fn applying(entry: &LogEntry) {
     }
 }
 
+/// What an entry contains. That includes secrets, so only a simulated node reports it.
+pub(crate) fn payload(entry: &LogEntry) {
+    let index = entry.log_id.index();
+    match &entry.payload {
+        openraft::EntryPayload::Blank => {}
+        openraft::EntryPayload::Normal(payload) => {
+            tracing::trace!(target: TARGET, index, bytes = &payload.bytes()[..], "payload");
+        }
+        openraft::EntryPayload::Membership(members) => {
+            let stored = crate::types::StoredMembership::new(Some(entry.log_id), members.clone());
+            let bytes = hostd_protocol::codec::encode(&stored);
+            tracing::trace!(target: TARGET, index, bytes = &bytes[..], "members");
+        }
+    }
+}
+
+/// The entries up to this one are no longer kept for the archive.
+pub(crate) fn backlog_dropped(index: u64, bytes: u64) {
+    tracing::trace!(target: TARGET, index, bytes, "backlog dropped");
+}
+
 /// An entry was applied here. The cluster's clock shows `time`, and the cluster version `rules` is in force after it.
 pub(crate) fn applied(position: Position, time: u64, rules: u32) {
     tracing::trace!(target: TARGET, index = position.index, time, rules, "applied");

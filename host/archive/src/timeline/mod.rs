@@ -166,6 +166,7 @@ impl Timeline {
     pub fn segments_from(&self, index: u64) -> impl Iterator<Item = Segment> {
         let least = Name::Log(Segment {
             last: index,
+            correction: i64::MIN,
             ..Segment::default()
         });
         self.objects.range(least..).map_while(|it| match it {

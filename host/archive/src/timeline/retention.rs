@@ -43,6 +43,7 @@ impl Timeline {
     }
 
     /// The objects that no state from the one with the end `start` on needs.
+    #[hostd_planted::site("prune-needed-segment")]
     pub fn obsolete(&self, start: u64) -> Vec<Name> {
         let newest = self.snapshots().last().map_or(0, |set| set.last);
         let is_abandoned = |set: &RowSet| set.last < newest && self.sets[set].total.is_none();

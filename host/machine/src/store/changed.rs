@@ -2,10 +2,10 @@
 //!
 //! They are the runs that the checkpoint has written, so keeping them costs no copy. A restart forgets them.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use hostd_protocol::{TimeNs, codec};
+use hostd_protocol::{TimeNs, codec, entry::CheckpointDigest};
 use parking_lot::Mutex;
 use serde_bytes::Bytes;
 
@@ -16,6 +16,9 @@ use crate::{Fault, Position};
 
 /// Rows of format 1 are kept in memory, where a byte counts as so many on disk.
 const MEMORY_FACTOR: u64 = 8;
+
+/// Agreed digests that are remembered beyond those of the kept rows.
+const AGREED_MIN: usize = 256;
 
 /// The changed rows of one checkpoint, sorted by key.
 pub struct ChangedRows {
@@ -53,6 +56,7 @@ impl ChangedRows {
     }
 
     /// Appends the next rows to `out` until it has `bytes`, at least one. Returns whether they were the last.
+    #[hostd_planted::site("archive-drops-tombstones")]
     pub fn encode(
         &self,
         at: &mut ChangedCursor,
@@ -109,29 +113,49 @@ impl ChangedRows {
     }
 }
 
-/// The changed rows of the last checkpoints with their sizes, the oldest first.
+/// The changed rows of the last checkpoints.
 #[derive(Default)]
-pub struct KeptChanges(Mutex<VecDeque<(Arc<ChangedRows>, u64)>>);
+pub struct KeptChanges {
+    /// With their sizes, the oldest first.
+    rows: Mutex<VecDeque<(Arc<ChangedRows>, u64)>>,
+    /// The digests on which a majority has agreed, by log index.
+    agreed: Mutex<BTreeMap<u64, [u8; 32]>>,
+}
 
 impl KeptChanges {
+    /// Notes the digest that a majority had at a checkpoint.
+    pub fn agree(&self, checkpoint: CheckpointDigest) {
+        let count_max = self.rows.lock().len() + AGREED_MIN;
+        let mut agreed = self.agreed.lock();
+        agreed.insert(checkpoint.index, checkpoint.digest);
+        while agreed.len() > count_max {
+            agreed.pop_first();
+        }
+    }
+
+    /// The digest that a majority had at a recent checkpoint, if that is known.
+    pub fn agreed(&self, index: u64) -> Option<[u8; 32]> {
+        self.agreed.lock().get(&index).copied()
+    }
+
     pub(super) fn push(&self, rows: ChangedRows) {
         let bytes = rows.kept_bytes();
-        self.0.lock().push_back((Arc::new(rows), bytes));
+        self.rows.lock().push_back((Arc::new(rows), bytes));
     }
 
     /// The oldest.
     pub fn first(&self) -> Option<Arc<ChangedRows>> {
-        self.0.lock().front().map(|(rows, _)| Arc::clone(rows))
+        self.rows.lock().front().map(|(rows, _)| Arc::clone(rows))
     }
 
     /// The space that they keep from being reused, at most.
     pub fn bytes(&self) -> u64 {
-        self.0.lock().iter().map(|(_, bytes)| bytes).sum()
+        self.rows.lock().iter().map(|(_, bytes)| bytes).sum()
     }
 
     /// Releases those of checkpoints before the entry at `index`.
     pub fn release_before(&self, index: u64) {
-        let mut kept = self.0.lock();
+        let mut kept = self.rows.lock();
         while kept
             .pop_front_if(|it| it.0.position.index < index)
             .is_some()

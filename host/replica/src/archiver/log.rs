@@ -32,6 +32,7 @@ impl Uploader<'_> {
             .archive
             .list_log(self.first_entry().saturating_sub(1))
             .await?;
+        self.check_history(&tail).await?;
         for (name, bytes) in tail.objects() {
             self.known.lock().timeline.insert(name.clone(), bytes);
         }
@@ -40,6 +41,7 @@ impl Uploader<'_> {
     }
 
     /// Uploads the first entries that this node has and the archive lacks. Returns whether more are waiting.
+    #[hostd_planted::site("archive-uncommitted")]
     async fn upload_segment(&self) -> io::Result<bool> {
         let inner = self.replica.inner();
         let applied = *inner.progress.applied_next.borrow();

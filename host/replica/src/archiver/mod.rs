@@ -5,6 +5,7 @@
 //!
 //! This module must not know how an archive is read, or what kind of store it is in.
 
+mod fork;
 mod log;
 mod prune;
 mod role;
@@ -30,6 +31,9 @@ use crate::{
 
 /// The most samples from which the lag is computed. In a long outage they get coarser.
 const SAMPLES_MAX: usize = 1024;
+
+/// An uploader that is behind and stores nothing for so long counts as failing. A store that hangs reports no error.
+const STALL: Duration = Duration::from_secs(10);
 
 /// Runs until the replica stops.
 pub(crate) async fn run(replica: Replica, disk_space: MeasureDiskSpace) {
@@ -87,6 +91,8 @@ async fn measure(replica: &Replica, archiving: &Archiving, disk_space: MeasureDi
     // When this node was first seen to have applied the entries before an index.
     let mut samples = VecDeque::<(u64, Instant)>::new();
     let (inner, changes) = (replica.inner(), &archiving.changes);
+    // The uploaded bytes, and when they last grew or did not have to.
+    let mut advanced = (0, Instant::now());
     loop {
         sleep(POLL).await;
         let applied = *inner.progress.applied_next.borrow();
@@ -115,11 +121,19 @@ async fn measure(replica: &Replica, archiving: &Archiving, disk_space: MeasureDi
         if changes.first().is_some() && !fits() {
             changes.release_before(u64::MAX);
         }
-        let status = &mut archiving.state.lock().report.status;
+        let state = &mut *archiving.state.lock();
+        let status = &mut state.report.status;
         status.backlog_bytes = backlog;
         status.lag_ms = samples
             .front()
             .map_or(0, |(_, at)| at.elapsed().as_millis() as u64);
+        if samples.is_empty()
+            || status.uploader != Some(replica.id())
+            || status.uploaded_bytes != advanced.0
+        {
+            advanced = (status.uploaded_bytes, Instant::now());
+        }
+        state.stalled = Some(advanced.1.elapsed()).filter(|time| *time >= STALL);
     }
 }
 

@@ -27,7 +27,7 @@ impl Uploader<'_> {
                 .note("list the archive", self.list(&damaged).await)
                 .is_none()
             {
-                sleep(RETRY).await;
+                sleep(RETRY.max(begun.elapsed())).await;
                 continue;
             }
             let due = begun + (begun.elapsed() * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX);
@@ -46,6 +46,7 @@ impl Uploader<'_> {
     async fn list(&self, damaged: &BTreeSet<Name>) -> io::Result<()> {
         self.known.lock().meanwhile = Some(Vec::new());
         let mut timeline = self.archive.list(|| {}).await?;
+        self.check_history(&timeline).await?;
         if damaged.iter().any(|name| timeline.size_of(name).is_some()) {
             // Once they are obsolete, they have to be seen to be deleted.
             let is_kept =
@@ -65,6 +66,7 @@ impl Uploader<'_> {
 
     fn next_start(&self) -> Option<RowSet> {
         let (now, keep) = (self.replica.now(), self.archiving.settings.keep);
+        let keep = keep.max(self.known.lock().keep);
         self.timeline(|timeline| timeline.next_start(now, keep))
     }
 
@@ -74,6 +76,17 @@ impl Uploader<'_> {
 
     /// Returns whether it has deleted anything.
     async fn prune(&self, damaged: &mut BTreeSet<Name>) -> io::Result<bool> {
+        // A failover to a node with a shorter period must not delete what the others keep.
+        let reports = self
+            .replica
+            .ask_backups(RETRY)
+            .await
+            .into_values()
+            .flatten();
+        let here = reports.filter(|it| it.status.location == self.archive.store.to_string());
+        if let Some(keep_ms) = here.map(|it| it.status.keep_ms).max() {
+            self.known.lock().keep = Duration::from_millis(keep_ms);
+        }
         let mut new_start = self.timeline(Timeline::unrecorded_start);
         if let Some(snapshot) = self.next_start() {
             self.check(snapshot, damaged).await?;
@@ -87,6 +100,7 @@ impl Uploader<'_> {
         }
         let obsolete = self.timeline(|it| it.obsolete(new_start.unwrap_or(it.start())));
         for names in obsolete.chunks(DELETED_TOGETHER) {
+            self.check_allowed()?;
             self.archive.delete(names).await?;
         }
         if let Some(end) = unrecorded {

@@ -27,7 +27,7 @@ const ROUND: Duration = Duration::from_secs(1);
 /// Pause between two looks for a marker.
 const MARKER_CHECK: Duration = Duration::from_mins(1);
 
-/// How long an uploader may be silent, or fail, before another node tries too.
+/// How long an uploader may fail, or leave it unclear where it writes, before another node tries too.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// Keeps this process's marker in the archive. That also shows wrong credentials before the node has to upload.
@@ -125,7 +125,7 @@ impl Role<'_> {
         let own = self.replica.id();
         let reports = self.replica.ask_backups(ROUND).await;
         let lower = reports.keys().copied().filter(|id| *id < own);
-        let mut is_certain = leader.is_some_and(|id| reports.contains_key(&id));
+        let mut is_certain = true;
         for id in leader.into_iter().chain(lower) {
             let Some(Some(report)) = reports.get(&id) else {
                 continue;

@@ -16,7 +16,7 @@ const CHANGES: &str = "upload changed rows";
 const SNAPSHOT: &str = "upload a snapshot";
 
 /// An upload is given up when a part fails or hangs for so long. Its rows keep disk space from being reused.
-const PART_TIMEOUT: Duration = Duration::from_mins(2);
+const PART_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// How long a snapshot waits for the entries and the changed rows before it.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -135,18 +135,28 @@ impl Uploader<'_> {
         logged.end > index && !logged.is_empty()
     }
 
-    /// Whether a majority has had this node's digest at the checkpoint at `index`, or at a later one.
-    async fn is_confirmed(&self, index: u64) -> bool {
-        let is_known = || self.archiving.state.lock().confirmed >= index;
-        if !is_known() {
-            divergence::agreed(self.replica, &|| {}).await;
+    /// Whether a majority has had this node's digest at a checkpoint.
+    #[hostd_planted::site("archive-unconfirmed-rows")]
+    async fn is_confirmed(&self, head: Head) -> bool {
+        let (changes, index) = (&self.archiving.changes, head.position.index);
+        let is_newest = *self.replica.inner().progress.checkpoint.borrow() == index;
+        if is_newest
+            && changes.agreed(index).is_none()
+            && let Some(agreed) = divergence::agreed(self.replica, &|| {}).await
+        {
+            changes.agree(agreed);
         }
-        is_known()
+        let is_confirmed = changes.agreed(index) == Some(head.digest);
+        // The members know only their newest digests. A later snapshot replaces these rows.
+        if !is_confirmed && !is_newest {
+            changes.release_before(index + 1);
+        }
+        is_confirmed
     }
 
     /// Uploads all parts of a set, or deletes them again. Returns whether it is complete.
     async fn upload(&self, work: &'static str, set: RowSet, head: Head, fill: Fill) -> bool {
-        if self.is_confirmed(set.last).await {
+        if self.is_confirmed(head).await {
             let mut stored = Vec::new();
             let uploaded = self
                 .upload_parts(work, (set, head), fill, &mut stored)

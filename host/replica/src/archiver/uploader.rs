@@ -27,6 +27,10 @@ pub(super) struct Known {
     pub(super) timeline: Timeline,
     /// Whether all objects were listed, and not only the end of the log.
     pub(super) is_listed: bool,
+    /// Whether the archive has another history than this node.
+    pub(super) is_forked: bool,
+    /// The longest retention period that another member has named for this location.
+    pub(super) keep: Duration,
     /// While the archive is listed: the uploads since that began.
     pub(super) meanwhile: Option<Vec<(Name, u64)>>,
 }
@@ -73,13 +77,22 @@ impl<'a> Uploader<'a> {
         move |name, content| hostd_archive::seal(&archive.path(name), content, &recipients)
     }
 
+    /// Fails if this node must not change the archive.
+    pub(super) fn check_allowed(&self) -> io::Result<()> {
+        let reason = if self.replica.quarantined() {
+            "this node's state differs from the majority's"
+        } else if self.known.lock().is_forked {
+            "the archive has entries that this cluster lacks, so its data directories were copied or rolled back. Get \
+             them with `hostctl backup restore`, or start the nodes with a new --backup-to"
+        } else {
+            return Ok(());
+        };
+        Err(io::Error::other(reason))
+    }
+
     /// Makes one attempt to store an object.
     pub(super) async fn put(&self, name: Name, sealed: Bytes) -> io::Result<()> {
-        if self.replica.quarantined() {
-            return Err(io::Error::other(
-                "this node's state differs from the majority's",
-            ));
-        }
+        self.check_allowed()?;
         let bytes = sealed.len() as u64;
         self.archive.put(&name, sealed).await?;
         self.archiving.state.lock().report.status.uploaded_bytes += bytes;

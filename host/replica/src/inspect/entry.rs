@@ -57,6 +57,7 @@ impl Content {
 ///
 /// # Errors
 /// A message, if the entry has no such command.
+#[hostd_planted::site("restore-half-transaction")]
 pub(crate) fn cut(entry: &LogEntry, target: Target) -> Result<Revision, String> {
     let index = entry.log_id.index();
     let commands = match content(entry).map_err(|error| error.to_string())? {

@@ -31,8 +31,8 @@ pub(crate) struct ArchivingState {
     pub(crate) report: BackupReport,
     /// What fails now, by the work that fails.
     pub(crate) errors: BTreeMap<&'static str, String>,
-    /// Log index of the last checkpoint at which a majority had this node's digest.
-    pub(crate) confirmed: u64,
+    /// For how long nothing was uploaded, if that is too long.
+    pub(crate) stalled: Option<Duration>,
     /// The node stops. If it uploads, it goes on until then, whoever leads.
     pub(crate) is_stopping: bool,
 }
@@ -90,7 +90,9 @@ impl Replica {
     pub(crate) fn backup_report(&self) -> Option<BackupReport> {
         let state = self.inner.archiving.as_ref()?.state.lock();
         let mut report = state.report.clone();
-        report.status.error = state.errors.values().next().cloned();
+        let stalled = state.stalled.map(|time| format!(
+            "nothing was uploaded for {} s: the store is slow, or no majority confirms the checkpoint", time.as_secs()));
+        report.status.error = state.errors.values().next().cloned().or(stalled);
         report.is_quarantined = self.quarantined();
         Some(report)
     }

@@ -105,7 +105,9 @@ pub(crate) async fn agreed(
     let mut digests: Vec<String> = Vec::new();
     let judge_all = |digests: &[String]| {
         let others = digests.iter().map(String::as_str);
-        judge(&own, others, voters.len())
+        // A learner's own digest counts too, so it needs one more for a majority.
+        let extra = 2 * usize::from(!voters.contains(&replica.id()) && !replica.is_leader());
+        judge(&own, others, voters.len() + extra)
     };
     let mut verdict = judge_all(&digests);
     while verdict == Verdict::Unknown
@@ -115,16 +117,10 @@ pub(crate) async fn agreed(
         verdict = judge_all(&digests);
     }
     match verdict {
-        Verdict::Agreed => {
-            if let Some(archiving) = &inner.archiving {
-                let confirmed = &mut archiving.state.lock().confirmed;
-                *confirmed = index.max(*confirmed);
-            }
-            Some(CheckpointDigest {
-                index,
-                digest: durable.digest,
-            })
-        }
+        Verdict::Agreed => Some(CheckpointDigest {
+            index,
+            digest: durable.digest,
+        }),
         Verdict::InMinority => {
             tracing::error!(
                 index,

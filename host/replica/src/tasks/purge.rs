@@ -113,6 +113,7 @@ pub(crate) fn budget(replica: &Replica, disk_space: &MeasureDiskSpace) -> Budget
 }
 
 /// Index of the first entry that stays for the archive. `spare` are those that this node itself does not need.
+#[hostd_planted::site("purge-ignores-archive")]
 fn keep_for_archive(replica: &Replica, spare: Range<u64>, budget: Budget) -> u64 {
     let inner = replica.inner();
     let Some(archiving) = &inner.archiving else {
@@ -128,6 +129,7 @@ fn keep_for_archive(replica: &Replica, spare: Range<u64>, budget: Budget) -> u64
     if budget.allows_backlog(bytes, archiving.settings.backlog_bytes) {
         return first;
     }
+    observe::backlog_dropped(spare.end - 1, bytes);
     tracing::warn!(
         first,
         last = spare.end - 1,

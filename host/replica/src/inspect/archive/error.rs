@@ -26,7 +26,7 @@ pub enum ArchiveError {
     #[error("{0}")]
     Unclear(String),
     /// The moment is later than the archive's last entry.
-    #[error("the archive ends before that, with revision {} at {}", .0.index, date(.0.date))]
+    #[error("the archive ends before that, with revision {} at {}; `latest` names that moment", .0.index, date(.0.date))]
     AfterEnd(Point),
     /// The moment is pruned, in a gap, or behind a lost object.
     #[error("{}", unavailable(problems, coverage, nearest))]
@@ -58,7 +58,7 @@ pub enum ArchiveError {
 }
 
 pub(super) fn date(date: TimeNs) -> impl std::fmt::Display {
-    humantime::format_rfc3339_millis(SystemTime::UNIX_EPOCH + Duration::from_nanos(date))
+    humantime::format_rfc3339_nanos(SystemTime::UNIX_EPOCH + Duration::from_nanos(date))
 }
 
 fn points(points: &[Point]) -> String {
@@ -74,12 +74,10 @@ fn points(points: &[Point]) -> String {
 /// A line for each restorable range.
 pub(super) fn ranges(coverage: &Coverage) -> Vec<String> {
     let lines = coverage.restorable.iter().map(|it| {
-        // Rounded up, so that the shown date is in the range.
-        let (from, until) = (it.first.date.saturating_add(999_999), it.last.date);
         format!(
             "  {} to {}, revisions {} to {}",
-            date(from.min(until)),
-            date(until),
+            date(it.first.date),
+            date(it.last.date),
             it.first.index,
             it.last.index
         )

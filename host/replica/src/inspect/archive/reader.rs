@@ -51,7 +51,7 @@ pub struct ArchiveSource {
 /// One timeline of an archive, as it was listed.
 pub struct ArchiveReader {
     pub(super) archive: Archive,
-    pub(super) source: ArchiveSource,
+    pub(crate) source: ArchiveSource,
     pub(super) timeline: Timeline,
     /// The objects that are missing, or were found damaged.
     problems: Vec<String>,
@@ -74,6 +74,10 @@ impl ArchiveSource {
                     timeline,
                 });
             }
+        }
+        // A cluster that has stored only markers is nothing to choose from.
+        if readers.iter().any(|it| it.timeline.end() > 0) {
+            readers.retain(|it| it.timeline.end() > 0);
         }
         if !readers.is_empty() {
             return Ok(readers);
@@ -274,6 +278,15 @@ impl ArchiveReader {
         }
         if !gone.is_empty() {
             self.timeline = self.timeline.without(|name| gone.contains_key(name));
+            // What the cluster has pruned since the listing is not lost.
+            let start = wait(self.archive.list_start())?.start();
+            if start > self.timeline.start() {
+                self.timeline.insert(Name::Start(start), 0);
+            }
+            gone.retain(|name, _| match name {
+                Name::Rows { set, .. } => set.first.unwrap_or(set.end()) >= start,
+                _ => name.last() >= Some(start),
+            });
             self.problems.extend(gone.into_values());
         }
         Ok(())

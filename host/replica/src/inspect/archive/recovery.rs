@@ -86,6 +86,13 @@ impl Recovery {
             progress.replayed.fetch_add(1, Relaxed);
             Ok::<_, ArchiveError>(!differs)
         })?;
+        // The first entries only name the members. The empty state that they stand for needs the bootstrap.
+        if machine.cluster_version() == 0 {
+            self.reader.walk(end..self.reader.timeline.end(), |entry| {
+                machine.apply(position(&entry.log_id), content(entry)?.input())?;
+                Ok::<_, ArchiveError>(machine.cluster_version() == 0)
+            })?;
+        }
         if differs {
             return Err(self.differs(base));
         }
@@ -95,11 +102,6 @@ impl Recovery {
                          have the same results here. Restore on that kind, or name a checkpoint".into(),
                 nearest: self.reader.nearest(base),
             });
-        }
-        if machine.cluster_version() == 0 {
-            return Err(ArchiveError::Unclear(
-                "the cluster was not bootstrapped yet at that moment; name a later one".into(),
-            ));
         }
         machine.publish();
         Ok(machine)

@@ -144,6 +144,9 @@ impl Applier {
 
     fn apply_one(&mut self, entry: LogEntry) -> Result<Applied, ApplyFault> {
         observe::applying(&entry);
+        if matches!(self.flusher, Flusher::Task { .. }) {
+            observe::payload(&entry);
+        }
         let position = position(&entry.log_id);
         if position.index > next_index(self.machine.position()) {
             return Err(ApplyFault::Gap);

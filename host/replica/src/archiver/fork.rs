@@ -1,0 +1,54 @@
+//! Notices an archive that has another history under this cluster's identity.
+//!
+//! That happens when a cluster has lost committed entries, or runs twice: its directories were copied, or rolled back with
+//! their machines. Uploading to that archive would mix two logs, which no checksum shows.
+
+use std::{io, time::Duration};
+
+use hostd_archive::{Name, Timeline};
+use tokio::time::Instant;
+
+use super::uploader::Uploader;
+use crate::types::time_of;
+
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl Uploader<'_> {
+    /// Compares a listing with this node's log. Nothing is uploaded while they contradict each other.
+    pub(super) async fn check_history(&self, listed: &Timeline) -> io::Result<()> {
+        let applied = || *self.replica.inner().progress.applied_next.borrow();
+        if listed.end() > applied() {
+            let caught_up = self
+                .replica
+                .read_barrier(Instant::now() + BARRIER_TIMEOUT)
+                .await;
+            caught_up.map_err(|failure| io::Error::other(failure.message))?;
+        }
+        let is_forked = listed.end() > applied() || self.has_other_times(listed).await?;
+        self.known.lock().is_forked = is_forked;
+        self.check_allowed()
+    }
+
+    /// Whether the newest segment that is new to this node has other times than the log. Only its name is needed, no key.
+    async fn has_other_times(&self, listed: &Timeline) -> io::Result<bool> {
+        let first = self.first_entry();
+        let segments = listed
+            .segments_from(first)
+            .filter(|it| it.first >= first && it.last_time > 0);
+        let newest = self.timeline(|known| {
+            segments
+                .filter(|it| known.size_of(&Name::Log(*it)).is_none())
+                .last()
+        });
+        let Some(segment) = newest else {
+            return Ok(false);
+        };
+        let reader = self.replica.inner().log.reader();
+        let compare = move || {
+            let entries = reader.read(segment.first..segment.last + 1, usize::MAX)?;
+            let is_whole = entries.len() as u64 == segment.last + 1 - segment.first;
+            Ok(is_whole && entries.iter().filter_map(time_of).max() != Some(segment.last_time))
+        };
+        self.beside(compare).await
+    }
+}
