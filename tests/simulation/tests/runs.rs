@@ -372,6 +372,79 @@ fn migrations_lose_nothing_and_their_planted_bugs_are_found() {
     }
 }
 
+/// Short runs with a backup. The seeds have a short retention period, a small backlog, and a leader with a wrong row.
+const PRUNED: [&str; 2] = [
+    "315",
+    "restore-moment,store-cut,store-unreliable,power-loss-of-leader,isolate-leader",
+];
+const GAP: [&str; 2] = [
+    "123",
+    "restore-moment,store-outage,store-full,large-write,transfer",
+];
+const WRONG_ROW: [&str; 2] = ["208", "restore-moment,flip-value"];
+
+fn with_backup([seed, kinds]: [&str; 2], more: &[&str]) -> Value {
+    one(&[
+        &["--seed", seed, "--only", kinds, "--load", "transactions"],
+        more,
+    ]
+    .concat())
+}
+
+#[test]
+fn moments_are_restored_after_failovers_cuts_and_failed_uploads() {
+    let [pruned, gap, wrong_row] = [PRUNED, GAP, WRONG_ROW].map(|run| with_backup(run, &[]));
+    for (outcome, what) in [
+        (&pruned, "segments pruned"),
+        (&pruned, "store errors before the effect"),
+        (&pruned, "timelines begun"),
+        (&gap, "gaps in archives"),
+        (&gap, "restores to a date"),
+        (&wrong_row, "wrong rows"),
+        (&wrong_row, "restores to a call of a transaction"),
+        (&wrong_row, "restores to a part of an entry"),
+        (&wrong_row, "entries archived in time"),
+    ] {
+        assert_eq!(
+            outcome["violation"],
+            Value::Null,
+            "seed {}",
+            outcome["seed"]
+        );
+        assert!(outcome["counts"][what].as_u64() > Some(0), "no {what}");
+    }
+    assert_eq!(pruned, with_backup(PRUNED, &[]));
+}
+
+#[test]
+fn planted_bugs_of_the_backup_are_found() {
+    let quiet = ["103", "restore-moment"];
+    for (bug, run, finding) in [
+        (
+            "archive-uncommitted",
+            ["103", "restore-moment,far-regions"],
+            "not known to be committed",
+        ),
+        ("purge-ignores-archive", GAP, "which is not archived"),
+        (
+            "prune-needed-segment",
+            ["10", "restore-moment"],
+            "is deleted",
+        ),
+        ("archive-drops-tombstones", quiet, "digest of checkpoint"),
+        ("restore-half-transaction", quiet, "ends before revision"),
+        (
+            "archive-unconfirmed-rows",
+            WRONG_ROW,
+            "differs from the cluster's",
+        ),
+    ] {
+        let outcome = with_backup(run, &["--plant", bug]);
+        let violation = outcome["violation"].as_str().unwrap_or_default();
+        assert!(violation.contains(finding), "{bug}: {violation:?}");
+    }
+}
+
 #[test]
 fn an_unknown_fault_is_named_in_the_error() {
     let output = Command::new(env!("CARGO_BIN_EXE_hostd-sim"))
