@@ -123,7 +123,7 @@ pub struct RowVersion {
 pub struct RowChange {
     /// The plugin's name, perhaps with a [database](crate::database).
     pub plugin: String,
-    /// Empty for a key of a plugin without tables. That has the one field `value`.
+    /// Empty for a key outside of tables. That has the one field `value`.
     pub table: String,
     /// The fields of the primary key, as [`HistoryQuery::key`] takes them.
     pub key: Vec<String>,

@@ -125,8 +125,14 @@ impl Replica {
         let next = machine.position().map_or(0, |position| position.index + 1);
         let hub = Hub::new(past, Revision::start_of(next), config.watch_bytes);
         let hub = Arc::new(hub);
-        let archiving = backup
-            .map(|settings| Archiving::new(settings, machine.keep_changes(), Arc::clone(&entropy)));
+        let archiving = backup.map(|settings| {
+            Archiving::new(
+                settings,
+                machine.keep_changes(),
+                Arc::clone(&disk_space),
+                Arc::clone(&entropy),
+            )
+        });
         let views = machine.views();
         let replay_source = machine.replay_source();
         let verification = Verification::new(machine.verifier());
@@ -261,7 +267,7 @@ impl Replica {
         running.spawn(tasks::divergence::watch(self.clone()));
         running.spawn(tasks::purge::follow(self.clone(), Arc::clone(&disk_space)).map(drop));
         if inner.archiving.is_some() {
-            running.spawn(archiver::run(self.clone(), Arc::clone(&disk_space)));
+            running.spawn(archiver::run(self.clone()));
         }
         running.spawn(tasks::clock::keep(self.clone()));
         running.spawn(tasks::timekeeper::run(self.clone()));

@@ -99,6 +99,13 @@ fn failure(members: &[Member]) -> Option<String> {
     let (id, worst) = writers(members).max_by_key(|(_, it)| (it.error.is_some(), it.lag_ms))?;
     match &worst.error {
         Some(error) => Some(format!("the backup of node {id} fails: {error}")),
+        None if writers(members)
+            .flat_map(|(_, it)| &it.coverage)
+            .flat_map(|it| &it.gaps)
+            .any(|gap| !gap.is_recorded) =>
+        {
+            Some("objects of the archive are lost, which `hostctl backup verify` names".into())
+        }
         None => (worst.lag_ms > LAG_MS_MAX).then(|| {
             format!(
                 "the backup of node {id} lacks the writes of the last {}",
@@ -150,7 +157,8 @@ fn differences(members: &[Member]) -> Vec<String> {
             }
             if it.keep_ms != expected.keep_ms {
                 lines.push(format!(
-                    "{differ} --backup-keep: {} and {}. The longer one counts only while its node answers",span(expected.keep_ms),
+                    "{differ} --backup-keep: {} and {}. The longer one counts",
+                    span(expected.keep_ms),
                     span(it.keep_ms)
                 ));
             }

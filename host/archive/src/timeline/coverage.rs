@@ -108,15 +108,19 @@ impl Timeline {
                 from: before.map(|point| point.date),
                 until: after.map(|point| point.date),
                 checkpoints: self.checkpoints(first + 1..end + 1).count() as u64,
-                is_recorded: self.is_recorded(first..end + 1),
+                is_recorded: self.last_skipped(first..end + 1).is_some(),
             })
         });
         gaps.collect()
     }
 
-    fn is_recorded(&self, entries: Range<u64>) -> bool {
+    /// The last of these entries that is recorded as never uploaded.
+    fn last_skipped(&self, entries: Range<u64>) -> Option<u64> {
         let markers = Name::Gap(entries.start)..Name::Gap(entries.end);
-        self.objects.range(markers).next().is_some()
+        match self.objects.range(markers).next_back()? {
+            (Name::Gap(index), _) => Some(*index),
+            _ => None,
+        }
     }
 
     /// What was uploaded, and is neither there nor pruned. Nothing shows the loss of only the newest segments.
@@ -131,7 +135,12 @@ impl Timeline {
         let logged = self.logged.values().map(|log| (log.first, log.last + 1));
         let mut next = start;
         for (first, end) in logged.chain([(end, end)]) {
-            if next < first && !self.is_recorded(next..self.next_logged(next)) {
+            if next < first
+                && let Some(skipped) = self.last_skipped(next..self.next_logged(next))
+            {
+                next = skipped + 1;
+            }
+            if next < first {
                 missing.push(Missing::Entries(next..first));
             }
             next = next.max(end);

@@ -70,6 +70,7 @@ impl Timeline {
                 self.start = self.start.max(Some(end));
                 self.end = self.end.max(end);
             }
+            Name::Gap(index) => self.end = self.end.max(index + 1),
             _ => {}
         }
     }

@@ -105,8 +105,14 @@ fn a_recorded_gap_is_no_loss() {
     assert_eq!(gaps(&it), [(5, 8, false)]);
     assert_eq!(it.missing(), [Missing::Entries(5..8)]);
     it.insert(Name::Gap(5), 0);
+    assert_eq!(it.missing(), [Missing::Entries(6..8)]);
+    it.insert(Name::Gap(7), 0);
     assert_eq!(gaps(&it), [(5, 8, true)]);
     assert_eq!(it.missing(), []);
+    // A full store takes only the marker.
+    it.insert(Name::Gap(20), 0);
+    assert_eq!(gaps(&it)[1], (15, 20, true));
+    assert_eq!(it.base_of(it.end()), None);
 }
 
 #[test]

@@ -63,13 +63,6 @@ impl<S: Service> HttpClient<S> {
         Ok(self.shared.service.handle(&self.caller, request).await?)
     }
 
-    /// Refuses all but admins, as `MONITOR` does. The audit log notes only a refusal.
-    pub(super) fn require_admin(&self, what: &str) -> Result<(), Refused> {
-        let (service, caller) = (&self.shared.service, &self.caller);
-        let allowed = service.may_monitor(caller);
-        Ok(allowed.inspect_err(|error| service.audit(caller, what, Err(error)))?)
-    }
-
     /// The plugins with their commands, if the client may list them.
     pub(super) async fn commands(&self) -> Result<Vec<PluginDescription>, Refused> {
         let may_list = || self.shared.service.may_list(&self.caller);

@@ -13,6 +13,10 @@ use crate::types::time_of;
 
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Names an object of the archive that was refused. Once the log is purged, nothing else tells that archive from this
+/// cluster's own.
+const EVIDENCE_FILE: &str = "refused-archive";
+
 impl Uploader<'_> {
     /// Compares a listing with this node's log. Nothing is uploaded while they contradict each other.
     pub(super) async fn check_history(&self, listed: &Timeline) -> io::Result<()> {
@@ -24,7 +28,29 @@ impl Uploader<'_> {
                 .await;
             caught_up.map_err(|failure| io::Error::other(failure.message))?;
         }
-        let is_forked = listed.end() > applied() || self.has_other_times(listed).await?;
+        let file = self
+            .replica
+            .inner()
+            .config
+            .state_file
+            .with_file_name(EVIDENCE_FILE);
+        let mut is_forked = listed.end() > applied() || self.has_other_times(listed).await?;
+        if is_forked {
+            if let Some(newest) = listed
+                .segments_from(0)
+                .last()
+                .filter(|_| !self.known.lock().is_forked)
+            {
+                let name = Name::Log(newest).to_string();
+                self.beside(move || hostd_files::replace_file(&file, &name, 0o600))
+                    .await?;
+            }
+        } else if let Some(name) = std::fs::read_to_string(file)
+            .ok()
+            .and_then(|it| Name::parse(&it))
+        {
+            is_forked = self.archive.get(&name).await?.is_some();
+        }
         self.known.lock().is_forked = is_forked;
         self.check_allowed()
     }

@@ -51,7 +51,7 @@ impl Uploader<'_> {
         if wanted.is_empty() {
             return Ok(false);
         }
-        if logged.is_empty() && first > 0 {
+        if logged.is_empty() && first > self.archiving.state.lock().seen_end {
             self.record_gap(first).await?;
         }
         let (reader, seal) = (inner.log.reader(), self.sealer());

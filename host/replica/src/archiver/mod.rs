@@ -24,7 +24,6 @@ use tokio::{
 
 use self::uploader::{POLL, Uploader};
 use crate::{
-    config::MeasureDiskSpace,
     replica::{Archiving, Replica},
     tasks::purge,
 };
@@ -36,10 +35,10 @@ const SAMPLES_MAX: usize = 1024;
 const STALL: Duration = Duration::from_secs(10);
 
 /// Runs until the replica stops.
-pub(crate) async fn run(replica: Replica, disk_space: MeasureDiskSpace) {
+pub(crate) async fn run(replica: Replica) {
     if let Some(archiving) = &replica.inner().archiving {
         tokio::join!(
-            measure(&replica, archiving, disk_space),
+            measure(&replica, archiving),
             Box::pin(take_part(&replica, archiving))
         );
     }
@@ -87,7 +86,7 @@ async fn take_part(replica: &Replica, archiving: &Archiving) {
 }
 
 /// Computes lag and backlog, and releases changed rows. It never waits for the store.
-async fn measure(replica: &Replica, archiving: &Archiving, disk_space: MeasureDiskSpace) {
+async fn measure(replica: &Replica, archiving: &Archiving) {
     // When this node was first seen to have applied the entries before an index.
     let mut samples = VecDeque::<(u64, Instant)>::new();
     let (inner, changes) = (replica.inner(), &archiving.changes);
@@ -115,7 +114,7 @@ async fn measure(replica: &Replica, archiving: &Archiving, disk_space: MeasureDi
         let backlog = changes.bytes() + inner.log.bytes_of(log_start.min(applied)..applied);
         // They go before the log does: a snapshot replaces them, and no moment is lost.
         let fits = || {
-            purge::budget(replica, &disk_space)
+            purge::budget(replica, &archiving.disk_space)
                 .allows_backlog(backlog, archiving.settings.backlog_bytes)
         };
         if changes.first().is_some() && !fits() {

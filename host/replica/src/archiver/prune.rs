@@ -66,7 +66,14 @@ impl Uploader<'_> {
 
     fn next_start(&self) -> Option<RowSet> {
         let (now, keep) = (self.replica.now(), self.archiving.settings.keep);
-        let keep = keep.max(self.known.lock().keep);
+        let keep = self
+            .archiving
+            .state
+            .lock()
+            .keeps
+            .values()
+            .copied()
+            .fold(keep, Duration::max);
         self.timeline(|timeline| timeline.next_start(now, keep))
     }
 
@@ -77,16 +84,7 @@ impl Uploader<'_> {
     /// Returns whether it has deleted anything.
     async fn prune(&self, damaged: &mut BTreeSet<Name>) -> io::Result<bool> {
         // A failover to a node with a shorter period must not delete what the others keep.
-        let reports = self
-            .replica
-            .ask_backups(RETRY)
-            .await
-            .into_values()
-            .flatten();
-        let here = reports.filter(|it| it.status.location == self.archive.store.to_string());
-        if let Some(keep_ms) = here.map(|it| it.status.keep_ms).max() {
-            self.known.lock().keep = Duration::from_millis(keep_ms);
-        }
+        self.replica.ask_backups(RETRY).await;
         let mut new_start = self.timeline(Timeline::unrecorded_start);
         if let Some(snapshot) = self.next_start() {
             self.check(snapshot, damaged).await?;

@@ -21,6 +21,12 @@ const PART_TIMEOUT: Duration = Duration::from_mins(5);
 /// How long a snapshot waits for the entries and the changed rows before it.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// How long checkpoints may stay unconfirmed before that is an error.
+const CONFIRM_TIMEOUT: Duration = Duration::from_mins(1);
+
+/// While the log makes every moment restorable, a snapshot is followed by a pause so many times as long.
+const REST_FACTOR: u32 = 4;
+
 impl Uploader<'_> {
     /// Changed rows go after their entries and after the rows before them. So if either is missing, it was lost.
     pub(super) async fn upload_changes(&self) {
@@ -52,11 +58,17 @@ impl Uploader<'_> {
 
     pub(super) async fn upload_snapshots(&self) {
         until(|| self.known.lock().is_listed).await;
+        let mut rest_until = Instant::now();
         loop {
             let (now, keep) = (self.replica.now(), self.archiving.settings.keep);
             let is_broken = self.is_chain_broken();
             if is_broken || self.timeline(|it| it.wants_snapshot(now, keep)) {
-                self.upload_snapshot(is_broken).await;
+                if Instant::now() >= rest_until
+                    || self.timeline(|it| it.base_of(it.end()).is_none())
+                {
+                    let took = self.upload_snapshot(is_broken).await;
+                    rest_until = Instant::now() + took.unwrap_or_default() * REST_FACTOR;
+                }
             } else {
                 self.archiving.state.lock().errors.remove(SNAPSHOT);
             }
@@ -73,12 +85,13 @@ impl Uploader<'_> {
         self.timeline(|it| it.checkpoints(base..u64::MAX).next().is_none())
     }
 
-    async fn upload_snapshot(&self, is_broken: bool) {
+    /// Returns how long the upload took, if it succeeded.
+    async fn upload_snapshot(&self, is_broken: bool) -> Option<Duration> {
         let source = self.replica.inner().replay_source.clone();
         let read = self.beside(move || source.snapshot().map_err(io::Error::other));
         let (reader, time) = match read.await {
             Ok(Some(snapshot)) => snapshot,
-            none => return drop(self.archiving.note(SNAPSHOT, none)),
+            none => self.archiving.note(SNAPSHOT, none)??,
         };
         let head = Head {
             position: reader.position(),
@@ -87,7 +100,7 @@ impl Uploader<'_> {
         let set = self.new_set(None, head, time);
         // This node may be behind another that has uploaded.
         if self.timeline(|it| it.snapshots().any(|other| other.last >= set.last)) {
-            return;
+            return None;
         }
         let is_next = || {
             self.has_logged(set.last)
@@ -105,6 +118,7 @@ impl Uploader<'_> {
             Ok(chunks.peek().is_none())
         };
         self.archiving.state.lock().report.status.snapshot_bytes = Some(0);
+        let begun = Instant::now();
         let is_done = self.upload(SNAPSHOT, set, head, Box::new(fill)).await;
         let bytes = self
             .archiving
@@ -117,6 +131,7 @@ impl Uploader<'_> {
         if is_done {
             tracing::info!(index = set.last, bytes, "a snapshot is in the archive");
         }
+        is_done.then(|| begun.elapsed())
     }
 
     fn new_set(&self, first: Option<u64>, head: Head, time: u64) -> RowSet {
@@ -151,6 +166,15 @@ impl Uploader<'_> {
         if !is_confirmed && !is_newest {
             changes.release_before(index + 1);
         }
+        let since = &mut self.known.lock().unconfirmed_since;
+        *since = (!is_confirmed).then(|| since.unwrap_or_else(Instant::now));
+        let result = match since {
+            Some(since) if since.elapsed() >= CONFIRM_TIMEOUT => Err(io::Error::other(
+                "no majority reports this node's digest; run `hostctl verify`",
+            )),
+            _ => Ok(()),
+        };
+        self.archiving.note("confirm a checkpoint", result);
         is_confirmed
     }
 
@@ -181,7 +205,15 @@ impl Uploader<'_> {
     ) -> io::Result<()> {
         let bytes_max = self.archiving.settings.object_bytes;
         let mut content = Vec::new();
+        let free_bytes = || (self.archiving.disk_space)().map_or(0, |space| space.free_bytes);
+        let free_bytes_min = free_bytes() / 2;
         for part in 0.. {
+            // Merges cannot reuse the space of a snapshot's rows, and a slow store must not fill the disk that way.
+            if set.first.is_none() && free_bytes() < free_bytes_min {
+                return Err(io::Error::other(
+                    "half of the node's free disk space was used up meanwhile",
+                ));
+            }
             let seal = self.sealer();
             let next = self.beside(move || {
                 archived::begin_part(head, &mut content);

@@ -5,7 +5,7 @@ use std::{io, time::Duration};
 use bytes::Bytes;
 use hostd_archive::{Archive, Name, Timeline};
 use parking_lot::Mutex;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::replica::{Archiving, Replica};
 
@@ -29,8 +29,8 @@ pub(super) struct Known {
     pub(super) is_listed: bool,
     /// Whether the archive has another history than this node.
     pub(super) is_forked: bool,
-    /// The longest retention period that another member has named for this location.
-    pub(super) keep: Duration,
+    /// Since when no checkpoint could be confirmed.
+    pub(super) unconfirmed_since: Option<Instant>,
     /// While the archive is listed: the uploads since that began.
     pub(super) meanwhile: Option<Vec<(Name, u64)>>,
 }
@@ -119,10 +119,14 @@ impl<'a> Uploader<'a> {
         let known = self.known.lock();
         let timeline = &known.timeline;
         let mut log = timeline.logged_around(first);
+        let state = &mut *self.archiving.state.lock();
+        if !log.is_empty() {
+            state.seen_end = state.seen_end.max(log.end);
+        }
         if log.start <= timeline.start() {
             log.start = 0;
         }
-        let report = &mut self.archiving.state.lock().report;
+        let report = &mut state.report;
         let archived = &mut report.archived;
         if known.is_listed {
             let mut coverage = timeline.coverage();

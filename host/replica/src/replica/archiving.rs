@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 
 use super::{REQUEST_TIMEOUT, Replica};
 use crate::{
-    config::{Backup, Entropy},
+    config::{Backup, Entropy, MeasureDiskSpace},
     messages::{BackupReport, Destination, PeerRequest, PeerResponse},
 };
 
@@ -23,6 +23,7 @@ pub(crate) struct Archiving {
     pub(crate) state: Mutex<ArchivingState>,
     /// Ends the pause between two uploads of the log.
     pub(crate) hurry: Notify,
+    pub(crate) disk_space: MeasureDiskSpace,
     entropy: Entropy,
 }
 
@@ -33,12 +34,21 @@ pub(crate) struct ArchivingState {
     pub(crate) errors: BTreeMap<&'static str, String>,
     /// For how long nothing was uploaded, if that is too long.
     pub(crate) stalled: Option<Duration>,
+    /// The end of the newest entries that were seen in the archive. If they are gone, that is a loss and no skipped upload.
+    pub(crate) seen_end: u64,
+    /// The retention periods that members with the same location have last named.
+    pub(crate) keeps: BTreeMap<NodeId, Duration>,
     /// The node stops. If it uploads, it goes on until then, whoever leads.
     pub(crate) is_stopping: bool,
 }
 
 impl Archiving {
-    pub(crate) fn new(settings: Backup, changes: Arc<KeptChanges>, entropy: Entropy) -> Self {
+    pub(crate) fn new(
+        settings: Backup,
+        changes: Arc<KeptChanges>,
+        disk_space: MeasureDiskSpace,
+        entropy: Entropy,
+    ) -> Self {
         let mut state = ArchivingState::default();
         state.report.status = BackupStatus {
             location: settings.store.to_string(),
@@ -51,6 +61,7 @@ impl Archiving {
             changes,
             state: Mutex::new(state),
             hurry: Notify::new(),
+            disk_space,
             entropy,
         }
     }
@@ -134,6 +145,21 @@ impl Replica {
                 _ => None,
             }
         });
-        join_all(answers).await.into_iter().flatten().collect()
+        let reports: BTreeMap<_, _> = join_all(answers).await.into_iter().flatten().collect();
+        if let Some(archiving) = &self.inner.archiving {
+            let (members, state) = (self.nodes(), &mut *archiving.state.lock());
+            state
+                .keeps
+                .retain(|id, _| members.contains_key(id) && !reports.contains_key(id));
+            for (id, report) in &reports {
+                let here = report
+                    .iter()
+                    .filter(|it| it.status.location == state.report.status.location);
+                state
+                    .keeps
+                    .extend(here.map(|it| (*id, Duration::from_millis(it.status.keep_ms))));
+            }
+        }
+        reports
     }
 }

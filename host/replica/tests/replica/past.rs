@@ -517,3 +517,57 @@ async fn commands_of_one_entry_are_told_apart_and_pages_lose_none() {
         );
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_refuses_an_unconfirmed_replay_and_an_ambiguous_date() {
+    let cluster = Cluster::new();
+    let versions = ["orders", "orders-migrated"].map(fixture);
+    let _compiled = versions.each_ref().map(|it| engine().compile(it).unwrap());
+    let past = Past::new(&cluster, versions).await;
+    let reader = || block_in_place(|| past.source.open(Target::Latest)).unwrap();
+    let digest_before = |engine: &hostd_machine::Engine, end| {
+        let mut recovery = Recovery::new(reader(), engine, InMemoryBackend::new())?;
+        let mut machine = block_in_place(|| recovery.machine_before(Revision::start_of(end)))?;
+        machine.save()?;
+        Ok::<_, hostd_replica::ArchiveError>(machine.durable().digest)
+    };
+    let other = engine().with_target_name("sparc64-unknown-linux-gnu");
+    let (last, time) = reader()
+        .timeline()
+        .checkpoints(0..u64::MAX)
+        .next_back()
+        .unwrap();
+    for end in [last - 1, last] {
+        assert_eq!(
+            digest_before(&other, end).unwrap(),
+            digest_before(&engine(), end).unwrap()
+        );
+    }
+    let refusal = digest_before(&other, last + 1).unwrap_err().to_string();
+    assert!(refusal.contains("another kind of processor"), "{refusal}");
+    assert!(
+        refusal.contains(&format!("revision {} at", last - 1)),
+        "{refusal}"
+    );
+
+    // By the corrected dates, the last checkpoint has the date that an earlier one had.
+    let (earlier, date) = reader()
+        .timeline()
+        .checkpoints(0..last)
+        .next_back()
+        .unwrap();
+    let resolve = || block_in_place(|| reader().resolve(Target::Date(date)));
+    assert_eq!(resolve().unwrap(), Revision::start_of(earlier));
+    let correction = date as i64 - time as i64;
+    past.replica
+        .write(Command::Dates { correction }, soon())
+        .await
+        .unwrap()
+        .unwrap();
+    until("the correction is archived", async || {
+        reader().timeline().correction() == correction
+    })
+    .await;
+    let refusal = resolve().unwrap_err().to_string();
+    assert!(refusal.contains("ambiguous"), "{refusal}");
+}

@@ -231,7 +231,7 @@ fn a_viewer_is_told_the_missing_rule_and_is_refused_only_once() {
             "#history .refused",
             "log in as an admin",
         )?;
-        visit(browser, "backup", "#backup .refused", "log in as an admin")?;
+        visit(browser, "backup", "#backup .refused", &missing("observe"))?;
         visit(browser, "timers", "#timers .refused", "log in as an admin")?;
         ensure!(browser.run("shows('main', 'policy allow')")? == false);
         visit(browser, "call/orders/pay", "h2", "orders.pay")?;

@@ -61,7 +61,6 @@ fn coverage() -> Value {
 }
 
 async fn status<S: Service>(client: HttpClient<S>) -> Result<Response, Refused> {
-    client.require_admin("backup status")?;
     let NodeResponse::Backups(members) = client.ask(NodeRequest::Backups).await? else {
         return Err(Refused::misunderstood());
     };
