@@ -21,11 +21,15 @@ impl Client {
         }
     }
 
-    /// Asks one node about the past that its log reaches, and waits at least five minutes for the answer. Needs the rule
-    /// `admin`, and cluster version 13.
+    /// Asks one node about the past that its log reaches, and waits at least five minutes for the answer unless the
+    /// question [is cheap](Question::is_cheap). Needs the rule `admin`, and cluster version 13.
     pub async fn past(&self, question: Question) -> Result<Answer, CallError> {
+        let timeout = if question.is_cheap() {
+            self.inner.timeout
+        } else {
+            self.inner.timeout.max(REPLAY_TIMEOUT)
+        };
         let request = Request::Past(Box::new(question));
-        let timeout = self.inner.timeout.max(REPLAY_TIMEOUT);
         match self.ask_within(request, timeout).await? {
             Response::Past(answer) => Ok(*answer),
             _ => Err(failure::unexpected()),

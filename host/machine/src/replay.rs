@@ -6,7 +6,9 @@
 use std::sync::Arc;
 
 use hostd_protocol::migration::{MigrationReport, UpgradeOptions};
-use hostd_protocol::{Entry, PluginDescription, Rejection, RejectionCode, Revision, TimeNs};
+use hostd_protocol::{
+    Entry, Limits, PluginDescription, Rejection, RejectionCode, Revision, TimeNs,
+};
 use parking_lot::Mutex;
 
 use crate::catalogue::{Catalogue, Installed};
@@ -92,6 +94,14 @@ impl ReplaySource {
         let mut all = self.store.retained.all().into_iter();
         let rows = all.find(|it| it.0 == end).map(|it| Layers::new(it.1));
         rows.map(|rows| Ok([rows.revision(one)?, rows.revision(other)?]))
+            .transpose()
+    }
+
+    /// The plugins, only to describe calls, if the checkpoint just before the entry at `end` is retained.
+    pub fn catalogue(&self, end: u64) -> Result<Option<Catalogue>, Fault> {
+        let mut all = self.store.retained.all().into_iter();
+        let rows = all.find(|it| it.0 == end).map(|it| Layers::new(it.1));
+        rows.map(|rows| Catalogue::load(&self.engine, &rows, &Limits::default()))
             .transpose()
     }
 

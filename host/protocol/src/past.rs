@@ -30,6 +30,13 @@ pub enum Question {
     Secrets,
 }
 
+impl Question {
+    /// Whether a node limits its replay for it to about a second.
+    pub fn is_cheap(&self) -> bool {
+        matches!(self, Self::Log(query) if query.detail == Detail::Cheap)
+    }
+}
+
 /// The answer to the [`Question`] of the same name.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Answer {
@@ -251,4 +258,6 @@ pub struct SecretNames {
     pub arguments: BTreeMap<String, BTreeSet<String>>,
     /// Commands whose whole reply is secret.
     pub replies: BTreeSet<String>,
+    /// Commands of other plugins, as `PLUGIN.COMMAND`, to which it passes a secret or from which it gets one.
+    pub calls: BTreeSet<String>,
 }

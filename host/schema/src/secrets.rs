@@ -69,6 +69,7 @@ impl Secrets {
             names.arguments.insert(command.name.clone(), secret);
         }
         names.replies = self.commands.iter().map(|it| it.name.clone()).collect();
+        names.calls.clone_from(&self.secret_calls);
         names
     }
 
@@ -100,6 +101,7 @@ impl Secrets {
             }
         }
         schema.commands = commands;
+        self.secret_calls.extend(other.calls.iter().cloned());
         self.commands
             .extend(other.replies.iter().map(|name| CommandMarks {
                 name: name.clone(),
@@ -210,13 +212,16 @@ mod tests {
 
     #[test]
     fn secrets_of_a_later_version_are_marked_also_after_a_rename() {
-        let later = Secrets::new(r#"{"commands": [{"name": "get", "secret_reply": true}]}"#);
+        let later = Secrets::new(
+            r#"{"commands": [{"name": "get", "secret_reply": true}], "secret_calls": ["kv.set"]}"#,
+        );
         let names = later.unwrap().names(&version("cards", "add", true));
         for (table, command) in [("cards", "add"), ("old_cards", "old_add")] {
             let (mut secrets, mut schema) = (Secrets::default(), version(table, command, false));
             assert!(!secrets.has_any(&schema));
             secrets.add(&mut schema, &names);
             assert_eq!(schema, version(table, command, true));
+            assert!(secrets.has_call("kv", "set"));
             assert!(secrets.has_reply("get") && secrets.has_any(&schema));
         }
     }

@@ -108,7 +108,9 @@ impl Past {
         while let Some(query) = next.filter(|_| listing.left > 0) {
             let mut page = match self.ask_first(Question::Log(*query.clone())).await? {
                 Answer::OutOfReach(oldest) => {
-                    let failed = self.archived_log(*query, oldest, &mut listing).await?;
+                    let failed = self
+                        .archived_log(*query, oldest, &mut |it| listing.add(it))
+                        .await?;
                     return failed.map_or(Ok(()), |why| Err(out_of_reach(oldest, &why)));
                 }
                 answer => self.whole_page(&query, answer).await?,
@@ -129,7 +131,7 @@ impl Past {
         Ok(())
     }
 
-    /// Lists what the archive has before a page of the node.
+    /// Merges what the archive has into a page of the node. What stays in the page is still to be listed.
     async fn precede(
         &mut self,
         mut query: LogQuery,
@@ -137,7 +139,10 @@ impl Past {
         listing: &mut Listing<'_>,
     ) -> Result<(), Exit> {
         let seam = page.reach.first;
-        if query.is_newest {
+        let wanted = usize::try_from(query.count).unwrap_or(usize::MAX);
+        // Which commands are the last ones is known only when both sources have answered.
+        let is_tail = query.is_newest && query.count < u64::MAX;
+        if is_tail {
             // Only all pages tell how many older commands are wanted.
             while let Some(next) = page.next.take() {
                 let answer = self.ask_first(Question::Log(*next.clone())).await?;
@@ -153,14 +158,27 @@ impl Past {
                 .iter()
                 .filter(|it| revision(it).index > seam.index);
             query.count = query.count.saturating_sub(newer.count() as u64);
-            // An archive that lags gives other commands than those of the node before the seam. The newest must stay.
-            listing.left = u64::MAX;
+        } else if let Some(next) = &page.next {
+            // The archive must not get ahead of the node, whose next page may fill a gap.
+            query.period.until = next.period.since;
         }
+        let mut tail = Vec::new();
+        let mut take = |archived| {
+            let commands = merged(archived, &mut page.commands);
+            if is_tail {
+                tail.extend(commands);
+                Ok(())
+            } else {
+                listing.add(commands)
+            }
+        };
         if query.count > 0
-            && let Some(why) = self.archived_log(query, seam, listing).await?
+            && let Some(why) = self.archived_log(query, seam, &mut take).await?
         {
             self.note([shortfall(seam, &why)]);
         }
+        tail.append(&mut page.commands);
+        page.commands = tail.split_off(tail.len().saturating_sub(wanted));
         Ok(())
     }
 
@@ -169,7 +187,7 @@ impl Past {
         &mut self,
         mut query: LogQuery,
         seam: Point,
-        listing: &mut Listing<'_>,
+        take: &mut dyn FnMut(Vec<LoggedCommand>) -> io::Result<()>,
     ) -> Result<Option<Exit>, Exit> {
         let period = up_to(query.period, seam);
         query.period = period;
@@ -183,7 +201,7 @@ impl Past {
             };
             self.note(missing(&page.reach, period, seam));
             self.note(page.reach.notes);
-            listing.add(page.commands)?;
+            take(page.commands)?;
             match page.next {
                 Some(next) => answer = self.ask_archive(Question::Log(*next)).await?,
                 None => return Ok(None),
@@ -227,6 +245,17 @@ impl Past {
     }
 }
 
+/// Takes the node's commands up to the end of an archive's page, and adds those that the page lacks.
+fn merged(mut archived: Vec<LoggedCommand>, node: &mut Vec<LoggedCommand>) -> Vec<LoggedCommand> {
+    let last = archived.last().map(revision);
+    let count = node.partition_point(|it| Some(revision(it)) <= last);
+    archived.extend(node.drain(..count));
+    // The sort is stable, so the archive's command stays, which has the outcome.
+    archived.sort_by_key(revision);
+    archived.dedup_by_key(|it| revision(it));
+    archived
+}
+
 fn revision(command: &LoggedCommand) -> Revision {
     let line = command.lines.first();
     line.map_or_else(Revision::default, |line| Revision {
@@ -268,4 +297,47 @@ fn archive_begins(first: Point) -> String {
 
 fn moved() -> Exit {
     Exit::Failed("the node has dropped these entries meanwhile; repeat the command to read them from the archive".into())
+}
+
+#[cfg(test)]
+mod tests {
+    use hostd_protocol::{LogLine, Logged};
+
+    use super::*;
+
+    fn command(index: u64, fuel: Option<u64>) -> LoggedCommand {
+        let logged = Logged::Own {
+            principal: String::new(),
+            what: "wake".into(),
+            detail: String::new(),
+        };
+        let line = LogLine {
+            index,
+            offset: 0,
+            term: 1,
+            time: None,
+            logged,
+            outcome: None,
+            fuel,
+        };
+        LoggedCommand {
+            lines: vec![line],
+            rows: None,
+            omitted_rows: 0,
+        }
+    }
+
+    #[test]
+    fn the_node_fills_in_what_the_archive_lacks() {
+        let (bare, full) = (
+            |index| command(index, None),
+            |index| command(index, Some(1)),
+        );
+        let mut node: Vec<_> = (1..=5).map(bare).collect();
+        assert_eq!(
+            merged(vec![full(2), full(4)], &mut node),
+            [bare(1), full(2), bare(3), full(4)]
+        );
+        assert_eq!(node, [bare(5)]);
+    }
 }

@@ -8,7 +8,7 @@ use hostd_protocol::{Revision, TimeNs, database};
 
 use super::View;
 use crate::Fault;
-use crate::catalogue::{Catalogue, compile};
+use crate::catalogue::Catalogue;
 use crate::dates::Dates;
 use crate::store::{Table, space_prefix};
 
@@ -43,32 +43,42 @@ impl View {
         let row = self.layers.get(key)?;
         Ok(row.map(|row| (row.revision, row.value.to_vec())))
     }
-
-    /// Index of the last entry before `index` that activated a version that is still kept; 0 if there is none.
-    pub fn activation_before(&self, index: u64) -> u64 {
-        let kept = self.catalogue.records().flat_map(|(_, it)| &it.kept);
-        let earlier = kept.map(|it| it.index).filter(|it| *it < index);
-        earlier.max().unwrap_or(0)
-    }
-
-    /// The versions that ran at an earlier entry, as far as they are kept. They describe its calls without a replay.
-    pub fn catalogue_at(&self, index: u64) -> Result<Catalogue, Fault> {
-        let mut then = Catalogue::default();
-        for (name, record) in self.catalogue.records() {
-            let Some(kept) = record.kept.iter().rfind(|it| it.index < index) else {
-                continue;
-            };
-            let plugin = match self.catalogue.get(name) {
-                Some(running) if record.active == Some(kept.digest) => Arc::clone(&running.plugin),
-                _ => compile(&self.engine, &self.layers, &kept.digest)?,
-            };
-            then.put(record.clone(), plugin, &self.limits);
-        }
-        Ok(then)
-    }
 }
 
 impl Catalogue {
+    /// Whether a later state runs the same plugins, and none was activated in between.
+    pub fn lasts_until(&self, later: &Self) -> bool {
+        self.activations().eq(later.activations())
+    }
+
+    fn activations(&self) -> impl Iterator<Item = (u32, Option<u64>)> {
+        self.installed()
+            .map(|it| (it.id, it.record.kept.last().map(|kept| kept.index)))
+    }
+
+    /// Adds the plugins that only an earlier state runs. They name calls, but are never [certain](Self::is_certain_at).
+    pub fn with_removed_since(&self, earlier: &Self) -> Self {
+        let mut all = self.clone();
+        for it in earlier
+            .installed()
+            .filter(|it| self.get(&it.name).is_none())
+        {
+            let mut record = it.record.clone();
+            record.kept.clear();
+            all.put(record, Arc::clone(&it.plugin), &it.limits);
+        }
+        all
+    }
+
+    /// Whether the version that describes a command already ran at an earlier entry. The other kept versions prove
+    /// nothing: a rollback moves them, and they can be forgotten.
+    pub fn is_certain_at(&self, index: u64, plugin: Option<&str>, command: &str) -> bool {
+        self.resolve(plugin, command).is_ok_and(|target| {
+            let running = target.installed.record.kept.last();
+            running.is_some_and(|it| it.index < index)
+        })
+    }
+
     /// What the running plugins declare secret. Those without secrets are missing.
     pub fn secret_names(&self) -> Secrets {
         let all = self.installed().filter(|it| self.has_secrets(&it.name));

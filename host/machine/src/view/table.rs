@@ -137,11 +137,21 @@ impl<'a> Scan<'a> {
 
     /// Whether the rows are sorted by a secret field. Their order alone tells something about it.
     fn is_by_secret(&self) -> bool {
+        self.has_secret(self.fields())
+    }
+
+    /// Whether a later version has made a field of the primary key secret. Such a state is past and never changes, so its
+    /// cursors count rows instead of naming a key.
+    fn has_secret_key(&self) -> bool {
+        self.has_secret(&self.table.key)
+    }
+
+    fn has_secret(&self, names: &[String]) -> bool {
         let Type::Record(fields) = self.schema.resolve(&self.table.row) else {
             return false;
         };
         let mut secrets = fields.iter().filter(|field| field.secret);
-        secrets.any(|field| self.fields().contains(&field.name))
+        secrets.any(|field| names.contains(&field.name))
     }
 
     /// The leading fields of the primary key that all selected rows have, as watchers see them. They are made from the
@@ -195,6 +205,10 @@ impl<'a> Scan<'a> {
         };
         let limit = (self.query.limit as usize).clamp(1, PAGE_ROWS);
         let mut entries = self.view.layers.rows(span)?.peekable();
+        let passed = self.passed()?;
+        for entry in entries.by_ref().take(passed) {
+            entry?;
+        }
         let mut page = TablePage::default();
         let mut bytes = 0;
         while let Some(entry) = entries.next() {
@@ -204,7 +218,8 @@ impl<'a> Scan<'a> {
             bytes += json.len().max(stored_bytes);
             page.rows.push(json);
             if page.rows.len() == limit || bytes >= PAGE_BYTES {
-                page.next = entries.peek().map(|_| self.cursor(key, &entry));
+                let passed = passed + page.rows.len();
+                page.next = entries.peek().map(|_| self.cursor(key, &entry, passed));
                 break;
             }
         }
@@ -231,7 +246,9 @@ impl<'a> Scan<'a> {
         if to.is_none() {
             end.push(AFTER_FIELDS);
         }
-        if let Some(cursor) = &self.query.after {
+        if let Some(cursor) = &self.query.after
+            && !self.has_secret_key()
+        {
             // A cursor comes from the client, so it can only narrow the range.
             let mut last = self.position(cursor)?;
             if self.query.reverse {
@@ -279,7 +296,11 @@ impl<'a> Scan<'a> {
         };
         let unreadable = |problem: &str| {
             let key = self.schema.key_text(self.table, primary_key, self.dates);
-            let key = key.unwrap_or_else(|| hex(primary_key));
+            let key = if self.has_secret_key() {
+                "(secret)".into()
+            } else {
+                key.unwrap_or_else(|| hex(primary_key))
+            };
             let message = format!(
                 "the row {}/{} cannot be read: {problem}; `hostctl plugin schema {}` shows what is expected",
                 self.table.name,
@@ -303,22 +324,30 @@ impl<'a> Scan<'a> {
 
     /// The cursor after an entry: its key. A key with a secret must not leave the node, so such a cursor has the primary key
     /// instead, and the revision of the entry, which shows whether the row has moved in the index since.
-    fn cursor(&self, key: &[u8], entry: &Row) -> String {
+    fn cursor(&self, key: &[u8], entry: &Row, passed: usize) -> String {
         let tag = self.cursor_tag();
-        if self.is_by_secret() {
+        if self.has_secret_key() {
+            format!("{tag}.{passed}")
+        } else if self.is_by_secret() {
             format!("{tag}{}.{}", hex(&entry.value), entry.revision)
         } else {
             format!("{tag}{}", hex(&key[self.prefix().len()..]))
         }
     }
 
+    /// The number of rows on earlier pages, if the cursor counts them.
+    fn passed(&self) -> Result<usize, Rejection> {
+        let Some(cursor) = self.query.after.as_ref().filter(|_| self.has_secret_key()) else {
+            return Ok(0);
+        };
+        let count = cursor.strip_prefix(&self.cursor_tag());
+        count
+            .and_then(|it| it.strip_prefix('.')?.parse().ok())
+            .ok_or_else(foreign)
+    }
+
     /// The key of the entry that a cursor was made of.
     fn position(&self, cursor: &str) -> Result<Vec<u8>, Stop> {
-        let foreign = || {
-            invalid(
-                "this is not a cursor of this table and index; begin again without --after".into(),
-            )
-        };
         let rest = cursor
             .strip_prefix(&self.cursor_tag())
             .ok_or_else(foreign)?;
@@ -350,6 +379,10 @@ fn unhex(text: &str) -> Option<Vec<u8>> {
     let digit = |byte: &u8| char::from(*byte).to_digit(16);
     let byte = |pair: &[u8]| u8::try_from(digit(pair.first()?)? * 16 + digit(pair.get(1)?)?).ok();
     text.as_bytes().chunks(2).map(byte).collect()
+}
+
+fn foreign() -> Rejection {
+    invalid("this is not a cursor of this table and index; begin again without --after".into())
 }
 
 fn not_found(message: String) -> Rejection {

@@ -209,7 +209,8 @@ fn past(question: &Question) -> Operation {
         Question::Call(_, call) => format!("call {} --at", name(&call.command)),
     };
     // A slow answer must not make a second node replay too.
-    declare(Administer, ReadOnce, words).sent_since(PAST)
+    let retry = if question.is_cheap() { Read } else { ReadOnce };
+    declare(Administer, retry, words).sent_since(PAST)
 }
 
 fn member(change: &MemberChange) -> Operation {

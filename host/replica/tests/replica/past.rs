@@ -196,7 +196,9 @@ async fn a_node_and_its_archive_tell_the_same_past() {
     costly_outcomes_are_computed_only_on_request(&past).await;
     moments_are_read_with_their_own_schema(&mut past, &paid).await;
     what_is_secret_now_is_hidden(&past, &paid).await;
+    a_cursor_has_no_key_that_is_secret_now(&past, &paid).await;
     a_version_in_a_gap_has_no_writer(&past, &paid).await;
+    calls_of_a_version_that_is_gone_keep_their_plugin(&past).await;
 }
 
 /// Returns the line of `pay 1`.
@@ -444,6 +446,63 @@ async fn what_is_secret_now_is_hidden(past: &Past, paid: &LogLine) {
             assert!(!text.contains(secret), "{text}");
         }
     }
+}
+
+async fn a_cursor_has_no_key_that_is_secret_now(past: &Past, paid: &LogLine) {
+    let Ok(Answer::Secrets(mut secrets)) = past.ask_node(Question::Secrets).await else {
+        panic!("no secrets")
+    };
+    for fields in secrets.get_mut("orders").unwrap().fields.values_mut() {
+        fields.insert("id".into());
+    }
+    let mut archive = open(&past.source, Some(secrets));
+    let mut page = |after| {
+        let query = TableQuery {
+            plugin: "orders".into(),
+            table: "orders".into(),
+            limit: 15,
+            after,
+            ..TableQuery::default()
+        };
+        let question = Question::Rows(Target::After(revision(paid)), query);
+        let answer = block_in_place(|| archive.answer("test", &question));
+        let Ok(Answer::Rows(page)) = answer else {
+            panic!("{answer:?}")
+        };
+        page
+    };
+    let cursor = page(None).next.unwrap();
+    assert_eq!(&cursor[4..], ".15");
+    let rest = page(Some(cursor));
+    assert_eq!((rest.rows.len(), rest.next), (6, None));
+}
+
+async fn calls_of_a_version_that_is_gone_keep_their_plugin(past: &Past) {
+    let remove = Command::Plugin {
+        principal: "deployer".into(),
+        change: PluginChange::Remove {
+            plugin: "orders".into(),
+            purge: true,
+        },
+    };
+    past.replica.write(remove, soon()).await.unwrap().unwrap();
+    equal_states(&[&past.replica]).await;
+    let query = LogQuery {
+        count: 1,
+        is_newest: true,
+        command: Some("orders.note".into()),
+        ..LogQuery::default()
+    };
+    let log = as_log(past.ask_node(Question::Log(query)).await.unwrap());
+    let line = &log.commands[0].lines[0];
+    let hidden = Logged::Call {
+        principal: "test".into(),
+        plugin: Some("orders".into()),
+        command: "note".into(),
+        arguments: vec![None],
+    };
+    assert_eq!((&line.logged, &line.outcome), (&hidden, &None));
+    assert!(log.reach.notes.iter().any(|it| it.contains("are hidden")));
 }
 
 async fn a_version_in_a_gap_has_no_writer(past: &Past, paid: &LogLine) {

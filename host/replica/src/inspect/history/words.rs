@@ -115,6 +115,7 @@ pub(super) fn shown_outcome(outcome: Outcome, secret: bool) -> Outcome {
 
 pub(super) fn shortened(mut bytes: ByteBuf) -> ByteBuf {
     bytes.truncate(SHOWN_BYTES);
+    bytes.shrink_to_fit();
     bytes
 }
 
@@ -147,4 +148,15 @@ pub(super) fn line_bytes(line: &LogLine) -> usize {
         Logged::Own { detail, .. } => detail.len(),
     };
     LINE_BYTES + outcome + logged
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shortened_argument_frees_the_rest() {
+        let shown = shortened(ByteBuf::from(vec![0; 1 << 20]));
+        assert_eq!(shown.capacity(), SHOWN_BYTES);
+    }
 }

@@ -63,7 +63,7 @@ impl<'a> Filter<'a> {
     }
 
     /// Whether a replay could show that a candidate is selected.
-    pub(super) fn may_select(&self, plugins: &Catalogue, head: &Logged) -> bool {
+    pub(super) fn may_select(&self, plugins: &Catalogue, index: u64, head: &Logged) -> bool {
         self.plugins.iter().all(|wanted| match head {
             Logged::Call {
                 plugin, command, ..
@@ -71,7 +71,8 @@ impl<'a> Filter<'a> {
                 let Some((name, _)) = plugins.described(plugin.as_deref(), command) else {
                     return true;
                 };
-                name == hostd_protocol::database::split(wanted).0
+                !plugins.is_certain_at(index, plugin.as_deref(), command)
+                    || name == hostd_protocol::database::split(wanted).0
                     || plugins.schema(name).is_some_and(|it| !it.calls.is_empty())
             }
             // These can run handlers.
@@ -120,4 +121,9 @@ pub(super) fn heads(entry: &LogEntry) -> Result<Vec<Logged>> {
 /// Whether it is a command of hostd of one of these kinds.
 pub(super) fn is_of(head: &Logged, kinds: &[&str]) -> bool {
     matches!(head, Logged::Own { what, .. } if kinds.contains(&what.as_str()))
+}
+
+/// Whether other plugins or versions may run after this command.
+pub(super) fn may_switch(head: &Logged) -> bool {
+    is_of(head, &["activate", "install", "remove", "work"])
 }

@@ -4,13 +4,13 @@ use std::{collections::VecDeque, ops::Range, sync::Arc};
 
 use hostd_machine::{Catalogue, View};
 use hostd_protocol::{
-    LogPage, Logged, Revision,
+    LogLine, LogPage, Logged, Revision,
     backup::{Point, Target},
     past::{Answer, COUNT_MAX, Detail, LogExcerpt, LogQuery, LoggedCommand, Period},
 };
 
 use super::{
-    filter::{Filter, heads, is_of},
+    filter::{Filter, heads, is_of, may_switch},
     inquiry::{ANSWER_BYTES, Inquiry, Player, Step, revision_of},
     rows::change_bytes,
     source::{Entries, Result, entries_of},
@@ -39,6 +39,8 @@ const WORK_COST: u64 = 20_000_000;
 
 /// Entries that a backward search reads at first, and at most at once.
 const WINDOW: Range<u64> = 64..1 << 16;
+
+const UNCERTAIN: &str = "only a replay tells which version ran some calls, so their arguments are hidden and --plugin may miss them; pass --outcomes";
 
 struct Search<'a, 'b> {
     inquiry: &'a mut Inquiry<'b>,
@@ -278,9 +280,7 @@ impl<'a, 'b> Search<'a, 'b> {
             let mut entries = Entries::new(logged);
             while let Some(entry) = entries.next(self.inquiry.source)? {
                 let (index, heads) = (entry.log_id.index(), heads(&entry)?);
-                is_stale |= heads
-                    .iter()
-                    .any(|it| is_of(it, &["activate", "install", "remove", "work"]));
+                is_stale |= heads.iter().any(may_switch);
                 let mut found = self.filter.candidates(index, heads, period);
                 if !found.is_empty() && !self.filter.plugins.is_empty() {
                     let replayed = self.player.as_ref().filter(|_| !is_stale);
@@ -289,7 +289,7 @@ impl<'a, 'b> Search<'a, 'b> {
                         .plugins_for(index, &found)?
                         .or(replayed)
                         .unwrap_or_default();
-                    found.retain(|(_, head)| self.filter.may_select(&plugins, head));
+                    found.retain(|(_, head)| self.filter.may_select(&plugins, index, head));
                 }
                 if found.is_empty() {
                     continue;
@@ -344,11 +344,13 @@ impl<'a, 'b> Search<'a, 'b> {
             step.as_ref().map(|it| &it.applied),
             records,
         )?;
+        lines.retain(|line| found.binary_search_by_key(&line.offset, |it| it.0).is_ok());
+        if step.is_none() {
+            self.hide_uncertain(&plugins, &mut lines);
+        }
         lines.retain(|line| {
-            found.binary_search_by_key(&line.offset, |it| it.0).is_ok()
-                && self
-                    .filter
-                    .selects(&line.logged, of_command(records, line.offset))
+            self.filter
+                .selects(&line.logged, of_command(records, line.offset))
         });
         let offsets: Vec<u32> = lines.iter().map(|line| line.offset).collect();
         let rows = step.as_ref().zip(before.flatten());
@@ -367,6 +369,29 @@ impl<'a, 'b> Search<'a, 'b> {
             })
         });
         Ok(commands.collect())
+    }
+
+    /// Hides the arguments of calls that another version may have run, which can have its secrets in other places.
+    fn hide_uncertain(&mut self, plugins: &Catalogue, lines: &mut [LogLine]) {
+        for line in lines {
+            if let Logged::Call {
+                plugin,
+                command,
+                arguments,
+                ..
+            } = &mut line.logged
+            {
+                // The line names the plugin also if the command does.
+                let name = command.split_once('.').map_or(command.as_str(), |it| it.1);
+                if plugins.is_certain_at(line.index, plugin.as_deref(), name) {
+                    continue;
+                }
+                arguments.fill(None);
+                if self.budget.is_some() {
+                    self.inquiry.note(UNCERTAIN);
+                }
+            }
+        }
     }
 
     fn with_rows_cut(&self, mut command: LoggedCommand) -> LoggedCommand {

@@ -19,6 +19,7 @@ use tokio::{
 };
 
 use super::{
+    filter::{heads, may_switch},
     inquiry::{Cache, Inquiry},
     source::{Entries, Extent, Result, Source, Touch, entries_of},
 };
@@ -110,7 +111,7 @@ impl NodePast {
                 history,
                 now,
                 date,
-                plugins: None,
+                plugins: Vec::new(),
             };
             let mut inquiry = Inquiry::new(&mut log, &secrets, &mut kept.cache)?;
             match ask(&mut inquiry) {
@@ -141,8 +142,8 @@ struct OwnLog<'a> {
     now: Arc<View>,
     /// Today's date.
     date: TimeNs,
-    /// The plugins after the activation at this index.
-    plugins: Option<(u64, Arc<Catalogue>)>,
+    /// The plugins for the parts of the interval that was asked for last.
+    plugins: Vec<(Range<u64>, Arc<Catalogue>)>,
 }
 
 impl OwnLog<'_> {
@@ -158,6 +159,37 @@ impl OwnLog<'_> {
         Entries::new(index..index + 1)
             .next(self)?
             .ok_or(HistoryError::Moved)
+    }
+
+    /// The plugins for the interval of an entry: those at its start until they may have changed, then those at its end.
+    fn plugins_around(&mut self, index: u64) -> Result<Vec<(Range<u64>, Arc<Catalogue>)>> {
+        let (extent, history) = (self.extent()?, self.history);
+        let load = |end| -> Result<Arc<Catalogue>> {
+            let plugins = history.replay_source.catalogue(end)?;
+            plugins.map(Arc::new).ok_or(HistoryError::Moved)
+        };
+        let Some(Range { start, end }) = extent.interval_of(index) else {
+            let oldest = extent.checkpoints[0].0;
+            return Ok(vec![(0..oldest, load(oldest)?)]);
+        };
+        let before = load(start)?;
+        let after = if end == extent.end {
+            self.now.shared_catalogue()
+        } else {
+            load(end)?
+        };
+        if before.lasts_until(&after) {
+            return Ok(vec![(start..end, after)]);
+        }
+        let (mut entries, mut switch) = (Entries::new(start..end), start);
+        while let Some(entry) = entries.next(self)? {
+            if heads(&entry)?.iter().any(may_switch) {
+                break;
+            }
+            switch += 1;
+        }
+        let after = Arc::new(after.with_removed_since(&before));
+        Ok(vec![(start..switch, before), (switch..end, after)])
     }
 
     /// The first revision that the state at a target lacks.
@@ -261,11 +293,11 @@ impl Source for OwnLog<'_> {
     }
 
     fn plugins_at(&mut self, index: u64) -> Result<Option<Arc<Catalogue>>> {
-        let activation = self.now.activation_before(index);
-        if self.plugins.as_ref().is_none_or(|it| it.0 != activation) {
-            self.plugins = Some((activation, Arc::new(self.now.catalogue_at(index)?)));
+        if !self.plugins.iter().any(|it| it.0.contains(&index)) {
+            self.plugins = self.plugins_around(index)?;
         }
-        Ok(self.plugins.as_ref().map(|it| Arc::clone(&it.1)))
+        let part = self.plugins.iter().find(|it| it.0.contains(&index));
+        Ok(part.map(|it| Arc::clone(&it.1)))
     }
 
     fn state_at(&mut self, target: Target) -> Result<Option<(Revision, Arc<View>)>> {

@@ -31,7 +31,7 @@ pub(super) trait Source {
     /// What an interval did to the rows at two stored keys; `None` if only a replay can tell.
     fn touches(&mut self, interval: Range<u64>, keys: [&[u8]; 2]) -> Result<Option<[Touch; 2]>>;
 
-    /// The plugins at an entry, if they are known without a replay.
+    /// The plugins at an entry, as far as they are known without a replay: see [`Catalogue::is_certain_at`].
     fn plugins_at(&mut self, index: u64) -> Result<Option<Arc<Catalogue>>>;
 
     /// The state at a target, and the first revision that it lacks; `None` if it is too old.
