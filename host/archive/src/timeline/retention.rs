@@ -7,8 +7,8 @@ use hostd_protocol::TimeNs;
 use super::Timeline;
 use crate::name::{Name, RowSet};
 
-/// A restore merges at most so many times the size of its snapshot, or so many bytes if that is more.
-const CHANGES_FACTOR: u64 = 4;
+/// A restore merges at most so many times the size of keys and values, or so many bytes if that is more.
+const CHANGES_FACTOR: u64 = 2;
 const CHANGES_BYTES_MIN: u64 = 256 << 20;
 
 /// The age at which a snapshot is replaced, unless half of the retention period is less.
@@ -20,11 +20,11 @@ fn age(time: TimeNs, now: TimeNs) -> Duration {
 
 impl Timeline {
     /// Whether the changes since the last snapshot call for another, which shortens restores and lets old objects go.
-    pub fn wants_snapshot(&self, now: TimeNs, keep: Duration) -> bool {
+    pub fn wants_snapshot(&self, now: TimeNs, keep: Duration, state_bytes: u64) -> bool {
         let last = self.snapshots().last();
         let since = || self.sets_from(Some(last.map_or(0, |set| set.end())));
         let bytes = |set| self.sets[&set].bytes;
-        let bytes_max = CHANGES_BYTES_MIN.max(CHANGES_FACTOR * last.map_or(0, bytes));
+        let bytes_max = CHANGES_BYTES_MIN.max(CHANGES_FACTOR * state_bytes);
         since().next().is_some_and(|oldest| {
             age(oldest.time, now) >= SNAPSHOT_AGE_MAX.min(keep / 2)
                 || since().map(bytes).sum::<u64>() >= bytes_max

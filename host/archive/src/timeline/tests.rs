@@ -164,12 +164,19 @@ fn old_changes_call_for_a_snapshot_after_which_they_are_pruned() {
         under_way,
     ]);
     assert_eq!(
-        [55, 56].map(|now| it.wants_snapshot(now, keep)),
+        [55, 56].map(|now| it.wants_snapshot(now, keep, 0)),
         [false, true]
     );
     assert_eq!(it.next_start(1000, keep), None);
     it.insert(snapshot(6), 10);
-    assert!(!it.wants_snapshot(1000, keep));
+    assert!(!it.wants_snapshot(1000, keep, 0));
+    // While the state only grows, a snapshot would be as large as the changes.
+    let mut grown = it.clone();
+    grown.insert(changes(6..9), 1 << 30);
+    assert_eq!(
+        [1 << 30, 1 << 29].map(|bytes| grown.wants_snapshot(9, keep, bytes)),
+        [false, true]
+    );
     assert_eq!(
         [105, 106].map(|now| it.next_start(now, keep)),
         [None, Some(set(None, 6))]

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::uploader::{POLL, RETRY, Uploader, durable_end, until};
 use crate::{
     archived::{self, Head},
-    tasks::divergence,
+    tasks::{divergence, purge},
 };
 
 const CHANGES: &str = "upload changed rows";
@@ -61,8 +61,9 @@ impl Uploader<'_> {
         let mut rest_until = Instant::now();
         loop {
             let (now, keep) = (self.replica.now(), self.archiving.settings.keep);
+            let state_bytes = purge::budget(self.replica, &self.archiving.disk_space).state_bytes;
             let is_broken = self.is_chain_broken();
-            if is_broken || self.timeline(|it| it.wants_snapshot(now, keep)) {
+            if is_broken || self.timeline(|it| it.wants_snapshot(now, keep, state_bytes)) {
                 if Instant::now() >= rest_until
                     || self.timeline(|it| it.base_of(it.end()).is_none())
                 {

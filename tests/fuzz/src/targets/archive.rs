@@ -94,7 +94,7 @@ fn plan(names: impl Iterator<Item = Name>) {
             assert!(last.map_or(base, |it| it.last + 1) >= end);
         }
     }
-    timeline.wants_snapshot(10, Duration::from_secs(1));
+    timeline.wants_snapshot(10, Duration::from_secs(1), 0);
     if let Some(start) = timeline.next_start(10, Duration::ZERO) {
         let obsolete = timeline.obsolete(start.end());
         assert!(timeline.parts(start).all(|part| !obsolete.contains(&part)));
