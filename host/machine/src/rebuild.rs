@@ -45,6 +45,12 @@ impl Rebuild {
         position.map_or(0, |position| position.index + 1)
     }
 
+    /// Goes back to the empty state.
+    pub fn clear(&mut self) -> io::Result<()> {
+        self.pending = None;
+        self.source.store.clear()
+    }
+
     /// Replaces the state by a snapshot. After an error it is as before.
     pub fn install(
         &mut self,

@@ -105,12 +105,6 @@ impl ReplaySource {
             .transpose()
     }
 
-    /// Empties the state of a [`Rebuild`](crate::Rebuild), so that it can begin again with the first entry.
-    pub fn clear(&self) -> std::io::Result<()> {
-        assert!(self.engine.restores, "a node's own state is never cleared");
-        self.store.clear()
-    }
-
     pub(crate) fn machine(&self, from: u64) -> Result<Machine, Fault> {
         let (rows, checkpoint) = self.store.retained.before(from);
         let state = State::load(&self.engine, rows, &checkpoint)?;

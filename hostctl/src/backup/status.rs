@@ -126,7 +126,10 @@ fn writers(members: &[Member]) -> impl Iterator<Item = Writer<'_>> {
 fn archives(members: &[Member]) -> Vec<Vec<Writer<'_>>> {
     let mut archives = BTreeMap::<_, Vec<_>>::new();
     for (id, it) in writers(members) {
-        let nodes = archives.entry(it.uploader.ok_or(&it.location)).or_default();
+        // While a store fails, each of its nodes tries to upload.
+        let fails = |id: &NodeId| writers(members).any(|it| it.0 == *id && it.1.error.is_some());
+        let uploader = it.uploader.filter(|id| !fails(id));
+        let nodes = archives.entry(uploader.ok_or(&it.location)).or_default();
         let place = if it.uploader == Some(id) {
             0
         } else {

@@ -15,6 +15,8 @@ use crate::backup::source;
 use crate::exit::{self, Exit};
 use crate::output;
 
+const STORE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
+
 type Job = Box<dyn FnOnce(&mut ArchivedPast) + Send>;
 
 /// One timeline, with the state of the moment that was read last.
@@ -62,6 +64,9 @@ impl Archive {
                         "reading {location}, which the cluster names as its archive, with your credentials for S3"
                     ));
                 }
+                // The node's part of the answer must not wait for all attempts at a store that hangs.
+                let answer = tokio::time::timeout(STORE_TIMEOUT, source.store.folders()).await;
+                answer.map_err(|_| Exit::Failed("it does not answer".into()))??;
                 Self::open(options, source, Target::Latest, Some(secrets.clone())).await
             };
             match opened.await {

@@ -104,6 +104,19 @@ impl Timeline {
         }
     }
 
+    /// Also counts changed rows as reachable if only a replay leads to the checkpoint before them. Readers do that; an
+    /// uploader repairs such a chain with a snapshot.
+    pub fn bridged(mut self) -> Self {
+        for set in self.sets().collect::<Vec<_>>() {
+            if !self.is_reachable(set.end())
+                && set.first.and_then(|end| self.base_of(end)).is_some()
+            {
+                self.reach(set);
+            }
+        }
+        self
+    }
+
     /// The timeline without some objects. Its [end](Self::end) stays, so that a loss of the newest ones shows.
     pub fn without(&self, is_gone: impl Fn(&Name) -> bool) -> Self {
         let mut rest = Self {
@@ -240,16 +253,21 @@ impl Timeline {
     }
 
     /// The rows that lead to a reachable checkpoint, in order: from the state with the end `from`, or from a snapshot.
-    pub fn route(&self, from: u64, to: u64) -> Option<Vec<RowSet>> {
+    ///
+    /// # Errors
+    /// The end of a state that has to be made first: the empty one, or one that [needs a replay](Self::bridged).
+    pub fn route(&self, from: u64, to: u64) -> Result<Vec<RowSet>, u64> {
         let step = self.changes_from(from);
         let (mut route, mut end) = (Vec::new(), Some(to));
         while let Some(at) = end.filter(|end| *end != from) {
             let step = step.filter(|step| step.end() == at);
-            let set = step.or_else(|| self.reachable.get(&at).copied())?;
+            let set = step
+                .or_else(|| self.reachable.get(&at).copied())
+                .ok_or(at)?;
             route.push(set);
             end = set.first;
         }
         route.reverse();
-        Some(route)
+        Ok(route)
     }
 }

@@ -149,7 +149,7 @@ fn a_route_begins_at_the_newest_snapshot_unless_one_step_is_enough() {
     let it = timeline(&[changes(0..3), changes(3..6), snapshot(6), changes(6..9)]);
     assert_eq!(it.route(0, 9).unwrap(), [set(None, 6), set(Some(6), 9)]);
     assert_eq!(it.route(3, 6).unwrap(), [set(Some(3), 6)]);
-    assert_eq!(it.route(0, 7), None);
+    assert_eq!(it.route(0, 7), Err(7));
 }
 
 #[test]
@@ -377,4 +377,14 @@ fn pruning_keeps_every_moment_of_the_period_also_if_it_is_interrupted() {
         );
     }
     assert!(pruned > 1000, "{pruned}");
+}
+
+#[test]
+fn a_replay_leads_over_lost_changes_to_those_behind_a_lost_segment() {
+    let it = timeline(&[snapshot(3), log(3..7), changes(6..9), log(8..12)]);
+    assert_eq!(ranges(&it), [(2, 6)]);
+    let it = it.bridged();
+    assert_eq!(ranges(&it), [(2, 6), (8, 11)]);
+    assert_eq!(it.route(3, 9), Err(6));
+    assert_eq!(it.route(6, 9), Ok(vec![set(Some(6), 9)]));
 }

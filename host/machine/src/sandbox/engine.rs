@@ -51,7 +51,7 @@ pub struct Engine {
     /// Whether plugins are accepted under a cluster version that lacks their imports.
     accepts_all_imports: bool,
     /// Whether it only loads a snapshot for a restore, which can be of any target.
-    pub(crate) restores: bool,
+    restores: bool,
     pub(super) compiled: Arc<Compiled>,
     /// Where compiled code is kept over restarts.
     code_cache: Option<Arc<CodeCache>>,

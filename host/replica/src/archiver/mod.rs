@@ -10,6 +10,7 @@ mod log;
 mod prune;
 mod role;
 mod rows;
+mod status;
 mod uploader;
 
 use std::{collections::VecDeque, io, time::Duration};

@@ -27,7 +27,13 @@ impl Uploader<'_> {
                 .note("list the archive", self.list(&damaged).await)
                 .is_none()
             {
-                sleep(RETRY.max(begun.elapsed())).await;
+                let is_forked = self.known.lock().is_forked;
+                sleep(if is_forked {
+                    RETRY + begun.elapsed()
+                } else {
+                    RETRY
+                })
+                .await;
                 continue;
             }
             let due = begun + (begun.elapsed() * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX);

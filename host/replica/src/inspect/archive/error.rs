@@ -29,7 +29,7 @@ pub enum ArchiveError {
     #[error("the archive ends before that, with revision {} at {}; `latest` names that moment", .0.index, date(.0.date))]
     AfterEnd(Point),
     /// The moment is pruned, in a gap, or behind a lost object.
-    #[error("{}", unavailable(problems, coverage, nearest))]
+    #[error("{}", unavailable(problems, coverage, nearest, parent.as_deref()))]
     Unavailable {
         /// The objects that are missing or damaged.
         problems: Vec<String>,
@@ -37,6 +37,8 @@ pub enum ArchiveError {
         coverage: Box<Coverage>,
         /// The checkpoints before and after the moment.
         nearest: Vec<Point>,
+        /// Advice, if the moment may be in the timeline that this one was restored from.
+        parent: Option<String>,
     },
     /// The entries have other results here than in the cluster, or nothing shows that they have the same.
     #[error("{reason}. These checkpoints need no replay: {}", points(nearest))]
@@ -85,8 +87,14 @@ pub(super) fn ranges(coverage: &Coverage) -> Vec<String> {
     lines.collect()
 }
 
-fn unavailable(problems: &[String], coverage: &Coverage, nearest: &[Point]) -> String {
+fn unavailable(
+    problems: &[String],
+    coverage: &Coverage,
+    nearest: &[Point],
+    parent: Option<&str>,
+) -> String {
     let mut lines = vec!["the archive does not have that moment".to_owned()];
+    lines.extend(parent.map(|it| format!("  {it}")));
     lines.extend(problems.iter().take(SHOWN_MAX).map(|it| format!("  {it}")));
     if problems.len() > SHOWN_MAX {
         lines.push("  and more, which `hostctl backup verify` lists".into());

@@ -71,7 +71,7 @@ impl ArchiveSource {
                     archive: archive.clone(),
                     source: self.clone(),
                     problems: timeline.missing().iter().map(ToString::to_string).collect(),
-                    timeline,
+                    timeline: timeline.bridged(),
                 });
             }
         }
@@ -249,7 +249,18 @@ impl ArchiveReader {
             problems: self.problems(),
             coverage: Box::new(self.timeline.coverage()),
             nearest: self.nearest(end),
+            parent: self
+                .parent_advice()
+                .filter(|_| end <= self.timeline.start()),
         }
+    }
+
+    /// Where the moments before a restored cluster's first one are.
+    pub(crate) fn parent_advice(&self) -> Option<String> {
+        let (parent, _) = self.timeline.parent()?;
+        Some(format!(
+            "the cluster was restored from timeline {parent}; for its moments, name the archive and add --timeline {parent}"
+        ))
     }
 
     /// The checkpoints around the state that has this end.
@@ -277,7 +288,10 @@ impl ArchiveReader {
             }
         }
         if !gone.is_empty() {
-            self.timeline = self.timeline.without(|name| gone.contains_key(name));
+            self.timeline = self
+                .timeline
+                .without(|name| gone.contains_key(name))
+                .bridged();
             // What the cluster has pruned since the listing is not lost.
             let start = wait(self.archive.list_start())?.start();
             if start > self.timeline.start() {

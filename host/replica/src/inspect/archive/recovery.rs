@@ -10,7 +10,7 @@ use redb::StorageBackend;
 use super::{error::ArchiveError, reader::ArchiveReader};
 use crate::{archived::Head, inspect::entry::content, types::position};
 
-/// An archive, and a state that moves forward through it.
+/// An archive, and a state that moves through it. Going back begins again with a snapshot.
 pub struct Recovery {
     /// The archive.
     pub reader: ArchiveReader,
@@ -32,13 +32,21 @@ impl Recovery {
     pub(crate) fn seek(&mut self, index: u64) -> Result<(), ArchiveError> {
         loop {
             let timeline = &self.reader.timeline;
-            let route = timeline
+            let base = timeline
                 .base_of(index)
-                .and_then(|base| timeline.route(self.rows.end(), base));
-            let route = route.ok_or_else(|| self.reader.unavailable(index))?;
-            match self.follow(&route) {
-                Ok(()) => return Ok(()),
-                Err(error) => self.reader.exclude([error])?,
+                .ok_or_else(|| self.reader.unavailable(index))?;
+            match timeline.route(self.rows.end(), base) {
+                Ok(route) => match self.follow(&route) {
+                    Ok(()) => return Ok(()),
+                    Err(error) => self.reader.exclude([error])?,
+                },
+                Err(0) => self.rows.clear()?,
+                Err(end) => {
+                    self.machine_before(Revision::start_of(end))?;
+                    if self.rows.end() != end {
+                        return Err(self.differs(end));
+                    }
+                }
             }
         }
     }

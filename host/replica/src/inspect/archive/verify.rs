@@ -84,8 +84,16 @@ impl Recovery {
         loop {
             let (at, timeline) = (self.rows.end(), &self.reader.timeline);
             let later: Vec<_> = timeline.checkpoints(at + 1..u64::MAX).take(2).collect();
-            let Some(route) = later.first().and_then(|(end, _)| timeline.route(at, *end)) else {
-                break;
+            let route = match later.first().map(|(end, _)| timeline.route(at, *end)) {
+                None => break,
+                Some(Ok(route)) => route,
+                Some(Err(end)) => {
+                    let replayed = self.machine_before(Revision::start_of(end)).map(drop);
+                    if self.judge(replayed, verified)? && self.rows.end() != end {
+                        break;
+                    }
+                    continue;
+                }
             };
             if (depth == Depth::Replay || later.len() == 1) && at >= timeline.start() {
                 let replayed = self.replay_interval();

@@ -9,7 +9,7 @@ use hostd_machine::{Catalogue, ChangedRows, Replay, View};
 use hostd_protocol::{
     Revision, TimeNs,
     backup::Target,
-    past::{Answer, Question, Secrets},
+    past::{Answer, LogExcerpt, Question, RowHistory, Secrets},
 };
 use openraft::EntryPayload;
 
@@ -58,7 +58,16 @@ impl ArchivedPast {
                 }
                 // A damaged object is a gap from now on.
                 Err(HistoryError::Archive(_)) if self.problems().len() > problems => {}
-                answer => return answer,
+                Ok(mut answer) => {
+                    if let Answer::History(RowHistory { reach, .. })
+                    | Answer::Log(LogExcerpt { reach, .. }) = &mut answer
+                        && !reach.is_complete
+                    {
+                        reach.notes.extend(self.recovery.reader.parent_advice());
+                    }
+                    return Ok(answer);
+                }
+                error => return error,
             }
         }
     }
@@ -78,18 +87,6 @@ impl ArchivedPast {
         let mut player = inquiry.play(inquiry.extent.until_gap(last))?;
         while inquiry.step(&mut player)?.is_some() {}
         Ok(player.replay.catalogue().secret_names())
-    }
-}
-
-impl Recovery {
-    /// Empties the state if no snapshot leads back to the entry at `index`.
-    fn rewind_for(&mut self, index: u64) -> Result<()> {
-        let timeline = self.reader.timeline();
-        let base = timeline.base_of(index);
-        if base.is_some_and(|base| timeline.route(self.rows.end(), base).is_none()) {
-            self.rows.replay_source()?.clear()?;
-        }
-        Ok(())
     }
 }
 
@@ -149,7 +146,6 @@ impl Source for Recovery {
     }
 
     fn begin(&mut self, end: u64) -> Result<Replay> {
-        self.rewind_for(end)?;
         self.seek(end)?;
         if self.rows.end() != end {
             return Err(self.reader.unavailable(end).into());
@@ -194,7 +190,6 @@ impl Source for Recovery {
 
     fn state_at(&mut self, target: Target) -> Result<Option<(Revision, Arc<View>)>> {
         let until = self.reader.resolve(target)?;
-        self.rewind_for(until.index)?;
         Ok(Some((until, self.machine_before(until)?.views().latest())))
     }
 }
