@@ -66,6 +66,7 @@ impl Past {
         config.bootstrap.cluster = "5e".repeat(16);
         let replica = Replica::open_with(config, parts).await.unwrap();
         replica.form(Formation::Alone).await.unwrap();
+        replica.bootstrapped().await;
         let run = async |script: &str| {
             for line in script.split("; ") {
                 let words: Vec<_> = line.split(' ').collect();
