@@ -300,7 +300,7 @@ async fn the_log_is_filtered_and_lists_changed_rows(past: &mut Past, paid: &LogL
         .iter()
         .map(|it| it.key[0].parse::<u32>().unwrap())
         .collect();
-    assert_eq!(keys, Vec::from_iter(3..23));
+    assert_eq!(keys, (3..23).collect::<Vec<_>>());
     let rest = past
         .log(LogQuery {
             skipped_rows: 18,
