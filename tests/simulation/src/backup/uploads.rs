@@ -102,6 +102,10 @@ impl Uploads {
                     "node {node} gives up a backlog of only {bytes} bytes"
                 );
                 self.counters.add("backlogs dropped", 1);
+                // The limit can be smaller than the writes of one second.
+                if self.leader.is_some_and(|it| it.0 == node) {
+                    self.due.retain(|it| it.0 > index);
+                }
                 owed.start = owed.start.max(index + 1);
             }
             "purged" if index < owed.end => {

@@ -213,17 +213,25 @@ impl ArchiveReader {
             };
         };
         let mut end = segment.first;
+        let walked = self.walk(segment.first..segment.last + 1, |entry| {
+            end = entry.log_id.index();
+            Ok::<_, ArchiveError>(time_of(entry) <= Some(time))
+        });
+        // Otherwise it only adds entries of Raft's own, and a restore can do without it.
         if segment.first_time <= time {
-            self.walk(segment.first..segment.last + 1, |entry| {
-                end = entry.log_id.index();
-                Ok::<_, ArchiveError>(time_of(entry) <= Some(time))
-            })?;
+            walked?;
         }
+        let has_earlier = self
+            .timeline
+            .segments_from(0)
+            .any(|it| (1..=time).contains(&it.first_time));
         // After a gap, the first later entry says nothing of what happened until that time.
         let base = self.timeline.base_of(end);
         let base = base.and_then(|base| self.timeline.checkpoints(base..base + 1).next());
         match base {
-            Some((_, since)) if since <= time && end > 0 => Ok(Revision::start_of(end)),
+            Some((base, since)) if since <= time && (base > 0 || has_earlier) => {
+                Ok(Revision::start_of(end))
+            }
             _ => {
                 let mut all = self.timeline.checkpoints(0..end + 1);
                 Err(self.unavailable(all.rfind(|it| it.1 <= time).map_or(0, |it| it.0)))
