@@ -435,6 +435,8 @@ fn a_missing_cut_or_altered_object_is_named_with_what_is_left() {
         cluster.forget(1);
         fs::remove_dir_all(cluster.data().join("node-1"))?;
         start(cluster, 1, &["--restore", file, "--backup-to", archive])?;
+        // Otherwise the snapshot may be of a later checkpoint.
+        wait_archived(cluster, archive)?;
         for _ in 0..2 {
             ticket(cluster)?;
             cluster.make_checkpoint()?;
