@@ -299,7 +299,10 @@ fn restores_its_bounds(archive: &str, range: &Value, options: &[&str]) -> Result
     for point in [&range["first"], &range["last"]] {
         for to in [&point["time"], &point["index"]] {
             let restored = moment(archive, &[options, &["--to", &text(to)]].concat())?;
-            assert_eq!(restored["time"], point["time"], "--to {to}");
+            let time = |it: &Value| humantime::parse_rfc3339(&text(&it["time"]));
+            // The commands of one entry are a nanosecond apart.
+            let later = time(&restored)?.duration_since(time(point)?)?;
+            ensure!(later.as_nanos() < 10, "--to {to}: {restored}");
         }
     }
     Ok(())
