@@ -7,6 +7,7 @@
 #![forbid(unsafe_code)]
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
+pub mod backup;
 mod call;
 pub mod codec;
 
@@ -24,6 +25,7 @@ pub mod migration;
 pub mod operation;
 pub mod outbox;
 pub mod outcome;
+pub mod past;
 pub mod plugin;
 pub mod policy;
 pub mod principal;

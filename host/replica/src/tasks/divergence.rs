@@ -83,9 +83,9 @@ async fn report(
     }
 }
 
-/// The digest of this leader's last checkpoint, if a majority of the voters has the same. It waits until they have
+/// The digest of this node's last checkpoint, if a majority of the voters has the same. It waits until they have
 /// written it, and calls `on_lag` if followers keep it waiting.
-pub(super) async fn agreed(
+pub(crate) async fn agreed(
     replica: &Replica,
     on_lag: &(dyn Fn() + Sync),
 ) -> Option<CheckpointDigest> {
@@ -105,7 +105,9 @@ pub(super) async fn agreed(
     let mut digests: Vec<String> = Vec::new();
     let judge_all = |digests: &[String]| {
         let others = digests.iter().map(String::as_str);
-        judge(&own, others, voters.len())
+        // A learner's own digest counts too, so it needs one more for a majority.
+        let extra = 2 * usize::from(!voters.contains(&replica.id()) && !replica.is_leader());
+        judge(&own, others, voters.len() + extra)
     };
     let mut verdict = judge_all(&digests);
     while verdict == Verdict::Unknown
@@ -122,7 +124,7 @@ pub(super) async fn agreed(
         Verdict::InMinority => {
             tracing::error!(
                 index,
-                "this leader's state differs from the majority's at the last checkpoint"
+                "this node's state differs from the majority's at the last checkpoint"
             );
             inner.quarantine().await;
             None

@@ -1,11 +1,12 @@
 //! Replays the log: to show it to people, to get the state as it was at an entry, and to try another version of a plugin.
 //! A copy of the machine does that, from one of the last checkpoints on. The node's own state is not touched.
 //!
-//! `show` and `dry_run` add what they do to [`History`].
+//! `dry_run` adds what it does to [`History`]. `past` answers questions about the past, from it or from an archive.
 
 mod dry_run;
 mod effects;
 mod inner;
+mod past;
 mod request_ids;
 mod run;
 mod secrets;
@@ -15,21 +16,21 @@ mod writes;
 
 use std::{io, sync::Arc};
 
-use hostd_machine::{
-    Engine, Fault, Input, Machine, OpenError, Position, Replay, ReplaySource, View,
-};
-use hostd_protocol::{Entry, Failure, FailureCode, NodeId, codec};
-use openraft::EntryPayload;
+use hostd_machine::{Engine, Fault, Machine, OpenError, Position, Replay, ReplaySource, View};
+use hostd_protocol::{CallError, Failure, FailureCode, NodeId, Rejection};
 use redb::StorageBackend;
 use thiserror::Error;
 
 pub use effects::Compared;
+pub use past::{ArchivedPast, NodePast};
 
 use crate::{
     files::LogDisk,
+    inspect::archive::ArchiveError,
+    inspect::entry::{Content, content},
     raft::log_store::{LogDatabase, LogReader, OpenLogError},
     replica::Replica,
-    types::{GROUP, LogEntry, StoredMembership, position},
+    types::{GROUP, LogEntry, position},
 };
 
 /// Bytes of entries that are read at once.
@@ -69,6 +70,23 @@ pub enum HistoryError {
     /// What the request asks for does not exist.
     #[error("{0}")]
     Absent(String),
+    /// The state of that time refuses the query.
+    #[error(transparent)]
+    Rejected(#[from] Rejection),
+    /// The archive could not be read, or lacks the moment.
+    #[error(transparent)]
+    Archive(#[from] ArchiveError),
+}
+
+impl From<HistoryError> for CallError {
+    fn from(error: HistoryError) -> Self {
+        match error {
+            HistoryError::Rejected(rejection) => rejection.into(),
+            HistoryError::Absent(_) | HistoryError::Moved => Failure::from(error).into(),
+            // Clients repeat after `overloaded`, which would not help.
+            error => Failure::new(FailureCode::Fault, error.to_string()).into(),
+        }
+    }
 }
 
 impl From<HistoryError> for Failure {
@@ -210,41 +228,6 @@ impl History {
     }
 }
 
-/// The content of a log entry.
-pub(crate) enum Content {
-    Blank,
-    Membership(Vec<u8>),
-    Entry(Entry),
-}
-
-pub(crate) fn content(entry: &LogEntry) -> Result<Content, HistoryError> {
-    Ok(match &entry.payload {
-        EntryPayload::Blank => Content::Blank,
-        EntryPayload::Membership(membership) => {
-            let stored = StoredMembership::new(Some(entry.log_id), membership.clone());
-            Content::Membership(codec::encode(&stored))
-        }
-        // The apply thread may still need the decoded form.
-        EntryPayload::Normal(payload) => {
-            let decoded = codec::decode(payload.bytes());
-            Content::Entry(decoded.map_err(|error| {
-                io::Error::other(format!("entry {}: {error}", entry.log_id.index()))
-            })?)
-        }
-    })
-}
-
-impl Content {
-    /// The content as input of the machine.
-    pub(crate) fn input(self: &Content) -> Input<'_> {
-        match self {
-            Content::Blank => Input::Blank,
-            Content::Membership(bytes) => Input::Membership(bytes),
-            Content::Entry(entry) => Input::Entry(entry.clone()),
-        }
-    }
-}
-
 fn no_files() -> HistoryError {
     HistoryError::Absent("these are not the files of a stopped node".into())
 }
@@ -265,7 +248,7 @@ impl Replica {
     /// `overloaded` when it could not be done now.
     pub async fn with_history<T: Send + 'static>(
         &self,
-        query: impl Fn(&History) -> Result<T, HistoryError> + Send + 'static,
+        mut query: impl FnMut(&History) -> Result<T, HistoryError> + Send + 'static,
     ) -> Result<T, Failure> {
         let Ok(_turn) = self.inner().replaying.try_lock() else {
             return Err(Failure::new(

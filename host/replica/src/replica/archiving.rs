@@ -1,0 +1,88 @@
+//! How far this node's backup is. The archiver writes it; purges, metrics and other members read it.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use hostd_machine::KeptChanges;
+use hostd_protocol::{NodeId, backup::BackupStatus};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use crate::{
+    config::{Backup, Entropy, MeasureDiskSpace},
+    messages::BackupReport,
+};
+
+pub(crate) struct Archiving {
+    pub(crate) settings: Backup,
+    pub(crate) changes: Arc<KeptChanges>,
+    pub(crate) state: Mutex<ArchivingState>,
+    /// Ends the pause between two uploads of the log.
+    pub(crate) hurry: Notify,
+    pub(crate) disk_space: MeasureDiskSpace,
+    entropy: Entropy,
+}
+
+#[derive(Default)]
+pub(crate) struct ArchivingState {
+    pub(crate) report: BackupReport,
+    /// What fails now, by the work that fails.
+    pub(crate) errors: BTreeMap<&'static str, String>,
+    /// For how long nothing was uploaded, if that is too long.
+    pub(crate) stalled: Option<Duration>,
+    /// The end of the newest entries that were seen in the archive. If they are gone, that is a loss and no skipped upload.
+    pub(crate) seen_end: u64,
+    /// The retention periods that members with the same location have last named.
+    pub(crate) keeps: BTreeMap<NodeId, Duration>,
+    /// The node stops. If it uploads, it goes on until then, whoever leads.
+    pub(crate) is_stopping: bool,
+}
+
+impl Archiving {
+    pub(crate) fn new(
+        settings: Backup,
+        changes: Arc<KeptChanges>,
+        disk_space: MeasureDiskSpace,
+        entropy: Entropy,
+    ) -> Self {
+        let mut state = ArchivingState::default();
+        state.report.status = BackupStatus {
+            location: settings.store.to_string(),
+            recipients: settings.recipients.to_strings(),
+            keep_ms: settings.keep.as_millis().try_into().unwrap_or(u64::MAX),
+            ..BackupStatus::default()
+        };
+        Self {
+            settings,
+            changes,
+            state: Mutex::new(state),
+            hurry: Notify::new(),
+            disk_space,
+            entropy,
+        }
+    }
+
+    pub(crate) fn random(&self) -> u64 {
+        let mut bytes = [0; 8];
+        (self.entropy)(&mut bytes);
+        u64::from_le_bytes(bytes)
+    }
+
+    /// Notes the result of an attempt. The log gets the first failure, and the first success after it.
+    pub(crate) fn note<T>(&self, work: &'static str, result: std::io::Result<T>) -> Option<T> {
+        let mut state = self.state.lock();
+        match &result {
+            Ok(_) if state.errors.remove(work).is_some() => {
+                tracing::info!("the backup can {work} again");
+            }
+            Ok(_) => {}
+            Err(error) => {
+                state.report.status.failures += 1;
+                let message = format!("cannot {work}: {error}");
+                if state.errors.insert(work, message).is_none() {
+                    tracing::warn!(%error, "the backup cannot {work}; see `hostctl backup status`");
+                }
+            }
+        }
+        result.ok()
+    }
+}
