@@ -1,12 +1,11 @@
-//! The entries of secondary indexes, as far as the host deals with them. They are ordinary rows, which a plugin's SDK
-//! writes with each command. The host fills an index that the running version does not know, and deletes the entries of
-//! one that no version maintains any more: a *sweep*.
+//! Indexes that the running version of a plugin does not maintain. The host fills one that a new version adds, and deletes
+//! the entries of one that no version has any more: a *sweep*. Entries are ordinary rows.
 //!
 //! So an index is complete, or is being filled, or has a sweep, or is empty.
 //!
 //! It must not know: migrations, and when a version takes over.
 
-use hostd_schema::{Dates, INDEX_TAG, Index, Schema};
+use hostd_schema::{Dates, INDEX_TAG, Index, Layouts, Schema};
 
 use crate::Fault;
 use crate::store::{
@@ -15,6 +14,9 @@ use crate::store::{
 
 /// Entries that one step of a sweep deletes. Fixed by the cluster version.
 const SWEEP_ROWS: usize = 2_000;
+
+/// Size of the rows with an indexed list that one step of an upgrade takes. Fixed by the cluster version.
+const LIST_STEP_BYTES: usize = 32 << 10;
 
 /// The prefix of an index's entries. It depends on the index's definition.
 pub(crate) type Prefix = [u8; 5];
@@ -59,11 +61,11 @@ impl<'a> Indexes<'a> {
     /// be read, or a unique index would have two.
     pub(crate) fn entries(
         &self,
-        layers: &Layers,
+        (layers, layouts): (&Layers, &Layouts),
         bounds: (u32, u64),
         writes: &Writes,
     ) -> Result<Result<Writes, String>, Fault> {
-        self.changes(layers, bounds, writes, |key| {
+        self.changes((layers, layouts), bounds, writes, |key| {
             Ok(layers.get(key)?.map(|row| row.value))
         })
     }
@@ -71,20 +73,20 @@ impl<'a> Indexes<'a> {
     /// The entries of stored rows that a scan has just read. The result is that of [`Self::entries`], with fewer look-ups.
     pub(crate) fn entries_of_stored(
         &self,
-        layers: &Layers,
+        (layers, layouts): (&Layers, &Layouts),
         bounds: (u32, u64),
         rows: &Writes,
     ) -> Result<Result<Writes, String>, Fault> {
         // A row's old entry is its new one. Removing it first only decides in which order an error names two duplicates.
         let is_unique = self.all.iter().any(|(_, index)| index.unique);
-        self.changes(layers, bounds, rows, |key| {
+        self.changes((layers, layouts), bounds, rows, |key| {
             Ok(if is_unique { rows[key].clone() } else { None })
         })
     }
 
     fn changes(
         &self,
-        layers: &Layers,
+        (layers, layouts): (&Layers, &Layouts),
         (space, key_bytes_max): (u32, u64),
         writes: &Writes,
         old_value: impl Fn(&Key) -> Result<Option<Value>, Fault>,
@@ -102,20 +104,24 @@ impl<'a> Indexes<'a> {
                 continue;
             };
             let before = old_value(key)?;
-            for (_, index) in self.all.iter().filter(|(of, _)| of.name == table.name) {
-                let entry = |row: &[u8]| self.schema.index_key(table, index, primary, row);
+            let layout = layouts.named(&table.name).expect("they are of one schema");
+            for (index, order) in table.indexes.iter().zip(&layout.orders[1..]) {
+                if !self.all.iter().any(|(_, own)| std::ptr::eq(*own, index)) {
+                    continue;
+                }
+                let keys = |row: &[u8]| layout.index_keys(order, primary, row);
                 let in_space = |entry: &[u8]| Key::from(&[&space, entry].concat()[..]);
-                // The entry may be missing or another row's while the index is filled.
-                if let Some(Ok(old)) = before.as_deref().map(entry) {
+                // An entry may be missing or another row's while the index is filled.
+                for old in before.iter().flat_map(|row| keys(row)).flatten() {
                     let old = in_space(&old);
                     if layers.get(&old)?.is_some_and(|row| *row.value == *primary) {
                         entries.insert(old, None);
                     }
                 }
-                let problem = match write.as_deref().map(entry) {
+                let problem = match write.as_deref().map(keys) {
                     None => continue,
-                    Some(Ok(new)) if new.len() as u64 <= key_bytes_max => {
-                        added.push((in_space(&new), table, *index, primary));
+                    Some(Ok(new)) if new.iter().all(|key| key.len() as u64 <= key_bytes_max) => {
+                        added.extend(new.iter().map(|key| (in_space(key), table, index, primary)));
                         continue;
                     }
                     Some(Ok(_)) => {
@@ -149,6 +155,21 @@ impl<'a> Indexes<'a> {
         }
         Ok(Ok(entries))
     }
+}
+
+/// How many of these rows one step takes: fewer than all if each can have hundreds of entries.
+pub(crate) fn rows_of_step(layouts: &Layouts, rows: &[(Key, Value)]) -> usize {
+    let mut bytes = 0;
+    let last = rows.iter().position(|(key, row)| {
+        let orders = layouts
+            .of_key(key)
+            .map_or(&[][..], |(table, _)| &table.orders);
+        if orders.iter().any(hostd_schema::Order::has_list) {
+            bytes += row.len();
+        }
+        bytes >= LIST_STEP_BYTES
+    });
+    last.map_or(rows.len(), |last| last + 1)
 }
 
 /// A row as watchers and `hostctl data` name it.

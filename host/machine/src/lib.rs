@@ -15,7 +15,7 @@
 //! |---|---|
 //! | `fault`, `position`, `moment`, `dates`, `cluster_version` | plain types |
 //! | `store` | the rows of the state, in memory and on disk |
-//! | `failed_timers`, `timers`, `indexes`, `outbox`, `sessions`, `uploads`, `policy`, `revoked`, `tokens` | parts of the state that need no plugin |
+//! | `failed_timers`, `timers`, `tables`, `indexes`, `outbox`, `sessions`, `uploads`, `policy`, `revoked`, `tokens` | parts of the state that need no plugin |
 //! | `sandbox` | compiles plugins and runs their code |
 //! | `callees`, `catalogue`, `migrations`, `removals`, `system`, `watched`, `writers` | parts of the state that know plugins |
 //! | `state`, `view` | all parts together; the same for readers |
@@ -49,6 +49,7 @@ mod sessions;
 mod state;
 mod store;
 mod system;
+mod tables;
 mod timers;
 mod tokens;
 mod uploads;

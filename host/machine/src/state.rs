@@ -54,7 +54,9 @@ pub(crate) struct Lendable(Option<Layers>);
 
 impl Lendable {
     pub(crate) fn lend(&mut self) -> Layers {
-        self.0.take().expect("commands run one at a time")
+        let mut layers = self.0.take().expect("commands run one at a time");
+        layers.forget_reads();
+        layers
     }
 
     pub(crate) fn take_back(&mut self, layers: Layers) {

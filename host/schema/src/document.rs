@@ -159,12 +159,16 @@ pub struct Table {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Index {
-    /// For people. The stored entries depend only on table, fields and `unique`.
+    /// For people. The stored entries depend only on the table and the other properties.
     pub name: String,
-    /// The fields by which it is sorted.
+    /// The fields by which it is sorted. One may be a list: then a row has an entry for each item.
     pub fields: Vec<String>,
     /// Whether two rows may not have the same values. Rows in which one of the fields is absent do not count.
     pub unique: bool,
+    /// How its entries are made, which hostd decides. 0 is what plugins compute themselves. 1 has the items of a list, and
+    /// the same bytes for equal floats.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub encoding: u8,
 }
 
 /// A topic whose events have a type.
@@ -312,4 +316,12 @@ pub struct Variant {
 )]
 fn is_false(value: &bool) -> bool {
     !value
+}
+
+#[expect(
+    clippy::trivially_copy_pass_by_ref,
+    reason = "serde passes a reference"
+)]
+fn is_zero(value: &u8) -> bool {
+    *value == 0
 }

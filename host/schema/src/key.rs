@@ -67,6 +67,56 @@ fn push_integer(number: i128, out: &mut Vec<u8>) {
     out.extend(&digits.to_be_bytes()[usize::from(16 - length)..]);
 }
 
+/// The size of the first part, whatever its type is.
+pub(crate) fn part_bytes(key: &[u8]) -> Option<usize> {
+    let bytes = match *key.first()? {
+        NONE | FALSE | TRUE => 1,
+        FLOAT => 9,
+        BYTES | TEXT => {
+            1 + (1..key.len()).find(|at| key[*at] == 0 && key.get(at + 1) != Some(&ESCAPE))?
+        }
+        code => match code.abs_diff(ZERO) {
+            digits @ ..LONG => 1 + usize::from(digits),
+            LONG => 2 + usize::from(LONG),
+            _ => return None,
+        },
+    };
+    (bytes <= key.len()).then_some(bytes)
+}
+
+/// Gives equal floats the same bytes: -0 becomes 0, and every NaN the one that sorts after infinity.
+pub(crate) fn normalize(mut key: &mut [u8]) {
+    const NAN: u64 = 0x7ff8 << 48;
+    while let Some(part) = part_bytes(key).and_then(|bytes| key.split_off_mut(..bytes)) {
+        if let [FLOAT, digits @ ..] = part
+            && let Some(digits) = digits.first_chunk_mut()
+        {
+            let stored = u64::from_be_bytes(*digits);
+            let number = f64::from_bits(if stored & SIGN == 0 {
+                !stored
+            } else {
+                stored ^ SIGN
+            });
+            if number == 0.0 {
+                *digits = SIGN.to_be_bytes();
+            } else if number.is_nan() {
+                *digits = (SIGN | NAN).to_be_bytes();
+            }
+        }
+    }
+}
+
+/// The range of the texts or bytes that begin with this part.
+pub(crate) fn beginning_with(mut part: Vec<u8>) -> Option<(Vec<u8>, Vec<u8>)> {
+    if !matches!(part[..], [BYTES | TEXT, .., 0]) {
+        return None;
+    }
+    part.pop();
+    let last = part.iter().rposition(|byte| *byte != u8::MAX)?;
+    let end = [&part[..last], &[part[last] + 1]].concat();
+    Some((part, end))
+}
+
 /// Takes a part of a primary key off the front, and returns its value encoding.
 pub(crate) fn take(ty: &Type, key: &mut &[u8]) -> Result<Vec<u8>, Invalid> {
     let mut value = Vec::new();

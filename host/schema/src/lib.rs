@@ -17,6 +17,7 @@ mod document;
 mod encode;
 mod invalid;
 mod key;
+mod layout;
 mod lookup;
 mod merge;
 mod migration;
@@ -46,6 +47,7 @@ pub use document::{
     Variant,
 };
 pub use invalid::Invalid;
+pub use layout::{Fields, Layout, Layouts, Order, Selection, is_cursor, project};
 pub use merge::SCHEMA_BYTES_MAX;
 pub use migration::{Leftover, Pair, Transition};
 pub use pieces::{Pieces, Reference};

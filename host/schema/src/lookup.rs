@@ -55,6 +55,11 @@ impl Schema {
         let mut conversions = self.conversions.iter();
         conversions.any(|one| one.table.is_none() && one.job.is_none())
             || self
+                .tables
+                .iter()
+                .flat_map(|table| &table.indexes)
+                .any(|index| index.encoding > 0)
+            || self
                 .all_types()
                 .any(|ty| matches!(ty, Type::Timestamp | Type::Date))
     }

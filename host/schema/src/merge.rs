@@ -23,12 +23,31 @@ impl Schema {
         schema.declared = exported.is_some();
         schema.merge(description)?;
         if schema.declared {
+            schema.choose_encodings(false);
             schema.validate()?;
             schema.mark_secret_arguments();
         } else if description.name == "kv" && description.summary.starts_with("Redis's ") {
             schema.declare_as_released_kv()?;
         }
         Ok(schema)
+    }
+
+    /// The schema of a plugin that imports `tables`.
+    pub fn with_host_tables(mut self) -> Result<Schema, String> {
+        let mut ids = BTreeMap::new();
+        for table in &self.tables {
+            if let Some(other) = ids.insert(crate::value::hash(&table.name), &table.name) {
+                return Err(format!(
+                    "the names of the tables `{other}` and `{}` have the same hash; rename one",
+                    table.name
+                ));
+            }
+        }
+        self.choose_encodings(true);
+        if self.declared {
+            self.validate()?;
+        }
+        Ok(self)
     }
 
     /// Lets the commands that the export `waiting-commands` names block with `WAIT`, unless they declare otherwise.

@@ -43,7 +43,10 @@ impl Table {
     /// What the state keys of the entries of one of its indexes start with.
     pub fn index_prefix(&self, index: &Index) -> [u8; 5] {
         let unique = if index.unique { " unique" } else { "" };
-        let definition = format!("{}({}){unique}", self.name, index.fields.join(","));
+        let mut definition = format!("{}({}){unique}", self.name, index.fields.join(","));
+        if index.encoding > 0 {
+            let _ = write!(definition, " {}", index.encoding);
+        }
         let mut prefix = [INDEX_TAG; 5];
         prefix[1..].copy_from_slice(&value::hash(&definition).to_be_bytes());
         prefix
@@ -174,6 +177,7 @@ impl Schema {
                 key.push(key::NONE);
                 continue;
             }
+            let ty = self.item_type(ty).unwrap_or(ty);
             encode_text(ty, part.as_bytes(), dates)
                 .and_then(|value| key::push(ty, &value, &mut key))
                 .map_err(|error| error.within(name))?;
@@ -181,33 +185,29 @@ impl Schema {
         Ok(key)
     }
 
-    /// The whole state key of a row's entry in an index. The entry's value is the primary key.
-    pub fn index_key(
-        &self,
-        table: &Table,
-        index: &Index,
-        primary_key: &[u8],
-        row: &[u8],
-    ) -> Result<Vec<u8>, Invalid> {
-        let mut key = table.index_prefix(index).to_vec();
-        let mut is_unique = index.unique;
-        for name in &index.fields {
-            let (ty, is_optional) = self.field_type(table, name)?;
-            match value::field(row, name)? {
-                Some(value) => {
-                    key::push(ty, value, &mut key).map_err(|error| error.within(name))?;
-                }
-                None if is_optional => {
-                    key.push(key::NONE);
-                    is_unique = false;
-                }
-                None => return Err(Invalid::missing(name)),
+    /// Chooses the encodings of the indexes. Those that hostd keeps get the newer one only where it makes a difference, so
+    /// that an upgrade rebuilds no others.
+    pub(crate) fn choose_encodings(&mut self, is_kept_by_host: bool) {
+        let mut tables = std::mem::take(&mut self.tables);
+        for table in &mut tables {
+            let mut indexes = std::mem::take(&mut table.indexes);
+            for index in &mut indexes {
+                let differs = |name: &String| match self.field_type(table, name) {
+                    Ok((Type::List(_), _)) => true,
+                    Ok((Type::F32 | Type::F64, _)) => is_kept_by_host,
+                    _ => false,
+                };
+                index.encoding = index.fields.iter().any(differs).into();
             }
+            table.indexes = indexes;
         }
-        if !is_unique {
-            key.extend(primary_key);
-        }
-        Ok(key)
+        self.tables = tables;
+    }
+
+    /// The resolved type of the items, if a resolved type is a list.
+    pub(crate) fn item_type<'a>(&'a self, ty: &'a Type) -> Option<&'a Type> {
+        let Type::List(item) = ty else { return None };
+        Some(self.resolve(item))
     }
 
     pub(crate) fn field<'a>(&'a self, table: &'a Table, name: &str) -> Option<&'a Field> {

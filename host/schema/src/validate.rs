@@ -179,7 +179,7 @@ impl<'a> Validator<'a> {
         if !matches!(self.schema.resolve(&table.row), Type::Record(_)) {
             return Err("its rows must be records".into());
         }
-        let key = self.key_fields(table, &table.key);
+        let key = self.key_fields(table, &table.key, 0);
         for field in key.map_err(|problem| format!("primary key: {problem}"))? {
             let what = match self.schema.resolve(&field.ty) {
                 Type::Option(_) => "optional",
@@ -196,7 +196,7 @@ impl<'a> Validator<'a> {
         distinct("indexes", table.indexes.iter().map(|index| &index.name))?;
         for index in &table.indexes {
             any_name(&index.name)
-                .and_then(|()| self.key_fields(table, &index.fields))
+                .and_then(|()| self.key_fields(table, &index.fields, 1))
                 .map_err(at("index", &index.name))?;
             let prefix = table.index_prefix(index);
             if let Some((other_table, other)) =
@@ -212,15 +212,32 @@ impl<'a> Validator<'a> {
         Ok(())
     }
 
-    fn key_fields(&self, table: &'a Table, names: &[String]) -> Result<Vec<&'a Field>, String> {
+    fn key_fields(
+        &self,
+        table: &'a Table,
+        names: &[String],
+        lists_max: usize,
+    ) -> Result<Vec<&'a Field>, String> {
         if names.is_empty() {
             return Err("it has no fields".into());
         }
         at_most(KEY_PARTS_MAX, "fields", names.len())?;
         distinct("fields", names.iter())?;
+        let is_list = |field: &Field| {
+            let item = self
+                .schema
+                .item_type(self.schema.without_option(&field.ty).0);
+            item.is_some_and(Type::is_scalar)
+        };
+        let mut lists = 0;
         let field = |name: &String| match self.schema.field(table, name) {
             None => Err(format!("the row has no field `{name}`")),
             Some(field) if self.schema.without_option(&field.ty).0.is_scalar() => Ok(field),
+            Some(field) if lists_max > 0 && is_list(field) => {
+                lists += 1;
+                let second = || format!("field `{name}` is its second list, and it may have one");
+                (lists <= lists_max).then_some(field).ok_or_else(second)
+            }
             Some(_) => Err(format!(
                 "field `{name}` has a type that cannot be part of a key"
             )),

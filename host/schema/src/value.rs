@@ -16,7 +16,11 @@ pub(crate) type Tag = [u8; 3];
 
 /// FNV-1a with 32 bits.
 pub(crate) fn hash(text: &str) -> u32 {
-    text.bytes().fold(0x811c_9dc5, |hash, byte| {
+    hash_bytes(text.as_bytes())
+}
+
+pub(crate) fn hash_bytes(bytes: &[u8]) -> u32 {
+    bytes.iter().copied().fold(0x811c_9dc5, |hash, byte| {
         (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
     })
 }
@@ -32,7 +36,7 @@ pub(crate) struct Codec<'a> {
     pub(crate) dates: Dates,
     /// As in [`Schema::check_arguments_at`].
     pub(crate) exact_at: Option<u64>,
-    steps_left: usize,
+    pub(crate) steps_left: usize,
     /// How many bytes of JSON may still go into absent fields. Then they are left out, which means the same.
     pub(crate) absent_bytes_left: usize,
 }
@@ -58,6 +62,7 @@ impl<'a> Codec<'a> {
         }
     }
 
+    #[inline]
     pub(crate) fn spend(&mut self, steps: usize) -> Result<(), Invalid> {
         let left = self.steps_left.checked_sub(steps);
         self.steps_left = left.ok_or_else(|| Invalid::new("is beyond the limit on items"))?;
@@ -80,8 +85,13 @@ impl<'a> Codec<'a> {
 }
 
 /// The error for stored bytes that are not a value of their type.
+#[cold]
 pub(crate) fn malformed() -> Invalid {
     Invalid::new("is not encoded as its type requires")
+}
+
+pub(crate) fn unknown_variant() -> Invalid {
+    Invalid::new("is a variant that the schema does not have")
 }
 
 /// The error for `any`, packed and 128-bit types.
@@ -136,7 +146,7 @@ pub(crate) fn variant<'t, 'b>(
         .iter()
         .find(|variant| tag(&variant.name) == *stored);
     match variant {
-        None => Err(Invalid::new("is a variant that the schema does not have")),
+        None => Err(unknown_variant()),
         Some(Variant { ty: None, .. }) if !value.is_empty() => Err(malformed()),
         Some(variant) => Ok((variant, value)),
     }
@@ -161,6 +171,7 @@ pub(crate) fn push_child(
 }
 
 /// Takes a length and so many bytes off the front.
+#[inline]
 pub(crate) fn take_child<'b>(bytes: &mut &'b [u8]) -> Result<&'b [u8], Invalid> {
     let mut length = 0u64;
     for shift in [0, 7, 14, 21, 28] {
@@ -175,6 +186,7 @@ pub(crate) fn take_child<'b>(bytes: &mut &'b [u8]) -> Result<&'b [u8], Invalid> 
 }
 
 /// Takes one field of a record off the front.
+#[inline]
 pub(crate) fn take_field<'b>(bytes: &mut &'b [u8]) -> Result<(Tag, &'b [u8]), Invalid> {
     let (tag, rest) = bytes.split_first_chunk().ok_or_else(malformed)?;
     *bytes = rest;

@@ -15,6 +15,7 @@ use crate::migrations::{self, Accounting, Moving, Phase};
 use crate::moment::Moment;
 use crate::sandbox::{CommandTime, Generator, GuestPair};
 use crate::store::{Key, Value, Writes, data_key, space_prefix};
+use crate::tables::refusals;
 
 /// A key and its value.
 pub(super) type Pair = (Key, Value);
@@ -346,7 +347,12 @@ impl<'a> Converter<'a> {
             key.len() as u64 > limits.key_bytes_max || value.len() as u64 > limits.value_bytes_max
         });
         if large {
-            return Err(format!("a key or value is over the limit ({})", self.place(key)).into());
+            let layouts = self.moving.plugin.layouts();
+            let named = (pairs.iter())
+                .find_map(|(key, value)| refusals::large_pair(layouts, (key, value), limits))
+                .filter(|_| self.moving.row.accounting.is_some());
+            let problem = named.map_or("a key or value is over the limit".into(), |it| it.message);
+            return Err(format!("{problem} ({})", self.place(key)).into());
         }
         Ok(pairs
             .into_iter()

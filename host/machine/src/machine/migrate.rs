@@ -11,13 +11,13 @@ use super::Machine;
 use super::call::{Code, Origin};
 use super::commit::Ran;
 use super::convert::{Converter, Halt, Pair};
-use crate::Fault;
 use crate::catalogue::{Installed, Record};
 use crate::migrations::{Accounting, Migration, Moving, Others, Phase, row_key};
 use crate::moment::Moment;
 use crate::sandbox::{Finished, Instance, Plugin, Task};
 use crate::store::{Layers, Span, Writes, prefix_end, space_prefix, usage};
 use crate::system::Dropping;
+use crate::{Fault, indexes};
 
 /// Rows and bytes of one step. Steps are small, so that other commands are not delayed. Fixed by the cluster version.
 const STEP_ROWS: usize = 1_000;
@@ -176,7 +176,8 @@ impl Machine {
             &[],
             moving.row.passed.as_deref(),
         )?;
-        let (passed, writes) = Converter::new(self, moment, installed, &moving)?.pass(&rows)?;
+        let step = &rows[..indexes::rows_of_step(moving.plugin.layouts(), &rows)];
+        let (passed, writes) = Converter::new(self, moment, installed, &moving)?.pass(step)?;
         let end = passed == rows.len() && is_last_step(&rows);
         if let Some((key, _)) = passed.checked_sub(1).and_then(|last| rows.get(last)) {
             moving.row.passed = Some(key.to_vec());

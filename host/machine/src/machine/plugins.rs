@@ -171,10 +171,9 @@ impl Machine {
     fn compiled(&self, bytes: &[u8]) -> Result<Result<Arc<Plugin>, Rejection>, Fault> {
         match self.engine.compile(bytes) {
             Ok(plugin) if self.engine.accepts(&plugin, self.cluster_version()) => Ok(Ok(plugin)),
-            Ok(plugin) if plugin.schema().needs_version_13() => Ok(Err(Rejection::new(
-                RejectionCode::InvalidArgument,
-                PluginError::UNUSABLE_SCHEMA,
-            ))),
+            Ok(plugin) if plugin.schema().needs_version_13() && !plugin.has_host_tables => Ok(Err(
+                Rejection::new(RejectionCode::InvalidArgument, PluginError::UNUSABLE_SCHEMA),
+            )),
             Ok(_) => Ok(Err(Rejection::new(
                 RejectionCode::InvalidArgument,
                 PluginError::UNKNOWN_IMPORT,

@@ -108,7 +108,9 @@ impl Machine {
             let passed = Some(passed).filter(|passed| passed.starts_with(table));
             rows = rows_after(&self.state.layers, space, table, passed)?;
         }
-        let is_end = tables.len() == 0 && is_last_step(&rows);
+        let count = indexes::rows_of_step(moving.plugin.layouts(), &rows);
+        let is_end = tables.len() == 0 && is_last_step(&rows) && count == rows.len();
+        rows.truncate(count);
         next.row.keys += rows.len() as u64;
         next.row.passed = rows.last().map(|(key, _)| key.to_vec());
         let row_key = |key: &[u8]| Key::from(&[&space_prefix(space)[..], key].concat()[..]);
@@ -116,7 +118,11 @@ impl Machine {
             .into_iter()
             .map(|(key, value)| (row_key(&key), Some(value)));
         let bounds = (space, installed.limits.key_bytes_max);
-        let entries = new.entries_of_stored(&self.state.layers, bounds, &rows.collect())??;
+        let entries = new.entries_of_stored(
+            (&self.state.layers, moving.plugin.layouts()),
+            bounds,
+            &rows.collect(),
+        )??;
         self.write_new(moment, installed, moving, entries)?;
         if is_end {
             if moving.row.space_of(database + 1).is_none() {
@@ -165,7 +171,11 @@ impl Machine {
         let mut all = Writes::new();
         for space in moving.row.spaces() {
             let bounds = (space, installed.limits.key_bytes_max);
-            all.extend(indexes.entries(&self.state.layers, bounds, writes)??);
+            all.extend(indexes.entries(
+                (&self.state.layers, moving.plugin.layouts()),
+                bounds,
+                writes,
+            )??);
         }
         Ok(all)
     }

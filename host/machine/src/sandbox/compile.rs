@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use hostd_protocol::database::DATABASES_MAX;
 use hostd_protocol::{PluginDescription, codec};
-use hostd_schema::{CommandSpec, Language, Schema, Secrets};
+use hostd_schema::{CommandSpec, Language, Layouts, Schema, Secrets};
 use wasmtime::component::{Component, InstancePre, Lift};
 use wit_component::ComponentEncoder;
 
@@ -14,7 +14,9 @@ use super::instance::{ask, describe};
 use super::types::WatchedPart;
 use super::{CompileError, Engine, Parts, Plugin, PluginError, Shape, compile_cost, imports, wasi};
 use crate::Fault;
-use crate::cluster_version::{VERSION_DATABASES, VERSION_SCHEMA, VERSION_TIMESTAMPS};
+use crate::cluster_version::{
+    VERSION_DATABASES, VERSION_SCHEMA, VERSION_TABLES, VERSION_TIMESTAMPS,
+};
 
 /// Limits for the code that runs while a plugin is checked, before it is part of a cluster.
 pub(super) const DESCRIBE_FUEL: u64 = 50_000_000;
@@ -106,6 +108,10 @@ impl Engine {
                 (derived, Some(problem))
             }
         };
+        let has_host_tables = has(imports::tables::INTERFACE);
+        if has_host_tables {
+            schema = schema.with_host_tables().map_err(PluginError::Schema)?;
+        }
         mark_secrets(&mut description, &schema);
         let name = &description.name;
         let watched: Parts = self.declared(&code, name, "watched", |parts: Vec<WatchedPart>| {
@@ -132,6 +138,7 @@ impl Engine {
         let asks_claims = has(imports::claims::INTERFACE);
         let asks_more = asks_claims || has(imports::deadlines::INTERFACE);
         let cluster_version_min = match (is_typed || reaches_out || asks_more, is_extended) {
+            _ if has_host_tables => VERSION_TABLES,
             _ if schema.needs_version_13() => VERSION_TIMESTAMPS,
             (true, _) => VERSION_SCHEMA,
             (false, true) => VERSION_DATABASES,
@@ -154,6 +161,8 @@ impl Engine {
             commands: CommandSpec::all_of(&description, &schema),
             description,
             watched: Arc::new(watched.with_tables(&schema).map_err(PluginError::Schema)?),
+            layouts: Arc::new(Layouts::new(&schema)),
+            has_host_tables,
             shapes: Shape::all_of(&schema),
             schema,
             schema_problem,

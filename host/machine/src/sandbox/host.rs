@@ -4,6 +4,7 @@ use std::any::Any;
 use std::sync::Arc;
 
 use hostd_protocol::{Access, Limits, Outcome, Rejection, RejectionCode, Reply, Revision, TimeNs};
+use hostd_schema::Layouts;
 use wasmtime::{ResourceLimiter, StoreContextMut};
 
 use super::errors::{out_of_fuel, out_of_memory, trapped};
@@ -11,11 +12,12 @@ use super::output::{Level, Messages, Output};
 use super::random::Generator;
 use super::reply::ReplyBudget;
 use super::target::Named;
-use crate::Fault;
 use crate::cluster_version::VERSION_FREE_TOMBSTONES;
 use crate::databases::Selection;
 use crate::dates::Dates;
-use crate::store::{Key, Layers, Span, Writes};
+use crate::store::{Key, Layers, Span, Writes, space_prefix};
+use crate::tables::Scratch;
+use crate::{Fault, prefetch};
 
 /// Fuel of each host call, in addition to its bytes. It corresponds to the call's time, at one unit for each
 /// instruction. Fixed by the cluster version: see [`hostd_protocol::EngineIdentity`].
@@ -34,6 +36,8 @@ pub(super) struct HostState {
     pub(super) memory: MemoryLimiter,
     /// Whether the plugin imports `hostd:plugin/typed`.
     pub(super) is_typed: bool,
+    pub(super) layouts: Arc<Layouts>,
+    pub(super) scratch: Scratch,
 }
 
 /// An event that a plugin has published.
@@ -230,6 +234,18 @@ impl Scope {
         self.task.as_mut().ok_or_else(outside)
     }
 
+    /// Notes that the command has used a row, if its keys are asked for.
+    pub(super) fn note_used(&mut self, row_key: &[u8]) {
+        if let Some(used) = &mut self.used_keys
+            && let key = &row_key[space_prefix(0).len()..]
+            && used.len() < prefetch::KEYS_MAX
+            && key.len() <= prefetch::KEY_BYTES_MAX
+            && !used.iter().any(|other| **other == *key)
+        {
+            used.push(key.into());
+        }
+    }
+
     /// The command's generator, or the one that every instance begins with.
     pub(super) fn generator(&mut self) -> &mut Generator {
         match &mut self.task {
@@ -269,7 +285,7 @@ impl Scope {
     }
 }
 
-fn outside() -> Rejection {
+pub(super) fn outside() -> Rejection {
     trapped("the plugin called its host outside of a command")
 }
 

@@ -24,6 +24,7 @@ use crate::cluster_version::{VERSION_PACKED_CALLS, VERSION_TRAP_FUEL};
 use crate::databases::Selection;
 use crate::prefetch::KeyPatterns;
 use crate::store::{Layers, Writes};
+use crate::tables::Scratch;
 
 /// Bytes that may be copied out of a guest for one call, so that a list whose items all point at
 /// the same memory cannot become gigabytes here. Fixed by the cluster version.
@@ -111,6 +112,7 @@ impl Instance {
         let make = || -> wasmtime::Result<Self> {
             // Not `instantiate`: this error can be a replicated outcome, whose text is fixed.
             let mut store = new_store(engine, &plugin.code, memory_bytes, fuel);
+            store.data_mut().layouts = Arc::clone(&plugin.layouts);
             let instance = plugin.code.instantiate(&mut store)?;
             Ok(Self {
                 apply: instance.get_typed_func(&mut store, "apply")?,
@@ -438,6 +440,8 @@ fn new_store(
             scope: Scope::new(),
             memory,
             is_typed,
+            layouts: Arc::default(),
+            scratch: Scratch::default(),
         },
     );
     store.limiter(|state| &mut state.memory);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use hostd_protocol::PluginDescription;
-use hostd_schema::{CommandSpec, Language, Schema, Secrets};
+use hostd_schema::{CommandSpec, Language, Layouts, Schema, Secrets};
 use thiserror::Error;
 use wasmtime::component::InstancePre;
 
@@ -21,6 +21,9 @@ pub struct Plugin {
     pub(super) schema_problem: Option<PluginError>,
     pub(super) language: Language,
     pub(crate) secrets: Secrets,
+    pub(super) layouts: Arc<Layouts>,
+    /// Whether it imports `tables`.
+    pub(crate) has_host_tables: bool,
     pub(super) shapes: Vec<Shape>,
     pub(super) watched: Arc<Parts>,
     pub(super) database_count: u32,
@@ -134,6 +137,11 @@ impl Plugin {
     /// The language in which advice names its code.
     pub(crate) fn language(&self) -> Language {
         self.language
+    }
+
+    /// Where its tables have their rows and index entries.
+    pub(crate) fn layouts(&self) -> &Layouts {
+        &self.layouts
     }
 
     /// How it stores its tables and jobs.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use hashbrown::HashTable;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -19,6 +20,10 @@ use crate::Fault;
 /// What the running command has written so far; `None` for a removed row.
 pub(crate) type Writes = BTreeMap<Key, Option<Value>>;
 
+/// The most rows that a command remembers, and the size of the largest.
+const SEEN_MAX: usize = 1 << 15;
+const SEEN_BYTES_MAX: usize = 2 << 10;
+
 /// A consistent state: the rows of `base`, overlaid by `frozen`, overlaid by `active`.
 pub(crate) struct Layers {
     pub(crate) active: Changes,
@@ -32,6 +37,9 @@ pub(crate) struct Layers {
     /// What was written since the last view was published. Keys are noted only while there are live queries.
     pub(crate) written: Mutex<WriteSet>,
     footprint: Footprint,
+    /// Rows below `active` that the running command has read, with their keys' hashes. Neither its writes nor its commit
+    /// search for them again.
+    seen: HashTable<(u64, Key, Option<Value>)>,
 }
 
 /// What a key had before a write.
@@ -61,6 +69,7 @@ impl Layers {
             reads: None,
             written: Mutex::default(),
             footprint: Footprint::default(),
+            seen: HashTable::new(),
         }
     }
 
@@ -79,6 +88,7 @@ impl Layers {
             reads: None,
             written: Mutex::default(),
             footprint: self.footprint.snapshot(),
+            seen: HashTable::new(),
         }
     }
 
@@ -109,6 +119,7 @@ impl Layers {
         let changes = std::mem::replace(&mut self.active, next).snapshot();
         self.frozen = Some(changes.snapshot());
         self.footprint = Footprint::default();
+        self.forget_reads();
         changes
     }
 
@@ -152,6 +163,11 @@ impl Layers {
         if let Some(row) = self.active.get(key, Clone::clone) {
             return Ok(row);
         }
+        self.get_then(key)
+    }
+
+    /// The row that this key had at the last checkpoint.
+    fn get_then(&self, key: Sought<'_>) -> Result<Option<Row>, Fault> {
         let row = match self.frozen(key, Clone::clone) {
             Some(row) => row,
             None => self.base.get(key)?,
@@ -185,7 +201,10 @@ impl Layers {
             Ok(Old {
                 value_bytes: match changed {
                     Some(bytes) => bytes,
-                    None => self.value_bytes_then(key)?,
+                    None => match self.seen(key) {
+                        Some((_, _, value)) => value.as_ref().map(|value| value.len()),
+                        None => self.value_bytes_then(key)?,
+                    },
                 },
                 changed: changed.is_some(),
             })
@@ -211,6 +230,70 @@ impl Layers {
         }
     }
 
+    /// As [`Self::get_with`], for a command that may go on to write the key. If a row is not likely, its absence is not cached.
+    pub(crate) fn get_for_update(
+        &mut self,
+        writes: &Writes,
+        key: &Key,
+        is_likely: bool,
+    ) -> Result<Option<Value>, Fault> {
+        if self.active.is_snapshot() {
+            return self.get_with(writes, key);
+        }
+        let mut uncommitted = std::iter::once(writes).chain(self.callers.iter().rev());
+        if let Some(write) = uncommitted.find_map(|writes| writes.get(key)) {
+            return Ok(write.clone());
+        }
+        let sought = Sought::new(key);
+        if let Some(row) = self.active.get(sought, Clone::clone) {
+            return Ok(row.map(|row| row.value));
+        }
+        if let Some((_, _, value)) = self.seen(sought) {
+            return Ok(value.clone());
+        }
+        let value = if is_likely || self.value_bytes_then(sought)?.is_some() {
+            self.get_then(sought)?.map(|row| row.value)
+        } else {
+            None
+        };
+        if value
+            .as_ref()
+            .is_none_or(|value| value.len() <= SEEN_BYTES_MAX)
+        {
+            self.remember(sought.hash, key, value.clone());
+        }
+        Ok(value)
+    }
+
+    /// Spares the commit the search for a key of which the running command knows that it has no row.
+    pub(crate) fn note_absent(&mut self, writes: &Writes, key: &Key) {
+        let sought = Sought::new(key);
+        let mut uncommitted = std::iter::once(writes).chain(&self.callers);
+        if self.seen(sought).is_none() && !uncommitted.any(|writes| writes.contains_key(key)) {
+            self.remember(sought.hash, key, None);
+        }
+    }
+
+    fn seen(&self, key: Sought<'_>) -> Option<&(u64, Key, Option<Value>)> {
+        self.seen.find(key.hash, |(_, seen, _)| **seen == *key.key)
+    }
+
+    fn remember(&mut self, hash: u64, key: &Key, value: Option<Value>) {
+        if self.seen.len() < SEEN_MAX {
+            self.seen
+                .insert_unique(hash, (hash, key.clone(), value), |(hash, ..)| *hash);
+        }
+    }
+
+    /// Forgets what [`Self::get_for_update`] has remembered.
+    pub(crate) fn forget_reads(&mut self) {
+        // Emptying a large table would cost each small command more than it saves.
+        if self.seen.capacity() > 1 << 10 {
+            self.seen = HashTable::new();
+        }
+        self.seen.clear();
+    }
+
     /// Makes a command's writes part of the state.
     pub(crate) fn merge(&mut self, writes: Writes, revision: Revision) -> Result<(), Fault> {
         let before = self.before(&writes)?;
@@ -225,6 +308,7 @@ impl Layers {
         writes: Writes,
         revision: Revision,
     ) -> Result<(), Fault> {
+        self.forget_reads();
         for ((key, write), old) in writes.into_iter().zip(before) {
             self.written.get_mut().add(&key);
             let was_there = if old.changed {

@@ -66,7 +66,7 @@ pub use maintenance::Maintenance;
 pub use options::{StateFile, StoreOptions};
 pub(crate) use record::Checkpoint;
 pub(crate) use row::{Row, Value};
-pub(crate) use scan::{Span, Step};
+pub(crate) use scan::{Scan, Span, Step};
 pub(crate) use snapshot::read_rows;
 pub use snapshot::{InstallError, SnapshotReader};
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use hostd_protocol::text::{one_line, shortened};
 use hostd_protocol::{Rejection, RejectionCode, TablePage, TableQuery, database, hex};
-use hostd_schema::{Dates, Index, Schema, Table, Type};
+use hostd_schema::{Dates, Index, Layout, Order, Schema, Table, Type};
 
 use super::View;
 use crate::Fault;
@@ -90,6 +90,8 @@ struct Scan<'a> {
     schema: &'a Schema,
     table: &'a Table,
     index: Option<&'a Index>,
+    layout: &'a Layout,
+    order: &'a Order,
     space: [u8; 5],
     dates: Dates,
 }
@@ -119,12 +121,22 @@ impl<'a> Scan<'a> {
                 table.name
             ))
         })?;
+        let index = index.transpose()?;
+        let layout = installed
+            .and_then(|it| it.plugin.layouts().named(&table.name))
+            .expect("the plugin has this table");
+        let order = layout
+            .orders
+            .iter()
+            .find(|order| order.index.as_ref() == index);
         Ok(Self {
+            layout,
+            order: order.expect("the table has this index"),
             view,
             query,
             schema,
             table,
-            index: index.transpose()?,
+            index,
             space: space_prefix(database.space),
             dates: view.schema_dates(),
         })
@@ -219,7 +231,10 @@ impl<'a> Scan<'a> {
             page.rows.push(json);
             if page.rows.len() == limit || bytes >= PAGE_BYTES {
                 let passed = passed + page.rows.len();
-                page.next = entries.peek().map(|_| self.cursor(key, &entry, passed));
+                page.next = entries
+                    .peek()
+                    .map(|_| self.cursor(key, &entry, passed))
+                    .transpose()?;
                 break;
             }
         }
@@ -231,11 +246,8 @@ impl<'a> Scan<'a> {
     }
 
     /// What the keys of the table, or of the index, begin with.
-    fn prefix(&self) -> Vec<u8> {
-        match self.index {
-            Some(index) => self.table.index_prefix(index).to_vec(),
-            None => self.table.prefix(),
-        }
+    fn prefix(&self) -> &[u8] {
+        &self.order.prefix
     }
 
     /// The first key of the range, and the first after it.
@@ -272,7 +284,7 @@ impl<'a> Scan<'a> {
                 parts.len()
             )));
         }
-        let encoded = self
+        let mut encoded = self
             .schema
             .encode_key_parts(self.table, fields, &parts, self.dates)
             .map_err(|error| {
@@ -280,7 +292,8 @@ impl<'a> Scan<'a> {
                     "{error}; `hostctl plugin schema {plugin}` shows the types"
                 ))
             })?;
-        Ok([self.prefix(), encoded].concat())
+        self.order.normalize(&mut encoded);
+        Ok([self.prefix(), &encoded].concat())
     }
 
     fn row(&self, primary_key: &[u8]) -> Result<Option<Row>, Fault> {
@@ -319,20 +332,41 @@ impl<'a> Scan<'a> {
 
     /// What cursors of this table and index begin with, so that one of another is noticed.
     fn cursor_tag(&self) -> String {
-        hex(&blake3::hash(&self.prefix()).as_bytes()[..2])
+        hex(&blake3::hash(self.prefix()).as_bytes()[..2])
     }
 
     /// The cursor after an entry: its key. A key with a secret must not leave the node, so such a cursor has the primary key
     /// instead, and the revision of the entry, which shows whether the row has moved in the index since.
-    fn cursor(&self, key: &[u8], entry: &Row, passed: usize) -> String {
+    fn cursor(&self, key: &[u8], entry: &Row, passed: usize) -> Result<String, Fault> {
         let tag = self.cursor_tag();
-        if self.has_secret_key() {
+        Ok(if self.has_secret_key() {
             format!("{tag}.{passed}")
         } else if self.is_by_secret() {
-            format!("{tag}{}.{}", hex(&entry.value), entry.revision)
+            let mut entries = self.entries(&entry.value)?.into_iter();
+            let mark = entries
+                .find(|(other, _)| other == key)
+                .map(|(_, mark)| mark);
+            format!("{tag}{}.{}", hex(&entry.value), mark.unwrap_or_default())
         } else {
             format!("{tag}{}", hex(&key[self.prefix().len()..]))
+        })
+    }
+
+    /// The keys of a row's entries, each with what stands for it in a cursor.
+    fn entries(&self, primary_key: &[u8]) -> Result<Vec<(Vec<u8>, String)>, Fault> {
+        let Some(row) = self.row(primary_key)? else {
+            return Ok(Vec::new());
+        };
+        let keys = self.layout.index_keys(self.order, primary_key, &row.value);
+        let mut entries = Vec::new();
+        for (number, key) in keys.unwrap_or_default().into_iter().enumerate() {
+            if self.order.has_list() {
+                entries.push((key, format!("{}.{number}", row.revision)));
+            } else if let Some(written) = self.view.layers.revision(&self.stored(&key))? {
+                entries.push((key, written.to_string()));
+            }
         }
+        Ok(entries)
     }
 
     /// The number of rows on earlier pages, if the cursor counts them.
@@ -351,10 +385,10 @@ impl<'a> Scan<'a> {
         let rest = cursor
             .strip_prefix(&self.cursor_tag())
             .ok_or_else(foreign)?;
-        let Some(index) = self.index.filter(|_| self.is_by_secret()) else {
-            return Ok([self.prefix(), unhex(rest).ok_or_else(foreign)?].concat());
-        };
-        let (primary_key, revision) = rest.split_once('.').ok_or_else(foreign)?;
+        if self.index.is_none() || !self.is_by_secret() {
+            return Ok([self.prefix(), &unhex(rest).ok_or_else(foreign)?].concat());
+        }
+        let (primary_key, mark) = rest.split_once('.').ok_or_else(foreign)?;
         let primary_key = unhex(primary_key).ok_or_else(foreign)?;
         let moved = || {
             invalid(
@@ -362,16 +396,11 @@ impl<'a> Scan<'a> {
                     .into(),
             )
         };
-        let row = self.row(&primary_key)?.ok_or_else(moved)?;
-        let key = self
-            .schema
-            .index_key(self.table, index, &primary_key, &row.value);
-        let key = key.map_err(|_| moved())?;
-        let written = self.view.layers.revision(&self.stored(&key))?;
-        if written.is_none_or(|written| written.to_string() != revision) {
-            return Err(moved().into());
-        }
-        Ok(key)
+        let mut entries = self.entries(&primary_key)?.into_iter();
+        Ok(entries
+            .find(|(_, other)| *other == mark)
+            .ok_or_else(moved)?
+            .0)
     }
 }
 

@@ -240,6 +240,17 @@ impl Upgrade<'_> {
                 (table, before, "is new, and is filled while writes go on"),
                 (before, table, "is removed, and its entries are deleted"),
             ];
+            for index in &table.indexes {
+                let mut others = before.indexes.iter();
+                if others.any(|one| {
+                    (&one.fields, one.unique) == (&index.fields, index.unique)
+                        && one.encoding != index.encoding
+                }) {
+                    let place = format!("table {}, index {}", table.name, index.name);
+                    let change = "has another encoding, and is rebuilt while writes go on";
+                    report.add(Severity::Safe, place, change, "");
+                }
+            }
             for (having, lacking, change) in changes {
                 for index in &having.indexes {
                     let mut others = lacking.indexes.iter();

@@ -80,10 +80,11 @@ fn rows_and_index_entries_match_the_vectors() {
         assert_eq!([&table.prefix(), key].concat(), state_key);
         let row = schema.encode_json(&table.row, &vector["row"], UTC).unwrap();
         assert_eq!(hex(&row), vector["row_value"]);
-        let entries = table
-            .indexes
+        let layouts = crate::Layouts::new(&schema.clone().into());
+        let layout = layouts.named(&table.name).unwrap();
+        let entries = layout.orders[1..]
             .iter()
-            .map(|index| hex(&schema.index_key(table, index, key, &row).unwrap()));
+            .map(|index| hex(&layout.index_keys(index, key, &row).unwrap().concat()));
         assert_eq!(entries.collect::<Value>(), vector["index_keys"]);
         let fields = schema
             .key_json(table, &schema.key_text(table, key, UTC).unwrap())

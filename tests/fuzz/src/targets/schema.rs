@@ -69,14 +69,30 @@ fn check_value(schema: &Schema, ty: &Type, json: &Value) {
 /// Takes the data as a row, as a primary key, and as the text of one.
 fn check_table(schema: &Schema, table: &Table, data: &[u8]) {
     let is_row = schema.value_json(&table.row, data, DATES).is_ok();
-    for index in &table.indexes {
-        let entry = schema.index_key(table, index, b"", data);
-        // Secret fields are not decoded, so only a row without them is known to be valid.
-        let has_secrets = matches!(schema.resolve(&table.row), Type::Record(fields) if fields.iter().any(|field| field.secret));
+    let layouts = hostd_schema::Layouts::new(&schema.clone().into());
+    let layout = layouts.named(&table.name).expect("each table has a layout");
+    let is_accepted = layout
+        .check(data, &mut hostd_schema::Fields::default())
+        .is_ok();
+    assert!(is_row || !is_accepted, "a row can be written but not read");
+    for order in &layout.orders {
+        let entries = layout.index_keys(order, b"", data);
         assert!(
-            entry.is_ok() || !is_row || has_secrets,
+            entries.is_ok() || !is_accepted || order.has_list(),
             "a row has no entry"
         );
+        for conditions in [data, b""] {
+            if let Ok(mut selection) = hostd_schema::Selection::new(layout, order, b"", conditions)
+            {
+                let (start, end) = (selection.start.clone(), selection.end.clone());
+                let _ = selection.turn_to(data);
+                selection.skip_to(data);
+                assert!(
+                    start <= selection.start && selection.end <= end,
+                    "a cursor widens a query"
+                );
+            }
+        }
     }
     if let Some(text) = schema.key_text(table, data, DATES) {
         assert_eq!(

@@ -11,6 +11,7 @@ mod log;
 pub(super) mod outbox;
 pub(super) mod random;
 mod state;
+pub(super) mod tables;
 mod timer;
 pub(super) mod typed;
 
@@ -19,7 +20,7 @@ use wasmtime::component::Linker;
 use super::host::HostState;
 
 /// Every interface that a component may import.
-pub(super) const INTERFACES: [&str; 14] = [
+pub(super) const INTERFACES: [&str; 15] = [
     caller::INTERFACE,
     calls::INTERFACE,
     claims::INTERFACE,
@@ -31,6 +32,7 @@ pub(super) const INTERFACES: [&str; 14] = [
     outbox::INTERFACE,
     random::INTERFACE,
     state::INTERFACE,
+    tables::INTERFACE,
     timer::INTERFACE,
     typed::INTERFACE,
     "hostd:plugin/types@0.1.0",
@@ -48,6 +50,7 @@ pub(super) fn add_all(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
     outbox::add(linker)?;
     random::add(linker)?;
     state::add(linker)?;
+    tables::add(linker)?;
     timer::add(linker)?;
     typed::add(linker)
 }

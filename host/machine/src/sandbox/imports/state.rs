@@ -3,14 +3,16 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use hostd_protocol::Rejection;
 use wasmtime::StoreContextMut;
 use wasmtime::component::{ComponentType, Lift, Linker, WasmList};
 
-use crate::prefetch;
+use crate::cluster_version::VERSION_TABLES;
 use crate::sandbox::errors::too_large;
 use crate::sandbox::host::{HostState, Meter, Scope, charge, charge_bytes, metered};
 use crate::sandbox::types::pack;
 use crate::store::{Key, Row, Span, Step, Value, data_key, prefix_end, space_prefix};
+use crate::tables::refusals;
 
 pub(super) const INTERFACE: &str = "hostd:plugin/state@0.1.0";
 
@@ -110,15 +112,7 @@ fn own_key(
     let mut buffer = std::mem::take(&mut scope.buffer);
     let space = scope.task()?.databases.get().space;
     data_key(&mut buffer, space, key.as_le_slice(&*store));
-    if let Some(used) = &mut store.data_mut().scope.used_keys
-        && used.len() < prefetch::KEYS_MAX
-        && key.len() <= prefetch::KEY_BYTES_MAX
-    {
-        let key = Key::from(&buffer[buffer.len() - key.len()..]);
-        if !used.contains(&key) {
-            used.push(key);
-        }
-    }
+    store.data_mut().scope.note_used(&buffer);
     Ok(buffer)
 }
 
@@ -144,11 +138,11 @@ fn write(
 ) -> wasmtime::Result<()> {
     charge(store, key.len() + value.map_or(0, WasmList::len))?;
     let (task, _) = store.data_mut().scope.writable()?;
-    if key.len() as u64 > task.limits.key_bytes_max {
-        return Err(too_large("a key is over the limit").into());
-    }
-    if value.is_some_and(|value| value.len() as u64 > task.limits.value_bytes_max) {
-        return Err(too_large("a value is over the limit").into());
+    if key.len() as u64 > task.limits.key_bytes_max
+        || value.is_some_and(|value| value.len() as u64 > task.limits.value_bytes_max)
+    {
+        let value = value.map_or(&[][..], |value| value.as_le_slice(&*store));
+        return Err(over_limit(store.data(), key.as_le_slice(&*store), value)?.into());
     }
     let row_key = own_key(store, key)?;
     let value: Option<Value> = value.map(|value| value.as_le_slice(&*store).into());
@@ -156,6 +150,21 @@ fn write(
     scope.writes.insert(Key::from(row_key.as_slice()), value);
     scope.buffer = row_key;
     Ok(())
+}
+
+#[cold]
+fn over_limit(host: &HostState, key: &[u8], value: &[u8]) -> wasmtime::Result<Rejection> {
+    let (task, _) = host.scope.readable()?;
+    let named = refusals::large_pair(&host.layouts, (key, value), &task.limits);
+    Ok(
+        match named.filter(|_| task.cluster_version >= VERSION_TABLES) {
+            Some(named) => named,
+            None if key.len() as u64 > task.limits.key_bytes_max => {
+                too_large("a key is over the limit")
+            }
+            None => too_large("a value is over the limit"),
+        },
+    )
 }
 
 /// The row keys between which a guest's range lies.

@@ -261,9 +261,11 @@ mod tests {
                 .unwrap();
             let key = [0x15, 1];
             let mut changes = vec![put(&[&table.prefix()[..], &key].concat(), &value)];
-            for index in &table.indexes {
+            let layouts = hostd_schema::Layouts::new(&schema.clone().into());
+            let layout = layouts.named("orders").unwrap();
+            for index in &layout.orders[1..] {
                 changes.push(put(
-                    &schema.index_key(table, index, &key, &value).unwrap(),
+                    &layout.index_keys(index, &key, &value).unwrap()[0],
                     &key,
                 ));
             }

@@ -1,0 +1,98 @@
+//! What one operation on tables works on, and its reads by key.
+
+use hostd_protocol::{Limits, Rejection};
+use hostd_schema::{Fields, Layout};
+
+use super::refusals;
+use crate::Fault;
+use crate::store::{Key, Layers, Value, Writes};
+
+/// Fuel of finding or writing one key, on top of the bytes of key and value. Fixed by the cluster version.
+pub(super) const KEY_FUEL: usize = 300;
+
+/// The tables of one key space, as a command sees them.
+pub(crate) struct Tables<'a> {
+    pub(crate) layers: &'a mut Layers,
+    /// What the command has written so far.
+    pub(crate) writes: &'a mut Writes,
+    pub(crate) space: [u8; 5],
+    pub(crate) limits: &'a Limits,
+    /// What is left.
+    pub(crate) fuel: u64,
+    pub(crate) scratch: &'a mut Scratch,
+}
+
+/// Memory that one operation leaves for the next.
+#[derive(Default)]
+pub(crate) struct Scratch {
+    pub(super) key: Vec<u8>,
+    pub(super) old: Fields,
+    pub(super) new: Fields,
+    pub(super) removed: Vec<Key>,
+    /// Each with the number of its index, if no other row may have it.
+    pub(super) added: Vec<(Key, Option<usize>)>,
+}
+
+/// Why an operation has failed.
+#[derive(Debug)]
+pub(crate) enum Stop {
+    /// Another row has the key, or the values of a unique index. Nothing was changed.
+    Duplicate(String),
+    Refused(Rejection),
+    OutOfFuel,
+    Fault(Fault),
+}
+
+impl From<Rejection> for Stop {
+    fn from(rejection: Rejection) -> Self {
+        Self::Refused(rejection)
+    }
+}
+
+impl From<Fault> for Stop {
+    fn from(fault: Fault) -> Self {
+        Self::Fault(fault)
+    }
+}
+
+pub(super) fn spend(fuel: &mut u64, units: usize) -> Result<(), Stop> {
+    let Some(left) = fuel.checked_sub(units as u64) else {
+        *fuel = 0;
+        return Err(Stop::OutOfFuel);
+    };
+    *fuel = left;
+    Ok(())
+}
+
+impl Tables<'_> {
+    /// Where the row with a primary key is. That is in the key encoding, or as in `wit/tables.wit`.
+    pub(crate) fn key(&mut self, table: &Layout, primary_key: &[u8]) -> Result<Key, Stop> {
+        self.begin_key(table.prefix());
+        let pushed = table.push_given_key(primary_key, &mut self.scratch.key);
+        pushed.map_err(|invalid| refusals::misuse(table, "a key", &invalid))?;
+        Ok(self.scratch.key[..].into())
+    }
+
+    pub(super) fn begin_key(&mut self, prefix: &[u8]) {
+        self.scratch.key.clear();
+        self.scratch.key.extend_from_slice(&self.space);
+        self.scratch.key.extend_from_slice(prefix);
+    }
+
+    /// The primary key in a [`Self::key`].
+    pub(crate) fn primary_key<'k>(&self, table: &Layout, key: &'k Key) -> &'k [u8] {
+        &key[self.space.len() + table.prefix().len()..]
+    }
+
+    /// The row at a [`Self::key`].
+    pub(crate) fn get(&mut self, key: &Key) -> Result<Option<Value>, Stop> {
+        self.read(key, true)
+    }
+
+    pub(super) fn read(&mut self, key: &Key, is_likely: bool) -> Result<Option<Value>, Stop> {
+        let value = self.layers.get_for_update(self.writes, key, is_likely)?;
+        let bytes = key.len() + value.as_ref().map_or(0, |value| value.len());
+        spend(&mut self.fuel, KEY_FUEL + bytes)?;
+        Ok(value)
+    }
+}

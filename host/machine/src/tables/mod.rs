@@ -1,0 +1,11 @@
+//! Reads and writes the rows of tables, with their indexes and sequences: for plugins, and for operators.
+//!
+//! Its fuel follows from the rows alone, never from where a node has them. It must not know: WebAssembly, the log, who asks.
+
+mod access;
+mod query;
+pub(crate) mod refusals;
+mod write;
+
+pub(crate) use access::{Scratch, Stop, Tables};
+pub(crate) use write::Mode;

@@ -1,0 +1,257 @@
+//! Reads rows in the order of an index, and packs them as in `wit/tables.wit`.
+
+use hostd_protocol::{Rejection, RejectionCode};
+use hostd_schema::{Layout, Selection, project};
+
+use super::access::{KEY_FUEL, Stop, Tables, spend};
+use super::refusals;
+use crate::store::{Key, Layers, Scan, Span, Step, Value, Writes};
+
+/// Size from which a batch of a query is handed over. Fixed by the cluster version, as the fuel is.
+const BATCH_BYTES: usize = 64 << 10;
+/// Fuel of each key of a range, on top of its bytes, and of stepping over a removed one.
+const STEP_FUEL: usize = 64;
+const REMOVED_FUEL: usize = 16;
+
+/// Goes through the keys of a selection.
+struct Walk<'a> {
+    selection: &'a Selection<'a>,
+    scan: Scan<'a>,
+    keys_only: bool,
+    layers: &'a Layers,
+    writes: &'a Writes,
+    fuel: &'a mut u64,
+    /// What the keys of the table's rows begin with.
+    row_key: &'a mut Vec<u8>,
+}
+
+/// What a walk knows of a row.
+enum Found {
+    Row(Value),
+    PrimaryKey(Value),
+}
+
+impl Walk<'_> {
+    fn next(&mut self) -> Result<Option<(Key, Found)>, Stop> {
+        while let Some(step) = self.scan.step() {
+            let Step::Row(key, row) = step? else {
+                spend(self.fuel, REMOVED_FUEL)?;
+                continue;
+            };
+            // Rows in memory have their values at hand even where only keys are asked for.
+            let value_bytes = if self.keys_only { 0 } else { row.value.len() };
+            spend(self.fuel, STEP_FUEL + key.len() + value_bytes)?;
+            if self.selection.order.index.is_none() {
+                return Ok(Some((key, Found::Row(row.value))));
+            }
+            if !self.selection.filters() {
+                return Ok(Some((key, Found::PrimaryKey(row.value))));
+            }
+            let whole = self.row(&row.value)?;
+            let verdict = self.selection.accepts(&key, &row.value, &whole);
+            let (is_accepted, steps) = verdict
+                .map_err(|invalid| refusals::misuse(self.selection.layout, "a row", &invalid))?;
+            spend(self.fuel, steps)?;
+            if is_accepted {
+                return Ok(Some((key, Found::Row(whole))));
+            }
+        }
+        Ok(None)
+    }
+
+    fn row(&mut self, primary_key: &[u8]) -> Result<Value, Stop> {
+        let shared = self.row_key.len();
+        self.row_key.extend_from_slice(primary_key);
+        let row = self.layers.get_with(self.writes, self.row_key)?;
+        self.row_key.truncate(shared);
+        let row = row.ok_or_else(|| {
+            let table = self.selection.layout;
+            let (name, key) = (&table.table().name, table.key_text(primary_key));
+            let message =
+                format!("the row '{key}' of the table '{name}' is in an index, but does not exist");
+            Rejection::new(RejectionCode::Trapped, message)
+        })?;
+        spend(self.fuel, KEY_FUEL + row.len())?;
+        Ok(row)
+    }
+
+    /// Packs the next row, and returns its key in the index.
+    fn pack_next(&mut self, out: &mut Packer<'_>) -> Result<Option<Key>, Stop> {
+        let (key, row) = match self.next()? {
+            None => return Ok(None),
+            Some((key, Found::Row(row))) => (key, row),
+            Some((key, Found::PrimaryKey(primary_key))) => (key, self.row(&primary_key)?),
+        };
+        out.push(Some(&row), self.fuel)?;
+        Ok(Some(key))
+    }
+}
+
+/// Packs the wanted fields of rows.
+pub(crate) struct Packer<'a> {
+    table: &'a Layout,
+    fields: &'a [u8],
+    bytes_max: u64,
+    pub(crate) bytes: Vec<u8>,
+}
+
+impl Packer<'_> {
+    pub(crate) fn push(&mut self, row: Option<&[u8]>, fuel: &mut u64) -> Result<(), Stop> {
+        self.bytes.extend_from_slice(&u32::MAX.to_le_bytes());
+        let (start, Some(row)) = (self.bytes.len(), row) else {
+            return Ok(());
+        };
+        if self.fields.is_empty() {
+            self.bytes.extend_from_slice(row);
+        } else {
+            let count = project(row, self.fields, &mut self.bytes);
+            let count = count.map_err(|invalid| refusals::misuse(self.table, "a row", &invalid))?;
+            spend(fuel, count * self.fields.len())?;
+        }
+        let length = (self.bytes.len() - start) as u32;
+        self.bytes[start - 4..start].copy_from_slice(&length.to_le_bytes());
+        if self.bytes.len() as u64 > self.bytes_max {
+            let name = &self.table.table().name;
+            let message = format!(
+                "these rows of the table '{name}' need more memory than a plugin may have; ask for fewer"
+            );
+            return Err(Rejection::new(RejectionCode::MemoryExceeded, message).into());
+        }
+        Ok(())
+    }
+
+    fn after(self, first: &[u8]) -> Vec<u8> {
+        [&(first.len() as u32).to_le_bytes(), first, &self.bytes].concat()
+    }
+}
+
+impl Tables<'_> {
+    pub(crate) fn packer<'p>(
+        &self,
+        table: &'p Layout,
+        fields: &'p [u8],
+    ) -> Result<Packer<'p>, Stop> {
+        // A record has at most 1024 fields, and a tag three bytes.
+        if fields.len() > 3 << 10 {
+            return Err(Rejection::new(
+                RejectionCode::Trapped,
+                "the plugin asked for too many fields",
+            )
+            .into());
+        }
+        Ok(Packer {
+            table,
+            fields,
+            bytes_max: self.limits.memory_bytes_max,
+            bytes: Vec::with_capacity(1 << 10),
+        })
+    }
+
+    /// The keys that meet these conditions, from a position on.
+    pub(crate) fn select<'t>(
+        &mut self,
+        table: &'t Layout,
+        index: u32,
+        conditions: &[u8],
+        position: &[u8],
+    ) -> Result<Selection<'t>, Stop> {
+        spend(&mut self.fuel, KEY_FUEL + 8 * conditions.len())?;
+        let order = table.orders.get(index as usize).ok_or_else(|| {
+            let message = format!("the table '{}' has no such index", table.table().name);
+            Rejection::new(RejectionCode::Trapped, message)
+        })?;
+        let selection = Selection::new(table, order, &self.space, conditions);
+        let mut selection =
+            selection.map_err(|invalid| refusals::misuse(table, "a query", &invalid))?;
+        if !position.is_empty() {
+            selection.skip_to(position);
+        }
+        Ok(selection)
+    }
+
+    fn walk<'w>(
+        &'w mut self,
+        selection: &'w Selection<'w>,
+        keys_only: bool,
+    ) -> Result<Walk<'w>, Stop> {
+        self.begin_key(selection.layout.prefix());
+        let span = Span {
+            reverse: selection.reverse,
+            keys_only,
+            ..Span::new(&selection.start, &selection.end)
+        };
+        Ok(Walk {
+            selection,
+            scan: self.layers.scan(self.writes, span)?,
+            keys_only,
+            layers: self.layers,
+            writes: self.writes,
+            fuel: &mut self.fuel,
+            row_key: &mut self.scratch.key,
+        })
+    }
+
+    pub(crate) fn count(&mut self, selection: &Selection<'_>, limit: u32) -> Result<u32, Stop> {
+        let mut walk = self.walk(selection, !selection.filters())?;
+        let mut count = 0;
+        while count < limit && walk.next()?.is_some() {
+            count += 1;
+        }
+        Ok(count)
+    }
+
+    /// The position at which the query goes on, and a batch of rows.
+    pub(crate) fn query(
+        &mut self,
+        selection: &Selection<'_>,
+        fields: &[u8],
+        limit: u32,
+    ) -> Result<Vec<u8>, Stop> {
+        let mut rows = self.packer(selection.layout, fields)?;
+        let mut walk = self.walk(selection, false)?;
+        let mut last = None;
+        for _ in 0..limit {
+            last = walk.pack_next(&mut rows)?;
+            if last.is_none() || rows.bytes.len() >= BATCH_BYTES {
+                break;
+            }
+        }
+        let position = last.map(|last| selection.position(Some(&last)));
+        Ok(rows.after(&position.unwrap_or_default()))
+    }
+
+    /// The next cursor, and the rows of a page.
+    pub(crate) fn page(
+        &mut self,
+        mut selection: Selection<'_>,
+        fields: &[u8],
+        cursor: &[u8],
+        limit: u32,
+    ) -> Result<Vec<u8>, Stop> {
+        let end = selection
+            .turn_to(cursor)
+            .map_err(|message| Rejection::new(RejectionCode::InvalidArgument, message))?;
+        let mut rows = self.packer(selection.layout, fields)?;
+        let mut walk = self.walk(&selection, false)?;
+        // A live page that has outgrown its limit is split in the middle, so that both halves have room for more.
+        let kept = if end.is_some() {
+            limit.div_ceil(2)
+        } else {
+            limit
+        };
+        let (mut last, mut bytes) = (None, 0);
+        for count in 1..=limit {
+            let Some(key) = walk.pack_next(&mut rows)? else {
+                return Ok(rows.after(end.unwrap_or_default()));
+            };
+            if count == kept {
+                (last, bytes) = (Some(key), rows.bytes.len());
+            }
+        }
+        if walk.next()?.is_none() {
+            return Ok(rows.after(end.unwrap_or_default()));
+        }
+        rows.bytes.truncate(bytes);
+        Ok(rows.after(selection.cursor(last.as_deref()).as_bytes()))
+    }
+}

@@ -1,0 +1,236 @@
+//! Writes a row together with its index entries.
+
+use hostd_protocol::{Rejection, RejectionCode};
+use hostd_schema::Layout;
+
+use super::access::{KEY_FUEL, Scratch, Stop, Tables, spend};
+use super::refusals;
+use crate::store::{Key, Value};
+
+/// So many steps of a row's check cost one unit of fuel. Fixed by the cluster version.
+const STEPS_PER_FUEL: usize = 8;
+/// Fuel of computing an entry, on top of its bytes. Fixed by the cluster version.
+const ENTRY_FUEL: usize = 32;
+
+/// Which row a new one may replace.
+#[derive(Clone, Copy)]
+pub(crate) enum Mode<'a> {
+    Insert,
+    /// The one with its primary key.
+    Put,
+    /// The one at this [`Tables::key`].
+    Replace(&'a Key),
+}
+
+impl Tables<'_> {
+    /// Checks a row, and returns where it belongs.
+    pub(crate) fn key_of(&mut self, table: &Layout, row: &[u8]) -> Result<Key, Stop> {
+        if row.len() as u64 > self.limits.value_bytes_max {
+            return Err(refusals::large_row(table, row, self.limits).into());
+        }
+        self.begin_key(table.prefix());
+        let Scratch { key, new, .. } = &mut *self.scratch;
+        let unreadable = |invalid| refusals::unreadable(table, &invalid);
+        let steps = table.check(row, new).map_err(unreadable)?;
+        spend(&mut self.fuel, steps / STEPS_PER_FUEL)?;
+        table
+            .push_primary_key((row, new), key)
+            .map_err(unreadable)?;
+        let bytes = key.len() - self.space.len();
+        if bytes as u64 > self.limits.key_bytes_max {
+            return Err(
+                refusals::large_key((table, &table.orders[0]), bytes, row, self.limits).into(),
+            );
+        }
+        Ok(key[..].into())
+    }
+
+    /// Stores a row, and returns its key.
+    pub(crate) fn write(
+        &mut self,
+        table: &Layout,
+        row: &[u8],
+        mode: Mode<'_>,
+    ) -> Result<Key, Stop> {
+        let key = self.key_of(table, row)?;
+        let replaced = match mode {
+            Mode::Insert => None,
+            Mode::Put => Some(&key),
+            Mode::Replace(key) => Some(key),
+        };
+        let stays = replaced == Some(&key);
+        if !stays && self.read(&key, false)?.is_some() {
+            let (name, key) = (
+                &table.table().name,
+                table.key_text(self.primary_key(table, &key)),
+            );
+            return Err(Stop::Duplicate(format!(
+                "the table '{name}' has a row with the key '{key}' already"
+            )));
+        }
+        if table.orders.len() > 1 {
+            let old = replaced.map(|key| self.get(key)).transpose()?.flatten();
+            self.update_entries(table, replaced.zip(old.as_deref()), Some((&key, row)))?;
+        }
+        if let Some(moved) = replaced.filter(|_| !stays) {
+            self.set(moved.clone(), None)?;
+        }
+        self.set(key.clone(), Some(row.into()))?;
+        Ok(key)
+    }
+
+    /// Removes the row at a [`Self::key`], and returns it.
+    pub(crate) fn delete(&mut self, table: &Layout, key: &Key) -> Result<Option<Value>, Stop> {
+        let Some(old) = self.get(key)? else {
+            return Ok(None);
+        };
+        if table.orders.len() > 1 {
+            self.update_entries(table, Some((key, &old)), None)?;
+        }
+        self.set(key.clone(), None)?;
+        Ok(Some(old))
+    }
+
+    /// Moves a table's sequence to what `next` makes of its last id, and returns that.
+    pub(crate) fn advance_sequence(
+        &mut self,
+        table: &Layout,
+        next: impl FnOnce(i64) -> Option<i64>,
+    ) -> Result<i64, Stop> {
+        self.begin_key(&table.table().sequence_key());
+        let key = Key::from(&self.scratch.key[..]);
+        let stored = self.get(&key)?;
+        let last = stored.map_or(Some(0), |last| {
+            last[..].try_into().ok().map(i64::from_le_bytes)
+        });
+        let next = last.and_then(next).ok_or_else(|| {
+            let message = format!("the table '{}' has no further id", table.table().name);
+            Rejection::new(RejectionCode::Trapped, message)
+        })?;
+        if last != Some(next) {
+            self.set(key, Some(next.to_le_bytes()[..].into()))?;
+        }
+        Ok(next)
+    }
+
+    /// The bytes of a row are paid for when it is handed over.
+    fn set(&mut self, key: Key, value: Option<Value>) -> Result<(), Stop> {
+        spend(&mut self.fuel, KEY_FUEL + key.len())?;
+        self.writes.insert(key, value);
+        Ok(())
+    }
+
+    /// Replaces the entries of one row by those of another, which [`Self::key_of`] has just checked.
+    fn update_entries(
+        &mut self,
+        table: &Layout,
+        old: Option<(&Key, &[u8])>,
+        new: Option<(&Key, &[u8])>,
+    ) -> Result<(), Stop> {
+        let old = old.map(|(key, row)| (self.primary_key(table, key), row));
+        let new = new.map(|(key, row)| (self.primary_key(table, key), row));
+        let stays = old.zip(new).is_some_and(|(old, new)| old.0 == new.0);
+        self.find_entries(table, old, new, stays)?;
+        let mut removed = std::mem::take(&mut self.scratch.removed);
+        let mut added = std::mem::take(&mut self.scratch.added);
+        removed.sort_unstable();
+        added.sort_unstable();
+        added.dedup();
+        for (entry, unique) in &added {
+            if let Some(index) = unique
+                && removed.binary_search(entry).is_err()
+                && let Some(owner) = self.read(entry, false)?
+                && old.is_none_or(|(own, _)| *own != *owner)
+            {
+                let (owner, table) = (table.key_text(&owner), table.table());
+                return Err(Stop::Duplicate(format!(
+                    "the row '{owner}' of the table '{}' has the same values in the unique index '{}'",
+                    table.name, table.indexes[*index].name
+                )));
+            }
+        }
+        for entry in &removed {
+            if added
+                .binary_search_by(|(other, _)| other.cmp(entry))
+                .is_err()
+            {
+                self.set(entry.clone(), None)?;
+            }
+        }
+        let value = new.map(|(primary_key, _)| Value::from(primary_key));
+        for (entry, unique) in added.drain(..) {
+            if stays && removed.binary_search(&entry).is_ok() {
+                continue;
+            }
+            // It has the primary key of a row that did not exist.
+            if !stays && unique.is_none() {
+                self.layers.note_absent(self.writes, &entry);
+            }
+            self.set(entry, value.clone())?;
+        }
+        (self.scratch.removed, self.scratch.added) = (removed, added);
+        Ok(())
+    }
+
+    /// Collects the entries of two rows, each given with its primary key, in the indexes in which they differ.
+    fn find_entries(
+        &mut self,
+        table: &Layout,
+        old: Option<(&[u8], &[u8])>,
+        new: Option<(&[u8], &[u8])>,
+        stays: bool,
+    ) -> Result<(), Stop> {
+        self.begin_key(&[]);
+        let (scratch, outside) = (&mut *self.scratch, self.space.len());
+        scratch.removed.clear();
+        scratch.added.clear();
+        // A stored row that cannot be read has no entries. It can still be replaced or deleted.
+        let old = old.filter(|(_, row)| table.split(row, &mut scratch.old).is_ok());
+        for (number, order) in table.orders[1..].iter().enumerate() {
+            if let (true, Some((_, old)), Some((_, new))) = (stays, old, new)
+                && order.is_same((old, &scratch.old), (new, &scratch.new))
+            {
+                continue;
+            }
+            let mut fuel = 0;
+            if let Some((primary_key, row)) = old {
+                scratch.key.truncate(outside);
+                let _ = table.entries(
+                    order,
+                    (row, &scratch.old),
+                    primary_key,
+                    &mut scratch.key,
+                    |entry, _| {
+                        fuel += ENTRY_FUEL + entry.len();
+                        scratch.removed.push(entry.into());
+                    },
+                );
+            }
+            if let Some((primary_key, row)) = new {
+                scratch.key.truncate(outside);
+                let mut longest = 0;
+                let found = table.entries(
+                    order,
+                    (row, &scratch.new),
+                    primary_key,
+                    &mut scratch.key,
+                    |entry, is_exclusive| {
+                        fuel += ENTRY_FUEL + entry.len() + primary_key.len();
+                        longest = longest.max(entry.len() - outside);
+                        scratch
+                            .added
+                            .push((entry.into(), is_exclusive.then_some(number)));
+                    },
+                );
+                if longest as u64 > self.limits.key_bytes_max {
+                    return Err(
+                        refusals::large_key((table, order), longest, row, self.limits).into(),
+                    );
+                }
+                found.map_err(|invalid| refusals::long_list(table, &invalid))?;
+            }
+            spend(&mut self.fuel, fuel)?;
+        }
+        Ok(())
+    }
+}

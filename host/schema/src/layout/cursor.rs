@@ -1,0 +1,48 @@
+//! The text of a cursor: `c`, and then in base64url a position, the index that it belongs to, and a checksum.
+//!
+//! The SDKs of hostd 0.3 make the same text without the index. Each side reads the cursors of the other, because clients
+//! keep them over an upgrade, and plugins pass on those of their callees.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+
+use crate::value::hash_bytes;
+
+/// Follows the index.
+const MARK: [u8; 3] = [0xfe, 0xff, 0xfd];
+
+pub(super) fn encode(position: &[u8], order: u32) -> String {
+    let mut bytes = [position, &order.to_le_bytes(), &MARK].concat();
+    bytes.extend(hash_bytes(&bytes).to_le_bytes());
+    format!("c{}", URL_SAFE_NO_PAD.encode(bytes))
+}
+
+/// The position, and the index if the cursor names one.
+pub(super) fn decode(text: &[u8]) -> Option<(Vec<u8>, Option<u32>)> {
+    let bytes = URL_SAFE_NO_PAD.decode(text.strip_prefix(b"c")?).ok()?;
+    let (bytes, checksum) = bytes.split_last_chunk()?;
+    if *checksum != hash_bytes(bytes).to_le_bytes() {
+        return None;
+    }
+    Some(
+        match bytes.strip_suffix(&MARK).and_then(<[u8]>::split_last_chunk) {
+            Some((position, order)) => (position.into(), Some(u32::from_le_bytes(*order))),
+            None => (bytes.into(), None),
+        },
+    )
+}
+
+/// The two cursors of `FROM.TO`, `.TO` or `FROM`.
+pub(super) fn ends(text: &[u8]) -> [Option<&[u8]>; 2] {
+    let mut ends = text.splitn(2, |byte| *byte == b'.');
+    [ends.next().filter(|from| !from.is_empty()), ends.next()]
+}
+
+/// Whether this text is a cursor of some index, or two that enclose a page.
+pub fn is_cursor(text: &[u8]) -> bool {
+    !text.is_empty()
+        && ends(text)
+            .into_iter()
+            .flatten()
+            .all(|it| decode(it).is_some())
+}

@@ -1,0 +1,214 @@
+//! The range of keys that the conditions of a query select, and positions in it.
+
+use super::cursor;
+use super::table::{Fields, Layout, Order};
+use crate::value::{malformed, take_child};
+use crate::{Invalid, key};
+
+/// No part of a key begins with this byte.
+const AFTER_ALL: u8 = 0xff;
+
+/// The keys of a query.
+#[derive(Debug)]
+pub struct Selection<'a> {
+    /// Its table.
+    pub layout: &'a Layout,
+    /// Its index.
+    pub order: &'a Order,
+    /// The first key.
+    pub start: Vec<u8>,
+    /// The first key after them.
+    pub end: Vec<u8>,
+    /// Whether it goes from the last key to the first.
+    pub reverse: bool,
+    /// The size of what comes before the plugin's own key.
+    outside: usize,
+    /// How many bytes all keys share, and for how many fields.
+    fixed: usize,
+    fixed_parts: usize,
+    /// Items that a row's list must have, in the key encoding.
+    items: Vec<Vec<u8>>,
+    /// If a row can have several entries in the range: `start` before any cursor has moved it.
+    first: Option<Vec<u8>>,
+}
+
+impl<'a> Selection<'a> {
+    /// Reads the conditions of `wit/tables.wit`. All keys begin with `space`.
+    pub fn new(
+        layout: &'a Layout,
+        order: &'a Order,
+        space: &[u8],
+        mut conditions: &[u8],
+    ) -> Result<Self, Invalid> {
+        let mut start =
+            Vec::with_capacity(space.len() + order.prefix.len() + conditions.len() + 16);
+        start.extend_from_slice(space);
+        start.extend_from_slice(&order.prefix);
+        let (mut lower, mut upper) = (Vec::new(), None::<Vec<u8>>);
+        let (mut fixed_parts, mut reverse, mut items) = (0, false, Vec::new());
+        while let Some(&operator) = conditions.split_off_first() {
+            if operator == b'-' {
+                reverse = !reverse;
+                continue;
+            }
+            let part = match operator {
+                b'&' => order
+                    .list
+                    .ok_or_else(|| Invalid::new("needs an index over a list"))?,
+                _ => fixed_parts,
+            };
+            let part = order
+                .parts
+                .get(part)
+                .ok_or_else(|| Invalid::new("has no further field to narrow"))?;
+            let mut value = Vec::new();
+            match operator {
+                b'=' if lower.is_empty() && upper.is_none() => {
+                    layout.push_given(order, part, &mut conditions, &mut start)?;
+                    fixed_parts += 1;
+                    continue;
+                }
+                b'!' => value.push(key::NONE),
+                _ => layout.push_given(order, part, &mut conditions, &mut value)?,
+            }
+            if matches!(operator, b'(' | b']' | b'!') {
+                value.push(AFTER_ALL);
+            }
+            match operator {
+                b'&' => items.push(value),
+                b'[' | b'(' | b'!' => lower = lower.max(value),
+                b']' | b')' => upper = upper.into_iter().chain([value]).min(),
+                b'^' => {
+                    let (from, to) = key::beginning_with(value)
+                        .ok_or_else(|| Invalid::new("needs text or bytes for a prefix"))?;
+                    lower = lower.max(from);
+                    upper = upper.into_iter().chain([to]).min();
+                }
+                _ => return Err(malformed()),
+            }
+        }
+        let fixed = start.len();
+        let end = [&start, upper.as_deref().unwrap_or(&[AFTER_ALL])].concat();
+        start.extend(lower);
+        items.sort_unstable();
+        items.dedup();
+        let first = order
+            .list
+            .is_some_and(|list| list >= fixed_parts)
+            .then(|| start.clone());
+        Ok(Self {
+            layout,
+            order,
+            start,
+            end,
+            reverse,
+            outside: space.len(),
+            fixed,
+            fixed_parts,
+            items,
+            first,
+        })
+    }
+
+    /// Whether some keys of the range are left out, as [`Self::accepts`] says.
+    pub fn filters(&self) -> bool {
+        self.first.is_some() || !self.items.is_empty()
+    }
+
+    /// Whether a row has all items that are asked for, and `entry` is its first in the range. Also returns the steps that
+    /// this took: about one for each instruction.
+    pub fn accepts(
+        &self,
+        entry: &[u8],
+        primary_key: &[u8],
+        row: &[u8],
+    ) -> Result<(bool, usize), Invalid> {
+        const ITEM_STEPS: usize = 32;
+        let (mut fields, mut buffer) = (Fields::default(), entry[..self.outside].to_vec());
+        self.layout.split(row, &mut fields)?;
+        let (mut is_first, mut steps) = (true, self.items.len());
+        if let Some(first) = &self.first {
+            self.layout.entries(
+                self.order,
+                (row, &fields),
+                primary_key,
+                &mut buffer,
+                |other, _| {
+                    is_first &= !(&first[..]..entry).contains(&other);
+                    steps += ITEM_STEPS + other.len();
+                },
+            )?;
+        }
+        let mut found = vec![false; self.items.len()];
+        if let Some(list) = self.order.list.filter(|_| !found.is_empty()) {
+            let list = &self.order.parts[list];
+            let mut items = fields.get(row, list.field).unwrap_or_default();
+            while !items.is_empty() {
+                buffer.clear();
+                self.layout
+                    .types
+                    .push_key(list.ty, take_child(&mut items)?, &mut buffer)?;
+                self.order.normalize(&mut buffer);
+                if let Ok(at) = self.items.binary_search(&buffer) {
+                    found[at] = true;
+                }
+                steps += ITEM_STEPS;
+            }
+        }
+        Ok((is_first && !found.contains(&false), steps))
+    }
+
+    /// The position behind a key, or before all keys.
+    pub fn position(&self, passed: Option<&[u8]>) -> Vec<u8> {
+        match (passed, self.reverse) {
+            (Some(key), false) => [&key[self.fixed..], &[0]].concat(),
+            (Some(key), true) => key[self.fixed..].into(),
+            (None, false) => self.start[self.fixed..].into(),
+            (None, true) => self.end[self.fixed..].into(),
+        }
+    }
+
+    /// Leaves out the keys that the query passes before a position.
+    pub fn skip_to(&mut self, position: &[u8]) {
+        self.narrow(position, self.reverse);
+    }
+
+    /// A position can come from a client, so it never widens the range.
+    fn narrow(&mut self, position: &[u8], is_end: bool) {
+        let bound = if is_end {
+            &mut self.end
+        } else {
+            &mut self.start
+        };
+        if (position < &bound[self.fixed..]) == is_end {
+            bound.truncate(self.fixed);
+            bound.extend_from_slice(position);
+        }
+    }
+
+    fn id(&self) -> u32 {
+        self.order.id.wrapping_add(self.fixed_parts as u32)
+    }
+
+    /// The cursor behind a key, or before all keys.
+    pub fn cursor(&self, passed: Option<&[u8]>) -> String {
+        cursor::encode(&self.position(passed), self.id())
+    }
+
+    /// Narrows the range to the page of a client's cursor. Returns the cursor at which that page ends, if it names one.
+    pub fn turn_to<'c>(&mut self, text: &'c [u8]) -> Result<Option<&'c [u8]>, &'static str> {
+        let [from, to] = cursor::ends(text);
+        for (text, is_end) in [(from, self.reverse), (to, !self.reverse)] {
+            let Some(text) = text else { continue };
+            let (position, id) =
+                cursor::decode(text).ok_or("expected a cursor: the `next` of a page")?;
+            if id.is_some_and(|id| id != self.id()) {
+                return Err(
+                    "this cursor belongs to another index or query; begin again without a cursor",
+                );
+            }
+            self.narrow(&position, is_end);
+        }
+        Ok(to)
+    }
+}

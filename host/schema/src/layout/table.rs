@@ -1,0 +1,381 @@
+//! The keys of a table's rows and index entries.
+
+use std::sync::Arc;
+
+use super::types::{Member, Node, Place, Types, split};
+use crate::value::{self, Codec, VALUE_STEPS, malformed, take_child, take_field};
+use crate::{Dates, Index, Invalid, Schema, Table, key};
+
+/// The most items of an indexed list, and the most bytes of their entries. Fixed by the cluster version.
+const ITEMS_MAX: usize = 10_000;
+const ENTRIES_BYTES_MAX: usize = 1 << 20;
+/// Begins a part of a plugin's key that is in the value encoding. No part in the key encoding begins so.
+const BY_VALUE: u8 = 0xfe;
+
+/// The layouts of all tables of a schema.
+#[derive(Debug, Default)]
+pub struct Layouts(Vec<Layout>);
+
+/// Where a table has its rows and index entries.
+#[derive(Debug)]
+pub struct Layout {
+    id: u32,
+    schema: Arc<Schema>,
+    number: usize,
+    pub(super) types: Arc<Types>,
+    row: usize,
+    /// The primary key, and then the indexes as in the schema.
+    pub orders: Vec<Order>,
+}
+
+/// An order of rows: the primary key, or an index.
+#[derive(Debug)]
+pub struct Order {
+    /// What its state keys begin with.
+    pub prefix: Vec<u8>,
+    /// `None` for the primary key.
+    pub index: Option<Index>,
+    pub(super) parts: Vec<Part>,
+    /// Which of the parts is a list.
+    pub(super) list: Option<usize>,
+    /// Stands for table and fields in cursors, whatever the encoding is.
+    pub(super) id: u32,
+}
+
+/// A field of an order.
+#[derive(Debug)]
+pub(super) struct Part {
+    pub(super) field: usize,
+    /// For a list, the type of its items.
+    pub(super) ty: usize,
+    is_optional: bool,
+}
+
+/// Where the fields of one row are. It keeps its memory for the next row.
+#[derive(Debug, Default)]
+pub struct Fields(Vec<Place>);
+
+impl Fields {
+    /// The value of a field, by its position in the table's record.
+    #[inline]
+    pub fn get<'r>(&self, row: &'r [u8], field: usize) -> Option<&'r [u8]> {
+        self.0[field].map(|(start, end)| &row[start as usize..end as usize])
+    }
+
+    fn reset(&mut self, count: usize) -> &mut [Place] {
+        self.0.clear();
+        self.0.resize(count, None);
+        &mut self.0
+    }
+}
+
+impl Layouts {
+    /// The schema must be one that [`Schema::new`] has accepted.
+    pub fn new(schema: &Arc<Schema>) -> Self {
+        let mut types = Types::new(schema);
+        let rows: Vec<_> = schema
+            .tables
+            .iter()
+            .map(|table| types.add(schema, &table.row))
+            .collect();
+        let types = Arc::new(types);
+        let mut all = Vec::new();
+        for (number, (table, row)) in schema.tables.iter().zip(rows).enumerate() {
+            let mut layout = Layout {
+                id: value::hash(&table.name),
+                schema: Arc::clone(schema),
+                number,
+                types: Arc::clone(&types),
+                row,
+                orders: Vec::new(),
+            };
+            let indexes = std::iter::once(None).chain(table.indexes.iter().map(Some));
+            layout.orders = indexes.map(|index| layout.order(index)).collect();
+            all.push(layout);
+        }
+        all.sort_by_key(|layout| layout.id);
+        Self(all)
+    }
+
+    /// The table whose name has this hash.
+    #[inline]
+    pub fn by_id(&self, id: u32) -> Option<&Layout> {
+        let found = self.0.binary_search_by_key(&id, |layout| layout.id);
+        found.ok().map(|at| &self.0[at])
+    }
+
+    /// The table with this name.
+    pub fn named(&self, name: &str) -> Option<&Layout> {
+        self.0.iter().find(|layout| layout.table().name == name)
+    }
+
+    /// The table and the order of a row or an index entry.
+    pub fn of_key(&self, state_key: &[u8]) -> Option<(&Layout, &Order)> {
+        self.0.iter().find_map(|layout| {
+            let mut orders = layout.orders.iter();
+            Some((
+                layout,
+                orders.find(|order| state_key.starts_with(&order.prefix))?,
+            ))
+        })
+    }
+}
+
+impl Order {
+    /// Whether a row has an entry for each item of a list.
+    pub fn has_list(&self) -> bool {
+        self.list.is_some()
+    }
+
+    /// Whether two rows have the same values in its fields.
+    pub fn is_same(&self, one: (&[u8], &Fields), other: (&[u8], &Fields)) -> bool {
+        let mut parts = self.parts.iter();
+        parts.all(|part| one.1.get(one.0, part.field) == other.1.get(other.0, part.field))
+    }
+
+    /// Brings parts in the key encoding into the encoding of this index.
+    #[inline]
+    pub fn normalize(&self, parts: &mut [u8]) {
+        if self.index.as_ref().is_some_and(|index| index.encoding > 0) {
+            key::normalize(parts);
+        }
+    }
+}
+
+impl Layout {
+    fn order(&self, index: Option<&Index>) -> Order {
+        let table = self.table();
+        let names = index.map_or(&table.key, |index| &index.fields);
+        let (mut parts, mut list) = (Vec::new(), None);
+        let position = |name: &String| self.members().iter().position(|it| it.name == *name);
+        for field in names.iter().filter_map(position) {
+            let (mut ty, is_optional) = self.types.without_option(self.members()[field].ty);
+            if let Node::List(item) = self.types.nodes[ty] {
+                (ty, list) = (item, Some(parts.len()));
+            }
+            parts.push(Part {
+                field,
+                ty,
+                is_optional,
+            });
+        }
+        let kind = index.map_or("key", |index| if index.unique { "unique" } else { "index" });
+        Order {
+            prefix: index.map_or_else(|| table.prefix(), |index| table.index_prefix(index).into()),
+            index: index.cloned(),
+            parts,
+            list,
+            id: value::hash(&format!("{}({}) {kind}", table.name, names.join(","))),
+        }
+    }
+
+    fn members(&self) -> &[Member<usize>] {
+        match &self.types.nodes[self.row] {
+            Node::Record(fields) => fields,
+            _ => &[],
+        }
+    }
+
+    /// Its declaration.
+    pub fn table(&self) -> &Table {
+        &self.schema.tables[self.number]
+    }
+
+    /// What the state keys of its rows begin with.
+    #[inline]
+    pub fn prefix(&self) -> &[u8] {
+        &self.orders[0].prefix
+    }
+
+    /// Finds the fields of a row.
+    pub fn split(&self, row: &[u8], fields: &mut Fields) -> Result<(), Invalid> {
+        let members = self.members();
+        split(members, row, fields.reset(members.len()), || Ok(()))
+    }
+
+    /// As [`Self::split`], and checks that [`Schema::value_json`] can read the row. Returns the steps that this took.
+    pub fn check(&self, row: &[u8], fields: &mut Fields) -> Result<usize, Invalid> {
+        let mut codec = Codec::for_bytes(&self.schema, Dates::default(), row.len());
+        let (steps, members) = (codec.steps_left, self.members());
+        codec.spend(VALUE_STEPS)?;
+        self.types
+            .check_record(&mut codec, members, row, fields.reset(members.len()), 0)?;
+        Ok(steps - codec.steps_left)
+    }
+
+    /// The name and the size of a row's largest field, or of the largest in one order.
+    pub fn largest_field(&self, row: &[u8], order: Option<&Order>) -> Option<(&str, usize)> {
+        let mut fields = Fields::default();
+        self.split(row, &mut fields).ok()?;
+        let counts =
+            |field| order.is_none_or(|order| order.parts.iter().any(|it| it.field == field));
+        (self.members().iter().enumerate())
+            .filter(|(field, _)| counts(*field))
+            .filter_map(|(field, it)| Some((&*it.name, fields.get(row, field)?.len())))
+            .max_by_key(|(_, bytes)| *bytes)
+    }
+
+    /// A primary key for a message: `42`, `row-a/7`.
+    pub fn key_text(&self, primary_key: &[u8]) -> String {
+        let words = self
+            .schema
+            .key_words(self.table(), primary_key, Dates::default());
+        words.map_or_else(
+            || primary_key.escape_ascii().to_string(),
+            |words| words.join("/"),
+        )
+    }
+
+    /// Appends the primary key of a row.
+    pub fn push_primary_key(
+        &self,
+        row: (&[u8], &Fields),
+        out: &mut Vec<u8>,
+    ) -> Result<(), Invalid> {
+        self.push_fields(&self.orders[0].parts, row, out).map(drop)
+    }
+
+    /// Appends the primary key that a plugin has given as in `wit/tables.wit`.
+    #[inline]
+    pub fn push_given_key(&self, mut given: &[u8], out: &mut Vec<u8>) -> Result<(), Invalid> {
+        if given.first() != Some(&BY_VALUE) {
+            out.extend_from_slice(given);
+            return Ok(());
+        }
+        let order = &self.orders[0];
+        for part in &order.parts {
+            self.push_given(order, part, &mut given, out)?;
+        }
+        given.is_empty().then_some(()).ok_or_else(malformed)
+    }
+
+    /// Takes one part off the front of what a plugin has given, and appends it in the key encoding.
+    pub(super) fn push_given(
+        &self,
+        order: &Order,
+        part: &Part,
+        given: &mut &[u8],
+        out: &mut Vec<u8>,
+    ) -> Result<(), Invalid> {
+        let start = out.len();
+        if let Some(rest) = given.strip_prefix(&[BY_VALUE]) {
+            *given = rest;
+            self.push_value(part, take_child(given)?, out)?;
+        } else {
+            let encoded = key::part_bytes(given).and_then(|bytes| given.split_off(..bytes));
+            out.extend_from_slice(encoded.ok_or_else(malformed)?);
+        }
+        order.normalize(&mut out[start..]);
+        Ok(())
+    }
+
+    fn push_value(&self, part: &Part, value: &[u8], out: &mut Vec<u8>) -> Result<(), Invalid> {
+        let pushed = self.types.push_key(part.ty, value, out);
+        pushed.map_err(|error| error.within(&self.members()[part.field].name))
+    }
+
+    /// Returns whether no field is absent.
+    fn push_fields(
+        &self,
+        parts: &[Part],
+        (row, fields): (&[u8], &Fields),
+        out: &mut Vec<u8>,
+    ) -> Result<bool, Invalid> {
+        let mut is_complete = true;
+        for part in parts {
+            match fields.get(row, part.field) {
+                Some(value) => self.push_value(part, value, out)?,
+                None if part.is_optional => {
+                    out.push(key::NONE);
+                    is_complete = false;
+                }
+                None => return Err(Invalid::missing(&self.members()[part.field].name)),
+            }
+        }
+        Ok(is_complete)
+    }
+
+    /// Gives `visit` the key of each entry that a row has in an index, after what `out` has already, and whether no other
+    /// row may have that key. An item that is twice in its list comes twice. The value of an entry is the primary key.
+    pub fn entries(
+        &self,
+        order: &Order,
+        row: (&[u8], &Fields),
+        primary_key: &[u8],
+        out: &mut Vec<u8>,
+        mut visit: impl FnMut(&[u8], bool),
+    ) -> Result<(), Invalid> {
+        let outside = out.len();
+        out.extend_from_slice(&order.prefix);
+        let is_unique = order.index.as_ref().is_some_and(|index| index.unique);
+        let mut finish = |out: &mut Vec<u8>, is_complete: bool| {
+            order.normalize(&mut out[outside + order.prefix.len()..]);
+            let is_exclusive = is_unique && is_complete;
+            if !is_exclusive {
+                out.extend_from_slice(primary_key);
+            }
+            visit(out, is_exclusive);
+        };
+        let (before, rest) = order
+            .parts
+            .split_at(order.list.unwrap_or(order.parts.len()));
+        let is_complete = self.push_fields(before, row, out)?;
+        let Some((list, after)) = rest.split_first() else {
+            finish(out, is_complete);
+            return Ok(());
+        };
+        let mut items = row.1.get(row.0, list.field).unwrap_or_default();
+        let (shared, mut count, mut bytes) = (out.len(), 0, 0);
+        while !items.is_empty() {
+            out.truncate(shared);
+            self.push_value(list, take_child(&mut items)?, out)?;
+            let is_complete = self.push_fields(after, row, out)? && is_complete;
+            count += 1;
+            bytes += out.len() - outside + primary_key.len();
+            if count > ITEMS_MAX || bytes > ENTRIES_BYTES_MAX {
+                let problem = format!(
+                    "has more than {ITEMS_MAX} items, or needs more than {ENTRIES_BYTES_MAX} bytes of index entries"
+                );
+                return Err(Invalid::new(problem).within(&self.members()[list.field].name));
+            }
+            finish(out, is_complete);
+        }
+        Ok(())
+    }
+
+    /// The state keys of a row's [entries](Self::entries) in an index, sorted and each once.
+    pub fn index_keys(
+        &self,
+        order: &Order,
+        primary_key: &[u8],
+        row: &[u8],
+    ) -> Result<Vec<Vec<u8>>, Invalid> {
+        let (mut fields, mut keys) = (Fields::default(), Vec::new());
+        self.split(row, &mut fields)?;
+        let collect = |key: &[u8], _| keys.push(key.to_vec());
+        self.entries(
+            order,
+            (row, &fields),
+            primary_key,
+            &mut Vec::with_capacity(64),
+            collect,
+        )?;
+        keys.sort_unstable();
+        keys.dedup();
+        Ok(keys)
+    }
+}
+
+/// Appends those fields of a row that have one of these tags. Returns how many fields it has looked at.
+pub fn project(mut row: &[u8], tags: &[u8], out: &mut Vec<u8>) -> Result<usize, Invalid> {
+    let mut count = 0;
+    while !row.is_empty() {
+        let field = row;
+        let (tag, _) = take_field(&mut row)?;
+        if tags.as_chunks().0.contains(&tag) {
+            out.extend_from_slice(&field[..field.len() - row.len()]);
+        }
+        count += 1;
+    }
+    Ok(count)
+}
