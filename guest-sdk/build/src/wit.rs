@@ -3,7 +3,7 @@
 use wit_parser::{Resolve, SourceMap, WorldId};
 
 /// Each file's name and its text.
-pub const FILES: [(&str, &str); 15] = [
+pub const FILES: [(&str, &str); 16] = [
     ("caller.wit", include_str!("../../../wit/caller.wit")),
     ("calls.wit", include_str!("../../../wit/calls.wit")),
     ("claims.wit", include_str!("../../../wit/claims.wit")),
@@ -15,13 +15,14 @@ pub const FILES: [(&str, &str); 15] = [
     ("outbox.wit", include_str!("../../../wit/outbox.wit")),
     ("random.wit", include_str!("../../../wit/random.wit")),
     ("state.wit", include_str!("../../../wit/state.wit")),
+    ("tables.wit", include_str!("../../../wit/tables.wit")),
     ("timer.wit", include_str!("../../../wit/timer.wit")),
     ("typed.wit", include_str!("../../../wit/typed.wit")),
     ("types.wit", include_str!("../../../wit/types.wit")),
     ("world.wit", include_str!("../../../wit/world.wit")),
 ];
 
-/// The files, read, and one of their worlds: `plugin`, `extended` or `typed-plugin`.
+/// The files, read, and one of their worlds: `plugin`, `extended`, `typed-plugin` or `application`.
 pub fn parsed(world: &str) -> (Resolve, WorldId) {
     let mut sources = SourceMap::new();
     for (path, text) in FILES {

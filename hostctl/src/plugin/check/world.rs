@@ -60,7 +60,7 @@ struct World {
 }
 
 fn hosts_world() -> World {
-    let (resolve, world) = wit::parsed("typed-plugin");
+    let (resolve, world) = wit::parsed("application");
     World { resolve, world }
 }
 
@@ -228,6 +228,6 @@ mod tests {
             shown("wake", true),
             "func(id: list<u8>) -> result<_, rejection>"
         );
-        assert_eq!(world.imports().count(), 14);
+        assert_eq!(world.imports().count(), 15);
     }
 }
