@@ -107,7 +107,7 @@
 //! # Schema
 //!
 //! The macros derive the plugin's [schema] from the types of its commands, tables, topics and jobs. `hostctl plugin schema`
-//! prints it. A plugin with tables, typed topics or JSON arguments needs a cluster of version 12.
+//! prints it. A plugin with typed topics or JSON arguments needs cluster version 12, and one with tables 13.
 //!
 //! # Time, random numbers, timers, events
 //!
@@ -223,7 +223,7 @@ pub mod __private {
     pub use crate::replies::{IntoReply, RawReply, ReplyBuffer};
     pub use crate::state::{ConversionInfo, ConversionName, ConversionSubject, target_table};
     pub use crate::state::{EncodeValue, StateValue};
-    pub use crate::table::key::{write_primary, write_text};
+    pub use crate::table::key::write_text;
     pub use crate::value::parts::{read_child, read_fields, read_tag, write_child, write_tag};
 
     /// The macros import all of the names above, which hides a plugin's own types of these names. Names that a plugin is
@@ -235,6 +235,7 @@ pub mod __private {
         pub use crate::from_reply::{Fields, items, unknown_variant, variant};
         pub use crate::plugin::Unit;
         pub use crate::redis::RedisInfo;
-        pub use crate::table::key::FieldText;
+        pub use crate::table::buffer::import_realloc;
+        pub use crate::table::key::{check_indexed, check_primary};
     }
 }

@@ -358,7 +358,7 @@ pub fn from_reply(item: TokenStream) -> TokenStream {
 /// | `#[key]` | The field is part of the primary key, in the order of the struct. It cannot be optional, a float or secret. |
 /// | `#[table(name = "…")]` | The name under which rows are stored; by default the struct's, in snake case. |
 /// | `#[table(watchable)]` | Clients may watch and read the rows without being admins. |
-/// | `#[index(name = (a, b))]` | An index by these fields, with the constant `Self::NAME`. One field needs no parentheses. |
+/// | `#[index(name = (a, b))]` | An index by these fields, with the constant `Self::NAME`. One field needs no parentheses. One may be a `Vec`: each item then finds the row. |
 /// | `#[index(unique(name = a))]` | No two rows have the same values, unless one of the values is `None`. |
 /// | `#[secret]` | Watches, `hostctl data`, dry runs and logs leave the field out. A command that returns the record does not. |
 /// | `#[rename("…")]` | The name of the field or variant in stored data, arguments and replies. |
@@ -382,8 +382,8 @@ pub fn from_reply(item: TokenStream) -> TokenStream {
 /// ```compile_fail,E0277
 /// # use hostd_sdk::prelude::*;
 /// #[derive(Record)]
-/// #[index(by_tags = tags)] // a list has no order
-/// struct Post { #[key] id: u64, tags: Vec<String> }
+/// #[index(by_tags = tags)] // a tuple has no order
+/// struct Post { #[key] id: u64, tags: Vec<(String, u8)> }
 /// ```
 #[proc_macro_derive(Record, attributes(table, index, key, secret, rename))]
 pub fn record(item: TokenStream) -> TokenStream {

@@ -70,7 +70,9 @@ pub(crate) fn declarations(arguments: &Arguments, owner: &Ident) -> TokenStream 
             }
         }
     });
+    let import = (!tables.is_empty()).then(|| quote!(::hostd_sdk::__import_tables!();));
     quote! {
+        #import
         #(impl ::hostd_sdk::table::Declared for #tables {})*
         #(#topics)*
     }

@@ -2377,7 +2377,7 @@ pub trait Guest {
 }
 #[doc(hidden)]
 #[macro_export]
-macro_rules! __export_world_typed_plugin_cabi {
+macro_rules! __export_world_application_cabi {
     ($ty:ident with_types_in $($path_to_types:tt)*) => {
         const _ : () = { #[unsafe (export_name = "schema")] unsafe extern "C" fn
         export_schema() -> * mut u8 { unsafe { $($path_to_types)*::
@@ -2443,7 +2443,7 @@ macro_rules! __export_world_typed_plugin_cabi {
     };
 }
 #[doc(hidden)]
-pub use __export_world_typed_plugin_cabi;
+pub use __export_world_application_cabi;
 #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
 #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
 struct _RetArea(
@@ -2456,6 +2456,843 @@ static mut _RET_AREA: _RetArea = _RetArea(
 #[allow(dead_code, clippy::all)]
 pub mod hostd {
     pub mod plugin {
+        /// The tables of the plugin's schema. The host makes their keys, keeps their indexes, and checks each row. A command sees
+        /// its own writes. docs/schema.md has the encodings and the fuel.
+        ///
+        /// - `table` is the 32-bit FNV-1a hash of a table's name.
+        /// - `index` is 0 for the primary key, 1 for the table's first index in the schema, and so on.
+        /// - A `row` is a record in the value encoding.
+        /// - A `key` has one *part* for each field of the primary key. A part is `FE`, a length and the value, without the `01` of
+        ///   an option; or `00` for an absent value; or the value in the key encoding. All parts of a key have the same form.
+        /// - `fields` has the tags of the wanted fields, or is empty for all.
+        /// - In a *packed* list, each item follows its length (u32, little-endian). So the host asks for memory once for a call.
+        ///
+        /// A row that is over a limit ends the command with `too_large`, and one that does not have its type with
+        /// `invalid_argument`. An unknown table or index, and malformed keys or conditions, trap.
+        #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
+        pub mod tables {
+            #[used]
+            #[doc(hidden)]
+            static __FORCE_SECTION_REF: fn() = super::super::super::__link_custom_section_describing_imports;
+            use super::super::super::_rt;
+            #[allow(unused_unsafe, clippy::all)]
+            /// The row with this key.
+            #[allow(async_fn_in_trait)]
+            pub fn get(table: u32, key: &[u8], fields: &[u8]) -> Option<_rt::Vec<u8>> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 3 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 3
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let vec0 = key;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let vec1 = fields;
+                    let ptr1 = vec1.as_ptr().cast::<u8>();
+                    let len1 = vec1.len();
+                    let ptr2 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "hostd:plugin/tables@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "get"]
+                        fn wit_import3(
+                            _: i32,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                        );
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import3(
+                        _: i32,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import3(
+                        _rt::as_i32(&table),
+                        ptr0.cast_mut(),
+                        len0,
+                        ptr1.cast_mut(),
+                        len1,
+                        ptr2,
+                    );
+                    let l4 = i32::from(*ptr2.add(0).cast::<u8>());
+                    let result8 = match l4 {
+                        0 => None,
+                        1 => {
+                            let e = {
+                                let l5 = *ptr2
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l6 = *ptr2
+                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let len7 = l6;
+                                <_ as From<
+                                    _rt::Vec<_>,
+                                >>::from(_rt::Vec::from_raw_parts(l5.cast(), len7, len7))
+                            };
+                            Some(e)
+                        }
+                        _ => _rt::invalid_enum_discriminant(),
+                    };
+                    result8
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// The rows with the packed `keys`, packed. A row that does not exist has the length 2^32 - 1, and no bytes.
+            #[allow(async_fn_in_trait)]
+            pub fn get_many(table: u32, keys: &[u8], fields: &[u8]) -> _rt::Vec<u8> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 2 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 2
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let vec0 = keys;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let vec1 = fields;
+                    let ptr1 = vec1.as_ptr().cast::<u8>();
+                    let len1 = vec1.len();
+                    let ptr2 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "hostd:plugin/tables@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "get-many"]
+                        fn wit_import3(
+                            _: i32,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                        );
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import3(
+                        _: i32,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import3(
+                        _rt::as_i32(&table),
+                        ptr0.cast_mut(),
+                        len0,
+                        ptr1.cast_mut(),
+                        len1,
+                        ptr2,
+                    );
+                    let l4 = *ptr2.add(0).cast::<*mut u8>();
+                    let l5 = *ptr2
+                        .add(::core::mem::size_of::<*const u8>())
+                        .cast::<usize>();
+                    let len6 = l5;
+                    let result7 = <_ as From<
+                        _rt::Vec<_>,
+                    >>::from(_rt::Vec::from_raw_parts(l4.cast(), len6, len6));
+                    result7
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Whether there is a row with this key.
+            #[allow(async_fn_in_trait)]
+            pub fn contains(table: u32, key: &[u8]) -> bool {
+                unsafe {
+                    let vec0 = key;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "hostd:plugin/tables@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "contains"]
+                        fn wit_import1(_: i32, _: *mut u8, _: usize) -> i32;
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import1(
+                        _: i32,
+                        _: *mut u8,
+                        _: usize,
+                    ) -> i32 {
+                        unreachable!()
+                    }
+                    let ret = wit_import1(_rt::as_i32(&table), ptr0.cast_mut(), len0);
+                    _rt::bool_lift(ret as u8)
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Adds a row. If another has its key, or its values in a unique index, it changes nothing and returns the message
+            /// for the rejection `duplicate`.
+            #[allow(async_fn_in_trait)]
+            pub fn insert(table: u32, row: &[u8]) -> Option<_rt::String> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 3 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 3
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let vec0 = row;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "hostd:plugin/tables@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "insert"]
+                        fn wit_import2(_: i32, _: *mut u8, _: usize, _: *mut u8);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import2(
+                        _: i32,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import2(_rt::as_i32(&table), ptr0.cast_mut(), len0, ptr1);
+                    let l3 = i32::from(*ptr1.add(0).cast::<u8>());
+                    let result7 = match l3 {
+                        0 => None,
+                        1 => {
+                            let e = {
+                                let l4 = *ptr1
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l5 = *ptr1
+                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let len6 = l5;
+                                let bytes6 = _rt::Vec::from_raw_parts(
+                                    l4.cast(),
+                                    len6,
+                                    len6,
+                                );
+                                _rt::string_lift(bytes6)
+                            };
+                            Some(e)
+                        }
+                        _ => _rt::invalid_enum_discriminant(),
+                    };
+                    result7
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// As `insert`, but replaces the row with the same key.
+            #[allow(async_fn_in_trait)]
+            pub fn put(table: u32, row: &[u8]) -> Option<_rt::String> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 3 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 3
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let vec0 = row;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "hostd:plugin/tables@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "put"]
+                        fn wit_import2(_: i32, _: *mut u8, _: usize, _: *mut u8);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import2(
+                        _: i32,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import2(_rt::as_i32(&table), ptr0.cast_mut(), len0, ptr1);
+                    let l3 = i32::from(*ptr1.add(0).cast::<u8>());
+                    let result7 = match l3 {
+                        0 => None,
+                        1 => {
+                            let e = {
+                                let l4 = *ptr1
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l5 = *ptr1
+                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let len6 = l5;
+                                let bytes6 = _rt::Vec::from_raw_parts(
+                                    l4.cast(),
+                                    len6,
+                                    len6,
+                                );
+                                _rt::string_lift(bytes6)
+                            };
+                            Some(e)
+                        }
+                        _ => _rt::invalid_enum_discriminant(),
+                    };
+                    result7
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// As `insert`, but replaces the row with `key`, if there is one. The new row may have another key.
+            #[allow(async_fn_in_trait)]
+            pub fn replace(table: u32, key: &[u8], row: &[u8]) -> Option<_rt::String> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 3 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 3
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let vec0 = key;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let vec1 = row;
+                    let ptr1 = vec1.as_ptr().cast::<u8>();
+                    let len1 = vec1.len();
+                    let ptr2 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "hostd:plugin/tables@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "replace"]
+                        fn wit_import3(
+                            _: i32,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                        );
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import3(
+                        _: i32,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import3(
+                        _rt::as_i32(&table),
+                        ptr0.cast_mut(),
+                        len0,
+                        ptr1.cast_mut(),
+                        len1,
+                        ptr2,
+                    );
+                    let l4 = i32::from(*ptr2.add(0).cast::<u8>());
+                    let result8 = match l4 {
+                        0 => None,
+                        1 => {
+                            let e = {
+                                let l5 = *ptr2
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l6 = *ptr2
+                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let len7 = l6;
+                                let bytes7 = _rt::Vec::from_raw_parts(
+                                    l5.cast(),
+                                    len7,
+                                    len7,
+                                );
+                                _rt::string_lift(bytes7)
+                            };
+                            Some(e)
+                        }
+                        _ => _rt::invalid_enum_discriminant(),
+                    };
+                    result8
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Removes the row with this key, and returns it.
+            #[allow(async_fn_in_trait)]
+            pub fn delete(table: u32, key: &[u8]) -> Option<_rt::Vec<u8>> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 3 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 3
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let vec0 = key;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "hostd:plugin/tables@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "delete"]
+                        fn wit_import2(_: i32, _: *mut u8, _: usize, _: *mut u8);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import2(
+                        _: i32,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import2(_rt::as_i32(&table), ptr0.cast_mut(), len0, ptr1);
+                    let l3 = i32::from(*ptr1.add(0).cast::<u8>());
+                    let result7 = match l3 {
+                        0 => None,
+                        1 => {
+                            let e = {
+                                let l4 = *ptr1
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l5 = *ptr1
+                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let len6 = l5;
+                                <_ as From<
+                                    _rt::Vec<_>,
+                                >>::from(_rt::Vec::from_raw_parts(l4.cast(), len6, len6))
+                            };
+                            Some(e)
+                        }
+                        _ => _rt::invalid_enum_discriminant(),
+                    };
+                    result7
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Takes the next number of the table's sequence, which begins with 1.
+            #[allow(async_fn_in_trait)]
+            pub fn next_id(table: u32) -> u64 {
+                unsafe {
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "hostd:plugin/tables@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "next-id"]
+                        fn wit_import0(_: i32) -> i64;
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import0(_: i32) -> i64 {
+                        unreachable!()
+                    }
+                    let ret = wit_import0(_rt::as_i32(&table));
+                    ret as u64
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// At most `limit` rows in the order of an index, packed; fewer once they have 64 KiB. Before them is one more item:
+            /// the `position` for the next call, or nothing at the end. In the first call it is empty.
+            ///
+            /// Each of the `conditions` is an ASCII character, most with a part after it:
+            ///
+            /// - `=` part: the next field has this value. The conditions after it are about the field after that.
+            /// - `[` part, `(` part: it is at least this, or greater. `]` part, `)` part: it is at most this, or less.
+            /// - `^` part: it is text or bytes that begin with this.
+            /// - `!`: it is not absent.
+            /// - `&` part: the list of this index also has this item.
+            /// - `-`: reverses the order. A second one undoes that.
+            ///
+            /// The part for a list is one item. A row comes once, also if several of its items match.
+            #[allow(async_fn_in_trait)]
+            pub fn query(
+                table: u32,
+                index: u32,
+                conditions: &[u8],
+                fields: &[u8],
+                position: &[u8],
+                limit: u32,
+            ) -> _rt::Vec<u8> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 2 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 2
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let vec0 = conditions;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let vec1 = fields;
+                    let ptr1 = vec1.as_ptr().cast::<u8>();
+                    let len1 = vec1.len();
+                    let vec2 = position;
+                    let ptr2 = vec2.as_ptr().cast::<u8>();
+                    let len2 = vec2.len();
+                    let ptr3 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "hostd:plugin/tables@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "query"]
+                        fn wit_import4(
+                            _: i32,
+                            _: i32,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: i32,
+                            _: *mut u8,
+                        );
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import4(
+                        _: i32,
+                        _: i32,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: i32,
+                        _: *mut u8,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import4(
+                        _rt::as_i32(&table),
+                        _rt::as_i32(&index),
+                        ptr0.cast_mut(),
+                        len0,
+                        ptr1.cast_mut(),
+                        len1,
+                        ptr2.cast_mut(),
+                        len2,
+                        _rt::as_i32(&limit),
+                        ptr3,
+                    );
+                    let l5 = *ptr3.add(0).cast::<*mut u8>();
+                    let l6 = *ptr3
+                        .add(::core::mem::size_of::<*const u8>())
+                        .cast::<usize>();
+                    let len7 = l6;
+                    let result8 = <_ as From<
+                        _rt::Vec<_>,
+                    >>::from(_rt::Vec::from_raw_parts(l5.cast(), len7, len7));
+                    result8
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// As `query`, for a client: all rows of the page come at once, and the first item is the text of the next cursor, or
+            /// empty after the last row. `cursor` is empty for the first page. Text that is no cursor of this index ends the
+            /// command with `invalid_argument`.
+            ///
+            /// The cursor `FROM.TO`, or `.TO`, asks for the rows between two cursors, and the next cursor is `TO`. If they are
+            /// more than `limit`, the page has half of `limit`, and another next cursor.
+            #[allow(async_fn_in_trait)]
+            pub fn page(
+                table: u32,
+                index: u32,
+                conditions: &[u8],
+                fields: &[u8],
+                cursor: &[u8],
+                limit: u32,
+            ) -> _rt::Vec<u8> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 2 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 2
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let vec0 = conditions;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let vec1 = fields;
+                    let ptr1 = vec1.as_ptr().cast::<u8>();
+                    let len1 = vec1.len();
+                    let vec2 = cursor;
+                    let ptr2 = vec2.as_ptr().cast::<u8>();
+                    let len2 = vec2.len();
+                    let ptr3 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "hostd:plugin/tables@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "page"]
+                        fn wit_import4(
+                            _: i32,
+                            _: i32,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: i32,
+                            _: *mut u8,
+                        );
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import4(
+                        _: i32,
+                        _: i32,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: i32,
+                        _: *mut u8,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import4(
+                        _rt::as_i32(&table),
+                        _rt::as_i32(&index),
+                        ptr0.cast_mut(),
+                        len0,
+                        ptr1.cast_mut(),
+                        len1,
+                        ptr2.cast_mut(),
+                        len2,
+                        _rt::as_i32(&limit),
+                        ptr3,
+                    );
+                    let l5 = *ptr3.add(0).cast::<*mut u8>();
+                    let l6 = *ptr3
+                        .add(::core::mem::size_of::<*const u8>())
+                        .cast::<usize>();
+                    let len7 = l6;
+                    let result8 = <_ as From<
+                        _rt::Vec<_>,
+                    >>::from(_rt::Vec::from_raw_parts(l5.cast(), len7, len7));
+                    result8
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// How many rows meet the conditions from `position` on, but at most `limit`.
+            #[allow(async_fn_in_trait)]
+            pub fn count(
+                table: u32,
+                index: u32,
+                conditions: &[u8],
+                position: &[u8],
+                limit: u32,
+            ) -> u32 {
+                unsafe {
+                    let vec0 = conditions;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let vec1 = position;
+                    let ptr1 = vec1.as_ptr().cast::<u8>();
+                    let len1 = vec1.len();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "hostd:plugin/tables@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "count"]
+                        fn wit_import2(
+                            _: i32,
+                            _: i32,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: i32,
+                        ) -> i32;
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import2(
+                        _: i32,
+                        _: i32,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: i32,
+                    ) -> i32 {
+                        unreachable!()
+                    }
+                    let ret = wit_import2(
+                        _rt::as_i32(&table),
+                        _rt::as_i32(&index),
+                        ptr0.cast_mut(),
+                        len0,
+                        ptr1.cast_mut(),
+                        len1,
+                        _rt::as_i32(&limit),
+                    );
+                    ret as u32
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Whether this text is a cursor of some index.
+            #[allow(async_fn_in_trait)]
+            pub fn is_cursor(text: &[u8]) -> bool {
+                unsafe {
+                    let vec0 = text;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "hostd:plugin/tables@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "is-cursor"]
+                        fn wit_import1(_: *mut u8, _: usize) -> i32;
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import1(_: *mut u8, _: usize) -> i32 {
+                        unreachable!()
+                    }
+                    let ret = wit_import1(ptr0.cast_mut(), len0);
+                    _rt::bool_lift(ret as u8)
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// A key for a message, such as `row-a/7`.
+            #[allow(async_fn_in_trait)]
+            pub fn key_text(table: u32, key: &[u8]) -> _rt::String {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 2 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 2
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let vec0 = key;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "hostd:plugin/tables@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "key-text"]
+                        fn wit_import2(_: i32, _: *mut u8, _: usize, _: *mut u8);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import2(
+                        _: i32,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import2(_rt::as_i32(&table), ptr0.cast_mut(), len0, ptr1);
+                    let l3 = *ptr1.add(0).cast::<*mut u8>();
+                    let l4 = *ptr1
+                        .add(::core::mem::size_of::<*const u8>())
+                        .cast::<usize>();
+                    let len5 = l4;
+                    let bytes5 = _rt::Vec::from_raw_parts(l3.cast(), len5, len5);
+                    let result6 = _rt::string_lift(bytes5);
+                    result6
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// The key of a row in `state`, which `migrate-key` returns with the row.
+            #[allow(async_fn_in_trait)]
+            pub fn state_key(table: u32, row: &[u8]) -> _rt::Vec<u8> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 2 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 2
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let vec0 = row;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "hostd:plugin/tables@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "state-key"]
+                        fn wit_import2(_: i32, _: *mut u8, _: usize, _: *mut u8);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import2(
+                        _: i32,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import2(_rt::as_i32(&table), ptr0.cast_mut(), len0, ptr1);
+                    let l3 = *ptr1.add(0).cast::<*mut u8>();
+                    let l4 = *ptr1
+                        .add(::core::mem::size_of::<*const u8>())
+                        .cast::<usize>();
+                    let len5 = l4;
+                    let result6 = <_ as From<
+                        _rt::Vec<_>,
+                    >>::from(_rt::Vec::from_raw_parts(l3.cast(), len5, len5));
+                    result6
+                }
+            }
+        }
         /// Marks a plugin that works only if the host reads its schema: one with tables, typed topics or compound arguments. A
         /// hostd that knows no schemas does not have this interface, and so refuses the plugin. Other plugins should not import
         /// it, so that they run there too.
@@ -4390,48 +5227,7 @@ pub mod hostd {
 #[rustfmt::skip]
 mod _rt {
     #![allow(dead_code, unused_imports, clippy::all)]
-    pub use alloc_crate::string::String;
     pub use alloc_crate::vec::Vec;
-    pub fn as_i64<T: AsI64>(t: T) -> i64 {
-        t.as_i64()
-    }
-    pub trait AsI64 {
-        fn as_i64(self) -> i64;
-    }
-    impl<'a, T: Copy + AsI64> AsI64 for &'a T {
-        fn as_i64(self) -> i64 {
-            (*self).as_i64()
-        }
-    }
-    impl AsI64 for i64 {
-        #[inline]
-        fn as_i64(self) -> i64 {
-            self as i64
-        }
-    }
-    impl AsI64 for u64 {
-        #[inline]
-        fn as_i64(self) -> i64 {
-            self as i64
-        }
-    }
-    pub fn as_f64<T: AsF64>(t: T) -> f64 {
-        t.as_f64()
-    }
-    pub trait AsF64 {
-        fn as_f64(self) -> f64;
-    }
-    impl<'a, T: Copy + AsF64> AsF64 for &'a T {
-        fn as_f64(self) -> f64 {
-            (*self).as_f64()
-        }
-    }
-    impl AsF64 for f64 {
-        #[inline]
-        fn as_f64(self) -> f64 {
-            self as f64
-        }
-    }
     pub fn as_i32<T: AsI32>(t: T) -> i32 {
         t.as_i32()
     }
@@ -4491,23 +5287,6 @@ mod _rt {
             self as i32
         }
     }
-    pub use alloc_crate::alloc;
-    pub unsafe fn string_lift(bytes: Vec<u8>) -> String {
-        if cfg!(debug_assertions) {
-            String::from_utf8(bytes).unwrap()
-        } else {
-            unsafe { String::from_utf8_unchecked(bytes) }
-        }
-    }
-    pub unsafe fn cabi_dealloc(ptr: *mut u8, size: usize, align: usize) {
-        if size == 0 {
-            return;
-        }
-        unsafe {
-            let layout = alloc::Layout::from_size_align_unchecked(size, align);
-            alloc::dealloc(ptr, layout);
-        }
-    }
     pub unsafe fn invalid_enum_discriminant<T>() -> T {
         if cfg!(debug_assertions) {
             panic!("invalid enum discriminant")
@@ -4524,6 +5303,64 @@ mod _rt {
             }
         } else {
             val != 0
+        }
+    }
+    pub use alloc_crate::string::String;
+    pub unsafe fn string_lift(bytes: Vec<u8>) -> String {
+        if cfg!(debug_assertions) {
+            String::from_utf8(bytes).unwrap()
+        } else {
+            unsafe { String::from_utf8_unchecked(bytes) }
+        }
+    }
+    pub fn as_i64<T: AsI64>(t: T) -> i64 {
+        t.as_i64()
+    }
+    pub trait AsI64 {
+        fn as_i64(self) -> i64;
+    }
+    impl<'a, T: Copy + AsI64> AsI64 for &'a T {
+        fn as_i64(self) -> i64 {
+            (*self).as_i64()
+        }
+    }
+    impl AsI64 for i64 {
+        #[inline]
+        fn as_i64(self) -> i64 {
+            self as i64
+        }
+    }
+    impl AsI64 for u64 {
+        #[inline]
+        fn as_i64(self) -> i64 {
+            self as i64
+        }
+    }
+    pub fn as_f64<T: AsF64>(t: T) -> f64 {
+        t.as_f64()
+    }
+    pub trait AsF64 {
+        fn as_f64(self) -> f64;
+    }
+    impl<'a, T: Copy + AsF64> AsF64 for &'a T {
+        fn as_f64(self) -> f64 {
+            (*self).as_f64()
+        }
+    }
+    impl AsF64 for f64 {
+        #[inline]
+        fn as_f64(self) -> f64 {
+            self as f64
+        }
+    }
+    pub use alloc_crate::alloc;
+    pub unsafe fn cabi_dealloc(ptr: *mut u8, size: usize, align: usize) {
+        if size == 0 {
+            return;
+        }
+        unsafe {
+            let layout = alloc::Layout::from_size_align_unchecked(size, align);
+            alloc::dealloc(ptr, layout);
         }
     }
     #[cfg(target_arch = "wasm32")]
@@ -4551,156 +5388,180 @@ mod _rt {
 #[allow(unused_macros)]
 #[doc(hidden)]
 #[macro_export]
-macro_rules! __export_typed_plugin_impl {
+macro_rules! __export_application_impl {
     ($ty:ident) => {
         ::hostd_sdk::bindings::export_plugin!($ty with_types_in::hostd_sdk::bindings);
     };
     ($ty:ident with_types_in $($path_to_types_root:tt)*) => {
-        $($path_to_types_root)*:: __export_world_typed_plugin_cabi!($ty with_types_in
+        $($path_to_types_root)*:: __export_world_application_cabi!($ty with_types_in
         $($path_to_types_root)*); const _ : () = { #[rustfmt::skip] #[cfg(target_arch =
         "wasm32")] #[unsafe (link_section =
-        "component-type:wit-bindgen:0.60.0:hostd:plugin@0.1.0:typed-plugin:imports and exports")]
+        "component-type:wit-bindgen:0.60.0:hostd:plugin@0.1.0:application:imports and exports")]
         #[doc(hidden)] #[allow(clippy::octal_escapes)] pub static
-        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 2905] = *
+        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 3442] = *
         b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xd6\x15\x01A\x02\x01\
-AR\x01B\x02\x01@\0\x01\0\x04\0\x07require\x01\0\x03\0\x18hostd:plugin/typed@0.1.\
-0\x05\0\x01B%\x01p}\x01q\x08\x03nil\0\0\x02ok\0\0\x07integer\x01x\0\x06double\x01\
-u\0\x04text\x01s\0\x05bytes\x01\0\0\x05array\x01y\0\x03map\x01y\0\x04\0\x05token\
-\x03\0\x01\x01p\x02\x04\0\x05reply\x03\0\x03\x01r\x02\x04codes\x07messages\x04\0\
-\x07refusal\x03\0\x05\x01q\x04\x09not-found\x01s\0\x10invalid-argument\x01s\0\x0b\
-wrong-arity\x01s\0\x08rejected\x01\x06\0\x04\0\x09rejection\x03\0\x07\x01o\x02ss\
-\x04\0\x06header\x03\0\x09\x01p\x0a\x01r\x04\x06status{\x07headers\x0b\x04body\0\
-\x09truncated\x7f\x04\0\x08response\x03\0\x0c\x01r\x02\x04codes\x07messages\x04\0\
-\x0bundelivered\x03\0\x0e\x01r\x03\x04last}\x05bytesy\x07counted\x7f\x04\0\x04ta\
-il\x03\0\x10\x01p\x11\x01r\x04\x06prefix\0\x05shown\0\x07escaped\x7f\x05tails\x12\
-\x04\0\x0cwatched-part\x03\0\x13\x01m\x02\x04read\x05write\x04\0\x06access\x03\0\
-\x15\x01q\x05\x08required\0\0\x08optional\0\0\x08repeated\0\0\x07keyword\x01s\0\x04\
-flag\x01s\0\x04\0\x0dargument-kind\x03\0\x17\x01m\x04\x07integer\x06double\x04te\
-xt\x05bytes\x04\0\x0dargument-type\x03\0\x19\x01r\x05\x04names\x04kind\x18\x05va\
-lue\x1a\x06is-key\x7f\x06secret\x7f\x04\0\x08argument\x03\0\x1b\x01p\x1c\x01ps\x01\
-r\x06\x04names\x06access\x16\x09arguments\x1d\x07summarys\x07detailss\x08example\
-s\x1e\x04\0\x07command\x03\0\x1f\x01py\x01p\x20\x01r\x08\x04names\x07versions\x07\
-summarys\x0dstate-versiony\x14reads-state-versions!\x17migrates-state-versions!\x0f\
-migrates-by-key\x7f\x08commands\"\x04\0\x0bdescription\x03\0#\x03\0\x18hostd:plu\
-gin/types@0.1.0\x05\x01\x02\x03\0\x01\x05reply\x02\x03\0\x01\x09rejection\x01B\x07\
-\x02\x03\x02\x01\x02\x04\0\x05reply\x03\0\0\x02\x03\x02\x01\x03\x04\0\x09rejecti\
-on\x03\0\x02\x01j\x01\x01\x01\x03\x01@\x02\x06targets\x09arguments\x01\0\x04\x04\
-\0\x04call\x01\x05\x03\0\x18hostd:plugin/calls@0.1.0\x05\x04\x02\x03\0\x01\x06he\
-ader\x01B\x08\x02\x03\x02\x01\x05\x04\0\x06header\x03\0\0\x01p\x01\x01p}\x01r\x08\
-\x08endpoints\x06methods\x04paths\x07headers\x02\x04body\x03\x0cordering-key\x03\
-\x07handlers\x07context\x03\x04\0\x07request\x03\0\x04\x01@\x01\x07request\x05\x01\
-\0\x04\0\x04send\x01\x06\x03\0\x19hostd:plugin/outbox@0.1.0\x05\x06\x01B\x03\x01\
-ks\x01@\x01\x04names\0\0\x04\0\x05claim\x01\x01\x03\0\x19hostd:plugin/claims@0.1\
-.0\x05\x07\x01B\x02\x01@\x01\x04timew\0\x7f\x04\0\x0ahas-passed\x01\0\x03\0\x1ch\
-ostd:plugin/deadlines@0.1.0\x05\x08\x01B\x02\x01@\0\0s\x04\0\x08identity\x01\0\x03\
-\0\x19hostd:plugin/caller@0.1.0\x05\x09\x01B\x08\x01@\0\0y\x04\0\x08selected\x01\
-\0\x01@\x01\x06numbery\x01\0\x04\0\x06select\x01\x01\x01@\0\x01\0\x04\0\x05clear\
-\x01\x02\x01@\x02\x03oney\x05othery\x01\0\x04\0\x04swap\x01\x03\x03\0\x1chostd:p\
-lugin/databases@0.1.0\x05\x0a\x01B\x16\x01p}\x01k\0\x01r\x05\x05start\0\x03end\x01\
-\x07reverse\x7f\x09keys-only\x7f\x05limity\x04\0\x05range\x03\0\x02\x01@\x01\x03\
-key\0\0\x01\x04\0\x03get\x01\x04\x01p\0\x01p\x01\x01@\x01\x04keys\x05\0\x06\x04\0\
-\x08get-many\x01\x07\x01@\x02\x03key\0\x05value\0\x01\0\x04\0\x03put\x01\x08\x01\
-@\x01\x03key\0\x01\0\x04\0\x06delete\x01\x09\x01o\x02\0\x01\x01p\x0a\x01@\x01\x06\
-writes\x0b\x01\0\x04\0\x0bwrite-batch\x01\x0c\x01@\x01\x05range\x03\0\0\x04\0\x04\
-scan\x01\x0d\x01@\x01\x05range\x03\0w\x04\0\x0cdelete-range\x01\x0e\x03\0\x18hos\
-td:plugin/state@0.1.0\x05\x0b\x01B\x02\x01@\0\0w\x04\0\x03now\x01\0\x03\0\x18hos\
-td:plugin/clock@0.1.0\x05\x0c\x01B\x05\x01@\0\0w\x04\0\x04next\x01\0\x01p}\x01@\x01\
-\x06lengthy\0\x01\x04\0\x05bytes\x01\x02\x03\0\x19hostd:plugin/random@0.1.0\x05\x0d\
-\x01B\x08\x01p}\x01@\x02\x02id\0\x02atw\x01\0\x04\0\x03set\x01\x01\x01@\x01\x02i\
-d\0\x01\0\x04\0\x06cancel\x01\x02\x01kw\x01@\x01\x02id\0\0\x03\x04\0\x03get\x01\x04\
-\x03\0\x18hostd:plugin/timer@0.1.0\x05\x0e\x01B\x03\x01p}\x01@\x02\x05topics\x07\
-payload\0\x01\0\x04\0\x07publish\x01\x01\x03\0\x19hostd:plugin/events@0.1.0\x05\x0f\
-\x01B\x04\x01m\x05\x05error\x04warn\x04info\x05debug\x05trace\x04\0\x05level\x03\
-\0\0\x01@\x02\x05level\x01\x07messages\x01\0\x04\0\x05write\x01\x02\x03\0\x16hos\
-td:plugin/log@0.1.0\x05\x10\x02\x03\0\x01\x05token\x03\0\x05token\x03\0\x11\x02\x03\
-\0\x01\x08response\x03\0\x08response\x03\0\x13\x02\x03\0\x01\x0bundelivered\x03\0\
-\x0bundelivered\x03\0\x15\x03\0\x05error\x03\0\x03\x02\x03\0\x01\x0bdescription\x03\
-\0\x0bdescription\x03\0\x18\x02\x03\0\x01\x0cwatched-part\x03\0\x0cwatched-part\x03\
-\0\x1a\x03\0\x05reply\x03\0\x02\x03\0\x09rejection\x03\0\x03\x01@\0\0s\x04\0\x06\
-schema\x01\x1e\x01p}\x01p\x12\x01j\x01\x20\x01\x17\x01@\x02\x06writes\x7f\x04cal\
-l\x1f\0!\x04\0\x0bcall-packed\x01\"\x01j\x01\x14\x01\x16\x01j\0\x01\x17\x01@\x03\
-\x07handlers\x07context\x1f\x07outcome#\0$\x04\0\x07respond\x01%\x01@\0\0y\x04\0\
-\x0edatabase-count\x01&\x01ps\x01@\0\0'\x04\0\x10waiting-commands\x01(\x01@\0\0\x19\
-\x04\0\x08describe\x01)\x01p\x1b\x01@\0\0*\x04\0\x07watched\x01+\x01p\x1f\x01j\x01\
-\x1c\x01\x1d\x01@\x02\x07commands\x09arguments,\0-\x04\0\x05apply\x01.\x04\0\x05\
-query\x01.\x01j\0\x01\x1d\x01@\x01\x02id\x1f\0/\x04\0\x04wake\x010\x01k\x1f\x01j\
-\x011\x01\x1d\x01@\x02\x0cfrom-versiony\x06cursor\x1f\02\x04\0\x07migrate\x013\x01\
-o\x02\x1f\x1f\x01p4\x01j\x015\x01\x1d\x01@\x03\x0cfrom-versiony\x03key\x1f\x05va\
-lue\x1f\06\x04\0\x0bmigrate-key\x017\x04\0\x1fhostd:plugin/typed-plugin@0.1.0\x04\
-\0\x0b\x12\x01\0\x0ctyped-plugin\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\
-\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xf0\x19\x01A\x02\x01\
+AT\x01B\x1e\x01p}\x01k\0\x01@\x03\x05tabley\x03key\0\x06fields\0\0\x01\x04\0\x03\
+get\x01\x02\x01@\x03\x05tabley\x04keys\0\x06fields\0\0\0\x04\0\x08get-many\x01\x03\
+\x01@\x02\x05tabley\x03key\0\0\x7f\x04\0\x08contains\x01\x04\x01ks\x01@\x02\x05t\
+abley\x03row\0\0\x05\x04\0\x06insert\x01\x06\x04\0\x03put\x01\x06\x01@\x03\x05ta\
+bley\x03key\0\x03row\0\0\x05\x04\0\x07replace\x01\x07\x01@\x02\x05tabley\x03key\0\
+\0\x01\x04\0\x06delete\x01\x08\x01@\x01\x05tabley\0w\x04\0\x07next-id\x01\x09\x01\
+@\x06\x05tabley\x05indexy\x0aconditions\0\x06fields\0\x08position\0\x05limity\0\0\
+\x04\0\x05query\x01\x0a\x01@\x06\x05tabley\x05indexy\x0aconditions\0\x06fields\0\
+\x06cursor\0\x05limity\0\0\x04\0\x04page\x01\x0b\x01@\x05\x05tabley\x05indexy\x0a\
+conditions\0\x08position\0\x05limity\0y\x04\0\x05count\x01\x0c\x01@\x01\x04text\0\
+\0\x7f\x04\0\x09is-cursor\x01\x0d\x01@\x02\x05tabley\x03key\0\0s\x04\0\x08key-te\
+xt\x01\x0e\x01@\x02\x05tabley\x03row\0\0\0\x04\0\x09state-key\x01\x0f\x03\0\x19h\
+ostd:plugin/tables@0.1.0\x05\0\x01B\x02\x01@\0\x01\0\x04\0\x07require\x01\0\x03\0\
+\x18hostd:plugin/typed@0.1.0\x05\x01\x01B%\x01p}\x01q\x08\x03nil\0\0\x02ok\0\0\x07\
+integer\x01x\0\x06double\x01u\0\x04text\x01s\0\x05bytes\x01\0\0\x05array\x01y\0\x03\
+map\x01y\0\x04\0\x05token\x03\0\x01\x01p\x02\x04\0\x05reply\x03\0\x03\x01r\x02\x04\
+codes\x07messages\x04\0\x07refusal\x03\0\x05\x01q\x04\x09not-found\x01s\0\x10inv\
+alid-argument\x01s\0\x0bwrong-arity\x01s\0\x08rejected\x01\x06\0\x04\0\x09reject\
+ion\x03\0\x07\x01o\x02ss\x04\0\x06header\x03\0\x09\x01p\x0a\x01r\x04\x06status{\x07\
+headers\x0b\x04body\0\x09truncated\x7f\x04\0\x08response\x03\0\x0c\x01r\x02\x04c\
+odes\x07messages\x04\0\x0bundelivered\x03\0\x0e\x01r\x03\x04last}\x05bytesy\x07c\
+ounted\x7f\x04\0\x04tail\x03\0\x10\x01p\x11\x01r\x04\x06prefix\0\x05shown\0\x07e\
+scaped\x7f\x05tails\x12\x04\0\x0cwatched-part\x03\0\x13\x01m\x02\x04read\x05writ\
+e\x04\0\x06access\x03\0\x15\x01q\x05\x08required\0\0\x08optional\0\0\x08repeated\
+\0\0\x07keyword\x01s\0\x04flag\x01s\0\x04\0\x0dargument-kind\x03\0\x17\x01m\x04\x07\
+integer\x06double\x04text\x05bytes\x04\0\x0dargument-type\x03\0\x19\x01r\x05\x04\
+names\x04kind\x18\x05value\x1a\x06is-key\x7f\x06secret\x7f\x04\0\x08argument\x03\
+\0\x1b\x01p\x1c\x01ps\x01r\x06\x04names\x06access\x16\x09arguments\x1d\x07summar\
+ys\x07detailss\x08examples\x1e\x04\0\x07command\x03\0\x1f\x01py\x01p\x20\x01r\x08\
+\x04names\x07versions\x07summarys\x0dstate-versiony\x14reads-state-versions!\x17\
+migrates-state-versions!\x0fmigrates-by-key\x7f\x08commands\"\x04\0\x0bdescripti\
+on\x03\0#\x03\0\x18hostd:plugin/types@0.1.0\x05\x02\x02\x03\0\x02\x05reply\x02\x03\
+\0\x02\x09rejection\x01B\x07\x02\x03\x02\x01\x03\x04\0\x05reply\x03\0\0\x02\x03\x02\
+\x01\x04\x04\0\x09rejection\x03\0\x02\x01j\x01\x01\x01\x03\x01@\x02\x06targets\x09\
+arguments\x01\0\x04\x04\0\x04call\x01\x05\x03\0\x18hostd:plugin/calls@0.1.0\x05\x05\
+\x02\x03\0\x02\x06header\x01B\x08\x02\x03\x02\x01\x06\x04\0\x06header\x03\0\0\x01\
+p\x01\x01p}\x01r\x08\x08endpoints\x06methods\x04paths\x07headers\x02\x04body\x03\
+\x0cordering-key\x03\x07handlers\x07context\x03\x04\0\x07request\x03\0\x04\x01@\x01\
+\x07request\x05\x01\0\x04\0\x04send\x01\x06\x03\0\x19hostd:plugin/outbox@0.1.0\x05\
+\x07\x01B\x03\x01ks\x01@\x01\x04names\0\0\x04\0\x05claim\x01\x01\x03\0\x19hostd:\
+plugin/claims@0.1.0\x05\x08\x01B\x02\x01@\x01\x04timew\0\x7f\x04\0\x0ahas-passed\
+\x01\0\x03\0\x1chostd:plugin/deadlines@0.1.0\x05\x09\x01B\x02\x01@\0\0s\x04\0\x08\
+identity\x01\0\x03\0\x19hostd:plugin/caller@0.1.0\x05\x0a\x01B\x08\x01@\0\0y\x04\
+\0\x08selected\x01\0\x01@\x01\x06numbery\x01\0\x04\0\x06select\x01\x01\x01@\0\x01\
+\0\x04\0\x05clear\x01\x02\x01@\x02\x03oney\x05othery\x01\0\x04\0\x04swap\x01\x03\
+\x03\0\x1chostd:plugin/databases@0.1.0\x05\x0b\x01B\x16\x01p}\x01k\0\x01r\x05\x05\
+start\0\x03end\x01\x07reverse\x7f\x09keys-only\x7f\x05limity\x04\0\x05range\x03\0\
+\x02\x01@\x01\x03key\0\0\x01\x04\0\x03get\x01\x04\x01p\0\x01p\x01\x01@\x01\x04ke\
+ys\x05\0\x06\x04\0\x08get-many\x01\x07\x01@\x02\x03key\0\x05value\0\x01\0\x04\0\x03\
+put\x01\x08\x01@\x01\x03key\0\x01\0\x04\0\x06delete\x01\x09\x01o\x02\0\x01\x01p\x0a\
+\x01@\x01\x06writes\x0b\x01\0\x04\0\x0bwrite-batch\x01\x0c\x01@\x01\x05range\x03\
+\0\0\x04\0\x04scan\x01\x0d\x01@\x01\x05range\x03\0w\x04\0\x0cdelete-range\x01\x0e\
+\x03\0\x18hostd:plugin/state@0.1.0\x05\x0c\x01B\x02\x01@\0\0w\x04\0\x03now\x01\0\
+\x03\0\x18hostd:plugin/clock@0.1.0\x05\x0d\x01B\x05\x01@\0\0w\x04\0\x04next\x01\0\
+\x01p}\x01@\x01\x06lengthy\0\x01\x04\0\x05bytes\x01\x02\x03\0\x19hostd:plugin/ra\
+ndom@0.1.0\x05\x0e\x01B\x08\x01p}\x01@\x02\x02id\0\x02atw\x01\0\x04\0\x03set\x01\
+\x01\x01@\x01\x02id\0\x01\0\x04\0\x06cancel\x01\x02\x01kw\x01@\x01\x02id\0\0\x03\
+\x04\0\x03get\x01\x04\x03\0\x18hostd:plugin/timer@0.1.0\x05\x0f\x01B\x03\x01p}\x01\
+@\x02\x05topics\x07payload\0\x01\0\x04\0\x07publish\x01\x01\x03\0\x19hostd:plugi\
+n/events@0.1.0\x05\x10\x01B\x04\x01m\x05\x05error\x04warn\x04info\x05debug\x05tr\
+ace\x04\0\x05level\x03\0\0\x01@\x02\x05level\x01\x07messages\x01\0\x04\0\x05writ\
+e\x01\x02\x03\0\x16hostd:plugin/log@0.1.0\x05\x11\x02\x03\0\x02\x05token\x03\0\x05\
+token\x03\0\x12\x02\x03\0\x02\x08response\x03\0\x08response\x03\0\x14\x02\x03\0\x02\
+\x0bundelivered\x03\0\x0bundelivered\x03\0\x16\x03\0\x05error\x03\0\x04\x02\x03\0\
+\x02\x0bdescription\x03\0\x0bdescription\x03\0\x19\x02\x03\0\x02\x0cwatched-part\
+\x03\0\x0cwatched-part\x03\0\x1b\x03\0\x05reply\x03\0\x03\x03\0\x09rejection\x03\
+\0\x04\x01@\0\0s\x04\0\x06schema\x01\x1f\x01p}\x01p\x13\x01j\x01!\x01\x18\x01@\x02\
+\x06writes\x7f\x04call\x20\0\"\x04\0\x0bcall-packed\x01#\x01j\x01\x15\x01\x17\x01\
+j\0\x01\x18\x01@\x03\x07handlers\x07context\x20\x07outcome$\0%\x04\0\x07respond\x01\
+&\x01@\0\0y\x04\0\x0edatabase-count\x01'\x01ps\x01@\0\0(\x04\0\x10waiting-comman\
+ds\x01)\x01@\0\0\x1a\x04\0\x08describe\x01*\x01p\x1c\x01@\0\0+\x04\0\x07watched\x01\
+,\x01p\x20\x01j\x01\x1d\x01\x1e\x01@\x02\x07commands\x09arguments-\0.\x04\0\x05a\
+pply\x01/\x04\0\x05query\x01/\x01j\0\x01\x1e\x01@\x01\x02id\x20\00\x04\0\x04wake\
+\x011\x01k\x20\x01j\x012\x01\x1e\x01@\x02\x0cfrom-versiony\x06cursor\x20\03\x04\0\
+\x07migrate\x014\x01o\x02\x20\x20\x01p5\x01j\x016\x01\x1e\x01@\x03\x0cfrom-versi\
+ony\x03key\x20\x05value\x20\07\x04\0\x0bmigrate-key\x018\x04\0\x1ehostd:plugin/a\
+pplication@0.1.0\x04\0\x0b\x11\x01\0\x0bapplication\x03\0\0\0G\x09producers\x01\x0c\
+processed-by\x02\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
         };
     };
 }
 #[doc(inline)]
-pub use __export_typed_plugin_impl as export_plugin;
+pub use __export_application_impl as export_plugin;
 #[rustfmt::skip]
 #[cfg(target_arch = "wasm32")]
 #[unsafe(
-    link_section = "component-type:wit-bindgen:0.60.0:hostd:plugin@0.1.0:typed-plugin-with-all-of-its-exports-removed:encoded world"
+    link_section = "component-type:wit-bindgen:0.60.0:hostd:plugin@0.1.0:application-with-all-of-its-exports-removed:encoded world"
 )]
 #[doc(hidden)]
 #[allow(clippy::octal_escapes)]
-pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 2574] = *b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xeb\x12\x01A\x02\x01\
-A,\x01B\x02\x01@\0\x01\0\x04\0\x07require\x01\0\x03\0\x18hostd:plugin/typed@0.1.\
-0\x05\0\x01B%\x01p}\x01q\x08\x03nil\0\0\x02ok\0\0\x07integer\x01x\0\x06double\x01\
-u\0\x04text\x01s\0\x05bytes\x01\0\0\x05array\x01y\0\x03map\x01y\0\x04\0\x05token\
-\x03\0\x01\x01p\x02\x04\0\x05reply\x03\0\x03\x01r\x02\x04codes\x07messages\x04\0\
-\x07refusal\x03\0\x05\x01q\x04\x09not-found\x01s\0\x10invalid-argument\x01s\0\x0b\
-wrong-arity\x01s\0\x08rejected\x01\x06\0\x04\0\x09rejection\x03\0\x07\x01o\x02ss\
-\x04\0\x06header\x03\0\x09\x01p\x0a\x01r\x04\x06status{\x07headers\x0b\x04body\0\
-\x09truncated\x7f\x04\0\x08response\x03\0\x0c\x01r\x02\x04codes\x07messages\x04\0\
-\x0bundelivered\x03\0\x0e\x01r\x03\x04last}\x05bytesy\x07counted\x7f\x04\0\x04ta\
-il\x03\0\x10\x01p\x11\x01r\x04\x06prefix\0\x05shown\0\x07escaped\x7f\x05tails\x12\
-\x04\0\x0cwatched-part\x03\0\x13\x01m\x02\x04read\x05write\x04\0\x06access\x03\0\
-\x15\x01q\x05\x08required\0\0\x08optional\0\0\x08repeated\0\0\x07keyword\x01s\0\x04\
-flag\x01s\0\x04\0\x0dargument-kind\x03\0\x17\x01m\x04\x07integer\x06double\x04te\
-xt\x05bytes\x04\0\x0dargument-type\x03\0\x19\x01r\x05\x04names\x04kind\x18\x05va\
-lue\x1a\x06is-key\x7f\x06secret\x7f\x04\0\x08argument\x03\0\x1b\x01p\x1c\x01ps\x01\
-r\x06\x04names\x06access\x16\x09arguments\x1d\x07summarys\x07detailss\x08example\
-s\x1e\x04\0\x07command\x03\0\x1f\x01py\x01p\x20\x01r\x08\x04names\x07versions\x07\
-summarys\x0dstate-versiony\x14reads-state-versions!\x17migrates-state-versions!\x0f\
-migrates-by-key\x7f\x08commands\"\x04\0\x0bdescription\x03\0#\x03\0\x18hostd:plu\
-gin/types@0.1.0\x05\x01\x02\x03\0\x01\x05reply\x02\x03\0\x01\x09rejection\x01B\x07\
-\x02\x03\x02\x01\x02\x04\0\x05reply\x03\0\0\x02\x03\x02\x01\x03\x04\0\x09rejecti\
-on\x03\0\x02\x01j\x01\x01\x01\x03\x01@\x02\x06targets\x09arguments\x01\0\x04\x04\
-\0\x04call\x01\x05\x03\0\x18hostd:plugin/calls@0.1.0\x05\x04\x02\x03\0\x01\x06he\
-ader\x01B\x08\x02\x03\x02\x01\x05\x04\0\x06header\x03\0\0\x01p\x01\x01p}\x01r\x08\
-\x08endpoints\x06methods\x04paths\x07headers\x02\x04body\x03\x0cordering-key\x03\
-\x07handlers\x07context\x03\x04\0\x07request\x03\0\x04\x01@\x01\x07request\x05\x01\
-\0\x04\0\x04send\x01\x06\x03\0\x19hostd:plugin/outbox@0.1.0\x05\x06\x01B\x03\x01\
-ks\x01@\x01\x04names\0\0\x04\0\x05claim\x01\x01\x03\0\x19hostd:plugin/claims@0.1\
-.0\x05\x07\x01B\x02\x01@\x01\x04timew\0\x7f\x04\0\x0ahas-passed\x01\0\x03\0\x1ch\
-ostd:plugin/deadlines@0.1.0\x05\x08\x01B\x02\x01@\0\0s\x04\0\x08identity\x01\0\x03\
-\0\x19hostd:plugin/caller@0.1.0\x05\x09\x01B\x08\x01@\0\0y\x04\0\x08selected\x01\
-\0\x01@\x01\x06numbery\x01\0\x04\0\x06select\x01\x01\x01@\0\x01\0\x04\0\x05clear\
-\x01\x02\x01@\x02\x03oney\x05othery\x01\0\x04\0\x04swap\x01\x03\x03\0\x1chostd:p\
-lugin/databases@0.1.0\x05\x0a\x01B\x16\x01p}\x01k\0\x01r\x05\x05start\0\x03end\x01\
-\x07reverse\x7f\x09keys-only\x7f\x05limity\x04\0\x05range\x03\0\x02\x01@\x01\x03\
-key\0\0\x01\x04\0\x03get\x01\x04\x01p\0\x01p\x01\x01@\x01\x04keys\x05\0\x06\x04\0\
-\x08get-many\x01\x07\x01@\x02\x03key\0\x05value\0\x01\0\x04\0\x03put\x01\x08\x01\
-@\x01\x03key\0\x01\0\x04\0\x06delete\x01\x09\x01o\x02\0\x01\x01p\x0a\x01@\x01\x06\
-writes\x0b\x01\0\x04\0\x0bwrite-batch\x01\x0c\x01@\x01\x05range\x03\0\0\x04\0\x04\
-scan\x01\x0d\x01@\x01\x05range\x03\0w\x04\0\x0cdelete-range\x01\x0e\x03\0\x18hos\
-td:plugin/state@0.1.0\x05\x0b\x01B\x02\x01@\0\0w\x04\0\x03now\x01\0\x03\0\x18hos\
-td:plugin/clock@0.1.0\x05\x0c\x01B\x05\x01@\0\0w\x04\0\x04next\x01\0\x01p}\x01@\x01\
-\x06lengthy\0\x01\x04\0\x05bytes\x01\x02\x03\0\x19hostd:plugin/random@0.1.0\x05\x0d\
-\x01B\x08\x01p}\x01@\x02\x02id\0\x02atw\x01\0\x04\0\x03set\x01\x01\x01@\x01\x02i\
-d\0\x01\0\x04\0\x06cancel\x01\x02\x01kw\x01@\x01\x02id\0\0\x03\x04\0\x03get\x01\x04\
-\x03\0\x18hostd:plugin/timer@0.1.0\x05\x0e\x01B\x03\x01p}\x01@\x02\x05topics\x07\
-payload\0\x01\0\x04\0\x07publish\x01\x01\x03\0\x19hostd:plugin/events@0.1.0\x05\x0f\
-\x01B\x04\x01m\x05\x05error\x04warn\x04info\x05debug\x05trace\x04\0\x05level\x03\
-\0\0\x01@\x02\x05level\x01\x07messages\x01\0\x04\0\x05write\x01\x02\x03\0\x16hos\
-td:plugin/log@0.1.0\x05\x10\x02\x03\0\x01\x05token\x03\0\x05token\x03\0\x11\x02\x03\
-\0\x01\x08response\x03\0\x08response\x03\0\x13\x02\x03\0\x01\x0bundelivered\x03\0\
-\x0bundelivered\x03\0\x15\x03\0\x05error\x03\0\x03\x02\x03\0\x01\x0bdescription\x03\
-\0\x0bdescription\x03\0\x18\x02\x03\0\x01\x0cwatched-part\x03\0\x0cwatched-part\x03\
-\0\x1a\x03\0\x05reply\x03\0\x02\x03\0\x09rejection\x03\0\x03\x04\0?hostd:plugin/\
-typed-plugin-with-all-of-its-exports-removed@0.1.0\x04\0\x0b2\x01\0,typed-plugin\
--with-all-of-its-exports-removed\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\
-\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
+pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 3111] = *b"\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\x85\x17\x01A\x02\x01\
+A.\x01B\x1e\x01p}\x01k\0\x01@\x03\x05tabley\x03key\0\x06fields\0\0\x01\x04\0\x03\
+get\x01\x02\x01@\x03\x05tabley\x04keys\0\x06fields\0\0\0\x04\0\x08get-many\x01\x03\
+\x01@\x02\x05tabley\x03key\0\0\x7f\x04\0\x08contains\x01\x04\x01ks\x01@\x02\x05t\
+abley\x03row\0\0\x05\x04\0\x06insert\x01\x06\x04\0\x03put\x01\x06\x01@\x03\x05ta\
+bley\x03key\0\x03row\0\0\x05\x04\0\x07replace\x01\x07\x01@\x02\x05tabley\x03key\0\
+\0\x01\x04\0\x06delete\x01\x08\x01@\x01\x05tabley\0w\x04\0\x07next-id\x01\x09\x01\
+@\x06\x05tabley\x05indexy\x0aconditions\0\x06fields\0\x08position\0\x05limity\0\0\
+\x04\0\x05query\x01\x0a\x01@\x06\x05tabley\x05indexy\x0aconditions\0\x06fields\0\
+\x06cursor\0\x05limity\0\0\x04\0\x04page\x01\x0b\x01@\x05\x05tabley\x05indexy\x0a\
+conditions\0\x08position\0\x05limity\0y\x04\0\x05count\x01\x0c\x01@\x01\x04text\0\
+\0\x7f\x04\0\x09is-cursor\x01\x0d\x01@\x02\x05tabley\x03key\0\0s\x04\0\x08key-te\
+xt\x01\x0e\x01@\x02\x05tabley\x03row\0\0\0\x04\0\x09state-key\x01\x0f\x03\0\x19h\
+ostd:plugin/tables@0.1.0\x05\0\x01B\x02\x01@\0\x01\0\x04\0\x07require\x01\0\x03\0\
+\x18hostd:plugin/typed@0.1.0\x05\x01\x01B%\x01p}\x01q\x08\x03nil\0\0\x02ok\0\0\x07\
+integer\x01x\0\x06double\x01u\0\x04text\x01s\0\x05bytes\x01\0\0\x05array\x01y\0\x03\
+map\x01y\0\x04\0\x05token\x03\0\x01\x01p\x02\x04\0\x05reply\x03\0\x03\x01r\x02\x04\
+codes\x07messages\x04\0\x07refusal\x03\0\x05\x01q\x04\x09not-found\x01s\0\x10inv\
+alid-argument\x01s\0\x0bwrong-arity\x01s\0\x08rejected\x01\x06\0\x04\0\x09reject\
+ion\x03\0\x07\x01o\x02ss\x04\0\x06header\x03\0\x09\x01p\x0a\x01r\x04\x06status{\x07\
+headers\x0b\x04body\0\x09truncated\x7f\x04\0\x08response\x03\0\x0c\x01r\x02\x04c\
+odes\x07messages\x04\0\x0bundelivered\x03\0\x0e\x01r\x03\x04last}\x05bytesy\x07c\
+ounted\x7f\x04\0\x04tail\x03\0\x10\x01p\x11\x01r\x04\x06prefix\0\x05shown\0\x07e\
+scaped\x7f\x05tails\x12\x04\0\x0cwatched-part\x03\0\x13\x01m\x02\x04read\x05writ\
+e\x04\0\x06access\x03\0\x15\x01q\x05\x08required\0\0\x08optional\0\0\x08repeated\
+\0\0\x07keyword\x01s\0\x04flag\x01s\0\x04\0\x0dargument-kind\x03\0\x17\x01m\x04\x07\
+integer\x06double\x04text\x05bytes\x04\0\x0dargument-type\x03\0\x19\x01r\x05\x04\
+names\x04kind\x18\x05value\x1a\x06is-key\x7f\x06secret\x7f\x04\0\x08argument\x03\
+\0\x1b\x01p\x1c\x01ps\x01r\x06\x04names\x06access\x16\x09arguments\x1d\x07summar\
+ys\x07detailss\x08examples\x1e\x04\0\x07command\x03\0\x1f\x01py\x01p\x20\x01r\x08\
+\x04names\x07versions\x07summarys\x0dstate-versiony\x14reads-state-versions!\x17\
+migrates-state-versions!\x0fmigrates-by-key\x7f\x08commands\"\x04\0\x0bdescripti\
+on\x03\0#\x03\0\x18hostd:plugin/types@0.1.0\x05\x02\x02\x03\0\x02\x05reply\x02\x03\
+\0\x02\x09rejection\x01B\x07\x02\x03\x02\x01\x03\x04\0\x05reply\x03\0\0\x02\x03\x02\
+\x01\x04\x04\0\x09rejection\x03\0\x02\x01j\x01\x01\x01\x03\x01@\x02\x06targets\x09\
+arguments\x01\0\x04\x04\0\x04call\x01\x05\x03\0\x18hostd:plugin/calls@0.1.0\x05\x05\
+\x02\x03\0\x02\x06header\x01B\x08\x02\x03\x02\x01\x06\x04\0\x06header\x03\0\0\x01\
+p\x01\x01p}\x01r\x08\x08endpoints\x06methods\x04paths\x07headers\x02\x04body\x03\
+\x0cordering-key\x03\x07handlers\x07context\x03\x04\0\x07request\x03\0\x04\x01@\x01\
+\x07request\x05\x01\0\x04\0\x04send\x01\x06\x03\0\x19hostd:plugin/outbox@0.1.0\x05\
+\x07\x01B\x03\x01ks\x01@\x01\x04names\0\0\x04\0\x05claim\x01\x01\x03\0\x19hostd:\
+plugin/claims@0.1.0\x05\x08\x01B\x02\x01@\x01\x04timew\0\x7f\x04\0\x0ahas-passed\
+\x01\0\x03\0\x1chostd:plugin/deadlines@0.1.0\x05\x09\x01B\x02\x01@\0\0s\x04\0\x08\
+identity\x01\0\x03\0\x19hostd:plugin/caller@0.1.0\x05\x0a\x01B\x08\x01@\0\0y\x04\
+\0\x08selected\x01\0\x01@\x01\x06numbery\x01\0\x04\0\x06select\x01\x01\x01@\0\x01\
+\0\x04\0\x05clear\x01\x02\x01@\x02\x03oney\x05othery\x01\0\x04\0\x04swap\x01\x03\
+\x03\0\x1chostd:plugin/databases@0.1.0\x05\x0b\x01B\x16\x01p}\x01k\0\x01r\x05\x05\
+start\0\x03end\x01\x07reverse\x7f\x09keys-only\x7f\x05limity\x04\0\x05range\x03\0\
+\x02\x01@\x01\x03key\0\0\x01\x04\0\x03get\x01\x04\x01p\0\x01p\x01\x01@\x01\x04ke\
+ys\x05\0\x06\x04\0\x08get-many\x01\x07\x01@\x02\x03key\0\x05value\0\x01\0\x04\0\x03\
+put\x01\x08\x01@\x01\x03key\0\x01\0\x04\0\x06delete\x01\x09\x01o\x02\0\x01\x01p\x0a\
+\x01@\x01\x06writes\x0b\x01\0\x04\0\x0bwrite-batch\x01\x0c\x01@\x01\x05range\x03\
+\0\0\x04\0\x04scan\x01\x0d\x01@\x01\x05range\x03\0w\x04\0\x0cdelete-range\x01\x0e\
+\x03\0\x18hostd:plugin/state@0.1.0\x05\x0c\x01B\x02\x01@\0\0w\x04\0\x03now\x01\0\
+\x03\0\x18hostd:plugin/clock@0.1.0\x05\x0d\x01B\x05\x01@\0\0w\x04\0\x04next\x01\0\
+\x01p}\x01@\x01\x06lengthy\0\x01\x04\0\x05bytes\x01\x02\x03\0\x19hostd:plugin/ra\
+ndom@0.1.0\x05\x0e\x01B\x08\x01p}\x01@\x02\x02id\0\x02atw\x01\0\x04\0\x03set\x01\
+\x01\x01@\x01\x02id\0\x01\0\x04\0\x06cancel\x01\x02\x01kw\x01@\x01\x02id\0\0\x03\
+\x04\0\x03get\x01\x04\x03\0\x18hostd:plugin/timer@0.1.0\x05\x0f\x01B\x03\x01p}\x01\
+@\x02\x05topics\x07payload\0\x01\0\x04\0\x07publish\x01\x01\x03\0\x19hostd:plugi\
+n/events@0.1.0\x05\x10\x01B\x04\x01m\x05\x05error\x04warn\x04info\x05debug\x05tr\
+ace\x04\0\x05level\x03\0\0\x01@\x02\x05level\x01\x07messages\x01\0\x04\0\x05writ\
+e\x01\x02\x03\0\x16hostd:plugin/log@0.1.0\x05\x11\x02\x03\0\x02\x05token\x03\0\x05\
+token\x03\0\x12\x02\x03\0\x02\x08response\x03\0\x08response\x03\0\x14\x02\x03\0\x02\
+\x0bundelivered\x03\0\x0bundelivered\x03\0\x16\x03\0\x05error\x03\0\x04\x02\x03\0\
+\x02\x0bdescription\x03\0\x0bdescription\x03\0\x19\x02\x03\0\x02\x0cwatched-part\
+\x03\0\x0cwatched-part\x03\0\x1b\x03\0\x05reply\x03\0\x03\x03\0\x09rejection\x03\
+\0\x04\x04\0>hostd:plugin/application-with-all-of-its-exports-removed@0.1.0\x04\0\
+\x0b1\x01\0+application-with-all-of-its-exports-removed\x03\0\0\0G\x09producers\x01\
+\x0cprocessed-by\x02\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
 #[inline(never)]
 #[doc(hidden)]
 pub fn __link_custom_section_describing_imports() {

@@ -7,8 +7,8 @@ use core::str::FromStr;
 use super::{Date, Timestamp};
 use crate::schema::{Type, Types};
 use crate::state::{EncodeKey, EncodeValue, StateKey, StateValue};
-use crate::table::key::{take_wide, write_wide};
-use crate::table::{KeyField, PrimaryKeyField};
+use crate::table::key::write_wide;
+use crate::table::{KeyField, ListItem, PrimaryKeyField};
 use crate::value::{decode_wide, encode_wide};
 use crate::{
     Argument, ArgumentType, FromReply, IntoReply, Rejection, Reply, ReplyBuffer, Result, Value,
@@ -43,9 +43,7 @@ macro_rules! encodings {
         }
 
         impl KeyField for $type {
-            fn take_key_text(key: &mut &[u8]) -> Option<String> {
-                Some(Self::from_wide(take_wide(key)?)?.to_string())
-            }
+            const IS_HOSTS_ENCODING: bool = true;
 
             fn write_key(&self, out: &mut Vec<u8>) {
                 write_wide(self.$to_number().into(), out);
@@ -53,6 +51,7 @@ macro_rules! encodings {
         }
 
         impl PrimaryKeyField for $type {}
+        impl ListItem for $type {}
 
         impl EncodeKey for $type {
             fn encode_key(&self, out: &mut Vec<u8>) {

@@ -93,17 +93,17 @@ pub struct Variant {
 /// The named types of a schema.
 #[derive(Debug, Default)]
 pub struct Types {
-    pub(super) named: Vec<Named>,
+    pub(crate) named: Vec<Named>,
 }
 
 #[derive(Debug)]
-pub(super) struct Named {
+pub(crate) struct Named {
     /// The Rust type, with its path and parameters. Unlike a `TypeId`, this exists for types that borrow.
     rust: &'static str,
     /// The name that was asked for.
     wanted: &'static str,
-    pub(super) name: String,
-    pub(super) ty: Type,
+    pub(crate) name: String,
+    pub(crate) ty: Type,
 }
 
 impl Types {

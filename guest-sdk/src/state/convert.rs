@@ -7,7 +7,7 @@ use super::job::TOKEN_BYTES;
 use super::{EncodeKey, EncodeValue, StateKey, StateValue, Tag, collection_key};
 use crate::plugin::Pair;
 use crate::schema::{Type, Types};
-use crate::table::{Declared, KeyText, Row as _, row_key};
+use crate::table::{Declared, Row as _, state_pair};
 use crate::{Rejection, Result, Value};
 
 /// What becomes of an old value, as the result of a function with [`#[migrate_key]`](macro@crate::migrate_key).
@@ -225,14 +225,9 @@ impl<'name> Collection<'name> {
             let name = R::Value::TABLE.name.as_bytes();
             return Ok(vec![(collection_key(Tag::Sequence, name), value)]);
         }
-        let old = V::decode(&value).ok_or_else(|| {
-            self.unreadable::<V>(&format!(
-                "row '{}'",
-                KeyText(&key[self.prefix.len()..], &[])
-            ))
-        })?;
+        let old = V::decode(&value).ok_or_else(|| self.unreadable::<V>("row"))?;
         Ok(match convert(old).into_change()? {
-            Change::Keep(new) => vec![(row_key(&new), new.to_bytes())],
+            Change::Keep(new) => vec![state_pair(&new)],
             Change::Remove => Vec::new(),
         })
     }

@@ -26,14 +26,6 @@ impl<A: Access> Counter<'_, A> {
         }
     }
 
-    /// The latest number that a table has given out.
-    pub(crate) fn sequence(table: &str) -> Self {
-        Self {
-            key: collection_key(Tag::Sequence, table.as_bytes()),
-            state: State::new(),
-        }
-    }
-
     /// Its value.
     pub fn get(&self) -> i64 {
         match self.state.get(&self.key) {

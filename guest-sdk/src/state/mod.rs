@@ -52,7 +52,7 @@ enum Tag {
     List = 4,
     Job = 5,
     Row = 6,
-    // 7 is for the entries of indexes, whose prefixes `#[derive(Record)]` computes.
+    // 7 is for the entries of indexes, which the host writes.
     Sequence = 8,
 }
 

@@ -1,9 +1,12 @@
-//! Encodes the fields of primary keys and indexes as the tuples of FoundationDB, whose bytes sort as the values do.
+//! The types that keys and indexes can have, and how look-ups give their values to the host: as the tuples of FoundationDB.
 
-use core::fmt;
+use core::marker::PhantomData;
 use core::time::Duration;
 
 use crate::clock::stored_nanos;
+use crate::schema::{Type, Types};
+use crate::value::decode_wide;
+use crate::value::parts::fnv;
 use crate::{Key, Time, Value};
 
 const NONE: u8 = 0x00;
@@ -16,23 +19,22 @@ const LONG: u8 = 9;
 const FLOAT: u8 = 0x21;
 const FALSE: u8 = 0x26;
 const TRUE: u8 = 0x27;
-/// Sorts after the first byte of every field.
-pub(super) const AFTER_ALL: u8 = 0xff;
 
 /// A type that a field of an index can have: `bool`, numbers, text, bytes, timestamps, dates, [`Time`], `Duration`,
 /// enums without values, and newtypes and `Option`s of these.
 ///
 /// Text sorts by its bytes, an enum by the names of its variants, and `None` first.
+///
+/// hostd makes a row's keys of its stored values. A hand-written implementation must write what the stored type would, or
+/// writes and look-ups panic. To sort in another way, such as without letter case, index a second field.
 #[diagnostic::on_unimplemented(
     message = "rows cannot be sorted by `{Self}`",
     note = "keys and indexes take bool, numbers, text, bytes, timestamps, dates, times, durations, enums without values, and newtypes of these"
 )]
 pub trait KeyField: Value {
-    /// How messages show it. The encoding does not tell a date from a number.
+    /// Whether the SDK has implemented it, so that it needs no check.
     #[doc(hidden)]
-    fn take_key_text(key: &mut &[u8]) -> Option<String> {
-        field_text(key)
-    }
+    const IS_HOSTS_ENCODING: bool = false;
 
     /// Appends the encoding.
     fn write_key(&self, out: &mut Vec<u8>);
@@ -50,9 +52,106 @@ pub trait KeyField: Value {
 )]
 pub trait PrimaryKeyField: KeyField {}
 
-/// Appends a field of a primary key. It exists for its bound.
-pub fn write_primary<T: PrimaryKeyField>(field: &T, out: &mut Vec<u8>) {
-    field.write_key(out);
+/// A type whose `Vec` is a list that an index can have. Not `u8`: `Vec<u8>` is bytes.
+pub trait ListItem {}
+
+/// Ends the [`Fields`](super::Fields) of an index over a list of `T`, in the place of `()`.
+#[derive(Debug)]
+pub struct ListOf<T>(PhantomData<T>);
+
+/// A [`KeyField`], or a `Vec` or an optional `Vec` of them.
+#[diagnostic::on_unimplemented(
+    message = "rows cannot be sorted by `{Self}`",
+    note = "indexes take bool, numbers, text, bytes, timestamps, dates, times, durations, enums without values, newtypes of these, and one `Vec` of these"
+)]
+pub trait IndexField {
+    /// What a query gives for this field.
+    type Item: KeyField;
+    /// [`ListOf`] its items if it is a list, and otherwise `Other`.
+    type ListOr<Other>;
+
+    /// The values by which the index has a row.
+    fn indexed_values(&self) -> &[Self::Item];
+}
+
+#[diagnostic::do_not_recommend]
+impl<T: KeyField> IndexField for T {
+    type Item = T;
+    type ListOr<Other> = Other;
+
+    fn indexed_values(&self) -> &[T] {
+        core::slice::from_ref(self)
+    }
+}
+
+impl<T: KeyField + ListItem> IndexField for Vec<T> {
+    type Item = T;
+    type ListOr<Other> = ListOf<T>;
+
+    fn indexed_values(&self) -> &[T] {
+        self
+    }
+}
+
+impl<T: KeyField + ListItem> IndexField for Option<Vec<T>> {
+    type Item = T;
+    type ListOr<Other> = ListOf<T>;
+
+    fn indexed_values(&self) -> &[T] {
+        self.as_deref().unwrap_or_default()
+    }
+}
+
+/// As [`check_indexed`]. It exists for its bound.
+pub fn check_primary<T: PrimaryKeyField>(field: &T) {
+    check_indexed(field);
+}
+
+/// Panics if a hand-written [`KeyField`] disagrees with the host: look-ups would miss the row.
+pub fn check_indexed<T: IndexField>(field: &T) {
+    if T::Item::IS_HOSTS_ENCODING {
+        return;
+    }
+    let mut types = Types::new();
+    let ty = T::Item::value_type(&mut types);
+    for value in field.indexed_values() {
+        let (mut own, mut hosts) = (Vec::new(), Vec::new());
+        value.write_key(&mut own);
+        write_stored(&types, &ty, &value.to_bytes(), &mut hosts);
+        assert!(
+            own == hosts && value.is_absent() == (hosts == [NONE]),
+            "the `KeyField` of {} differs from that of the value which it stores; store what is to be sorted in a field of its own",
+            core::any::type_name::<T::Item>()
+        );
+    }
+}
+
+pub(super) fn write_checked<T: KeyField>(value: &T, out: &mut Vec<u8>) {
+    check_indexed(value);
+    value.write_key(out);
+}
+
+/// Appends the key that the host makes of a stored value.
+fn write_stored(types: &Types, ty: &Type, value: &[u8], out: &mut Vec<u8>) -> Option<()> {
+    match ty {
+        Type::Ref(name) => {
+            let named = types.named.iter().find(|named| named.name == *name)?;
+            write_stored(types, &named.ty, value, out)?;
+        }
+        Type::Option(_) if value.is_empty() => out.push(NONE),
+        Type::Option(inner) => write_stored(types, inner, &value[1..], out)?,
+        Type::Enum(variants) => {
+            let mut names = variants.iter().map(|variant| variant.name);
+            let is_it = |name: &&str| fnv(name.as_bytes()).to_le_bytes()[..3] == *value;
+            write_text(names.find(is_it)?, out);
+        }
+        Type::Bool => bool::decode(value)?.write_key(out),
+        Type::F32 | Type::F64 => f64::decode(value)?.write_key(out),
+        Type::Text => write_escaped(TEXT, value, out),
+        Type::Bytes | Type::FixedBytes(_) => write_bytes(value, out),
+        _ => write_wide(decode_wide(value)?, out),
+    }
+    Some(())
 }
 
 pub(super) fn write_bytes(bytes: &[u8], out: &mut Vec<u8>) {
@@ -106,26 +205,11 @@ pub(crate) fn write_wide(number: i128, out: &mut Vec<u8>) {
     out.extend_from_slice(&bits.to_be_bytes()[usize::from(16 - LONG)..]);
 }
 
-/// The reverse of [`write_wide`].
-pub(crate) fn take_wide(input: &mut &[u8]) -> Option<i128> {
-    let code = *input.split_off_first()?;
-    let (sign, flipped) = if code < ZERO { (-1, 0xff) } else { (1, 0) };
-    let length = Some(code.abs_diff(ZERO)).filter(|length| *length <= LONG)?;
-    if length == LONG {
-        *input = input.strip_prefix(&[LONG ^ flipped])?;
-    }
-    let shift_in = |number: i128, byte: &u8| number << 8 | i128::from(byte ^ flipped);
-    Some(
-        sign * input
-            .split_off(..usize::from(length))?
-            .iter()
-            .fold(0, shift_in),
-    )
-}
-
 macro_rules! primary {
     ($($type:ty),* => |$value:ident, $out:ident| $write:expr) => {$(
         impl KeyField for $type {
+            const IS_HOSTS_ENCODING: bool = true;
+
             fn write_key(&self, $out: &mut Vec<u8>) {
                 let $value = self;
                 $write;
@@ -146,6 +230,8 @@ primary!(String => |text, out| write_text(text, out));
 primary!(Vec<u8>, Key => |bytes, out| write_bytes(bytes, out));
 
 impl<const N: usize> KeyField for [u8; N] {
+    const IS_HOSTS_ENCODING: bool = true;
+
     fn write_key(&self, out: &mut Vec<u8>) {
         write_bytes(self, out);
     }
@@ -154,6 +240,8 @@ impl<const N: usize> KeyField for [u8; N] {
 impl<const N: usize> PrimaryKeyField for [u8; N] {}
 
 impl KeyField for f64 {
+    const IS_HOSTS_ENCODING: bool = true;
+
     fn write_key(&self, out: &mut Vec<u8>) {
         let flipped = if self.is_sign_negative() {
             u64::MAX
@@ -166,12 +254,16 @@ impl KeyField for f64 {
 }
 
 impl KeyField for f32 {
+    const IS_HOSTS_ENCODING: bool = true;
+
     fn write_key(&self, out: &mut Vec<u8>) {
         f64::from(*self).write_key(out);
     }
 }
 
 impl<T: KeyField> KeyField for Option<T> {
+    const IS_HOSTS_ENCODING: bool = T::IS_HOSTS_ENCODING;
+
     fn write_key(&self, out: &mut Vec<u8>) {
         match self {
             Some(value) => value.write_key(out),
@@ -184,59 +276,13 @@ impl<T: KeyField> KeyField for Option<T> {
     }
 }
 
-/// Takes one field off the front of a key, and returns its text.
-pub type FieldText = fn(&mut &[u8]) -> Option<String>;
-
-/// Shows an encoded primary key in a message: `42`, `row-a/7`. It has the [`KeyField::take_key_text`] of the key's fields, if they
-/// are known.
-pub(crate) struct KeyText<'key>(pub(crate) &'key [u8], pub(crate) &'static [FieldText]);
-
-impl fmt::Display for KeyText<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut rest = self.0;
-        let mut separator = "";
-        let mut known = self.1.iter().copied();
-        while !rest.is_empty() {
-            let before = rest;
-            let Some(field) = known.next().unwrap_or(field_text)(&mut rest) else {
-                return write!(f, "{separator}{}", before.escape_ascii());
-            };
-            write!(f, "{separator}{field}")?;
-            separator = "/";
-        }
-        Ok(())
-    }
+macro_rules! list_items {
+    ($($type:ty),*) => { $(impl ListItem for $type {})* };
 }
 
-fn field_text(input: &mut &[u8]) -> Option<String> {
-    let code = *input.split_off_first()?;
-    match code {
-        FALSE | TRUE => Some((code == TRUE).to_string()),
-        BYTES => Some(unescape(input)?.escape_ascii().to_string()),
-        TEXT => String::from_utf8(unescape(input)?).ok(),
-        _ if code.abs_diff(ZERO) <= 8 => {
-            let (sign, flipped) = if code < ZERO { ("-", 0xff) } else { ("", 0) };
-            let bytes = input.split_off(..usize::from(code.abs_diff(ZERO)))?;
-            let shift_in = |number: u64, byte: &u8| number << 8 | u64::from(byte ^ flipped);
-            Some(format!("{sign}{}", bytes.iter().fold(0, shift_in)))
-        }
-        _ => None,
-    }
-}
-
-fn unescape(input: &mut &[u8]) -> Option<Vec<u8>> {
-    let mut bytes = Vec::new();
-    loop {
-        let byte = *input.split_off_first()?;
-        if byte == 0 {
-            let Some(rest) = input.strip_prefix(&[0xff]) else {
-                return Some(bytes);
-            };
-            *input = rest;
-        }
-        bytes.push(byte);
-    }
-}
+list_items!(bool, u16, u32, u64, i8, i16, i32, i64, f32, f64);
+list_items!(Time, Duration, String, Vec<u8>, Key);
+impl<const N: usize> ListItem for [u8; N] {}
 
 #[cfg(test)]
 mod tests {
@@ -251,7 +297,7 @@ mod tests {
     fn assert_sorted(fields: &[impl KeyField]) {
         for pair in fields.windows(2) {
             // Also the last key that begins with the smaller field is smaller.
-            let end = [key(&pair[0]), vec![AFTER_ALL]].concat();
+            let end = [key(&pair[0]), vec![0xff]].concat();
             assert!(end <= key(&pair[1]), "{end:?}");
         }
     }
@@ -265,15 +311,61 @@ mod tests {
         assert_sorted(&[None, Some(false), Some(true)]);
     }
 
+    #[derive(crate::Record)]
+    enum Size {
+        Small,
+        Large,
+    }
+
+    /// Stores one value, and has the key of another.
+    struct Handmade<T>(T, T);
+
+    impl<T> crate::FromReply for Handmade<T> {
+        fn from_reply(_: crate::Reply) -> crate::Result<Self> {
+            unreachable!()
+        }
+    }
+
+    impl<T: Value> Value for Handmade<T> {
+        fn value_type(types: &mut Types) -> Type {
+            T::value_type(types)
+        }
+
+        fn encode(&self, out: &mut Vec<u8>) {
+            self.0.encode(out);
+        }
+
+        fn decode(_: &[u8]) -> Option<Self> {
+            None
+        }
+
+        fn reply(self, _: &mut crate::ReplyBuffer) -> crate::Result<()> {
+            Ok(())
+        }
+    }
+
+    impl<T: KeyField> KeyField for Handmade<T> {
+        fn write_key(&self, out: &mut Vec<u8>) {
+            self.1.write_key(out);
+        }
+    }
+
     #[test]
-    fn messages_show_the_fields_of_a_key() {
-        let text = key(&"a\0é".to_owned());
-        let fields = [text, key(&-256), key(&0), key(&[0, 0xff]), key(&true)];
-        let shown = KeyText(&fields.concat(), &[]).to_string();
-        assert_eq!(shown, "a\0é/-256/0/\\x00\\xff/true");
-        assert_eq!(
-            KeyText(b"\x15\x07\x16\x01", &[]).to_string(),
-            "7/\\x16\\x01"
+    fn a_hand_written_key_that_agrees_with_the_host_passes() {
+        check_indexed(&Handmade(u64::MAX, u64::MAX));
+        check_indexed(&Handmade(-1.5f32, -1.5));
+        check_indexed(&Handmade([0, 1], [0, 1]));
+        check_indexed(&Handmade(Size::Large, Size::Large));
+        check_indexed(&Some(Handmade("é".to_owned(), "é".into())));
+        check_indexed(&None::<Handmade<bool>>);
+    }
+
+    #[test]
+    #[should_panic(expected = "differs from that of the value")]
+    fn a_look_up_with_any_other_hand_written_key_panics() {
+        write_checked(
+            &Some(Handmade("Ada".to_owned(), "ada".into())),
+            &mut Vec::new(),
         );
     }
 }

@@ -4,8 +4,8 @@ use core::ops::{
     Bound, Range, RangeBounds, RangeFrom, RangeFull, RangeInclusive, RangeTo, RangeToInclusive,
 };
 
-use super::KeyField;
-use super::key::{write_bytes, write_text};
+use super::key::{write_bytes, write_checked, write_text};
+use super::{KeyField, ListOf};
 use crate::Key;
 
 /// What can be looked up where a table has the type `F`: a value or a reference, `&str` for `String`, `&[u8]` for bytes,
@@ -32,8 +32,8 @@ macro_rules! lookup {
     };
 }
 
-lookup!([F: KeyField] F => F, F::write_key);
-lookup!([F: KeyField] &F => F, F::write_key);
+lookup!([F: KeyField] F => F, write_checked::<F>);
+lookup!([F: KeyField] &F => F, write_checked::<F>);
 lookup!([] &str => String, write_text);
 lookup!([] &[u8] => Vec<u8>, write_bytes);
 lookup!([] &[u8] => Key, write_bytes);
@@ -110,4 +110,21 @@ pub trait Fields {
 impl<First, Rest> Fields for (First, Rest) {
     type First = First;
     type Rest = Rest;
+}
+
+/// The [`Fields`] of an index over a list.
+#[diagnostic::on_unimplemented(
+    message = "`containing` needs an index over a list, and stands before `range` and `starting_with`"
+)]
+pub trait HasList {
+    /// The type of the list's items.
+    type Item;
+}
+
+impl<T> HasList for ListOf<T> {
+    type Item = T;
+}
+
+impl<First, Rest: HasList> HasList for (First, Rest) {
+    type Item = Rest::Item;
 }

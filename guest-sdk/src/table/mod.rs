@@ -44,8 +44,8 @@
 //! # fn main() {}
 //! ```
 //!
-//! [`#[derive(Record)]`](derive@crate::Record) explains the attributes. Each write keeps the indexes up to date. When an
-//! upgrade adds an index, hostd fills it before the new version takes over.
+//! [`#[derive(Record)]`](derive@crate::Record) explains the attributes. hostd keeps the indexes up to date. When an
+//! upgrade adds an index, it fills it before the new version takes over.
 //!
 //! A table that `#[plugin(tables = […])]` does not list cannot be used:
 //!
@@ -83,26 +83,28 @@
 //! }
 //! ```
 
+pub(crate) mod buffer;
 pub(crate) mod key;
 mod lookup;
 mod page;
 mod query;
+mod select;
 #[cfg(test)]
 mod vectors;
-mod write;
 
 use core::fmt;
 use core::marker::PhantomData;
 
-pub(crate) use key::KeyText;
-pub use key::{KeyField, PrimaryKeyField};
-pub use lookup::{Bounds, Fields, Lookup};
+use buffer::{Buffer, Packed};
+pub use key::{IndexField, KeyField, ListItem, ListOf, PrimaryKeyField};
+pub use lookup::{Bounds, Fields, HasList, Lookup};
 pub use page::{Cursor, Page};
 pub use query::Query;
-use write::Keys;
+pub use select::{Column, Projection};
 
+use crate::bindings::hostd::plugin::tables;
 use crate::schema::{Type, Types};
-use crate::state::{Counter, State};
+use crate::state::read_cache;
 use crate::{Access, Context, ReadOnly, ReadWrite, Rejection, Result, Value, View};
 
 /// The row of a table: a struct with [`#[derive(Record)]`](derive@crate::Record) and a field with `#[key]`.
@@ -118,20 +120,19 @@ pub trait Row: Value {
     /// The types of the primary key's fields: see [`Fields`].
     type KeyFields;
 
-    /// The bytes with which the keys of all rows begin.
-    #[doc(hidden)]
-    const PREFIX: &'static [u8];
+    // The underscores keep these apart from the items of a plugin's own traits.
 
-    /// How messages show the fields of the primary key.
+    /// A struct with a [`Column`] for each field.
     #[doc(hidden)]
-    const KEY_TEXTS: &'static [key::FieldText] = &[];
+    type __Columns;
 
+    /// The hash of the table's name.
     #[doc(hidden)]
-    fn write_primary_key(&self, out: &mut Vec<u8>);
+    const __ID: u32;
 
-    /// Appends the prefix and the fields of one of [`TableInfo::indexes`]. Returns whether no field is absent.
+    /// Checks the fields of its key and indexes that have a hand-written [`KeyField`].
     #[doc(hidden)]
-    fn write_index_key(&self, index: usize, out: &mut Vec<u8>) -> bool;
+    fn __check_keys(&self);
 }
 
 /// A table that is in the plugin's schema. `#[plugin(tables = […])]` implements it.
@@ -156,30 +157,6 @@ pub struct TableInfo {
     pub row: fn(&mut Types) -> Type,
 }
 
-/// A table, for the code that all types of rows share.
-struct AnyTable {
-    name: &'static str,
-    indexes: &'static [IndexInfo],
-    key_texts: &'static [key::FieldText],
-}
-
-impl AnyTable {
-    fn of<R: Row>() -> &'static Self {
-        const {
-            &Self {
-                name: R::TABLE.name,
-                indexes: R::TABLE.indexes,
-                key_texts: R::KEY_TEXTS,
-            }
-        }
-    }
-
-    /// The part of a row's key after the tag, the table's name and the two bytes that end it.
-    fn primary_key<'key>(&self, row_key: &'key [u8]) -> &'key [u8] {
-        &row_key[1 + self.name.len() + 2..]
-    }
-}
-
 /// What the schema says about an index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IndexInfo {
@@ -194,15 +171,15 @@ pub struct IndexInfo {
 /// An index of the table `R` over fields of the types `F`, for [`Table::index`]. `#[index(by_customer = …)]` makes the
 /// constant `R::BY_CUSTOMER`.
 pub struct Index<R, F> {
-    prefix: [u8; 5],
+    number: u32,
     types: PhantomData<fn() -> (R, F)>,
 }
 
 impl<R, F> Index<R, F> {
     #[doc(hidden)]
-    pub const fn new(prefix: [u8; 5]) -> Self {
+    pub const fn new(number: u32) -> Self {
         Self {
-            prefix,
+            number,
             types: PhantomData,
         }
     }
@@ -218,7 +195,7 @@ impl<R, F> Copy for Index<R, F> {}
 
 impl<R, F> fmt::Debug for Index<R, F> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Index({})", self.prefix.escape_ascii())
+        write!(f, "Index({})", self.number)
     }
 }
 
@@ -228,12 +205,12 @@ impl<R, F> fmt::Debug for Index<R, F> {
 ///
 /// # Panics
 /// If a stored row cannot be read as an `R`.
-pub struct Table<'ctx, R, A = ReadWrite> {
-    state: State<'ctx, A>,
-    rows: PhantomData<fn() -> R>,
+pub struct Table<'ctx, R, A = ReadWrite, S = R> {
+    access: PhantomData<&'ctx A>,
+    rows: PhantomData<fn() -> (R, S)>,
 }
 
-impl<R: Row, A> fmt::Debug for Table<'_, R, A> {
+impl<R: Row, A, S> fmt::Debug for Table<'_, R, A, S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Table({})", R::TABLE.name)
     }
@@ -253,63 +230,83 @@ impl Context {
     }
 }
 
-impl<R: Row, A: Access> Table<'_, R, A> {
+impl<'ctx, R: Row, A: Access, S: Projection> Table<'ctx, R, A, S> {
     fn new() -> Self {
         Self {
-            state: State::new(),
+            access: PhantomData,
             rows: PhantomData,
         }
     }
 
-    fn key(key: &impl Lookup<R::Key>) -> Vec<u8> {
-        let mut bytes = begin_key(R::PREFIX);
-        key.write_lookup(&mut bytes);
-        bytes
+    fn key(key: &impl Lookup<R::Key>) -> Buffer {
+        Buffer::of(|out| key.write_lookup(out))
     }
 
-    fn read(&self, key: &[u8]) -> Option<R> {
-        self.state.get(key).map(|row| decode_row(key, &row))
+    fn read(key: &[u8]) -> Option<S::Output> {
+        let row = buffer::get(R::__ID, key, S::TAGS.as_flattened())?;
+        Some(decode_row::<R, S>(Some(key), &row))
+    }
+
+    /// The same table, whose reads fetch only one field or a tuple of fields: `select(|order| order.total).get(5)`. The
+    /// closure only names them, and never runs.
+    pub fn select<C: Projection>(
+        &self,
+        _fields: fn(R::__Columns) -> C,
+    ) -> Table<'ctx, R, ReadOnly, C> {
+        Table::new()
     }
 
     /// The row with this primary key: `get(5)`, `get(&name)`, `get(("row-a", 7))`.
-    pub fn get(&self, key: impl Lookup<R::Key>) -> Option<R> {
-        self.read(&Self::key(&key))
+    pub fn get(&self, key: impl Lookup<R::Key>) -> Option<S::Output> {
+        Self::read(&Self::key(&key))
+    }
+
+    /// The row for each of these primary keys, in one call to the host.
+    pub fn get_many(
+        &self,
+        keys: impl IntoIterator<Item: Lookup<R::Key>>,
+    ) -> Vec<Option<S::Output>> {
+        let mut packed = Buffer::new();
+        for key in keys {
+            packed.extend_from_slice(&[0; 4]);
+            let start = packed.len();
+            key.write_lookup(&mut packed);
+            let length = (packed.len() - start) as u32;
+            packed[start - 4..start].copy_from_slice(&length.to_le_bytes());
+        }
+        let rows = buffer::get_many(R::__ID, &packed, S::TAGS.as_flattened());
+        let pairs = Packed(&packed).zip(Packed::of(rows.as_ref()));
+        pairs
+            .map(|(key, row)| Some(decode_row::<R, S>(key, row?)))
+            .collect()
     }
 
     /// Whether there is a row with this primary key.
     pub fn contains(&self, key: impl Lookup<R::Key>) -> bool {
-        self.state.contains(Self::key(&key))
+        tables::contains(R::__ID, &Self::key(&key))
     }
 
     /// The rows in the order of their primary keys.
-    pub fn all(&self) -> Query<R, R::KeyFields> {
-        Query::new(R::PREFIX, false)
+    pub fn all(&self) -> Query<R, R::KeyFields, S> {
+        Query::new(0)
     }
 
     /// The rows in the order of an index. Rows with equal values come in the order of their primary keys.
-    pub fn index<F>(&self, index: Index<R, F>) -> Query<R, F> {
-        Query::new(&index.prefix, true)
+    pub fn index<F>(&self, index: Index<R, F>) -> Query<R, F, S> {
+        Query::new(index.number)
     }
 }
 
 impl<R: Row> Table<'_, R, ReadWrite> {
     /// Adds a row. Fails with the code `duplicate` if another row has its primary key, or its values in a unique index.
     pub fn insert(&self, row: &R) -> Result<()> {
-        let keys = Keys::of(row);
-        write::check_free(AnyTable::of::<R>(), &keys.row)?;
-        write::store(AnyTable::of::<R>(), None, &keys, &row.to_bytes())
+        written(tables::insert(R::__ID, &encode_row(row)))
     }
 
     /// Adds a row, or replaces the one with its primary key. Fails with the code `duplicate` if another row has its
     /// values in a unique index. In a table without indexes it reads nothing.
     pub fn put(&self, row: &R) -> Result<()> {
-        let keys = Keys::of(row);
-        let old = if R::TABLE.indexes.is_empty() {
-            None
-        } else {
-            self.stored_keys(&keys.row)
-        };
-        write::store(AnyTable::of::<R>(), old.as_ref(), &keys, &row.to_bytes())
+        written(tables::put(R::__ID, &encode_row(row)))
     }
 
     /// Changes the row with this primary key, and returns it as it is then. If `change` sets another primary key, the
@@ -318,69 +315,59 @@ impl<R: Row> Table<'_, R, ReadWrite> {
     /// Fails with `not_found` if there is no such row, and with `duplicate` as [`Table::insert`] does.
     pub fn update(&self, key: impl Lookup<R::Key>, change: impl FnOnce(&mut R)) -> Result<R> {
         let key = Self::key(&key);
-        let mut row = self
-            .read(&key)
-            .ok_or_else(|| missing(AnyTable::of::<R>(), &key))?;
-        let mut old = Some(Keys::of(&row));
-        let writes = write::writes();
+        let mut row = Self::read(&key).ok_or_else(|| missing(R::__ID, R::TABLE.name, &key))?;
         change(&mut row);
-        if write::writes() != writes {
-            // `change` may have written this very row, and with it other index entries.
-            old = self.stored_keys(&key);
-        }
-        let keys = Keys::of(&row);
-        if old.is_none() {
-            write::check_free(AnyTable::of::<R>(), &keys.row)?;
-        }
-        write::store(AnyTable::of::<R>(), old.as_ref(), &keys, &row.to_bytes())?;
+        written(tables::replace(R::__ID, &key, &encode_row(&row)))?;
         Ok(row)
     }
 
     /// Removes the row with this primary key, and returns it.
     pub fn delete(&self, key: impl Lookup<R::Key>) -> Option<R> {
-        let row = self.read(&Self::key(&key))?;
-        write::remove(&Keys::of(&row));
-        Some(row)
+        let key = Self::key(&key);
+        read_cache::clear();
+        let row = buffer::delete(R::__ID, &key)?;
+        Some(decode_row::<R, R>(Some(&key), &row))
     }
 
     /// Takes the next number of the table's sequence: 1, 2, 3 and so on. No number comes twice, also after rows are
     /// deleted. The sequence does not know of keys that the plugin chooses in another way.
     pub fn next_id(&self) -> u64 {
-        Counter::<ReadWrite>::sequence(R::TABLE.name).add(1) as u64
-    }
-
-    fn stored_keys(&self, key: &[u8]) -> Option<Keys> {
-        self.read(key).map(|row| Keys::of(&row))
+        read_cache::clear();
+        tables::next_id(R::__ID)
     }
 }
 
-/// A prefix with room for a usual key, so that adding one rarely allocates again.
-fn begin_key(prefix: &[u8]) -> Vec<u8> {
-    let mut key = Vec::with_capacity(prefix.len() + 48);
-    key.extend_from_slice(prefix);
-    key
+/// The outcome of a write.
+fn written(duplicate: Option<String>) -> Result<()> {
+    // A plugin can also read its rows as plain keys.
+    read_cache::clear();
+    duplicate.map_or(Ok(()), |message| Err(Rejection::new("duplicate", message)))
 }
 
-/// The key of a row in the state.
-pub(crate) fn row_key<R: Row>(row: &R) -> Vec<u8> {
-    let mut key = begin_key(R::PREFIX);
-    row.write_primary_key(&mut key);
-    key
+/// The key and the value of a row in the state, for a migration.
+pub(crate) fn state_pair<R: Row>(row: &R) -> (Vec<u8>, Vec<u8>) {
+    let row = encode_row(row);
+    (tables::state_key(R::__ID, &row), row.to_vec())
 }
 
-fn decode_row<R: Row>(key: &[u8], row: &[u8]) -> R {
-    R::decode(row)
-        .unwrap_or_else(|| unreadable(AnyTable::of::<R>(), key, "does not have the table's type"))
+fn encode_row<R: Row>(row: &R) -> Buffer {
+    row.__check_keys();
+    Buffer::of(|out| row.encode(out))
 }
 
-#[cold]
-fn unreadable(table: &AnyTable, key: &[u8], problem: &str) -> ! {
-    let key = KeyText(table.primary_key(key), table.key_texts);
-    panic!("the row '{key}' of the table '{}' {problem}", table.name);
+fn decode_row<R: Row, S: Projection>(key: Option<&[u8]>, row: &[u8]) -> S::Output {
+    S::decode_selected(row).unwrap_or_else(|| unreadable(R::__ID, R::TABLE.name, key))
 }
 
 #[cold]
-fn missing(table: &AnyTable, key: &[u8]) -> Rejection {
-    let key = KeyText(table.primary_key(key), table.key_texts);
-    Rejection::not_found(format!("the table '{}' has no row '{key}'", table.name))
+fn unreadable(table: u32, name: &str, key: Option<&[u8]>) -> ! {
+    let row = key.map(|key| format!("the row '{}'", tables::key_text(table, key)));
+    let row = row.as_deref().unwrap_or("a row");
+    panic!("{row} of the table '{name}' does not have the table's type");
+}
+
+#[cold]
+fn missing(table: u32, name: &str, key: &[u8]) -> Rejection {
+    let key = tables::key_text(table, key);
+    Rejection::not_found(format!("the table '{name}' has no row '{key}'"))
 }

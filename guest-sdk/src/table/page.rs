@@ -5,6 +5,7 @@ use core::fmt;
 use crate::from_reply::Fields;
 use crate::replies::ReplyBuffer;
 use crate::schema::{Field, Type, Types};
+use crate::value::parts::fnv;
 use crate::{Argument, ArgumentType, FromReply, IntoReply, Reply, Result};
 
 /// Some rows of a query, from [`Query::page`](super::Query::page). As a reply it is a map with `rows` and `next`.
@@ -67,51 +68,51 @@ impl<T: FromReply> FromReply for Page<T> {
 ///
 /// It stays valid when rows are added or removed. Whatever cursor a client sends, it gets only rows of the query.
 /// A cursor is not encrypted: it holds the last row's primary key and indexed fields, except those fixed by `eq`.
+///
+/// A client with live pages joins two cursors, as `FROM.TO` or `.TO`, to ask for the rows between them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cursor(pub(super) Vec<u8>);
 
-/// The digits of base64url.
-const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-/// The first character. It names the format, and keeps a cursor from beginning with `-` like an option.
-const FORMAT: char = 'c';
-
-/// FNV-1a. Without it, a cursor that was cut or mistyped would silently lead to another place.
-fn checksum(bytes: &[u8]) -> [u8; 4] {
-    let mix = |hash: u32, byte: &u8| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193);
-    bytes.iter().fold(0x811c_9dc5, mix).to_le_bytes()
-}
-
 impl fmt::Display for Cursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut text = String::from(FORMAT);
-        for chunk in [&self.0[..], &checksum(&self.0)].concat().chunks(3) {
-            let mut bits = [0; 4];
-            bits[..chunk.len()].copy_from_slice(chunk);
-            let bits = u32::from_be_bytes(bits) as usize;
-            let digit = |place| char::from(DIGITS[bits >> (26 - 6 * place) & 63]);
-            text.extend((0..=chunk.len()).map(digit));
-        }
-        f.write_str(&text)
+        f.write_str(&String::from_utf8_lossy(&self.0))
     }
 }
 
 impl Cursor {
+    // It does not ask the host: plugins without tables pass on cursors too, and unit tests have no host.
     fn from_text(text: &[u8]) -> Option<Self> {
-        let mut bytes = Vec::with_capacity(text.len());
-        for chunk in text.strip_prefix(&[FORMAT as u8])?.chunks(4) {
-            let mut bits = 0;
-            for (place, digit) in chunk.iter().enumerate() {
-                let value = DIGITS.iter().position(|known| known == digit)? as u32;
-                bits |= value << (26 - 6 * place);
-            }
-            if chunk.len() == 1 {
-                return None;
-            }
-            bytes.extend_from_slice(&bits.to_be_bytes()[..chunk.len() - 1]);
-        }
-        let (place, sum) = bytes.split_last_chunk()?;
-        (*sum == checksum(place)).then(|| Self(place.to_vec()))
+        let is_valid = match text.strip_prefix(b".") {
+            Some(to) => is_intact(to),
+            None => text.splitn(2, |byte| *byte == b'.').all(is_intact),
+        };
+        is_valid.then(|| Self(text.to_vec()))
     }
+}
+
+/// Whether this is `c`, and then in base64url some bytes and their checksum.
+fn is_intact(text: &[u8]) -> bool {
+    let [b'c', digits @ ..] = text else {
+        return false;
+    };
+    let (mut bytes, mut bits, mut count) = (Vec::with_capacity(text.len()), 0u16, 0);
+    for digit in digits {
+        let value = match digit {
+            b'A'..=b'Z' => digit - b'A',
+            b'a'..=b'z' => digit - b'a' + 26,
+            b'0'..=b'9' => digit - b'0' + 52,
+            b'-' => 62,
+            b'_' => 63,
+            _ => return false,
+        };
+        (bits, count) = (bits << 6 | u16::from(value), count + 6);
+        if count >= 8 {
+            count -= 8;
+            bytes.push((bits >> count) as u8);
+        }
+    }
+    let parts = bytes.split_last_chunk().filter(|_| count < 6);
+    parts.is_some_and(|(place, sum)| *sum == fnv(place).to_le_bytes())
 }
 
 impl Argument for Cursor {
@@ -150,15 +151,17 @@ mod tests {
 
     #[test]
     fn a_cursor_is_read_from_its_whole_text_only() {
-        for length in 0..8 {
-            let cursor = Cursor((0..length).map(|place| 255 - place * 31).collect());
-            let text = cursor.to_string().into_bytes();
-            assert!(text.iter().all(|digit| DIGITS.contains(digit)));
-            for end in 0..text.len() {
-                assert_eq!(Cursor::from_text(&text[..end]), None);
+        let read = |text: &str| Cursor::from_text(text.as_bytes()).map(|it| it.to_string());
+        for one in ["cxZ0cgQ", "c_06CC3o", "c--AO2Cfm"] {
+            for text in [one.into(), format!(".{one}"), format!("{one}.{one}")] {
+                assert_eq!(read(&text), Some(text));
             }
-            assert_eq!(Cursor::from_text(&[&text[..], b"A"].concat()), None);
-            assert_eq!(Cursor::from_text(&text), Some(cursor));
+            for end in 0..one.len() {
+                assert_eq!(read(&one[..end]), None);
+                assert_eq!(read(&format!("{one}.{}", &one[..end])), None);
+            }
+            assert_eq!(read(&format!("{one}A")), None);
+            assert_eq!(read(&format!(".{one}.{one}")), None);
         }
     }
 }

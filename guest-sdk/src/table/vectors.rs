@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value as Json, json};
 
-use super::write::Keys;
 use super::{KeyField, Lookup, Row};
 use crate::prelude::*;
 use crate::{Argument, Date, Timestamp, Value};
@@ -133,11 +132,7 @@ fn keys<T: KeyField>(ty: impl Into<Json>, keys: &[T]) {
 fn rows<R: Row>(rows: &[R]) {
     let vectors = vectors("tables", "/table/name", &R::TABLE.name.into(), rows.len());
     for (vector, row) in vectors.iter().zip(rows) {
-        let keys = Keys::of(row);
-        assert_eq!(hex(&keys.row), vector["row_key"]);
         assert_eq!(hex(&row.to_bytes()), vector["row_value"]);
-        let entries: Json = keys.entries.iter().map(|entry| hex(&entry.key)).collect();
-        assert_eq!(entries, vector["index_keys"]);
     }
 }
 
@@ -172,11 +167,7 @@ fn scalars_match_the_vectors() {
 fn by_text<T: KeyField + Argument + Debug>(ty: &str, count: usize) {
     let parse = |vector: &Json| {
         let text = vector["json"].as_str().unwrap();
-        let value = T::parse(text.into()).unwrap();
-        let mut key = Vec::new();
-        value.write_key(&mut key);
-        assert_eq!(T::take_key_text(&mut &key[..]).unwrap(), text);
-        value
+        T::parse(text.into()).unwrap()
     };
     let all: Vec<T> = vectors("values", "/type", &ty.into(), count)
         .iter()
@@ -257,7 +248,7 @@ fn keys_match_the_vectors() {
 }
 
 #[test]
-fn rows_and_index_entries_match_the_vectors() {
+fn rows_match_the_vectors() {
     rows(&orders());
     let seat = |row: &str, number, holder: Option<&str>| Seats {
         row: row.into(),

@@ -43,6 +43,12 @@ fn take_child<'bytes>(input: &mut &'bytes [u8]) -> Option<&'bytes [u8]> {
     None
 }
 
+/// FNV-1a with 32 bits.
+pub(crate) fn fnv(bytes: &[u8]) -> u32 {
+    let mix = |hash: u32, byte: &u8| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193);
+    bytes.iter().fold(0x811c_9dc5, mix)
+}
+
 /// Appends the tag of a field or a variant.
 pub fn write_tag(tag: u32, out: &mut Vec<u8>) {
     out.extend_from_slice(&tag.to_le_bytes()[..3]);

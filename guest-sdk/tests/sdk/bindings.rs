@@ -40,7 +40,7 @@ fn plugin_world_is_current() {
         default_bindings_module: Some("::hostd_sdk::bindings".into()),
         ..Opts::default()
     };
-    check("src/bindings/plugin.rs", "../wit", "typed-plugin", options);
+    check("src/bindings/plugin.rs", "../wit", "application", options);
 }
 
 #[test]

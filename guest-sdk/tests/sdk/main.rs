@@ -6,3 +6,4 @@ mod expansion;
 mod handlers;
 mod schema;
 mod table_conversion;
+mod table_types;

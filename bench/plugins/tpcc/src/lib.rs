@@ -29,9 +29,10 @@ impl Tpcc {
         c_id: u32,
         #[names("item", "warehouse", "quantity")] lines: Vec<(u32, u32, u32)>,
     ) -> Result<i64> {
-        let tax = ctx.table::<Warehouse>().get(w_id).ok_or_else(missing)?.tax;
-        let customer = ctx.table::<Customer>().get((w_id, d_id, c_id));
-        let discount = customer.ok_or_else(missing)?.discount;
+        let taxes = ctx.table::<Warehouse>().select(|row| row.tax);
+        let tax = taxes.get(w_id).ok_or_else(missing)?;
+        let discounts = ctx.table::<Customer>().select(|row| row.discount);
+        let discount = discounts.get((w_id, d_id, c_id)).ok_or_else(missing)?;
         let districts = ctx.table::<District>();
         let district = districts.update((w_id, d_id), |row| row.next_o_id += 1)?;
         let o_id = district.next_o_id - 1;
@@ -124,13 +125,15 @@ impl Tpcc {
     #[read]
     fn order_status(view: &View, w_id: u32, d_id: u32, who: String) -> Result<i64> {
         let c_id = customer_id(view, w_id, d_id, &who)?;
-        let customer = view.table::<Customer>().get((w_id, d_id, c_id));
+        let balances = view.table::<Customer>().select(|row| row.balance);
+        let balance = balances.get((w_id, d_id, c_id)).ok_or_else(missing)?;
         let orders = view.table::<Order>().index(Order::BY_CUSTOMER);
-        let last = orders.eq(w_id).eq(d_id).eq(c_id).reverse().limit(1).next();
-        let (customer, order) = customer.zip(last).ok_or_else(missing)?;
-        let lines = view.table::<OrderLine>().all().eq(w_id).eq(d_id);
-        let values = lines.eq(order.id).map(|it| it.amount + i64::from(it.i_id));
-        Ok(i64::from(order.id) + customer.balance + values.sum::<i64>())
+        let ids = orders.eq(w_id).eq(d_id).eq(c_id).select(|row| row.id);
+        let o_id = ids.reverse().limit(1).next().ok_or_else(missing)?;
+        let lines = view.table::<OrderLine>().all().eq(w_id).eq(d_id).eq(o_id);
+        let lines = lines.select(|row| (row.amount, row.i_id));
+        let values = lines.map(|(amount, i_id)| amount + i64::from(i_id));
+        Ok(i64::from(o_id) + balance + values.sum::<i64>())
     }
 
     /// Delivers one order in each district of a warehouse.
@@ -149,16 +152,17 @@ impl Tpcc {
     /// Counts the recently sold items that are running out.
     #[read]
     fn stock_level(view: &View, w_id: u32, d_id: u32, threshold: u32) -> Result<i64> {
-        let district = view.table::<District>().get((w_id, d_id));
-        let since = district.ok_or_else(missing)?.next_o_id.saturating_sub(20);
+        let next_ids = view.table::<District>().select(|row| row.next_o_id);
+        let next_id = next_ids.get((w_id, d_id)).ok_or_else(missing)?;
+        let since = next_id.saturating_sub(20);
         let lines = view.table::<OrderLine>().all().eq(w_id).eq(d_id);
-        let mut sold: Vec<u32> = lines.range(since..).map(|line| line.i_id).collect();
+        let mut sold: Vec<u32> = lines.range(since..).select(|line| line.i_id).collect();
         sold.sort_unstable();
         sold.dedup();
         let mut low = 0;
-        for i_id in sold {
-            let stock = view.table::<Stock>().get((w_id, i_id));
-            low += i64::from(stock.ok_or_else(missing)?.quantity < threshold);
+        let quantities = view.table::<Stock>().select(|row| row.quantity);
+        for quantity in quantities.get_many(sold.iter().map(|i_id| (w_id, i_id))) {
+            low += i64::from(quantity.ok_or_else(missing)? < threshold);
         }
         Ok(low)
     }
@@ -242,7 +246,12 @@ fn deliver(ctx: &Context, pending: &NewOrder, carrier_id: u32) -> Result<i64> {
 fn customer_id(view: &View, w_id: u32, d_id: u32, who: &str) -> Result<u32> {
     who.parse().or_else(|_| {
         let index = view.table::<Customer>().index(Customer::BY_NAME);
-        let ids: Vec<u32> = index.eq(w_id).eq(d_id).eq(who).map(|row| row.id).collect();
+        let ids: Vec<u32> = index
+            .eq(w_id)
+            .eq(d_id)
+            .eq(who)
+            .select(|row| row.id)
+            .collect();
         ids[..ids.len().div_ceil(2)]
             .last()
             .copied()

@@ -121,12 +121,10 @@ fn make_transparent(input: &DeriveInput, inner: &Type, parts: &mut Parts) {
         }
     };
     let key = quote! {
+        const IS_HOSTS_ENCODING: bool = <#inner as ::hostd_sdk::table::KeyField>::IS_HOSTS_ENCODING;
+
         fn write_key(&self, out: &mut ::std::vec::Vec<u8>) {
             ::hostd_sdk::table::KeyField::write_key(&self.0, out);
-        }
-
-        fn take_key_text(key: &mut &[u8]) -> ::core::option::Option<::std::string::String> {
-            <#inner as ::hostd_sdk::table::KeyField>::take_key_text(key)
         }
 
         fn is_absent(&self) -> bool {
@@ -137,6 +135,7 @@ fn make_transparent(input: &DeriveInput, inner: &Type, parts: &mut Parts) {
         implement(input, quote!(Argument), Some(inner), argument),
         implement(input, quote!(table::KeyField), Some(inner), key),
         implement(input, quote!(table::PrimaryKeyField), Some(inner), quote!()),
+        implement(input, quote!(table::ListItem), None, quote!()),
     ]);
 }
 

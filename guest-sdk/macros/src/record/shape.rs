@@ -58,6 +58,7 @@ fn renamed(attribute: &Attribute) -> Result<String> {
 
 pub(super) struct Field {
     pub(super) member: Member,
+    pub(super) visibility: syn::Visibility,
     pub(super) ty: Type,
     /// `None` in a tuple.
     name: Option<Name>,
@@ -81,6 +82,7 @@ impl Field {
         };
         Ok(Self {
             member,
+            visibility: field.vis.clone(),
             ty: field.ty.clone(),
             name,
             binding: format_ident!("field_{place}"),
@@ -94,7 +96,7 @@ impl Field {
         self.name.as_ref().map_or("", |name| &name.text)
     }
 
-    fn tag(&self) -> u32 {
+    pub(super) fn tag(&self) -> u32 {
         self.name.as_ref().map_or(0, |name| name.tag)
     }
 

@@ -1,6 +1,6 @@
 //! Reads `#[key]`, `#[table]` and `#[index]` of a struct, and implements `Row`.
 
-use proc_macro2::{Literal, TokenStream};
+use proc_macro2::{Group, TokenStream, TokenTree};
 use quote::{format_ident, quote, quote_spanned};
 use syn::ext::IdentExt as _;
 use syn::meta::ParseNestedMeta;
@@ -11,9 +11,6 @@ use syn::{DeriveInput, Error, Ident, LitStr, Member, Result, Token, parenthesize
 use super::shape::Field;
 use super::{fnv, last_name, snake_case};
 
-/// The first bytes of the keys of rows and of index entries, as `docs/schema.md` specifies them.
-const ROW_TAG: u8 = 6;
-const INDEX_TAG: u8 = 7;
 /// The SDK looks up tuples of up to so many fields.
 const MOST_KEY_FIELDS: usize = 6;
 
@@ -28,7 +25,6 @@ struct Index<'fields> {
     ident: Ident,
     fields: Vec<&'fields Field>,
     is_unique: bool,
-    prefix: [u8; 5],
 }
 
 /// The implementation of `Row` and the constants of the indexes; nothing if the struct is not a table.
@@ -66,7 +62,7 @@ pub(super) fn expand(input: &DeriveInput, fields: &[Field]) -> Result<TokenStrea
             }
         })?;
     }
-    Ok(table.expand(input))
+    Ok(table.expand(input, fields))
 }
 
 /// Explains the usual mistakes. The trait `PrimaryKeyField` also finds those behind aliases and newtypes.
@@ -128,16 +124,13 @@ impl<'fields> Table<'fields> {
             };
             return Err(Error::new(wanted.span(), problem));
         }
-        let names: Vec<_> = fields.iter().map(|field| field.name()).collect();
-        let suffix = if is_unique { " unique" } else { "" };
-        let identity = format!("{}({}){suffix}", self.name, names.join(","));
-        let [a, b, c, d] = fnv(&identity).to_be_bytes();
-        let prefix = [INDEX_TAG, a, b, c, d];
+        let name = |field: &&'fields Field| field.name();
         for other in &self.indexes {
             if other.ident == ident {
                 return Err(Error::new(ident.span(), "two indexes have this name"));
             }
-            if other.prefix == prefix {
+            let has_same_fields = other.fields.iter().map(name).eq(fields.iter().map(name));
+            if has_same_fields && other.is_unique == is_unique {
                 let message = format!("the index `{}` has the same entries", other.ident);
                 return Err(Error::new(ident.span(), message));
             }
@@ -146,28 +139,27 @@ impl<'fields> Table<'fields> {
             ident,
             fields,
             is_unique,
-            prefix,
         });
         Ok(())
     }
 
-    fn expand(&self, input: &DeriveInput) -> TokenStream {
+    fn expand(&self, input: &DeriveInput, fields: &[Field]) -> TokenStream {
         let (ident, name, watchable) = (&input.ident, &self.name, self.is_watchable);
-        let prefix = Literal::byte_string(&[&[ROW_TAG], name.as_bytes(), &[0, 0]].concat());
+        let (id, columns) = (fnv(name), columns(input, fields));
         let key_names = self.key.iter().map(|field| field.name());
         let key_types = self.key.iter().map(|field| &field.ty);
-        let key_fields = nested_types(&self.key);
-        let key_writes = self.key.iter().map(|Field { member, ty, .. }| {
-            quote_spanned!(ty.span() => ::hostd_sdk::__private::write_primary::<#ty>(&self.#member, out);)
+        let key_fields = key_types
+            .clone()
+            .rfold(quote!(()), |rest, ty| quote!((#ty, #rest)));
+        let key_checks = self.key.iter().map(|Field { member, ty, .. }| {
+            quote_spanned!(ty.span() => ::hostd_sdk::__private::__sdk::check_primary::<#ty>(&self.#member);)
         });
-        let key_texts = self.key.iter().map(|Field { ty, .. }| {
-            quote_spanned!(ty.span() => <#ty as ::hostd_sdk::table::KeyField>::take_key_text)
-        });
+        let indexed = self.indexes.iter().flat_map(|index| &index.fields);
+        let members = indexed.map(|field| &field.member);
         let infos = self.indexes.iter().map(Index::info);
-        let places = 0..self.indexes.len();
-        let index_writes = self.indexes.iter().map(Index::write);
-        let constants = self.indexes.iter().map(|index| index.constant(input));
-        quote! {
+        let numbered = self.indexes.iter().zip(1..);
+        let constants = numbered.map(|(index, number)| index.constant(input, number));
+        let row = quote! {
             #[automatically_derived]
             impl ::hostd_sdk::table::Row for #ident {
                 const TABLE: ::hostd_sdk::table::TableInfo = ::hostd_sdk::table::TableInfo {
@@ -177,23 +169,20 @@ impl<'fields> Table<'fields> {
                     watchable: #watchable,
                     row: <Self as ::hostd_sdk::Value>::value_type,
                 };
-                const PREFIX: &'static [u8] = #prefix;
-                const KEY_TEXTS: &'static [::hostd_sdk::__private::__sdk::FieldText] = &[#(#key_texts),*];
+                const __ID: u32 = #id;
                 #[allow(unused_parens, reason = "a key of one field is not a tuple")]
                 type Key = (#(#key_types),*);
                 type KeyFields = #key_fields;
+                type __Columns = __Columns;
 
-                fn write_primary_key(&self, out: &mut ::std::vec::Vec<u8>) {
-                    #(#key_writes)*
-                }
-
-                fn write_index_key(&self, index: usize, out: &mut ::std::vec::Vec<u8>) -> bool {
-                    match index {
-                        #(#places => #index_writes)*
-                        _ => ::core::unreachable!(),
-                    }
+                fn __check_keys(&self) {
+                    #(#key_checks)*
+                    #(::hostd_sdk::__private::__sdk::check_indexed(&self.#members);)*
                 }
             }
+        };
+        quote! {
+            const _: () = { #columns #row };
 
             #[allow(dead_code, reason = "a unique index is of use without queries")]
             impl #ident {
@@ -215,10 +204,30 @@ fn field_list(meta: &ParseNestedMeta) -> Result<Vec<Ident>> {
     Ok(idents.into_iter().collect())
 }
 
-/// `(A, (B, ()))`.
-fn nested_types(fields: &[&Field]) -> TokenStream {
-    let nest = |rest, Field { ty, .. }: &&Field| quote!((#ty, #rest));
-    fields.iter().rfold(quote!(()), nest)
+/// The struct whose fields the closure of `select` chooses from.
+fn columns(input: &DeriveInput, fields: &[Field]) -> TokenStream {
+    let columns = fields.iter().map(|field| {
+        let (visibility, member, ty) = (&field.visibility, &field.member, &field.ty);
+        let (ty, tag) = (replace_self(quote!(#ty), &input.ident), field.tag());
+        quote!(#visibility #member: ::hostd_sdk::table::Column<#ty, #tag>)
+    });
+    let visibility = &input.vis;
+    quote! {
+        #[doc(hidden)]
+        #[allow(dead_code, non_snake_case, reason = "it mirrors the row")]
+        #visibility struct __Columns { #(#columns),* }
+    }
+}
+
+fn replace_self(tokens: TokenStream, name: &Ident) -> TokenStream {
+    let replace = |token| match token {
+        TokenTree::Ident(ident) if ident == "Self" => name.clone().into(),
+        TokenTree::Group(group) => {
+            Group::new(group.delimiter(), replace_self(group.stream(), name)).into()
+        }
+        other => other,
+    };
+    tokens.into_iter().map(replace).collect()
 }
 
 impl Index<'_> {
@@ -228,30 +237,27 @@ impl Index<'_> {
         quote!(::hostd_sdk::table::IndexInfo { name: #name, fields: &[#(#fields),*], unique: #unique })
     }
 
-    fn write(&self) -> TokenStream {
-        let prefix = self.prefix;
-        let members: Vec<_> = self.fields.iter().map(|field| &field.member).collect();
-        let types = self.fields.iter().map(
-            |Field { ty, .. }| quote_spanned!(ty.span() => <#ty as ::hostd_sdk::table::KeyField>),
+    /// `(A, (B, ()))`, with the type of its items for a list.
+    fn types(&self) -> TokenStream {
+        let fields = self.fields.iter().map(
+            |Field { ty, .. }| quote_spanned!(ty.span() => <#ty as ::hostd_sdk::table::IndexField>),
         );
-        let types: Vec<_> = types.collect();
-        quote!({
-            out.extend_from_slice(&[#(#prefix),*]);
-            #(#types::write_key(&self.#members, out);)*
-            !(#(#types::is_absent(&self.#members))||*)
-        })
+        let end = fields
+            .clone()
+            .fold(quote!(()), |other, field| quote!(#field::ListOr<#other>));
+        fields.rfold(end, |rest, field| quote!((#field::Item, #rest)))
     }
 
-    fn constant(&self, input: &DeriveInput) -> TokenStream {
+    fn constant(&self, input: &DeriveInput, number: u32) -> TokenStream {
         let name = self.ident.unraw().to_string().to_uppercase();
         let name = format_ident!("{name}", span = self.ident.span());
         let names: Vec<_> = self.fields.iter().map(|field| field.name()).collect();
         let doc = format!("The index by `{}`.", names.join("`, `"));
-        let (visibility, prefix, types) = (&input.vis, self.prefix, nested_types(&self.fields));
+        let (visibility, types) = (&input.vis, self.types());
         quote! {
             #[doc = #doc]
             #visibility const #name: ::hostd_sdk::table::Index<Self, #types> =
-                ::hostd_sdk::table::Index::new([#(#prefix),*]);
+                ::hostd_sdk::table::Index::new(#number);
         }
     }
 }

@@ -146,6 +146,8 @@ fn by_name(input: &DeriveInput, variants: &[Variant]) -> TokenStream {
         }
     };
     let key = quote! {
+        const IS_HOSTS_ENCODING: bool = true;
+
         fn write_key(&self, out: &mut ::std::vec::Vec<u8>) {
             ::hostd_sdk::__private::write_text(match self { #(#paths {} => #names),* }, out);
         }
@@ -154,5 +156,6 @@ fn by_name(input: &DeriveInput, variants: &[Variant]) -> TokenStream {
         implement(input, quote!(Argument), None, argument),
         implement(input, quote!(table::KeyField), None, key),
         implement(input, quote!(table::PrimaryKeyField), None, quote!()),
+        implement(input, quote!(table::ListItem), None, quote!()),
     ])
 }

@@ -11,6 +11,7 @@ mod outbox;
 mod quotas;
 mod request_ids;
 mod schemas;
+mod tables;
 mod time;
 mod uploads;
 mod versions;

@@ -90,7 +90,7 @@ fn arguments_are_checked_and_errors_name_the_field() {
 
 #[test]
 fn older_cluster_versions_refuse_tables_as_an_older_hostd_does() {
-    let log = Log::bootstrapped(vec![file("orders").to_vec(), tally()]).with_cluster_version(11);
+    let log = Log::bootstrapped(vec![file("posts-own").to_vec(), tally()]).with_cluster_version(11);
     let outcomes = Rig::new().follow(&log).remove(0).0;
     assert_eq!(code(&outcomes[1]), &RejectionCode::InvalidArgument);
     assert_eq!(result(&outcomes[2]), "installed");

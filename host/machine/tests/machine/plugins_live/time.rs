@@ -111,7 +111,7 @@ fn at_version(cluster_version: u32, components: Vec<Vec<u8>>) -> Rig {
 
 #[test]
 fn cluster_version_12_refuses_timestamps_as_a_schema_that_it_cannot_parse() {
-    let tables = component("tests/fixtures/tables");
+    let tables = super::accounting::with_timestamp();
     let [mut old, mut new] = [12, 13].map(|version| {
         let mut rig = at_version(version, Vec::new());
         for piece in upload(&tables) {

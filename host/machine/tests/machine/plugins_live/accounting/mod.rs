@@ -35,6 +35,17 @@ fn table(name: char, row: Value) -> Value {
     json!({"name": name, "row": row, "key": ["id"]})
 }
 
+/// A plugin that needs cluster version 13 only for its schema.
+pub(super) fn with_timestamp() -> Vec<u8> {
+    let row = with_field(record([]), "at", json!("timestamp"));
+    let version = Version {
+        state_version: 1,
+        tables: vec![table('a', row)],
+        ..Version::default()
+    };
+    version.component()
+}
+
 fn options(allow_data_loss: bool, keep_old_values: bool) -> UpgradeOptions {
     let mut options = UpgradeOptions::default();
     (options.allow_data_loss, options.keep_old_values) = (allow_data_loss, keep_old_values);

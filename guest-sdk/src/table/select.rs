@@ -1,0 +1,64 @@
+//! Which fields of a row are fetched.
+
+use core::marker::PhantomData;
+
+use super::Row;
+use crate::Value;
+use crate::value::parts::read_fields;
+
+/// Stands for a field of the type `T` in the closure of [`Table::select`](super::Table::select).
+#[derive(Debug)]
+pub struct Column<T, const TAG: u32>(PhantomData<fn() -> T>);
+
+/// What a read fetches: a whole row, a [`Column`], or a tuple of up to 12 columns.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot be selected",
+    note = "name a field or a tuple of fields, as in `select(|order| (order.id, order.total))`, and compute with `map`"
+)]
+pub trait Projection {
+    /// The row, the field's value, or a tuple of values.
+    type Output;
+
+    /// The tags of the fields; none for all.
+    #[doc(hidden)]
+    const TAGS: &'static [[u8; 3]];
+
+    #[doc(hidden)]
+    fn decode_selected(record: &[u8]) -> Option<Self::Output>;
+}
+
+#[diagnostic::do_not_recommend]
+impl<R: Row> Projection for R {
+    type Output = R;
+    const TAGS: &'static [[u8; 3]] = &[];
+
+    #[inline]
+    fn decode_selected(record: &[u8]) -> Option<R> {
+        R::decode(record)
+    }
+}
+
+/// Implements [`Projection`] for these columns, and for each shorter list.
+macro_rules! columns {
+    () => {};
+    (@rest $_type:ident $_tag:ident $($rest:tt)*) => { columns!($($rest)*); };
+    ($($type:ident $tag:ident)*) => {
+        #[allow(unused_parens, reason = "one column is not a tuple")]
+        impl<$($type: Value, const $tag: u32),*> Projection for ($(Column<$type, $tag>),*) {
+            type Output = ($($type),*);
+            const TAGS: &'static [[u8; 3]] = &[$([$tag as u8, ($tag >> 8) as u8, ($tag >> 16) as u8]),*];
+
+            fn decode_selected(record: &[u8]) -> Option<Self::Output> {
+                let tags = [$($tag),*];
+                let mut found = tags.map(|_| None);
+                read_fields(record, &tags, &mut found)?;
+                let mut found = found.into_iter();
+                Some(($($type::decode_field(found.next()?)?),*))
+            }
+        }
+
+        columns!(@rest $($type $tag)*);
+    };
+}
+
+columns!(A TA B TB C TC D TD E TE F TF G TG H TH I TI J TJ K TK L TL);
