@@ -50,7 +50,11 @@ func TestMistakesAreExplained(t *testing.T) {
 		"must be uint64 and not string":                    func() { NewTable[string, order]("t") },
 		"must be struct{ Row string; Number uint16 }":      func() { NewTable[string, seat]("t") },
 		`order has no field "Buyer"; it has ID, Custo`:     func() { NewTable[uint64, order]("t").Index("i", "Buyer") },
-		"an index takes scalars":                           func() { NewTable[uint64, order]("t").Index("i", "Seats") },
+		"an index takes scalars":                           func() { NewTable[int, keyed[[]tree]]("t").Index("i", "Value") },
+		"is its second slice":                              func() { NewTable[uint64, order]("t").Index("i", "Seats", "Seats") },
+		"needs an index over a slice":                      func() { NewTable[uint64, order]("t").Query(nil).Containing(1) },
+		"is a uint64, and the query has a string":          func() { NewTable[uint64, order]("t").Query(nil).Eq("1") },
+		`has no field "id" of the type int`:                func() { Select[struct{ ID int }](NewTable[uint64, order]("t")) },
 		"must begin with a lowercase letter":               func() { Register(Plugin{Name: "Shop"}) },
 		"the fields of a struct, not a string":             declareCommand[string],
 		"argument Second of c: an argument that must":      declareCommand[late],
@@ -110,9 +114,18 @@ func TestAQueryConvertsConstantsForAFloatField(t *testing.T) {
 	resetDeclarations(t)
 	query := NewTable[int, keyed[float32]]("t").Index("i", "Value").Query(nil)
 	for constant, value := range map[any]float32{0.1: 0.1, 2: 2} {
-		if got, want := query.walk.with(constant), query.walk.with(value); string(got) != string(want) {
+		if got, want := query.Eq(constant).rows.Conditions, query.Eq(value).rows.Conditions; string(got) != string(want) {
 			t.Errorf("%v is looked up as %x, and stored as %x", constant, got, want)
 		}
+	}
+}
+
+func TestConditionsNeedNoAllocationsOfTheirOwn(t *testing.T) {
+	resetDeclarations(t)
+	query := NewTable[seatKey, seat]("t").Query(nil)
+	row, number := t.Name(), 1000
+	if count := testing.AllocsPerRun(100, func() { number++; query.Eq(row).From(number).Reverse() }); count > 0 {
+		t.Error(count)
 	}
 }
 

@@ -80,14 +80,16 @@ func MigrateTable[Old, K, R any](name string, into *Table[K, R], convert func(ol
 	convertRow := func(pair Pair) ([]Pair, error) {
 		var old Old
 		if !oldType.Decode(pair.Value, codec.Pointer(&old)) {
-			return nil, unreadable("the row '"+codec.KeyText(pair.Key[len(prefix):])+"' of the table '"+name+"'", oldType)
+			// hostd adds the row's key to the message.
+			return nil, unreadable("a row of the table '"+name+"'", oldType)
 		}
 		host.Reseed()
 		row, err := convert(old)
 		if row == nil || err != nil {
 			return nil, err
 		}
-		return []Pair{{t.appendKey(nil, t.key, codec.Pointer(row)), t.row.Append(nil, codec.Pointer(row))}}, nil
+		value := t.row.Append(nil, codec.Pointer(row))
+		return []Pair{{host.StateKey(t.id, value), value}}, nil
 	}
 	return TableMigration{addConversion(conversion{
 		from: from, prefix: prefix, kind: "table", name: name, old: oldType, into: t.name, convert: convertRow,

@@ -1,13 +1,17 @@
+//go:build !wasip1
+
 package hostd
 
 import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
 	"hostd.local/sdk/internal/codec"
+	"hostd.local/sdk/internal/host"
 )
 
 func TestAMigrationMovesRowsWithTheirSequenceAndKeepsOtherKeys(t *testing.T) {
@@ -42,7 +46,16 @@ func TestAMigrationMovesRowsWithTheirSequenceAndKeepsOtherKeys(t *testing.T) {
 }
 
 func pairOf[K, R any](t *Table[K, R], row R) Pair {
-	return Pair{t.table.keysOf(codec.Pointer(&row)).row, t.table.row.Append(nil, codec.Pointer(&row))}
+	value := t.table.row.Append(nil, codec.Pointer(&row))
+	return Pair{host.StateKey(t.table.id, value), value}
+}
+
+// The whole row stands in for the primary key that hostd would take from it.
+func init() {
+	host.StateKey = func(id uint32, row []byte) []byte {
+		i := slices.IndexFunc(declared.tables, func(t *table) bool { return t.id == id })
+		return append(codec.Prefix(tagRow, declared.tables[i].name), row...)
+	}
 }
 
 func checkMigration(t *testing.T, from uint32, old Pair, want ...Pair) {

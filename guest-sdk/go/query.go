@@ -21,62 +21,98 @@ import (
 //
 // A value for Eq, From, After, To or Before must have the type of the field, or be a constant that fits it. nil stands
 // for a nil pointer. Any other value is a panic.
-type Query[R any] struct{ walk walk }
+type Query[R any] struct{ selection }
+
+// selection is a query without its type. Queries share its slices, so it never changes their bytes.
+type selection struct {
+	rows  host.Selection
+	shape *shape
+	// fields has the fields of the key or the index. Eq has fixed some of them.
+	fields       []codec.Field
+	fixed, limit int
+	isBounded    bool
+}
 
 // Query returns all rows, in the order of their primary keys.
-func (t *Table[K, R]) Query(Reader) Query[R] {
-	return Query[R]{newWalk(&t.table, t.table.prefix, t.table.key)}
-}
+func (t *Table[K, R]) Query(Reader) Query[R] { return Query[R]{t.table.all(0, t.table.key)} }
 
 // Query returns all rows in the order of the index. Rows with equal values come in the order of their primary keys.
 func (i *Index[R]) Query(Reader) Query[R] {
-	return Query[R]{newWalk(i.table, i.index.prefix, i.index.fields)}
+	return Query[R]{i.table.all(i.index.number, i.index.fields)}
 }
 
-// Eq selects the rows whose next field has this value. A further Eq, or a bound, narrows the field after it.
+func (t *table) all(index uint32, fields []codec.Field) selection {
+	return selection{rows: host.Selection{Table: t.id, Index: index}, shape: &t.shape, fields: fields, limit: noLimit}
+}
+
+// Eq selects the rows whose next field has this value, or this item if it is a slice. A further Eq, or a bound, narrows
+// the field after it.
 func (q Query[R]) Eq(value any) Query[R] {
-	if q.walk.isBounded {
-		panic("Eq comes before From, After, To and Before")
+	if q.isBounded {
+		panic("Eq comes before From, After, To, Before, StartingWith and Present")
 	}
-	fixed := slices.Clip(q.walk.with(value))
-	q.walk.fixed, q.walk.start, q.walk.end = fixed, fixed, append(fixed, codec.AfterAll)
-	q.walk.fields = q.walk.fields[1:]
+	q.add('=', q.next(), value)
+	q.fixed++
 	return q
 }
 
 // From selects the rows whose next field has at least this value.
 func (q Query[R]) From(value any) Query[R] {
-	q.walk.startAt(q.walk.with(value))
+	q.add('[', q.bounded(), value)
 	return q
 }
 
 // After selects the rows whose next field has a greater value.
 func (q Query[R]) After(value any) Query[R] {
-	q.walk.startAt(append(q.walk.with(value), codec.AfterAll))
+	q.add('(', q.bounded(), value)
 	return q
 }
 
 // To selects the rows whose next field has at most this value.
 func (q Query[R]) To(value any) Query[R] {
-	q.walk.endAt(append(q.walk.with(value), codec.AfterAll))
+	q.add(']', q.bounded(), value)
 	return q
 }
 
 // Before selects the rows whose next field has a smaller value.
 func (q Query[R]) Before(value any) Query[R] {
-	q.walk.endAt(q.walk.with(value))
+	q.add(')', q.bounded(), value)
+	return q
+}
+
+// StartingWith selects the rows whose next field begins with this string or these bytes.
+func (q Query[R]) StartingWith(value any) Query[R] {
+	q.add('^', q.bounded(), value)
+	return q
+}
+
+// Present selects the rows whose next field is not nil. Without it, To and Before include those, because nil sorts first.
+func (q Query[R]) Present() Query[R] {
+	q.bounded()
+	q.add('!', nil, nil)
+	return q
+}
+
+// Containing selects the rows whose indexed slice also has this item. hostd checks each row that the other conditions
+// select, so give the rarest item to Eq.
+func (q Query[R]) Containing(item any) Query[R] {
+	list := slices.IndexFunc(q.fields, isList)
+	if list < 0 {
+		panic("Containing needs an index over a slice")
+	}
+	q.add('&', &q.fields[list], item)
 	return q
 }
 
 // Reverse goes from the last row to the first.
 func (q Query[R]) Reverse() Query[R] {
-	q.walk.isReverse = !q.walk.isReverse
+	q.add('-', nil, nil)
 	return q
 }
 
 // Limit selects at most so many rows. Unlike with a break, no further row is fetched.
 func (q Query[R]) Limit(rows int) Query[R] {
-	q.walk.limit = max(0, min(q.walk.limit, rows))
+	q.limit = max(0, min(q.limit, rows))
 	return q
 }
 
@@ -86,8 +122,7 @@ func (q Query[R]) Limit(rows int) Query[R] {
 // order comes again. To avoid that, use [Query.Collect].
 func (q Query[R]) All() iter.Seq[R] {
 	return func(yield func(R) bool) {
-		walk := q.walk
-		walkRows(&walk, yield)
+		q.each(yield)
 	}
 }
 
@@ -103,157 +138,66 @@ func (q Query[R]) First() (row R, ok bool) {
 }
 
 // Count counts the rows, and reads none of them.
-func (q Query[R]) Count() int { return q.walk.count(q.walk.limit) }
+func (q Query[R]) Count() int { return int(host.Count(&q.rows, uint32(q.limit))) }
 
-func walkRows[R any](w *walk, yield func(R) bool) {
-	for !w.isFinished() {
-		keys, values := w.fetch()
-		for i, value := range values {
-			var row R
-			// A copy, so that a row that is kept does not keep its whole batch in memory.
-			if !w.table.row.Decode(bytes.Clone(value), codec.Pointer(&row)) {
-				w.table.unreadable(keys[i], "does not have the table's type")
+const (
+	noLimit = math.MaxInt32
+	// Without a limit the caller may want only one row, so batches begin small and double.
+	firstBatch = 4
+	// This bounds the rows that are fetched in vain.
+	largestBatch = 64
+	// A row points into its batch, and keeps all of it in memory. Rows of more bytes are copied, or a command that keeps a
+	// few of many could run out of memory before it runs out of fuel.
+	sharedRowMax = 512
+)
+
+func (q *Query[R]) each(yield func(R) bool) {
+	var position, packed, value []byte
+	batch := largestBatch
+	if q.limit == noLimit {
+		batch = firstBatch
+	}
+	for left := q.limit; left > 0; batch = min(2*batch, largestBatch) {
+		position, packed = host.Cut(host.Query(&q.rows, q.shape.tags, position, uint32(min(batch, left))))
+		for ; len(packed) > 0; left-- {
+			if value, packed = host.Cut(packed); len(value) > sharedRowMax {
+				value = bytes.Clone(value)
 			}
-			if !yield(row) {
+			var row R
+			if q.shape.decode(value, codec.Pointer(&row)); !yield(row) {
 				return
 			}
 		}
+		if len(position) == 0 {
+			return
+		}
 	}
 }
 
-const (
-	noLimit = math.MaxInt
-	// Without a limit the caller may want only one row, so batches begin small and double.
-	firstBatch = 4
-	// This bounds the memory of a batch, and the rows that are fetched in vain.
-	largestBatch = 64
-)
-
-// walk has the keys that a query has not fetched yet. Queries share its slices, so it never changes their bytes.
-type walk struct {
-	table *table
-	// fields has the fields that can still be narrowed.
-	fields []codec.Field
-	// fixed begins all keys: the table or index, and the values of Eq.
-	fixed []byte
-	// start is inclusive, and end is exclusive.
-	start, end           []byte
-	isBounded, isReverse bool
-	limit                int
-	// batch is the size of the latest batch.
-	batch int
-}
-
-func newWalk(t *table, prefix []byte, fields []codec.Field) walk {
-	return walk{table: t, fields: fields, fixed: prefix, start: prefix, end: append(prefix, codec.AfterAll), limit: noLimit}
-}
-
-// with returns the first key whose next field has a value.
-func (w *walk) with(value any) []byte {
-	if len(w.fields) == 0 {
+func (s *selection) next() *codec.Field {
+	if s.fixed == len(s.fields) {
 		panic("the query has no further field to narrow; each Eq takes one field of the key or the index")
 	}
-	f := &w.fields[0]
-	given := reflect.ValueOf(value)
-	if given.Kind() == reflect.Pointer {
-		given = given.Elem()
+	return &s.fields[s.fixed]
+}
+
+func (s *selection) bounded() *codec.Field {
+	s.isBounded = true
+	return s.next()
+}
+
+// add adds a condition of wit/tables.wit, with a value if it has a field. Conditions are cut off the scratch buffer, so that
+// many share one allocation.
+func (s *selection) add(operator byte, f *codec.Field, value any) {
+	out := takeScratch()
+	if cap(out) < 256 {
+		out = make([]byte, 0, 4096)
 	}
-	wanted := f.Type
-	if wanted.Kind == codec.Option {
-		if wanted = wanted.Elem; !given.IsValid() {
-			return append(w.fixed, 0)
+	if out = append(append(out, s.rows.Conditions...), operator); f != nil {
+		if out = f.Type.AppendOperand(out, value); out == nil {
+			panic(fmt.Sprintf("the field %s of the table '%s' is a %v, and the query has a %v",
+				f.GoName, s.shape.table.name, f.Type.Go, reflect.TypeOf(value)))
 		}
 	}
-	if wanted.Kind == codec.Float && (given.CanInt() || given.CanFloat()) {
-		// The constant 1 has become an int, and 0.1 a float64 that no float32 is equal to.
-		given = given.Convert(wanted.Go)
-	}
-	if given.IsValid() {
-		if actual, p := codec.Copy(given); sortsAs(actual, wanted) {
-			return actual.AppendKey(w.fixed, p)
-		}
-	}
-	panic(fmt.Sprintf("the field %s of the table '%s' is a %v, and the query has a %T", f.GoName, w.table.name, f.Type.Go, value))
-}
-
-// sortsAs says whether values of the given type can be looked up in a field. All integers have one encoding in keys.
-func sortsAs(given, field *codec.Type) bool {
-	switch given.Kind {
-	case codec.Int, codec.Uint:
-		return field.Kind >= codec.Int && field.Kind <= codec.Duration
-	case codec.Text:
-		return field.Kind == codec.Text || field.Kind == codec.Enum
-	case codec.Bytes:
-		return field.Kind == codec.Bytes || field.Kind == codec.FixedBytes
-	}
-	return given.Kind == field.Kind
-}
-
-// startAt and endAt only ever shrink the range.
-func (w *walk) startAt(key []byte) {
-	if w.isBounded = true; bytes.Compare(key, w.start) > 0 {
-		w.start = key
-	}
-}
-
-func (w *walk) endAt(key []byte) {
-	if w.isBounded = true; bytes.Compare(key, w.end) < 0 {
-		w.end = key
-	}
-}
-
-func (w *walk) isFinished() bool { return w.limit == 0 || bytes.Compare(w.start, w.end) >= 0 }
-
-func (w *walk) scan(limit int, keysOnly bool) iter.Seq2[[]byte, []byte] {
-	limit = min(limit, math.MaxInt32)
-	return host.Scan(host.Range{Start: w.start, End: w.end, Reverse: w.isReverse, KeysOnly: keysOnly, Limit: uint32(limit)})
-}
-
-func (w *walk) count(limit int) (count int) {
-	if limit > 0 && bytes.Compare(w.start, w.end) < 0 {
-		for range w.scan(limit, true) {
-			count++
-		}
-	}
-	return count
-}
-
-// fetch returns the keys and values of the next rows, and moves past them.
-func (w *walk) fetch() (keys, values [][]byte) {
-	w.batch = min(max(2*w.batch, firstBatch), largestBatch)
-	if w.limit != noLimit {
-		w.batch = min(w.limit, largestBatch)
-		w.limit -= w.batch
-	}
-	keys, values = make([][]byte, 0, w.batch), make([][]byte, 0, w.batch)
-	for key, value := range w.scan(w.batch, false) {
-		keys, values = append(keys, key), append(values, value)
-	}
-	switch {
-	case len(keys) < w.batch:
-		w.end = w.start
-	case w.isReverse:
-		w.end = keys[len(keys)-1]
-	default:
-		w.start = append(keys[len(keys)-1], 0)
-	}
-	if w.fixed[0] == tagRow || len(keys) == 0 {
-		return keys, values
-	}
-	return w.table.fetchRows(values)
-}
-
-// fetchRows returns the keys and values of the rows to which index entries point.
-func (t *table) fetchRows(primaryKeys [][]byte) (keys, values [][]byte) {
-	keys = make([][]byte, len(primaryKeys))
-	for i, primaryKey := range primaryKeys {
-		keys[i] = append(t.prefix, primaryKey...)
-	}
-	values = host.GetMany(keys)
-	for i, value := range values {
-		if value == nil {
-			t.unreadable(keys[i], "is in an index, but does not exist")
-		}
-	}
-	return keys, values
+	s.rows.Conditions, scratch = out, out[len(out):]
 }

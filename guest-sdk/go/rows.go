@@ -1,7 +1,8 @@
 package hostd
 
 import (
-	"bytes"
+	"encoding/binary"
+	"math"
 	"unsafe"
 
 	"hostd.local/sdk/internal/codec"
@@ -10,25 +11,32 @@ import (
 
 // Get returns the row with this primary key.
 func (t *Table[K, R]) Get(_ Reader, key K) (row R, ok bool) {
-	ok = t.table.get(t.table.lookup, codec.Pointer(&key), codec.Pointer(&row))
+	ok = t.table.get(codec.Pointer(&key), codec.Pointer(&row))
 	return row, ok
 }
 
+// GetMany returns the rows with these primary keys, with nil for those that do not exist. It is one call to hostd.
+func (t *Table[K, R]) GetMany(_ Reader, keys ...K) []*R { return getMany[R](&t.table.shape, keys) }
+
 // Contains says whether there is a row with this primary key.
 func (t *Table[K, R]) Contains(_ Reader, key K) bool {
-	_, ok := host.Get(t.table.appendKey(nil, t.table.lookup, codec.Pointer(&key)))
+	parts := appendKey(takeScratch(), t.table.lookup, codec.Pointer(&key))
+	ok := host.HasRow(t.table.id, parts)
+	scratch = parts
 	return ok
 }
 
 // Insert adds a row. It fails with [ErrDuplicate] if another row has its primary key, or its values in a unique index.
 func (t *Table[K, R]) Insert(_ *Context, row R) error {
-	return t.table.store(nil, codec.Pointer(&row))
+	value := t.table.row.Append(takeScratch(), codec.Pointer(&row))
+	return written(value, host.InsertRow(t.table.id, value))
 }
 
 // Put adds a row, or replaces the one with its primary key. It fails with [ErrDuplicate] if another row has its values in
 // a unique index. In a table without indexes it reads nothing.
 func (t *Table[K, R]) Put(_ *Context, row R) error {
-	return t.table.put(codec.Pointer(&row))
+	value := t.table.row.Append(takeScratch(), codec.Pointer(&row))
+	return written(value, host.PutRow(t.table.id, value))
 }
 
 // Update changes the row with this primary key, and returns it as it is then. If change sets another primary key, the row
@@ -36,40 +44,33 @@ func (t *Table[K, R]) Put(_ *Context, row R) error {
 func (t *Table[K, R]) Update(_ *Context, key K, change func(row *R) error) (R, error) {
 	var row, none R
 	table, p := &t.table, unsafe.Pointer(&row)
-	if !table.get(table.lookup, codec.Pointer(&key), p) {
-		rowKey := table.appendKey(nil, table.lookup, codec.Pointer(&key))
-		return none, NotFound("the table '%s' has no row '%s'", table.name, table.keyText(rowKey))
+	if !table.get(codec.Pointer(&key), p) {
+		return none, NotFound("the table '%s' has no row '%s'", table.name, table.keyText(table.lookup, codec.Pointer(&key)))
 	}
-	old, writesBefore := table.keysOf(p), writes
 	if err := change(&row); err != nil {
 		return none, err
 	}
-	if writes != writesBefore {
-		// The function may have written this very row, and with it other index entries.
-		old = table.storedKeys(table.lookup, codec.Pointer(&key))
-	}
-	if err := table.store(old, p); err != nil {
+	parts := appendKey(takeScratch(), table.lookup, codec.Pointer(&key))
+	pair := table.row.Append(parts, p)
+	if err := written(pair, host.ReplaceRow(table.id, parts, pair[len(parts):])); err != nil {
 		return none, err
 	}
 	return row, nil
 }
 
 // Delete removes the row with this primary key, and returns it if there was one.
-func (t *Table[K, R]) Delete(ctx *Context, key K) (row R, ok bool) {
-	if row, ok = t.Get(ctx, key); ok {
-		t.table.remove(codec.Pointer(&row))
+func (t *Table[K, R]) Delete(_ *Context, key K) (row R, ok bool) {
+	parts := appendKey(takeScratch(), t.table.lookup, codec.Pointer(&key))
+	value := host.DeleteRow(t.table.id, parts)
+	if scratch = parts; value != nil {
+		t.table.decode(value, codec.Pointer(&row))
 	}
-	return row, ok
+	return row, value != nil
 }
 
 // NextID takes the next number of the table's sequence: 1, 2, 3 and so on, never twice. The sequence does not know of keys
 // that the plugin chooses in another way.
-func (t *Table[K, R]) NextID(*Context) uint64 {
-	return uint64(addCounter(codec.Prefix(tagSequence, t.table.name), 1))
-}
-
-// writes counts the writes to all tables. Only differences within one command matter.
-var writes uint32
+func (t *Table[K, R]) NextID(*Context) uint64 { return host.NextID(t.table.id) }
 
 // scratch is reused for keys and rows. It is nil while it is in use, because another goroutine can run meanwhile.
 var scratch []byte
@@ -79,142 +80,75 @@ func takeScratch() (buffer []byte) {
 	return buffer
 }
 
-// appendKey appends the key of a row in the state, from the key fields of the value at p.
-func (t *table) appendKey(out []byte, fields []codec.Field, p unsafe.Pointer) []byte {
-	out = append(out, t.prefix...)
+// written gives the scratch buffer back, and returns the error of a write.
+func written(buffer, duplicate []byte) error {
+	if scratch = buffer; duplicate != nil {
+		return &Error{"duplicate", string(duplicate)}
+	}
+	return nil
+}
+
+// appendKey appends a primary key, from the key fields of the value at p.
+func appendKey(out []byte, fields []codec.Field, p unsafe.Pointer) []byte {
 	for i := range fields {
-		out = fields[i].Type.AppendKey(out, fields[i].In(p))
+		out = fields[i].Type.AppendPart(out, fields[i].In(p))
 	}
 	return out
 }
 
-func (t *table) keyText(rowKey []byte) string { return codec.KeyText(rowKey[len(t.prefix):], t.key...) }
+func (t *table) keyText(fields []codec.Field, p unsafe.Pointer) string {
+	return string(host.KeyText(t.id, appendKey(nil, fields, p)))
+}
 
-func (t *table) get(fields []codec.Field, key, row unsafe.Pointer) bool {
-	rowKey := t.appendKey(takeScratch(), fields, key)
-	value, ok := host.Get(rowKey)
-	if ok && !t.row.Decode(value, row) {
-		t.unreadable(rowKey, "does not have the table's type")
+// shape is the type as which the rows of a table are read.
+type shape struct {
+	table *table
+	row   *codec.Type
+	// tags names the fields of a projection, and is nil for whole rows.
+	tags []byte
+}
+
+func (s *shape) get(key, row unsafe.Pointer) bool {
+	parts := appendKey(takeScratch(), s.table.lookup, key)
+	value := host.GetRow(s.table.id, parts, s.tags)
+	if scratch = parts; value != nil && !s.row.Decode(value, row) {
+		s.unreadable(value)
 	}
-	scratch = rowKey
-	return ok
+	return value != nil
 }
 
-func (t *table) unreadable(rowKey []byte, problem string) {
-	panic("the row '" + t.keyText(rowKey) + "' of the table '" + t.name + "' " + problem)
-}
-
-func (t *table) put(row unsafe.Pointer) error {
-	if len(t.indexes) > 0 {
-		return t.replace(t.storedKeys(t.key, row), t.keysOf(row), row)
+func getMany[R, K any](s *shape, keys []K) []*R {
+	buffer := takeScratch()
+	for i := range keys {
+		start := len(buffer)
+		buffer = appendKey(append(buffer, 0, 0, 0, 0), s.table.lookup, codec.Pointer(&keys[i]))
+		binary.LittleEndian.PutUint32(buffer[start:], uint32(len(buffer)-start-4))
 	}
-	key := t.appendKey(takeScratch(), t.key, row)
-	pair := t.row.Append(key, row)
-	host.Put(key, pair[len(key):])
-	scratch = pair
-	writes++
-	return nil
-}
-
-// rowKeys has the keys that one row takes in the state.
-type rowKeys struct {
-	row []byte
-	// entries has one for each index.
-	entries []entry
-}
-
-type entry struct {
-	key []byte
-	// isExclusive says that the key lacks the primary key, so another row with the same values would have it too.
-	isExclusive bool
-}
-
-func (t *table) keysOf(row unsafe.Pointer) *rowKeys {
-	// All keys share one buffer. If it grows, the earlier ones stay in the old one.
-	buffer := t.appendKey(make([]byte, 0, 64*(1+len(t.indexes))), t.key, row)
-	keys := &rowKeys{buffer, make([]entry, len(t.indexes))}
-	for i, index := range t.indexes {
-		start, isExclusive := len(buffer), index.isUnique
-		buffer = append(buffer, index.prefix...)
-		for j := range index.fields {
-			f := &index.fields[j]
-			buffer = f.Type.AppendKey(buffer, f.In(row))
-			isExclusive = isExclusive && !f.Type.IsAbsent(f.In(row))
-		}
-		if !isExclusive {
-			buffer = append(buffer, keys.row[len(t.prefix):]...)
-		}
-		keys.entries[i] = entry{buffer[start:], isExclusive}
-	}
-	return keys
-}
-
-// storedKeys returns the keys of the stored row with a primary key, or nil.
-func (t *table) storedKeys(fields []codec.Field, key unsafe.Pointer) *rowKeys {
-	if row := t.row.New(); t.get(fields, key, row) {
-		return t.keysOf(row)
-	}
-	return nil
-}
-
-// store writes a row in the place of old, which is nil for a new row. No other row may have its primary key.
-func (t *table) store(old *rowKeys, row unsafe.Pointer) error {
-	keys := t.keysOf(row)
-	if old == nil || !bytes.Equal(old.row, keys.row) {
-		if _, isTaken := host.Get(keys.row); isTaken {
-			return Reject("duplicate", "the table '%s' has a row with the key '%s' already", t.name, t.keyText(keys.row))
-		}
-	}
-	return t.replace(old, keys, row)
-}
-
-// replace writes a row and the index entries that differ from the old ones. It writes nothing if one of them is taken.
-func (t *table) replace(old, keys *rowKeys, row unsafe.Pointer) error {
-	changes := make([]host.Change, 0, 2+2*len(keys.entries))
-	isMoved := old != nil && !bytes.Equal(old.row, keys.row)
-	if isMoved {
-		changes = append(changes, host.Change{Key: old.row, Remove: true})
-	}
-	value := t.row.Append(takeScratch(), row)
-	changes = append(changes, host.Change{Key: keys.row, Value: value})
-	for i, entry := range keys.entries {
-		if old == nil || !bytes.Equal(old.entries[i].key, entry.key) {
-			if err := t.checkFree(t.indexes[i], entry); err != nil {
-				return err
-			}
-			if old != nil {
-				changes = append(changes, host.Change{Key: old.entries[i].key, Remove: true})
-			}
-		} else if !isMoved {
+	packed := host.GetRows(s.table.id, buffer, s.tags)
+	scratch = buffer
+	rows, found := make([]R, len(keys)), make([]*R, len(keys))
+	for i := range rows {
+		if binary.LittleEndian.Uint32(packed) == math.MaxUint32 {
+			packed = packed[4:]
 			continue
 		}
-		changes = append(changes, host.Change{Key: entry.key, Value: keys.row[len(t.prefix):]})
+		value, rest := host.Cut(packed)
+		s.decode(value, unsafe.Pointer(&rows[i]))
+		found[i], packed = &rows[i], rest
 	}
-	host.WriteBatch(changes)
-	scratch = value
-	writes++
-	return nil
+	return found
 }
 
-func (t *table) checkFree(index *index, entry entry) error {
-	if !entry.isExclusive {
-		return nil
+func (s *shape) decode(value []byte, row unsafe.Pointer) {
+	if !s.row.Decode(value, row) {
+		s.unreadable(value)
 	}
-	owner, isTaken := host.Get(entry.key)
-	if !isTaken {
-		return nil
-	}
-	// The message leaves the values out: they may be secret.
-	return Reject("duplicate", "the row '%s' of the table '%s' has the same values in the unique index '%s'",
-		codec.KeyText(owner, t.key...), t.name, index.name)
 }
 
-func (t *table) remove(row unsafe.Pointer) {
-	keys := t.keysOf(row)
-	changes := make([]host.Change, 0, 1+len(keys.entries))
-	for _, entry := range keys.entries {
-		changes = append(changes, host.Change{Key: entry.key, Remove: true})
+func (s *shape) unreadable(value []byte) {
+	t, which := s.table, "a row"
+	if row := t.row.New(); codec.RecordOf(t.key).Decode(value, row) {
+		which = "the row '" + t.keyText(t.key, row) + "'"
 	}
-	host.WriteBatch(append(changes, host.Change{Key: keys.row, Remove: true}))
-	writes++
+	panic(which + " of the table '" + t.name + "' does not have the table's type")
 }

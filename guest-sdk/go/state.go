@@ -14,7 +14,6 @@ const (
 	tagCounter  = 1
 	tagJob      = 5
 	tagRow      = 6
-	tagIndex    = 7
 	tagSequence = 8
 )
 

@@ -1,7 +1,6 @@
 package hostd
 
 import (
-	"encoding/binary"
 	"reflect"
 	"slices"
 	"strings"
@@ -17,9 +16,9 @@ type Table[K, R any] struct{ table table }
 
 type table struct {
 	name string
-	row  *codec.Type
-	// prefix begins the keys of all rows.
-	prefix []byte
+	// id names it to hostd.
+	id uint32
+	shape
 	// key has the fields of the primary key in a row, and lookup has them in a K.
 	key, lookup []codec.Field
 	indexes     []*index
@@ -68,7 +67,7 @@ func (t *table) declare(name string, key, row reflect.Type) {
 	if slices.ContainsFunc(declared.tables, func(other *table) bool { return other.name == name }) {
 		codec.Mistake(place, "another table has this name")
 	}
-	t.name, t.row, t.prefix = name, codec.Stored(row, place), codec.Prefix(tagRow, name)
+	t.name, t.id, t.shape = name, codec.Hash(name), shape{table: t, row: codec.Stored(row, place)}
 	for _, f := range t.row.Fields {
 		if !f.Options.Has("key") {
 			continue
@@ -114,11 +113,12 @@ type index struct {
 	name     string
 	fields   []codec.Field
 	isUnique bool
-	// prefix begins the keys of all entries.
-	prefix []byte
+	// number is 1 for the first index of its table.
+	number uint32
 }
 
 // Index declares an index. Fields are named as in Go, and can be scalars or pointers to scalars; nil sorts first.
+// One field can be a slice of scalars: a row is then found by each of its items.
 //
 //	var byCustomer = orders.Index("by_customer", "Customer", "Created")
 func (t *Table[K, R]) Index(name string, fields ...string) *Index[R] {
@@ -141,19 +141,26 @@ func (t *table) declareIndex(i *index, fields []string) {
 	if len(fields) == 0 {
 		codec.Mistake(place, "name its fields after its own name")
 	}
-	var names []string
 	for _, name := range fields {
 		f := t.indexField(name, place)
-		i.fields, names = append(i.fields, f), append(names, f.Name)
+		if isList(f) && slices.ContainsFunc(i.fields, isList) {
+			codec.Mistake(place, "the field %s is its second slice, and it can have one", name)
+		}
+		i.fields = append(i.fields, f)
 	}
-	id := t.name + "(" + strings.Join(names, ",") + ")" + codec.If(i.isUnique, " unique")
-	i.prefix = slices.Clip(binary.BigEndian.AppendUint32([]byte{tagIndex}, codec.Hash(id)))
+	isSame := func(a, b codec.Field) bool { return a.Name == b.Name }
 	for _, other := range t.indexes {
-		if other.name == i.name || string(other.prefix) == string(i.prefix) {
+		if other.name == i.name || other.isUnique == i.isUnique && slices.EqualFunc(other.fields, i.fields, isSame) {
 			codec.Mistake(place, "the index %s has the same name or the same fields", other.name)
 		}
 	}
 	t.indexes = append(t.indexes, i)
+	i.number = uint32(len(t.indexes))
+}
+
+func isList(f codec.Field) bool {
+	_, isList := f.Type.Indexed()
+	return isList
 }
 
 func (t *table) indexField(name, place string) codec.Field {
@@ -161,10 +168,10 @@ func (t *table) indexField(name, place string) codec.Field {
 	for _, f := range t.row.Fields {
 		if f.GoName != name {
 			known = append(known, f.GoName)
-		} else if f.Type.IsScalar() || f.Type.Kind == codec.Option && f.Type.Elem.IsScalar() {
+		} else if item, _ := f.Type.Indexed(); item.IsScalar() {
 			return f
 		} else {
-			codec.Mistake(place, "the field %s is a %v; an index takes scalars and pointers to them", name, f.Type.Go)
+			codec.Mistake(place, "the field %s is a %v; an index takes scalars, slices of scalars, and pointers to those", name, f.Type.Go)
 		}
 	}
 	codec.Mistake(place, "%s has no field %q; it has %s", t.row.Go.Name(), name, strings.Join(known, ", "))

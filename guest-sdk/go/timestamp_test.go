@@ -30,24 +30,18 @@ func TestTimestampsAndDatesHaveTheTextOfTheVectors(t *testing.T) {
 	}
 }
 
-func TestTimestampsAgreeWithPackageTimeAndSortAsKeys(t *testing.T) {
+func TestTimestampsAgreeWithPackageTime(t *testing.T) {
 	random, plan := rand.New(rand.NewPCG(1, 2)), codec.Of(reflect.TypeFor[Timestamp](), "")
-	var previous Timestamp
 	for range 10_000 {
 		seconds := (random.Int64N(315e9) - 62e9) >> random.IntN(40)
 		want := time.Unix(seconds, random.Int64N(1e9)).In(time.FixedZone("", 60*(random.IntN(2879)-1439)))
 		got := must(ParseTimestamp(want.Format(time.RFC3339Nano)))
 		var decoded Timestamp
 		plan.Decode(plan.Append(nil, codec.Pointer(&got)), codec.Pointer(&decoded))
-		key := plan.AppendKey(nil, codec.Pointer(&got))
-		shown := must(time.Parse(time.RFC3339, codec.KeyText(key, codec.Field{Type: plan})))
+		shown := must(time.Parse(time.RFC3339, got.String()))
 		if !shown.Equal(want) || decoded != got || got.Date() != must(DateOf(want.UTC())) {
 			t.Fatal(want, got, decoded, shown)
 		}
-		if bytes.Compare(key, plan.AppendKey(nil, codec.Pointer(&previous))) != got.Compare(previous) {
-			t.Fatal("the keys have another order:", got, previous)
-		}
-		previous = got
 	}
 }
 

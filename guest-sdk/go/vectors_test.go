@@ -79,16 +79,10 @@ type vectors struct {
 		Type, JSON any
 		Hex        string
 	}
-	Keys []struct {
-		Types, JSON []any
-		Hex         string
-	}
 	Tables []struct {
-		Table     map[string]any
-		Row       any
-		RowKey    string   `json:"row_key"`
-		RowValue  string   `json:"row_value"`
-		IndexKeys []string `json:"index_keys"`
+		Table    map[string]any
+		Row      any
+		RowValue string `json:"row_value"`
 	}
 }
 
@@ -97,7 +91,7 @@ func readVectors(t *testing.T) (v vectors) {
 	if err == nil {
 		err = json.Unmarshal(text, &v)
 	}
-	if err != nil || len(v.Values) == 0 || len(v.Keys) == 0 || len(v.Tables) == 0 {
+	if err != nil || len(v.Values) == 0 || len(v.Tables) == 0 {
 		t.Fatal("no vectors:", err)
 	}
 	return v
@@ -243,18 +237,20 @@ func TestDamagedValuesNeverPanic(t *testing.T) {
 	}
 }
 
-func TestKeysAreEncodedAsInTheVectors(t *testing.T) {
-	for _, vector := range readVectors(t).Keys {
-		var key []byte
-		for i, described := range vector.Types {
-			plan := planFor(t, described)
-			key = plan.AppendKey(key, valueOf(plan, vector.JSON[i]).UnsafePointer())
-		}
-		checkHex(t, vector.JSON, key, vector.Hex)
+func TestMapsAreEncodedInTheOrderOfTheirKeys(t *testing.T) {
+	for want, value := range map[string]any{
+		"01fe00" + "0000" + "02000100":      map[int16]None{256: {}, -2: {}, 0: {}},
+		"010100" + "09ffffffffffffffff0000": map[uint64]None{math.MaxUint64: {}, 1: {}},
+		"02616100" + "016200":               map[string]None{"b": {}, "aa": {}},
+		"0800000000000000c000" + "08000000000000f0bf00" + "08000000000000f03f00": map[float64]None{1: {}, -1: {}, -2: {}},
+		"01ff00" + "010100": map[Date]None{must(NewDate(1970, 1, 2)): {}, must(NewDate(1969, 12, 31)): {}},
+	} {
+		plan, p := codec.Copy(reflect.ValueOf(value))
+		checkHex(t, value, plan.Append(nil, p), want)
 	}
 }
 
-func TestRowsAndIndexEntriesAreStoredAsInTheVectors(t *testing.T) {
+func TestTablesAndRowsAreAsInTheVectors(t *testing.T) {
 	resetDeclarations(t)
 	orders, seats := NewTable[uint64, order]("orders", Watchable()), NewTable[seatKey, seat]("seats")
 	orders.Index("by_customer", "Customer", "Created")
@@ -267,11 +263,6 @@ func TestRowsAndIndexEntriesAreStoredAsInTheVectors(t *testing.T) {
 			t.Errorf("got %s, want %v", got, vector.Table)
 		}
 		row := valueOf(table.row, vector.Row).UnsafePointer()
-		keys := table.keysOf(row)
-		checkHex(t, "the key", keys.row, vector.RowKey)
 		checkHex(t, "the row", table.row.Append(nil, row), vector.RowValue)
-		for i, want := range vector.IndexKeys {
-			checkHex(t, table.indexes[i].name, keys.entries[i].key, want)
-		}
 	}
 }

@@ -1,7 +1,7 @@
 package codec
 
 import (
-	"bytes"
+	"cmp"
 	"math"
 	"reflect"
 	"slices"
@@ -128,9 +128,31 @@ func Copy(value reflect.Value) (*Type, unsafe.Pointer) {
 	return Of(value.Type(), "a value"), copied.UnsafePointer()
 }
 
-type entry struct {
-	order      []byte
-	key, value unsafe.Pointer
+type entry struct{ key, value unsafe.Pointer }
+
+// compare orders two scalars as hostd orders keys.
+func (t *Type) compare(a, b unsafe.Pointer) int {
+	if t.Kind >= Text {
+		return cmp.Compare(t.content(a), t.content(b))
+	}
+	x, y := t.rank(a), t.rank(b)
+	return cmp.Or(cmp.Compare(x.high, y.high), cmp.Compare(x.low, y.low))
+}
+
+// rank returns an integer that sorts as a number, a bool or a date does.
+func (t *Type) rank(p unsafe.Pointer) int128 {
+	switch t.Kind {
+	case Timestamp, Date:
+		return t.sinceEpoch(p)
+	case Float:
+		bits := floatBits(t.float(p))
+		return int128{0, bits ^ (uint64(int64(bits)>>63) | 1<<63)}
+	}
+	bits, isNegative := t.integer(p)
+	if isNegative {
+		return int128{-1, bits}
+	}
+	return int128{0, bits}
 }
 
 // entries returns the entries of a Map in the order of their keys, so that equal maps have equal encodings.
@@ -143,8 +165,8 @@ func (t *Type) entries(p unsafe.Pointer) []entry {
 		key, value := reflect.New(t.Key.Go), reflect.New(t.Elem.Go)
 		key.Elem().SetIterKey(each)
 		value.Elem().SetIterValue(each)
-		entries = append(entries, entry{t.Key.AppendKey(nil, key.UnsafePointer()), key.UnsafePointer(), value.UnsafePointer()})
+		entries = append(entries, entry{key.UnsafePointer(), value.UnsafePointer()})
 	}
-	slices.SortFunc(entries, func(a, b entry) int { return bytes.Compare(a.order, b.order) })
+	slices.SortFunc(entries, func(a, b entry) int { return t.Key.compare(a.key, b.key) })
 	return entries
 }

@@ -3,7 +3,6 @@ package codec
 import (
 	"encoding/binary"
 	"math/bits"
-	"slices"
 	"unsafe"
 
 	"hostd.local/sdk/internal/calendar"
@@ -54,25 +53,6 @@ func (n int128) appendValue(out []byte) []byte {
 	return n.appendLittleEndian(out, n.bitLength()/8+1)
 }
 
-func (n int128) appendKey(out []byte) []byte {
-	// This turns a negative number into the one's complement of its magnitude.
-	n = n.add(n.high >> 63)
-	size := (n.bitLength() + 7) / 8
-	switch {
-	case n.high < 0 && size > 8:
-		out = append(out, keyLongNegative, ^byte(size))
-	case n.high < 0:
-		out = append(out, byte(keyZero-size))
-	case size > 8:
-		out = append(out, keyLongPositive, byte(size))
-	default:
-		out = append(out, byte(keyZero+size))
-	}
-	out = n.appendLittleEndian(out, size)
-	slices.Reverse(out[len(out)-size:])
-	return out
-}
-
 // sinceEpoch reads a Timestamp or Date.
 func (t *Type) sinceEpoch(p unsafe.Pointer) int128 {
 	if t.Kind == Date {
@@ -108,23 +88,4 @@ func (t *Type) calendarText(p unsafe.Pointer) string {
 		return (*calendar.Date)(p).String()
 	}
 	return (*calendar.Timestamp)(p).String()
-}
-
-// cutCalendarText shows the Timestamp or Date at the front of a key.
-func (t *Type) cutCalendarText(code byte, in []byte) (text string, rest []byte, ok bool) {
-	size := max(int(code)-keyZero, keyZero-int(code))
-	if size == 9 && len(in) > 0 {
-		in = in[1:]
-	}
-	if size > min(9, len(in)) {
-		return "", nil, false
-	}
-	var sign int64
-	if code < keyZero {
-		sign = -1
-	}
-	number, p := append([]byte{byte(sign)}, in[:size]...), t.New()
-	slices.Reverse(number)
-	ok = t.setSinceEpoch(p, readInt128(number).add(-sign))
-	return t.calendarText(p), in[size:], ok
 }

@@ -89,6 +89,11 @@ func (t *Type) addFields() {
 	}
 }
 
+// RecordOf returns the plan for some required fields of a struct.
+func RecordOf(fields []Field) *Type {
+	return &Type{Kind: Record, Fields: fields, required: len(fields)}
+}
+
 func (t *Type) add(f Field, place string) {
 	f.tag = Hash(f.Name) & 0xffffff
 	if other := t.withTag(f.tag); other != nil {

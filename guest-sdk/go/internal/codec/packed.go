@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"math"
 	"slices"
+	"strings"
 	"unsafe"
 )
 
@@ -204,3 +205,27 @@ func (t *Type) cutFields(in []byte, p unsafe.Pointer, cut cutter) (rest []byte, 
 
 // memory returns the bytes of a value without pointers. Numbers are little-endian, as in all of WebAssembly.
 func (t *Type) memory(p unsafe.Pointer) []byte { return unsafe.Slice((*byte)(p), t.Size) }
+
+// appendEscaped appends bytes with 00 FF for each 00.
+func appendEscaped(out []byte, content string) []byte {
+	for {
+		zero := strings.IndexByte(content, 0)
+		if zero < 0 {
+			return append(out, content...)
+		}
+		out, content = append(append(out, content[:zero]...), 0, 0xff), content[zero+1:]
+	}
+}
+
+// cutEscaped splits the input at the first 00 that is not escaped.
+func cutEscaped(in []byte) (content, rest []byte, ok bool) {
+	for i := 0; i < len(in); i++ {
+		if in[i] == 0 && (i+1 == len(in) || in[i+1] != 0xff) {
+			return content, in[i+1:], true
+		}
+		if content = append(content, in[i]); in[i] == 0 {
+			i++
+		}
+	}
+	return nil, nil, false
+}

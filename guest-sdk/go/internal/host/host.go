@@ -1,7 +1,7 @@
 // Package host is the boundary between a plugin and hostd: the imports of wit/ in the canonical ABI, the memory through
 // which values cross, and what Go's runtime needs of an operating system.
 //
-// It knows nothing of commands, tables or types. On other targets than wasip1 it only compiles.
+// It knows nothing of commands or types. On other targets than wasip1 it only compiles.
 package host
 
 import (
@@ -21,10 +21,10 @@ type Range struct {
 	Limit uint32
 }
 
-// Change sets or removes one key.
-type Change struct {
-	Key, Value []byte
-	Remove     bool
+// Selection names rows of a table as wit/tables.wit does.
+type Selection struct {
+	Table, Index uint32
+	Conditions   []byte
 }
 
 // Scan yields the pairs of a range. hostd bounds the size of one answer, so it asks until nothing comes.

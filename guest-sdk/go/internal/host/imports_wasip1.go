@@ -46,17 +46,6 @@ func Put(key, value []byte) { statePut(data(key), size(key), data(value), size(v
 // Delete removes a key.
 func Delete(key []byte) { stateDelete(data(key), size(key)) }
 
-// WriteBatch makes several changes in one call.
-func WriteBatch(changes []Change) {
-	escape(changes)
-	list := make([][5]uint32, len(changes))
-	for i, c := range changes {
-		list[i] = [5]uint32{address(c.Key), size(c.Key), bit(!c.Remove), address(c.Value), size(c.Value)}
-	}
-	stateWriteBatch(data(list), size(list))
-	runtime.KeepAlive(changes)
-}
-
 func scan(r Range) []byte {
 	Release()
 	stateScan(data(r.Start), size(r.Start), r.End != nil, data(r.End), size(r.End), r.Reverse, r.KeysOnly, r.Limit,
@@ -107,13 +96,6 @@ func data[T any](items []T) unsafe.Pointer { return unsafe.Pointer(unsafe.SliceD
 func size[T any](items []T) uint32         { return uint32(len(items)) }
 func address(bytes []byte) uint32          { return uint32(uintptr(data(bytes))) }
 
-func bit(set bool) uint32 {
-	if set {
-		return 1
-	}
-	return 0
-}
-
 var (
 	never bool
 	sink  any
@@ -141,10 +123,6 @@ func statePut(key unsafe.Pointer, keySize uint32, value unsafe.Pointer, valueSiz
 //go:wasmimport hostd:plugin/state@0.1.0 delete
 //go:noescape
 func stateDelete(key unsafe.Pointer, keySize uint32)
-
-//go:wasmimport hostd:plugin/state@0.1.0 write-batch
-//go:noescape
-func stateWriteBatch(changes unsafe.Pointer, count uint32)
 
 //go:wasmimport hostd:plugin/state@0.1.0 scan
 //go:noescape

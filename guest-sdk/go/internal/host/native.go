@@ -9,7 +9,6 @@ func Get([]byte) ([]byte, bool)    { panic(absent) }
 func GetMany([][]byte) [][]byte    { panic(absent) }
 func Put(_, _ []byte)              { panic(absent) }
 func Delete([]byte)                { panic(absent) }
-func WriteBatch([]Change)          { panic(absent) }
 func scan(Range) []byte            { panic(absent) }
 func DeleteRange(Range) uint64     { panic(absent) }
 func Now() uint64                  { panic(absent) }
@@ -34,6 +33,23 @@ func Log(_ uint32, message string) { println(message) }
 func Settle()                      {}
 
 func Call(string, []Token) ([]Token, *Rejection) { panic(absent) }
+
+func GetRow(_ uint32, _, _ []byte) []byte              { panic(absent) }
+func GetRows(_ uint32, _, _ []byte) []byte             { panic(absent) }
+func HasRow(uint32, []byte) bool                       { panic(absent) }
+func InsertRow(uint32, []byte) []byte                  { panic(absent) }
+func PutRow(uint32, []byte) []byte                     { panic(absent) }
+func ReplaceRow(_ uint32, _, _ []byte) []byte          { panic(absent) }
+func DeleteRow(uint32, []byte) []byte                  { panic(absent) }
+func NextID(uint32) uint64                             { panic(absent) }
+func Query(_ *Selection, _, _ []byte, _ uint32) []byte { panic(absent) }
+func Page(*Selection, []byte, string, uint32) []byte   { panic(absent) }
+func Count(*Selection, uint32) uint32                  { panic(absent) }
+func IsCursor(string) bool                             { panic(absent) }
+func KeyText(uint32, []byte) []byte                    { panic(absent) }
+
+// StateKey is set by the tests of migrations.
+var StateKey func(table uint32, row []byte) []byte
 
 // memory stands in for that of WebAssembly, so that tests can make and read tokens.
 var memory = []byte{0}
