@@ -1,5 +1,5 @@
 // Makes the snapshot of a plugin. hostctl runs this in the plugin's directory, with a directory that has `glue.wasm`, and
-// finds `engine.wasm`, `memory.bin` and `globals.json` there afterwards.
+// finds `engine.wasm`, `memory.bin`, `globals.json` and `unused.json` there afterwards.
 
 import { existsSync } from "node:fs";
 import { readFile, writeFile } from "node:fs/promises";
@@ -50,6 +50,7 @@ async function snapshot(work) {
   await writeFile(join(work, "engine.wasm"), binary);
   await writeFile(join(work, "memory.bin"), memory);
   await writeFile(join(work, "globals.json"), JSON.stringify(globals));
+  await writeFile(join(work, "unused.json"), JSON.stringify(loaded.unused));
 }
 
 const [types, built] = await Promise.allSettled([checkTypes(), snapshot(process.argv[2] ?? "target")]);

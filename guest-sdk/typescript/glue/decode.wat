@@ -5,6 +5,7 @@
   (block $u64 (block $i64 (block $small
     (br_table $small $i64 $u64 (i32.load (local.get $plan))))
     (if (i32.eqz (call $is-in-range (local.get $plan) (local.get $number))) (then (return (global.get $NULL))))
+    (if (i64.le_u (local.get $number) (i64.const 0x7fff_ffff)) (then (return (local.get $number))))
     (return (call $JS_NewNumber (global.get $context) (f64.convert_i64_s (local.get $number)))))
     (return (call $JS_NewBigInt64 (global.get $context) (local.get $number))))
   (call $JS_NewBigUint64 (global.get $context) (local.get $number)))
@@ -24,7 +25,7 @@
   (block $misfit
     (block $option (block $record (block $list (block $enum (block $float (block $bool (block $bytes (block $text (block $integer
       (block $wrapped
-      (br_table $integer $integer $integer $text $bytes $bool $float $enum $list $record $option $misfit $wrapped
+      (br_table $integer $integer $integer $text $bytes $bool $float $enum $list $record $option $wrapped
         (i32.load (local.get $plan))))
       ;; timestamp or date
       (return (call $wrap (local.get $plan) (call $decode (i32.load offset=4 (local.get $plan)) (local.get $at) (local.get $size)))))
@@ -94,14 +95,9 @@
   (call $release (local.get $list))
   (global.get $NULL))
 
-;; Takes over the value.
-(func $set-field (param $record i64) (param $field i32) (param $value i64)
-  (drop (call $JS_DefinePropertyValue
-    (global.get $context) (local.get $record) (i32.load (local.get $field)) (local.get $value) (global.get $PLAIN_PROPERTY))))
-
 (func $decode-record (param $plan i32) (param $at i32) (param $size i32) (result i64)
   (local $record i64) (local $value i64) (local $field i32) (local $fields-end i32) (local $end i32)
-  (local.set $record (call $JS_NewObject (global.get $context)))
+  (local.set $record (call $new-record (local.get $plan)))
   (local.set $end (i32.add (local.get $at) (local.get $size)))
   (local.set $fields-end (i32.add (local.get $plan) (i32.load offset=4 (local.get $plan))))
   (local.set $field (i32.sub (local.get $plan) (i32.const 8)))
@@ -114,27 +110,16 @@
       (if (i32.or
           (i32.eq (local.get $at) (local.get $end))
           (i32.ne (i32.and (i32.load (local.get $at)) (i32.const 0xff_ffff)) (i32.load offset=8 (local.get $field))))
-        (then (br_if $next (i32.load offset=12 (local.get $field))) (br $misfit)))
+        (then (br_if $next (i32.and (i32.load offset=12 (local.get $field)) (i32.const 1))) (br $misfit)))
       (call $decode-part (i32.load offset=4 (local.get $field)) (i32.add (local.get $at) (i32.const 3)) (local.get $end))
       (local.set $at) (local.set $value)
-      (call $set-field (local.get $record) (local.get $field) (local.get $value))
+      (call $set-field (local.get $record) (local.get $plan) (local.get $field) (local.get $value))
       (br_if $next (i64.ne (local.get $value) (global.get $NULL)))))
   (call $release (local.get $record))
   (global.get $NULL))
 
 (func (export "native:decode") (param i32 i64 i32) (param $arguments i32) (result i64)
   (call $decode (i32.load (local.get $arguments)) (call $bytes (i64.load offset=8 (local.get $arguments)))))
-
-(func (export "native:getRow") (param i32 i64 i32) (param $arguments i32) (result i64)
-  (local $key i32)
-  (local.set $key (global.get $written))
-  (if (i32.eqz (call $encode-key (i32.load (local.get $arguments)) (i64.load offset=16 (local.get $arguments))))
-    (then (global.set $written (local.get $key)) (return (global.get $NULL))))
-  (call $state.get (call $take (local.get $key)) (global.get $returned))
-  (global.set $consumed (i32.const 1))
-  (if (i32.eqz (i32.load8_u (global.get $returned))) (then (return (global.get $UNDEFINED))))
-  (call $decode-record (i32.load offset=8 (local.get $arguments))
-    (i32.load offset=4 (global.get $returned)) (i32.load offset=8 (global.get $returned))))
 
 ;; Parses an argument that is text, bytes, or a natural number of up to 18 digits. hostd has checked that text is UTF-8.
 (func $parse (param $plan i32) (param $word i32) (result i64)
@@ -159,17 +144,17 @@
     (i32.add (global.get $words) (i32.shl (i32.load offset=8 (local.get $arguments)) (i32.const 3)))))
 
 (func (export "native:parseWords") (param i32 i64 i32) (param $arguments i32) (result i64)
-  (local $field i32) (local $end i32) (local $word i32) (local $record i64) (local $value i64)
-  (local.set $field (i32.add (local.tee $end (i32.load (local.get $arguments))) (i32.const 8)))
-  (local.set $end (i32.add (local.get $end) (i32.load offset=4 (local.get $end))))
+  (local $plan i32) (local $field i32) (local $end i32) (local $word i32) (local $record i64) (local $value i64)
+  (local.set $field (i32.add (local.tee $plan (i32.load (local.get $arguments))) (i32.const 8)))
+  (local.set $end (i32.add (local.get $plan) (i32.load offset=4 (local.get $plan))))
   (if (i32.ne (i32.sub (local.get $end) (local.get $field)) (i32.shl (global.get $word-count) (i32.const 4)))
     (then (return (global.get $NULL))))
-  (local.set $record (call $JS_NewObject (global.get $context)))
+  (local.set $record (call $new-record (local.get $plan)))
   (local.set $word (global.get $words))
   (loop $next
     (if (i32.eq (local.get $field) (local.get $end)) (then (return (local.get $record))))
     (local.set $value (call $parse (i32.load offset=4 (local.get $field)) (local.get $word)))
-    (call $set-field (local.get $record) (local.get $field) (local.get $value))
+    (call $set-field (local.get $record) (local.get $plan) (local.get $field) (local.get $value))
     (local.set $field (i32.add (local.get $field) (i32.const 16)))
     (local.set $word (i32.add (local.get $word) (i32.const 8)))
     (br_if $next (i64.ne (local.get $value) (global.get $NULL))))

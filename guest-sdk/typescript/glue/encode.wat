@@ -1,4 +1,4 @@
-;; Encodes values and keys (docs/schema.md) by the plans of src/codec/plan.ts, which describes their layout. Each function
+;; Encodes values (docs/schema.md) by the plans of src/codec/plan.ts, which describes their layout. Each function
 ;; returns 0 if the value does not fit. Then the codec in TypeScript does the work again, and says what is wrong.
 
 (func (export "native:plan") (param i32 i64 i32) (param $arguments i32) (result i64)
@@ -26,6 +26,8 @@
   (local $number i64) (local $again i64) (local $is-unsigned i32)
   (if (i32.eqz (i32.load (local.get $plan)))
     (then
+      (if (i32.eqz (call $tag (local.get $value)))
+        (then (return (local.tee $number (i64.extend32_s (local.get $value))) (call $is-in-range (local.get $plan) (local.get $number)))))
       (if (i32.eqz (call $is-number (local.get $value))) (then (return (i64.const 0) (i32.const 0))))
       (return
         (local.tee $number (call $integer (local.get $value)))
@@ -81,7 +83,7 @@
   (block $misfit
     (block $option (block $record (block $list (block $enum (block $float (block $bool (block $bytes (block $text (block $integer
       (block $wrapped
-      (br_table $integer $integer $integer $text $bytes $bool $float $enum $list $record $option $misfit $wrapped
+      (br_table $integer $integer $integer $text $bytes $bool $float $enum $list $record $option $wrapped
         (i32.load (local.get $plan))))
       ;; timestamp or date
       (call $encode (i32.load offset=4 (local.get $plan)) (local.tee $value (call $unwrap (local.get $plan) (local.get $value))))
@@ -132,14 +134,15 @@
   (i32.const 0))
 
 (func $encode-record (param $plan i32) (param $record i64) (result i32)
-  (local $field i32) (local $end i32) (local $value i64)
+  (local $field i32) (local $end i32) (local $value i64) (local $index i32)
   (if (i32.ne (call $tag (local.get $record)) (global.get $OBJECT)) (then (return (i32.const 0))))
   (local.set $end (i32.add (local.get $plan) (i32.load offset=4 (local.get $plan))))
   (local.set $field (i32.sub (local.get $plan) (i32.const 8)))
   (loop $next
     (if (i32.eq (local.tee $field (i32.add (local.get $field) (i32.const 16))) (local.get $end)) (then (return (i32.const 1))))
-    (local.set $value (call $JS_GetProperty (global.get $context) (local.get $record) (i32.load (local.get $field))))
-    (if (i32.load offset=12 (local.get $field)) (then (br_if $next (call $is-absent (local.get $value)))))
+    (local.set $value (call $get-field (local.get $record) (i32.load (local.get $field)) (local.get $index)))
+    (if (i32.and (i32.load offset=12 (local.get $field)) (i32.const 1)) (then (br_if $next (call $is-absent (local.get $value)))))
+    (local.set $index (i32.add (local.get $index) (i32.const 1)))
     (i32.store (call $append (i32.const 3)) (i32.load offset=8 (local.get $field)))
     (br_if $next (call $encode-part (i32.load offset=4 (local.get $field)) (local.get $value))))
   (i32.const 0))
@@ -162,77 +165,6 @@
     (local.set $at (i32.add (local.get $at) (i32.const 1)))
     (br_if $next (local.tee $size (i32.shr_u (local.get $size) (i32.const 7))))))
 
-;; Appends a prefix and the fields of a key.
-(func $encode-key (param $plan i32) (param $source i64) (result i32)
-  (local $field i32) (local $end i32) (local $value i64)
-  (call $append-bytes (i32.load (local.get $plan)) (i32.load offset=8 (local.get $plan)))
-  (local.set $end (i32.add (local.get $plan) (i32.load offset=4 (local.get $plan))))
-  (local.set $field (i32.add (local.get $plan) (i32.const 12)))
-  (if (i32.eqz (i32.load (local.get $field)))
-    (then (return (call $encode-key-field (i32.load offset=4 (local.get $field)) (local.get $source)))))
-  (if (i32.ne (call $tag (local.get $source)) (global.get $OBJECT)) (then (return (i32.const 0))))
-  (loop $next
-    (if (i32.eq (local.get $field) (local.get $end)) (then (return (i32.const 1))))
-    (local.set $value (call $JS_GetProperty (global.get $context) (local.get $source) (i32.load (local.get $field))))
-    (call $encode-key-field (i32.load offset=4 (local.get $field)) (local.get $value))
-    (call $release (local.get $value))
-    (local.set $field (i32.add (local.get $field) (i32.const 8)))
-    (br_if $next))
-  (i32.const 0))
-
-(func $encode-key-field (param $plan i32) (param $value i64) (result i32)
-  (local $number i64) (local $start i32) (local $size i32) (local $is-negative i32)
-  (block $misfit
-    (block $encoded (block $option (block $bool (block $terminated (block $bytes (block $text (block $enum (block $integer
-      (block $wrapped
-      (br_table $integer $integer $integer $text $bytes $bool $misfit $enum $misfit $misfit $option $encoded $wrapped
-        (i32.load (local.get $plan))))
-      ;; timestamp or date
-      (call $encode-key-field (i32.load offset=4 (local.get $plan)) (local.tee $value (call $unwrap (local.get $plan) (local.get $value))))
-      (call $release (local.get $value))
-      (return))
-      ;; integer
-      (call $checked-integer (local.get $plan) (local.get $value))
-      (if (param i64) (then (local.set $number)) (else (br $misfit)))
-      (if (local.tee $is-negative
-          (i32.and (i64.lt_s (local.get $number) (i64.const 0)) (i32.ne (i32.load (local.get $plan)) (global.get $PLAN_U64))))
-        (then (local.set $number (i64.sub (i64.const 0) (local.get $number)))))
-      (local.set $size (i32.shr_u (i32.sub (i32.const 71) (i32.wrap_i64 (i64.clz (local.get $number)))) (i32.const 3)))
-      (call $append-byte
-        (select (i32.sub (i32.const 0x14) (local.get $size)) (i32.add (i32.const 0x14) (local.get $size)) (local.get $is-negative)))
-      (if (local.get $is-negative) (then (local.set $number (i64.xor (local.get $number) (i64.const -1)))))
-      (local.set $start (call $append (local.get $size)))
-      (loop $next
-        (if (i32.eqz (local.get $size)) (then (return (i32.const 1))))
-        (i64.store8 (i32.add (local.get $start) (local.tee $size (i32.sub (local.get $size) (i32.const 1)))) (local.get $number))
-        (local.set $number (i64.shr_u (local.get $number) (i64.const 8)))
-        (br $next)))
-      ;; enum: it continues as text.
-      (br_if $misfit (i32.eqz (call $variant (local.get $plan) (local.get $value)))))
-      ;; text
-      (call $append-byte (i32.const 2))
-      (local.set $start (global.get $written))
-      (br_if $terminated (call $append-string (local.get $value)))
-      (br $misfit))
-      ;; bytes
-      (call $append-byte (i32.const 1))
-      (local.set $start (global.get $written))
-      (br_if $misfit (i32.eqz (call $append-checked-bytes (local.get $plan) (local.get $value)))))
-      ;; terminated: zeros need escapes, which are left to TypeScript.
-      (br_if $misfit (call $memchr
-        (i32.add (global.get $output) (local.get $start)) (i32.const 0) (i32.sub (global.get $written) (local.get $start))))
-      (call $append-byte (i32.const 0))
-      (return (i32.const 1)))
-      ;; bool
-      (call $append-byte (i32.add (i32.const 0x26) (i32.wrap_i64 (local.get $value))))
-      (return (i64.eq (i64.or (local.get $value) (i64.const 1)) (global.get $TRUE))))
-      ;; option
-      (if (call $is-absent (local.get $value)) (then (call $append-byte (i32.const 0)) (return (i32.const 1))))
-      (return (call $encode-key-field (i32.load offset=4 (local.get $plan)) (local.get $value))))
-    ;; encoded
-    (return (call $append-checked-bytes (local.get $plan) (local.get $value))))
-  (i32.const 0))
-
 ;; Takes the output from `$start` on as a Uint8Array, or returns undefined if the value did not fit.
 (func $encode-to-bytes (param $start i32) (param $fits i32) (result i64)
   (call $take (local.get $start))
@@ -243,42 +175,3 @@
 (func (export "native:encode") (param i32 i64 i32) (param $arguments i32) (result i64)
   (call $encode-to-bytes (global.get $written)
     (call $encode (i32.load (local.get $arguments)) (i64.load offset=8 (local.get $arguments)))))
-
-(func (export "native:encodeKey") (param i32 i64 i32) (param $arguments i32) (result i64)
-  (call $encode-to-bytes (global.get $written)
-    (call $encode-key (i32.load (local.get $arguments)) (i64.load offset=8 (local.get $arguments)))))
-
-;; Stores a key and a value that are both made of one row. The value is the row's record, or else another key.
-(func $put-pair (param $arguments i32) (param $is-record i32) (result i64)
-  (local $key i32) (local $value i32) (local $plan i32) (local $row i64)
-  (local.set $plan (i32.load offset=8 (local.get $arguments)))
-  (local.set $row (i64.load offset=16 (local.get $arguments)))
-  (local.set $key (global.get $written))
-  (if (call $encode-key (i32.load (local.get $arguments)) (local.get $row))
-    (then
-      (local.set $value (global.get $written))
-      (if
-        (if (result i32) (local.get $is-record)
-          (then (call $encode-record (local.get $plan) (local.get $row)))
-          (else (call $encode-key (local.get $plan) (local.get $row))))
-        (then
-          (call $state.put
-            (i32.add (global.get $output) (local.get $key)) (i32.sub (local.get $value) (local.get $key))
-            (call $take (local.get $value)))
-          (global.set $written (local.get $key))
-          (return (global.get $TRUE))))))
-  (global.set $written (local.get $key))
-  (global.get $FALSE))
-
-(func (export "native:putRow") (param i32 i64 i32) (param $arguments i32) (result i64)
-  (call $put-pair (local.get $arguments) (i32.const 1)))
-
-(func (export "native:putEntry") (param i32 i64 i32) (param $arguments i32) (result i64)
-  (call $put-pair (local.get $arguments) (i32.const 0)))
-
-(func (export "native:deleteKey") (param i32 i64 i32) (param $arguments i32) (result i64)
-  (local $key i32)
-  (local.set $key (global.get $written))
-  (if (result i64) (call $encode-key (i32.load (local.get $arguments)) (i64.load offset=8 (local.get $arguments)))
-    (then (call $state.delete (call $take (local.get $key))) (global.get $TRUE))
-    (else (global.set $written (local.get $key)) (global.get $FALSE))))

@@ -91,9 +91,35 @@
   (i32.load (local.get $at))
   (i32.load offset=4 (local.get $at)))
 
+;; Appends a string, 8 characters at a time, if it is ASCII and in one piece. A string begins with its length, whose highest bit
+;; means wide characters. Bits 60 and 61 are 0 if its characters are at 24.
+(func $append-ascii (param $value i64) (result i32)
+  (local $from i32) (local $to i32) (local $left i32) (local $word i64) (local $all i64) (local $start i32)
+  (if (i32.ne (call $tag (local.get $value)) (global.get $STRING)) (then (return (i32.const 0))))
+  (local.set $word (i64.load (local.tee $from (i32.wrap_i64 (local.get $value)))))
+  (if (i64.ne (i64.and (local.get $word) (i64.const 0x3000_0000_8000_0000)) (i64.const 0)) (then (return (i32.const 0))))
+  (local.set $start (global.get $written))
+  (local.set $to (call $append (local.tee $left (i32.wrap_i64 (local.get $word)))))
+  (loop $next
+    (i64.store (local.get $to) (local.tee $word (i64.load offset=24 (local.get $from))))
+    (if (i32.ge_u (local.get $left) (i32.const 8))
+      (then
+        (local.set $all (i64.or (local.get $all) (local.get $word)))
+        (local.set $from (i32.add (local.get $from) (i32.const 8)))
+        (local.set $to (i32.add (local.get $to) (i32.const 8)))
+        (local.set $left (i32.sub (local.get $left) (i32.const 8)))
+        (br $next))))
+  ;; The last word has bytes from beyond the string.
+  (local.set $word (i64.and (local.get $word)
+    (i64.sub (i64.shl (i64.const 1) (i64.extend_i32_u (i32.shl (local.get $left) (i32.const 3)))) (i64.const 1))))
+  (if (i64.eqz (i64.and (i64.or (local.get $all) (local.get $word)) (i64.const 0x8080_8080_8080_8080))) (then (return (i32.const 1))))
+  (global.set $written (local.get $start))
+  (i32.const 0))
+
 ;; Appends a string as UTF-8. Returns 0 if it is not a string, or has a lone surrogate.
 (func $append-string (param $value i64) (result i32)
   (local $text i32) (local $end i32) (local $at i32) (local $fits i32)
+  (if (call $append-ascii (local.get $value)) (then (return (i32.const 1))))
   (if (i32.eqz (call $is-string (local.get $value))) (then (return (i32.const 0))))
   (local.set $text (call $JS_ToCStringLen2 (global.get $context) (global.get $returned) (local.get $value) (i32.const 0)))
   (local.set $end (i32.add (local.tee $at (local.get $text)) (i32.load (global.get $returned))))
@@ -123,22 +149,6 @@
   (local.set $order (call $memcmp (local.get $left) (local.get $right)
     (select (local.get $left-size) (local.get $right-size) (i32.lt_u (local.get $left-size) (local.get $right-size)))))
   (i64.extend_i32_u (select (local.get $order) (i32.sub (local.get $left-size) (local.get $right-size)) (local.get $order))))
-
-(func (export "native:hasOnly") (param i32 i64 i32) (param $arguments i32) (result i64)
-  (local $names i32) (local $count i32) (local $left i32)
-  ;; 17 selects the enumerable properties whose names are strings. Each entry has 8 bytes, and ends with its atom.
-  (if (call $JS_GetOwnPropertyNames (global.get $context)
-      (global.get $returned) (i32.add (global.get $returned) (i32.const 4)) (i64.load (local.get $arguments)) (i32.const 17))
-    (then (return (global.get $EXCEPTION))))
-  (call $span (global.get $returned)) (local.set $left (local.tee $count)) (local.set $names)
-  (block $done
-    (loop $next
-      (br_if $done (i32.lt_s (local.tee $left (i32.sub (local.get $left) (i32.const 1))) (i32.const 0)))
-      (br_if $next (i64.eq (global.get $TRUE)
-        (call $JS_GetProperty (global.get $context) (i64.load offset=8 (local.get $arguments))
-          (i32.load offset=4 (i32.add (local.get $names) (i32.shl (local.get $left) (i32.const 3)))))))))
-  (call $JS_FreePropertyEnum (global.get $context) (local.get $names) (local.get $count))
-  (call $boolean (i32.lt_s (local.get $left) (i32.const 0))))
 
 ;; Joins an array of parts. Each is a Uint8Array, or an array of small integers.
 (func (export "native:join") (param i32 i64 i32) (param $arguments i32) (result i64)

@@ -13,6 +13,7 @@ import { type Random, random } from "./random";
 import { Rejection } from "./rejection";
 import { type Counter, type ReadCounter, type ReadState, type State, StoredCounter, state } from "./state";
 import type { ReadTable, Table, TableDefinition } from "./table";
+import { unlisted } from "./table/layout";
 import { checkNanos, timeOf, toTimestamp } from "./time";
 import { type ReadTimer, StoredTimer, type Timer, type TimerId } from "./timer";
 import { type Topic, type TopicKind, openTopic } from "./topic";
@@ -93,14 +94,10 @@ function subject(): string | undefined {
   return identity.startsWith(END_USER) ? identity.slice(END_USER.length) : undefined;
 }
 
-function unlisted(table: TableDefinition): never {
-  throw new TypeError(`add the table '${table.layout.name}' to \`tables\` of the plugin`);
-}
-
 /** Reads get this object too. If one gets around its type and writes, hostd ends it with `read_only`. */
 export const context: Context = Object.freeze<Context>({
   table: <Row, Key, I>(table: TableDefinition<Row, Key, I>) =>
-    (table.rows ?? unlisted(table)) as unknown as Table<Row, Key, I>,
+    (table.rows ?? unlisted(table.layout)) as unknown as Table<Row, Key, I>,
   counter: (name) => new StoredCounter(collectionKey(COUNTER, name)),
   state,
   timer: (id) => new StoredTimer(id),

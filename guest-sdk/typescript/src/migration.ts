@@ -1,7 +1,6 @@
 // Migrations key by key: the functions that convert the rows of a table or the states of jobs.
 
 import { type Bytes, concat, startsWith } from "./bytes";
-import { keyText } from "./codec/key";
 import { collectionKey, unpackState } from "./codec/packed";
 import { decoding } from "./codec/reader";
 import { decodeValue } from "./codec/value";
@@ -10,8 +9,12 @@ import { native } from "./native";
 import { Rejection } from "./rejection";
 import type { Shape } from "./shape";
 import type { TableDefinition } from "./table";
-import { ROW, SEQUENCE } from "./table/layout";
+import { listed, unlisted } from "./table/layout";
 import { type Type, plain } from "./types";
+
+// What the keys of rows and sequences begin with: see "Tables in the state" in docs/schema.md.
+const ROW = 6;
+const SEQUENCE = 8;
 
 /** A plain key and its value. */
 export type Pair = readonly [key: Bytes, value: Bytes];
@@ -94,10 +97,14 @@ export function convertTable<Old, Row>(
     apply(key, value) {
       if (native.compare(key, sequence) === 0) return [[collectionKey(SEQUENCE, layout.name), value]];
       if (!startsWith(key, prefix)) return undefined;
-      const explain = () => unreadable(`the table '${oldName}' has a row '${keyText(key.subarray(prefix.length))}'`);
+      // hostd adds the row's key.
+      const explain = () => unreadable(`the table '${oldName}' has a row`);
       const row = convert(decoding(() => decodeValue(shape, value) as Old, explain));
-      if (row) table.rows?.checkNew?.(row);
-      return row === undefined ? [] : [[layout.primary.keyOf(row), layout.encode(row)]];
+      if (row === undefined) return [];
+      if (!listed.has(layout.name)) unlisted(layout);
+      table.rows?.checkNew?.(row);
+      const bytes = layout.encode(row);
+      return [[native.stateKey(layout.id, bytes), bytes]];
     },
   };
 }

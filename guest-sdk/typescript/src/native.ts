@@ -14,6 +14,15 @@ type RangeParameters = [
   limit: number,
 ];
 
+/** The address of a table that `openTable` has made. */
+export type Handle = number;
+
+/** `undefined` is the same as no bytes. */
+type Optional = Uint8Array | undefined;
+
+/** See `query` in wit/tables.wit. */
+type QueryParameters = [table: Handle, index: number, conditions: Uint8Array, from: Optional, limit: number];
+
 export interface Native {
   /** UTF-8, or `undefined` if the text has a lone surrogate. */
   toBytes(this: void, text: string): Uint8Array | undefined;
@@ -21,8 +30,10 @@ export interface Native {
   toText(this: void, bytes: Uint8Array): string;
   join(this: void, parts: readonly (Uint8Array | readonly number[])[]): Uint8Array;
   compare(this: void, left: Uint8Array, right: Uint8Array): number;
-  /** Whether all of `Object.keys(object)` are in `names`. */
-  hasOnly(this: void, object: object, names: Record<string, true>): boolean;
+  /** True for what is no object, and if all of `Object.keys(value)` are surely in `names`. */
+  hasOnly(this: void, value: unknown, names: Record<string, true>): boolean;
+  /** `{ ...object }`, only for a plain object that the SDK has made, and that has not lost a property. */
+  copy<T extends object>(this: void, object: T): T;
 
   /** Keeps bytes forever, and returns their address. */
   plan(this: void, bytes: Uint8Array): number;
@@ -30,14 +41,10 @@ export interface Native {
   atom(this: void, name: string): number;
   /** Where an object is. The caller keeps it alive. */
   address(this: void, object: object): number;
-  // These return `undefined` (encoders), `false` (writes) or `null` (decoders) if they leave the work to TypeScript.
+  // These return `undefined` (encoders) or `null` (decoders) if they leave the work to TypeScript.
   encode(this: void, plan: Plan, value: unknown): Uint8Array | undefined;
-  encodeKey(this: void, plan: Plan, source: unknown): Uint8Array | undefined;
-  putRow(this: void, key: Plan, record: Plan, row: unknown): boolean;
-  putEntry(this: void, key: Plan, primaryKey: Plan, row: unknown): boolean;
-  deleteKey(this: void, key: Plan, row: unknown): boolean;
+  addCondition(this: void, conditions: Uint8Array, operator: number, plan: Plan, value: unknown): Uint8Array | undefined;
   decode(this: void, plan: Plan, bytes: Uint8Array): unknown;
-  getRow(this: void, key: Plan, record: Plan, source: unknown): object | undefined | null;
   parseWord(this: void, plan: Plan, index: number): unknown;
   parseWords(this: void, record: Plan): Record<string, unknown> | null;
 
@@ -45,6 +52,33 @@ export interface Native {
   wordCount(this: void): number;
   word(this: void, index: number): Uint8Array;
   runJobs(this: void): void;
+
+  /** The caller keeps the functions alive. The glue passes their exceptions on. */
+  openTable(
+    this: void,
+    id: number,
+    key: Plan,
+    row: Plan,
+    encodeKey: (key: unknown) => Uint8Array,
+    encode: (row: unknown) => Uint8Array,
+    decode: (bytes: Uint8Array) => object,
+    duplicate: (message: string) => never,
+  ): Handle;
+  getRow(this: Handle, fields: Optional, key: unknown): object | undefined;
+  getRows(this: Handle, fields: Optional, keys: unknown[]): (object | undefined)[];
+  hasRow(this: Handle, key: unknown): boolean;
+  insertRow(this: Handle, row: object): void;
+  putRow(this: Handle, row: object): void;
+  replaceRow(this: Handle, key: unknown, row: object): void;
+  deleteRow(this: Handle, key: unknown): object | undefined;
+  nextId(this: Handle): bigint;
+  // These two append to `rows`, and return the next position or cursor.
+  queryRows(this: void, ...query: [...QueryParameters, fields: Optional, rows: object[]]): Optional;
+  pageRows(this: void, ...query: [...QueryParameters, fields: Optional, rows: object[]]): Optional;
+  countRows(this: void, ...query: QueryParameters): number;
+  isCursor(this: void, text: Uint8Array): boolean;
+  keyText(this: void, id: number, key: Uint8Array): string;
+  stateKey(this: void, id: number, row: Uint8Array): Uint8Array;
 
   get(this: void, key: Uint8Array): Uint8Array | undefined;
   put(this: void, key: Uint8Array, value: Uint8Array): void;

@@ -4,7 +4,7 @@ import { fromUtf8 } from "./bytes";
 import { Unreadable } from "./codec/reader";
 import { decodeValue } from "./codec/value";
 import { type Shape, fromInteger } from "./shape";
-import { CURSOR, decodeCursor } from "./table/cursor";
+import { CURSOR, isCursor } from "./table/cursor";
 import { DURATION, parseDuration, parseTime } from "./time";
 
 /** The value, or `undefined` if the word is none of this type. */
@@ -31,7 +31,7 @@ export function isCompound(shape: Shape): boolean {
 export function parseText(shape: Shape, text: string): unknown {
   switch (shape.kind) {
     case "text":
-      return shape.isCursor && !decodeCursor(text) ? undefined : text;
+      return shape.isCursor && !isCursor(text) ? undefined : text;
     case "bool":
       return text === "true" || text === "1" ? true : text === "false" || text === "0" ? false : undefined;
     case "integer":

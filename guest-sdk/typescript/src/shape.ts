@@ -69,6 +69,12 @@ export function isAbsent(value: unknown): value is undefined | null {
   return value === undefined || value === null;
 }
 
+/** Whether its values have an order. */
+export function isSortable(shape: Shape): boolean {
+  if (shape.kind === "option") return isSortable(shape.item);
+  return ["bool", "integer", "float", "text", "bytes", "enum"].includes(shape.kind);
+}
+
 /** Whether it is an integer that callers give as digits. */
 export function isPlainInteger(shape: Shape): boolean {
   return shape.kind === "integer" && shape.name !== "time" && shape.name !== "duration" && !shape.wrapper;

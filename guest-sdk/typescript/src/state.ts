@@ -59,8 +59,8 @@ export interface Range {
   limit: number;
 }
 
-const FIRST_BATCH = 4;
-const LARGEST_BATCH = 64;
+export const FIRST_BATCH = 4;
+export const LARGEST_BATCH = 64;
 
 export function checkLimit(limit: number): number {
   if (limit >= 0 && (Number.isInteger(limit) || limit === Infinity)) return limit;

@@ -3,7 +3,6 @@ import "./native";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { keyText } from "../src/codec/key";
 import { packKey, packState, unpackKey, unpackState } from "../src/codec/packed";
 import { Reader, Unreadable } from "../src/codec/reader";
 import { decodeValue, encodeValue } from "../src/codec/value";
@@ -11,7 +10,7 @@ import { type Type, t } from "../src/types";
 import { edgeChecks } from "./edges";
 import { MISFITS, checks, hex, unhex } from "./vectors";
 
-test("values, keys and rows are encoded as in the vectors", () => {
+test("values and rows are encoded as in the vectors", () => {
   const all = [...checks()];
   assert.ok(all.length > 100);
   for (const [name, actual, expected] of all) assert.equal(actual, expected, name);
@@ -70,6 +69,17 @@ test("keys and states of jobs are packed as by the Rust SDK", () => {
   }
 });
 
-test("a key is shown with slashes between its fields", () => {
-  assert.equal(keyText(unhex("026100" + "12feff" + "160100" + "14" + "27" + "0100ff00")), "a/-256/256/0/true/\\x00");
+test("a map is stored in the order of its keys", () => {
+  const cases: [Type, unknown[]][] = [
+    [t.i64.optional(), [undefined, -256n, -1n, 0n, 255n, 256n]],
+    [t.f64, [-Infinity, -2, -1, 0, 0.5, Infinity, NaN]],
+    [t.text, ["", "a", "a\0", "b", "\uffff", "😀"]],
+    [t.enum("Status", ["paid", "open", "due"]), ["due", "open", "paid"]],
+    [t.bool, [false, true]],
+  ];
+  for (const [key, keys] of cases) {
+    const { shape } = t.map(key, t.u8);
+    const stored = encodeValue(shape, new Map(keys.toReversed().map((key) => [key, 0])));
+    assert.deepEqual([...(decodeValue(shape, stored) as Map<unknown, number>).keys()], keys);
+  }
 });

@@ -3,8 +3,9 @@ import { NOW, words } from "./native";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { type Fields, duration, plugin, read, t, table, write } from "../src";
+import { type Fields, type Query, type ReadTable, duration, plugin, read, t, table, write } from "../src";
 import { Arguments } from "../src/arguments";
+import { describe } from "../src/runtime/describe";
 import { parseTime } from "../src/time";
 
 function parse(fields: Fields, call: string): object {
@@ -56,10 +57,22 @@ test("a declaration that cannot work is refused", () => {
   assert.throws(() => t.list(t.text.secret()), /cannot be secret/);
   assert.throws(() => t.record({ a: t.text.key() }), /only for the arguments/);
   assert.throws(() => table("rows", t.record({ a: t.f64 }), { key: ["a"] }), /cannot be optional, a float or secret/);
+  const Lists = t.record({ id: t.u8, a: t.list(t.u8), b: t.list(t.u8), c: t.list(t.u8.optional()) });
+  assert.throws(() => table("rows", Lists, { key: ["a"] }), /sorted by `a`/);
+  assert.throws(() => table("rows", Lists, { key: ["id"], indexes: { both: ["a", "b"] } }), /sorted by `b`/);
+  assert.throws(() => table("rows", Lists, { key: ["id"], indexes: { by_c: ["c"] } }), /sorted by `c`/);
   assert.throws(() => t.record({ ["__proto__"]: t.text }), /another name/);
   assert.throws(() => t.record({ constructor: t.text.optional() }), /another name/);
   assert.throws(() => parse({ valueOf: t.flag("V") }, ""), /another name/);
   assert.throws(() => plugin({ commands: {}, migrates: [1] }), /needs both/);
+});
+
+test("a plugin without tables does not import them, and takes cursors for its callees", () => {
+  assert.deepEqual(describe({ commands: {} }, [], { name: "a" }).unused, ["hostd:plugin/tables@0.1.0"]);
+  for (const after of ["cFQMJ35G2", ".cFQMJ35G2", "cFQIAwqCfSg.cFQMJ35G2"]) {
+    assert.deepEqual(parse({ after: t.cursor }, after), { after });
+  }
+  for (const after of ["nonsense", ".", "cFQMJ35G2."]) assert.throws(() => parse({ after: t.cursor }, after), /a cursor/);
 });
 
 // `npm run check` fails if one of these lines compiles.
@@ -72,6 +85,18 @@ read({
     view.table(rows).get("a");
     // @ts-expect-error The index begins with a bigint.
     view.table(rows).index("by_b").eq("a");
+    // @ts-expect-error A number has no prefix.
+    view.table(rows).index("by_b").startingWith(1n);
+    // @ts-expect-error The index has no list.
+    view.table(rows).index("by_b").containing(1n);
+    // @ts-expect-error The field is not selected.
+    void view.table(rows).select("a").get(["a", 1n])?.b;
+    // @ts-expect-error There is no such field.
+    view.table(rows).all().select("c");
+    // A helper can ask for fewer fields than a table has.
+    void (view.table(rows).all().range({}) satisfies Query<{ a: string }>);
+    void (view.table(rows).all().range({}) satisfies Query<unknown>);
+    void (view.table(rows) satisfies ReadTable<{ a: string }, [string, bigint], unknown>);
   },
 });
 write({

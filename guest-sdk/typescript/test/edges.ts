@@ -2,12 +2,9 @@
 // where it can, so both must get the same digest.
 
 import { concat, hash } from "../src/bytes";
-import { encodeKey } from "../src/codec/key";
 import { packKey, packState, unpackState } from "../src/codec/packed";
-import { keyPlan } from "../src/codec/plan";
 import { decodeValue, encodeValue } from "../src/codec/value";
 import { Misfit } from "../src/misfit";
-import { native } from "../src/native";
 import { type Type, t } from "../src/types";
 import { show } from "./vectors";
 
@@ -17,6 +14,8 @@ const BIGINTS = [0, 7, 8, 15, 16, 24, 31, 32, 40, 55, 56, 63, 64].flatMap((bits)
 });
 const NUMBERS = [...BIGINTS.map(Number), -0, 0.5, NaN, Infinity, -Infinity, 5e-324];
 const TEXTS = ["", "\0", "a\0b", "é", "\ufeff", "\ud7ff", "\ud800", "a\udc00", "😀", "\udc00\ud800"];
+// The glue copies 8 characters at a time.
+const WORDS = [6, 7, 8, 15].flatMap((length) => ["a", "é"].map((last) => "b".repeat(length) + last));
 const LONG = [126, 127, 128, 16_383, 16_384].map((length) => "é".repeat(length >> 1) + "a".repeat(length & 1));
 
 /** A view whose length follows its buffer. */
@@ -33,7 +32,7 @@ const EDGES: Record<string, [Type[], unknown[]]> = {
   small: [[t.u8, t.i8, t.u16, t.i16, t.u32, t.i32], NUMBERS],
   big: [[t.u64, t.i64], BIGINTS],
   float: [[t.f64, t.f32], NUMBERS],
-  text: [[t.text], [...TEXTS, ...LONG]],
+  text: [[t.text], [...TEXTS, ...WORDS, ...LONG, "ab".repeat(2000).slice(1)]],
   bytes: [
     [t.bytes, t.fixedBytes(2)],
     [...BYTES, resized(4, 2), resized(2, 4)],
@@ -49,8 +48,6 @@ function* results(type: Type, value: unknown): Generator<Uint8Array | string> {
   const bytes = encodeValue(shape, { one: value, list: [value], last: value });
   yield bytes;
   yield show(decodeValue(shape, bytes)).slice(0, 200);
-  const plan = keyPlan(new Uint8Array(), [{ shape: type.shape }]);
-  yield (plan && native.encodeKey(plan, value)) || encodeKey(type.shape, value);
   yield show(unpackState(type.shape, packState(type.shape, value))).slice(0, 200);
   if (type.shape.kind === "integer") yield packKey(type.shape, value);
 }
@@ -73,12 +70,12 @@ function digest(group: string): number {
 
 /** As the codec in TypeScript computes them. */
 const DIGESTS = {
-  small: 3655420419,
-  big: 3236937740,
-  float: 4109272871,
-  text: 1463926484,
-  bytes: 3846345100,
-  other: 3265166755,
+  small: 2119485362,
+  big: 2477189381,
+  float: 815425373,
+  text: 2147781293,
+  bytes: 2045488538,
+  other: 1133647940,
 };
 
 /** For each group of types: its name, its digest, and the expected one. */

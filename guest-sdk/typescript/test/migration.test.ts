@@ -3,8 +3,8 @@ import { words } from "./native";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { convertJob, convertTable, job, plugin, t, table } from "../src";
-import { concat } from "../src/bytes";
+import { type TableDefinition, convertJob, convertTable, job, plugin, t, table } from "../src";
+import { concat, utf8 } from "../src/bytes";
 import { convertKey } from "../src/migration";
 import { describe } from "../src/runtime/describe";
 import { dispatch, install } from "../src/runtime/dispatch";
@@ -13,10 +13,14 @@ import { hex, unhex } from "./vectors";
 const Old = t.record({ name: t.text, visits: t.u32 });
 const old = table("old", Old, { key: ["name"] }).layout;
 const pages = table("pages", t.record({ path: t.text, visits: t.u64 }), { key: ["path"] });
+const names = table("names", t.record({ name: t.text }), { key: ["name"] });
+const oldKey = unhex("066f6c640000026100");
+const keyIn = ({ layout }: TableDefinition) => utf8(String(layout.id));
 const sweep = job("sweep", { state: t.u64, step: () => undefined });
 
 const { options } = plugin({
   commands: {},
+  tables: [pages, names],
   migrates: [1, 2],
   conversions: [
     convertTable(pages, {
@@ -36,12 +40,12 @@ function migrate(from: number, key: Uint8Array, value: Uint8Array): string[] {
   return (dispatch(4, from) as Uint8Array[]).map(hex);
 }
 
-test("a converted row is stored under its new table and key, or removed", () => {
-  const convert = (row: object) => migrate(1, old.primary.keyOf(row), old.encode(row));
+test("a converted row is stored under its new table, or removed", () => {
+  const convert = (row: object) => migrate(1, oldKey, old.encode(row));
   const expected = { path: "/a", visits: 3n };
   assert.deepEqual(
     convert({ name: "a", visits: 3 }),
-    [pages.layout.primary.keyOf(expected), pages.layout.encode(expected)].map(hex),
+    [keyIn(pages), pages.layout.encode(expected)].map(hex),
   );
   assert.deepEqual(convert({ name: "a", visits: 0 }), []);
 });
@@ -59,12 +63,16 @@ test("a job keeps its token, and is converted only from the named versions", () 
 
 test("a row of another type fails the migration", () => {
   assert.throws(
-    () => migrate(1, old.primary.keyOf({ name: "a" }), concat([1, 2])),
-    (rejection: unknown[]) => rejection[1] === "unreadable" && String(rejection[2]).includes("has a row 'a'"),
+    () => migrate(1, oldKey, concat([1, 2])),
+    (rejection: unknown[]) => rejection[1] === "unreadable" && String(rejection[2]).includes("'old' has a row"),
   );
 });
 
-const names = table("names", t.record({ name: t.text }), { key: ["name"] });
+test("a conversion into a table that the plugin does not list says so", () => {
+  const conversion = convertTable(table("old", Old, { key: ["name"] }), { old: Old, convert: (row) => row });
+  assert.throws(() => conversion.apply(oldKey, old.encode({ name: "a", visits: 3 })), /add the table 'old' to `tables`/);
+});
+
 const split = [
   options.conversions![0]!,
   convertTable(names, { oldName: "old", join: ["more"], old: Old, convert: ({ name }) => ({ name }) }),
@@ -73,9 +81,9 @@ const split = [
 
 test("all conversions of a table run, and each new table gets the sequence once", () => {
   const keys = (key: Uint8Array, value: Uint8Array) => convertKey(split, 1, key, value)?.map(([key]) => key);
-  assert.deepEqual(keys(old.primary.keyOf({ name: "a" }), old.encode({ name: "a", visits: 3 })), [
-    pages.layout.primary.keyOf({ path: "/a" }),
-    names.layout.primary.keyOf({ name: "a" }),
+  assert.deepEqual(keys(oldKey, old.encode({ name: "a", visits: 3 })), [
+    keyIn(pages),
+    keyIn(names),
   ]);
   assert.deepEqual(keys(unhex("086f6c640000"), unhex("07")), ["0870616765730000", "086e616d65730000"].map(unhex));
 });

@@ -16,6 +16,13 @@ export const host: Pick<Native, "call" | "send"> = { call: () => [], send: () =>
 
 const state = new Map<string, Uint8Array>();
 
+/** A table has only the row that was written last. Keys and indexes are hostd's, so scripts test those. */
+const tables: { encode: (row: object) => Uint8Array; decode: (bytes: Uint8Array) => object; row?: Uint8Array }[] = [];
+
+function putRow(this: number, row: object): void {
+  tables[this]!.row = tables[this]!.encode(row);
+}
+
 const native: Partial<Native> = {
   toBytes: (text) => (text.isWellFormed() ? new TextEncoder().encode(text) : undefined),
   toText: (bytes) => Buffer.from(bytes).toString(),
@@ -25,13 +32,29 @@ const native: Partial<Native> = {
   runJobs: () => undefined,
   parseWord: (_text, index) => words[index],
   compare: Buffer.compare,
-  hasOnly: (object, names) => Object.keys(object).every((name) => names[name]),
+  hasOnly: (object, names) => Object.keys(object ?? {}).every((name) => names[name]),
+  copy: (object) => ({ ...object }),
   call: (target, args) => host.call(target, args),
   send: (parts) => host.send(parts),
   get: (key) => state.get(key.join()),
   put: (key, value) => void state.set(key.join(), value),
   plan: () => 0,
   atom: () => 0,
+  address: () => 0,
+  openTable: (_id, _key, _row, _encodeKey, encode, decode) => tables.push({ encode, decode }) - 1,
+  getRow() {
+    const { row, decode } = tables[this]!;
+    return row && decode(row);
+  },
+  insertRow: putRow,
+  putRow,
+  replaceRow(_key, row) {
+    putRow.call(this, row);
+  },
+  hasRow: () => false,
+  deleteRow: () => undefined,
+  nextId: () => 1n,
+  stateKey: (id) => new TextEncoder().encode(String(id)),
   now: () => NOW,
   date: () => NOW + 1_000_000_000n,
 };

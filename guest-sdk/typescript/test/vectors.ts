@@ -1,15 +1,10 @@
 // Checks the codecs against host/schema/vectors.json. It runs in Node.js, and in the engine.
 
 import vectors from "../../../host/schema/vectors.json";
-import { concat } from "../src/bytes";
 import { CalendarDate, Timestamp } from "../src/calendar";
-import { encodeKey } from "../src/codec/key";
-import { keyPlan } from "../src/codec/plan";
 import { decodeValue, encodeValue } from "../src/codec/value";
-import { native } from "../src/native";
 import { parseText } from "../src/parse";
 import type { Shape } from "../src/shape";
-import { Layout } from "../src/table/layout";
 import { duration } from "../src/time";
 import { type Type, t } from "../src/types";
 
@@ -130,33 +125,9 @@ export function* checks(): Generator<[name: string, actual: string, expected: st
     if (type === "timestamp" || type === "date") yield [`text of ${name}`, String(value), String(json)];
   }
   for (const [{ shape }, text, expected] of DATE_TEXTS) yield [text, String(parseText(shape, text)), String(expected)];
-  for (const { types, json, hex: expected } of vectors.keys) {
-    const fields = types.map((type, index) => ({ name: String(index), shape: typeOf(type).shape }));
-    const values = fields.map(({ shape }, index) => valueOf(shape, json[index]));
-    yield [
-      `key ${expected}`,
-      hex(concat(...fields.map(({ shape }, index) => encodeKey(shape, values[index])))),
-      expected,
-    ];
-    const plan = keyPlan(new Uint8Array(), fields);
-    const byPlan = plan && native.encodeKey(plan, values);
-    if (byPlan) yield [`key ${expected} by its plan`, hex(byPlan), expected];
-  }
-  for (const { table, row, row_key, row_value, index_keys } of vectors.tables) {
+  for (const { table, row, row_key, row_value } of vectors.tables) {
     const { shape } = typeOf(table.row);
-    const indexes = (unique: boolean) =>
-      Object.fromEntries(
-        table.indexes.filter((index) => index.unique === unique).map(({ name, fields }) => [name, fields]),
-      );
-    const layout = new Layout(table.name, shape, { key: table.key, indexes: indexes(false), unique: indexes(true) });
-    const value = valueOf(shape, row) as object;
-    const key = layout.primary.keyOf(value);
-    const entries = layout.indexes.map((index) => layout.entryKey(index, value, layout.primaryKey(key)));
-    yield [
-      `row ${row_key}`,
-      [key, layout.encode(value), ...entries].map(hex).join(),
-      [row_key, row_value, ...index_keys].join(),
-    ];
+    yield [`row ${row_key}`, hex(encodeValue(shape, valueOf(shape, row))), row_value];
   }
 }
 

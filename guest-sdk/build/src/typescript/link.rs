@@ -32,6 +32,8 @@ pub(super) struct Snapshot {
     pub(super) memory: Vec<u8>,
     /// The values of the globals that the glue exports, by name.
     pub(super) globals: BTreeMap<String, i32>,
+    /// Interfaces that the glue imports and this plugin never calls. Their functions trap, so it runs on hosts without them.
+    pub(super) unused: Vec<String>,
 }
 
 /// What must be known of both modules before either can be renumbered.
@@ -124,7 +126,9 @@ pub(super) fn link(
     snapshot: &Snapshot,
 ) -> Result<Vec<u8>> {
     let (engine, glue) = (Outline::of(engine_module)?, Outline::of(glue_module)?);
-    let from_host = glue.imports.iter().filter(|import| import.0 != "engine");
+    let is_unused = |module| snapshot.unused.iter().any(|unused| unused == module);
+    let modules = glue.imports.iter().map(|import| import.0);
+    let from_host = modules.filter(|&module| module != "engine" && !is_unused(module));
     let first_of_engine = from_host.count() as u32;
     let first_of_glue = first_of_engine + engine.functions;
     let first_trap = first_of_glue + glue.functions;
@@ -155,6 +159,9 @@ pub(super) fn link(
         functions.push(if module == "engine" {
             let position = engine.defined(name);
             first_of_engine + position.with_context(|| format!("the engine has no `{name}`"))?
+        } else if is_unused(module) {
+            traps.push(engine.types + ty);
+            first_trap + traps.len() as u32 - 1
         } else {
             sections
                 .imports

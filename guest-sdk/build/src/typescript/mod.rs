@@ -8,6 +8,7 @@ mod link;
 mod node;
 
 use std::fs;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
@@ -40,6 +41,11 @@ pub(crate) fn build(directory: &Path, options: &Options) -> Result<Vec<u8>> {
     let snapshot = link::Snapshot {
         memory: fs::read(work.join("memory.bin"))?,
         globals: serde_json::from_slice(&fs::read(work.join("globals.json"))?)?,
+        // A project can have a copy of an older SDK, which does not write this file.
+        unused: match fs::read(work.join("unused.json")) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+            file => serde_json::from_slice(&file?)?,
+        },
     };
     let engine = fs::read(work.join("engine.wasm"))?;
     link::link(&engine, &glue, &snapshot)
@@ -59,7 +65,7 @@ fn glue(directory: &Path) -> Result<Vec<u8>> {
 }
 
 fn componentize(mut module: Vec<u8>) -> Result<Vec<u8>> {
-    let (mut resolve, plugin) = wit::parsed("typed-plugin");
+    let (mut resolve, plugin) = wit::parsed("application");
     let package = resolve.push_str("wasi.wit", include_str!("wasi.wit"))?;
     let wasi = resolve.select_world(&[package], None)?;
     for world in [plugin, wasi] {

@@ -8,22 +8,24 @@
 // | bool; f64           | 5; 6                                                                   |
 // | enum                | 7, size, and for each variant: atom, tag                               |
 // | list                | 8, the item's plan                                                     |
-// | record              | 9, size, and for each field: atom, plan, tag, whether it is optional   |
+// | record              | 9, size, and for each field: atom, plan, tag, sample + 1 if optional   |
 // | option              | 10, the value's plan                                                   |
-// | an encoded key      | 11, -1                                                                 |
-// | timestamp, date     | 12, the integer's plan, the atom of its property, the prototype        |
-// | the fields of a key | the prefix, size, the prefix's length, and for each field: atom, plan  |
+// | timestamp, date     | 11, the integer's plan, the atom of its property, the prototype        |
+// | a primary key       | the number of its fields, and the plan of each                         |
 //
-// `size` is that of the plan, in bytes. A key's atom 0 stands for the value itself. Other types, and those that contain
-// them, have no plan.
+// `size` is that of the plan, in bytes. Other types, and those that contain them, have no plan.
 
 import { type Plan, native } from "../native";
 import type { Shape } from "../shape";
 
 const plans = new Map<Shape, Plan>();
 
-/** Objects that keep the engine's hidden classes of records alive. Otherwise each command would make and drop them. */
-const samples: object[] = [];
+/**
+ * Objects that keep the engine's hidden classes of records alive, which glue/objects.wat gives to new records. The sample
+ * of a field has the fields up to that one, but at most `SAMPLE_FIELDS_MAX`.
+ */
+const samples: object[] = [{}];
+const SAMPLE_FIELDS_MAX = 32;
 
 const store = (words: number[]) => native.plan(new Uint8Array(Int32Array.from(words).buffer));
 const sized = (first: number, rest: number[]) => store([first, 4 * (2 + rest.length), ...rest]);
@@ -41,7 +43,7 @@ function make(shape: Shape): Plan {
       const plan = store(shape.bytes < 8 ? [0, Number(shape.min), Number(shape.max)] : [shape.min < 0n ? 1 : 2]);
       const { wrapper } = shape;
       if (!plan || !wrapper) return plan;
-      return store([12, plan, native.atom(wrapper.property), native.address(wrapper.class.prototype)]);
+      return store([11, plan, native.atom(wrapper.property), native.address(wrapper.class.prototype)]);
     }
     case "text":
       return store([3]);
@@ -60,12 +62,14 @@ function make(shape: Shape): Plan {
     case "option":
       return planOf(shape.item) && store([shape.kind === "list" ? 8 : 10, planOf(shape.item)]);
     case "record": {
-      const fields = shape.fields.map(({ name, tag, shape }) => {
+      const entries = shape.fields.slice(0, SAMPLE_FIELDS_MAX).map(({ name }) => [name, 0] as const);
+      const own = entries.map((_, last) => Object.fromEntries(entries.slice(0, last + 1)));
+      samples.push(...own);
+      const fields = shape.fields.map(({ name, tag, shape }, index) => {
         const isOptional = shape.kind === "option";
-        return [native.atom(name), planOf(isOptional ? shape.item : shape), tag, Number(isOptional)];
+        const sample = native.address(own[index] ?? own.at(-1)!);
+        return [native.atom(name), planOf(isOptional ? shape.item : shape), tag, sample + Number(isOptional)];
       });
-      const entries = shape.fields.slice(0, 32).map(({ name }) => [name, 0] as const);
-      samples.push(...entries.map((_, last) => Object.fromEntries(entries.slice(0, last + 1))));
       return fields.every(([, plan]) => plan) ? sized(9, fields.flat()) : 0;
     }
     default:
@@ -73,13 +77,6 @@ function make(shape: Shape): Plan {
   }
 }
 
-/** The plan of a key whose fields are these properties of a value. A field without a name is the value itself. */
-export function keyPlan(prefix: Uint8Array, fields: { name?: string; shape: Shape }[]): Plan {
-  const words = fields.map(({ name, shape }) => [name === undefined ? 0 : native.atom(name), planOf(shape)]);
-  return words.every(([, plan]) => plan) ? sized(native.plan(prefix), [prefix.length, ...words.flat()]) : 0;
-}
-
-/** The plan of a key whose fields are encoded already. */
-export function encodedKeyPlan(prefix: Uint8Array): Plan {
-  return sized(native.plan(prefix), [prefix.length, 0, store([11, -1])]);
+export function keyPlan(parts: { plan: Plan }[]): Plan {
+  return store([parts.length, ...parts.map(({ plan }) => plan)]);
 }

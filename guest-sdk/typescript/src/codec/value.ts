@@ -5,7 +5,6 @@ import { Misfit, within } from "../misfit";
 import { native } from "../native";
 import * as shapes from "../shape";
 import type { RecordShape, Shape } from "../shape";
-import { encodeKey, isSortable } from "./key";
 import { planOf } from "./plan";
 import { Reader, Unreadable, encodeLength, readText, readable } from "./reader";
 
@@ -110,14 +109,31 @@ function encode(shape: Shape, value: unknown): Uint8Array {
   }
 }
 
+/** What a key of a map is sorted by. The order is that of an index. */
+type Rank = Uint8Array | bigint | undefined;
+
+function rank(shape: Shape, key: unknown): Rank {
+  if (shape.kind === "option") return shapes.isAbsent(key) ? undefined : rank(shape.item, key);
+  if (shape.kind === "integer") return shapes.checkInteger(shape, key);
+  const bytes = encodeValue(shape, key);
+  if (shape.kind !== "float") return shape.kind === "enum" ? utf8(key) : bytes;
+  const bits = fromLittleEndian(bytes, true);
+  return bits < 0n ? ~BigInt.asUintN(63, bits) : bits;
+}
+
+function compare(left: Rank, right: Rank): number {
+  if (left === undefined || right === undefined) return Number(right === undefined) - Number(left === undefined);
+  return typeof left === "bigint" ? Number(left - (right as bigint)) : native.compare(left, right as Uint8Array);
+}
+
 function sorted(shape: Shape, map: Map<unknown, unknown>): (readonly [unknown, unknown, ...unknown[]])[] {
-  if (!isSortable(shape)) return [...map];
+  if (!shapes.isSortable(shape)) return [...map];
   try {
-    const entries = Array.from(map, ([key, value]) => [key, value, encodeKey(shape, key)] as const);
-    entries.sort((left, right) => native.compare(left[2], right[2]));
+    const entries = Array.from(map, ([key, value]) => [key, value, rank(shape, key)] as const);
+    entries.sort((left, right) => compare(left[2], right[2]));
     // A Map compares objects by identity, so it can have one date twice. Readers would keep only one of the values.
     const isWrapped = shape.kind === "integer" && shape.wrapper;
-    if (isWrapped && entries.some((entry, at) => at > 0 && native.compare(entry[2], entries[at - 1]![2]) === 0))
+    if (isWrapped && entries.some((entry, at) => at > 0 && entry[2] === entries[at - 1]![2]))
       throw new Misfit("distinct", map, `the same ${shape.name} twice; find a key with \`equals\``);
     return entries;
   } catch (error) {

@@ -7,6 +7,7 @@ import { planOf } from "../codec/plan";
 import type { PluginOptions } from "../plugin";
 import { hasSecret } from "../secret";
 import { type Shape, isPlainInteger } from "../shape";
+import { listed } from "../table/layout";
 import type { Installed } from "./dispatch";
 
 /** What package.json says. */
@@ -16,7 +17,7 @@ export interface Manifest {
   summary?: string;
 }
 
-/** The results of the plugin's constant exports. */
+/** The results of the plugin's constant exports, and the interfaces that it does not need. */
 export type Described = ReturnType<typeof describe>;
 
 export function describe(plugin: PluginOptions, commands: Installed[], manifest: Manifest) {
@@ -47,6 +48,7 @@ export function describe(plugin: PluginOptions, commands: Installed[], manifest:
     schema: schema(plugin, commands),
     watched: (plugin.watched ?? []).map((prefix) => Array.from(toBytes(prefix, "watched"))),
     waiting: commands.filter(({ command }) => command.waits).map(({ name }) => name),
+    unused: listed.size > 0 ? [] : ["hostd:plugin/tables@0.1.0"],
   };
 }
 
@@ -81,11 +83,11 @@ function schema(plugin: PluginOptions, commands: Installed[]): object {
     tables: tables.map(({ layout, watchable }) => ({
       name: layout.name,
       row: types.of(layout.row),
-      key: layout.primary.fields.map(({ name }) => name),
-      indexes: layout.indexes.map(({ name, unique, order }) => ({
+      key: layout.key.map(({ name }) => name),
+      indexes: layout.indexes.map(({ name, unique, parts }) => ({
         name,
         unique,
-        fields: order.fields.map(({ name }) => name),
+        fields: parts.map(({ name }) => name),
       })),
       watchable,
     })),

@@ -2,7 +2,7 @@
 
 import { type Type, plain } from "../types";
 import { Layout } from "./layout";
-import type { Query } from "./query";
+import type { ItemOf, Query } from "./query";
 import type { Rows } from "./rows";
 
 type Names<Row> = readonly [keyof Row & string, ...(keyof Row & string)[]];
@@ -14,12 +14,16 @@ type Single<F> = F extends [infer Only] ? Only : Readonly<F>;
 export interface ReadTable<Row, Key, I> {
   /** The row with this primary key, which is an array if it has several fields. Changing the object stores nothing. */
   get(key: Single<Key>): Row | undefined;
+  /** The rows with these primary keys, in their order, and `undefined` for each that does not exist. */
+  getMany(keys: readonly Single<Key>[] | ReadonlySet<Single<Key>>): (Row | undefined)[];
+  /** The table with only these fields of each row, which costs less fuel. */
+  select<Name extends keyof Row>(...names: Name[]): ReadTable<Pick<Row, Name>, Key, I>;
   /** Whether there is a row with this primary key. */
   has(key: Single<Key>): boolean;
   /** The rows in the order of the primary key. */
   all(): Query<Row, Key>;
   /** The rows in the order of an index. */
-  index<Name extends keyof I>(name: Name): Query<Row, I[Name]>;
+  index<Name extends keyof I>(name: Name): Query<Row, I[Name], ItemOf<ItemOf<I[Name]>>>;
 }
 
 /** A table that can be changed. A write that throws changes nothing, so a command can catch the error and go on. */
@@ -52,7 +56,7 @@ export interface TableDefinition<Row = unknown, Key = unknown, I = unknown> {
 export interface TableOptions<K, I, U> {
   /** The fields of the primary key. They cannot be optional, floats or secret. */
   key: K;
-  /** Further orders of the rows: the fields of each, by its name. */
+  /** Further orders of the rows: the fields of each, by its name. One can be a list, whose items are then indexed. */
   indexes?: I;
   /** Indexes in which no two rows have the same values, unless one of the values is absent. */
   unique?: U;

@@ -1,78 +1,46 @@
-// Where a table's rows and index entries are in the state: see "Tables in the state" in docs/schema.md.
+// A table's declaration, and the codec for those of its keys and rows that the glue leaves to TypeScript.
 
-import { concat, hash, littleEndian, utf8 } from "../bytes";
-import { CalendarDate, Timestamp } from "../calendar";
-import { encodeKey, isSortable, keyText } from "../codec/key";
-import { collectionKey } from "../codec/packed";
-import { keyPlan } from "../codec/plan";
+import { concat, hash, utf8 } from "../bytes";
+import { planOf } from "../codec/plan";
 import { decoding } from "../codec/reader";
-import { decodeValue, encodeValue } from "../codec/value";
+import { Writer, decodeValue, encodeValue } from "../codec/value";
 import { within } from "../misfit";
 import { type Plan, native } from "../native";
-import { type Field, type RecordShape, type Shape, checkObject } from "../shape";
+import { type RecordShape, type Shape, checkArray, isAbsent, isSortable } from "../shape";
 
-export const ROW = 6;
-const INDEX = 7;
-export const SEQUENCE = 8;
+// The first byte of a part: see wit/tables.wit.
+const ABSENT = 0;
+const BY_VALUE = 0xfe;
 
-function isSameDate(one: unknown, other: unknown): boolean {
-  if (one instanceof Timestamp) return other instanceof Timestamp && one.equals(other);
-  return one instanceof CalendarDate && other instanceof CalendarDate && one.equals(other);
+/** The names of the plugin's `tables`. Without any, it does not import wit/tables.wit, and runs at cluster version 12. */
+export const listed = new Set<string>();
+
+export function unlisted({ name }: Layout): never {
+  throw new TypeError(`add the table '${name}' to \`tables\` of the plugin`);
 }
 
-/** An order of rows: the primary key, or an index. */
-export class Order {
-  readonly plan: Plan;
-
-  constructor(
-    readonly table: string,
-    readonly prefix: Uint8Array,
-    readonly fields: Field[],
-  ) {
-    this.plan = keyPlan(prefix, fields);
-  }
-
-  /** The prefix and these fields of a row. */
-  keyOf(row: unknown): Uint8Array {
-    const key = this.plan && native.encodeKey(this.plan, row);
-    return key || concat(this.prefix, ...this.fields.map((field) => this.encode(field, checkObject(row)[field.name])));
-  }
-
-  /** Whether two rows surely have the same key. Bytes can have changed in place, so they never count as the same. */
-  isSame(one: object, other: object): boolean {
-    for (let index = 0; index < this.fields.length; index++) {
-      const { name } = this.fields[index]!;
-      const value = (one as Record<string, unknown>)[name];
-      const otherValue = (other as Record<string, unknown>)[name];
-      if (!(typeof value === "object" ? isSameDate(value, otherValue) : Object.is(value, otherValue))) return false;
-    }
-    return true;
-  }
-
-  encode({ name, shape }: Field, value: unknown): Uint8Array {
-    try {
-      return encodeKey(shape, value);
-    } catch (error) {
-      throw within(error, `${this.table}.${name}`);
-    }
-  }
-}
-
-export interface Index {
+/** A field of the primary key or of an index. */
+export interface Part {
   name: string;
-  unique: boolean;
-  order: Order;
-  /** Of the keys of its entries, unless it is unique. */
-  entryPlan: Plan;
+  /** Without its option. For a list, the type of its items. */
+  shape: Shape;
+  plan: Plan;
+  isOptional: boolean;
+  isList: boolean;
+  secret: boolean;
 }
 
 type Indexes = Record<string, readonly string[]>;
 
 export class Layout {
+  /** As an i32, which the glue reads without a conversion. */
+  readonly id: number;
   readonly row: RecordShape;
-  readonly primary: Order;
-  readonly indexes: Index[];
+  readonly key: Part[];
+  readonly indexes: { name: string; unique: boolean; parts: Part[] }[];
   readonly isStrict: boolean;
+  private readonly keyRecord: RecordShape;
+  private readonly tags: Map<string, Uint8Array>;
 
   constructor(
     readonly name: string,
@@ -80,57 +48,68 @@ export class Layout {
     options: { key: readonly string[]; indexes?: Indexes; unique?: Indexes; strict?: boolean },
   ) {
     if (row.kind !== "record") throw new TypeError(`the rows of the table '${name}' must be records`);
+    this.id = hash(utf8(name)) | 0;
     this.row = row;
     this.isStrict = options.strict ?? false;
-    this.primary = new Order(name, collectionKey(ROW, name), this.fields(options.key));
-    for (const { name: field, shape, secret } of this.primary.fields) {
-      if (secret || shape.kind === "option" || shape.kind === "float") {
+    this.key = this.parts(options.key, 0);
+    for (const { name: field, shape, secret, isOptional } of this.key) {
+      if (secret || isOptional || shape.kind === "float") {
         throw new TypeError(
           `\`${field}\` is in the key of the table '${name}', so it cannot be optional, a float or secret`,
         );
       }
     }
     this.indexes = [...this.indexesOf(options.indexes, false), ...this.indexesOf(options.unique, true)];
+    this.keyRecord = { kind: "record", fields: row.fields.filter(({ name }) => options.key.includes(name)) };
+    this.tags = new Map(row.fields.map(({ name, tag }) => [name, new Writer().tag(tag).finish()]));
   }
 
-  private fields(names: readonly string[]): Field[] {
+  private parts(names: readonly string[], listsLeft: number): Part[] {
     if (names.length === 0) throw new TypeError(`a key or index of the table '${this.name}' has no fields`);
     return names.map((name) => {
       const field = this.row.fields.find((field) => field.name === name);
-      if (field && isSortable(field.shape)) return field;
-      throw new TypeError(
-        `the table '${this.name}' cannot be sorted by \`${name}\`: it must be a field with a scalar or an enum`,
-      );
+      const value = field?.shape.kind === "option" ? field.shape.item : field?.shape;
+      const shape = value?.kind === "list" && listsLeft-- > 0 ? value.item : value;
+      if (!field || !shape || shape.kind === "option" || !isSortable(shape)) {
+        throw new TypeError(
+          `the table '${this.name}' cannot be sorted by \`${name}\`: it must be a field with a scalar or an enum. ` +
+            "An index can also have one list of those",
+        );
+      }
+      const isList = shape !== value;
+      const isOptional = !isList && shape !== field.shape;
+      return { name, shape, plan: planOf(shape), isOptional, isList, secret: field.secret };
     });
   }
 
-  private indexesOf(indexes: Indexes | undefined, unique: boolean): Index[] {
-    return Object.entries(indexes ?? {}).map(([name, fields]) => {
-      const id = hash(utf8(`${this.name}(${fields.join(",")})${unique ? " unique" : ""}`));
-      const prefix = concat([INDEX], littleEndian(BigInt(id), 4).reverse());
-      const order = new Order(this.name, prefix, this.fields(fields));
-      return {
-        name,
-        unique,
-        order,
-        entryPlan: unique ? 0 : keyPlan(prefix, [...order.fields, ...this.primary.fields]),
-      };
+  private indexesOf(indexes: Indexes | undefined, unique: boolean): Layout["indexes"] {
+    return Object.entries(indexes ?? {}).map(([name, fields]) => ({ name, unique, parts: this.parts(fields, 1) }));
+  }
+
+  /** The `fields` of wit/tables.wit. */
+  tagsOf(names: string[]): Uint8Array {
+    if (names.length === 0) throw new TypeError("`select` needs the name of a field");
+    const tags = names.map((name) => {
+      const tag = this.tags.get(name);
+      if (!tag) throw new TypeError(`the table '${this.name}' has no field \`${name}\``);
+      return tag;
     });
+    return native.join(tags);
   }
 
-  /** A row's key without the table's prefix. */
-  primaryKey(rowKey: Uint8Array): Uint8Array {
-    return rowKey.subarray(this.primary.prefix.length);
+  encodePart({ name, shape, isOptional }: Part, value: unknown): Uint8Array {
+    if (isOptional && isAbsent(value)) return Uint8Array.of(ABSENT);
+    return new Writer().add([BY_VALUE]).part(shape, value, `${this.name}.${name}`).finish();
   }
 
-  /** Whether no other row may have the same entry in this index. */
-  isExclusive({ unique, order }: Index, row: object): boolean {
-    return unique && order.fields.every(({ name }) => ((row as Record<string, unknown>)[name] ?? null) !== null);
-  }
-
-  entryKey(index: Index, row: object, primaryKey: Uint8Array): Uint8Array {
-    const key = index.order.keyOf(row);
-    return this.isExclusive(index, row) ? key : concat(key, primaryKey);
+  encodeKey(key: unknown): Uint8Array {
+    let values: unknown[];
+    try {
+      values = this.key.length > 1 ? checkArray(this.key.length, key) : [key];
+    } catch (error) {
+      throw within(error, `key of ${this.name}`);
+    }
+    return concat(...this.key.map((part, index) => this.encodePart(part, values[index])));
   }
 
   encode(row: unknown): Uint8Array {
@@ -141,15 +120,21 @@ export class Layout {
     }
   }
 
-  decode(rowKey: Uint8Array, value: Uint8Array): object {
-    return decoding(
-      () => decodeValue(this.row, value) as object,
-      () => new Error(`the row '${this.text(rowKey)}' of the table '${this.name}' does not have the table's type`),
-    );
+  decode(shape: RecordShape, bytes: Uint8Array): object {
+    const read = (shape: RecordShape, subject: () => string) =>
+      decoding(
+        () => decodeValue(shape, bytes) as Record<string, unknown>,
+        () => new Error(`${subject()} of the table '${this.name}' does not have the table's type`),
+      );
+    return read(shape, () => {
+      const row = read(this.keyRecord, () => "a row");
+      const values = this.key.map(({ name }) => row[name]);
+      return `the row '${this.text(values.length > 1 ? values : values[0])}'`;
+    });
   }
 
-  /** A row's key for a message. */
-  text(rowKey: Uint8Array): string {
-    return keyText(this.primaryKey(rowKey), this.primary.fields);
+  /** A primary key for a message. */
+  text(key: unknown): string {
+    return native.keyText(this.id, this.encodeKey(key));
   }
 }

@@ -110,8 +110,7 @@ export class PropertyChecks {
       }
     };
     return (record, before) => {
-      if (typeof record === "object" && record && !hasOnly(record, accepted))
-        examine(record as Properties, before as Properties);
+      if (!hasOnly(record, accepted) && typeof record === "object") examine(record as Properties, before as Properties);
     };
   }
 

@@ -1,0 +1,101 @@
+;; Reads and makes plain objects in the engine's memory, which is several times faster than its functions for properties. The
+;; offsets are those of the engine's version that package.json pins.
+;;
+;; An object has: 10 its class, 12 its shape (the hidden class), 16 the address of its values.
+;; A shape has: 16 the mask of its hash table, 20 its capacity, 24 the number of its properties, and these after the table.
+;; Each has a reference count at -4. The engine copies a shared shape before it changes it.
+
+(func $shape (param $object i64) (result i32)
+  (i32.load offset=12 (i32.wrap_i64 (local.get $object))))
+
+;; The address of a property: its flags in the upper 6 bits of a word, and then its atom.
+(func $property (param $shape i32) (param $index i32) (result i32)
+  (i32.add
+    (i32.add (local.get $shape) (i32.shl (i32.load offset=16 (local.get $shape)) (i32.const 2)))
+    (i32.add (i32.const 44) (i32.shl (local.get $index) (i32.const 3)))))
+
+;; The address of a property's value.
+(func $slot (param $object i64) (param $index i32) (result i32)
+  (i32.add (i32.load offset=16 (i32.wrap_i64 (local.get $object))) (i32.shl (local.get $index) (i32.const 3))))
+
+;; The value of a property, which is likely to have this index.
+(func $get-field (param $object i64) (param $atom i32) (param $index i32) (result i64)
+  (local $shape i32)
+  (if (i32.lt_u (local.get $index) (i32.load offset=24 (local.tee $shape (call $shape (local.get $object)))))
+    (then
+      ;; The two highest flags are 0 unless the value is computed.
+      (if (i64.eq
+          (i64.shr_u (i64.load (call $property (local.get $shape) (local.get $index))) (i64.const 30))
+          (i64.shl (i64.extend_i32_u (local.get $atom)) (i64.const 2)))
+        (then (return (call $JS_DupValue (global.get $context) (i64.load (call $slot (local.get $object) (local.get $index)))))))))
+  (call $JS_GetProperty (global.get $context) (local.get $object) (local.get $atom)))
+
+;; An empty object with memory for the values of a shape.
+(func $new-object (param $shape i32) (result i64)
+  (local $object i64) (local $values i32)
+  (if (i64.eq (local.tee $object (call $JS_NewObject (global.get $context))) (global.get $EXCEPTION)) (then unreachable))
+  (if (i32.gt_u (i32.load offset=20 (local.get $shape)) (i32.load offset=20 (call $shape (local.get $object))))
+    (then
+      (call $js_free_rt (global.get $runtime) (call $slot (local.get $object) (i32.const 0)))
+      (local.set $values (call $js_malloc_rt (global.get $runtime) (i32.shl (i32.load offset=20 (local.get $shape)) (i32.const 3))))
+      (if (i32.eqz (local.get $values)) (then unreachable))
+      (i32.store offset=16 (i32.wrap_i64 (local.get $object)) (local.get $values))))
+  (local.get $object))
+
+;; A sample of src/codec/plan.ts must have the object's old shape, so that its count does not reach 0.
+(func $set-shape (param $object i64) (param $shape i32)
+  (local $count i32)
+  (i32.store (local.tee $count (i32.sub (call $shape (local.get $object)) (i32.const 4))) (i32.sub (i32.load (local.get $count)) (i32.const 1)))
+  (i32.store (local.tee $count (i32.sub (local.get $shape) (i32.const 4))) (i32.add (i32.load (local.get $count)) (i32.const 1)))
+  (i32.store offset=12 (i32.wrap_i64 (local.get $object)) (local.get $shape)))
+
+;; The shape of the sample in a field's plan.
+(func $sample (param $field i32) (result i32)
+  (i32.load offset=12 (i32.and (i32.load offset=12 (local.get $field)) (i32.const -2))))
+
+(func $new-record (param $plan i32) (result i64)
+  (if (i32.eq (i32.load offset=4 (local.get $plan)) (i32.const 8)) (then (return (call $JS_NewObject (global.get $context)))))
+  (call $new-object (call $sample (i32.sub (i32.add (local.get $plan) (i32.load offset=4 (local.get $plan))) (i32.const 16)))))
+
+;; Adds a field to an object of `$new-record`, in the plan's order. Takes over the value.
+(func $set-field (param $record i64) (param $plan i32) (param $field i32) (param $value i64)
+  (local $index i32) (local $sample i32)
+  (local.set $index (i32.shr_u (i32.sub (local.get $field) (local.get $plan)) (i32.const 4)))
+  ;; Whether the record has all fields before this one, and the sample has this one too.
+  (if (i32.and
+      (i32.eq (local.get $index) (i32.load offset=24 (call $shape (local.get $record))))
+      (i32.lt_u (local.get $index) (i32.load offset=24 (local.tee $sample (call $sample (local.get $field))))))
+    (then
+      (i64.store (call $slot (local.get $record) (local.get $index)) (local.get $value))
+      (call $set-shape (local.get $record) (local.get $sample)))
+    (else
+      (drop (call $JS_DefinePropertyValue
+        (global.get $context) (local.get $record) (i32.load (local.get $field)) (local.get $value) (global.get $PLAIN_PROPERTY))))))
+
+(func (export "native:copy") (param i32 i64 i32) (param $arguments i32) (result i64)
+  (local $object i64) (local $copy i64) (local $shape i32) (local $left i32)
+  (local.set $shape (call $shape (local.tee $object (i64.load (local.get $arguments)))))
+  (call $set-shape (local.tee $copy (call $new-object (local.get $shape))) (local.get $shape))
+  (local.set $left (i32.load offset=24 (local.get $shape)))
+  (loop $next
+    (if (local.get $left)
+      (then
+        (i64.store (call $slot (local.get $copy) (local.tee $left (i32.sub (local.get $left) (i32.const 1))))
+          (call $JS_DupValue (global.get $context) (i64.load (call $slot (local.get $object) (local.get $left)))))
+        (br $next))))
+  (local.get $copy))
+
+(func (export "native:hasOnly") (param i32 i64 i32) (param $arguments i32) (result i64)
+  (local $object i64) (local $shape i32) (local $left i32) (local $property i32)
+  (if (i32.ne (call $tag (local.tee $object (i64.load (local.get $arguments)))) (global.get $OBJECT)) (then (return (global.get $TRUE))))
+  ;; Objects of other classes, such as proxies, have properties that are not in their shapes.
+  (if (i32.ne (i32.load16_u offset=10 (i32.wrap_i64 (local.get $object))) (i32.const 1)) (then (return (global.get $FALSE))))
+  (local.set $left (i32.load offset=24 (local.tee $shape (call $shape (local.get $object)))))
+  (loop $next
+    (if (i32.eqz (local.get $left)) (then (return (global.get $TRUE))))
+    (local.set $property (call $property (local.get $shape) (local.tee $left (i32.sub (local.get $left) (i32.const 1)))))
+    ;; It is deleted, or not enumerable.
+    (br_if $next (i32.eqz (i32.and (i32.load (local.get $property)) (i32.const 0x1000_0000))))
+    (br_if $next (i64.eq (global.get $TRUE)
+      (call $get-field (i64.load offset=8 (local.get $arguments)) (i32.load offset=4 (local.get $property)) (local.get $left)))))
+  (global.get $FALSE))
