@@ -61,6 +61,7 @@ type recipient struct {
 	size    int
 	// live is true for a live query, of which only the newest answer counts.
 	live bool
+	wake chan struct{}
 }
 
 // put never blocks. The caller holds the connection's mu.
@@ -72,6 +73,15 @@ func (to recipient) put(got answer) {
 		}
 	}
 	to.answers <- got
+	signal(to.wake)
+}
+
+// signal wakes the reader of a channel, which may be nil. It never blocks.
+func signal(wake chan struct{}) {
+	select {
+	case wake <- struct{}{}:
+	default:
+	}
 }
 
 // serve runs the connection until it ends. It passes each new view of the cluster to learn.
@@ -111,7 +121,7 @@ func (c *conn) send(req *request, answers chan answer) (uint64, *Error) {
 		return 0, c.failure()
 	}
 	c.lastID++
-	c.pending[c.lastID] = recipient{answers, req.size(), req.op == "subscribe"}
+	c.pending[c.lastID] = recipient{answers, req.size(), req.op == "subscribe", req.wake}
 	c.queue(req, c.lastID)
 	return c.lastID, nil
 }
@@ -145,10 +155,7 @@ func (c *conn) queue(req *request, id uint64) {
 	}
 	c.batches = append(c.batches, req.appendTo(append(c.spare, '['), id))
 	c.spare = nil
-	select {
-	case c.ready <- struct{}{}:
-	default:
-	}
+	signal(c.ready)
 }
 
 func (c *conn) write() error {

@@ -55,7 +55,7 @@ func (c *Client) live(ctx context.Context, command Command, args []byte, options
 			options.timeout = c.timeout
 		}
 		q := liveQuery{operation: c.begin(ctx, options.timeout, 0), req: req, yield: yield}
-		err = q.follow()
+		err = q.follow(q.serve)
 	}
 	if err != nil {
 		yield(nil, err)
@@ -112,11 +112,11 @@ type liveQuery struct {
 }
 
 // follow runs the query. It returns nil when the caller leaves the loop.
-func (q *liveQuery) follow() *Error {
+func (q *liveQuery) follow(serve func(*conn) *Error) *Error {
 	for !q.left {
 		link, err := q.route()
 		if err == nil {
-			if err = q.serve(link); err == nil {
+			if err = serve(link); err == nil {
 				continue
 			}
 			if q.ctx.Err() != nil || !time.Now().Before(q.deadline) {

@@ -33,6 +33,8 @@ type request struct {
 	waitUntil time.Time
 	// extra has further properties as JSON, each after a comma.
 	extra []byte
+	// wake, if set, is signalled with each answer.
+	wake chan struct{}
 }
 
 // answer is an answer or an event.

@@ -29,3 +29,14 @@ func Live[T any](ctx context.Context, p Plugin, command string, args Args, optio
 		}
 	}
 }
+
+// Rows decodes the rows of a list of [hostd.Client.LivePages].
+func Rows[T any](list hostd.PagedList) (rows []T, err error) {
+	rows = make([]T, len(list.Rows))
+	for at, row := range list.Rows {
+		if rows[at], err = unmarshal[T](row); err != nil {
+			return nil, err
+		}
+	}
+	return rows, nil
+}

@@ -40,6 +40,16 @@ def emit_update(order: Order, update: hostd.Update[Any]) -> None:
         emit(order, result=update.value)
 
 
+def emit_list(order: Order, found: hostd.PagedList[Any], load_more: Callable[[], None]) -> None:
+    emit(order, result={"rows": found.rows, "has_more": found.has_more})
+    if len(found.rows) < order["rows"]:
+        load_more()
+
+
+def paged(order: Order) -> tuple[str, str, Callable[[str | None], Order]]:
+    return order["plugin"], order["command"], lambda after: {**order["named"], "after": after}
+
+
 def argument(value: Any) -> Any:
     return base64.b64decode(value["base64"]) if isinstance(value, dict) else value
 
@@ -83,6 +93,10 @@ async def run_async(client: hostd.AsyncClient, order: Order) -> None:
             async with client.live(order["command"], *args, stale=bool(order.get("stale"))) as live:
                 async for update in live:
                     emit_update(order, update)
+        elif order["do"] == "pages":
+            async with client.live_pages(*paged(order)) as pages:
+                async for update in pages:
+                    emit_list(order, update.value, pages.load_more)
         elif order["do"] == "call":
             emit(order, result=await client.call(order["command"], *args, **call_options(order)))
         else:
@@ -127,6 +141,8 @@ class Job(threading.Thread):
                 self._call()
             elif self._order["do"] == "live":
                 self._live()
+            elif self._order["do"] == "pages":
+                self._pages()
             else:
                 self._watch()
         except hostd.Error as error:
@@ -145,6 +161,12 @@ class Job(threading.Thread):
             if not self._token.cancelled:
                 for update in live:
                     emit_update(self._order, update)
+
+    def _pages(self) -> None:
+        with self._client.live_pages(*paged(self._order)) as pages:
+            self._close = pages.close
+            for update in pages:
+                emit_list(self._order, update.value, pages.load_more)
 
     def _watch(self) -> None:
         printer = EventPrinter(self._order)

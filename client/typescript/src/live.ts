@@ -36,6 +36,8 @@ const LOADING: LiveSnapshot<never> = { status: "loading", value: undefined, erro
  * one costs nothing, and it starts again for a later one.
  */
 export class Live<T> implements AsyncIterable<T> {
+  /** @internal The last reply as the node has sent it. */
+  data: unknown;
   readonly #subscriptions: Subscriptions;
   readonly #tasks: Tasks;
   readonly #query: Query<T>;
@@ -184,10 +186,11 @@ export class Live<T> implements AsyncIterable<T> {
   }
 
   #store({ event, data }: Answer): void {
-    const reply = JSON.stringify([event, data], (_, value) => (typeof value === "bigint" ? [`${value}`, "n"] : value));
+    const reply = fingerprint([event, data]);
     this.#isCurrent = this.#hadReply = true;
     if (reply === this.#reply) return this.#setStatus("live");
     this.#reply = reply;
+    this.data = data;
     try {
       if (event === "rejected") throw conclude(errorOf(data as unknown as WireError), false);
       this.#snapshot = { status: "live", value: this.#query.decode((data ?? null) as Json), error: undefined };
@@ -206,4 +209,9 @@ export class Live<T> implements AsyncIterable<T> {
     this.#listeners.notify();
     this.#notified = snapshot;
   }
+}
+
+/** @internal Text that is equal for equal JSON. */
+export function fingerprint(json: unknown): string {
+  return JSON.stringify(json, (_, value) => (typeof value === "bigint" ? [`${value}`, "n"] : value));
 }

@@ -1,7 +1,7 @@
 // The conformance adapter: runs the requests on stdin concurrently, and answers on stdout, all as JSON lines.
 // browser.mjs loads this file in a page too, where only `serve` runs.
 
-import { createClient } from "@hostd/client";
+import { createClient, livePages } from "@hostd/client";
 
 /** Returns the function that takes a line. */
 export function serve(client, writeLine) {
@@ -14,7 +14,7 @@ export function serve(client, writeLine) {
     const controller = new globalThis.AbortController();
     running.set(id, controller);
     try {
-      await { call, watch, live }[request.do](client, request, controller.signal, write);
+      await { call, watch, live, pages }[request.do](client, request, controller.signal, write);
     } catch ({ code, pluginCode, message, outcomeUnknown }) {
       write({ error: { code, plugin_code: pluginCode ?? null, message, unknown: outcomeUnknown } });
     } finally {
@@ -51,6 +51,15 @@ async function live(client, { command, args, stale }, signal, write) {
       if (query.snapshot().status === "ended") throw error;
       write({ rejected: { code: error.code, plugin_code: error.pluginCode ?? null } });
     }
+  }
+}
+
+async function pages(client, { plugin, command, named, rows: wanted }, signal, write) {
+  const list = livePages((after) => client.liveTyped(plugin, command, { ...named, after }, { signal }));
+  for await (const { rows, hasMore, error } of list) {
+    if (error) throw error;
+    write({ result: { rows, has_more: hasMore } });
+    if (rows.length < wanted) list.loadMore();
   }
 }
 

@@ -31,6 +31,9 @@ type request struct {
 	Topics  *string
 	Present bool
 	From    string
+
+	Named object
+	Rows  int
 }
 
 type object = map[string]any
@@ -67,6 +70,8 @@ func main() {
 				watch(ctx, client, req)
 			case "live":
 				live(ctx, client, req)
+			case "pages":
+				pages(ctx, client, req)
 			default:
 				call(ctx, client, req)
 			}
@@ -107,6 +112,23 @@ func live(ctx context.Context, client *hostd.Client, req request) {
 			emit(object{"id": req.ID, "rejected": err})
 		default:
 			fail(req, err)
+		}
+	}
+}
+
+func pages(ctx context.Context, client *hostd.Client, req request) {
+	args := func(cursor *string) any {
+		req.Named["after"] = cursor
+		return req.Named
+	}
+	for list, err := range client.LivePages(ctx, hostd.Command{Plugin: req.Plugin, Name: req.Command}, args) {
+		if err != nil {
+			fail(req, err)
+			return
+		}
+		emit(object{"id": req.ID, "result": object{"rows": list.Rows, "has_more": list.HasMore}})
+		if len(list.Rows) < req.Rows {
+			list.LoadMore()
 		}
 	}
 }

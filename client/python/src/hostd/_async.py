@@ -2,7 +2,7 @@
 
 import asyncio
 import weakref
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Generic, Self, TypeVar, Unpack
 
 from ._call import Call
@@ -10,6 +10,7 @@ from ._config import ClientOptions, configure
 from ._core import Core
 from ._events import Event, WatchOptions
 from ._live import Convert, LiveOptions, LiveQuery, Update, call_options
+from ._pages import PagedList, PagedQuery
 from ._request import Argument, CallOptions, named, positional
 from ._scope import call_soon
 from ._stream import Stream
@@ -69,6 +70,18 @@ class AsyncClient:
         """As `Client.live_typed`."""
         request = named(plugin, command, arguments, False, call_options(options))
         return AsyncLive(self._bind(), LiveQuery(self._core, request, options, convert))
+
+    def live_pages(
+        self,
+        plugin: str,
+        command: str,
+        arguments: Callable[[str | None], Mapping[str, Any]],
+        *,
+        row: Callable[[Any], Any] | None = None,
+        **options: Unpack[LiveOptions],
+    ) -> "AsyncLivePages[Any]":
+        """As `Client.live_pages`."""
+        return AsyncLivePages(self._bind(), PagedQuery(self._core, plugin, command, arguments, options, row))
 
     async def close(self) -> None:
         """Ends calls, watches and live queries with the code `closed`, and closes sessions and connections."""
@@ -134,7 +147,7 @@ class AsyncWatch:
 class AsyncLive(Generic[T]):
     """An async iterator of the updates of a live query. `AsyncClient.live` makes it."""
 
-    def __init__(self, loop: asyncio.AbstractEventLoop, query: LiveQuery) -> None:
+    def __init__(self, loop: asyncio.AbstractEventLoop, query: LiveQuery | PagedQuery) -> None:
         self._query = query
         weakref.finalize(self, call_soon, loop, query.close)
 
@@ -160,3 +173,13 @@ class AsyncLive(Generic[T]):
 
     async def __aexit__(self, *_: object) -> None:
         self.close()
+
+
+class AsyncLivePages(AsyncLive[PagedList[T]]):
+    """An async iterator of the updates of a live list. `AsyncClient.live_pages` makes it."""
+
+    _query: PagedQuery
+
+    def load_more(self) -> None:
+        """Adds a page to the next update, unless one is being loaded or none is left."""
+        self._query.load_more()

@@ -8,7 +8,7 @@ import contextlib
 import json
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any, Generic, TypeAlias, TypedDict, TypeVar
+from typing import Any, Generic, Self, TypeAlias, TypedDict, TypeVar
 
 from ._config import check_names
 from ._connection import Connection, Message, log
@@ -82,6 +82,14 @@ class LiveQuery:
         self._delivered: str | None = None
         self._has_begun = False
         self._is_closed = False
+        # The present subscription has replied.
+        self._is_current = False
+        self._has_deadline = True
+
+    def in_group(self, changed: asyncio.Event, *, has_deadline: bool = True) -> Self:
+        """Sets this event at each change, for a reader of several queries."""
+        self._changed, self._has_deadline = changed, has_deadline
+        return self
 
     async def begin(self) -> None:
         """Waits for the first reply, at most as long as a call may take."""
@@ -95,6 +103,19 @@ class LiveQuery:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout_at(deadline):
                 await self._wait_for(self._has_news)
+        return self.take()
+
+    def poll(self) -> bool:
+        """Starts the query. All queries for which this is true are of one revision."""
+        self._start()
+        if self._failure:
+            raise self._failure
+        if self._has_news() and self._slow_writes != self._route.slow_writes:
+            self._restart()
+        return self._is_current
+
+    def take(self) -> Update[Any] | None:
+        """The unread update, if there is one."""
         if not self._has_news() or (message := self._unread) is None:
             return None
         self._unread, self._delivered = None, _content(message)
@@ -124,9 +145,12 @@ class LiveQuery:
             self._unread = None
         return self._unread is not None
 
-    async def _wait_for(self, condition: Callable[[], bool]) -> None:
+    def _start(self) -> None:
         if not self._task and not self._is_closed:
             self._task = asyncio.create_task(self._run())
+
+    async def _wait_for(self, condition: Callable[[], bool]) -> None:
+        self._start()
         while not self._is_closed and not condition():
             if self._failure:
                 raise self._failure
@@ -149,6 +173,8 @@ class LiveQuery:
             self._changed.set()
 
     async def _follow(self) -> None:
+        if not self._has_deadline:
+            self._scope.move_deadline(None)
         while True:
             connection = await self._connection()
             self._route.move_to(connection)
@@ -182,14 +208,14 @@ class LiveQuery:
         elif message["event"] in ("reply", "rejected"):
             self._unread, self._slow_writes = message, self._route.slow_writes
             # A stale read at another node could go back in time.
-            self._has_begun, self._is_stale = True, False
+            self._has_begun, self._is_current, self._is_stale = True, True, False
             self._backoff = Backoff(0.02, 1)
             self._scope.move_deadline(None)
             self._changed.set()
 
     def _restart(self, error: Error | None = None) -> None:
         """Ends the subscription. Its unread reply could be older than a later write, so it is dropped."""
-        self._unread = None
+        self._unread, self._is_current = None, False
         if self._subscription:
             (connection, request_id, ended), self._subscription = self._subscription, None
             self._route.restarts.discard(self._restart)

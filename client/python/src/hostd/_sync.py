@@ -4,7 +4,7 @@ import concurrent.futures
 import contextlib
 import os
 import weakref
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Generic, Self, TypeVar, Unpack
 
 from ._call import Call
@@ -12,6 +12,7 @@ from ._config import ClientOptions, configure
 from ._errors import Error, closed, mark_unknown
 from ._events import Event, WatchOptions
 from ._live import Convert, LiveOptions, LiveQuery, Update, call_options
+from ._pages import PagedList, PagedQuery
 from ._request import Argument, CallOptions, Request, named, positional
 from ._stream import Stream
 from ._worker import Worker
@@ -84,6 +85,22 @@ class Client:
         worker = self._worker()
         request = named(plugin, command, arguments, False, call_options(options))
         return Live(self, worker, LiveQuery(worker.core, request, options, convert))
+
+    def live_pages(
+        self,
+        plugin: str,
+        command: str,
+        arguments: Callable[[str | None], Mapping[str, Any]],
+        *,
+        row: Callable[[Any], Any] | None = None,
+        **options: Unpack[LiveOptions],
+    ) -> "LivePages[Any]":
+        """As `live_typed`, for a command that replies with a page. Each update has all rows that are loaded.
+
+        `arguments` returns those for a cursor, which is `None` at first. `row` converts each row's typed JSON.
+        """
+        worker = self._worker()
+        return LivePages(self, worker, PagedQuery(worker.core, plugin, command, arguments, options, row))
 
     def close(self) -> None:
         """Ends calls, watches and live queries with the code `closed`, and closes sessions and connections."""
@@ -197,7 +214,7 @@ class Watch:
 class Live(Generic[T]):
     """An iterator of the updates of a live query. A slow reader gets only the newest. `Client.live` makes it."""
 
-    def __init__(self, client: Client, worker: Worker, query: LiveQuery) -> None:
+    def __init__(self, client: Client, worker: Worker, query: LiveQuery | PagedQuery) -> None:
         # A client that is garbage collected closes itself.
         self._client = client
         self._worker = worker
@@ -240,3 +257,13 @@ class Live(Generic[T]):
 
     def __exit__(self, *_: object) -> None:
         self.close()
+
+
+class LivePages(Live[PagedList[T]]):
+    """An iterator of the updates of a live list. `Client.live_pages` makes it."""
+
+    _query: PagedQuery
+
+    def load_more(self) -> None:
+        """Adds a page to the next update, unless one is being loaded or none is left. Any thread may call this."""
+        self._worker.call_soon(self._query.load_more)

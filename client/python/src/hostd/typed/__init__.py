@@ -5,7 +5,7 @@ Programs meet `MismatchError`, the types of watches, and times with nanoseconds.
 
 from ._plugin import AsyncPlugin, Plugin
 from ._time import NanoDatetime, NanoTimedelta, format_time, parse_time
-from ._values import MismatchError, Variant, encode
+from ._values import MismatchError, Variant, decode, encode
 from ._watch import AsyncWatch, Marker, Message, Removed, Row, RowEvent, Watch
 
 __all__ = [
@@ -22,6 +22,7 @@ __all__ = [
     "RowEvent",
     "Variant",
     "Watch",
+    "decode",
     "encode",
     "format_time",
     "parse_time",
