@@ -5,6 +5,8 @@
 mod balancer;
 #[path = "sockets/deployed.rs"]
 mod deployed;
+#[path = "sockets/live_pages.rs"]
+mod live_pages;
 #[path = "sockets/scenario.rs"]
 mod scenario;
 mod support;
@@ -59,6 +61,9 @@ impl Project {
     fn conforms(&self, adapter: &str, login: Login) -> Result<()> {
         let program =
             |page: SocketAddr| self.shell(&format!("PAGE_PORT={}; exec {adapter}", page.port()));
+        if !matches!(login, Login::Secret) {
+            live_pages::run(&program).with_context(|| format!("live pages with `{adapter}`"))?;
+        }
         // That part mostly waits, so it runs beside the rest.
         let result = std::thread::scope(|scope| {
             let deployed = scope.spawn(|| deployed::run(&program, login));

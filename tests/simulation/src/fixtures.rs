@@ -45,6 +45,8 @@ pub(crate) struct Fixtures {
     pub(crate) tallies: Vec<Arc<[u8]>>,
     /// Versions of the plugin whose schema changes.
     pub(crate) orders: Orders,
+    /// The version of `purses` that migrates.
+    pub(crate) purses_moved: Arc<[u8]>,
     /// The nodes' certificates, by number.
     pub(crate) nodes: BTreeMap<u64, Credentials>,
     /// The clients' certificate.
@@ -118,6 +120,7 @@ impl Fixtures {
             plugins,
             tallies,
             orders,
+            purses_moved: read("purses-moved")?,
             nodes,
             client,
             guest,
@@ -140,7 +143,7 @@ impl Fixtures {
             broken,
             lossy,
         } = self.orders.clone();
-        versions(&self.tallies).chain([first, next, broken, lossy])
+        versions(&self.tallies).chain([first, next, broken, lossy, self.purses_moved.clone()])
     }
 }
 

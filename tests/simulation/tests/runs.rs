@@ -372,6 +372,33 @@ fn migrations_lose_nothing_and_their_planted_bugs_are_found() {
     }
 }
 
+#[test]
+fn tables_withstand_faults_and_their_planted_bugs_are_found() {
+    let faults = "power-loss-of-leader,isolate-leader";
+    let run = ["--seed", "1", "--load", "tables", "--only", faults];
+    let outcome = one(&run);
+    assert_eq!(outcome["violation"], Value::Null);
+    for what in [
+        "writes of operators refused",
+        "writes of operators during migrations",
+        "pages of the feed",
+        "mirrors begun anew",
+    ] {
+        assert!(outcome["counts"][what].as_u64() > Some(0), "no {what}");
+    }
+    for (bug, finding) in [
+        ("keep-old-entries", "the index has"),
+        ("ignore-row-revision", "lost or doubled a coin"),
+        ("write-rows-twice", "against the answer"),
+        ("scan-latest-view", "has a later row"),
+        ("feed-misses-migration", "the mirror has"),
+    ] {
+        let outcome = one(&[&run[..], &["--plant", bug]].concat());
+        let violation = outcome["violation"].as_str().unwrap_or_default();
+        assert!(violation.contains(finding), "{bug}: {violation:?}");
+    }
+}
+
 /// Short runs with a backup. The seeds have a short retention period, a small backlog, and a leader with a wrong row.
 const PRUNED: [&str; 2] = [
     "315",

@@ -9,7 +9,7 @@ use anyhow::Result;
 use clap::ValueEnum;
 
 use super::{
-    Workload, calls, declared_limits, end_users, floods, handovers, live, outbox, timers,
+    Workload, calls, declared_limits, end_users, floods, handovers, live, outbox, tables, timers,
     transactions,
 };
 use crate::world::{CLIENTS, World};
@@ -35,6 +35,8 @@ pub(crate) enum Chosen {
     Timers,
     /// Transactions over the Redis protocol, which some of the usual runs have too
     Transactions,
+    /// Indexes, writes of operators, read snapshots and the feed, over a migration
+    Tables,
 }
 
 impl Chosen {
@@ -49,6 +51,7 @@ impl Chosen {
                 Self::Live,
                 Self::Handovers,
                 Self::DeclaredLimits,
+                Self::Tables,
             ],
             57 => &[Self::EndUsers],
             _ => &[],
@@ -67,6 +70,7 @@ impl Chosen {
             Self::EndUsers => "end-users",
             Self::Timers => "timers",
             Self::Transactions => "transactions",
+            Self::Tables => "tables",
         }
     }
 
@@ -75,6 +79,7 @@ impl Chosen {
         match self {
             Self::Calls => calls::plugins(plugins, directory),
             Self::Outbox => Ok(vec![plugins.join("sender.wasm")]),
+            Self::Tables => Ok(vec![plugins.join("purses.wasm")]),
             Self::Floods
             | Self::Live
             | Self::Handovers
@@ -105,6 +110,7 @@ impl Chosen {
                 end_users::NUMBERS,
             ),
             Self::Timers => (Arc::new(timers::Timers::default()), timers::NUMBERS),
+            Self::Tables => (Arc::new(tables::Tables::new(world)), tables::NUMBERS),
             Self::Transactions => (
                 Arc::new(transactions::Transactions::new(world.net.local.clone())),
                 CLIENTS + 19..=CLIENTS + 21,

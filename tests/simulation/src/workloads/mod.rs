@@ -23,6 +23,7 @@ mod sets;
 pub(crate) mod shares;
 mod sockets;
 mod streams;
+mod tables;
 mod tallies;
 mod tickets;
 mod timers;
