@@ -181,6 +181,9 @@ impl Tables {
         let (snapshot, contents) = client.read_snapshot(open).await?.expect("the present");
         let (rows, entries) = (scan(&snapshot, 0).await, scan(&snapshot, 1).await);
         snapshot.close().await;
+        if let Err(CallError::Rejected(rejection)) = &entries {
+            lock(&self.violations).push(rejection.to_string());
+        }
         let (rows, entries, until) = (rows?, entries?, contents.until);
         self.check(rows.iter().chain(&entries).all(|row| row.0 < until), || {
             format!("a read snapshot before {until} has a later row")
@@ -304,9 +307,8 @@ impl Workload for Tables {
             let (coin, to) = (user.chance.below(COINS), user.chance.below(COINS));
             match user.number {
                 CALLER => {
-                    _ = user
-                        .call("purses.give", &[&coin.to_string(), &to.to_string()], None)
-                        .await
+                    let words = [&*coin.to_string(), &*to.to_string()];
+                    user.call("purses.give", &words, None).await;
                 }
                 FOLLOWER => _ = self.compare(&user).await,
                 _ => _ = self.operate(&user, coin, to).await,
@@ -317,10 +319,13 @@ impl Workload for Tables {
 
     fn finish(self: Arc<Self>, user: User) -> Boxed<()> {
         Box::pin(async move {
-            while lock(&self.violations).is_empty()
-                && !matches!(self.compare(&user).await, Ok(true))
-            {
-                tokio::time::sleep(Duration::from_millis(50)).await;
+            while lock(&self.violations).is_empty() {
+                match self.compare(&user).await {
+                    Ok(true) => break,
+                    // The run ends with a node that is not upgraded.
+                    Err(error) if error.code() == "unsupported" => break,
+                    _ => tokio::time::sleep(Duration::from_millis(50)).await,
+                }
             }
             let first = FIRST_RECEIPTS.to_string();
             let Reply::Array(found) = user.insist("purses.receipts", &[&first]).await else {
