@@ -135,7 +135,8 @@ pub trait Row: Value {
     fn __check_keys(&self);
 }
 
-/// A table that is in the plugin's schema. `#[plugin(tables = […])]` implements it.
+/// A table that is in the plugin's schema. `#[plugin(tables = […])]` implements it. Do not implement it by hand: hostd
+/// knows only the listed tables, with the keys and indexes of the listed types.
 #[diagnostic::on_unimplemented(
     message = "the plugin does not list the table `{Self}`",
     note = "add it: #[plugin(tables = [{Self}])]"

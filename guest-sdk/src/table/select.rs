@@ -43,7 +43,7 @@ macro_rules! columns {
     () => {};
     (@rest $_type:ident $_tag:ident $($rest:tt)*) => { columns!($($rest)*); };
     ($($type:ident $tag:ident)*) => {
-        #[allow(unused_parens, reason = "one column is not a tuple")]
+        #[allow(unused_parens, clippy::needless_question_mark, reason = "one column is not a tuple")]
         impl<$($type: Value, const $tag: u32),*> Projection for ($(Column<$type, $tag>),*) {
             type Output = ($($type),*);
             const TAGS: &'static [[u8; 3]] = &[$([$tag as u8, ($tag >> 8) as u8, ($tag >> 16) as u8]),*];
