@@ -119,9 +119,10 @@ impl Replica {
         }
         let promise = Promise::of_earlier_process(&log, config.id, config.timing.election_max)?;
 
-        let past = machine.keep_past(config.watch_bytes).map_err(|fault| {
-            OpenError::Mismatch(format!("{}: {fault}", config.state_file.display()))
-        })?;
+        let unread =
+            |fault| OpenError::Mismatch(format!("{}: {fault}", config.state_file.display()));
+        let past = machine.keep_past(config.watch_bytes).map_err(unread)?;
+        let changed_keys = machine.keep_keys(config.watch_bytes / 4).map_err(unread)?;
         let next = machine.position().map_or(0, |position| position.index + 1);
         let hub = Hub::new(past, Revision::start_of(next), config.watch_bytes);
         let hub = Arc::new(hub);
@@ -205,6 +206,7 @@ impl Replica {
             raft: raft.clone(),
             views,
             hub,
+            changed_keys,
             progress,
             proposer,
             clock,

@@ -16,7 +16,7 @@ mod report;
 mod server;
 mod source;
 mod streams;
-mod tls;
+pub(crate) mod tls;
 mod upload;
 mod value;
 

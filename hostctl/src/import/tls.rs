@@ -52,7 +52,7 @@ pub(super) fn connector(files: &Files, wanted: bool) -> Result<Option<TlsConnect
     Ok(Some(Arc::new(config).into()))
 }
 
-fn authorities(file: Option<&Path>) -> Result<RootCertStore, Exit> {
+pub(crate) fn authorities(file: Option<&Path>) -> Result<RootCertStore, Exit> {
     let mut authorities = RootCertStore::empty();
     let Some(file) = file else {
         authorities.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
@@ -65,19 +65,19 @@ fn authorities(file: Option<&Path>) -> Result<RootCertStore, Exit> {
     Ok(authorities)
 }
 
-fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, Exit> {
+pub(crate) fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, Exit> {
     let text = input::text_file(file).map_err(|error| unusable(file, error))?;
     let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
     let all = all.ok().filter(|all| !all.is_empty());
     all.ok_or_else(|| unusable(file, "it is not a certificate in the format PEM"))
 }
 
-fn private_key(file: &Path) -> Result<PrivateKeyDer<'static>, Exit> {
+pub(crate) fn private_key(file: &Path) -> Result<PrivateKeyDer<'static>, Exit> {
     let text = input::text_file(file).map_err(|error| unusable(file, error))?;
     PrivateKeyDer::from_pem_slice(text.as_bytes())
         .map_err(|_| unusable(file, "it is not an unencrypted key in the format PEM"))
 }
 
-fn unusable(file: &Path, why: impl Display) -> Exit {
+pub(crate) fn unusable(file: &Path, why: impl Display) -> Exit {
     Exit::Usage(format!("{}: {why}", file.display()))
 }

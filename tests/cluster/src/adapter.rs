@@ -6,6 +6,7 @@
 //! | `"do":"call"`, `command`, `args`, and perhaps `stale`, `key`, `timeout_ms` | `result`, or `error` with `code`, `plugin_code`, `message` and `unknown` |
 //! | `"do":"watch"`, `plugin`, `prefix` or `topics`, and perhaps `present`, `from` | `type`, `key`, `value` and `revision` of each change |
 //! | `"do":"live"`, `command`, `args`, and perhaps `stale` | `result` for each reply; `rejected` with `code` and `plugin_code` for each rejection, after which it goes on; `error`, as for a call, if it ends |
+//! | `"do":"pages"`, `plugin`, `command`, `named` arguments, `rows` | `result` with `rows` and `has_more` for each live list. It passes cursors as `after`, and loads more while it has fewer than `rows` |
 //! | `"do":"cancel"` | for a call, an `error` with the code `cancelled`. Later lines of a watch or live query are ignored |
 
 use std::collections::HashMap;

@@ -27,6 +27,8 @@ const RULES: &[(&str, &str)] = &[
     ("hostd-client", "wasmtime"),
     ("hostd-client", "hostd-machine"),
     ("hostd-client", "clap"),
+    ("hostd", "libsqlite3-sys"),
+    ("hostd", "tokio-postgres"),
     ("hostd-sdk", "tokio"),
     ("ticket", "tokio"),
     ("ticket", "hostd-machine"),

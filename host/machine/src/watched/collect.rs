@@ -8,6 +8,7 @@ use hostd_schema::Dates;
 use serde_bytes::Bytes;
 
 use super::deferred::{Deferred, DeferredValue};
+use super::keys::KeyCollector;
 use super::lazy::{BLOCK_BYTES, Block, LazyChanged, Written};
 use super::pieces::{InPieces, Location};
 use crate::Fault;
@@ -31,6 +32,8 @@ pub(crate) struct Collector {
     ended: Vec<LazyChanged>,
     /// Changes that are not on disk yet; `None` if they are not to be saved.
     unsaved: Option<Unsaved>,
+    /// `None` if there is no feed.
+    pub(super) feed: Option<KeyCollector>,
 }
 
 /// The changes of the running command.
@@ -111,6 +114,9 @@ impl Collector {
         (layers, writes): (&Layers, &Writes),
         (expired, dates): (bool, Dates),
     ) -> Result<(), Fault> {
+        if let Some(feed) = &mut self.feed {
+            feed.note(installed, writes);
+        }
         let parts = installed.plugin.watched();
         if !parts.is_empty() {
             for (row_key, write) in writes {
@@ -168,6 +174,9 @@ impl Collector {
     /// Compares the catalogue before and after a command, and adds a change for each plugin that now shows another
     /// state. Returns whether there is any.
     pub(crate) fn note_plugins(&mut self, before: &Catalogue, after: &Catalogue) -> bool {
+        if let Some(feed) = &mut self.feed {
+            feed.note_plugins(before, after);
+        }
         let mut renewed = false;
         let shows_the_same = |before: &Installed, now: &Installed| {
             // A database that a command has replaced is noted with that command.
@@ -197,6 +206,9 @@ impl Collector {
 
     /// Ends the running command.
     pub(crate) fn end_command(&mut self, revision: Revision) {
+        if let Some(feed) = &mut self.feed {
+            feed.index = revision.index;
+        }
         let running = &mut self.running;
         if running.count == 0 {
             return;
@@ -219,6 +231,9 @@ impl Collector {
 
     /// Ends an entry, and returns what its commands have changed.
     pub(crate) fn end_entry(&mut self) -> Vec<LazyChanged> {
+        if let Some(feed) = &mut self.feed {
+            feed.end_entry();
+        }
         self.block.close(&mut self.ended);
         if let Some(unsaved) = &mut self.unsaved {
             for changed in &self.ended {
@@ -231,6 +246,9 @@ impl Collector {
     /// Call this when the state was replaced by that of the checkpoint at `index`.
     pub(crate) fn begin_anew(&mut self, index: u64) {
         drop(self.take_unsaved(index));
+        if let Some(feed) = &self.feed {
+            feed.keys.begin_anew(index + 1);
+        }
     }
 
     /// Takes the changes that are to be saved with the checkpoint at `index`.

@@ -12,11 +12,15 @@ use serde::{Deserialize, Serialize};
 
 use super::LazyChanged;
 use super::collect::{Collector, Unsaved};
+use super::keys::{ChangedKeys, KeyCollector};
 use crate::Fault;
 use crate::store::{BESIDE, Beside, Format, decode_first};
 
 /// Chunks of changes, or their pieces, by number from 1. Under 0 is the [`Head`].
 const PAST: TableDefinition<u64, &[u8]> = BESIDE;
+
+/// The number under which the feed's keys are, after their checksum. No chunk ever has it.
+const KEYS: u64 = 1 << 63;
 
 /// Size of a chunk in memory, unless a single change is larger. Stored, it takes less. redb stores a value in pages
 /// of the next power of two, so this fills 64 KiB well.
@@ -68,7 +72,34 @@ impl Collector {
             unsaved,
             format,
         };
-        Some(Box::new(move |transaction| save(transaction, index, &new)))
+        let feed = self.feed.as_ref().filter(|_| format == Format::Runs);
+        let keys = feed.map(|feed| feed.keys.saved(index));
+        Some(Box::new(move |transaction| {
+            save(transaction, index, &new)?;
+            if let Some(keys) = keys {
+                transaction
+                    .open_table(PAST)?
+                    .insert(KEYS, &*with_checksum(&keys))?;
+            }
+            Ok(())
+        }))
+    }
+
+    /// From now on, also keeps the keys of changed rows, after those that this checkpoint has saved.
+    pub(crate) fn keep_keys(
+        &mut self,
+        database: &Database,
+        checkpoint: Option<u64>,
+        bytes_max: usize,
+    ) -> Result<Arc<ChangedKeys>, Fault> {
+        let saved = match database.begin_read()?.open_table(PAST) {
+            Err(redb::TableError::TableDoesNotExist(_)) => None,
+            table => table?.get(KEYS)?.map(|bytes| bytes.value().to_vec()),
+        };
+        let saved = saved.as_deref().and_then(verified).unwrap_or_default();
+        let keys = Arc::new(ChangedKeys::new(checkpoint, saved, bytes_max));
+        self.feed = Some(KeyCollector::new(Arc::clone(&keys)));
+        Ok(keys)
     }
 }
 
@@ -256,16 +287,20 @@ fn sealed(changed: &[&LazyChanged]) -> Vec<u8> {
     for changed in changed {
         bytes = changed.encode(bytes);
     }
-    let mut chunk = blake3::hash(&bytes).as_bytes()[..CHECK_BYTES].to_vec();
-    chunk.extend_from_slice(&bytes);
-    chunk
+    with_checksum(&bytes)
 }
 
 fn opened(chunk: &[u8]) -> Option<Vec<Changed>> {
+    codec::decode(verified(chunk)?).ok()
+}
+
+fn with_checksum(bytes: &[u8]) -> Vec<u8> {
+    [&blake3::hash(bytes).as_bytes()[..CHECK_BYTES], bytes].concat()
+}
+
+fn verified(chunk: &[u8]) -> Option<&[u8]> {
     let (check, bytes) = chunk.split_first_chunk::<CHECK_BYTES>()?;
-    (blake3::hash(bytes).as_bytes()[..CHECK_BYTES] == *check)
-        .then(|| codec::decode(bytes).ok())
-        .flatten()
+    (blake3::hash(bytes).as_bytes()[..CHECK_BYTES] == *check).then_some(bytes)
 }
 
 #[cfg(test)]

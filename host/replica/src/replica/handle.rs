@@ -78,6 +78,7 @@ pub(crate) struct ReplicaInner {
     pub(crate) raft: Raft,
     pub(crate) views: Views,
     pub(crate) hub: Arc<Hub>,
+    pub(crate) changed_keys: Arc<hostd_machine::ChangedKeys>,
     pub(crate) progress: Progress,
     pub(crate) proposer: Proposer,
     pub(crate) clock: Arc<ClusterClock>,

@@ -1,6 +1,9 @@
 //! Starts watches. A node that gets no changes while other nodes may ends its watches, and refuses new ones until it
 //! gets changes again.
 
+use std::sync::Arc;
+
+use hostd_machine::ChangedKeys;
 use hostd_protocol::{Failure, FailureCode, Watch};
 use tokio::time::{Instant, sleep};
 
@@ -34,6 +37,11 @@ impl Replica {
         } else {
             self.heard_leader().is_some()
         }
+    }
+
+    /// The keys of the rows that were changed last, for the feed.
+    pub fn changed_keys(&self) -> Arc<ChangedKeys> {
+        Arc::clone(&self.inner.changed_keys)
     }
 
     /// How many watches there are on this node.
