@@ -128,22 +128,18 @@ pub unsafe fn import_realloc(
     bytes: usize,
 ) -> *mut u8 {
     let Some(mut receiver) = RECEIVER.take() else {
+        // The import decides on the encoding of indexes, so a plugin has it even if no command uses a table. The optimiser
+        // then keeps only this branch.
+        core::hint::black_box::<fn(u32) -> u64>(tables::next_id);
         // SAFETY: the caller's promise.
         return unsafe { wit_bindgen::rt::cabi_realloc(old, old_bytes, align, bytes) };
     };
     // SAFETY: `receive` does not touch its buffer until the import returns.
     let receiver = unsafe { receiver.as_mut() };
     if receiver.capacity() < bytes {
-        grow(receiver, bytes);
+        *receiver = Vec::with_capacity(bytes.next_multiple_of(FIRST_BYTES));
     }
     receiver.as_mut_ptr()
-}
-
-#[cold]
-fn grow(empty: &mut Vec<u8>, bytes: usize) {
-    // The import decides on the encoding of indexes, so a plugin has it even if no command uses a table.
-    core::hint::black_box::<fn(u32) -> u64>(tables::next_id);
-    *empty = Vec::with_capacity(bytes.next_multiple_of(FIRST_BYTES));
 }
 
 /// Makes a plugin import `tables`, and receive rows in buffers. Plugins without tables pay for neither.
