@@ -21,7 +21,7 @@ use crate::system::peer::Peer;
 #[derive(Debug, Parser)]
 #[command(name = "hostd-bench", version, max_term_width = 100)]
 pub(crate) struct Options {
-    /// What to measure [default: everything but tpcc, budget, growth, mixed, outbox and live]
+    /// What to measure [default: everything but tpcc, budget, growth, tables, mixed, outbox and live]
     pub(crate) scenarios: Vec<Scenario>,
 
     /// One short round, fewer repetitions; its ratios are rough
@@ -136,6 +136,10 @@ pub(crate) struct Options {
     #[arg(long, value_name = "N", default_value = "100", value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(crate) writes: u32,
 
+    /// tables: number of rows
+    #[arg(long, value_name = "N", default_value = "1000000", value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) table_rows: u64,
+
     /// mixed: how long [default: 2]. growth: the longest wait for free space [default: 10]
     #[arg(long, value_name = "N", value_parser = minutes)]
     pub(crate) minutes: Option<Duration>,
@@ -148,7 +152,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     subscribers: Option<u32>,
 
-    /// Rounds over all loads [default: 5; transfer, tpcc, growth's reads, outbox, live: 3; quick: 1]
+    /// Rounds over all loads [default: 5; transfer, tpcc, growth's reads, tables, outbox, live: 3; quick: 1]
     #[arg(long, value_name = "N")]
     pub(crate) rounds: Option<usize>,
 
@@ -213,6 +217,8 @@ pub(crate) enum Scenario {
     Commands,
     /// One node with more and more orders: CPU, written bytes, disk and memory, in the --phases
     Growth,
+    /// hostctl's import, GROUP BY and export of a table with two indexes, beside PostgreSQL
+    Tables,
     /// Writes, reads, watches and checkpoints together, interval by interval
     Mixed,
     /// The plugin log: a million records of 200 bytes are appended and read back
@@ -285,6 +291,7 @@ impl Options {
                 Scenario::Tpcc
                     | Scenario::Budget
                     | Scenario::Growth
+                    | Scenario::Tables
                     | Scenario::Mixed
                     | Scenario::Outbox
                     | Scenario::Live

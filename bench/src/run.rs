@@ -19,7 +19,7 @@ use crate::sample::Series;
 use crate::scenario::commands::{self, Rates};
 use crate::scenario::transfer::{self, Transfers};
 use crate::scenario::{
-    self, budget, failover, growth, idle, live, log, memory, mixed, outbox, tpcc,
+    self, budget, failover, growth, idle, live, log, memory, mixed, outbox, tables, tpcc,
 };
 use crate::system::clients::Generator;
 use crate::system::hostd::{Binaries, Hostd, NODES};
@@ -75,6 +75,7 @@ pub(crate) async fn run(options: &Options) -> Result<Report> {
     let tpcc = tpcc(options, binaries, dir.path(), &mut notes).await?;
     let budget = budget(options, binaries, dir.path()).await?;
     let growth = growth(options, binaries, dir.path()).await?;
+    let tables = tables(options, binaries, dir.path()).await?;
     let mixed = mixed(options, binaries, dir.path()).await?;
     let (outbox, live) = applications(options, binaries, dir.path(), &mut notes).await?;
     let transfer_loads = transfers.as_ref().map_or(&[][..], |it| &it.loads);
@@ -102,6 +103,7 @@ pub(crate) async fn run(options: &Options) -> Result<Report> {
         tpcc,
         budget,
         growth,
+        tables,
         mixed,
         outbox,
         live,
@@ -350,6 +352,19 @@ async fn growth(
         }
     }
     Ok(all)
+}
+
+async fn tables(
+    options: &Options,
+    binaries: Option<&Binaries>,
+    base: &Path,
+) -> Result<Vec<Figures>> {
+    let Some(binaries) = binaries.filter(|_| options.wants(Scenario::Tables)) else {
+        return Ok(Vec::new());
+    };
+    let dir = own(base)?;
+    let figures = Box::pin(tables::run(options, binaries, dir.path())).await;
+    figures.context("tables")
 }
 
 async fn mixed(

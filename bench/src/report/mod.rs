@@ -85,6 +85,9 @@ pub(crate) struct Report {
     /// More and larger rows.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) growth: Vec<Figures>,
+    /// Import, SQL and export.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) tables: Vec<Figures>,
     /// Everything together.
     pub(crate) mixed: Option<Mixed>,
     /// The outbox, and calls between plugins.
@@ -152,6 +155,7 @@ impl Report {
         }
         section("Budget", budget::table(&self.budget));
         section("Growth", columns::table(&self.growth));
+        section("Data tools", columns::table(&self.tables));
         if let Some(mixed) = &self.mixed {
             section("Everything together", stories::mixed(mixed));
             section("The same, interval by interval", stories::intervals(mixed));

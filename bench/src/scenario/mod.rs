@@ -15,6 +15,7 @@ pub(crate) mod mixed;
 pub(crate) mod outbox;
 pub(crate) mod resp;
 pub(crate) mod set;
+pub(crate) mod tables;
 pub(crate) mod ticket;
 pub(crate) mod tpcc;
 pub(crate) mod transfer;

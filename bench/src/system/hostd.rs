@@ -88,6 +88,11 @@ impl Binaries {
         self
     }
 
+    /// The hostctl beside hostd.
+    pub(crate) fn hostctl(&self) -> PathBuf {
+        self.hostd.with_file_name("hostctl")
+    }
+
     /// The file of a plugin.
     pub(crate) fn plugin(&self, name: &str) -> Result<PathBuf> {
         let beside = self.plugins.first().context("no plugin is known")?;

@@ -20,6 +20,7 @@ pub mod memory;
 pub mod mutate;
 pub mod replicas;
 pub mod shape;
+mod table;
 pub mod targets;
 
 // A source file of `hostd-replica` that is compiled into this crate uses these names.

@@ -76,6 +76,7 @@ tests! {
     schema
     http
     socket
+    import
     glob
     snapshot
     archive

@@ -9,6 +9,7 @@ mod frames;
 mod glob;
 mod guest_memory;
 mod http;
+mod import;
 mod journal;
 mod log_record;
 mod peers;
@@ -63,6 +64,7 @@ pub const TARGETS: &[Target] = &[
     schema::TARGET,
     http::TARGET,
     socket::TARGET,
+    import::TARGET,
     glob::TARGET,
     snapshot::TARGET,
     archive::TARGET,

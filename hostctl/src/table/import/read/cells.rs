@@ -1,0 +1,196 @@
+//! Reads the text of a cell as a value of its field. Scalars allocate only for an error, which is the rest of a sentence about
+//! the value.
+
+use hostd_schema::{Cell, Column, Type};
+
+use super::dates::{self, Part, SECOND_NS};
+use super::notation::{DateOrder, Decimal, Notation};
+use super::numbers;
+use super::options::Options;
+
+/// As databases write them, and spreadsheets in several languages.
+const TRUE: [&str; 11] = [
+    "true",
+    "1",
+    "t",
+    "yes",
+    "y",
+    "wahr",
+    "vrai",
+    "verdadero",
+    "verdadeiro",
+    "vero",
+    "waar",
+];
+const FALSE: [&str; 9] = [
+    "false", "0", "f", "no", "n", "falsch", "faux", "falso", "onwaar",
+];
+
+pub(super) struct Cells<'a> {
+    options: &'a Options,
+    pub(super) notation: &'a mut Notation,
+    /// Whether the format suggests a decimal point. Spreadsheets with decimal commas put semicolons between cells.
+    pub(super) expects_point: bool,
+    pub(super) line: u64,
+    number: String,
+}
+
+impl<'a> Cells<'a> {
+    pub(super) fn new(options: &'a Options, notation: &'a mut Notation) -> Self {
+        Self {
+            options,
+            notation,
+            expects_point: true,
+            line: 0,
+            number: String::new(),
+        }
+    }
+
+    /// `None` leaves the text to the strict syntax of typed JSON.
+    pub(super) fn read<'c>(
+        &mut self,
+        column: &'c Column,
+        text: &str,
+    ) -> Result<Option<Cell<'c>>, String> {
+        let is = |word: &&str| word.eq_ignore_ascii_case(text);
+        Ok(match &column.ty {
+            Type::Bool if TRUE.iter().any(is) => Some(Cell::Bool(true)),
+            Type::Bool if FALSE.iter().any(is) => Some(Cell::Bool(false)),
+            Type::U8
+            | Type::U16
+            | Type::U32
+            | Type::U64
+            | Type::I8
+            | Type::I16
+            | Type::I32
+            | Type::I64 => Some(Cell::Integer(match text.parse::<i64>() {
+                Ok(number) => number.into(),
+                Err(_) => numbers::integer(self.number(text, false)?)?,
+            })),
+            // NaN and infinity.
+            Type::F32 | Type::F64 if !text.bytes().any(|it| it.is_ascii_digit()) => {
+                text.parse().ok().map(Cell::Float)
+            }
+            ty @ (Type::F32 | Type::F64) => Some(Cell::Float(numbers::float(
+                self.number(text, true)?,
+                *ty == Type::F32,
+            )?)),
+            Type::Date | Type::Timestamp | Type::Time => Some(self.moment(column, text)?),
+            // With one colon, it could be hours or minutes.
+            Type::Duration if text.matches(':').count() == 2 => {
+                let mut rest = text;
+                let nanos = dates::clock(&mut rest).filter(|_| rest.is_empty());
+                nanos.and_then(|it| it.try_into().ok()).map(Cell::Duration)
+            }
+            Type::Enum(variants) if !column.is_json() => {
+                let mut names = variants.iter().map(|it| it.name.as_str()).filter(is);
+                names
+                    .next()
+                    .filter(|_| names.next().is_none())
+                    .map(Cell::Text)
+            }
+            _ => None,
+        })
+    }
+
+    fn number(&mut self, text: &str, is_float: bool) -> Result<&str, String> {
+        let (evidence, out) = (&mut self.notation.decimal, &mut self.number);
+        let with_comma = numbers::rewrite(text, Decimal::Comma, out);
+        let with_point = numbers::rewrite(text, Decimal::Point, out);
+        let is_usual =
+            is_float && self.expects_point && text.contains('.') && !evidence.is(Decimal::Comma);
+        let decimal = match (self.options.decimal, with_point, with_comma) {
+            (_, false, false) if is_float => return Err("must be a number such as -12.5".into()),
+            (_, false, false) => return Err("must be an integer".into()),
+            (Some(Decimal::Point), false, _) | (Some(Decimal::Comma), _, false) => {
+                return Err("does not have the decimal mark that --decimal names".into());
+            }
+            (Some(given), ..) => given,
+            _ if !text.contains(['.', ',']) => Decimal::Point,
+            (_, true, true) if !is_usual => evidence.ask().ok_or(
+                "is ambiguous: its mark may separate decimals or thousands; name the file's decimal mark with --decimal point or --decimal comma",
+            )?,
+            _ => {
+                let shown = if with_point { Decimal::Point } else { Decimal::Comma };
+                evidence.show(shown, self.line).map_err(|line| {
+                    format!("has another decimal mark than line {line}; correct one of them, or name the mark with --decimal")
+                })?
+            }
+        };
+        if decimal == Decimal::Comma {
+            numbers::rewrite(text, decimal, out);
+        }
+        Ok(out)
+    }
+
+    fn moment(&mut self, column: &Column, text: &str) -> Result<Cell<'static>, String> {
+        let is_date = column.ty == Type::Date;
+        let Some(written) = dates::parse(text) else {
+            let wanted = if is_date {
+                "a date such as 2025-01-31"
+            } else {
+                "a timestamp such as 2025-01-31T12:00:00Z"
+            };
+            let is_number = text.replace(',', ".").parse::<f64>().is_ok();
+            let advice = if is_number {
+                ", not a serial number; in a spreadsheet, format the column as a date"
+            } else {
+                ""
+            };
+            return Err(format!("must be {wanted}{advice}"));
+        };
+        let days = self.days(column.number, written.parts)?;
+        if is_date {
+            let date = (written.time_ns == 0).then_some(Cell::Date(days as i32));
+            return Ok(date.ok_or("has a time of day, which a date cannot hold")?);
+        }
+        let offset = written.offset_seconds.or(self.options.timezone);
+        let offset = offset.ok_or("has no time zone; name it with --timezone UTC, or as an offset such as --timezone +01:00")?;
+        Ok(Cell::Timestamp(
+            i128::from(days * 86_400 - offset) * SECOND_NS + written.time_ns,
+        ))
+    }
+
+    fn days(&mut self, field: usize, parts: [Part; 3]) -> Result<i64, String> {
+        use DateOrder::{Dmy, Mdy, Ymd};
+        use Part::{Month, Short, Year};
+        let given = self.options.date_order;
+        let order = match (parts, given) {
+            ([Year(_), ..], _) => Ymd,
+            ([Month(_), ..], _) => Mdy,
+            ([_, Month(_), Year(_)], _) => Dmy,
+            (_, Some(given)) => given,
+            ([Short(first), Short(second), Year(_)], _) if first == second || first.min(second) > 12 => Dmy,
+            ([Short(..=12), Short(..=12), Year(_)], _) => self.notation.dates[field].ask().ok_or(
+                "is ambiguous; use --date-order dmy if the day comes first, or --date-order mdy if the month does",
+            )?,
+            ([Short(first), _, Year(_)], _) => {
+                let shown = self.notation.dates[field].show(if first > 12 { Dmy } else { Mdy }, self.line);
+                shown.map_err(|line| format!("has day and month in another order than line {line}; correct one of them"))?
+            }
+            _ => return Err("is ambiguous; use --date-order dmy, mdy or ymd, and for the century --years-from 1950".into()),
+        };
+        let ((Ymd, [year, month, day]) | (Dmy, [day, month, year]) | (Mdy, [month, day, year])) =
+            (order, parts);
+        let days = match (year, month, day) {
+            (Year(year), Short(month) | Month(month), Short(day)) => dates::days(year, month, day),
+            (Short(year), Short(month) | Month(month), Short(day)) => {
+                let first = self
+                    .options
+                    .years_from
+                    .ok_or("has no century; name the earliest year, such as --years-from 1950")?;
+                dates::days(
+                    i64::from(first) + (year - i64::from(first)).rem_euclid(100),
+                    month,
+                    day,
+                )
+            }
+            _ => None,
+        };
+        Ok(days.ok_or(if given == Some(order) {
+            "is no day of the calendar with this --date-order"
+        } else {
+            "is no day of the calendar"
+        })?)
+    }
+}

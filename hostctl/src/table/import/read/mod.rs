@@ -1,0 +1,21 @@
+//! Reads text files as people and spreadsheets save them, and encodes their rows. What can be read in two ways is refused,
+//! with the option that settles it.
+//!
+//! It must not know the cluster or the terminal: the fuzzer compiles it too.
+
+mod cells;
+pub(crate) mod csv;
+mod dates;
+mod findings;
+pub(crate) mod jsonl;
+mod lines;
+mod notation;
+mod numbers;
+mod options;
+mod record;
+mod rows;
+
+pub(crate) use findings::{Findings, Stop};
+pub(crate) use notation::Notation;
+pub(crate) use options::Options;
+pub(crate) use rows::{Given, Row, Rows, Target};

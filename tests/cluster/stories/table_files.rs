@@ -1,0 +1,127 @@
+//! `hostctl table export` and `import` with files. How files are read is tested in hostctl.
+
+use std::fmt::Write as _;
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+
+use anyhow::Result;
+use cluster_tests::{Cluster, HostctlOutput, WAIT_TIMEOUT, wait_for};
+use serde_json::Value;
+
+use crate::support::story_with;
+
+/// The words of `hostctl table`, in which `@` is the cluster's directory.
+fn words(cluster: &Cluster, line: &str) -> Vec<String> {
+    let directory = cluster.directory().to_string_lossy();
+    ["table"]
+        .into_iter()
+        .chain(line.split(' '))
+        .map(|it| it.replace('@', &directory))
+        .collect()
+}
+
+fn table(cluster: &Cluster, line: &str) -> Result<HostctlOutput> {
+    cluster.hostctl().timeout("2m").run(words(cluster, line))
+}
+
+#[track_caller]
+fn assert_has(text: &str, part: &str) {
+    assert!(text.contains(part), "no `{part}` in: {text}");
+}
+
+#[test]
+fn importing_an_export_restores_rows_and_keeps_their_secrets() {
+    story_with(&["zoo"], 1, |cluster| {
+        let run = |line: &str| table(cluster, line);
+        let file = |name: &str| cluster.directory().join(name);
+        let all = "house,id,diet,keeper,chip\n\"'=A1\",18446744073709551615,plants,\"{\"\"name\"\":\"\"Ada\"\",\"\"phone\"\":\"\"hush-1\"\"}\",hush-2\n";
+        fs::write(file("all.csv"), all)?;
+        fs::write(
+            file("diet.csv"),
+            "ID;House;Diet;Chip\n18446744073709551615;=A1;RAW_MEAT;\n",
+        )?;
+        assert_has(&run("import zoo animals @/diet.csv")?.stderr, "line 2: ");
+        assert_has(
+            &run("import zoo animals @/all.csv --dry-run")?.ok()?,
+            "would import 1 row",
+        );
+        let imported: Value =
+            serde_json::from_str(&run("import zoo animals @/all.csv -o json")?.ok()?)?;
+        let revision = imported["revision"].as_str().unwrap_or_default();
+        let refusal = run("import zoo animals @/all.csv")?.refused(3, "invalid_argument")?;
+        assert_has(&refusal, "--existing update");
+        assert_has(
+            &run("import zoo animals @/all.csv --existing skip")?.ok()?,
+            "1 skipped",
+        );
+
+        for (to, name) in [
+            ("z.csv", "z.animals.csv"),
+            ("z.jsonl", "z.animals.jsonl"),
+            ("z.sqlite", "z.sqlite"),
+        ] {
+            assert_has(
+                &run("import zoo animals @/diet.csv --existing update")?.ok()?,
+                "1 updated",
+            );
+            run(&format!("export zoo --to @/{to} --at {revision}"))?.ok()?;
+            assert_eq!(
+                fs::metadata(file(name))?.permissions().mode() & 0o777,
+                0o600
+            );
+            assert!(!String::from_utf8_lossy(&fs::read(file(name))?).contains("hush"));
+            assert_has(
+                &run(&format!("import zoo animals @/{name} --existing update"))?.ok()?,
+                "1 updated",
+            );
+            assert_eq!(
+                run("export zoo animals --to - --secrets")?.ok()?,
+                all.trim_end()
+            );
+        }
+        run("export zoo --to @/z.sqlite")?.ok()?;
+        run("export zoo --to @/all.csv --format sqlite")?.refused(1, "failed")?;
+        assert_eq!(fs::read_to_string(file("all.csv"))?, all);
+        Ok(())
+    });
+}
+
+#[test]
+fn an_import_is_resumed_and_survives_a_failover() {
+    story_with(&["orders"], 3, |cluster| {
+        let hostctl = cluster.hostctl().timeout("2m");
+        let mut rows = String::from("id,customer,email,total,status,created,card\n");
+        for id in 1..=12_000 {
+            writeln!(rows, "{id},c{},,5,open,2025-01-31T12:00:00Z,4242", id % 7)?;
+        }
+        fs::write(cluster.directory().join("o.csv"), &rows)?;
+        let import = "import orders orders @/o.csv";
+
+        // Each row has an index entry, so the third batch is too much.
+        hostctl.ok(["plugin", "limits", "keys_max=5000"])?;
+        assert_has(&table(cluster, import)?.stderr, "2000 of 12000 rows");
+        hostctl.ok(["plugin", "limits", "keys_max=default"])?;
+        assert_has(
+            &table(cluster, import)?.refused(3, "invalid_argument")?,
+            "continue it with --resume",
+        );
+
+        let leader = cluster.wait_leader()?;
+        let resumed = hostctl
+            .command(words(cluster, &format!("{import} --resume")))
+            .spawn()?;
+        wait_for("a further batch", WAIT_TIMEOUT, || {
+            hostctl
+                .ok(["data", "orders", "orders", "--key", "2001"])
+                .is_ok_and(|it| it.contains("open"))
+        })?;
+        cluster.node(leader)?.kill()?;
+        assert_has(
+            &format!("{:?}", resumed.wait_with_output()?),
+            "12000 inserted, 0 updated, 0 unchanged",
+        );
+        assert!(table(cluster, "export orders orders --to - --secrets")?.ok()? == rows.trim_end());
+        assert_eq!(hostctl.call(&["place", "ada", "1"])?, "12001");
+        cluster.restart(leader)
+    });
+}
