@@ -5,7 +5,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures_util::Stream;
-use hostd_protocol::{CallError, Outcome};
+use hostd_protocol::{CallError, Failure, FailureCode, Outcome};
 use tokio::time::{Instant, timeout_at};
 
 use crate::client::{CallOptions, Client, new_call};
@@ -123,6 +123,34 @@ impl Live {
             let rest = next.is_ok().then_some(live);
             Some((next, rest))
         })
+    }
+
+    /// Stores new outcomes beside their queries, all of one revision. Ready if each has one, and any is new.
+    pub(crate) fn poll_together<'a>(
+        queries: impl Iterator<Item = &'a mut (Self, Option<Outcome>)>,
+        context: &Context<'_>,
+    ) -> Poll<Result<(), CallError>> {
+        let (mut locked, mut has_news, mut is_complete) = (None, false, true);
+        for (live, outcome) in queries {
+            let subscription = live.subscription.as_ref().map_err(Clone::clone)?;
+            let shared = subscription.shared();
+            let (first, table) = locked.get_or_insert_with(|| (shared, shared.table.lock()));
+            if !std::ptr::eq(*first, shared) {
+                let message = "all pages of a live list must be queries of one client";
+                let failure = Failure::new(FailureCode::Unsupported, message);
+                return Poll::Ready(Err(failure.into()));
+            }
+            match table.take(subscription.id)? {
+                Poll::Ready((_, Some(new))) => (*outcome, has_news) = (Some(new), true),
+                Poll::Ready(_) => is_complete &= outcome.is_some(),
+                Poll::Pending => is_complete = false,
+            }
+            table.register(subscription.id, context.waker());
+        }
+        if has_news && is_complete {
+            return Poll::Ready(Ok(()));
+        }
+        Poll::Pending
     }
 
     fn poll_next(&mut self, context: &Context<'_>) -> Poll<Result<Outcome, CallError>> {

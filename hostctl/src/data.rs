@@ -3,7 +3,9 @@
 use std::io;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use hostd_client::Client;
 use hostd_protocol::past::Moment;
+use hostd_protocol::rows::sizes::TableSize;
 use hostd_protocol::text::one_line;
 use hostd_protocol::{TablePage, TableQuery};
 use hostd_schema::{Dates, Index, Schema, Type, parse_duration};
@@ -19,7 +21,7 @@ use crate::{connect, schemas};
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  hostctl data shop                            its tables and their indexes
+  hostctl data shop                            its tables, indexes and sizes
   hostctl data shop orders                     the first 100 rows
   hostctl data shop orders --key 42            the row with this primary key
   hostctl data shop orders --reverse --limit 5
@@ -29,7 +31,8 @@ Examples:
 
 Secret fields are never shown. A watchable table can be read by those who may watch the keys TABLE/, or with --key \
 TABLE/KEY. Other tables, and \
-indexes with a secret field, are for admins.
+indexes with a secret field, are for admins. So are the sizes, which count keys and values before compression; they are left out with --read stale and \
+for the past.
 
 The past is for admins too. It comes from a node as far as its log reaches, and otherwise from the cluster's archive. \
 Bounds such as -1h then count from that moment.
@@ -90,7 +93,7 @@ struct Selection {
     after: Option<String>,
 
     /// How fresh the rows must be
-    #[arg(long, value_enum, value_name = "HOW", default_value = "linearizable")]
+    #[arg(long, value_enum, value_name = "HOW", default_value = "linearizable", conflicts_with_all = ["at", "before"])]
     read: Read,
 }
 
@@ -108,6 +111,11 @@ pub(crate) async fn run(global: &Global, arguments: Arguments) -> Result<(), Exi
     let client = connect::one_shot(global).await?;
     let now = async {
         let schema = schemas::fetch(&client, &selection.plugin, selection.read.into()).await?;
+        let is_list = selection.table.is_none() && !schema.tables.is_empty();
+        if is_list && matches!(selection.read, Read::Linearizable) {
+            let sizes = sizes(&client, &selection.plugin).await?;
+            return Ok(print_tables(&schema, &sizes, global.output)?);
+        }
         let page = async |query| Ok(client.rows(query).await?);
         show(global.output, selection, &schema, None, page).await
     };
@@ -124,7 +132,7 @@ async fn show(
     page: impl AsyncFnMut(TableQuery) -> Result<TablePage, Exit>,
 ) -> Result<(), Exit> {
     let Some(table) = arguments.table else {
-        return Ok(print_tables(schema, format)?);
+        return Ok(print_tables(schema, &[], format)?);
     };
     let columns = columns(schema, &table);
     let mut query = TableQuery {
@@ -240,10 +248,38 @@ async fn read(
     }
 }
 
-fn print_tables(schema: &Schema, format: Format) -> io::Result<()> {
+/// Empty for a client that is no admin, and in an older cluster.
+async fn sizes(client: &Client, plugin: &str) -> Result<Vec<TableSize>, Exit> {
+    let mut is_first = true;
+    loop {
+        match client.table_sizes(plugin).await {
+            Ok(sizes) if sizes.iter().all(TableSize::is_counted) => return Ok(sizes),
+            // The node waits a second before such an answer.
+            Ok(_) if std::mem::take(&mut is_first) => {
+                output::note("the node counts the rows, which it does once after its start");
+            }
+            Ok(_) => {}
+            Err(error) if matches!(error.code(), "permission_denied" | "unsupported") => {
+                return Ok(Vec::new());
+            }
+            Err(error) => return Err(error.into()),
+        }
+    }
+}
+
+fn print_tables(schema: &Schema, sizes: &[TableSize], format: Format) -> io::Result<()> {
+    let figures = |name: &str| {
+        let size = sizes.iter().find(|size| size.table == name)?;
+        Some([size.rows?.count, size.rows?.bytes, size.index_bytes()?])
+    };
     if format == Format::Json {
         let tables = schema.tables.iter().map(|table| {
-            json!({ "name": table.name, "key": table.key, "indexes": table.indexes, "watchable": table.watchable })
+            let mut shown = json!({ "name": table.name, "key": table.key, "indexes": table.indexes, "watchable": table.watchable });
+            let names = ["rows", "bytes", "index_bytes"];
+            for (figure, name) in figures(&table.name).into_iter().flatten().zip(names) {
+                shown[name] = figure.into();
+            }
+            shown
         });
         return output::json(&tables.collect::<Vec<_>>());
     }
@@ -256,7 +292,7 @@ fn print_tables(schema: &Schema, format: Format) -> io::Result<()> {
     }
     let rows = schema.tables.iter().map(|table| {
         let indexes: Vec<String> = table.indexes.iter().map(index_words).collect();
-        vec![
+        let mut cells = vec![
             table.name.clone(),
             table.key.join(", "),
             if table.watchable { "yes" } else { "no" }.to_owned(),
@@ -265,9 +301,24 @@ fn print_tables(schema: &Schema, format: Format) -> io::Result<()> {
             } else {
                 indexes.join(", ")
             },
-        ]
+        ];
+        if !sizes.is_empty() {
+            let shown = figures(&table.name).map(|[rows, bytes, index_bytes]| {
+                [
+                    rows.to_string(),
+                    output::size(bytes),
+                    output::size(index_bytes),
+                ]
+            });
+            cells.extend(shown.unwrap_or_default());
+        }
+        cells
     });
-    output::table(&["TABLE", "KEY", "WATCHABLE", "INDEXES"], rows.collect())
+    let mut header = vec!["TABLE", "KEY", "WATCHABLE", "INDEXES"];
+    if !sizes.is_empty() {
+        header.extend(["ROWS", "SIZE", "INDEX SIZE"]);
+    }
+    output::table(&header, rows.collect())
 }
 
 fn index_words(index: &Index) -> String {

@@ -48,3 +48,9 @@ impl<T: Decode, E: From<Error>> Live<T, E> {
         Ok(T::decode(reply.into()).map_err(Error::Mismatch)?)
     }
 }
+
+impl<T, E> From<Live<T, E>> for crate::Live {
+    fn from(typed: Live<T, E>) -> Self {
+        typed.untyped
+    }
+}

@@ -3,7 +3,7 @@
 //! It must not know: how a plugin runs, where the disk is, who reads.
 
 use std::ops::{Deref, DerefMut};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use hostd_protocol::{Limits, Policy, TimeNs};
 
@@ -15,7 +15,7 @@ use crate::outbox::OutboxVersion;
 use crate::sandbox::Engine;
 use crate::sessions::Sessions;
 use crate::store::usage::{self, Usage};
-use crate::store::{Base, Checkpoint, Layers, Old, Revision, Writes};
+use crate::store::{Base, Checkpoint, Layers, Old, Revision, Sizes, Table, Writes};
 use crate::system::System;
 use crate::timers::Front;
 use crate::{Fault, Position, indexes};
@@ -47,6 +47,10 @@ pub(crate) struct State {
     pub(crate) next_timer: Option<TimeNs>,
     /// A copy of its row.
     pub(crate) outbox: OutboxVersion,
+    /// The sizes of tables and indexes. They are this node's own.
+    pub(crate) sizes: Sizes,
+    /// The catalogue whose tables `sizes` tracks.
+    sized: Weak<Catalogue>,
 }
 
 /// The rows. A plugin that runs for a command has them, and nobody else may ask for them meanwhile.
@@ -137,11 +141,14 @@ impl State {
             failed: Groups::load(&layers)?,
             next_timer: None,
             outbox: OutboxVersion::load(&layers)?,
+            sizes: Sizes::default(),
+            sized: Weak::new(),
             layers: Lendable(Some(layers)),
             system,
         };
         engine.check_plugins(state.running_versions())?;
         state.settle_timers()?;
+        state.track_sizes();
         state.follow_cluster_version();
         Ok(state)
     }
@@ -222,6 +229,7 @@ impl State {
         revision: Revision,
     ) -> Result<(), Fault> {
         self.system.running.usage.extend(counted.usage);
+        self.sizes.note(&writes, &counted.old);
         self.timers.note(&writes);
         self.outbox.note(&writes)?;
         if self.failed.note(&writes, &counted.old) {
@@ -234,6 +242,24 @@ impl State {
     pub(crate) fn write(&mut self, writes: Writes, revision: Revision) -> Result<(), Fault> {
         let counted = self.count(&writes)?;
         self.merge(writes, counted, revision)
+    }
+
+    /// Tracks the sizes of other tables and indexes, if an entry has changed the catalogue.
+    pub(crate) fn track_sizes(&mut self) {
+        if std::ptr::eq(self.sized.as_ptr(), Arc::as_ptr(&self.catalogue)) {
+            return;
+        }
+        self.sized = Arc::downgrade(&self.catalogue);
+        let mut prefixes = Vec::new();
+        for installed in self.catalogue.installed() {
+            let tables = installed.plugin.schema().tables.iter();
+            let layouts = tables.filter_map(|table| installed.plugin.layouts().named(&table.name));
+            for order in layouts.flat_map(|layout| &layout.orders) {
+                let spaces = installed.databases.iter().map(|it| it.space.to_be_bytes());
+                prefixes.extend(spaces.map(|space| Table::Data.key(&[&space, &order.prefix])));
+            }
+        }
+        self.sizes.track(prefixes);
     }
 
     /// Finds the first timer again, if an entry has changed it.

@@ -261,8 +261,10 @@ fn a_running_plugin_has_the_schema_of_its_file() {
         let tables = hostctl.json(&["data", "orders"])?;
         let index =
             json!({"name": "by_customer", "fields": ["customer", "created"], "unique": false});
-        let orders =
-            json!({"name": "orders", "key": ["id"], "indexes": [index], "watchable": true});
+        let orders = json!({
+            "name": "orders", "key": ["id"], "indexes": [index], "watchable": true,
+            "rows": 0, "bytes": 0, "index_bytes": 0,
+        });
         ensure!(
             tables
                 .as_array()

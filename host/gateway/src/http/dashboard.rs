@@ -1,4 +1,4 @@
-//! `GET /`: the dashboard, on which operators see the cluster, call commands, read tables, and repair timers and the
+//! `GET /`: the dashboard, on which operators see the cluster, call commands, and repair rows, timers and the
 //! outbox. It is a client like any other, of the JSON routes and the WebSocket. It loads nothing from other servers,
 //! and its security policy forbids it to.
 
@@ -32,6 +32,7 @@ const FILES: &[(&str, &str)] = files![
     "credential.js",
     "data.js",
     "dom.js",
+    "editor.js",
     "fields.js",
     "format.js",
     "header.js",
@@ -46,10 +47,12 @@ const FILES: &[(&str, &str)] = files![
     "outbox.js",
     "overview.js",
     "panel.js",
+    "places.js",
     "repair.js",
     "route.js",
     "rows.js",
     "session.js",
+    "sizes.js",
     "socket.js",
     "source.js",
     "style.css",

@@ -6,6 +6,7 @@ mod data;
 mod outbox;
 mod parameters;
 mod past;
+mod rows;
 mod timers;
 
 use super::route::Route;
@@ -21,6 +22,7 @@ pub(super) fn routes<S: Service>() -> impl Iterator<Item = Route<S>> {
         outbox::routes(),
         past::routes(),
         policy::routes(),
+        rows::routes(),
         schemas::routes(),
         timers::routes(),
         whoami::routes(),

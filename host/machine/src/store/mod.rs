@@ -40,6 +40,7 @@ mod row_cache;
 mod scan;
 mod shrink;
 mod shrinker;
+mod sizes;
 mod snapshot;
 #[cfg(test)]
 mod test_disk;
@@ -67,6 +68,8 @@ pub use options::{StateFile, StoreOptions};
 pub(crate) use record::Checkpoint;
 pub(crate) use row::{Row, Value};
 pub(crate) use scan::{Scan, Span, Step};
+pub use sizes::RangeCount;
+pub(crate) use sizes::Sizes;
 pub(crate) use snapshot::read_rows;
 pub use snapshot::{InstallError, SnapshotReader};
 #[cfg(test)]

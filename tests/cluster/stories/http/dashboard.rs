@@ -13,7 +13,7 @@ use crate::support::story_with;
 const MARKUP: &str = "<img src=x onerror=alert(1)>";
 
 /// Adds a user with these rules, and returns its secret.
-fn add_user(cluster: &Cluster, name: &str, rules: &[&[&str]]) -> Result<String> {
+pub(super) fn add_user(cluster: &Cluster, name: &str, rules: &[&[&str]]) -> Result<String> {
     let hostctl = cluster.hostctl();
     let user = hostctl.json(&["user", "add", name])?;
     let secret = user["secret"].as_str().with_context(|| user.to_string())?;
@@ -24,7 +24,12 @@ fn add_user(cluster: &Cluster, name: &str, rules: &[&[&str]]) -> Result<String> 
 }
 
 /// Opens the dashboard as a new user with these rules.
-fn log_in(cluster: &Cluster, node: u64, name: &str, rules: &[&[&str]]) -> Result<Browser> {
+pub(super) fn log_in(
+    cluster: &Cluster,
+    node: u64,
+    name: &str,
+    rules: &[&[&str]],
+) -> Result<Browser> {
     let secret = add_user(cluster, name, rules)?;
     let mut browser = open(&format!("http://{}/", cluster.address(node)?))?;
     submit_login(&mut browser, name, &secret)?;
@@ -33,7 +38,7 @@ fn log_in(cluster: &Cluster, node: u64, name: &str, rules: &[&[&str]]) -> Result
 }
 
 /// Opens a page, waits for its text, and checks that it fits a phone and a desktop.
-fn visit(browser: &mut Browser, page: &str, selector: &str, text: &str) -> Result<()> {
+pub(super) fn visit(browser: &mut Browser, page: &str, selector: &str, text: &str) -> Result<()> {
     browser.run(&format!("location.hash = '#/{page}'"))?;
     see(browser, selector, text)?;
     for width in [360, 1280] {
@@ -224,6 +229,8 @@ fn a_viewer_is_told_the_missing_rule_and_is_refused_only_once() {
         visit(browser, "data/orders/orders", "#following", "live")?;
         cluster.hostctl().call(&["place", "grace", "7"])?;
         see(browser, "#rows td", "grace")?;
+        browser.wait("requests('/v1/data/orders') == 1")?;
+        ensure!(browser.run("shows('main', 'Edit')")? == false);
         visit(browser, "log", "#log .refused", "log in as an admin")?;
         visit(
             browser,
@@ -247,8 +254,9 @@ fn a_viewer_is_told_the_missing_rule_and_is_refused_only_once() {
         )?;
         browser.run("var before = requests('/readyz?verbose')")?;
         browser.wait("requests('/readyz?verbose') >= before + 2")?;
-        let refused = browser.run("['/v1/status', '/v1/endpoints', '/metrics'].map(requests)")?;
-        ensure!(refused == json!([1, 1, 0]), "{refused}");
+        let refused = browser
+            .run("['/v1/status', '/v1/endpoints', '/metrics', '/v1/data/orders'].map(requests)")?;
+        ensure!(refused == json!([1, 1, 0, 1]), "{refused}");
         Ok(())
     });
 }

@@ -9,4 +9,5 @@ mod identity;
 mod keys;
 mod numbers;
 mod protocols;
+mod rows;
 mod typed;

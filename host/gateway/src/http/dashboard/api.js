@@ -21,12 +21,26 @@ export const noAnswer = () => new Failure({ code: "no_answer", message: "This no
 /** Each of these adds a line to the audit log, so only a person repeats the request. @type {(error: any) => boolean} */
 export const isRefusal = (error) => error.code === "permission_denied" || error.code === "unauthenticated";
 
+/** After these errors a write may have taken effect. @type {(error: any) => boolean} */
+export const isUnknownOutcome = (error) => ["no_answer", "timeout", "fault"].includes(error.code);
+
+/** An idempotency key. `crypto.randomUUID` is missing on pages without TLS. */
+export const newKey = () => Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, "0")).join("");
+
 const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
 /** Parses JSON. An integer that a number cannot hold becomes a string of its digits. @type {(text: string) => any} */
 export function parse(text) {
   const exact = (token) => (/^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token)) ? `"${token}"` : token);
   return JSON.parse(text.replace(STRING_OR_NUMBER, exact));
+}
+
+/** As `JSON.stringify`, which loses the sign of −0. @type {(value: any) => string} */
+export function stringify(value) {
+  if (typeof value !== "object" || value === null) return Object.is(value, -0) ? "-0.0" : JSON.stringify(value);
+  if (Array.isArray(value)) return `[${value.map(stringify)}]`;
+  const members = Object.entries(value).filter(([, one]) => one !== undefined);
+  return `{${members.map(([name, one]) => `${JSON.stringify(name)}:${stringify(one)}`)}}`;
 }
 
 /** A template whose values are percent-encoded. @type {(parts: TemplateStringsArray, ...names: string[]) => string} */

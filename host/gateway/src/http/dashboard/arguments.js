@@ -2,6 +2,7 @@
 
 import { make } from "./dom.js";
 import { asArray, field, repeated } from "./fields.js";
+import { Places } from "./places.js";
 import { describe, isNumber } from "./types.js";
 
 /** @typedef {{element: HTMLElement, read: (places: Map<string, HTMLElement>) => [string, any][]}} Part */
@@ -47,8 +48,7 @@ function alternating(schema, group, initial) {
 export class Arguments {
   /** @type {Part[]} */
   #parts;
-  /** @type {Map<string, HTMLElement>} */
-  #places = new Map();
+  #places = new Places();
 
   /** @param {any} schema @param {any} command @param {Record<string, any>} initial */
   constructor(schema, command, initial) {
@@ -63,24 +63,12 @@ export class Arguments {
 
   /** The arguments by name. It also removes the last error. */
   read() {
-    this.element.querySelector(".error")?.remove();
-    const marked = this.element.querySelector("[aria-invalid]");
-    ["aria-invalid", "aria-describedby"].forEach((name) => marked?.removeAttribute(name));
     this.#places.clear();
     return Object.fromEntries(this.#parts.flatMap((part) => part.read(this.#places)));
   }
 
-  /** Shows an error at the innermost field that its path leads to. Returns whether there is one. @param {import("./api.js").Failure} error */
+  /** Returns whether a field shows the error. @param {import("./api.js").Failure} error */
   blame(error) {
-    let path = error.field ?? "";
-    while (path && !this.#places.has(path)) path = path.slice(0, Math.max(0, path.lastIndexOf("."), path.lastIndexOf("[")));
-    const place = this.#places.get(path);
-    if (!place) return false;
-    place.append(make("p.error", { id: "field-error", role: "alert" }, error.message.replace(`\`${path}\` `, "")));
-    const control = /** @type {HTMLElement} */ (place.querySelector("input, textarea, select, button"));
-    control?.setAttribute("aria-invalid", "true");
-    control?.setAttribute("aria-describedby", "field-error");
-    control?.focus();
-    return true;
+    return this.#places.blame(error);
   }
 }

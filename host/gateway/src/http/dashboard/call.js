@@ -1,6 +1,6 @@
 // The form that calls one command, once or as a live query, and its reply.
 
-import { parse, path, post } from "./api.js";
+import { isUnknownOutcome, newKey, parse, path, post } from "./api.js";
 import { Arguments } from "./arguments.js";
 import { button, code, fill, make, pill, quiet, toggle } from "./dom.js";
 import { seconds } from "./format.js";
@@ -9,12 +9,6 @@ import { remember } from "./route.js";
 import { connected } from "./socket.js";
 import { describe } from "./types.js";
 import { showValue } from "./value.js";
-
-/** After these errors a write may have taken effect. */
-const UNKNOWN_OUTCOME = ["no_answer", "timeout", "fault"];
-
-/** `crypto.randomUUID` is missing on pages without TLS. */
-const newKey = () => Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, "0")).join("");
 
 /** @type {(text: string | null) => Record<string, any>} */
 function initialArguments(text) {
@@ -100,7 +94,7 @@ export class CallForm {
     } catch (error) {
       if (signal.aborted) return;
       if (cancel.signal.aborted) Object.assign(error, { message: "The call was cancelled." });
-      if (key && UNKNOWN_OUTCOME.includes(error.code)) this.#showUnknown(error, () => this.#call(args, key));
+      if (key && isUnknownOutcome(error)) this.#showUnknown(error, () => this.#call(args, key));
       else this.#showError(error);
     } finally {
       this.#isWriting = false;

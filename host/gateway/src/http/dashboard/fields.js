@@ -10,7 +10,7 @@ import { describe, isObjectKey, resolve } from "./types.js";
  * @typedef {{element: HTMLElement, read: (path: string, places: Map<string, HTMLElement>) => any}} Field
  * @typedef {import("./inputs.js").Options & {label: string, hint?: string, outer?: string[]}} Options `outer` are the
  *   named types that are built around this one without a click
- * @typedef {import("./types.js").Types} Types
+ * @typedef {import("./types.js").Types & {isEdited?: boolean}} Types with `isEdited`, initial values are those of a stored row
  */
 
 let lastId = 0;
@@ -65,12 +65,18 @@ export function repeated(options, initial, build) {
 /** @type {(value: any) => any[]} */
 export const asArray = (value) => (Array.isArray(value) ? value : []);
 
+/** A field of the record that `options` are about. @type {(schema: Types, declared: any, options: Partial<Options>) => Field} */
+export function member(schema, { name, type, secret, summary }, options) {
+  const hint = [describe(type), summary].filter(Boolean).join(" · ");
+  const own = { label: name, hint, secret: secret || options.secret, initial: options.initial?.[name], outer: options.outer };
+  // The page never gets a stored secret, and the node keeps one that is left out.
+  if (schema.isEdited && secret && options.initial) return onDemand(schema, type, { ...own, hint: `${hint} · secret: tick to replace it` });
+  return field(schema, type, own);
+}
+
 /** @type {(schema: Types, fields: any[], options: Options) => Field} */
 function record(schema, fields, options) {
-  const parts = fields.map(({ name, type, secret, summary }) => {
-    const hint = [describe(type), summary].filter(Boolean).join(" · ");
-    return field(schema, type, { label: name, hint, secret, initial: options.initial?.[name], outer: options.outer });
-  });
+  const parts = fields.map((declared) => member(schema, declared, options));
   return placed(group(options, ...parts.map((part) => part.element)), (path, places) =>
     Object.fromEntries(parts.map((part, at) => [fields[at].name, part.read(`${path}.${fields[at].name}`, places)])));
 }
@@ -121,12 +127,12 @@ function onDemand(schema, type, options) {
   const slot = make("div.given");
   let inner;
   const update = () => {
-    if (control.checked) inner ??= field(schema, type, { ...options, optional: false, outer: [] });
+    if (control.checked) inner ??= field(schema, type, { ...options, hint: describe(type), optional: false, outer: [] });
     fill(slot, control.checked && inner.element);
   };
   control.addEventListener("change", update);
   update();
-  return placed(single(options, control, control, slot), (path, places) => (control.checked ? inner.read(path, places) : undefined));
+  return placed(single(options, control, control, slot), (path, places) => (control.checked ? inner.read(path, places) ?? null : undefined));
 }
 
 /** @type {(schema: Types, type: any, options: Options) => Field} */
@@ -136,6 +142,8 @@ export function field(schema, type, options) {
   const outer = options.outer ?? [];
   const hasParts = ["record", "tuple", "list", "map"].includes(kind);
   if (hasParts && (options.optional || outer.includes(type.ref))) return onDemand(schema, type, options);
+  // In a row, empty text differs from none.
+  if (schema.isEdited && options.optional && (kind === "text" || kind === "bytes")) return onDemand(schema, type, options);
   const within = { ...options, outer: type.ref ? [...outer, type.ref] : outer };
   switch (kind) {
     case "record": return record(schema, inner, within);
@@ -146,5 +154,16 @@ export function field(schema, type, options) {
     case "unit": return placed(make("div"), () => null);
   }
   const { element, control, read } = input(kind, options);
-  return placed(single(options, control, element), read);
+  return placed(single(options, control, element), schema.isEdited ? preserving(read, options.initial) : read);
+}
+
+/** A control changes what it cannot hold, such as line ends. @type {(read: () => any, stored: any) => () => any} */
+function preserving(read, stored) {
+  const untouched = read();
+  const hasCrLf = typeof stored === "string" && stored.includes("\r\n") && !/(?<!\r)\n/.test(stored);
+  return () => {
+    const value = read();
+    if (Object.is(value, untouched)) return stored ?? value;
+    return hasCrLf ? value.replaceAll("\n", "\r\n") : value;
+  };
 }

@@ -63,7 +63,7 @@ export function input(kind, options) {
   if (isBytes(kind)) return bytesInput(options);
   if (kind === "bool") return boolInput(options);
   const isText = !isNumber(kind) && !Object.hasOwn(EXAMPLES, kind);
-  const control = box(isText ? "text" : kind, String(options.initial ?? ""), options.secret);
+  const control = box(isText ? "text" : kind, Object.is(options.initial, -0) ? "-0" : String(options.initial ?? ""), options.secret);
   const read = () => {
     if (isText) return options.optional && control.value === "" ? undefined : control.value;
     return control.value.trim() === "" ? undefined : number(kind, control.value.trim());

@@ -58,7 +58,7 @@ async function show() {
 
 /** Nothing that one viewer has seen or begun stays for the next. */
 function showSession() {
-  document.querySelector("dialog")?.close();
+  document.querySelectorAll("dialog").forEach((dialog) => dialog.close());
   document.body.classList.toggle("logged-out", Boolean(session.needsLogin));
   fill(document.querySelector("main"), session.needsLogin && loginForm());
   find("user")?.focus();

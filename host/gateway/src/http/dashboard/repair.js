@@ -8,9 +8,9 @@ import { notice } from "./panel.js";
 const RELOAD_MS = 10_000;
 
 /** @type {(question: string, consequence: string, verb: string) => Promise<boolean>} */
-function confirmed(question, consequence, verb) {
+export function confirmed(question, consequence, verb) {
   const dialog = make("dialog", { "aria-labelledby": "question" }, make("h2", { id: "question" }, question), make("p", {}, consequence),
-    make("div.line", {}, button("Cancel", () => dialog.close()), button(verb, () => dialog.close("yes"), verb === "Drop" ? "danger" : "primary")));
+    make("div.line", {}, button("Cancel", () => dialog.close()), button(verb, () => dialog.close("yes"), verb === "Retry" ? "primary" : "danger")));
   document.body.append(dialog);
   dialog.showModal();
   return new Promise((resolve) => dialog.addEventListener("close", () => {

@@ -2,6 +2,7 @@
 
 import { get, path, query } from "./api.js";
 import { button, empty, fill, labelled, make, pill, quiet, select, toggle } from "./dom.js";
+import { Editor } from "./editor.js";
 import { counted } from "./format.js";
 import { historyView, keyOf } from "./history.js";
 import { EVERY_MS } from "./monitor.js";
@@ -67,11 +68,18 @@ export async function rowsView(plugin, schema, table, parameters, signal) {
     if (!key) return make("span.quiet", { title: "No history: the key is not text" }, "–");
     return make("a", { href: here(key.length ? key : [""]), "aria-current": JSON.stringify(key) === JSON.stringify(opened) && "true" }, "History");
   };
+  const outcome = make("div", { id: "outcome", role: "status" });
+  const done = (message) => {
+    fill(outcome, message);
+    panel.refresh();
+  };
+  const edit = (row) => new Editor({ plugin, schema, table, signal, done }, row).open();
+  const tools = (row) => make("div.line", {}, button("Edit", () => edit(row), "small.edits"), historyLink(row));
   const none = selection.key.length && !selection.index ? "No rows. With the whole key, History also finds a deleted one." : "No rows.";
   let known;
   const panel = new Panel(() => get(route), (page) => {
     const texts = page.rows.map((row) => JSON.stringify(row));
-    const shown = texts.length ? recordsTable(schema, resolve(schema, table.row)[1], page.rows, historyLink) : empty(none);
+    const shown = texts.length ? recordsTable(schema, resolve(schema, table.row)[1], page.rows, tools) : empty(none);
     shown.querySelectorAll(":scope > table > tbody > tr").forEach((row, at) => row.classList.toggle("fresh", known?.has(texts[at]) === false));
     known = new Set(texts);
     return make("div", { id: "rows" }, shown, (texts.length > 0 || after !== "") && pager(selection, after, page));
@@ -95,6 +103,7 @@ export async function rowsView(plugin, schema, table, parameters, signal) {
   } else {
     readOften();
   }
-  const title = make("div.heading", {}, make("h2", { tabindex: -1 }, quiet(`${plugin} / `), table.name), state);
-  return [title, filters(table, selection), opened ? make("div.beside", {}, historyView(plugin, schema, table, opened, here()), panel.element) : panel.element];
+  const title = make("div.heading", {}, make("h2", { tabindex: -1 }, quiet(`${plugin} / `), table.name), state, button("Add row", () => edit(undefined), "tools.edits"));
+  return [title, make("div.heading", { id: "sizes" }), filters(table, selection), outcome,
+    opened ? make("div.beside", {}, historyView(plugin, schema, table, opened, here()), panel.element) : panel.element];
 }

@@ -1,0 +1,61 @@
+//! The sizes of tables. A node counts each table once, when it is first asked, and the machine then keeps the figures exact.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hostd_gateway::Caller;
+use hostd_protocol::CallError;
+use hostd_protocol::rows::sizes::TableSize;
+use tokio::time::timeout;
+
+use super::query::{crashed, off_thread};
+use super::{Service, unreadable};
+
+/// How long an answer waits for a count, which then goes on in the background.
+const COUNT_WAIT: Duration = Duration::from_secs(1);
+
+impl Service {
+    /// The check of the admin's right has passed a read barrier already.
+    pub(super) async fn table_sizes(
+        &self,
+        caller: &Caller,
+        plugin: &str,
+    ) -> Result<Vec<TableSize>, CallError> {
+        if self.replica.quarantined() {
+            return Err(hostd_replica::quarantined().into());
+        }
+        let count = async {
+            let only_count = Arc::clone(&self.counting).lock_owned().await;
+            let (service, caller, plugin) = (self.clone(), caller.clone(), plugin.to_owned());
+            let task = tokio::spawn(async move {
+                let _only_count = only_count;
+                service.count_tables(&caller, &plugin).await
+            });
+            task.await.map_err(|_| crashed())?
+        };
+        if self.views.latest().begin_count(plugin).is_some() {
+            timeout(COUNT_WAIT, count).await.unwrap_or(Ok(()))?;
+        }
+        Ok(self.views.latest().table_sizes(plugin)?)
+    }
+
+    /// Each step is a long query, so that those of other clients get their turns.
+    async fn count_tables(&self, caller: &Caller, plugin: &str) -> Result<(), CallError> {
+        loop {
+            let view = self.views.latest();
+            let mut rest = view.begin_count(plugin);
+            if rest.is_none() {
+                return Ok(());
+            }
+            while let Some(count) = rest {
+                let _turn = self.long_queries.turns.take(caller.key()).await;
+                let view = Arc::clone(&view);
+                let step = move || {
+                    let rest = view.continue_count(count);
+                    rest.map_err(|fault| unreadable(fault, "the state cannot be read"))
+                };
+                rest = off_thread(step).await?;
+            }
+        }
+    }
+}
