@@ -375,12 +375,11 @@ fn migrations_lose_nothing_and_their_planted_bugs_are_found() {
 #[test]
 fn tables_withstand_faults_and_their_planted_bugs_are_found() {
     let faults = "power-loss-of-leader,isolate-leader";
-    let run = ["--seed", "1", "--load", "tables", "--only", faults];
-    let outcome = one(&run);
+    let run = ["--load", "tables", "--only", faults, "--seed"];
+    let outcome = one(&[&run[..], &["1"]].concat());
     assert_eq!(outcome["violation"], Value::Null);
     for what in [
         "writes of operators refused",
-        "writes of operators during migrations",
         "pages of the feed",
         "mirrors begun anew",
     ] {
@@ -390,12 +389,16 @@ fn tables_withstand_faults_and_their_planted_bugs_are_found() {
         ("keep-old-entries", "the index has"),
         ("ignore-row-revision", "lost or doubled a coin"),
         ("write-rows-twice", "against the answer"),
+        ("forget-mirror", "against the answer"),
         ("scan-latest-view", "has a later row"),
         ("feed-misses-migration", "the mirror has"),
     ] {
-        let outcome = one(&[&run[..], &["--plant", bug]].concat());
-        let violation = outcome["violation"].as_str().unwrap_or_default();
-        assert!(violation.contains(finding), "{bug}: {violation:?}");
+        // Not every run loses an answer, or has a write between the steps of its migration.
+        let is_found = ["1", "2", "3", "4", "5", "6"].into_iter().any(|seed| {
+            let outcome = one(&[&run[..], &[seed, "--plant", bug]].concat());
+            outcome["violation"].to_string().contains(finding)
+        });
+        assert!(is_found, "{bug}");
     }
 }
 

@@ -26,10 +26,12 @@ pub(super) const NUMBERS: RangeInclusive<u64> = CALLER..=CALLER + 3;
 /// The plugin, and its main table.
 const PURSES: &str = "purses";
 const COINS: u64 = 10;
-/// Enough rows that the migration goes on for some steps after it has passed the purses.
-const FIRST_RECEIPTS: u64 = 4_000;
+/// Enough rows that the migration goes on for some steps after it has passed all others.
+const BALLAST: u64 = 4_000;
 /// So many writes of operators come before the migration.
-const WRITES_BEFORE: usize = 20;
+const WRITES_BEFORE: usize = 100;
+/// Further writes of only a receipt in each step, so that faults often meet one that is under way.
+const MORE_WRITES: usize = 8;
 
 /// The coins of each purse.
 type Purses = BTreeMap<u64, Vec<u64>>;
@@ -218,20 +220,7 @@ impl Tables {
                 })
                 .await?;
         }
-        let number = lock(&self.receipts).len();
-        lock(&self.receipts).push(None);
-        let (mut parts, id) = (state.moving(coin, to), FIRST_RECEIPTS + number as u64);
-        // If the write ran twice, its own receipt would make it fail.
-        parts.push(state.part("receipts", &json!({"id": id}), Expect::Absent));
-        let written = client.write_rows(Purpose::Put, parts).await;
-        let (effect, counted) = match written.as_ref().map_err(CallResult::of) {
-            Ok(_) => (Some(true), "writes of operators"),
-            Err(CallResult::Unknown) => (None, "calls of unknown outcome"),
-            Err(_) => (Some(false), "writes of operators refused"),
-        };
-        lock(&self.receipts)[number] = effect;
-        user.counters.add(counted, 1);
-        written?;
+        self.write(user, &state, state.moving(coin, to)).await?;
         if migrates
             && client
                 .plugins()
@@ -243,7 +232,32 @@ impl Tables {
             user.counters
                 .add("writes of operators during migrations", 1);
         }
+        for _ in 0..MORE_WRITES {
+            self.write(user, &state, Vec::new()).await?;
+        }
         Ok(())
+    }
+
+    /// Writes rows together with a new receipt.
+    async fn write(
+        &self,
+        user: &User,
+        state: &State,
+        mut parts: Vec<Part>,
+    ) -> Result<(), CallError> {
+        let number = lock(&self.receipts).len();
+        lock(&self.receipts).push(None);
+        // If the write ran twice, its own receipt would make it fail.
+        parts.push(state.part("receipts", &json!({"id": number}), Expect::Absent));
+        let written = user.client.write_rows(Purpose::Put, parts).await;
+        let (effect, counted) = match written.as_ref().map_err(CallResult::of) {
+            Ok(_) => (Some(true), "writes of operators"),
+            Err(CallResult::Unknown) => (None, "calls of unknown outcome"),
+            Err(_) => (Some(false), "writes of operators refused"),
+        };
+        lock(&self.receipts)[number] = effect;
+        user.counters.add(counted, 1);
+        written.map(drop)
     }
 
     /// Applies a page of the feed to the mirror, and returns that.
@@ -301,7 +315,7 @@ impl Workload for Tables {
     fn step(self: Arc<Self>, mut user: User) -> Boxed<User> {
         Box::pin(async move {
             if user.done == 0 {
-                let counts = [&*COINS.to_string(), &*FIRST_RECEIPTS.to_string()];
+                let counts = [&*COINS.to_string(), &*BALLAST.to_string()];
                 user.insist("purses.mint", &counts).await;
             }
             let (coin, to) = (user.chance.below(COINS), user.chance.below(COINS));
@@ -327,12 +341,11 @@ impl Workload for Tables {
                     _ => tokio::time::sleep(Duration::from_millis(50)).await,
                 }
             }
-            let first = FIRST_RECEIPTS.to_string();
-            let Reply::Array(found) = user.insist("purses.receipts", &[&first]).await else {
+            let Reply::Array(found) = user.insist("purses.receipts", &[]).await else {
                 unreachable!("the fixture replies with a list")
             };
-            for (id, effect) in (FIRST_RECEIPTS..).zip(&*lock(&self.receipts)) {
-                let exists = found.contains(&Reply::Integer(id as i64));
+            for (id, effect) in (0..).zip(&*lock(&self.receipts)) {
+                let exists = found.contains(&Reply::Integer(id));
                 self.check(*effect != Some(!exists), || {
                     format!("whether the receipt {id} exists is {exists}, against the answer to its write")
                 });
