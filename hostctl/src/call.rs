@@ -51,7 +51,7 @@ pub(crate) struct Call {
     plugin: Option<String>,
 
     /// How fresh a read must be
-    #[arg(long, value_enum, value_name = "HOW", default_value = "linearizable")]
+    #[arg(long, value_enum, value_name = "HOW", default_value = "linearizable", conflicts_with_all = ["at", "before"])]
     read: Read,
 
     /// Idempotency key: of all writes with the same key one takes effect, and all get its reply

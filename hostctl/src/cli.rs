@@ -7,7 +7,7 @@ use hostd_install::InstallFiles;
 use crate::args::Global;
 use crate::{
     backup, bench, call, commands, data, endpoint, follow, history, import, log, member, outbox,
-    pki, plugin, policy, pull, snapshot, status, store, timer, token, user, watch,
+    pki, plugin, policy, pull, snapshot, sql, status, store, table, timer, token, user, watch,
 };
 
 /// The command line of hostd: calls commands of plugins and manages the cluster.
@@ -45,6 +45,11 @@ pub(crate) enum Command {
     Commands(commands::Arguments),
     /// List the tables of a plugin, or print their rows
     Data(data::Arguments),
+    /// Query the tables of all plugins with SQL
+    Sql(sql::Arguments),
+    /// Export, import and repair the rows of tables
+    #[command(subcommand)]
+    Table(table::Command),
     /// Show each version of a row: when, who, which command, and what changed
     History(history::History),
     /// Show the members and their health

@@ -3,7 +3,6 @@
 //!
 //! Exit codes: 0 done; 2 wrong usage; otherwise see [`CallError::exit_code`](hostd_protocol::CallError::exit_code).
 
-#![forbid(unsafe_code)]
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
 mod advice;
@@ -42,9 +41,12 @@ mod revocation;
 mod schemas;
 mod seal;
 mod snapshot;
+mod source;
+mod sql;
 mod status;
 mod stop;
 mod store;
+mod table;
 mod template;
 mod timer;
 mod token;
@@ -56,6 +58,7 @@ mod watch;
 use std::process::ExitCode;
 
 use clap::CommandFactory;
+use tokio::runtime::Builder;
 
 use cli::{Arguments, Command};
 use exit::Exit;
@@ -67,6 +70,8 @@ pub fn run(version: &'static str) -> ExitCode {
         Command::Call(call) => run_here(call::run(&global, call)),
         Command::Commands(commands) => run_here(commands::run(&global, commands)),
         Command::Data(data) => run_here(data::run(&global, data)),
+        Command::Sql(sql) => run_beside(sql::run(&global, sql)),
+        Command::Table(command) => run_beside(table::run(&global, command)),
         Command::History(history) => run_here(history::run(&global, history)),
         Command::Status(status) => run_here(status::run(&global, status)),
         Command::Verify => run_here(verify::run(&global)),
@@ -101,11 +106,21 @@ pub fn run(version: &'static str) -> ExitCode {
     code
 }
 
+/// Runs a command that computes or blocks, while another thread serves its connections.
+fn run_beside(command: impl Future<Output = Result<(), Exit>>) -> Result<(), Exit> {
+    run_on(Builder::new_multi_thread().worker_threads(1), command)
+}
+
 /// Runs a command that makes few calls, for which one thread is enough.
 fn run_here(command: impl Future<Output = Result<(), Exit>>) -> Result<(), Exit> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()?;
+    run_on(&mut Builder::new_current_thread(), command)
+}
+
+fn run_on(
+    runtime: &mut Builder,
+    command: impl Future<Output = Result<(), Exit>>,
+) -> Result<(), Exit> {
+    let runtime = runtime.enable_all().build()?;
     let ended = runtime.block_on(command);
     // A thread may still wait for the reader of its output.
     runtime.shutdown_background();

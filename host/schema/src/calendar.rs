@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 use ::time::format_description::well_known::Rfc3339;
 use ::time::{Duration, OffsetDateTime};
 
-const DAY_NS: i128 = 86_400_000_000_000;
+pub(crate) const DAY_NS: i128 = 86_400_000_000_000;
 
 /// 0001-01-01 to 9999-12-31, in days since 1970-01-01.
 pub(crate) const DATES: RangeInclusive<i128> = -719_162..=2_932_896;
@@ -18,19 +18,48 @@ pub(crate) const TIMESTAMPS: RangeInclusive<i128> =
 
 /// One of [`TIMESTAMPS`] in RFC 3339: in UTC, with the fewest of 0, 3, 6 or 9 decimals that are exact.
 pub(crate) fn show_timestamp(unix_ns: i128) -> String {
-    let at = ::time::Time::MIDNIGHT + Duration::nanoseconds(unix_ns.rem_euclid(DAY_NS) as i64);
-    let (hour, minute, second, nanos) = at.as_hms_nano();
-    let decimals = format!(".{nanos:09}");
-    let decimals = decimals.trim_end_matches("000").trim_end_matches('.');
-    let date = show_date(unix_ns.div_euclid(DAY_NS));
-    format!("{date}T{hour:02}:{minute:02}:{second:02}{decimals}Z")
+    let digits = digits(unix_ns);
+    let mut decimals = &digits[19..29];
+    while let Some(fewer) = decimals
+        .strip_suffix(b"000")
+        .or(decimals.strip_suffix(b"."))
+    {
+        decimals = fewer;
+    }
+    [
+        &*String::from_utf8_lossy(&digits[..19 + decimals.len()]),
+        "Z",
+    ]
+    .concat()
 }
 
 /// One of [`DATES`] as `YYYY-MM-DD`.
 pub(crate) fn show_date(days: i128) -> String {
+    String::from_utf8_lossy(&digits(days * DAY_NS)[..10]).into()
+}
+
+/// One of [`TIMESTAMPS`] in RFC 3339: in UTC, with nine decimals.
+pub(crate) fn digits(unix_ns: i128) -> [u8; 30] {
+    let days = unix_ns.div_euclid(DAY_NS);
     let date = OffsetDateTime::UNIX_EPOCH.date() + Duration::days(days as i64);
     let (year, month, day) = date.to_calendar_date();
-    format!("{year:04}-{:02}-{day:02}", u8::from(month))
+    let nanos = (unix_ns - days * DAY_NS) as u64;
+    let seconds = nanos / 1_000_000_000;
+    let mut text = *b"0000-00-00T00:00:00.000000000Z";
+    let mut put = |place: std::ops::Range<usize>, mut number: u64| {
+        for digit in text[place].iter_mut().rev() {
+            *digit += (number % 10) as u8;
+            number /= 10;
+        }
+    };
+    put(0..4, year as u64);
+    put(5..7, u8::from(month).into());
+    put(8..10, day.into());
+    put(11..13, seconds / 3600);
+    put(14..16, seconds / 60 % 60);
+    put(17..19, seconds % 60);
+    put(20..29, nanos);
+    text
 }
 
 /// Reads RFC 3339 with any offset.
@@ -45,8 +74,9 @@ pub(crate) fn parse_timestamp(text: &str) -> Option<i128> {
 
 /// Reads `YYYY-MM-DD`.
 pub(crate) fn parse_date(text: &str) -> Option<i128> {
-    let midnight = (text.len() == 10).then(|| format!("{text}T00:00:00Z"))?;
-    Some(parse_timestamp(&midnight)? / DAY_NS)
+    let mut midnight = *b"0000-00-00T00:00:00Z";
+    *midnight.first_chunk_mut::<10>()? = text.as_bytes().try_into().ok()?;
+    Some(parse_timestamp(str::from_utf8(&midnight).ok()?)? / DAY_NS)
 }
 
 /// Whether RFC 3339 has a leap second or a fraction of a nanosecond, for which parsers return a neighbouring instant.

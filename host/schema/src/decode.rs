@@ -15,7 +15,12 @@ impl Schema {
 }
 
 impl<'a> Codec<'a> {
-    fn decode(&mut self, ty: &'a Type, mut bytes: &[u8], depth: usize) -> Result<Value, Invalid> {
+    pub(crate) fn decode(
+        &mut self,
+        ty: &'a Type,
+        mut bytes: &[u8],
+        depth: usize,
+    ) -> Result<Value, Invalid> {
         Ok(match self.enter(ty, depth)? {
             Type::Unit | Type::Option(_) if bytes.is_empty() => Value::Null,
             Type::Option(inner) if bytes[0] == 1 => self.decode(inner, &bytes[1..], depth + 1)?,
@@ -61,6 +66,10 @@ impl<'a> Codec<'a> {
                 };
                 let json = self.decode(ty, bytes, depth + 1);
                 variant_json(name, json.map_err(|error| error.within(name))?)
+            }
+            ty @ (Type::I64 | Type::U64) if self.has_json_numbers => {
+                let number = value::integer(ty, bytes)?;
+                i64::try_from(number).map_or_else(|_| number.to_string().into(), Value::from)
             }
             ty => integer_json(ty, value::integer(ty, bytes)?, self.dates),
         })

@@ -9,7 +9,7 @@ use crate::value::{Codec, push_child, tag};
 use crate::{Dates, Field, Invalid, Schema, Type, Variant, time};
 
 /// Rust does not promise the bits of its own NaN, and all replicas must write the same ones.
-const NAN: f64 = f64::from_bits(0x7ff8_0000_0000_0000);
+pub(crate) const NAN: f64 = f64::from_bits(0x7ff8_0000_0000_0000);
 
 impl Schema {
     /// Checks typed JSON, and returns its value encoding.

@@ -52,7 +52,7 @@ fn push_string(code: u8, bytes: &[u8], out: &mut Vec<u8>) {
     out.push(0);
 }
 
-fn push_integer(number: i128, out: &mut Vec<u8>) {
+pub(crate) fn push_integer(number: i128, out: &mut Vec<u8>) {
     let magnitude = number.unsigned_abs();
     let length = 16 - (magnitude.leading_zeros() / 8) as u8;
     let (code, digits) = if number < 0 {

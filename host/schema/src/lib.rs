@@ -11,11 +11,14 @@ mod advice;
 mod arguments;
 mod calendar;
 mod call;
+mod cell;
+mod column;
 mod compare;
 mod decode;
 mod document;
 mod encode;
 mod invalid;
+mod keep;
 mod key;
 mod layout;
 mod lookup;
@@ -25,10 +28,12 @@ mod named;
 mod nested;
 mod paths;
 mod pieces;
+mod projection;
 mod redis;
 mod reply;
 mod scalar;
 mod secrets;
+mod stored_row;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -41,6 +46,8 @@ mod watch;
 pub use advice::Language;
 pub use arguments::ABSENT;
 pub use call::{CommandSpec, ResolvedCall, ResolvedCommand, arguments_bytes};
+pub use cell::Cell;
+pub use column::Column;
 pub use compare::{Finding, Plugins, Report, Severity, Upgrade};
 pub use document::{
     Argument, Command, Conversion, Field, Handler, Index, Job, Kind, Schema, Table, Topic, Type,
@@ -51,10 +58,12 @@ pub use layout::{Fields, Layout, Layouts, Order, Selection, is_cursor, project};
 pub use merge::SCHEMA_BYTES_MAX;
 pub use migration::{Leftover, Pair, Transition};
 pub use pieces::{Pieces, Reference};
+pub use projection::Projection;
 pub use redis::{
     BlockedCall, Blocking, CallKeys, KeyRange, Keys, Latest, Locator, Options, Queue, RedisReply,
     ReplyShape, ScanFallback, ScanItems, Source, Timeout, WaitQueue,
 };
 pub use secrets::Secrets;
+pub use stored_row::{StoredRow, changed_fields};
 pub use table::{COUNTER_TAG, INDEX_TAG, JOB_TAG, ROW_TAG, SEQUENCE_TAG, table_prefix};
 pub use time::{Dates, parse_duration};

@@ -123,7 +123,7 @@ impl Schema {
     }
 
     /// Visits the fields of rows, named types and replies, each with its owner as [`SecretNames::fields`] names it.
-    fn visit_fields(&mut self, mut visit: impl FnMut(&str, &mut Field)) {
+    pub(crate) fn visit_fields(&mut self, mut visit: impl FnMut(&str, &mut Field)) {
         let mut walk = |owner: String, ty: &mut Type| {
             let mut pending = vec![ty];
             while let Some(ty) = pending.pop() {

@@ -134,6 +134,25 @@ impl Schema {
         table.key.iter().zip(parts).map(word).collect()
     }
 
+    /// Appends the fields of a primary key to a row.
+    pub fn push_key_fields(
+        &self,
+        table: &Table,
+        mut primary_key: &[u8],
+        row: &mut Vec<u8>,
+    ) -> Result<(), Invalid> {
+        table.key.iter().try_for_each(|name| {
+            row.extend(value::tag(name));
+            value::push_child(row, |row| {
+                row.extend(key::take(
+                    self.field_type(table, name)?.0,
+                    &mut primary_key,
+                )?);
+                Ok(())
+            })
+        })
+    }
+
     /// The reverse of [`Schema::key_text`].
     pub fn parse_key_text(&self, table: &Table, text: &str, dates: Dates) -> Option<Vec<u8>> {
         let mut key = Vec::new();
@@ -210,11 +229,16 @@ impl Schema {
         Some(self.resolve(item))
     }
 
+    /// The fields of a table's rows.
+    pub fn row_fields<'a>(&'a self, table: &'a Table) -> &'a [Field] {
+        match self.resolve(&table.row) {
+            Type::Record(fields) => fields,
+            _ => &[],
+        }
+    }
+
     pub(crate) fn field<'a>(&'a self, table: &'a Table, name: &str) -> Option<&'a Field> {
-        let Type::Record(fields) = self.resolve(&table.row) else {
-            return None;
-        };
-        fields.iter().find(|field| field.name == name)
+        self.row_fields(table).iter().find(|it| it.name == name)
     }
 
     /// The resolved type of a field without its option, and whether it has one.

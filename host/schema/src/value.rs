@@ -39,6 +39,8 @@ pub(crate) struct Codec<'a> {
     pub(crate) steps_left: usize,
     /// How many bytes of JSON may still go into absent fields. Then they are left out, which means the same.
     pub(crate) absent_bytes_left: usize,
+    /// As [`Column::has_json_numbers`](crate::Column::has_json_numbers).
+    pub(crate) has_json_numbers: bool,
 }
 
 impl<'a> Codec<'a> {
@@ -49,6 +51,7 @@ impl<'a> Codec<'a> {
             exact_at: None,
             steps_left: STEPS_MAX,
             absent_bytes_left: 0,
+            has_json_numbers: false,
         }
     }
 

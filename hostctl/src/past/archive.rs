@@ -113,15 +113,14 @@ impl Archive {
     }
 
     /// The answer, and the objects that were found missing or damaged so far.
-    pub(super) async fn ask(
+    pub(super) async fn run<T: Send + 'static>(
         &self,
-        identity: String,
-        question: Question,
-    ) -> Result<(Answer, Vec<String>), Exit> {
+        ask: impl FnOnce(&mut ArchivedPast) -> Result<T, HistoryError> + Send + 'static,
+    ) -> Result<(T, Vec<String>), Exit> {
         let _progress = source::progress("reading the archive", &self.source);
         let (report, answered) = oneshot::channel();
         _ = self.jobs.send(Box::new(move |past| {
-            _ = report.send((past.answer(&identity, &question), past.problems()));
+            _ = report.send((ask(past), past.problems()));
         }));
         match answered.await.map_err(|_| panicked())? {
             (Ok(answer), problems) => Ok((answer, problems)),
@@ -141,6 +140,7 @@ fn target_of(question: &Question) -> Target {
         Question::History(HistoryQuery { period, .. }) | Question::Log(LogQuery { period, .. }) => {
             period.until.unwrap_or(Target::Latest)
         }
+        Question::Effects(revision, _) => Target::After(*revision),
         Question::Secrets => Target::Latest,
     }
 }

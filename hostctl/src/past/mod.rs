@@ -2,13 +2,17 @@
 //! must not know how answers are printed.
 
 mod archive;
+mod effects;
 mod join;
 mod options;
 
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use hostd_client::Client;
+use hostd_client::read::{Contents, Open, ReadSnapshot};
+use hostd_machine::View;
 use hostd_protocol::backup::{Point, Target};
 use hostd_protocol::past::{Answer, Moment, Question};
 use hostd_protocol::{
@@ -49,41 +53,108 @@ pub(crate) async fn with<T>(
     source: Source,
     command: impl AsyncFnOnce(&mut Past) -> Result<T, Exit>,
 ) -> Result<T, Exit> {
-    let mut past = Past {
-        source,
-        client: None,
-        archive: None,
-        identity: global.identity.clone(),
-        notes: Vec::new(),
-    };
-    if past.source.archive.is_none() {
-        if past.source.options.timeline.is_some() {
-            let message = "--timeline needs --archive: a running cluster has only its own timeline";
-            return Err(Exit::Usage(message.into()));
-        }
-        let credentials = connect::credentials(global)?;
-        if let hostd_pki::Identity::Client { name } = credentials.identity() {
-            past.identity.clone_from(name);
-        }
-        let builder = connect::builder_with(global, credentials);
-        past.client = Some(builder.one_shot().connect().await?);
-    }
+    let mut past = Past::connect(global, source).await?;
     let mut done = command(&mut past).await;
     if let Err(Exit::Call(CallError::Failed(failure))) = &mut done
         && failure.code == FailureCode::Unreachable
     {
         failure.message += "; --archive reads the past without a cluster";
     }
-    for note in &past.notes {
-        output::note(note);
-    }
-    if let Some(client) = past.client {
+    if let Some(client) = past.end() {
         client.close().await;
     }
     done
 }
 
+/// All tables of a moment.
+pub(crate) enum State {
+    Node(ReadSnapshot, Contents),
+    Archive(Arc<ArchivedState>),
+}
+
+/// A state that was built from an archive.
+pub(crate) struct ArchivedState {
+    /// The first revision that it lacks.
+    pub(crate) until: Revision,
+    pub(crate) view: View,
+    /// Keeps the view's file open.
+    _archive: Archive,
+}
+
 impl Past {
+    /// Connects, unless the options name an archive.
+    pub(crate) async fn connect(global: &Global, source: Source) -> Result<Self, Exit> {
+        let mut past = Self {
+            source,
+            client: None,
+            archive: None,
+            identity: global.identity.clone(),
+            notes: Vec::new(),
+        };
+        if past.source.archive.is_none() {
+            if past.source.options.timeline.is_some() {
+                let message =
+                    "--timeline needs --archive: a running cluster has only its own timeline";
+                return Err(Exit::Usage(message.into()));
+            }
+            let credentials = connect::credentials(global)?;
+            if let hostd_pki::Identity::Client { name } = credentials.identity() {
+                past.identity.clone_from(name);
+            }
+            let builder = connect::builder_with(global, credentials);
+            past.client = Some(builder.one_shot().connect().await?);
+        }
+        Ok(past)
+    }
+
+    /// Prints the notes, and returns the client for closing.
+    pub(crate) fn end(self) -> Option<Client> {
+        for note in &self.notes {
+            output::note(note);
+        }
+        self.client
+    }
+
+    /// Keeps the state of a moment for reading. `purpose` is for the audit log.
+    pub(crate) async fn state(
+        &mut self,
+        target: Target,
+        purpose: &str,
+        secrets: bool,
+    ) -> Result<State, Exit> {
+        let Some(client) = &self.client else {
+            return self.archived_state(target).await;
+        };
+        let open = Open {
+            at: Some(target),
+            secrets,
+            purpose: purpose.into(),
+        };
+        match with_spinner(client.read_snapshot(open)).await? {
+            Ok((snapshot, contents)) => Ok(State::Node(snapshot, contents)),
+            Err(oldest) => self
+                .archived_state(target)
+                .await
+                .map_err(|why| out_of_reach(oldest, &why)),
+        }
+    }
+
+    async fn archived_state(&mut self, target: Target) -> Result<State, Exit> {
+        let archive = Archive::find(
+            &self.source,
+            self.client.as_ref(),
+            &Question::Moment(target),
+        )
+        .await?;
+        let ((until, view), problems) = archive.run(move |past| past.state(target)).await?;
+        self.note(problems.iter().map(|it| format!("warning: {it}")));
+        Ok(State::Archive(Arc::new(ArchivedState {
+            until,
+            view,
+            _archive: archive,
+        })))
+    }
+
     /// `None` with `--archive`.
     pub(crate) fn client(&self) -> Option<&Client> {
         self.client.as_ref()
@@ -132,12 +203,7 @@ impl Past {
         let Some(client) = &self.client else {
             return self.ask_archive(question).await;
         };
-        let mut answer = pin!(client.past(question));
-        if let Ok(answer) = timeout(QUIET_FOR, &mut answer).await {
-            return Ok(answer?);
-        }
-        let _progress = Progress::start("the node reads its log");
-        Ok(answer.await?)
+        Ok(with_spinner(client.past(question)).await?)
     }
 
     async fn ask_archive(&mut self, question: Question) -> Result<Answer, Exit> {
@@ -147,7 +213,10 @@ impl Past {
             let found = Archive::find(&self.source, self.client.as_ref(), &question).await?;
             self.archive.insert(found)
         };
-        let (answer, problems) = archive.ask(self.identity.clone(), question).await?;
+        let identity = self.identity.clone();
+        let (answer, problems) = archive
+            .run(move |past| past.answer(&identity, &question))
+            .await?;
         self.note(problems.iter().map(|it| format!("warning: {it}")));
         Ok(answer)
     }
@@ -160,6 +229,15 @@ impl Past {
             }
         }
     }
+}
+
+async fn with_spinner<T>(answer: impl Future<Output = T>) -> T {
+    let mut answer = pin!(answer);
+    if let Ok(answer) = timeout(QUIET_FOR, &mut answer).await {
+        return answer;
+    }
+    let _progress = Progress::start("the node reads its log");
+    answer.await
 }
 
 /// The schema that a plugin had. Its name may be followed by a database.
@@ -211,7 +289,7 @@ fn out_of_reach(oldest: Point, why: &Exit) -> Exit {
     Exit::Call(Failure::new(code, shortfall(oldest, why)).into())
 }
 
-fn unexpected() -> Exit {
+pub(crate) fn unexpected() -> Exit {
     Exit::Failed(
         "the answer does not fit the question; use the hostctl of the nodes' version".into(),
     )

@@ -30,21 +30,26 @@ pub(crate) struct Source {
 )]
 pub(crate) struct At {
     /// Read the state at a time (2026-12-29T14:05:00Z, "10m ago"), or just after a revision
-    #[arg(long, value_name = "TIME|REVISION", value_parser = target, conflicts_with = "read")]
+    #[arg(long, value_name = "TIME|REVISION", value_parser = target)]
     at: Option<Target>,
     /// Read the state just before a revision
-    #[arg(long, value_name = "REVISION", value_parser = before, conflicts_with_all = ["at", "read"])]
+    #[arg(long, value_name = "REVISION", value_parser = before, conflicts_with = "at")]
     before: Option<Target>,
     #[command(flatten)]
     source: Source,
 }
 
 impl At {
+    pub(crate) fn is_past(&self) -> bool {
+        self.at.or(self.before).is_some()
+            || self.source.archive.is_some()
+            || self.source.options.timeline.is_some()
+    }
+
     /// `None` for the present of the running cluster.
     pub(crate) fn chosen(self) -> Option<(Target, Source)> {
-        let is_archived = self.source.archive.is_some() || self.source.options.timeline.is_some();
-        let newest = is_archived.then_some(Target::Latest);
-        Some((self.at.or(self.before).or(newest)?, self.source))
+        let target = self.at.or(self.before).unwrap_or(Target::Latest);
+        self.is_past().then_some((target, self.source))
     }
 }
 

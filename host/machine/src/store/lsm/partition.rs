@@ -209,6 +209,23 @@ impl PartitionRows {
         Ok(None)
     }
 
+    /// Lends each row to `visit`. Returns false if that has.
+    pub(crate) fn visit(
+        &mut self,
+        mut visit: impl FnMut(&[u8], Revision, &[u8]) -> bool,
+    ) -> Result<bool, Fault> {
+        while let Some(entry) = self.entries.current() {
+            match read(entry, |key, row| {
+                row.map(|(revision, value)| visit(key, revision, value))
+            })? {
+                None => self.pass_tombstones(entry.key().into())?,
+                Some(true) => self.entries.advance()?,
+                Some(false) => return Ok(false),
+            }
+        }
+        Ok(true)
+    }
+
     /// Goes from the tombstone of `first` to the next row.
     fn pass_tombstones(&mut self, first: Key) -> Result<(), Fault> {
         let (mut passed, mut count) = (Gap::of(first, 0), 0);

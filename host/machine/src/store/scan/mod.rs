@@ -3,6 +3,8 @@
 //! A layer in memory is two sources of a merge: the keys that it adds, and the rows of the layers below as it
 //! [covers](Covered) them. The layers below are such a merge again, down to the rows on disk.
 
+mod bulk;
+
 use std::iter::Peekable;
 use std::ops::Bound;
 

@@ -80,8 +80,18 @@ fn scan(layers: &Layers, [start, end]: [u16; 2], reverse: bool, limit: usize) ->
         ..Span::new(&start, &end)
     };
     let rows = layers.rows(span).unwrap().take(limit).map(Result::unwrap);
-    rows.map(|(key, row)| (u16::from_be_bytes([key[0], key[1]]), row.value[0]))
-        .collect()
+    let pair = |key: &[u8], value: &[u8]| (u16::from_be_bytes([key[0], key[1]]), value[0]);
+    let rows: Vec<_> = rows.map(|(key, row)| pair(&key, &row.value)).collect();
+    if layers.active.is_snapshot() && limit > 0 {
+        let mut visited = Vec::new();
+        let visit = |key: &[u8], _, value: &[u8]| {
+            visited.push(pair(key, value));
+            visited.len() < limit
+        };
+        layers.visit([&start, &end], reverse, false, visit).unwrap();
+        assert_eq!(visited, rows);
+    }
+    rows
 }
 
 fn tombstones(layers: &Layers, writes: &Writes, counts_tombstones: bool) -> usize {

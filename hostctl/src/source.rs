@@ -1,0 +1,314 @@
+//! All tables at one revision, for the data tools: from a node, or from an archive. It must not know what becomes of rows.
+
+use std::collections::VecDeque;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use futures_util::future::BoxFuture;
+use hostd_client::Client;
+use hostd_client::read::ReadSnapshot;
+use hostd_machine::Fault;
+use hostd_protocol::rows::read::{Batch, Contents, KeyRange, Open, RANGES_MAX, Scan};
+use hostd_protocol::{CallError, Limits, Rejection, RejectionCode, Revision, database};
+use hostd_schema::{Column, Dates, Layout, Layouts, Schema, Table};
+use tokio::task::JoinHandle;
+
+use crate::args::Global;
+use crate::connect;
+use crate::exit::Exit;
+use crate::past::{self, ArchivedState, At, State};
+use crate::progress::Progress;
+
+/// Each batch of a scan may have this many times the rows of the one before.
+const GROWTH: u32 = 8;
+
+/// After a batch that may have more rows than this, the next one is read ahead.
+const READ_AHEAD_ROWS: u32 = 1024;
+
+/// Reads the first batch of a scan.
+pub(crate) type Fetch = Arc<dyn Fn(Scan) -> BoxFuture<'static, Result<Batch, Exit>> + Send + Sync>;
+
+/// A state that does not change. Cloning is cheap.
+#[derive(Clone)]
+pub(crate) struct Source {
+    contents: Arc<Contents>,
+    tables: Arc<[Arc<SourceTable>]>,
+    fetch: Fetch,
+    rows_read: Arc<AtomicU64>,
+    /// What is closed with it.
+    snapshot: Option<Arc<ReadSnapshot>>,
+    client: Option<Client>,
+}
+
+/// A table in one database of a plugin.
+pub(crate) struct SourceTable {
+    /// With the database, unless that is 0.
+    pub(crate) plugin: String,
+    pub(crate) name: String,
+    pub(crate) schema: Arc<Schema>,
+    /// All fields, also secret ones that the source leaves out.
+    pub(crate) columns: Vec<Column>,
+    pub(crate) rows: Option<u64>,
+    pub(crate) limits: Arc<Limits>,
+    layouts: Arc<Layouts>,
+}
+
+impl Source {
+    /// Connects, unless the options name an archive. `purpose` is for the audit log.
+    pub(crate) async fn open(
+        global: &Global,
+        at: At,
+        purpose: &str,
+        secrets: bool,
+    ) -> Result<Self, Exit> {
+        let (client, opened) = if let Some((target, options)) = at.chosen() {
+            let mut past = past::Past::connect(global, options).await?;
+            let opened = past
+                .state(target, purpose, secrets)
+                .await
+                .and_then(|state| match state {
+                    State::Node(snapshot, contents) => Self::of_node(snapshot, contents, secrets),
+                    State::Archive(state) => Self::of_archive(state, secrets),
+                });
+            (past.end(), opened)
+        } else {
+            let client = connect::one_shot(global).await?;
+            let opened = Self::live(&client, purpose, secrets).await;
+            (Some(client), opened)
+        };
+        Ok(Self { client, ..opened? })
+    }
+
+    /// The present state, through a client that stays the caller's.
+    pub(crate) async fn live(client: &Client, purpose: &str, secrets: bool) -> Result<Self, Exit> {
+        let open = Open {
+            at: None,
+            secrets,
+            purpose: purpose.into(),
+        };
+        let (snapshot, contents) = client
+            .read_snapshot(open)
+            .await?
+            .map_err(|_| past::unexpected())?;
+        Self::of_node(snapshot, contents, secrets)
+    }
+
+    fn of_node(snapshot: ReadSnapshot, contents: Contents, secrets: bool) -> Result<Self, Exit> {
+        let shared = Arc::new(snapshot);
+        let snapshot = Some(Arc::clone(&shared));
+        let fetch: Fetch = Arc::new(move |scan| {
+            let snapshot = Arc::clone(&shared);
+            Box::pin(async move { Ok(snapshot.batch(scan).await?) })
+        });
+        Ok(Self {
+            snapshot,
+            ..Self::new(contents, secrets, fetch)?
+        })
+    }
+
+    fn of_archive(state: Arc<ArchivedState>, secrets: bool) -> Result<Self, Exit> {
+        let failed = |fault: Fault| Exit::Failed(fault.to_string());
+        let contents = state.view.contents(Some(state.until)).map_err(failed)?;
+        let fetch: Fetch = Arc::new(move |scan| {
+            let state = Arc::clone(&state);
+            Box::pin(async move {
+                Ok(state
+                    .view
+                    .batch(&scan, secrets)
+                    .map_err(failed)?
+                    .map_err(CallError::from)?)
+            })
+        });
+        Self::new(contents, secrets, fetch)
+    }
+
+    pub(crate) fn new(contents: Contents, secrets: bool, fetch: Fetch) -> Result<Self, Exit> {
+        let (mut tables, dates) = (Vec::new(), Dates(contents.time_correction_ns));
+        for plugin in &contents.plugins {
+            let schema: Arc<Schema> =
+                Arc::new(serde_json::from_str(&plugin.schema).map_err(io::Error::from)?);
+            let layouts = Arc::new(Layouts::new(&schema));
+            let limits = Arc::new(plugin.limits.clone());
+            for (number, table) in schema.tables.iter().enumerate() {
+                let columns = Column::all(&schema, table, dates, secrets);
+                let states = plugin.databases.iter().filter_map(|it| it.get(number));
+                tables.extend(states.zip(0..).map(|(state, database)| {
+                    Arc::new(SourceTable {
+                        plugin: database::name(&plugin.name, database),
+                        name: table.name.clone(),
+                        schema: Arc::clone(&schema),
+                        columns: columns.clone(),
+                        rows: state.rows,
+                        limits: Arc::clone(&limits),
+                        layouts: Arc::clone(&layouts),
+                    })
+                }));
+            }
+        }
+        Ok(Self {
+            contents: Arc::new(contents),
+            tables: tables.into(),
+            fetch,
+            rows_read: Arc::default(),
+            snapshot: None,
+            client: None,
+        })
+    }
+
+    pub(crate) async fn close(&self) {
+        if let Some(snapshot) = &self.snapshot {
+            snapshot.close().await;
+        }
+        if let Some(client) = self.client.clone() {
+            client.close().await;
+        }
+    }
+
+    pub(crate) fn contents(&self) -> &Contents {
+        &self.contents
+    }
+
+    /// The value of `--at` that names this state.
+    pub(crate) fn revision(&self) -> String {
+        match self.contents.until.previous() {
+            Revision {
+                index,
+                position: u32::MAX,
+            } => index.to_string(),
+            last => last.to_string(),
+        }
+    }
+
+    pub(crate) fn dates(&self) -> Dates {
+        Dates(self.contents.time_correction_ns)
+    }
+
+    pub(crate) fn all_tables(&self) -> &[Arc<SourceTable>] {
+        &self.tables
+    }
+
+    /// The tables of a plugin, whose name may have a database.
+    pub(crate) fn tables(&self, plugin: &str) -> Result<Vec<Arc<SourceTable>>, Exit> {
+        let (name, number) = database::split(plugin);
+        let (plugins, number) = (&self.contents.plugins, number.unwrap_or(0));
+        let found = plugins.iter().find(|it| it.name.eq_ignore_ascii_case(name));
+        let found = found.ok_or_else(|| {
+            unknown(
+                "the cluster",
+                "plugin",
+                name,
+                plugins.iter().map(|it| it.name.clone()),
+            )
+        })?;
+        if number as usize >= found.databases.len() {
+            let numbers = (0..found.databases.len()).map(|it| it.to_string());
+            return Err(unknown(name, "database", &number.to_string(), numbers));
+        }
+        let name = database::name(&found.name, number);
+        Ok(self
+            .tables
+            .iter()
+            .filter(|it| it.plugin == name)
+            .cloned()
+            .collect())
+    }
+
+    pub(crate) fn table(&self, plugin: &str, name: &str) -> Result<Arc<SourceTable>, Exit> {
+        let tables = self.tables(plugin)?;
+        let found = tables.iter().find(|it| it.name == name).cloned();
+        found.ok_or_else(|| {
+            unknown(
+                plugin,
+                "table",
+                name,
+                tables.iter().map(|it| it.name.clone()),
+            )
+        })
+    }
+
+    /// Begins a scan with any number of ranges. Its `batch_rows` count for the first batch.
+    pub(crate) fn read(&self, mut scan: Scan) -> Batches {
+        Batches {
+            source: self.clone(),
+            ranges: std::mem::take(&mut scan.ranges).into(),
+            scan,
+            ahead: None,
+        }
+    }
+
+    /// Shows how many rows were read.
+    pub(crate) fn progress(&self, doing: &str) -> Progress {
+        let (doing, rows) = (doing.to_owned(), Arc::clone(&self.rows_read));
+        Progress::polling(move || format!("{doing}: {} rows read", rows.load(Relaxed)))
+    }
+}
+
+fn unknown(owner: &str, what: &str, name: &str, known: impl Iterator<Item = String>) -> Exit {
+    let known = known.collect::<Vec<_>>().join(", ");
+    let known = if known.is_empty() { "none" } else { &known };
+    let message = format!("{owner} has no {what} '{name}'; it has: {known}");
+    Exit::Call(Rejection::new(RejectionCode::NotFound, message).into())
+}
+
+impl SourceTable {
+    pub(crate) fn layout(&self) -> &Layout {
+        self.layouts
+            .named(&self.name)
+            .expect("the layouts are of its schema")
+    }
+
+    pub(crate) fn table(&self) -> &Table {
+        self.layout().table()
+    }
+
+    /// All rows with all fields, in the order of their keys.
+    pub(crate) fn scan(&self) -> Scan {
+        Scan {
+            plugin: self.plugin.clone(),
+            table: self.name.clone(),
+            ranges: vec![KeyRange::prefix(&[])],
+            batch_rows: u32::MAX,
+            ..Scan::default()
+        }
+    }
+}
+
+/// A scan that is under way.
+pub(crate) struct Batches {
+    source: Source,
+    scan: Scan,
+    /// What is left to read.
+    ranges: VecDeque<KeyRange>,
+    ahead: Option<JoinHandle<Result<Batch, Exit>>>,
+}
+
+impl Batches {
+    /// The next batch, which may be empty; `None` after the last.
+    pub(crate) async fn next(&mut self) -> Result<Option<Batch>, Exit> {
+        let mut batch = match self.ahead.take() {
+            Some(ahead) => ahead.await.map_err(io::Error::other)??,
+            None if self.ranges.is_empty() => return Ok(None),
+            None => self.fetch().await?,
+        };
+        self.source.rows_read.fetch_add(batch.count.into(), Relaxed);
+        self.ranges
+            .drain(..self.ranges.len().min(batch.finished as usize));
+        if let Some((range, rest)) = self.ranges.front_mut().zip(batch.rest.take()) {
+            *range = rest;
+        }
+        let rows = self.scan.batch_rows.max(1);
+        self.scan.batch_rows = rows.saturating_mul(GROWTH);
+        if rows > READ_AHEAD_ROWS && !self.ranges.is_empty() {
+            self.ahead = Some(tokio::spawn(self.fetch()));
+        }
+        Ok(Some(batch))
+    }
+
+    fn fetch(&self) -> BoxFuture<'static, Result<Batch, Exit>> {
+        (self.source.fetch)(Scan {
+            ranges: self.ranges.iter().take(RANGES_MAX).cloned().collect(),
+            ..self.scan.clone()
+        })
+    }
+}
