@@ -174,7 +174,7 @@ fn views_grants_and_indexes_outlast_a_migration_a_restore_and_an_upgrade() {
         upgrade("orders-next")?;
         hostctl.call(&["cancel", "1"])?;
         let kept = "SELECT status, note, remark, to_regclass('orders.mine'), has_table_privilege('grafana', tableoid, 'SELECT') FROM orders.orders";
-        follower.brings(postgres, kept, "cancelled||mine|orders.mine|t")?;
+        follower.brings(postgres, kept, "cancelled|cancelled|mine|orders.mine|t")?;
 
         hostctl.call(&["note", "again"])?;
         postgres.sql("DROP TABLE orders.notes")?;

@@ -64,7 +64,7 @@ pub(super) struct Origin<'a> {
 }
 
 impl<'a> Origin<'a> {
-    /// `None` for the commands of nodes and for administration, which are never held.
+    /// `None` for the commands of nodes and for administration other than writes of rows, which are never held.
     pub(super) fn of(commands: &[&'a Command], visitor: Option<IpAddr>) -> Option<Self> {
         let (principal, name) = match *commands.last()? {
             Command::Call {
@@ -73,6 +73,7 @@ impl<'a> Origin<'a> {
             Command::OpenSession { principal } | Command::CloseSession { principal, .. } => {
                 (principal.as_str(), "")
             }
+            Command::Rows { principal, write } => (principal.as_str(), write.verb()),
             other => (other.begins_transaction()?.0, ""),
         };
         let identity = principal::split(principal).0;

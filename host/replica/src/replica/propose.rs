@@ -225,6 +225,7 @@ fn payload_bytes(command: &Command) -> usize {
             change: PluginChange::Upload { bytes, .. },
             ..
         } => bytes.len(),
+        Command::Rows { write, .. } => write.size_bytes(),
         Command::Respond(delivery) => delivery.outcome.as_ref().map_or(0, |it| it.body.len()),
         _ => 0,
     }
