@@ -134,13 +134,10 @@ pub(super) async fn run(global: &Global, export: Export) -> Result<(), Exit> {
             None => source.tables(&plugin)?,
         };
         if tables.is_empty() {
-            return usage(&format!("the plugin {plugin} has no tables"));
-        }
-        if !secrets {
-            note_secrets(&tables);
+            return Err(Exit::Usage(format!("the plugin {plugin} has no tables")));
         }
         if is_piped {
-            return files.print(&source, &tables).await;
+            return files.print(&source, &tables).await.map(|()| tables);
         }
         // Dropping the work removes its unfinished files.
         let stopped = stop::stopped()?;
@@ -150,12 +147,19 @@ pub(super) async fn run(global: &Global, export: Export) -> Result<(), Exit> {
         };
         match saved {
             Err(Exit::Io(error)) => Err(Exit::Failed(format!("cannot export to {to}: {error}"))),
-            saved => Ok(report(global, &plugin, &source.revision(), &saved?)?),
+            saved => {
+                report(global, &plugin, &source.revision(), &saved?)?;
+                Ok(tables)
+            }
         }
     };
     let done = Box::pin(work).await;
     source.close().await;
-    done
+    let tables = done?;
+    if !secrets {
+        note_secrets(&tables);
+    }
+    Ok(())
 }
 
 impl Files<'_> {

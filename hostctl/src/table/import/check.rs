@@ -227,6 +227,7 @@ pub(super) fn refusal(input: &Input, findings: Findings, advice: Vec<String>) ->
         ),
         listed
             .chain((more > 0).then(|| format!("and {more} more")))
+            .chain(findings.warnings.into_values())
             .chain(advice)
             .collect(),
     )

@@ -157,6 +157,9 @@ fn check_file(input: &Input, table: &SourceTable, existing: Existing) -> Result<
     for warning in &checked.warnings {
         output::warn(warning);
     }
+    if checked.spool.rows == 0 {
+        output::warn("the file has no rows");
+    }
     let omitted: Vec<_> = checked
         .omitted
         .iter()

@@ -4,10 +4,7 @@ use std::collections::BTreeSet;
 
 use futures_util::{StreamExt as _, stream};
 use hostd_client::Client;
-use hostd_client::write::{
-    Changes, Counts, DUPLICATE, Keep, Part, Purpose, ROW_CHANGED, Step, Written, has_code,
-    refused_row,
-};
+use hostd_client::write::{Changes, Counts, Keep, Part, Purpose, Step, Written, refused_row};
 
 use super::input::Input;
 use super::read::Findings;
@@ -66,11 +63,7 @@ impl Upload<'_> {
                 findings.problem(line, || {
                     format!("{} {line}: {}", self.input.unit(), rejection.message)
                 });
-                if only_inserts
-                    && [DUPLICATE, ROW_CHANGED]
-                        .iter()
-                        .any(|code| has_code(&rejection, code))
-                {
+                if only_inserts && rejection.message.contains("has a row with the key") {
                     advice.insert("for primary keys that the table has, use --existing update or --existing skip");
                 } else if has_secrets && rejection.message.contains("is missing") {
                     advice.insert("a new row needs all required fields; an export has the secret ones only with --secrets");

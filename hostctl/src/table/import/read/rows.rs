@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::ops::Range;
 
-use hostd_schema::{Cell, Column, Invalid};
+use hostd_schema::{Cell, Column, Invalid, Type};
 use serde_json::Value;
 
 use super::cells::Cells;
@@ -218,6 +218,12 @@ impl<'a> Rows<'a> {
         let out = &mut self.encoded;
         let pushed = match given {
             Given::Absent => column.push(&Cell::Absent, out),
+            // Quotes protect only what can be text.
+            Given::Text(text)
+                if column.ty != Type::Text && self.options.null.iter().any(|it| it == text) =>
+            {
+                column.push(&Cell::Absent, out)
+            }
             Given::Bytes(bytes) => column.push(&Cell::Bytes(bytes), out),
             Given::Json(json) => column.push_json(json, out),
             Given::Text(text) => match self.cells.read(column, text)? {
