@@ -3,6 +3,7 @@
 //! Only nodes with cluster version 12 or later can answer; [`Client::status`] shows the version. An older node closes the
 //! connection.
 
+use hostd_protocol::rows::sizes::TableSize;
 use hostd_protocol::{
     CallError, Candidate, Consistency, Request, Response, TablePage, TableQuery, UpgradeCheck,
 };
@@ -47,6 +48,16 @@ impl Client {
     pub async fn rows(&self, query: TableQuery) -> Result<TablePage, CallError> {
         match self.ask(Request::Rows(Box::new(query))).await? {
             Response::Rows(page) => Ok(page),
+            _ => Err(failure::unexpected()),
+        }
+    }
+
+    /// The rows and bytes of a plugin's tables, for admins. While the node counts them for the first time, it answers
+    /// after a second without some figures.
+    pub async fn table_sizes(&self, plugin: &str) -> Result<Vec<TableSize>, CallError> {
+        let plugin = plugin.to_owned();
+        match self.ask(Request::TableSizes { plugin }).await? {
+            Response::TableSizes(sizes) => Ok(sizes),
             _ => Err(failure::unexpected()),
         }
     }

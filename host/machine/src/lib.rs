@@ -17,7 +17,7 @@
 //! | `store` | the rows of the state, in memory and on disk |
 //! | `failed_timers`, `timers`, `tables`, `indexes`, `outbox`, `sessions`, `uploads`, `policy`, `revoked`, `tokens` | parts of the state that need no plugin |
 //! | `sandbox` | compiles plugins and runs their code |
-//! | `callees`, `catalogue`, `migrations`, `removals`, `system`, `watched`, `writers` | parts of the state that know plugins |
+//! | `callees`, `catalogue`, `edits`, `migrations`, `removals`, `system`, `watched`, `writers` | parts of the state that know plugins |
 //! | `state`, `view` | all parts together; the same for readers |
 //! | `verification`, `machine` | sums of the rows; applies log entries |
 //! | `replay`, `rebuild`, `restore` | uses of a machine that is not the node's own |
@@ -29,6 +29,7 @@ mod catalogue;
 mod cluster_version;
 mod databases;
 mod dates;
+mod edits;
 mod failed_timers;
 mod fault;
 mod indexes;
@@ -78,7 +79,7 @@ pub use sandbox::{
     CALL_DEPTH_MAX, CompileError, Engine, Event, Inspection, Plugin, PluginError, UsageMetrics,
     is_name,
 };
-pub use store::{CacheMetrics, Maintenance, StateFile, StoreMetrics, StoreOptions};
+pub use store::{CacheMetrics, Maintenance, RangeCount, StateFile, StoreMetrics, StoreOptions};
 pub use store::{ChangedCursor, ChangedRows, KeptChanges};
 pub use store::{FlushJob, Flushed, Frozen, InstallError, SnapshotReader, set_row_cache_bytes};
 pub use store::{ReadIndex, ReadSet, WriteSet, WrittenKeys};
@@ -89,6 +90,6 @@ pub use view::{
     Budget, Dependencies, InitialSnapshotCursor, InitialSnapshotPage, PluginBacklog, Query,
     QueryTime, ReadyRequest, View, Views,
 };
-pub use watched::{LazyChanged, Past};
+pub use watched::{ChangedKeys, LazyChanged, Past};
 
 pub use hostd_protocol::Revision;

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::migration::MigrationChange;
 use crate::outbox::{Delivery, OutboxChange};
+use crate::rows::write::Write;
 use crate::{Limits, PluginChange, PolicyChange, Revision, TimeNs, TimerChange, TokenChange};
 
 /// One log entry.
@@ -171,6 +172,13 @@ pub enum Command {
         principal: String,
         /// What is changed.
         change: MigrationChange,
+    },
+    /// An admin writes rows of tables. Logged from cluster version 13 on.
+    Rows {
+        /// Who asked.
+        principal: String,
+        /// What is changed.
+        write: Box<Write>,
     },
 }
 

@@ -32,6 +32,7 @@ pub mod principal;
 pub mod reply;
 pub mod request;
 pub mod revision;
+pub mod rows;
 pub mod schema;
 mod shared;
 pub mod show;

@@ -1,11 +1,12 @@
 //! Questions about the past: the versions of a row, the calls of the log, and the state of a moment. It must not know who
 //! answers: a node from its own log, or `hostctl` from an archive.
 //!
-//! All times are dates, by the cluster's newest correction. No answer has what was secret then or is secret now.
+//! All times are dates, by the cluster's newest correction. Only [`Effects`] have what was secret then or is secret now.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use serde_bytes::ByteBuf;
 
 use crate::backup::{Point, Target};
 use crate::{Call, LogLine, PluginDescription, Reply, Revision, TablePage, TableQuery};
@@ -28,6 +29,8 @@ pub enum Question {
     Call(Target, Call),
     /// What is secret now.
     Secrets,
+    /// What a command has changed, without so many first rows.
+    Effects(Revision, u64),
 }
 
 impl Question {
@@ -54,6 +57,42 @@ pub enum Answer {
     Secrets(Secrets),
     /// The moment, or the whole period, is before this one, which is the oldest that the node has. An archive may have it.
     OutOfReach(Point),
+    /// What a command has changed.
+    Effects(Box<Effects>),
+}
+
+/// What is needed to undo a command.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Effects {
+    /// The identity of the cluster that ran it.
+    pub cluster: String,
+    /// The command.
+    pub line: LogLine,
+    /// The number of commands in its entry.
+    pub commands: u32,
+    /// The schemas of its rows as JSON, by plugin.
+    pub schemas: BTreeMap<String, String>,
+    /// The rows that it has changed, table by table, in the order of their keys.
+    pub rows: Vec<StoredChange>,
+    /// Whether further rows do not fit into the answer.
+    pub has_more: bool,
+    /// What else it has changed, such as `timers`, and how many of each.
+    pub others: BTreeMap<String, u64>,
+}
+
+/// A changed row as it is stored, with its secrets.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredChange {
+    /// The plugin's name, perhaps with a [database](crate::database).
+    pub plugin: String,
+    /// The table.
+    pub table: String,
+    /// The primary key.
+    pub key: ByteBuf,
+    /// The row before.
+    pub old: Option<ByteBuf>,
+    /// The row afterwards.
+    pub new: Option<ByteBuf>,
 }
 
 /// The commands between two moments.

@@ -15,6 +15,10 @@ use crate::live::{LiveRequest, LiveUpdate};
 use crate::migration::{MigrationDryRun, MigrationReport, MigrationRequest};
 use crate::outbox::{EndpointOptions, EndpointStatus, OutboxChange, OutboxPage, OutboxQuery};
 use crate::past::{Answer, Question};
+use crate::rows::feed::{FeedPage, FeedQuery};
+use crate::rows::read::{ReadRequest, ReadResponse};
+use crate::rows::sizes::TableSize;
+use crate::rows::write::{WriteRequest, WriteResponse};
 use crate::timers::{FailedTimerPage, TimerChange};
 use crate::{
     Candidate, CertificateWarning, ClockComparison, ClockInfo, DryRun, Limits, LogPage, Member,
@@ -196,6 +200,18 @@ pub enum Request {
     Backups,
     /// A question that the node answers from its own log. Answered by [`Response::Past`].
     Past(Box<Question>),
+    /// Reads tables at one revision. Answered by [`Response::ReadRows`]. Nodes with cluster version 13 or later know it,
+    /// and the next three.
+    ReadRows(Box<ReadRequest>),
+    /// Writes rows of tables. Answered by [`Response::WriteRows`].
+    WriteRows(Box<WriteRequest>),
+    /// The rows that have changed since a revision. Answered by [`Response::Feed`].
+    Feed(Box<FeedQuery>),
+    /// The rows and bytes of a plugin's tables. Answered by [`Response::TableSizes`].
+    TableSizes {
+        /// The plugin's name, perhaps with a [database](crate::database).
+        plugin: String,
+    },
 }
 
 /// Work that reads the whole state.
@@ -333,4 +349,12 @@ pub enum Response {
     Backups(Vec<(NodeId, MemberBackup)>),
     /// The answer to a question about the past.
     Past(Box<Answer>),
+    /// The answer about a read snapshot.
+    ReadRows(Box<ReadResponse>),
+    /// The answer about a write of rows.
+    WriteRows(Box<WriteResponse>),
+    /// Changed rows.
+    Feed(Box<FeedPage>),
+    /// The sizes of a plugin's tables.
+    TableSizes(Vec<TableSize>),
 }

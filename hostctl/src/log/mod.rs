@@ -9,7 +9,7 @@ use crate::args::Global;
 use crate::exit::Exit;
 use crate::run_here;
 
-pub(crate) use print::{call_words, caller, field_words};
+pub(crate) use print::{call_words, caller, field_words, row_name, row_words};
 
 #[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\

@@ -183,19 +183,25 @@ fn when(time: TimeNs) -> String {
     humantime::format_rfc3339_micros(time).to_string()
 }
 
-/// A changed row on one line. It is named as `hostctl history` takes it.
-fn row_words(row: &RowChange) -> String {
-    let mut words = vec![
-        row.kind.as_str().to_owned(),
-        row.plugin.clone(),
-        row.table.clone(),
-    ];
+/// A row as `hostctl history` takes it.
+pub(crate) fn row_name(row: &RowChange) -> String {
+    let mut words = vec![row.plugin.clone(), row.table.clone()];
     words.retain(|word| !word.is_empty());
     words.extend(row.key.iter().map(|part| show_bytes(part.as_bytes())));
+    words.join(" ")
+}
+
+/// A changed row on one line.
+pub(crate) fn row_words(row: &RowChange) -> String {
     let field =
         |it: &FieldChange| format!("{}: {}", it.name, field_words(row.kind, it, SHOWN_CHARS));
     let fields: Vec<_> = row.fields.iter().map(field).collect();
-    format!("{}  {}", words.join(" "), fields.join(", "))
+    format!(
+        "{} {}  {}",
+        row.kind.as_str(),
+        row_name(row),
+        fields.join(", ")
+    )
 }
 
 /// The value of a field, or both values of an update. Of long ones, the part in which they begin to differ.

@@ -21,7 +21,10 @@ impl Past {
             else {
                 return Err(unexpected());
             };
-            if page.cluster != cluster && self.source.options.timeline.is_none() {
+            if !page.rows.is_empty()
+                && page.cluster != cluster
+                && self.source.options.timeline.is_none()
+            {
                 return Err(Exit::invalid(format!(
                     "this archive has {revision} from another cluster; if this one was restored from it, add --timeline {}",
                     page.cluster

@@ -14,7 +14,7 @@ use cluster_tests::{Cluster, WAIT_TIMEOUT, free_address, wait_for, workspace_roo
 use hostd_protocol::Revision;
 use hostd_protocol::backup::{MemberBackup, Target};
 use hostd_protocol::past::{Answer, Question};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use self::script::{Step, steps};
 use self::shell::Shell;
@@ -139,28 +139,12 @@ fn orders_of_acme(cluster: &Cluster) -> Result<Vec<Value>> {
 }
 
 #[test]
-fn the_operator_finds_the_call_and_gets_the_damaged_rows_from_the_archive() {
+fn the_operator_finds_the_call_and_undoes_it_from_the_archive() {
     story_with(&["orders"], 0, |cluster| {
         let rows = std::env::var("HOSTD_STORY_ROWS").map_or(Ok(ROWS), |rows| rows.parse())?;
         let mistake = Mistake::make(cluster, rows, 1_000)?;
         mistake.follow(cluster, &["Find and undo a mistake"])?;
-
-        let saved = |file: &str| -> Result<Value> {
-            Ok(serde_json::from_slice(&fs::read(
-                cluster.directory().join(file),
-            )?)?)
-        };
-        assert_eq!(saved("before.json")?["rows"], json!(mistake.rows));
-        let changes = mistake.rows.iter().map(|row| {
-            json!({
-                "plugin": "orders",
-                "table": "orders",
-                "key": [row["id"]],
-                "change": "updated",
-                "fields": [{"name": "total", "old": row["total"], "new": 0}],
-            })
-        });
-        assert_eq!(saved("damage.json")?[0]["rows"], changes.collect::<Value>());
+        assert_eq!(orders_of_acme(cluster)?, mistake.rows);
         Ok(())
     });
 }

@@ -15,6 +15,7 @@ pub(super) fn call(record: &CallRecord, view: &View) {
     let plugin = record.plugin.as_deref().unwrap_or_default();
     let called = match &record.called {
         Called::Command { name, .. } => name.clone(),
+        Called::Rows { verb, .. } => format!("[table {verb}]"),
         Called::Handler { name, .. } => format!("[handler] {name}"),
         Called::Timer(_) => format!("[timer] {plugin}"),
     };

@@ -33,6 +33,7 @@ pub(super) fn call(record: &CallRecord, view: &View) {
             let ending = status.map_or("undelivered".to_owned(), |code| format!("status {code}"));
             format!("[handler] {name}, for request {id} to {endpoint}: {ending}")
         }
+        Called::Rows { verb, subject } => format!("[table {verb}] {subject}"),
         Called::Timer(id) => format!("[timer] {}", bytes(id)),
     };
     let _ = write!(

@@ -4,18 +4,22 @@
 mod advice;
 mod changes;
 mod deduplicate;
+mod feed;
 mod frontend;
 mod key_versions;
 mod live;
 mod migrations;
 mod outbox;
 mod query;
+mod read_snapshots;
 mod requests;
 mod scan;
 mod sessions;
+mod sizes;
 mod submit;
 mod tables;
 mod timers;
+mod write_rows;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
@@ -72,6 +76,9 @@ pub(crate) struct Service {
     serving: Arc<AtomicU8>,
     long_queries: query::LongQueries,
     past: hostd_replica::NodePast,
+    read_snapshots: read_snapshots::ReadSnapshots,
+    /// Held while the rows of tables are counted.
+    counting: Arc<tokio::sync::Mutex<()>>,
     live: LiveQueries,
     /// The budget of `--memory`.
     memory_bytes: usize,
@@ -138,6 +145,8 @@ impl Service {
             redirect: config.redirect,
             long_queries,
             past: hostd_replica::NodePast::default(),
+            read_snapshots: read_snapshots::ReadSnapshots::default(),
+            counting: Arc::default(),
             calls: Calls::default(),
             outbox,
             sessions: Arc::default(),

@@ -29,6 +29,8 @@ impl Service {
         self.until_served(&operation).await?;
         let download = match &request {
             Request::Snapshot(SnapshotRequest::Read { id, .. }) => Some(id.clone()),
+            Request::WriteRows(request) => super::write_rows::import_of(request),
+            Request::Feed(query) => Some(query.audit()),
             _ => None,
         };
         let answer = async {
@@ -255,6 +257,19 @@ impl Service {
                 .await
                 .map(Response::Schema),
             Request::Rows(query) => self.table_page(caller, *query).await.map(Response::Rows),
+            Request::ReadRows(request) => Ok(Response::ReadRows(Box::new(
+                self.read_rows(caller, *request).await?,
+            ))),
+            Request::WriteRows(request) => Ok(Response::WriteRows(Box::new(
+                self.write_rows(caller, *request).await?,
+            ))),
+            Request::Feed(query) => Ok(Response::Feed(Box::new(
+                self.feed_page(caller, *query).await?,
+            ))),
+            Request::TableSizes { plugin } => self
+                .table_sizes(caller, &plugin)
+                .await
+                .map(Response::TableSizes),
             Request::CheckUpgrade {
                 candidate,
                 timeout_ms,

@@ -77,6 +77,7 @@ impl Machine {
         }
         self.state.position = Some(position);
         self.state.settle_timers()?;
+        self.state.track_sizes();
         Ok(applied)
     }
 
@@ -222,6 +223,7 @@ impl Machine {
             Command::Migration { principal, change } => {
                 self.change_migration(moment, principal, change)
             }
+            Command::Rows { principal, write } => self.write_rows(moment, &principal, &write),
             Command::Work => self.work(moment),
             Command::Policy { principal, change } => {
                 Ok(self.change_policy(moment, &principal, change))

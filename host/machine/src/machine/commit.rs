@@ -98,6 +98,17 @@ impl Machine {
         Ok(ran.outcome)
     }
 
+    /// Commits what an admin writes to the tables of these plugins.
+    pub(super) fn commit_rows(
+        &mut self,
+        moment: &Moment<'_>,
+        plugins: &[&Installed],
+        writes: Writes,
+    ) -> Result<Result<(), Rejection>, Fault> {
+        let mut parts: Vec<_> = plugins.iter().map(|it| Part::new(it, None)).collect();
+        self.commit_parts(moment, 0, &mut parts, writes)
+    }
+
     /// The first part is that of the command's own plugin.
     #[hostd_planted::site("ignore-quota")]
     fn commit_parts(

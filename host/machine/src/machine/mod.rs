@@ -13,6 +13,7 @@
 //! `convert` for each row and `account` for the report. `checkpoint` hands the state to the disk and takes it from there.
 //!
 //! `respond` ends requests of the outbox and runs their handlers, and `outbox` has the operators' commands for it.
+//! `rows` has their writes to tables, which also end in `commit`.
 //!
 //! It must not know: consensus, clients, what reads the state.
 
@@ -28,6 +29,7 @@ mod plugins;
 mod record;
 mod respond;
 mod retry;
+mod rows;
 mod schemas;
 mod transaction;
 mod wake;
@@ -203,6 +205,13 @@ impl Machine {
         let from = self.state.checkpoint.map_or(0, |index| index + 1);
         self.collector.keep(Revision::start_of(from), bytes_max);
         Ok(past)
+    }
+
+    /// Keeps the keys of the rows that were changed last, up to this size. Call it before anything is applied.
+    pub fn keep_keys(&mut self, bytes_max: usize) -> Result<Arc<watched::ChangedKeys>, Fault> {
+        let (collector, checkpoint) = (&mut self.collector, self.state.checkpoint);
+        self.store
+            .read_beside(|it| collector.keep_keys(it, checkpoint, bytes_max))
     }
 
     /// Keeps the changed rows of each checkpoint from now on, until they are released.

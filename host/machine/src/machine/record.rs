@@ -86,6 +86,13 @@ pub enum Called {
         /// The status of the response; `None` if the request was not delivered.
         status: Option<u16>,
     },
+    /// An admin's write of rows. It has a record for each plugin.
+    Rows {
+        /// The command of `hostctl table`.
+        verb: &'static str,
+        /// What it changes, without values.
+        subject: String,
+    },
 }
 
 /// A change that a call made.
@@ -116,7 +123,7 @@ pub(super) struct Recorder {
     /// Instances are used for one call only, so that an author notices at once that memory is lost.
     pub(super) recycle: bool,
     /// What the call that runs has written.
-    changes: Vec<Change>,
+    pub(super) changes: Vec<Change>,
     requests: Vec<RequestRecord>,
     /// Its nested calls.
     pub(super) trace: Vec<Traced>,
@@ -212,7 +219,7 @@ fn nested_calls(catalogue: &Catalogue, trace: Vec<Traced>, outcome: &Outcome) ->
 }
 
 /// The changes as the plugin made them, without the copies that a running migration makes.
-fn changes(installed: &Installed, writes: &Writes) -> Vec<Change> {
+pub(super) fn changes(installed: &Installed, writes: &Writes) -> Vec<Change> {
     let own_timer = |row_key: &[u8]| {
         let mut databases = installed.databases.iter().enumerate();
         databases.find_map(|(number, database)| {

@@ -8,18 +8,23 @@
 //! | `initial_snapshot` | the keys that watchers begin with |
 //! | `rows` | join tokens, uploads, versions of keys |
 //! | `table` | `hostctl data`: the rows of a declared table |
+//! | `read`, `feed`, `sizes`, `edit` | the data tools: scans, changed rows, sizes of tables, trials of writes |
 //! | `past` | what admins read of an earlier state |
 //! | `timers` | failed timers |
 //! | `outbox` | endpoints and their requests |
 //!
 //! It must not know: the machine, and where entries come from.
 
+mod edit;
+mod feed;
 mod initial_snapshot;
 mod outbox;
 mod past;
 mod plugins;
 mod query;
+mod read;
 mod rows;
+mod sizes;
 mod table;
 mod timers;
 
@@ -72,6 +77,7 @@ pub struct View {
     policy: Arc<Policy>,
     migrations: Arc<Migrations>,
     usage: Usages,
+    sizes: crate::store::Sizes,
     /// Whether rows of a removed state or of a dropped index are still to be deleted.
     dropping: bool,
     cluster: Option<String>,
@@ -172,6 +178,7 @@ impl View {
             limits: Arc::clone(&state.limits),
             policy: Arc::clone(&state.policy),
             migrations: Arc::clone(&state.migrations),
+            sizes: state.sizes.clone(),
             usage: running.usage.clone(),
             dropping: !running.dropping.is_empty() || state.has_sweeps,
             cluster: bootstrap

@@ -26,6 +26,7 @@ impl View {
             policy: Arc::clone(&self.policy),
             migrations: Arc::clone(&self.migrations),
             usage: self.usage.clone(),
+            sizes: self.sizes.clone(),
             cluster: self.cluster.clone(),
             runs: self.runs.clone(),
             queries: AtomicU64::new(0),

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::operations::{date, of_line, of_logged};
 use crate::LogLine;
 use crate::history::trees;
-use crate::past::{FieldChange, LoggedCommand, Reach, RowHistory};
+use crate::past::{FieldChange, LoggedCommand, Reach, RowChange, RowHistory};
 
 /// The versions of a row.
 pub fn of_history<D: Display>(history: &RowHistory, format: fn(SystemTime) -> D) -> Value {
@@ -42,19 +42,21 @@ pub fn of_logged_command<D: Display>(
     let mut object = of_logged(&tree, format);
     object["revision"] = revision(&tree.command);
     if let Some(rows) = &command.rows {
-        let rows = rows.iter().map(|row| {
-            json!({
-                "plugin": row.plugin,
-                "table": row.table,
-                "key": row.key,
-                "change": row.kind,
-                "fields": of_fields(&row.fields),
-            })
-        });
-        object["rows"] = rows.collect();
+        object["rows"] = rows.iter().map(of_row_change).collect();
         object["omitted_rows"] = command.omitted_rows.into();
     }
     object
+}
+
+/// A row with its changed fields.
+pub fn of_row_change(row: &RowChange) -> Value {
+    json!({
+        "plugin": row.plugin,
+        "table": row.table,
+        "key": row.key,
+        "change": row.kind,
+        "fields": of_fields(&row.fields),
+    })
 }
 
 /// What an answer has looked at.

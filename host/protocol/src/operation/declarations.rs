@@ -9,6 +9,8 @@ use super::{Feature, Operation, Text, declare};
 use crate::migration::{MigrationChange, MigrationRequest};
 use crate::outbox::{Delivery, OutboxChange};
 use crate::past::Question;
+use crate::rows::read::ReadRequest;
+use crate::rows::write::{Action, Purpose, Write, WriteRequest};
 use crate::text::shortened;
 use crate::{
     Command, MemberChange, PluginChange, PolicyChange, Request, Rule, SnapshotRequest, TimerAction,
@@ -70,6 +72,12 @@ const PAST: Feature = Feature {
     lack: "cannot search its log or read the past",
 };
 
+/// The data tools.
+pub const TABLES: Feature = Feature {
+    version: 13,
+    lack: "cannot query, export or write tables",
+};
+
 impl Request {
     /// Its declaration.
     pub fn operation(&self) -> Operation {
@@ -107,6 +115,13 @@ impl Request {
 
             Self::Log { .. } => declare(Administer, Read, "log show"),
             Self::Past(question) => past(question),
+            Self::ReadRows(request) => read_rows(request),
+            Self::WriteRows(request) => write_rows(request),
+            Self::Feed(query) => declare(Administer, Read, query.audit()).since(TABLES),
+            // The dashboard polls it.
+            Self::TableSizes { .. } => declare(Administer, Read, "data")
+                .sent_since(TABLES)
+                .unaudited(),
             Self::Verify { .. } => declare(Administer, ReadOnce, "verify"),
             Self::VerifyUnlessStalled { .. } => {
                 declare(Administer, ReadOnce, "verify").sent_since(PROGRESS)
@@ -150,6 +165,7 @@ impl Command {
             Self::Timers { principal, change } => (principal, timers(change)),
             Self::Outbox { principal, change } => (principal, outbox(change)),
             Self::Migration { principal, change } => (principal, migration(change)),
+            Self::Rows { principal, write } => (principal, rows(write)),
 
             // The plugin's schema says how a call is shown, and whether low-disk mode accepts it.
             Self::Call {
@@ -203,6 +219,9 @@ fn past(question: &Question) -> Operation {
     let name = |name: &str| shortened(name, 64).into_owned();
     let words = match question {
         Question::History(it) => format!("history {} {}", name(&it.plugin), name(&it.table)),
+        Question::Effects(revision, _) => {
+            format!("read tables --at --secrets: table undo {revision}")
+        }
         Question::Log(_) => "log show".into(),
         Question::Moment(_) | Question::Secrets => "plugin schema --at".into(),
         Question::Rows(_, it) => format!("data {} {} --at", name(&it.plugin), name(&it.table)),
@@ -211,6 +230,52 @@ fn past(question: &Question) -> Operation {
     // A slow answer must not make a second node replay too.
     let retry = if question.is_cheap() { Read } else { ReadOnce };
     declare(Administer, retry, words).sent_since(PAST)
+}
+
+fn read_rows(request: &ReadRequest) -> Operation {
+    let ReadRequest::Open(open) = request else {
+        // The node checks the owner and the rule `admin` itself, without a read barrier for each batch.
+        return declare(Enter, ReadOnce, "read tables").sent_since(TABLES);
+    };
+    let at = if open.at.is_some() { " --at" } else { "" };
+    let secrets = if open.secrets { " --secrets" } else { "" };
+    let words = format!(
+        "read tables{at}{secrets}: {}",
+        shortened(&open.purpose, 200)
+    );
+    declare(Administer, ReadOnce, words).since(TABLES)
+}
+
+fn write_rows(request: &WriteRequest) -> Operation {
+    let read = |words: String| declare(Administer, Read, words).since(TABLES);
+    match request {
+        WriteRequest::Write(write) => rows(write),
+        WriteRequest::Check(write) => read(format!("{} --dry-run", rows(write).audit)),
+        WriteRequest::Edit(edit, once) => {
+            let retry = once.as_ref().map_or(ChangeOnce, |_| Idempotent);
+            declare(Administer, retry, edit.audit()).since(TABLES)
+        }
+        WriteRequest::Preview(edit) if edit.action == Action::Get => read(edit.audit()),
+        WriteRequest::Preview(edit) => read(format!("{} --dry-run", edit.audit())),
+        WriteRequest::Mark(..) => read("table import".into()).unaudited(),
+    }
+}
+
+fn rows(write: &Write) -> Operation {
+    let (verb, subject) = (write.verb(), write.subject());
+    let is_recognised = write.once.is_some() || matches!(write.purpose, Purpose::Import(_));
+    let retry = if is_recognised {
+        Idempotent
+    } else {
+        ChangeOnce
+    };
+    let operation = declare(Administer, retry, format!("table {verb} {subject}"))
+        .shown_as(format!("table-{verb}"), subject)
+        .since(TABLES);
+    if write.purpose == Purpose::Delete {
+        return operation.on_low_disk();
+    }
+    operation
 }
 
 fn member(change: &MemberChange) -> Operation {

@@ -5,9 +5,10 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use hostd_machine::Replay;
-use hostd_protocol::DryRun;
+use hostd_machine::{Called, Catalogue, Replay};
 use hostd_protocol::migration::{MigrationDryRun, UpgradeOptions};
+use hostd_protocol::rows::write::Part;
+use hostd_protocol::{Command, DryRun, Entry};
 use hostd_schema::Dates;
 
 use super::inner::involves;
@@ -106,7 +107,7 @@ impl History {
         options.allow_data_loss = true;
         take_over(&mut candidate, component, options, &report)?;
         ids.begin_at(start);
-        let others = self.repeat(&mut candidate, &name, &calls, ids)?;
+        let others = self.repeat(&mut candidate, (&name, &plugins), &calls, ids)?;
         compare(&mut report, &calls, others, dates);
         done(Ok(report))
     }
@@ -115,7 +116,7 @@ impl History {
     fn repeat(
         &self,
         candidate: &mut Replay,
-        plugin: &str,
+        (plugin, running): (&str, &Catalogue),
         calls: &VecDeque<Run>,
         mut ids: RequestIds,
     ) -> Result<BTreeMap<CallPosition, Run>, HistoryError> {
@@ -130,6 +131,7 @@ impl History {
             let mut content = content(entry)?;
             if let Content::Entry(entry) = &mut content {
                 ids.translate(entry);
+                retype(entry, [running, &replay.catalogue()]);
             }
             for run in runs_of(replay, entry, &content)? {
                 ids.note_candidate(&run.record);
@@ -145,6 +147,41 @@ impl History {
     }
 }
 
+/// Lets the candidate take the rows that admins have written for the running version, unless it migrates.
+fn retype(entry: &mut Entry, versions: [&Catalogue; 2]) {
+    let Entry::Batch(batch) = entry else { return };
+    let retype = |part: &mut Part| {
+        let [old, new] = versions.map(|it| it.schema(&part.plugin));
+        let (old, new) = old
+            .zip(new)
+            .filter(|(old, new)| old.state_version == new.state_version)?;
+        let (old_table, table) = old.table(&part.table).zip(new.table(&part.table))?;
+        if let Some(keep) = &mut part.keep {
+            let given = old
+                .row_fields(old_table)
+                .iter()
+                .zip(0..)
+                .filter(|it| !keep.fields.contains(&it.1));
+            let given: BTreeSet<_> = given.map(|it| &it.0.name).collect();
+            let kept = new
+                .row_fields(table)
+                .iter()
+                .zip(0..)
+                .filter(|it| !given.contains(&it.0.name));
+            keep.fields = kept.map(|it| it.1).collect();
+        }
+        (part.row_type == old.row_type(old_table)).then(|| new.row_type(table))
+    };
+    for command in &mut batch.commands {
+        let Command::Rows { write, .. } = command else {
+            continue;
+        };
+        for part in &mut write.parts {
+            part.row_type = retype(part).unwrap_or(part.row_type);
+        }
+    }
+}
+
 /// Applies an entry with this content, and returns what it ran.
 fn runs_of(
     replay: &mut Replay,
@@ -153,7 +190,10 @@ fn runs_of(
 ) -> Result<Vec<Run>, HistoryError> {
     let plugins = replay.catalogue();
     let (_, records) = replay.apply(position(&entry.log_id), content.input())?;
-    let runs = records.into_iter().map(|record| Run {
+    let calls = records
+        .into_iter()
+        .filter(|it| !matches!(it.called, Called::Rows { .. }));
+    let runs = calls.map(|record| Run {
         record,
         term: entry.log_id.committed_leader_id().term,
         plugins: Arc::clone(&plugins),

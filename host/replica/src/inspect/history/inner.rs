@@ -58,7 +58,7 @@ fn is_shown(record: &CallRecord) -> bool {
 }
 
 fn is_handler(record: &CallRecord) -> bool {
-    !matches!(record.called, Called::Command { .. })
+    matches!(record.called, Called::Timer(_) | Called::Handler { .. })
 }
 
 /// What ran, without secrets. A handler's details begin with its plugin.
@@ -69,6 +69,7 @@ pub(super) fn logged(plugins: &Catalogue, record: &CallRecord) -> Logged {
             let (principal, plugin) = (record.principal.clone(), scope(plugins, record, name));
             call(plugins, principal, plugin, name.clone(), arguments.clone())
         }
+        Called::Rows { verb, subject } => own(&record.principal, &format!("table-{verb}"), subject),
         Called::Timer(id) => {
             let id = show_bytes(&id[..id.len().min(SHOWN_BYTES)]);
             own("", "timer", format!("{owner} {id}"))
@@ -168,6 +169,7 @@ pub(super) fn scope<'a>(
 fn is_given_secret(plugins: &Catalogue, record: &CallRecord) -> bool {
     match &record.called {
         Called::Command { name, .. } => takes_secret(plugins, scope(plugins, record, name), name),
+        Called::Rows { .. } => false,
         Called::Timer(_) | Called::Handler { .. } => {
             let schema = record
                 .plugin

@@ -102,7 +102,7 @@ impl RequestIds {
 /// The place of a run of the logged version.
 pub(super) fn logged_position(record: &CallRecord) -> CallPosition {
     let within = match &record.called {
-        Called::Command { .. } => Within::Command,
+        Called::Command { .. } | Called::Rows { .. } => Within::Command,
         Called::Timer(id) => {
             let plugin = record.plugin.as_deref().unwrap_or_default();
             Within::Timer(plugin.to_owned(), id.clone())

@@ -68,7 +68,7 @@ impl Run {
                 let plugin = inner::scope(&self.plugins, &self.record, name);
                 without_secrets(&self.plugins, plugin, name, outcome)
             }
-            Called::Timer(_) | Called::Handler { .. } => outcome,
+            Called::Timer(_) | Called::Handler { .. } | Called::Rows { .. } => outcome,
         }
     }
 

@@ -4,6 +4,7 @@ use std::io;
 
 use hostd_machine::{Budget, Query, View};
 use hostd_protocol::{
+    Revision,
     backup::{Point, Target},
     past::{Answer, Moment, Question},
 };
@@ -11,12 +12,16 @@ use hostd_protocol::{
 use super::{inquiry::Inquiry, source::Result};
 use crate::inspect::history::secrets::without_secrets;
 
+/// The first revision that a state lacks, and that state; or else the oldest moment of the source.
+pub(super) type StateAt = std::result::Result<(Revision, View), Point>;
+
 impl Inquiry<'_> {
     /// A query sees `identity` as its caller.
     pub(super) fn answer(&mut self, identity: &str, question: &Question) -> Result<Answer> {
         match question {
             Question::Secrets => Ok(Answer::Secrets(self.secrets.clone())),
             Question::History(query) => self.versions(query),
+            Question::Effects(revision, skipped_rows) => self.effects(*revision, *skipped_rows),
             Question::Log(query) => self.log(query),
             Question::Moment(target) => self.read(*target, describe),
             Question::Rows(target, query) => self.read(*target, |view, _, _| {
@@ -44,6 +49,19 @@ impl Inquiry<'_> {
         target: Target,
         read: impl FnOnce(&View, Target, Point) -> Result<Answer>,
     ) -> Result<Answer> {
+        let (until, view) = match self.state(target)? {
+            Ok(state) => state,
+            Err(oldest) => return Ok(Answer::OutOfReach(oldest)),
+        };
+        let lasting = match target {
+            Target::Date(_) => target,
+            _ => Target::Before(until),
+        };
+        let point = self.point((until.previous().index + 1, view.time()));
+        read(&view, lasting, point)
+    }
+
+    pub(super) fn state(&mut self, target: Target) -> Result<StateAt> {
         let cached = self.cache.moment.take().filter(|(known, until, _)| {
             target != Target::Latest && [*known, Target::Before(*until)].contains(&target)
         });
@@ -52,20 +70,16 @@ impl Inquiry<'_> {
             None => self.source.state_at(target)?,
         };
         let Some((until, state)) = state else {
-            return Ok(Answer::OutOfReach(self.point(self.extent.checkpoints[0])));
+            return Ok(Err(self.point(self.extent.checkpoints[0])));
         };
         let correction = self.extent.correction;
-        let (lasting, time) = match target {
-            Target::Date(date) => (target, date.saturating_sub_signed(correction)),
-            _ => (Target::Before(until), 0),
+        let time = match target {
+            Target::Date(date) => date.saturating_sub_signed(correction),
+            _ => 0,
         };
         let view = state.in_retrospect(self.secrets, correction, time);
         self.cache.moment = Some((target, until, state));
-        read(
-            &view,
-            lasting,
-            self.point((until.previous().index + 1, view.time())),
-        )
+        Ok(Ok((until, view)))
     }
 }
 

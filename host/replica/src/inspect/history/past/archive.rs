@@ -72,6 +72,18 @@ impl ArchivedPast {
         }
     }
 
+    /// The first revision that the state at a target lacks, and that state. It can be read while `self` is kept.
+    pub fn state(&mut self, target: Target) -> Result<(Revision, View)> {
+        // This gets around damaged objects, and leaves the state in the cache.
+        let target = match self.answer(hostd_protocol::ROOT, &Question::Moment(target))? {
+            Answer::Moment(moment) => moment.target,
+            _ => target,
+        };
+        let secrets = self.secrets.get_or_insert_default();
+        let state = Inquiry::new(&mut self.recovery, secrets, &mut self.cache)?.state(target)?;
+        state.map_err(|_| self.recovery.reader.unavailable(0).into())
+    }
+
     fn attempt(&mut self, identity: &str, question: &Question) -> Result<Answer> {
         if self.secrets.is_none() {
             self.secrets = Some(self.newest_secrets()?);

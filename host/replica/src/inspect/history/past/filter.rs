@@ -75,11 +75,16 @@ impl<'a> Filter<'a> {
                     || name == hostd_protocol::database::split(wanted).0
                     || plugins.schema(name).is_some_and(|it| !it.calls.is_empty())
             }
-            // These can run handlers.
+            // These can run handlers, or write to any plugin.
             Logged::Own { what, .. } => {
                 matches!(
                     &**what,
-                    "wake" | "response" | "transaction" | "outbox-drop" | "endpoint-remove"
+                    "wake"
+                        | "response"
+                        | "transaction"
+                        | "outbox-drop"
+                        | "endpoint-remove"
+                        | "table-undo"
                 ) || concerns(head, wanted)
             }
         })

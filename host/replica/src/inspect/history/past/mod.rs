@@ -7,6 +7,7 @@
 //! | `rows` | what a command wrote, as changed fields |
 //! | `filter`, `log` | the commands of the log |
 //! | `versions` | the versions of a row |
+//! | `effects` | the stored rows that a command has changed, for an undo |
 //! | `answer` | chooses among these, and reads the state of a moment |
 //! | `node`, `archive` | the two sources |
 //!
@@ -15,6 +16,7 @@
 
 mod answer;
 mod archive;
+mod effects;
 mod filter;
 mod inquiry;
 mod log;

@@ -19,6 +19,7 @@ use tokio::{
 };
 
 use super::{
+    answer::StateAt,
     filter::{heads, may_switch},
     inquiry::{Cache, Inquiry},
     source::{Entries, Extent, Result, Source, Touch, entries_of},
@@ -74,6 +75,15 @@ impl NodePast {
                 }
             }
         })
+    }
+
+    /// The first revision that the state at a target lacks, and that state; or else the node's oldest moment.
+    pub fn state<'a>(
+        &'a self,
+        replica: &'a Replica,
+        target: Target,
+    ) -> BoxFuture<'a, std::result::Result<StateAt, CallError>> {
+        Box::pin(self.inquire(replica, move |it| it.state(target)))
     }
 
     /// About `count` lines of the log, from the entry at `from` on, of `plugin` only if one is named.

@@ -9,8 +9,7 @@ use hostd_protocol::{
     past::{ChangeKind, FieldChange, RowChange},
     show_bytes,
 };
-use hostd_schema::{Dates, Schema, Table, Type};
-use serde_json::{Value, json};
+use hostd_schema::{Dates, Schema, StoredRow, changed_fields};
 
 use super::{
     inquiry::{Inquiry, Step},
@@ -73,70 +72,12 @@ pub(super) fn writes(record: &CallRecord) -> impl Iterator<Item = Write<'_>> {
     })
 }
 
-/// A row with the schema of its time.
-#[derive(Clone, Copy)]
-pub(super) struct Row<'a> {
-    pub(super) schema: &'a Schema,
-    pub(super) table: &'a Table,
-    pub(super) value: &'a [u8],
-}
-
-/// The only field of a row that does not fit its schema. Its bytes may hold secrets.
-const UNREADABLE: &str = "(unreadable)";
-
-impl<'a> Row<'a> {
-    /// Without secret fields.
-    pub(super) fn json(self, dates: Dates) -> Value {
-        let json = self.schema.value_json(&self.table.row, self.value, dates);
-        json.unwrap_or_else(|error| json!({UNREADABLE: error.to_string()}))
-    }
-
-    /// With its secret fields, if it has any.
-    fn revealed(self, dates: Dates) -> Option<Value> {
-        let has_secret = self.schema.has_secret(&self.table.row);
-        let schema = has_secret.then(|| self.schema.revealing())?;
-        let row = &schema.table(&self.table.name)?.row;
-        schema.value_json(row, self.value, dates).ok()
-    }
-
-    fn fields(self) -> &'a [hostd_schema::Field] {
-        match self.schema.resolve(&self.table.row) {
-            Type::Record(fields) => fields,
-            _ => &[],
-        }
-    }
-}
-
 pub(super) fn kind_of<T>(versions: &[Option<T>; 2]) -> ChangeKind {
     match versions {
         [None, _] => ChangeKind::Inserted,
         [_, None] => ChangeKind::Deleted,
         _ => ChangeKind::Updated,
     }
-}
-
-/// The fields that differ between an old and a new row, in their declared order.
-pub(super) fn changed_fields(rows: [Option<Row<'_>>; 2], dates: Dates) -> Vec<FieldChange> {
-    let shown = rows.map(|row| row.map_or(Value::Null, |row| row.json(dates)));
-    let revealed = rows.map(|row| row?.revealed(dates));
-    let whole = [0, 1].map(|side| revealed[side].as_ref().unwrap_or(&shown[side]));
-    let declared = || rows.into_iter().rev().flatten().flat_map(Row::fields);
-    let mut changes: Vec<FieldChange> = Vec::new();
-    for name in declared().map(|it| it.name.as_str()).chain([UNREADABLE]) {
-        if whole[0][name] == whole[1][name] || changes.iter().any(|it| it.name == name) {
-            continue;
-        }
-        let is_secret =
-            shown[0][name] == shown[1][name] || declared().any(|it| it.secret && it.name == name);
-        let value = |row: &Value| row.get(name).filter(|_| !is_secret).map(Value::to_string);
-        changes.push(FieldChange {
-            name: name.into(),
-            old: value(&shown[0]),
-            new: value(&shown[1]),
-            is_secret,
-        });
-    }
-    changes
 }
 
 pub(super) fn change_bytes(change: &RowChange) -> usize {
@@ -152,18 +93,39 @@ impl Inquiry<'_> {
     /// The rows that each of the `wanted` commands of an entry has changed. `view` has the state before the entry.
     pub(super) fn changed_rows(
         &mut self,
-        mut view: Arc<View>,
+        view: Arc<View>,
         step: &Step,
         wanted: &[u32],
     ) -> Result<BTreeMap<u32, Vec<RowChange>>> {
         let mut changed = BTreeMap::<u32, Vec<RowChange>>::new();
+        let (dates, mut secrets) = (self.dates(), BTreeMap::new());
+        self.each_write(view, step, wanted, |offset, plugins, owner, key, values| {
+            let has_secret = *secrets.entry(offset).or_insert_with(|| {
+                of_command(&step.records, offset)
+                    .iter()
+                    .any(|it| inner::has_secret(plugins, it))
+            });
+            let change = change(plugins, owner, key, values, has_secret, dates);
+            changed.entry(offset).or_default().extend(change);
+        })?;
+        Ok(changed)
+    }
+
+    /// Visits the keys that the `wanted` commands have written, each with the command's offset, its plugins, the key's
+    /// owner, and the values before and after.
+    pub(super) fn each_write(
+        &mut self,
+        mut view: Arc<View>,
+        step: &Step,
+        wanted: &[u32],
+        mut visit: impl FnMut(u32, &Catalogue, String, &[u8], [Option<&[u8]>; 2]),
+    ) -> Result<()> {
         // What the commands since `view` have written.
         let mut earlier = BTreeMap::new();
         for offset in 0..wanted.last().map_or(0, |last| last + 1) {
             let is_wanted = wanted.binary_search(&offset).is_ok();
             let plugins = self.hiding(view.shared_catalogue());
             let records = of_command(&step.records, offset);
-            let has_secret = records.iter().any(|it| inner::has_secret(&plugins, it));
             let own = records.iter().flat_map(writes);
             let own: BTreeMap<_, _> = own.map(|it| ((it.owner(), it.key), it.value)).collect();
             for ((owner, key), new) in own {
@@ -176,8 +138,7 @@ impl Inquiry<'_> {
                         .get(&stored_key)
                         .copied()
                         .unwrap_or(stored.as_deref());
-                    let change = change(&plugins, owner, key, [old, new], has_secret, self.dates());
-                    changed.entry(offset).or_default().extend(change);
+                    visit(offset, &plugins, owner, key, [old, new]);
                 }
                 earlier.insert(stored_key, new);
             }
@@ -192,7 +153,7 @@ impl Inquiry<'_> {
                 earlier.clear();
             }
         }
-        Ok(changed)
+        Ok(())
     }
 }
 
@@ -208,7 +169,7 @@ fn change(
     let schema: &Schema = plugins.schema(&plugin).filter(|_| values != [None, None])?;
     let (table, key, fields) = if let Some((table, key)) = schema.table_of(key) {
         let rows = values.map(|value| {
-            value.map(|value| Row {
+            value.map(|value| StoredRow {
                 schema,
                 table,
                 value,

@@ -8,12 +8,12 @@ use hostd_protocol::{
     past::{Answer, COUNT_MAX, HistoryQuery, RowChange, RowHistory, RowVersion},
     text::shortened,
 };
-use hostd_schema::Schema;
+use hostd_schema::{Schema, StoredRow, changed_fields};
 
 use super::{
     filter::is_of,
     inquiry::{ANSWER_BYTES, Inquiry, Step, revision_of},
-    rows::{Row, change_bytes, changed_fields, kind_of, writes},
+    rows::{change_bytes, kind_of, writes},
     source::{Result, Touch, entries_of},
 };
 use crate::inspect::history::{
@@ -36,9 +36,9 @@ struct State {
 }
 
 impl State {
-    fn row(&self, table: &str) -> Option<Row<'_>> {
+    fn row(&self, table: &str) -> Option<StoredRow<'_>> {
         let schema = self.schema.as_deref()?;
-        Some(Row {
+        Some(StoredRow {
             schema,
             table: schema.table(table)?,
             value: self.value.as_deref()?,

@@ -1,0 +1,107 @@
+//! An admin's writes of rows, and their trials.
+
+use std::time::Duration;
+
+use hostd_gateway::Caller;
+use hostd_machine::{Fault, View};
+use hostd_protocol::rows::write::{Purpose, Write, WriteRequest, WriteResponse, Written};
+use hostd_protocol::{CallError, Command, FailureCode, Rejection, RejectionCode, codec, hex};
+use tokio::time::{Instant, sleep};
+
+use super::{Service, TIMEOUT, failure};
+
+/// The size of a write. The largest row fits.
+const BYTES_MAX: usize = 33 << 20;
+
+/// Pause before a write is proposed again that waits for a migration.
+const PAUSE: Duration = Duration::from_millis(250);
+
+impl Service {
+    pub(super) async fn write_rows(
+        &self,
+        caller: &Caller,
+        request: WriteRequest,
+    ) -> Result<WriteResponse, CallError> {
+        Ok(match request {
+            WriteRequest::Write(write) => {
+                WriteResponse::Written(self.log_rows(caller, write).await?)
+            }
+            WriteRequest::Edit(edit, once) => {
+                let write = self
+                    .try_rows(caller, move |view| Ok(view.write_of(&edit)))
+                    .await?;
+                WriteResponse::Written(self.log_rows(caller, Write { once, ..write }).await?)
+            }
+            WriteRequest::Check(write) => WriteResponse::Checked(
+                self.try_rows(caller, move |view| view.check_write(&write))
+                    .await?,
+            ),
+            WriteRequest::Preview(edit) => WriteResponse::Preview(
+                self.try_rows(caller, move |view| view.preview(&edit))
+                    .await?,
+            ),
+            WriteRequest::Mark(plugin, id) => WriteResponse::Mark(
+                self.try_rows(caller, move |view| view.import_mark(&plugin, id).map(Ok))
+                    .await?,
+            ),
+        })
+    }
+
+    async fn log_rows(&self, caller: &Caller, write: Write) -> Result<Written, CallError> {
+        if codec::encode(&write).len() > BYTES_MAX {
+            let message =
+                format!("a write has at most {BYTES_MAX} bytes; write fewer rows at once");
+            return Err(Rejection::new(RejectionCode::TooLarge, message).into());
+        }
+        let command = Command::Rows {
+            principal: caller.identity.to_string(),
+            write: Box::new(write),
+        };
+        let last_attempt = Instant::now() + TIMEOUT / 2;
+        let reply = loop {
+            match self
+                .replica
+                .write(command.clone(), Instant::now() + TIMEOUT)
+                .await?
+            {
+                Err(refusal) if refusal.code.is_for_now() && Instant::now() < last_attempt => {
+                    sleep(PAUSE).await;
+                }
+                outcome => break outcome?,
+            }
+        };
+        Written::from_reply(&reply).ok_or_else(|| {
+            failure(
+                FailureCode::Fault,
+                "the outcome is not that of a write of rows",
+            )
+        })
+    }
+
+    /// Reads the newest view as a long query. The check of the admin's right has passed a read barrier.
+    async fn try_rows<T: Send + 'static>(
+        &self,
+        caller: &Caller,
+        read: impl FnOnce(&View) -> Result<Result<T, Rejection>, Fault> + Send + 'static,
+    ) -> Result<T, CallError> {
+        if self.replica.quarantined() {
+            return Err(hostd_replica::quarantined().into());
+        }
+        let view = self.views.latest();
+        Ok(self.read_in_turn(caller, move || read(&view)).await??)
+    }
+}
+
+/// Names the import of a batch that is not its last one. The audit log has one of those a minute.
+pub(super) fn import_of(request: &WriteRequest) -> Option<String> {
+    let (write, is_logged) = match request {
+        WriteRequest::Write(write) => (write, true),
+        WriteRequest::Check(write) => (write, false),
+        _ => return None,
+    };
+    let Purpose::Import(step) = write.purpose else {
+        return None;
+    };
+    let is_last = step.from.saturating_add(write.count()) >= step.total;
+    (!is_last).then(|| format!("{} {} {is_logged}", hex(&step.id), step.run))
+}
