@@ -149,7 +149,7 @@ export class Editor {
     // Whatever such a field shows from now on is saved, also its first value.
     both.forEach((name) => (this.#fields.get(name).before = ""));
     fill(this.#problem,
-      make("p.notice.warn", { role: "alert" }, `Nothing was written: the row has changed meanwhile, at revision ${revision}.`),
+      make("p.notice.warn", { role: "alert" }, `Revision ${revision} has changed the row meanwhile, so nothing was written.`),
       theirs.length ? showFields(theirs, this.#show) : quiet("Only secret fields have changed, or none."),
       make("span", {}, "The form now has the new row with your edits. ", both.length > 0 && make("b", {}, `Saving overwrites the new ${both.join(", ")}.`)));
   }
