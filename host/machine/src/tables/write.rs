@@ -121,6 +121,7 @@ impl Tables<'_> {
     }
 
     /// Replaces the entries of one row by those of another, which [`Self::key_of`] has just checked.
+    #[hostd_planted::site("keep-old-entries")]
     fn update_entries(
         &mut self,
         table: &Layout,
