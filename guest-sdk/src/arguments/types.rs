@@ -37,7 +37,7 @@ impl Argument for String {
     const TYPE: ArgumentType = ArgumentType::Text;
 
     fn parse(bytes: Vec<u8>) -> Result<Self, &'static str> {
-        String::from_utf8(bytes).map_err(|_| "text in UTF-8")
+        crate::value::parts::text(bytes).ok_or("text in UTF-8")
     }
 
     fn argument_type(_: &mut Types) -> Option<Type> {

@@ -103,11 +103,11 @@ impl EncodeValue for String {
 
 impl StateValue for String {
     fn decode_value(input: &mut &[u8]) -> Option<Self> {
-        String::from_utf8(Vec::decode_value(input)?).ok()
+        crate::value::parts::text(Vec::decode_value(input)?)
     }
 
     fn from_stored(bytes: Vec<u8>) -> Option<Self> {
-        String::from_utf8(bytes).ok()
+        crate::value::parts::text(bytes)
     }
 
     fn stored_type(_: &mut Types) -> Type {

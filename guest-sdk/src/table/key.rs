@@ -166,7 +166,8 @@ pub fn write_text(text: &str, out: &mut Vec<u8>) {
 fn write_escaped(code: u8, mut rest: &[u8], out: &mut Vec<u8>) {
     out.reserve(rest.len() + 2);
     out.push(code);
-    while let Some(zero) = rest.iter().position(|byte| *byte == 0) {
+    let is_plain = crate::value::parts::is_plain(rest);
+    while !is_plain && let Some(zero) = rest.iter().position(|byte| *byte == 0) {
         out.extend_from_slice(&rest[..=zero]);
         out.push(0xff);
         rest = &rest[zero + 1..];

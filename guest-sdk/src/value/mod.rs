@@ -53,8 +53,7 @@ pub trait Value: FromReply {
 
     #[doc(hidden)]
     fn encode_field(&self, tag: u32, out: &mut Vec<u8>) {
-        parts::write_tag(tag, out);
-        parts::write_child(self, out);
+        parts::write_field(tag, self, out);
     }
 
     #[doc(hidden)]

@@ -6,6 +6,18 @@ use super::Value;
 pub fn write_child<T: Value>(value: &T, out: &mut Vec<u8>) {
     // Most lengths take one byte, so the value is encoded in its place and seldom moved.
     out.push(0);
+    write_after_length(value, out);
+}
+
+/// Appends a field of a record.
+pub(super) fn write_field<T: Value>(tag: u32, value: &T, out: &mut Vec<u8>) {
+    // The fourth byte is the room for the length.
+    out.extend_from_slice(&tag.to_le_bytes());
+    write_after_length(value, out);
+}
+
+#[inline]
+fn write_after_length<T: Value>(value: &T, out: &mut Vec<u8>) {
     let start = out.len();
     value.encode(out);
     match out.len() - start {
@@ -43,6 +55,33 @@ fn take_child<'bytes>(input: &mut &'bytes [u8]) -> Option<&'bytes [u8]> {
     None
 }
 
+/// Whether all bytes are ASCII and none is zero. It takes eight at a time, because each round of a loop costs fuel.
+#[inline]
+pub(crate) fn is_plain(bytes: &[u8]) -> bool {
+    let Some(last) = bytes.last_chunk() else {
+        return bytes.iter().all(|byte| byte.cast_signed() > 0);
+    };
+    let marks = |word: &[u8; 8]| {
+        let word = u64::from_le_bytes(*word);
+        word | word.wrapping_sub(0x0101_0101_0101_0101)
+    };
+    let words = bytes.as_chunks().0.iter();
+    words.fold(marks(last), |all, word| all | marks(word)) & 0x8080_8080_8080_8080 == 0
+}
+
+/// The text in these bytes, if they are UTF-8.
+#[expect(
+    unsafe_code,
+    reason = "the standard check costs several times the fuel"
+)]
+pub(crate) fn text(bytes: Vec<u8>) -> Option<String> {
+    if is_plain(&bytes) {
+        // SAFETY: ASCII is UTF-8.
+        return Some(unsafe { String::from_utf8_unchecked(bytes) });
+    }
+    String::from_utf8(bytes).ok()
+}
+
 /// FNV-1a with 32 bits.
 pub(crate) fn fnv(bytes: &[u8]) -> u32 {
     let mix = |hash: u32, byte: &u8| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193);
@@ -68,6 +107,20 @@ pub fn read_fields<'bytes>(
     found: &mut [Option<&'bytes [u8]>],
 ) -> Option<()> {
     let mut next = 0;
+    // Most fields are short, so that tag and length are one word.
+    for (tag, place) in tags.iter().zip(&mut *found) {
+        let Some((head, rest)) = record.split_first_chunk() else {
+            break;
+        };
+        let head = u32::from_le_bytes(*head);
+        if head & 0x80ff_ffff != *tag {
+            break;
+        }
+        let value;
+        (value, record) = rest.split_at_checked((head >> 24) as usize)?;
+        *place = Some(value);
+        next += 1;
+    }
     while !record.is_empty() {
         let tag = read_tag(&mut record)?;
         let value = take_child(&mut record)?;
@@ -83,4 +136,23 @@ pub fn read_fields<'bytes>(
         }
     }
     Some(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{is_plain, text};
+
+    #[test]
+    fn one_odd_byte_is_found_in_every_place() {
+        for length in 1..26 {
+            for (place, byte) in
+                (0..length).flat_map(|place| [0, 1, 0x7f, 0x80, 0xff].map(|byte| (place, byte)))
+            {
+                let mut bytes = vec![1; length];
+                bytes[place] = byte;
+                assert_eq!(is_plain(&bytes), matches!(byte, 1 | 0x7f));
+                assert_eq!(text(bytes).is_some(), byte < 0x80);
+            }
+        }
+    }
 }

@@ -54,7 +54,7 @@ scalar!(
     String,
     Text,
     |text, out| out.extend_from_slice(text.as_bytes()),
-    |bytes| str::from_utf8(bytes).ok().map(str::to_owned)
+    |bytes| super::parts::text(bytes.to_vec())
 );
 scalar!(Key, Bytes, |key, out| out.extend_from_slice(key), |bytes| {
     Some(Key(bytes.to_vec()))

@@ -43,13 +43,29 @@ pub(crate) fn push(ty: &Type, value: &[u8], out: &mut Vec<u8>) -> Result<(), Inv
 
 fn push_string(code: u8, bytes: &[u8], out: &mut Vec<u8>) {
     out.push(code);
-    for byte in bytes {
-        out.push(*byte);
-        if *byte == 0 {
-            out.push(ESCAPE);
+    if bytes.contains(&0) {
+        for byte in bytes {
+            out.push(*byte);
+            if *byte == 0 {
+                out.push(ESCAPE);
+            }
         }
+    } else {
+        out.extend_from_slice(bytes);
     }
     out.push(0);
+}
+
+/// Appends an integer that is not negative, from a value encoding of at most eight bytes.
+#[inline]
+pub(crate) fn push_natural(mut value: &[u8], out: &mut Vec<u8>) {
+    while let [digits @ .., 0] = value {
+        value = digits;
+    }
+    out.push(ZERO + value.len() as u8);
+    for digit in value.iter().rev() {
+        out.push(*digit);
+    }
 }
 
 pub(crate) fn push_integer(number: i128, out: &mut Vec<u8>) {

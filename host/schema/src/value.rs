@@ -176,16 +176,31 @@ pub(crate) fn push_child(
 /// Takes a length and so many bytes off the front.
 #[inline]
 pub(crate) fn take_child<'b>(bytes: &mut &'b [u8]) -> Result<&'b [u8], Invalid> {
+    let child;
+    (child, *bytes) = split_child(bytes).ok_or_else(malformed)?;
+    Ok(child)
+}
+
+/// The bytes after a length, and the rest.
+#[inline]
+pub(crate) fn split_child(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+    match bytes {
+        [length @ ..0x80, rest @ ..] => rest.split_at_checked(usize::from(*length)),
+        _ => split_long_child(bytes),
+    }
+}
+
+#[inline(never)]
+fn split_long_child(mut bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let mut length = 0u64;
     for shift in [0, 7, 14, 21, 28] {
-        let byte = *bytes.split_off_first().ok_or_else(malformed)?;
+        let byte = *bytes.split_off_first()?;
         length |= u64::from(byte & 0x7f) << shift;
         if byte < 0x80 {
-            let length = usize::try_from(length).map_err(|_| malformed())?;
-            return bytes.split_off(..length).ok_or_else(malformed);
+            return bytes.split_at_checked(usize::try_from(length).ok()?);
         }
     }
-    Err(malformed())
+    None
 }
 
 /// Takes one field of a record off the front.

@@ -98,10 +98,14 @@ impl Ord for SmallBytes {
         };
         // Three overlapping words need no call of `memcmp`. The padding sorts as the end of a key does.
         for at in [0, 16, INLINE_BYTES - 16] {
-            let word = |bytes: &[u8]| bytes[at..].first_chunk().copied().map(u128::from_be_bytes);
-            let order = word(one).cmp(&word(other));
-            if order.is_ne() {
-                return order;
+            if let (Some(one), Some(other)) = (one[at..].first_chunk(), other[at..].first_chunk())
+                && one != other
+            {
+                return if u128::from_be_bytes(*one) < u128::from_be_bytes(*other) {
+                    Ordering::Less
+                } else {
+                    Ordering::Greater
+                };
             }
         }
         length.cmp(other_length)

@@ -209,7 +209,11 @@ impl Layers {
                 changed: changed.is_some(),
             })
         };
-        writes.keys().map(old).collect()
+        let mut all = Vec::with_capacity(writes.len());
+        for key in writes.keys() {
+            all.push(old(key)?);
+        }
+        Ok(all)
     }
 
     /// When the row at `key` was written, if there is one.
@@ -265,11 +269,12 @@ impl Layers {
         Ok(value)
     }
 
-    /// Spares the commit the search for a key of which the running command knows that it has no row.
-    pub(crate) fn note_absent(&mut self, writes: &Writes, key: &Key) {
+    /// Spares the commit the search for a key that the running command writes for the first time, and knows to be new.
+    pub(crate) fn note_absent(&mut self, key: &Key) {
         let sought = Sought::new(key);
-        let mut uncommitted = std::iter::once(writes).chain(&self.callers);
-        if self.seen(sought).is_none() && !uncommitted.any(|writes| writes.contains_key(key)) {
+        if self.seen(sought).is_none()
+            && !self.callers.iter().any(|writes| writes.contains_key(key))
+        {
             self.remember(sought.hash, key, None);
         }
     }
@@ -288,7 +293,7 @@ impl Layers {
     /// Forgets what [`Self::get_for_update`] has remembered.
     pub(crate) fn forget_reads(&mut self) {
         // Emptying a large table would cost each small command more than it saves.
-        if self.seen.capacity() > 1 << 10 {
+        if !self.seen.is_empty() && self.seen.capacity() > 32 * (32 + self.seen.len()) {
             self.seen = HashTable::new();
         }
         self.seen.clear();

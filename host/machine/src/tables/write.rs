@@ -72,7 +72,9 @@ impl Tables<'_> {
             let old = replaced.map(|key| self.get(key)).transpose()?.flatten();
             self.update_entries(table, replaced.zip(old.as_deref()), Some((&key, row)))?;
         }
-        if let Some(moved) = replaced.filter(|_| !stays) {
+        if let Some(moved) = replaced.filter(|_| !stays)
+            && self.get(moved)?.is_some()
+        {
             self.set(moved.clone(), None)?;
         }
         self.set(key.clone(), Some(row.into()))?;
@@ -113,11 +115,10 @@ impl Tables<'_> {
         Ok(next)
     }
 
-    /// The bytes of a row are paid for when it is handed over.
-    fn set(&mut self, key: Key, value: Option<Value>) -> Result<(), Stop> {
+    /// Returns whether the command had not written this key yet. The bytes of a row are paid for when it is handed over.
+    fn set(&mut self, key: Key, value: Option<Value>) -> Result<bool, Stop> {
         spend(&mut self.fuel, KEY_FUEL + key.len())?;
-        self.writes.insert(key, value);
-        Ok(())
+        Ok(self.writes.insert(key, value).is_none())
     }
 
     /// Replaces the entries of one row by those of another, which [`Self::key_of`] has just checked.
@@ -163,11 +164,11 @@ impl Tables<'_> {
             if stays && removed.binary_search(&entry).is_ok() {
                 continue;
             }
+            let is_first = self.set(entry.clone(), value.clone())?;
             // It has the primary key of a row that did not exist.
-            if !stays && unique.is_none() {
-                self.layers.note_absent(self.writes, &entry);
+            if is_first && !stays && unique.is_none() {
+                self.layers.note_absent(&entry);
             }
-            self.set(entry, value.clone())?;
         }
         (self.scratch.removed, self.scratch.added) = (removed, added);
         Ok(())

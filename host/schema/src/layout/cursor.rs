@@ -11,22 +11,48 @@ use crate::value::hash_bytes;
 /// Follows the index.
 const MARK: [u8; 3] = [0xfe, 0xff, 0xfd];
 
-pub(super) fn encode(position: &[u8], order: u32) -> String {
-    let mut bytes = [position, &order.to_le_bytes(), &MARK].concat();
+/// What a cursor was made for.
+#[derive(Clone, Copy)]
+pub(super) struct Origin {
+    pub(super) order: u32,
+    /// The lowest byte of the plugin's state version.
+    pub(super) state_version: u8,
+}
+
+pub(super) fn encode(position: &[u8], origin: Origin) -> String {
+    let mut bytes = [
+        position,
+        &origin.order.to_le_bytes(),
+        &[origin.state_version],
+        &MARK,
+    ]
+    .concat();
     bytes.extend(hash_bytes(&bytes).to_le_bytes());
     format!("c{}", URL_SAFE_NO_PAD.encode(bytes))
 }
 
 /// The position, and the index if the cursor names one.
-pub(super) fn decode(text: &[u8]) -> Option<(Vec<u8>, Option<u32>)> {
+pub(super) fn decode(text: &[u8]) -> Option<(Vec<u8>, Option<Origin>)> {
     let bytes = URL_SAFE_NO_PAD.decode(text.strip_prefix(b"c")?).ok()?;
     let (bytes, checksum) = bytes.split_last_chunk()?;
     if *checksum != hash_bytes(bytes).to_le_bytes() {
         return None;
     }
     Some(
-        match bytes.strip_suffix(&MARK).and_then(<[u8]>::split_last_chunk) {
-            Some((position, order)) => (position.into(), Some(u32::from_le_bytes(*order))),
+        match bytes
+            .strip_suffix(&MARK)
+            .and_then(<[u8]>::split_last_chunk::<5>)
+        {
+            Some((position, &[order @ .., state_version])) => {
+                let order = u32::from_le_bytes(order);
+                (
+                    position.into(),
+                    Some(Origin {
+                        order,
+                        state_version,
+                    }),
+                )
+            }
             None => (bytes.into(), None),
         },
     )

@@ -1,6 +1,6 @@
 //! The range of keys that the conditions of a query select, and positions in it.
 
-use super::cursor;
+use super::cursor::{self, Origin};
 use super::table::{Fields, Layout, Order};
 use crate::value::{malformed, take_child};
 use crate::{Invalid, key};
@@ -67,6 +67,11 @@ impl<'a> Selection<'a> {
                     layout.push_given(order, part, &mut conditions, &mut start)?;
                     fixed_parts += 1;
                     continue;
+                }
+                b'=' => {
+                    return Err(Invalid::new(
+                        "has `eq` after a range or `present`; put it before them",
+                    ));
                 }
                 b'!' => value.push(key::NONE),
                 _ => layout.push_given(order, part, &mut conditions, &mut value)?,
@@ -186,13 +191,16 @@ impl<'a> Selection<'a> {
         }
     }
 
-    fn id(&self) -> u32 {
-        self.order.id.wrapping_add(self.fixed_parts as u32)
+    fn origin(&self) -> Origin {
+        Origin {
+            order: self.order.id.wrapping_add(self.fixed_parts as u32),
+            state_version: self.layout.schema.state_version as u8,
+        }
     }
 
     /// The cursor behind a key, or before all keys.
     pub fn cursor(&self, passed: Option<&[u8]>) -> String {
-        cursor::encode(&self.position(passed), self.id())
+        cursor::encode(&self.position(passed), self.origin())
     }
 
     /// Narrows the range to the page of a client's cursor. Returns the cursor at which that page ends, if it names one.
@@ -200,9 +208,13 @@ impl<'a> Selection<'a> {
         let [from, to] = cursor::ends(text);
         for (text, is_end) in [(from, self.reverse), (to, !self.reverse)] {
             let Some(text) = text else { continue };
-            let (position, id) =
+            let (position, origin) =
                 cursor::decode(text).ok_or("expected a cursor: the `next` of a page")?;
-            if id.is_some_and(|id| id != self.id()) {
+            // A migration can rename tables and fields, and the cursors that jobs have stored stay valid.
+            let own = self.origin();
+            if origin
+                .is_some_and(|it| it.state_version == own.state_version && it.order != own.order)
+            {
                 return Err(
                     "this cursor belongs to another index or query; begin again without a cursor",
                 );

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use super::types::{Member, Node, Place, Types, split};
-use crate::value::{self, Codec, VALUE_STEPS, malformed, take_child, take_field};
+use super::types::{Glance, Member, Node, Place, Types, split};
+use crate::value::{self, Codec, Tag, VALUE_STEPS, malformed, take_child, take_field};
 use crate::{Dates, Index, Invalid, Schema, Table, key};
 
 /// The most items of an indexed list, and the most bytes of their entries. Fixed by the cluster version.
@@ -20,10 +20,12 @@ pub struct Layouts(Vec<Layout>);
 #[derive(Debug)]
 pub struct Layout {
     id: u32,
-    schema: Arc<Schema>,
+    pub(super) schema: Arc<Schema>,
     number: usize,
     pub(super) types: Arc<Types>,
     row: usize,
+    /// The fields of a row.
+    columns: Vec<Part>,
     /// The primary key, and then the indexes as in the schema.
     pub orders: Vec<Order>,
 }
@@ -42,13 +44,15 @@ pub struct Order {
     pub(super) id: u32,
 }
 
-/// A field of an order.
-#[derive(Debug)]
+/// A field of a row or of an order.
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Part {
     pub(super) field: usize,
-    /// For a list, the type of its items.
+    /// For the list of an order, the type of its items.
     pub(super) ty: usize,
     is_optional: bool,
+    tag: Tag,
+    glance: Glance,
 }
 
 /// Where the fields of one row are. It keeps its memory for the next row.
@@ -87,8 +91,20 @@ impl Layouts {
                 number,
                 types: Arc::clone(&types),
                 row,
+                columns: Vec::new(),
                 orders: Vec::new(),
             };
+            let columns = layout.members().iter().enumerate().map(|(field, member)| {
+                let (ty, is_optional) = types.without_option(member.ty);
+                Part {
+                    field,
+                    ty,
+                    is_optional,
+                    tag: member.tag,
+                    glance: Glance::of(&types.nodes[ty]),
+                }
+            });
+            layout.columns = columns.collect();
             let indexes = std::iter::once(None).chain(table.indexes.iter().map(Some));
             layout.orders = indexes.map(|index| layout.order(index)).collect();
             all.push(layout);
@@ -149,15 +165,11 @@ impl Layout {
         let (mut parts, mut list) = (Vec::new(), None);
         let position = |name: &String| self.members().iter().position(|it| it.name == *name);
         for field in names.iter().filter_map(position) {
-            let (mut ty, is_optional) = self.types.without_option(self.members()[field].ty);
-            if let Node::List(item) = self.types.nodes[ty] {
-                (ty, list) = (item, Some(parts.len()));
+            let mut part = self.columns[field];
+            if let Node::List(item) = self.types.nodes[part.ty] {
+                (part.ty, list) = (item, Some(parts.len()));
             }
-            parts.push(Part {
-                field,
-                ty,
-                is_optional,
-            });
+            parts.push(part);
         }
         let kind = index.map_or("key", |index| if index.unique { "unique" } else { "index" });
         Order {
@@ -195,12 +207,40 @@ impl Layout {
 
     /// As [`Self::split`], and checks that [`Schema::value_json`] can read the row. Returns the steps that this took.
     pub fn check(&self, row: &[u8], fields: &mut Fields) -> Result<usize, Invalid> {
-        let mut codec = Codec::for_bytes(&self.schema, Dates::default(), row.len());
-        let (steps, members) = (codec.steps_left, self.members());
+        let fresh = || Codec::for_bytes(&self.schema, Dates::default(), row.len());
+        let (mut codec, count) = (fresh(), self.columns.len());
+        let steps = codec.steps_left;
+        fields.0.resize(count, None);
+        if self.check_usual(&mut codec, row, &mut fields.0).is_none() {
+            codec = fresh();
+            self.types
+                .check_record(&mut codec, self.members(), row, fields.reset(count), 0)?;
+        }
         codec.spend(VALUE_STEPS)?;
-        self.types
-            .check_record(&mut codec, members, row, fields.reset(members.len()), 0)?;
         Ok(steps - codec.steps_left)
+    }
+
+    /// Accepts in one pass a valid row that has its fields in the declared order. It takes the same steps as for any record.
+    fn check_usual(&self, codec: &mut Codec<'_>, row: &[u8], places: &mut [Place]) -> Option<()> {
+        let (mut rest, count) = (row, self.columns.len());
+        let mut steps = VALUE_STEPS * count;
+        for (column, place) in self.columns.iter().zip(places) {
+            let Some(after) = rest.strip_prefix(&column.tag) else {
+                *place = column.is_optional.then_some(None)?;
+                continue;
+            };
+            let value;
+            (value, rest) = value::split_child(after)?;
+            let end = row.len() - rest.len();
+            *place = Some(((end - value.len()) as u32, end as u32));
+            steps += count;
+            if column.glance.accepts(value) {
+                steps += VALUE_STEPS;
+            } else {
+                self.types.check(codec, column.ty, value, 1).ok()?;
+            }
+        }
+        codec.spend(steps).ok().filter(|()| rest.is_empty())
     }
 
     /// The name and the size of a row's largest field, or of the largest in one order.
@@ -269,7 +309,12 @@ impl Layout {
         Ok(())
     }
 
+    #[inline]
     fn push_value(&self, part: &Part, value: &[u8], out: &mut Vec<u8>) -> Result<(), Invalid> {
+        if matches!(part.glance, Glance::Integer(_)) && part.glance.accepts(value) {
+            key::push_natural(value, out);
+            return Ok(());
+        }
         let pushed = self.types.push_key(part.ty, value, out);
         pushed.map_err(|error| error.within(&self.members()[part.field].name))
     }

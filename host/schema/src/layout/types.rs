@@ -10,12 +10,7 @@ use crate::{Invalid, Schema, Type, key};
 /// Other types are named by their positions in [`Types`].
 #[derive(Debug)]
 pub(super) enum Node {
-    /// Every value of at most `safe_bytes` is in range, if its sign is.
-    Integer {
-        ty: Type,
-        safe_bytes: usize,
-        is_signed: bool,
-    },
+    Integer(Type),
     Text,
     Simple(Type),
     Option(usize),
@@ -78,21 +73,9 @@ impl Types {
     }
 
     fn node(&mut self, schema: &Schema, ty: &Type) -> Node {
-        if let Some(range) = ty.stored_integers() {
-            let is_signed = *range.start() < 0;
-            let fits = |bytes: &usize| {
-                let half = 1i128 << (8 * bytes - 1);
-                range.contains(&(half - 1)) && (!is_signed || range.contains(&-half))
-            };
-            let safe_bytes = (1..=9).take_while(fits).count();
-            return Node::Integer {
-                ty: ty.clone(),
-                safe_bytes,
-                is_signed,
-            };
-        }
         let mut add = |ty: &Type| self.add(schema, ty);
         match ty {
+            _ if ty.stored_integers().is_some() => Node::Integer(ty.clone()),
             Type::Text => Node::Text,
             Type::Option(inner) => Node::Option(add(inner)),
             Type::List(item) => Node::List(add(item)),
@@ -130,7 +113,7 @@ impl Types {
         out: &mut Vec<u8>,
     ) -> Result<(), Invalid> {
         match &self.nodes[ty] {
-            Node::Integer { ty, .. } | Node::Simple(ty) => key::push(ty, value, out),
+            Node::Integer(ty) | Node::Simple(ty) => key::push(ty, value, out),
             Node::Text => key::push(&Type::Text, value, out),
             Node::Enum(variants) => key::push(
                 &Type::Text,
@@ -142,41 +125,14 @@ impl Types {
     }
 
     /// Checks a value that is inside `depth` containers.
-    #[inline]
-    fn check(
-        &self,
-        codec: &mut Codec<'_>,
-        ty: usize,
-        bytes: &[u8],
-        depth: usize,
-    ) -> Result<(), Invalid> {
-        codec.spend(VALUE_STEPS)?;
-        let is_plain = match self.nodes[ty] {
-            Node::Integer {
-                safe_bytes,
-                is_signed,
-                ..
-            } => {
-                bytes.len() <= safe_bytes
-                    && (is_signed || bytes.last().is_none_or(|last| *last < 0x80))
-            }
-            Node::Text => bytes.is_ascii(),
-            _ => false,
-        };
-        if is_plain && depth <= DEPTH_MAX {
-            return Ok(());
-        }
-        self.check_any(codec, ty, bytes, depth)
-    }
-
-    #[inline(never)]
-    fn check_any(
+    pub(super) fn check(
         &self,
         codec: &mut Codec<'_>,
         ty: usize,
         mut bytes: &[u8],
         depth: usize,
     ) -> Result<(), Invalid> {
+        codec.spend(VALUE_STEPS)?;
         if depth > DEPTH_MAX {
             return Err(Invalid::new(format!(
                 "is nested more than {DEPTH_MAX} deep"
@@ -194,7 +150,7 @@ impl Types {
                 children(types, &mut bytes)?;
                 return well_formed(bytes.is_empty());
             }
-            Node::Integer { ty, .. } => return value::integer(ty, bytes).map(drop),
+            Node::Integer(ty) => return value::integer(ty, bytes).map(drop),
             Node::Text => {
                 return str::from_utf8(bytes)
                     .map(drop)
@@ -259,6 +215,51 @@ impl Types {
             }
         }
         Ok(())
+    }
+}
+
+/// What shows at a glance that a usual value has its type.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Glance {
+    /// Every number with at most so many bytes is in range, unless it is negative.
+    Integer(u8),
+    Text,
+    Other,
+}
+
+impl Glance {
+    pub(super) fn of(node: &Node) -> Self {
+        match node {
+            Node::Integer(ty) => {
+                let max = ty.stored_integers().map_or(0, |range| *range.end());
+                Self::Integer(
+                    (1..=8)
+                        .take_while(|bytes| (1 << (8 * bytes - 1)) - 1 <= max)
+                        .count() as u8,
+                )
+            }
+            Node::Text => Self::Text,
+            _ => Self::Other,
+        }
+    }
+
+    #[inline]
+    pub(super) fn accepts(self, value: &[u8]) -> bool {
+        match self {
+            Self::Integer(bytes) => {
+                value.len() <= usize::from(bytes) && value.last().is_none_or(|last| *last < 0x80)
+            }
+            Self::Text => match value.last_chunk() {
+                Some(last) => {
+                    let words = value.as_chunks().0.iter().chain([last]);
+                    words
+                        .map(|word| u64::from_ne_bytes(*word))
+                        .all(|word| word & 0x8080_8080_8080_8080 == 0)
+                }
+                None => value.iter().all(u8::is_ascii),
+            },
+            Self::Other => false,
+        }
     }
 }
 

@@ -220,7 +220,10 @@ fn run<T, const N: usize>(
     buffer.clear();
     let ranges = lists.map(|list| {
         let start = buffer.len();
-        buffer.extend_from_slice(list.as_le_slice(&*store));
+        // Finding the memory costs as much as copying a row.
+        if list.len() > 0 {
+            buffer.extend_from_slice(list.as_le_slice(&*store));
+        }
         start..buffer.len()
     });
     let HostState {
