@@ -10,7 +10,7 @@ use crate::cli::Arguments;
 use crate::output;
 
 /// Options for which an empty text has a meaning.
-const MAY_BE_EMPTY: [&str; 2] = ["prefix", "exclude"];
+const MAY_BE_EMPTY: [&str; 3] = ["prefix", "exclude", "null"];
 
 /// Reads them. Ends the process if they are wrong, or ask for help.
 pub(crate) fn read(version: &'static str) -> Arguments {
@@ -29,13 +29,26 @@ fn parse(
     command: &mut Command,
     words: impl IntoIterator<Item = OsString>,
 ) -> Result<Arguments, Error> {
-    let matches = command.try_get_matches_from_mut(words).map_err(escaped)?;
+    let words: Vec<_> = words.into_iter().collect();
+    let matches = command
+        .try_get_matches_from_mut(&words)
+        .or_else(|error| commented_query(command, words).ok_or_else(|| escaped(error)))?;
     if let Some(flag) = empty_option(command, &matches) {
         let message = format!("the value of --{flag} is empty; write one, or remove the option");
         return Err(command.error(ErrorKind::InvalidValue, message));
     }
     let arguments = Arguments::from_arg_matches(&matches);
     arguments.map_err(|error| escaped(error.format(command)))
+}
+
+/// Reads `hostctl sql` with a query that begins with a comment, which clap takes for an option.
+fn commented_query(command: &mut Command, words: Vec<OsString>) -> Option<ArgMatches> {
+    let words = words.into_iter().map(|word| match word.to_str() {
+        Some(text) if text.starts_with("--") && text.contains('\n') => format!(" {text}").into(),
+        _ => word,
+    });
+    let matches = command.try_get_matches_from_mut(words).ok();
+    matches.filter(|it| it.subcommand_name() == Some("sql"))
 }
 
 /// The help of `hostctl` or of a group such as `hostctl member`, if no command follows. clap shows it only if no

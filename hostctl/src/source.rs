@@ -50,6 +50,8 @@ pub(crate) struct SourceTable {
     /// All fields, also secret ones that the source leaves out.
     pub(crate) columns: Vec<Column>,
     pub(crate) rows: Option<u64>,
+    /// The last id that it has given out.
+    pub(crate) sequence: Option<i64>,
     pub(crate) limits: Arc<Limits>,
     layouts: Arc<Layouts>,
 }
@@ -140,6 +142,7 @@ impl Source {
                         schema: Arc::clone(&schema),
                         columns: columns.clone(),
                         rows: state.rows,
+                        sequence: state.sequence,
                         limits: Arc::clone(&limits),
                         layouts: Arc::clone(&layouts),
                     })

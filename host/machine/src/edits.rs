@@ -8,7 +8,7 @@ use hostd_protocol::rows::write::{
 };
 use hostd_protocol::text::shortened;
 use hostd_protocol::{Rejection, RejectionCode, Revision, database};
-use hostd_schema::{Fields, Invalid, Layout};
+use hostd_schema::{Fields, IdField, Invalid, Layout};
 use serde::{Deserialize, Serialize};
 
 use crate::Fault;
@@ -23,9 +23,6 @@ const ROW_FUEL: u64 = 500;
 /// Imports that the state remembers. Fixed by the cluster version.
 const MARKS_MAX: usize = 64;
 const MARKS: &[u8] = b"imports";
-
-/// In the key encoding, the integers from here on are beyond any sequence.
-const BEYOND_IDS: &[u8] = &[0x1c, 0x80];
 
 /// A table in one database of a running plugin.
 #[derive(Clone, Copy)]
@@ -124,12 +121,17 @@ impl Edited {
         layers.forget_reads();
         let (mut edited, mut postponed, mut number) = (Self::default(), Vec::new(), 0);
         for (part, &place) in write.parts.iter().zip(places) {
+            let (schema, table) = (place.installed.plugin.schema(), place.layout.table());
             let mut editor = Editor {
                 place,
                 part,
                 fields: Fields::default(),
                 key: Vec::new(),
-                last_key: Vec::new(),
+                id_field: table
+                    .key
+                    .last()
+                    .and_then(|name| IdField::named(schema, table, name)),
+                last_id: None,
             };
             for change in part.rows.each() {
                 let change = change.filter(|it| it.deletes || write.purpose != Purpose::Delete);
@@ -144,7 +146,7 @@ impl Edited {
                 number += 1;
             }
             let last_id = editor
-                .last_id()
+                .last_id
                 .filter(|_| !matches!(write.purpose, Purpose::Undo(_)));
             if let Some(id) = part.sequence.max(last_id) {
                 edited.attempt(layers, place, number.saturating_sub(1), |tables, _| {
@@ -215,9 +217,11 @@ struct Editor<'a> {
     place: Place<'a>,
     part: &'a Part,
     fields: Fields,
-    /// The primary key of the present row, and the greatest one so far that may be an id.
+    /// The primary key of the present row.
     key: Vec<u8>,
-    last_key: Vec<u8>,
+    id_field: Option<IdField<'a>>,
+    /// The greatest id of the inserted rows.
+    last_id: Option<i64>,
 }
 
 impl Editor<'_> {
@@ -247,6 +251,7 @@ impl Editor<'_> {
         }
         self.check(tables, &key, change.expect, existed)?;
         if change.deletes {
+            self.check_entries(tables, old.as_deref())?;
             tables.delete(layout, &key)?;
             counts.deleted += u64::from(existed);
             counts.unchanged += u64::from(!existed);
@@ -265,8 +270,9 @@ impl Editor<'_> {
             counts.unchanged += 1;
             return Ok(None);
         }
-        if !existed && self.key > self.last_key && *self.key < *BEYOND_IDS {
-            self.last_key.clone_from(&self.key);
+        self.check_entries(tables, old.as_deref())?;
+        if !existed && let Some(field) = self.id_field {
+            self.last_id = self.last_id.max(field.id(change.bytes, &self.fields));
         }
         match tables.write(layout, row, if existed { Mode::Put } else { Mode::Insert }) {
             Ok(_) => count_put(counts, existed),
@@ -342,17 +348,36 @@ impl Editor<'_> {
         Err(refusal.into())
     }
 
-    /// The greatest id of the inserted rows.
-    fn last_id(&self) -> Option<i64> {
+    /// Refuses a stored row to which the plugin's own code has given other index entries: those would stay behind.
+    fn check_entries(&self, tables: &mut Tables<'_>, old: Option<&[u8]>) -> Result<(), Stop> {
         let Place {
-            installed, layout, ..
+            installed,
+            layout,
+            space,
         } = self.place;
-        let has_ids = installed.plugin.schema().has_integer_key(layout.table());
-        layout
-            .key_text(&self.last_key)
-            .parse()
-            .ok()
-            .filter(|_| has_ids)
+        let is_readable = |row| layout.check(row, &mut Fields::default()).is_ok();
+        let Some(old) = old.filter(|row| !installed.plugin.has_host_tables && is_readable(*row))
+        else {
+            return Ok(());
+        };
+        for (order, index) in layout.orders[1..].iter().zip(&layout.table().indexes) {
+            for entry in layout.index_keys(order, &self.key, old).unwrap_or_default() {
+                let entry = [&space[..], &entry].concat();
+                if tables
+                    .get(&entry[..].into())?
+                    .is_none_or(|owner| *owner != *self.key)
+                {
+                    let message = format!(
+                        "the plugin keeps the index '{}' with its own code, and has another entry for the row '{}' than hostd \
+                         computes; change this row with a command of the plugin",
+                        index.name,
+                        shortened(&layout.key_text(&self.key), 200)
+                    );
+                    return Err(Rejection::new(RejectionCode::InvalidArgument, message).into());
+                }
+            }
+        }
+        Ok(())
     }
 }
 

@@ -1,6 +1,6 @@
 //! Completes a row that an operator writes with what stays of the stored one. It must not know where rows are stored.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 
 use hostd_protocol::rows::write::Keep;
 
@@ -36,18 +36,6 @@ impl Schema {
             }
         }
         u64::from(self.state_version) << 32 | u64::from(value::hash(&words.join("\n")))
-    }
-
-    /// Whether a table's key is one integer, as a sequence gives them out.
-    pub fn has_integer_key(&self, table: &Table) -> bool {
-        use Type::{I8, I16, I32, I64, U8, U16, U32, U64};
-        self.row_fields(table).iter().any(|field| {
-            table.key == [field.name.as_str()]
-                && matches!(
-                    self.resolve(&field.ty),
-                    U8 | U16 | U32 | U64 | I8 | I16 | I32 | I64
-                )
-        })
     }
 
     /// The `new` row with what stays of the `old` one.
@@ -152,18 +140,49 @@ impl Keeper<'_> {
                     .iter()
                     .map(|[key, value]| (*key, *value))
                     .collect();
+                let mut added = Vec::new();
                 for pair in children(new)?.chunks(2) {
                     let &[key, new] = pair else {
                         return Err(value::malformed());
                     };
                     self.child(&Type::Bytes, [key; 2], depth, out)?;
-                    self.child(ty, [olds.remove(key).unwrap_or(new), new], depth, out)?;
+                    let old = olds.remove(key);
+                    added.extend(old.is_none().then_some(new));
+                    self.child(ty, [old.unwrap_or(new), new], depth, out)?;
                 }
+                let removed = olds.into_values().collect();
+                let [removed, added] = [removed, added].map(|it| self.visible(ty, &it, depth));
+                self.refuse_unclear(&removed, &added)?;
             }
             Type::List(item) if self.schema.is_compound(self.schema.without_option(item).0) => {
                 self.list(item, &olds(), &children(new)?, depth, out)?;
             }
             _ => out.extend(new),
+        }
+        Ok(())
+    }
+
+    fn visible(&self, ty: &Type, items: &[&[u8]], depth: usize) -> Vec<Visible> {
+        let visible = |item: &&[u8]| {
+            let mut seen = Visible::default();
+            let added = seen.add(self.schema, ty, item, depth);
+            added.map(|()| seen).unwrap_or_default()
+        };
+        items.iter().map(visible).collect()
+    }
+
+    /// For items that cannot be paired: fails if a new one lacks a secret that an old one has.
+    fn refuse_unclear<'v>(
+        &self,
+        old: impl IntoIterator<Item = &'v Visible>,
+        new: impl IntoIterator<Item = &'v Visible>,
+    ) -> Result<(), Invalid> {
+        let stored: BTreeSet<_> = old.into_iter().flat_map(|it| &it.secrets).collect();
+        let mut lacking = new.into_iter().flat_map(|it| &it.lacking);
+        if self.keep.nested_secrets && lacking.any(|it| stored.contains(it)) {
+            return Err(Invalid::new(
+                "has changed so much that its stored secrets cannot be matched with its items; give the secrets too, or add, change or remove one distinct item at a time",
+            ));
         }
         Ok(())
     }
@@ -178,37 +197,43 @@ impl Keeper<'_> {
         depth: usize,
         out: &mut Vec<u8>,
     ) -> Result<(), Invalid> {
-        let visible = |item: &[u8]| {
-            let mut seen = Visible::default();
-            seen.add(self.schema, ty, item, depth).map(|()| seen)
-        };
-        let mut left = BTreeMap::<_, VecDeque<_>>::new();
-        for (at, item) in old.iter().enumerate() {
-            let seen = visible(item).unwrap_or_default();
-            left.entry(seen.bytes)
-                .or_default()
-                .push_back((at, seen.has_secret));
-        }
-        let (mut sources, mut changed) = (new.to_vec(), Vec::new());
-        for (at, item) in new.iter().enumerate() {
-            let seen = visible(item)?;
-            match left.get_mut(&seen.bytes).and_then(VecDeque::pop_front) {
-                Some((from, _)) => sources[at] = old[from],
-                None => changed.push((at, seen.has_secret)),
+        let [before, after] = [old, new].map(|items| self.visible(ty, items, depth));
+        let differing = before
+            .iter()
+            .zip(&after)
+            .filter(|(old, new)| old.bytes != new.bytes);
+        let mut sources = new.to_vec();
+        if old.len() == new.len() && differing.count() <= 1 {
+            sources.copy_from_slice(old);
+        } else {
+            let mut alike = BTreeMap::<_, [Vec<usize>; 2]>::new();
+            for (side, items) in [&before, &after].into_iter().enumerate() {
+                for (at, item) in items.iter().enumerate() {
+                    alike.entry(&item.bytes).or_default()[side].push(at);
+                }
             }
-        }
-        let left: Vec<_> = left.into_values().flatten().collect();
-        if let ([(from, _)], [(at, _)]) = (&left[..], &changed[..])
-            && from == at
-        {
-            sources[*at] = old[*from];
-        } else if self.keep.nested_secrets
-            && left.iter().any(|it| it.1)
-            && changed.iter().any(|it| !it.1)
-        {
-            return Err(Invalid::new(
-                "has changed so much that its stored secrets cannot be matched with its items; change one item at a time, or give the secrets too",
-            ));
+            let refuse_unclear = |from: &[usize], to: &[usize]| {
+                self.refuse_unclear(
+                    from.iter().map(|at| &before[*at]),
+                    to.iter().map(|at| &after[*at]),
+                )
+            };
+            let (mut left, mut changed) = (Vec::<usize>::new(), Vec::<usize>::new());
+            for [from, to] in alike.values() {
+                let are_equal = from.iter().all(|at| old[*at] == old[from[0]]);
+                if from.len() < to.len() || (from.len() > to.len() && !are_equal) {
+                    refuse_unclear(from, to)?;
+                }
+                for (from, to) in from.iter().zip(to) {
+                    sources[*to] = old[*from];
+                }
+                left.extend(from.iter().skip(to.len()));
+                changed.extend(to.iter().skip(from.len()));
+            }
+            match left[..] {
+                [at] if left == changed => sources[at] = old[at],
+                _ => refuse_unclear(&left, &changed)?,
+            }
         }
         let mut pairs = sources.into_iter().zip(new).enumerate();
         pairs.try_for_each(|(at, (old, new))| {
@@ -222,7 +247,9 @@ impl Keeper<'_> {
 #[derive(Default)]
 struct Visible {
     bytes: Vec<u8>,
-    has_secret: bool,
+    /// The secret fields that it has somewhere, and those that it lacks somewhere.
+    secrets: Vec<Tag>,
+    lacking: Vec<Tag>,
 }
 
 impl Visible {
@@ -240,7 +267,8 @@ impl Visible {
                 let stored = by_tag(value)?;
                 for field in fields {
                     match stored.get(&tag(&field.name)) {
-                        Some(_) if field.secret => self.has_secret = true,
+                        Some(_) if field.secret => self.secrets.push(tag(&field.name)),
+                        None if field.secret => self.lacking.push(tag(&field.name)),
                         Some(value) => inner.extend([
                             (&Type::Text, field.name.as_bytes()),
                             (schema.without_option(&field.ty).0, *value),
@@ -354,6 +382,33 @@ mod tests {
             kept(&ty, [&old, &new]),
             Ok(with(json!({"name": "b", "pin": 1})))
         );
+    }
+
+    #[test]
+    fn a_change_that_leaves_the_owner_of_a_secret_unclear_is_refused() {
+        let (card, bare) = (
+            |pin: u32| json!({"name": "a", "pin": pin}),
+            json!({"name": "a"}),
+        );
+        let (map, old) = (
+            json!({"map": ["text", {"ref": "Card"}]}),
+            json!({"k": card(1)}),
+        );
+        assert!(kept(&map, [&old, &json!({"l": bare})]).is_err());
+        assert!(kept(&map, [&old, &json!({"l": card(1)})]).is_ok());
+
+        let (list, old) = (json!({"list": {"ref": "Card"}}), json!([card(1), card(2)]));
+        assert!(kept(&list, [&old, &json!([bare])]).is_err());
+        assert_eq!(kept(&list, [&old, &json!([card(2)])]), Ok(json!([card(2)])));
+        assert_eq!(
+            kept(&list, [&old, &json!([{"name": "x"}, bare])]),
+            Ok(json!([{"name": "x", "pin": 1}, card(2)]))
+        );
+
+        let pairs = json!({"list": {"tuple": ["u8", {"ref": "Card"}, {"ref": "Card"}]}});
+        let old = json!([[1, card(1), card(2)], [2, card(3), card(4)]]);
+        let new = json!([[3, card(1), bare], [4, card(3), bare]]);
+        assert!(kept(&pairs, [&old, &new]).is_err());
     }
 
     #[test]

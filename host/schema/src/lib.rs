@@ -17,6 +17,7 @@ mod compare;
 mod decode;
 mod document;
 mod encode;
+mod id_field;
 mod invalid;
 mod keep;
 mod key;
@@ -53,6 +54,7 @@ pub use document::{
     Argument, Command, Conversion, Field, Handler, Index, Job, Kind, Schema, Table, Topic, Type,
     Variant,
 };
+pub use id_field::IdField;
 pub use invalid::Invalid;
 pub use layout::{Fields, Layout, Layouts, Order, Selection, is_cursor, project};
 pub use merge::SCHEMA_BYTES_MAX;

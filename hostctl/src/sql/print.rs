@@ -111,7 +111,7 @@ impl<W: FnMut(&[u8]) -> io::Result<()>> Printer<W> {
         self.layout = vec![(0, false); names.len()];
         match self.style {
             Style::Table => self.add_line(&header),
-            Style::Csv => self.add_csv(&header),
+            Style::Csv => csv::push_row(&mut self.out, &header),
             Style::Json => {
                 let (revision, columns) = (&self.revision, self.names.join(","));
                 self.out =
@@ -124,7 +124,7 @@ impl<W: FnMut(&[u8]) -> io::Result<()>> Printer<W> {
     pub(super) fn row(&mut self, cells: &[Cell<'_>]) -> io::Result<()> {
         match self.style {
             Style::Table => self.add_line(cells),
-            Style::Csv => self.add_csv(cells),
+            Style::Csv => csv::push_row(&mut self.out, cells),
             Style::Json | Style::JsonLines => {
                 let is_line = self.style == Style::JsonLines;
                 let mut before = if self.has_rows && !is_line { ",{" } else { "{" };
@@ -151,17 +151,6 @@ impl<W: FnMut(&[u8]) -> io::Result<()>> Printer<W> {
             output::note("no rows");
         }
         Ok(())
-    }
-
-    fn add_csv(&mut self, cells: &[Cell<'_>]) {
-        let texts: Vec<_> = cells.iter().map(plain).collect();
-        let values = cells.iter().zip(&texts).map(|(cell, text)| match cell {
-            Cell::Absent => csv::Value::Absent,
-            Cell::Integer(_) => csv::Value::Number(text),
-            Cell::Float(number) if number.is_finite() => csv::Value::Number(text),
-            _ => csv::Value::Text(text),
-        });
-        csv::push_row(&mut self.out, values);
     }
 
     fn add_line(&mut self, cells: &[Cell<'_>]) {

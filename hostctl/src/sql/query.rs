@@ -125,27 +125,94 @@ impl Query {
         }
     }
 
-    /// Lets `max(created) > '2026-01-31 12:00'` compare instants. Only columns have a collation of their own.
-    pub(super) fn compare_instants(&mut self, is_other_column: impl Fn(&str) -> bool) {
-        for at in 0..self.tokens.len() {
-            let (left, rest) = (&self.tokens[at], &self.tokens[at + 1..]);
-            let is_negated = rest.first().is_some_and(|it| it.plain == "not");
-            let [operator, right, ..] = &rest[usize::from(is_negated)..] else {
-                continue;
-            };
-            if !["=", "==", "!=", "<>", "<", "<=", ">", ">=", "between"].contains(&&*operator.plain)
+    /// Whether it has an integer that SQLite has not.
+    pub(super) fn has_big_integers(&self) -> bool {
+        self.tokens.windows(2).any(|pair| {
+            let (sign, digits) = (if pair[0].text == "-" { "-" } else { "" }, &pair[1].plain);
+            pair[1].class == Class::Number
+                && digits.bytes().all(|it| it.is_ascii_digit())
+                && format!("{sign}{digits}").parse::<i64>().is_err()
+        })
+    }
+
+    /// The name of a result's column, without what was rewritten in its expression.
+    pub(super) fn as_typed(&self, name: &str) -> String {
+        let name = name.replace(&format!(" COLLATE {INSTANT} "), "");
+        let big = self
+            .tokens
+            .iter()
+            .filter(|it| it.class == Class::Number && it.text.starts_with('x'));
+        big.fold(name, |name, it| name.replace(&it.text, &it.plain))
+    }
+
+    /// The tokens after one, without a `NOT` at their beginning.
+    fn after(&self, at: usize) -> &[Token] {
+        let rest = &self.tokens[at + 1..];
+        &rest[usize::from(rest.first().is_some_and(|it| it.plain == "not"))..]
+    }
+
+    /// Name and text for the leading literals of each `name IN ('text', …)`, unless the name is an alias.
+    pub(super) fn listed_texts(&self) -> Vec<(&str, &str)> {
+        let mut listed = Vec::new();
+        for (at, name) in self.tokens.iter().enumerate() {
+            let is_alias = |pair: &[Token]| pair[0].plain == "as" && pair[1].plain == name.plain;
+            if let [operator, open, items @ ..] = self.after(at)
+                && (name.class, &*operator.plain, &*open.text) == (Class::Word, "in", "(")
+                && !self.tokens.windows(2).any(is_alias)
             {
-                continue;
+                for [item, next] in items.as_chunks().0 {
+                    if item.class == Class::Text && [",", ")"].contains(&&*next.text) {
+                        listed.push((&*name.plain, item.text.trim_matches('\'')));
+                    }
+                    if next.text != "," {
+                        break;
+                    }
+                }
             }
-            let is_instant = match right.class {
-                Class::Text => Cell::parse_instant(right.text.trim_matches('\'')).is_some(),
-                _ => ["datetime", "current_timestamp"].contains(&&*right.plain),
+        }
+        listed
+    }
+
+    /// Lets `max(created) > '2026-01-31 12:00'` and its mirror image compare instants. Only columns have a collation of their own.
+    pub(super) fn compare_instants(&mut self, is_other_column: impl Fn(&str) -> bool) {
+        let may_be_instant = |it: &Token| match it.class {
+            Class::Word => it.plain != "not" && !is_other_column(&it.plain),
+            _ => ["(", ")"].contains(&&*it.text),
+        };
+        let mut functions = Vec::new();
+        for at in 1..self.tokens.len() {
+            let left = &self.tokens[at];
+            functions.extend((left.text == "(").then_some(at - 1));
+            // The function that ends here, or the token itself.
+            let head = &self.tokens[functions.pop_if(|_| left.text == ")").unwrap_or(at)];
+            let [operator, right, rest @ ..] = self.after(at) else {
+                continue;
             };
-            let is_name = left.class == Class::Word && left.plain != "not";
-            if is_instant && (left.text == ")" || (is_name && !is_other_column(&left.plain))) {
+            let path = rest
+                .as_chunks()
+                .0
+                .iter()
+                .take_while(|[dot, _]| dot.text == ".");
+            let right = path.last().map_or(right, |[_, name]| name);
+            let compares_instants = match &*operator.plain {
+                "in" => left.text == ")" && rest.first().is_some_and(is_instant),
+                "=" | "==" | "!=" | "<>" | "<" | "<=" | ">" | ">=" | "between" => {
+                    (is_instant(right) && may_be_instant(left))
+                        || (is_instant(head) && may_be_instant(right))
+                }
+                _ => false,
+            };
+            if compares_instants && operator.class != Class::Text {
                 self.tokens[at].text.extend([" COLLATE ", INSTANT, " "]);
             }
         }
+    }
+}
+
+fn is_instant(token: &Token) -> bool {
+    match token.class {
+        Class::Text => Cell::parse_instant(token.text.trim_matches('\'')).is_some(),
+        _ => ["datetime", "current_timestamp"].contains(&&*token.plain),
     }
 }
 
@@ -198,11 +265,6 @@ fn first_token(text: &str) -> (Option<Class>, usize) {
         [b'<' | b'>' | b'=' | b'!', b'=' | b'>', ..] => (Some(Class::Sign), 2),
         _ => (Some(Class::Sign), 1),
     }
-}
-
-/// A name as SQL has it.
-pub(super) fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
 }
 
 /// The same names, with `:1` and so on after those that have come before in any case.

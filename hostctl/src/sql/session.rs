@@ -8,21 +8,23 @@ use std::sync::{Arc, Mutex};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hostd_protocol::text::shortened;
-use hostd_schema::Cell;
+use hostd_schema::{Cell, Column};
 use rusqlite::config::DbConfig;
 use rusqlite::functions::FunctionFlags;
 use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
+use rusqlite::types::ValueRef;
 use rusqlite::{Connection, Error, ErrorCode};
 use serde_json::Value;
 use tokio::runtime::Handle;
 
 use super::print::Printer;
-use super::query::{Query, quoted};
+use super::query::Query;
 use super::sqlite;
 use super::table::{Report, Shared};
 use super::values::{self, Kind};
 use crate::exit::Exit;
 use crate::source::Source;
+use crate::table::format::quoted;
 
 /// SQLite attaches no more databases.
 const ATTACHED_MAX: usize = 10;
@@ -47,13 +49,14 @@ impl Session {
         mut query: Query,
         secrets: bool,
     ) -> Result<Self, Exit> {
-        let statements = declare(&source, &mut query);
+        let mut report = Report::default();
+        let statements = declare(&source, &mut query, &mut report);
         let shared = Arc::new(Shared {
             source,
             runtime,
             query,
             secrets,
-            report: Mutex::default(),
+            report: Mutex::new(report),
         });
         let connect = || {
             let connection = Connection::open_in_memory()?;
@@ -91,6 +94,7 @@ impl Session {
         {
             return Err(read_only());
         }
+        self.shared.report().error.take().map_or(Ok(()), Err)?;
         self.connection
             .authorizer(Some(authorize))
             .map_err(failed)?;
@@ -103,7 +107,11 @@ impl Session {
             .columns()
             .map(|it| it.decl_type().and_then(Kind::declared_as))
             .collect();
-        printer.begin(statement.column_names());
+        let names: Vec<_> = statement
+            .column_names()
+            .map(|it| query.as_typed(it))
+            .collect();
+        printer.begin(names.iter().map(String::as_str));
         let mut rows = statement.query([]).map_err(failed)?;
         while let Some(row) = rows.next().map_err(failed)? {
             let mut cells = Vec::with_capacity(kinds.len());
@@ -129,8 +137,9 @@ impl Session {
 }
 
 /// The statements that create the tables which a query names. The query is rewritten to fit.
-fn declare(source: &Source, query: &mut Query) -> Vec<String> {
-    let (mut statements, mut attached, mut columns) = (Vec::new(), BTreeSet::new(), Vec::new());
+fn declare(source: &Source, query: &mut Query, report: &mut Report) -> Vec<String> {
+    let (mut statements, mut attached, mut columns) =
+        (Vec::new(), BTreeSet::new(), Vec::<&Column>::new());
     let mut tables: Vec<_> = source.all_tables().iter().enumerate().collect();
     // `shop.order-lines` must not be taken for `shop.order`.
     tables.sort_by_key(|(_, table)| Reverse(table.name.len()));
@@ -178,6 +187,20 @@ fn declare(source: &Source, query: &mut Query) -> Vec<String> {
             columns.extend(&table.columns);
         }
     }
+    // SQLite does not tell a table which values of a list are literals.
+    report.error = query.listed_texts().into_iter().find_map(|(name, text)| {
+        let named = columns
+            .iter()
+            .filter(|it| it.name.eq_ignore_ascii_case(name));
+        let mut kinds = named.map(|it| Kind::of(it));
+        let kind = kinds.next().filter(|first| kinds.all(|it| it == *first))?;
+        Some(kind.refusal(name, kind.misfit(ValueRef::Text(text.as_bytes()), true)?))
+    });
+    if query.has_big_integers() {
+        report.has_big_integers = true;
+        let note = "warning: the query has an integer beyond ±2^63: one that fits a u64 is compared and printed exactly, but arithmetic and CAST change it";
+        report.notes.insert(note.into());
+    }
     query.keep_big_integers();
     let (instants, others): (Vec<_>, Vec<_>) = columns
         .into_iter()
@@ -222,7 +245,7 @@ fn add_functions(connection: &Connection) -> rusqlite::Result<()> {
     })?;
     connection.create_scalar_function("match", 2, flags(), move |call| {
         let (item, list) = (call.get_raw(0), call.get_raw(1));
-        if [item, list].contains(&rusqlite::types::ValueRef::Null) {
+        if [item, list].contains(&ValueRef::Null) {
             return Ok(None);
         }
         let list = values::text_of(list).and_then(|it| serde_json::from_str::<Vec<Value>>(it).ok());

@@ -7,10 +7,11 @@ use hostd_schema::{Column, Invalid};
 use rusqlite::types::ValueRef;
 use tokio::runtime::Handle;
 
-use super::query::{Query, distinct, quoted};
+use super::query::{Query, distinct};
 use super::values::Kind;
 use crate::exit::Exit;
 use crate::source::{Source, SourceTable};
+use crate::table::format::quoted;
 
 /// The rows that a table is taken to have if the node has not counted them.
 const ROWS_GUESSED: u64 = 200_000;
@@ -134,10 +135,7 @@ impl Table {
     ) -> Result<(), Exit> {
         let kind = self.kinds[column];
         kind.misfit(value, is_literal).map_or(Ok(()), |advice| {
-            let (name, kind) = (self.column_name(column), kind.name());
-            Err(Exit::invalid(format!(
-                "{name} has the type {kind}: compare it with {advice}"
-            )))
+            Err(kind.refusal(&self.column_name(column), advice))
         })
     }
 

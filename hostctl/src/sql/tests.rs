@@ -382,6 +382,14 @@ fn values_keep_their_meaning() {
             "DISTINCT big FROM t WHERE big > 1 AND big < 18446744073709551615 ORDER BY +big",
             "9223372036854775807 9223372036854775808 18446744073709551614",
         ),
+        (
+            "'2026-01-31 12:00' = coalesce(at, at), datetime('2026-01-31 12:01') < (t.at), ifnull(at, 0) IN ('2026-01-31 12:00') FROM t WHERE id = 1",
+            "1,0,1",
+        ),
+        (
+            "'2026-01-31T12:00:00.000000000Z'",
+            "2026-01-31T12:00:00.000000000Z",
+        ),
         ("max(old), min(new) FROM t WHERE new > 0", "NaN,0.1"),
         (
             "DISTINCT at FROM t WHERE at > '2026-01-31' ORDER BY at || ''",
@@ -413,6 +421,17 @@ fn values_keep_their_meaning() {
 }
 
 #[test]
+fn a_big_literal_keeps_its_name_and_gets_a_warning() {
+    let (csv, report) = print(
+        session(&SHOP, "SELECT 18446744073709551615", false),
+        Style::Csv,
+    )
+    .unwrap();
+    assert_eq!(csv, "18446744073709551615\n".repeat(2));
+    assert_eq!(report.notes.len(), 1);
+}
+
+#[test]
 fn what_would_write_or_mislead_is_refused() {
     for (query, error) in [
         ("DELETE FROM t", "read-only"),
@@ -435,6 +454,19 @@ fn what_would_write_or_mislead_is_refused() {
             "SELECT id FROM t WHERE big = '18446744073709551615'",
             "without quotes",
         ),
+        (
+            "SELECT id FROM t WHERE at > strftime('%s', 'now')",
+            "a time in quotes",
+        ),
+        (
+            "SELECT id FROM t WHERE flag IN (SELECT 'true')",
+            "without quotes",
+        ),
+        (
+            "SELECT day NOT IN ('2026-01-31', '1.2.2026') FROM t",
+            "a time in quotes",
+        ),
+        ("SELECT 18446744073709551615 - 1", "rounds"),
         ("SELECT sum(big) FROM t WHERE id IN (3, 4)", "rounds"),
     ] {
         let answer = answer(session(&SHOP, query, false));

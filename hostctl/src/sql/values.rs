@@ -10,6 +10,8 @@ use hostd_schema::{Cell, Column, Type};
 use rusqlite::types::ValueRef;
 use serde_json::Value;
 
+use crate::exit::Exit;
+
 /// The collation of timestamps and dates.
 pub(super) const INSTANT: &str = "instant";
 
@@ -79,6 +81,13 @@ impl Kind {
         }
     }
 
+    pub(super) fn refusal(self, column: &str, advice: &str) -> Exit {
+        Exit::invalid(format!(
+            "{column} has the type {}: compare it with {advice}",
+            self.name()
+        ))
+    }
+
     /// What to write instead, if comparing such a column with this value would mislead.
     pub(super) fn misfit(self, value: ValueRef<'_>, is_literal: bool) -> Option<&'static str> {
         const TIME: &str = "a time in quotes, such as '2026-01-31' or '2026-01-31 12:00', or with datetime('now', '-1 day')";
@@ -91,10 +100,11 @@ impl Kind {
         match (self, value) {
             (Self::Timestamp | Self::Date, ValueRef::Integer(_) | ValueRef::Real(_)) => Some(TIME),
             (Self::Integer, _) if text.is_some_and(is_big) => Some("digits without quotes"),
-            _ if !is_literal => None,
-            (Self::Timestamp | Self::Date, _) if Cell::parse_instant(text?).is_none() => Some(TIME),
+            (Self::Timestamp | Self::Date, _) if !is_word(text?) => Some(TIME),
             (Self::Boolean, _) if is_word(text?) => Some("true or false, without quotes"),
             (Self::Duration, _) if is_word(text?) => Some("nanoseconds, or with duration('1h30m')"),
+            _ if !is_literal => None,
+            (Self::Timestamp | Self::Date, _) if Cell::parse_instant(text?).is_none() => Some(TIME),
             (Self::Integer, ValueRef::Real(number)) if number >= i64::MAX as f64 => {
                 Some("digits, up to 18446744073709551615")
             }
@@ -177,7 +187,7 @@ pub(super) fn from_sql(value: ValueRef<'_>, kind: Option<Kind>) -> Cell<'_> {
                 return Cell::Bytes(bytes);
             };
             let typed = match kind {
-                None | Some(Kind::Timestamp) if is_sortable(bytes) => {
+                Some(Kind::Timestamp) if is_sortable(bytes) => {
                     Cell::parse_instant(text).map(Cell::Timestamp)
                 }
                 Some(Kind::Json) if text.starts_with(['[', '{']) => {

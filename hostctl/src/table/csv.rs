@@ -1,31 +1,32 @@
 //! Writes CSV (RFC 4180) in which no text becomes a spreadsheet's formula, and empty text differs from an absent value.
 
-/// The content of one cell.
-#[derive(Clone, Copy)]
-pub(crate) enum Value<'a> {
-    Absent,
-    /// Written as it is: `-5` is no formula.
-    Number(&'a str),
-    Text(&'a str),
-}
+use std::io::Write as _;
+
+use hostd_schema::Cell;
 
 /// Appends a line.
-pub(crate) fn push_row<'a>(out: &mut Vec<u8>, cells: impl IntoIterator<Item = Value<'a>>) {
-    for (number, cell) in cells.into_iter().enumerate() {
-        if number > 0 {
-            out.push(b',');
-        }
-        match cell {
-            Value::Absent => {}
-            Value::Number(digits) => out.extend(digits.as_bytes()),
-            Value::Text(text) => push_text(out, text),
-        }
+pub(crate) fn push_row(out: &mut Vec<u8>, cells: &[Cell<'_>]) {
+    for (number, cell) in cells.iter().enumerate() {
+        push_cell(out, number, cell);
     }
     out.push(b'\n');
 }
 
+/// Appends the cell with this position in its line. A number is written as it is: `-5` is no formula.
+pub(crate) fn push_cell(out: &mut Vec<u8>, position: usize, cell: &Cell<'_>) {
+    out.extend((position > 0).then_some(b','));
+    match cell {
+        Cell::Absent => {}
+        Cell::Text(text) => push_text(out, text),
+        Cell::Float(number) if !number.is_finite() => push_text(out, &cell.to_string()),
+        Cell::Bytes(_) | Cell::Json(_) => push_text(out, &cell.to_string()),
+        // These need no quotes, and writing to memory cannot fail.
+        _ => drop(write!(out, "{cell}")),
+    }
+}
+
 /// Appends a cell with text.
-pub(crate) fn push_text(out: &mut Vec<u8>, text: &str) {
+fn push_text(out: &mut Vec<u8>, text: &str) {
     let is_guarded = needs_apostrophe(text);
     let is_special = |byte| matches!(byte, b',' | b';' | b'"' | ..b' ');
     let is_padded = text.trim().len() < text.len();

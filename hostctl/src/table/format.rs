@@ -1,4 +1,4 @@
-//! The formats of files with rows.
+//! The formats of files with rows, and the words that all data tools share.
 
 use std::path::Path;
 
@@ -20,12 +20,17 @@ impl FileFormat {
     }
 }
 
-/// A name in a statement of SQLite.
-pub(super) fn quoted(name: &str) -> String {
+/// A name in a statement of SQL.
+pub(crate) fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 
 /// `1 row`, `2 rows`.
 pub(super) fn rows(count: u64) -> String {
     format!("{count} row{}", if count == 1 { "" } else { "s" })
+}
+
+/// The end of a line about a table.
+pub(super) fn sequence(last_id: Option<impl std::fmt::Display>) -> String {
+    last_id.map_or_else(String::new, |id| format!("; its sequence is at {id}"))
 }

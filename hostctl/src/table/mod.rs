@@ -3,7 +3,7 @@
 pub(crate) mod csv;
 mod edit;
 mod export;
-mod format;
+pub(crate) mod format;
 pub(crate) mod import;
 mod postgres;
 mod undo;

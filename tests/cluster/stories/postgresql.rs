@@ -171,12 +171,26 @@ fn views_grants_and_indexes_outlast_a_migration_a_restore_and_an_upgrade() {
         cluster.restart(1)?;
         follower.brings(postgres, sales, "ada|bigint")?;
 
+        // The upgrade leaves `notes` alone, so that table gets its row from the feed.
+        follower.wait("two loads", |it| it.loads() >= 2)?;
+        Signal::Stop.send(follower.process.pid())?;
+        let said = follower.said().len();
+        hostctl.call(&["note", "again"])?;
         upgrade("orders-next")?;
+        Signal::Continue.send(follower.process.pid())?;
         hostctl.call(&["cancel", "1"])?;
         let kept = "SELECT status, note, remark, to_regclass('orders.mine'), has_table_privilege('grafana', tableoid, 'SELECT') FROM orders.orders";
         follower.brings(postgres, kept, "cancelled|cancelled|mine|orders.mine|t")?;
+        ensure!(postgres.sql("SELECT text FROM orders.notes")? == "again");
+        follower.wait("only one table is loaded", |it| {
+            let since = it.said().split_off(said);
+            since
+                .rsplit_once("tables that differ")
+                .is_some_and(|(_, rest)| {
+                    rest.contains("orders.orders") && !rest.contains("orders.notes")
+                })
+        })?;
 
-        hostctl.call(&["note", "again"])?;
         postgres.sql("DROP TABLE orders.notes")?;
         follower.brings(postgres, "SELECT text FROM orders.notes", "again")?;
         ensure!(

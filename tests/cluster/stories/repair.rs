@@ -192,6 +192,17 @@ fn an_undo_puts_back_secrets_and_leaves_rows_that_were_changed_or_migrated() {
             0
         );
 
+        // Later writes happen to give the row its old value, and then that of the mistake.
+        let mistake = run(cluster, 0, "table put orders orders 2 total=9")?["revision"].take();
+        for total in [20, 9] {
+            run(
+                cluster,
+                0,
+                &format!("table put orders orders 2 total={total}"),
+            )?;
+            assert_eq!(undo(cluster, 4, &mistake)?["revisions"], json!([]));
+        }
+
         let delete = run(cluster, 0, "table delete orders orders 3")?["revision"].take();
         upgrade(cluster, "orders-migrated")?;
         assert_eq!(
@@ -258,6 +269,15 @@ fn unique_values_are_exchanged_in_a_plugin_that_keeps_its_own_indexes() {
         let shift = write(&[(1, "b"), (2, "c")])?;
         write(&[(5, "a")])?;
         assert_eq!(undo(cluster, 4, &shift)?["rows"], json!([]));
+        cluster
+            .hostctl()
+            .call(&["put", r#"{"id":5,"slug":"~a","labels":[]}"#])?;
+        for words in [
+            "table put posts posts 5 slug=e",
+            "table delete posts posts 5",
+        ] {
+            assert!(refusal(cluster, words)?.contains("'by_slug' with its own code"));
+        }
         cluster.hostctl().call(&["delete", "5"])?;
         assert_eq!(cluster.hostctl().call(&["entries"])?.trim(), "4");
         upgrade(cluster, "posts")?;

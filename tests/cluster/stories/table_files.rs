@@ -80,8 +80,43 @@ fn importing_an_export_restores_rows_and_keeps_their_secrets() {
             );
         }
         run("export zoo --to @/z.sqlite")?.ok()?;
+        assert_has(
+            &run("export zoo animals --to @/z.sqlite")?.refused(1, "failed")?,
+            "visits",
+        );
         run("export zoo --to @/all.csv --format sqlite")?.refused(1, "failed")?;
         assert_eq!(fs::read_to_string(file("all.csv"))?, all);
+
+        // The key is (house, id). No id could follow the second one.
+        for (id, option, sequence) in [
+            (7, "", 7),
+            (i64::MAX, "", 7),
+            (8, " --sequence 20", 20),
+            (30, " --sequence id", 30),
+        ] {
+            fs::write(
+                file("new.csv"),
+                all.replace(&u64::MAX.to_string(), &id.to_string()),
+            )?;
+            assert_has(
+                &run(&format!("import zoo animals @/new.csv{option}"))?.ok()?,
+                &format!("sequence is at {sequence}"),
+            );
+        }
+        assert_eq!(
+            run("import zoo animals @/new.csv --sequence house")?.code,
+            Some(2)
+        );
+        assert_has(
+            &run("import zoo animals @/new.csv --resume")?.ok()?,
+            "imported 0 rows",
+        );
+        assert_has(&run("export zoo --to @/z.csv")?.ok()?, "sequence is at 30");
+        let count = "-- all\nSELECT count(*) n FROM zoo.animals";
+        assert_eq!(
+            cluster.hostctl().ok(["sql", count, "-ocsv"])?.trim(),
+            "n\n5"
+        );
         Ok(())
     });
 }

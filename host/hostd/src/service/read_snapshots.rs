@@ -11,10 +11,9 @@ use hostd_machine::{Fault, View};
 use hostd_protocol::operation::Right;
 use hostd_protocol::rows::read::{IDLE_MAX, Open, ReadRequest, ReadResponse};
 use hostd_protocol::{CallError, FailureCode};
-use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::query::{crashed, too_many_long_queries};
+use super::query::{off_thread, too_many_long_queries};
 use super::{Service, TIMEOUT, failure, unreadable};
 use crate::access::permit;
 
@@ -89,7 +88,10 @@ impl ReadSnapshots {
     fn close(&self, number: u64) {
         let pinned = self.lock().open.remove(&number);
         // Freeing the changes of an interval takes a while.
-        tokio::spawn(aside(move || drop(pinned)));
+        tokio::spawn(off_thread(move || {
+            drop(pinned);
+            Ok(())
+        }));
     }
 
     fn touch(&self, caller: &Caller, number: u64) -> Result<Pinned, CallError> {
@@ -172,23 +174,11 @@ impl Service {
     ) -> Result<T, CallError> {
         let turn = timeout(TIMEOUT, self.long_queries.turns.take(caller.key()));
         let turn = turn.await.map_err(|_| too_many_long_queries())?;
-        let read = aside(move || {
+        let read = off_thread(move || {
             let _turn = turn;
-            read()
+            Ok(read())
         });
         read.await?
             .map_err(|fault| unreadable(fault, "the state cannot be read"))
     }
-}
-
-/// Runs work off the threads that serve. A simulator has one thread, and must not get others.
-async fn aside<T: Send + 'static>(
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, CallError> {
-    if Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
-        return Ok(work());
-    }
-    tokio::task::spawn_blocking(work)
-        .await
-        .map_err(|_| crashed())
 }

@@ -9,10 +9,9 @@ use hostd_protocol::{
     UpgradeCheck,
 };
 use serde::Serialize;
-use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::time::{Instant, timeout_at};
 
-use super::query::{crashed, too_many_long_queries};
+use super::query::{off_thread, too_many_long_queries};
 use super::{Service, TIMEOUT, failure, unreadable};
 
 impl Service {
@@ -83,12 +82,7 @@ impl Service {
                 .table_page(&identity, &query)
                 .map_err(unreadable_state)??)
         };
-        if Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
-            // A simulator has one thread and must not get others.
-            return read();
-        }
-        let read = tokio::task::spawn_blocking(read).await;
-        read.map_err(|_| crashed())?
+        off_thread(read).await
     }
 
     /// Compares a version's schema with those of the running version and of the stored rows. While the version is

@@ -116,7 +116,7 @@ pub struct Part {
     pub row_type: u64,
     /// What stays of a stored row; `None` for nothing.
     pub keep: Option<Keep>,
-    /// The table's sequence moves at least to this id. Except in an undo, it also passes each key that is one integer.
+    /// The table's sequence moves at least to this id. Except in an undo, it also passes an integer that ends a new key.
     pub sequence: Option<i64>,
     /// The rows.
     pub rows: Changes,

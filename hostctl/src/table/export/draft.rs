@@ -34,7 +34,7 @@ impl Draft {
     }
 
     /// Opens it as a database, in a transaction.
-    pub(super) fn database(&self) -> io::Result<Connection> {
+    pub(super) fn database(&self, is_exported: impl Fn(&str) -> bool) -> io::Result<Connection> {
         let mut header = [0; 72];
         let old = File::open(&self.target).and_then(|mut it| it.read_exact(&mut header));
         if old.is_ok() && !header.ends_with(&APPLICATION_ID) {
@@ -53,6 +53,16 @@ impl Draft {
                 )));
             }
         }
+        if old.is_ok() {
+            let mut lost = self.old_tables().map_err(io::Error::other)?;
+            lost.retain(|name| !is_exported(name));
+            if !lost.is_empty() {
+                return Err(io::Error::other(format!(
+                    "it has other tables or views, which would be lost ({}); remove it, or name another file",
+                    lost.join(", ")
+                )));
+            }
+        }
         let id = i32::from_be_bytes(APPLICATION_ID);
         let settings = format!(
             "PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; PRAGMA application_id = {id}; BEGIN"
@@ -62,6 +72,14 @@ impl Draft {
             .execute_batch(&settings)
             .map_err(io::Error::other)?;
         Ok(database)
+    }
+
+    fn old_tables(&self) -> rusqlite::Result<Vec<String>> {
+        let query = "SELECT name FROM sqlite_schema WHERE type IN ('table', 'view') AND name NOT GLOB 'sqlite_*'";
+        Connection::open(&self.target)?
+            .prepare(query)?
+            .query_map([], |row| row.get(0))?
+            .collect()
     }
 
     pub(super) fn publish(self) -> io::Result<()> {

@@ -70,6 +70,7 @@ struct Exported {
     table: String,
     rows: u64,
     file: PathBuf,
+    sequence: Option<String>,
 }
 
 pub(super) async fn run(global: &Global, export: Export) -> Result<(), Exit> {
@@ -183,7 +184,7 @@ impl Files<'_> {
         let (mut drafts, mut exported, mut database) = (Vec::new(), Vec::new(), None);
         if self.format == FileFormat::Sqlite {
             drafts.push(Draft::new(self.to)?);
-            database = Some(drafts[0].database()?);
+            database = Some(drafts[0].database(|name| tables.iter().any(|it| it.name == name))?);
         }
         for table in tables {
             let mut file = self.to.to_owned();
@@ -207,6 +208,7 @@ impl Files<'_> {
                 table: table.name.clone(),
                 rows,
                 file,
+                sequence: table.sequence.map(|it| it.to_string()),
             });
         }
         if let Some(database) = database {
@@ -286,12 +288,18 @@ fn report(global: &Global, plugin: &str, revision: &str, tables: &[Exported]) ->
             &serde_json::json!({"plugin": plugin, "revision": revision, "tables": tables}),
         );
     }
-    tables
-        .iter()
-        .try_for_each(|Exported { table, rows, file }| {
+    tables.iter().try_for_each(
+        |Exported {
+             table,
+             rows,
+             file,
+             sequence,
+         }| {
+            let sequence = format::sequence(sequence.as_ref());
             let (rows, file) = (format::rows(*rows), file.display());
             output::line(&format!(
-                "exported {rows} of {plugin}.{table} at revision {revision} to {file}"
+                "exported {rows} of {plugin}.{table} at revision {revision} to {file}{sequence}"
             ))
-        })
+        },
+    )
 }

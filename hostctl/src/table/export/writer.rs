@@ -30,22 +30,13 @@ impl<'a> Writer<'a> {
     }
 
     pub(in crate::table) fn csv_header(&self, out: &mut Vec<u8>) {
-        csv::push_row(
-            out,
-            self.columns.iter().map(|it| csv::Value::Text(&it.name)),
-        );
+        let names: Vec<_> = self.columns.iter().map(|it| Cell::Text(&it.name)).collect();
+        csv::push_row(out, &names);
     }
 
     pub(in crate::table) fn csv(&mut self, row: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
-        self.each_cell(row, |number, _, cell, text| {
-            out.extend((number > 0).then_some(b','));
-            match cell {
-                Cell::Absent => {}
-                Cell::Text(text) => csv::push_text(out, text),
-                Cell::Integer(_) => write!(out, "{cell}")?,
-                Cell::Float(number) if number.is_finite() => write!(out, "{cell}")?,
-                _ => csv::push_text(out, shown(&cell, text)),
-            }
+        self.each_cell(row, |number, _, cell, _| {
+            csv::push_cell(out, number, &cell);
             Ok(())
         })?;
         out.write_all(b"\n")

@@ -4,6 +4,7 @@ mod check;
 mod duplicates;
 mod input;
 mod read;
+mod sequence;
 mod spool;
 mod sqlite;
 #[cfg(test)]
@@ -45,6 +46,9 @@ pub(crate) struct Import {
     /// What to do if the table has a row with the same primary key
     #[arg(long, value_name = "ACTION", default_value = "refuse")]
     existing: Existing,
+    /// Also move the table's sequence to this id, or to the highest value of this field
+    #[arg(long, value_name = "N|FIELD")]
+    sequence: Option<String>,
     /// Check and count the rows, and write nothing
     #[arg(long)]
     dry_run: bool,
@@ -67,6 +71,7 @@ pub(super) async fn run(global: &Global, import: Import) -> Result<(), Exit> {
         plugin,
         table,
         existing,
+        sequence,
         dry_run,
         resume,
         file,
@@ -88,6 +93,7 @@ pub(super) async fn run(global: &Global, import: Import) -> Result<(), Exit> {
     let read = read.await;
     source.close().await;
     let (table, Checked { spool, .. }, needs_trial) = read?;
+    let last_id = sequence.map_or(Ok(None), |it| sequence::wanted(&it, &table, &spool))?;
 
     let upload = Upload {
         client: &client,
@@ -106,9 +112,13 @@ pub(super) async fn run(global: &Global, import: Import) -> Result<(), Exit> {
     let resumed = mark.filter(|_| resume);
     let (step, mut written) = (
         resumed.map_or(anew, |it| it.next),
-        resumed.map(|it| it.written),
+        resumed.filter(|it| !it.is_finished()).map(|it| it.written),
     );
     match resumed {
+        Some(mark) if mark.is_finished() => output::note(&format!(
+            "an import of these rows has finished at revision {}; to write them again, leave out --resume",
+            mark.written.revision
+        )),
         Some(_) => output::note(&format!("resuming after {} of {total} rows", step.from)),
         None if resume => {
             output::note("no import of these rows has begun; starting with the first row");
@@ -126,17 +136,24 @@ pub(super) async fn run(global: &Global, import: Import) -> Result<(), Exit> {
         }
         if dry_run {
             counts += written.unwrap_or_default().counts;
-            return Ok(report(global, &table, counts, None, true)?);
+            return Ok(report(global, &table, counts, None, None, true)?);
         }
     }
+    // First, so that the plugin gives out none of these ids meanwhile.
+    sequence::advance(&client, &table, last_id).await?;
     if step.from < total {
         written = Some(Box::pin(upload.write(step)).await?);
+    }
+    let sequence = sequence::read(&client, &table).await;
+    if sequence.is_err() {
+        output::warn("the sequence cannot be read now; `hostctl table export` shows it");
     }
     Ok(report(
         global,
         &table,
         written.unwrap_or_default().counts,
         written.map(|it| it.revision),
+        sequence.unwrap_or_default(),
         false,
     )?)
 }
@@ -211,6 +228,7 @@ fn report(
     table: &SourceTable,
     counts: Counts,
     revision: Option<Revision>,
+    sequence: Option<i64>,
     dry_run: bool,
 ) -> io::Result<()> {
     let Counts {
@@ -229,11 +247,13 @@ fn report(
         return output::json(&serde_json::json!({
             "plugin": plugin, "table": table, "dry_run": dry_run, "revision": revision.map(|it| it.to_string()),
             "rows": rows, "inserted": inserted, "updated": updated, "unchanged": unchanged, "skipped": skipped,
+            "sequence": sequence.map(|it| it.to_string()),
         }));
     }
     output::line(&format!(
-        "{} {} into {plugin}.{table}: {inserted} inserted, {updated} updated, {unchanged} unchanged, {skipped} skipped",
+        "{} {} into {plugin}.{table}: {inserted} inserted, {updated} updated, {unchanged} unchanged, {skipped} skipped{}",
         if dry_run { "would import" } else { "imported" },
-        format::rows(rows)
+        format::rows(rows),
+        format::sequence(sequence)
     ))
 }

@@ -199,6 +199,16 @@ fn secrets_that_an_export_leaves_out_are_omitted_and_not_absent() {
 }
 
 #[test]
+fn only_null_erases_an_optional_secret() {
+    let table = Table::new();
+    let pin = table.columns.iter().position(|it| it.is_secret).unwrap();
+    for (cell, stays) in [("", true), ("\"\"", true), ("NULL", false)] {
+        let checked = table.check(format!("id,pin\n1,{cell}\n").as_bytes(), "--null NULL");
+        assert_eq!(checked.unwrap().omitted.contains(&pin), stays, "{cell}");
+    }
+}
+
+#[test]
 fn files_as_spreadsheets_save_them_give_the_same_rows() {
     let table = Table::new();
     let expected = [

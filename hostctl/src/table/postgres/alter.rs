@@ -4,9 +4,10 @@ use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
 
 use super::stop::Stop;
-use super::table::{Table, list, quoted};
+use super::table::{Table, list};
 use crate::exit::Exit;
 use crate::output;
+use crate::table::format::quoted;
 
 /// The columns of a table, those of the primary key first and in its order.
 const COLUMNS: &str = "

@@ -81,7 +81,7 @@ impl<'a> Feed<'a> {
         if shapes == self.shapes {
             Ok(())
         } else {
-            Err(Stop::Reload(why.into()))
+            Err(Stop::Reshaped(why.into()))
         }
     }
 

@@ -11,26 +11,38 @@ use tokio_postgres::Client;
 
 use super::alter;
 use super::stop::Stop;
-use super::table::{Table, list, path, quoted};
-use super::target::Target;
+use super::table::{Table, list, path};
+use super::target::{Kept, Target};
 use crate::output;
 use crate::progress::Progress;
 use crate::source::Source;
+use crate::table::format::quoted;
 
-/// Returns the number of rows of each table.
-pub(super) async fn load(
+/// Returns the loaded tables with their numbers of rows. If some are kept, the transaction stays open until the feed has brought
+/// those at least as far.
+pub(super) async fn load<'t>(
     target: &Target,
     source: &Source,
-    tables: &[Table],
-) -> Result<Vec<u64>, Stop> {
+    tables: &'t [Table],
+    kept: &Kept,
+) -> Result<Vec<(&'t Table, u64)>, Stop> {
     let client = &target.client;
     let mut owned = target.owned(tables).await?;
     target.prepare().await?;
     client.batch_execute("BEGIN").await?;
+    for name in &kept.names {
+        let row = owned
+            .remove(name)
+            .ok_or_else(|| Stop::Reload(format!("{name} was dropped in PostgreSQL")))?;
+        let columns: Vec<_> = row.try_get("columns")?;
+        target
+            .note_loaded(name, row.try_get("shape")?, &columns, source)
+            .await?;
+    }
 
     let progress = source.progress("copying to PostgreSQL");
     let (mut counts, mut new, mut old) = (Vec::new(), Vec::new(), Vec::new());
-    for table in tables {
+    for table in tables.iter().filter(|it| !kept.names.contains(&it.name)) {
         let into = if let Some(row) = owned.remove(&table.name) {
             old.push((table, row.try_get::<_, Vec<String>>("columns")?));
             staging(old.len() - 1)
@@ -38,7 +50,7 @@ pub(super) async fn load(
             new.push(table);
             table.path.clone()
         };
-        counts.push(copy(client, source, table, &into).await?);
+        counts.push((table, copy(client, source, table, &into).await?));
     }
     // The rest may take long, and a read snapshot keeps disk space of its node.
     source.close().await;
@@ -70,7 +82,9 @@ pub(super) async fn load(
     for (name, row) in owned {
         remove(target, source, &name, &row.try_get::<_, Vec<_>>("columns")?).await?;
     }
-    client.batch_execute("COMMIT").await?;
+    if kept.names.is_empty() {
+        client.batch_execute("COMMIT").await?;
+    }
     Ok(counts)
 }
 

@@ -29,7 +29,7 @@ use self::feed::Feed;
 use self::server::Server;
 use self::stop::{Outage, Stop};
 use self::table::Table;
-use self::target::Target;
+use self::target::{Kept, Target};
 use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::past::At;
@@ -114,7 +114,11 @@ impl Job<'_> {
         let target = self.connect().await?;
         target.lock().await?;
         let source = Source::open(self.global, at, &self.purpose(), self.secrets).await?;
-        let loaded = async { self.load(&target, &source, &self.tables(&source)?).await }.await;
+        let loaded = async {
+            self.load(&target, &source, &self.tables(&source)?, &Kept::default())
+                .await
+        }
+        .await;
         source.close().await;
         loaded
     }
@@ -154,10 +158,15 @@ impl Job<'_> {
                 .follow_tables(client, &mut target, outage, is_stale)
                 .await
             {
-                Err(Stop::Reload(why)) => output::note(&format!("{why}: loading all rows again")),
+                Err(Stop::Reload(why)) => {
+                    output::note(&format!("{why}: loading all rows again"));
+                    *is_stale = true;
+                }
+                Err(Stop::Reshaped(why)) => {
+                    output::note(&format!("{why}: loading the tables that differ"));
+                }
                 failed => return failed,
             }
-            *is_stale = true;
             target.roll_back().await?;
         }
     }
@@ -173,9 +182,12 @@ impl Job<'_> {
         let source = Source::live(client, &self.purpose(), self.secrets).await?;
         let begun = async {
             let (tables, contents) = (self.tables(&source)?, source.contents());
-            let stored = target.position(&tables, &contents.cluster).await?;
-            let stored = stored.filter(|_| !*is_stale);
-            target.next_index = stored.unwrap_or(contents.until.index);
+            let kept = if *is_stale {
+                Kept::default()
+            } else {
+                target.kept(&tables, &contents.cluster).await?
+            };
+            target.next_index = kept.next_index.unwrap_or(contents.until.index);
             let query = FeedQuery {
                 cluster: contents.cluster.clone(),
                 plugin: self.plugin.into(),
@@ -184,13 +196,17 @@ impl Job<'_> {
                 from: FeedPosition::before(target.next_index),
                 component: None,
             };
+            if !kept.is_all && !kept.names.is_empty() {
+                // Fails before the load, if the feed does not reach back to the kept tables.
+                client.feed(query.clone()).await?;
+                (target.next_index, target.is_in_transaction) = (contents.until.index, true);
+            }
             let mut feed = Feed::new(client, query, &tables, source.dates());
-            let backlog = match stored {
-                Some(_) => None,
-                None => {
-                    feed.keep_during(self.load(target, &source, &tables))
-                        .await?
-                }
+            let backlog = if kept.is_all {
+                None
+            } else {
+                feed.keep_during(self.load(target, &source, &tables, &kept))
+                    .await?
             };
             Ok::<_, Stop>((tables, feed, backlog))
         }
@@ -250,14 +266,19 @@ impl Job<'_> {
         Ok(tables.into_iter().map(table).collect())
     }
 
-    /// Loads all rows, and prints the result.
-    async fn load(&self, target: &Target, source: &Source, tables: &[Table]) -> Result<(), Stop> {
-        let counts = load::load(target, source, tables).await?;
+    /// Loads the tables that are not kept, and prints the result.
+    async fn load(
+        &self,
+        target: &Target,
+        source: &Source,
+        tables: &[Table],
+        kept: &Kept,
+    ) -> Result<(), Stop> {
+        let counts = load::load(target, source, tables, kept).await?;
         for note in tables.iter().flat_map(|table| &table.notes) {
             output::note(note);
         }
-        let (schema, revision, loaded) =
-            (&self.schema, source.revision(), tables.iter().zip(counts));
+        let (schema, revision, loaded) = (&self.schema, source.revision(), counts.into_iter());
         match self.global.output {
             Format::Json => {
                 let loaded = loaded.map(|(table, rows)| json!({"table": table.name, "rows": rows}));

@@ -23,6 +23,8 @@ const TRANSIENT: [&str; 8] = [
 pub(super) enum Stop {
     /// The changes cannot be applied to what PostgreSQL has.
     Reload(String),
+    /// That holds only for the tables whose shapes have changed.
+    Reshaped(String),
     /// It may pass by itself.
     Transient(String),
     /// An error of the cluster, or one that needs the operator.
@@ -102,7 +104,7 @@ impl From<io::Error> for Stop {
 impl From<Stop> for Exit {
     fn from(stop: Stop) -> Self {
         match stop {
-            Stop::Reload(text) | Stop::Transient(text) => Self::Failed(text),
+            Stop::Reload(text) | Stop::Reshaped(text) | Stop::Transient(text) => Self::Failed(text),
             Stop::Exit(exit) => exit,
         }
     }

@@ -6,10 +6,12 @@ use std::sync::{Arc, Once};
 
 use hostd_protocol::hex;
 use hostd_schema::{Cell, Dates, Fields, Schema, Type};
+use serde_json::Value;
 
 use crate::exit::Exit;
 use crate::output;
 use crate::source::SourceTable;
+use crate::table::format::quoted;
 
 /// PostgreSQL cuts longer names off.
 const NAME_BYTES_MAX: usize = 63;
@@ -31,6 +33,7 @@ pub(super) struct Table {
     /// What is left out or has another name.
     pub(super) notes: Vec<String>,
     warned: Once,
+    warned_of_zero: Once,
 }
 
 pub(super) struct Column {
@@ -91,6 +94,7 @@ impl Table {
             shape: shape(&source.schema, source.table(), secrets, dates),
             notes,
             warned: Once::new(),
+            warned_of_zero: Once::new(),
             source,
         }
     }
@@ -150,7 +154,15 @@ impl Table {
             Cell::Absent => return None,
             Cell::Text(text) if !text.contains(['\0', ESCAPE]) => return Some(text.into()),
             Cell::Text(text) => escaped(text, "\0"),
-            Cell::Json(_) => {
+            Cell::Json(ref value) => {
+                if has_negative_zero(value) {
+                    self.warned_of_zero.call_once(|| {
+                        output::warn(&format!(
+                            "jsonb cannot hold -0: in {}.{} it becomes 0",
+                            self.name, column.name
+                        ));
+                    });
+                }
                 // What follows an escaped backslash is no escape.
                 let json = cell.to_string();
                 let parts = json.split(r"\\").map(|part| escaped(part, r"\u0000"));
@@ -172,6 +184,16 @@ impl Table {
             _ => cell.to_string(),
         };
         Some(text.into())
+    }
+}
+
+fn has_negative_zero(value: &Value) -> bool {
+    match value {
+        Value::Array(items) => items.iter().any(has_negative_zero),
+        Value::Object(fields) => fields.values().any(has_negative_zero),
+        _ => value
+            .as_f64()
+            .is_some_and(|it| it == 0.0 && it.is_sign_negative()),
     }
 }
 
@@ -258,10 +280,6 @@ fn free_name(wanted: &str, taken: &mut BTreeSet<String>) -> String {
     name(&wanted)
 }
 
-pub(super) fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
-}
-
 pub(super) fn path(schema: &str, table: &str) -> String {
     format!("{}.{}", quoted(schema), quoted(table))
 }
@@ -272,4 +290,17 @@ pub(super) fn list<'a>(prefix: &str, columns: impl IntoIterator<Item = &'a Colum
         .into_iter()
         .map(|it| format!("{prefix}{}", quoted(&it.name)));
     names.collect::<Vec<_>>().join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::has_negative_zero;
+
+    #[test]
+    fn negative_zero_is_found_inside_a_value() {
+        assert!(has_negative_zero(&json!({"a": [1, -0.0]})));
+        assert!(!has_negative_zero(&json!(["-0.0", -0.01, 0.0])));
+    }
 }

@@ -1,7 +1,7 @@
 //! One connection to the target. The table `_hostd_export` there says which tables are an export's, and which revision they
 //! have. It changes in the transaction of their rows.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use hostd_protocol::rows::feed::FeedPage;
@@ -9,9 +9,10 @@ use tokio_postgres::types::ToSql;
 use tokio_postgres::{Client, Row};
 
 use super::stop::Stop;
-use super::table::{Column, Table, list, path, quoted};
+use super::table::{Column, Table, list, path};
 use crate::exit::Exit;
 use crate::source::Source;
+use crate::table::format::quoted;
 
 /// Without changes the revision is stored this often. So `updated_at` shows that the follower lives, and it continues from a
 /// recent entry.
@@ -22,6 +23,16 @@ const STATE_COLUMNS: &str = "table_name text PRIMARY KEY, plugin text NOT NULL, 
     updated_at timestamptz NOT NULL, next_index bigint NOT NULL, relation regclass NOT NULL, shape text NOT NULL,
     columns text[] NOT NULL";
 
+/// The tables that the feed can bring up to date.
+#[derive(Default)]
+pub(super) struct Kept {
+    pub(super) names: BTreeSet<String>,
+    /// The first log entry that their rows lack.
+    pub(super) next_index: Option<u64>,
+    /// Whether no table is to be loaded or removed.
+    pub(super) is_all: bool,
+}
+
 pub(super) struct Target {
     pub(super) client: Client,
     pub(super) schema: String,
@@ -30,9 +41,9 @@ pub(super) struct Target {
     table: Option<String>,
     /// The path of `_hostd_export`.
     state: String,
-    /// The first log entry that the committed rows lack.
+    /// The first log entry that the committed or just loaded rows lack.
     pub(super) next_index: u64,
-    is_in_transaction: bool,
+    pub(super) is_in_transaction: bool,
     committed: Instant,
 }
 
@@ -141,25 +152,29 @@ impl Target {
         Ok(client.batch_execute(&create).await?)
     }
 
-    /// The log entry with which the feed can continue, if all tables have the same one, of this cluster and in their present shapes.
-    pub(super) async fn position(
-        &self,
-        tables: &[Table],
-        cluster: &str,
-    ) -> Result<Option<u64>, Stop> {
+    /// The tables that are of this cluster, in their present shapes, and at the same revision.
+    pub(super) async fn kept(&self, tables: &[Table], cluster: &str) -> Result<Kept, Stop> {
         let owned = self.owned(tables).await?;
-        let mut indexes = tables.iter().map(|table| {
+        let index = |table: &Table| {
             let row = owned.get(&table.name)?;
             let has = |column: &str, value: &str| row.try_get(column).ok() == Some(value);
             let index = row.try_get("next_index").ok().map(i64::cast_unsigned);
             index.filter(|_| has("cluster", cluster) && has("shape", &table.shape))
-        });
-        let first = indexes.next().flatten();
+        };
+        let next_index = tables.iter().filter_map(index).max();
+        let kept = tables
+            .iter()
+            .filter(|it| next_index.is_some() && index(it) == next_index);
+        let names: BTreeSet<_> = kept.map(|it| it.name.clone()).collect();
         let filled = owned
             .values()
             .filter(|row| row.try_get("shape").ok() != Some(""));
-        let is_complete = filled.count() == tables.len() && indexes.all(|index| index == first);
-        Ok(first.filter(|_| is_complete))
+        let is_all = filled.count() == tables.len() && names.len() == tables.len();
+        Ok(Kept {
+            names,
+            next_index,
+            is_all,
+        })
     }
 
     /// Notes that a table has the rows of a read snapshot. `shape` is empty for one that the plugin no longer has.
@@ -226,7 +241,7 @@ impl Target {
                     .await?;
             }
         }
-        if page.next.is_consistent() {
+        if page.next.is_consistent() && page.next.index >= self.next_index {
             self.commit(tables, page.next.index).await?;
         }
         Ok(())

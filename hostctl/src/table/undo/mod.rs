@@ -57,27 +57,31 @@ async fn undo(global: &Global, client: &Client, options: Undo) -> Result<(), Exi
         return Err(Exit::Usage("a revision looks like 2107-0".into()));
     };
     let cluster = client.identity().await?;
-    let mut effects = past::with(global, options.source, async |past| {
-        past.effects(&cluster, revision).await
-    })
-    .await?;
-    if effects.commands > 1 && options.revision.until != Some(Target::After(revision)) {
-        let (index, count) = (revision.index, effects.commands);
-        return Err(Exit::invalid(format!(
-            "the entry {index} has {count} commands: name one, such as {revision}; `hostctl log show {index}` lists them"
-        )));
-    }
-    if effects.rows.is_empty() && effects.others.is_empty() {
-        return Err(Exit::invalid(format!(
-            "{revision} ({}) has changed no row; `hostctl history` finds the call that has changed one",
-            call_words(&effects.line.logged).trim_end()
-        )));
-    }
-    let progress = Progress::start(&format!("comparing {} rows", effects.rows.len()));
-    let source = Source::live(client, &format!("table undo {revision}"), true).await?;
-    let rows = plan::rows(client, &source, &mut effects).await;
-    source.close().await;
-    let (mut rows, mut revisions) = (rows?, Vec::new());
+    let planned = past::with(global, options.source, async |past| {
+        let mut effects = past.effects(&cluster, revision).await?;
+        if effects.commands > 1 && options.revision.until != Some(Target::After(revision)) {
+            let (index, count) = (revision.index, effects.commands);
+            return Err(Exit::invalid(format!(
+                "the entry {index} has {count} commands: name one, such as {revision}; `hostctl log show {index}` lists them"
+            )));
+        }
+        if effects.rows.is_empty() && effects.others.is_empty() {
+            return Err(Exit::invalid(format!(
+                "{revision} ({}) has changed no row; `hostctl history` finds the call that has changed one",
+                call_words(&effects.line.logged).trim_end()
+            )));
+        }
+        let progress = Progress::start(&format!("comparing {} rows", effects.rows.len()));
+        let source = Source::live(client, &format!("table undo {revision}"), true).await?;
+        let rows = plan::rows(client, &source, &mut effects).await;
+        source.close().await;
+        drop(progress);
+        let mut rows = rows?;
+        plan::leave_rewritten(past, client, revision, &mut rows).await;
+        Ok((effects, rows, source.dates()))
+    });
+    let (effects, mut rows, dates) = Box::pin(planned).await?;
+    let (progress, mut revisions) = (Progress::start("putting back rows"), Vec::new());
     let batches = batches(&mut rows);
     let count = batches.len();
     for (number, batch) in batches.into_iter().enumerate() {
@@ -94,7 +98,7 @@ async fn undo(global: &Global, client: &Client, options: Undo) -> Result<(), Exi
         effects,
         rows,
         revisions,
-        dates: source.dates(),
+        dates,
         dry_run: options.dry_run,
     };
     report.print(global.output)

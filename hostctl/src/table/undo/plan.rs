@@ -12,7 +12,7 @@ use hostd_schema::{Dates, Schema, Secrets};
 use serde_json::Value;
 
 use crate::exit::Exit;
-use crate::past::unexpected;
+use crate::past::{Past, unexpected};
 use crate::source::{Source, SourceTable};
 
 /// A row that the command has changed.
@@ -41,7 +41,6 @@ impl Row {
         (&self.change.plugin, &self.change.table) == (&other.change.plugin, &other.change.table)
     }
 
-    /// Values are compared and not revisions, so that several calls can be undone from the last to the first.
     fn compare(&mut self, stored: Option<(Revision, &[u8])>) {
         let (revision, value) = stored.unzip();
         let [old, new] =
@@ -50,9 +49,34 @@ impl Row {
         self.verdict = match revision {
             _ if value == old => Verdict::Already,
             _ if value == new => Verdict::Undone,
-            Some(revision) => Verdict::Left(format!("changed again at {revision}")),
+            Some(revision) => changed_again(revision),
             None => Verdict::Left("deleted since".into()),
         };
+    }
+}
+
+fn changed_again(revision: Revision) -> Verdict {
+    Verdict::Left(format!("changed again at {revision}"))
+}
+
+/// Leaves the rows to which a later command has given the same values. An undo does not count, so that it can be repeated, and
+/// several calls can be undone from the last to the first.
+pub(super) async fn leave_rewritten(
+    past: &mut Past,
+    client: &Client,
+    undone: Revision,
+    rows: &mut [Row],
+) {
+    let writer = |row: &Row| match (&row.verdict, row.expect) {
+        (Verdict::Undone | Verdict::Already, Expect::Revision(at)) if at != undone => Some(at),
+        _ => None,
+    };
+    let writers = rows.iter().filter_map(writer).collect();
+    let undos = past.undos(client, &writers).await;
+    for row in rows {
+        if let Some(revision) = writer(row).filter(|it| !undos.contains(it)) {
+            row.verdict = changed_again(revision);
+        }
     }
 }
 

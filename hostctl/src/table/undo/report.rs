@@ -11,6 +11,7 @@ use crate::args::Format;
 use crate::exit::Exit;
 use crate::log::{call_words, caller, row_name, row_words};
 use crate::output::{self, Page};
+use crate::table::format::rows;
 
 /// Rows that the text lists as put back, unless it is a dry run.
 const SHOWN_ROWS: usize = 20;
@@ -41,7 +42,7 @@ impl Report {
             0 => Ok(()),
             left => Err(Exit::Incomplete(format!(
                 "{} of {} cannot be put back; see `hostctl log show {revision}` and `hostctl history`, and repair with `hostctl table put`",
-                rows(left),
+                rows(left as u64),
                 self.rows.len()
             ))),
         }
@@ -126,14 +127,17 @@ impl Report {
             page.line(&format!("not undone: {what} ({count})"));
         }
         if let already @ 1.. = self.with(Verdict::Already).count() {
-            page.line(&format!("already as before: {}", rows(already)));
+            page.line(&format!("already as before: {}", rows(already as u64)));
         }
         page.line(&match &self.revisions[..] {
-            _ if self.dry_run => format!("would put back {}; nothing was written", rows(undone)),
+            _ if self.dry_run => format!(
+                "would put back {}; nothing was written",
+                rows(undone as u64)
+            ),
             [] => "nothing was written".into(),
             revisions => format!(
                 "put back {} at revision {}",
-                rows(undone),
+                rows(undone as u64),
                 listed(revisions)
             ),
         });
@@ -157,8 +161,4 @@ fn listed(revisions: &[Revision]) -> String {
         .map(Revision::to_string)
         .collect::<Vec<_>>()
         .join(", ")
-}
-
-fn rows(count: usize) -> String {
-    format!("{count} {}", if count == 1 { "row" } else { "rows" })
 }

@@ -3,7 +3,7 @@
 use std::io::Cursor;
 use std::sync::LazyLock;
 
-use hostd_schema::{Column, Dates, Schema};
+use hostd_schema::{Cell, Column, Dates, Schema};
 use serde_json::{Value, json};
 
 use super::Target;
@@ -66,7 +66,7 @@ fn rows_of(file: &[u8]) -> Vec<Value> {
 fn run(bytes: &[u8]) {
     rows_of(bytes);
     let (text, mut file) = (String::from_utf8_lossy(bytes), b"text,u64\n".to_vec());
-    csv::push_row(&mut file, [csv::Value::Text(&text), csv::Value::Absent]);
+    csv::push_row(&mut file, &[Cell::Text(&text), Cell::Absent]);
     let texts: Vec<_> = rows_of(&file)
         .iter()
         .map(|row| row["text"].clone())

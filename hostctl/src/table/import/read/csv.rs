@@ -185,8 +185,8 @@ fn read_row(header: &Header, record: &Record, rows: &mut Rows<'_>) -> Result<(),
         );
         let given = match text {
             _ if is_bare && options.null.iter().any(|null| null == trimmed) => Given::Absent,
-            // It cannot be absent, and nobody means to erase a secret by leaving its cell empty.
-            "" if is_bare && column.is_secret && !column.is_optional => continue,
+            // Nobody means to erase a secret by leaving its cell empty.
+            "" if column.is_secret && (is_bare || !can_be_empty) => continue,
             "" if !can_be_empty || (is_bare && column.is_optional) => Given::Absent,
             _ if options.keep_apostrophes => Given::Text(text),
             _ => Given::Text(without_apostrophe(text)),
