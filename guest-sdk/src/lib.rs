@@ -236,6 +236,6 @@ pub mod __private {
         pub use crate::plugin::Unit;
         pub use crate::redis::RedisInfo;
         pub use crate::table::buffer::import_realloc;
-        pub use crate::table::key::{check_indexed, check_primary};
+        pub use crate::table::key::{check_indexed, write_primary};
     }
 }

@@ -227,7 +227,13 @@ impl<'name> Collection<'name> {
         }
         let old = V::decode(&value).ok_or_else(|| self.unreadable::<V>("row"))?;
         Ok(match convert(old).into_change()? {
-            Change::Keep(new) => vec![state_pair(&new)],
+            Change::Keep(new) if cfg!(target_arch = "wasm32") => vec![state_pair(&new)],
+            // A unit test has no host.
+            Change::Keep(new) => {
+                let mut key = collection_key(Tag::Row, R::Value::TABLE.name.as_bytes());
+                new.__write_primary_key(&mut key);
+                vec![(key, new.to_bytes())]
+            }
             Change::Remove => Vec::new(),
         })
     }

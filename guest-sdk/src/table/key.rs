@@ -102,9 +102,9 @@ impl<T: KeyField + ListItem> IndexField for Option<Vec<T>> {
     }
 }
 
-/// As [`check_indexed`]. It exists for its bound.
-pub fn check_primary<T: PrimaryKeyField>(field: &T) {
-    check_indexed(field);
+/// Appends a field of a primary key. It exists for its bound.
+pub fn write_primary<T: PrimaryKeyField>(field: &T, out: &mut Vec<u8>) {
+    field.write_key(out);
 }
 
 /// Panics if a hand-written [`KeyField`] disagrees with the host: look-ups would miss the row.

@@ -133,6 +133,9 @@ pub trait Row: Value {
     /// Checks the fields of its key and indexes that have a hand-written [`KeyField`].
     #[doc(hidden)]
     fn __check_keys(&self);
+
+    #[doc(hidden)]
+    fn __write_primary_key(&self, out: &mut Vec<u8>);
 }
 
 /// A table that is in the plugin's schema. `#[plugin(tables = […])]` implements it. Do not implement it by hand: hostd

@@ -1,5 +1,4 @@
-//! Gives the rows of a table to a plugin that renames it, and to one that splits it. No host is needed,
-//! unless a new row needs its key.
+//! Gives the rows of a table to a plugin that renames it, and to one that splits it. No host is needed.
 
 use hostd_sdk::Value as _;
 use hostd_sdk::bindings::Guest;
@@ -81,9 +80,15 @@ fn migrated(key: &[u8], value: &[u8]) -> Vec<(Vec<u8>, Vec<u8>)> {
 }
 
 #[test]
-fn a_row_can_be_removed() {
-    let name = String::new();
-    assert_eq!(migrated(ROW, &OldUser { name }.to_bytes()), []);
+fn a_row_is_stored_under_its_new_key_or_removed() {
+    let user = |name: &str| OldUser { name: name.into() }.to_bytes();
+    let login = "ada".into();
+    let new = (
+        b"\x06member\0\0\x02ada\0".to_vec(),
+        Member { login }.to_bytes(),
+    );
+    assert_eq!(migrated(ROW, &user("ada")), [new]);
+    assert_eq!(migrated(ROW, &user("")), []);
 }
 
 #[test]
@@ -108,11 +113,13 @@ fn a_row_of_another_type_fails_the_migration() {
 }
 
 #[test]
-fn conversions_of_a_table_share_its_sequence_and_a_cell_has_only_one() {
+fn all_conversions_of_a_table_run_and_a_cell_has_only_one() {
     let keys = |key: &[u8], value| -> Result<Vec<Vec<u8>>> {
         let rows = <Split as Guest>::migrate_key(1, key.to_vec(), value)?;
         Ok(rows.into_iter().map(|row| row.0).collect())
     };
+    let badges = keys(ROW, OldUser { name: "a".into() }.to_bytes()).unwrap();
+    assert_eq!(badges, [b"\x06badge\0\0\x02a\0", b"\x06badge\0\0\x02A\0"]);
     assert_eq!(keys(b"\x08users\0\0", vec![1]).unwrap(), [b"\x08badge\0\0"]);
     let twice = format!("{:?}", keys(b"\x02motto\0\0", Vec::new()));
     assert!(twice.contains("convert the cell 'motto'"), "{twice}");

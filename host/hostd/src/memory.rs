@@ -93,6 +93,8 @@ impl Budget {
             self.pipelines,
             self.live,
             self.watch,
+            // The keys of changed rows.
+            self.watch / 4,
         ];
         others.into_iter().fold(self.total, usize::saturating_sub)
     }
@@ -206,7 +208,7 @@ mod tests {
         // As in docs/install.md.
         assert_eq!(
             [256, 1024, 4096].map(|mib| rest(mib) >> 20),
-            [27, 404, 2827]
+            [25, 396, 2819]
         );
     }
 
@@ -218,7 +220,7 @@ mod tests {
         config.base.client_memory_bytes = 100 << 20;
         let after = Budget::of(&config);
         assert_eq!((after.watch, after.clients), (32 << 20, 100 << 20));
-        assert_eq!(before.state() - after.state(), (16 + 36) << 20);
+        assert_eq!(before.state() - after.state(), (16 + 4 + 36) << 20);
         config.base.watch_bytes = usize::MAX;
         assert_eq!(Budget::of(&config).state(), STATE_BYTES_MIN);
     }

@@ -21,7 +21,18 @@ use crate::sandbox::{Plugin, Shape};
 use crate::store::{Key, Layers, Span, Table, Writes, prefix_end, space_prefix};
 
 fn row_key(plugin: u32, shape: &Shape) -> Key {
-    Table::Writer.key(&[&plugin.to_be_bytes(), &shape.prefix, &shape.digest])
+    let mut key = Vec::new();
+    write_row_key(plugin, shape, &mut key);
+    key.into()
+}
+
+fn write_row_key(plugin: u32, shape: &Shape, key: &mut Vec<u8>) {
+    key.clear();
+    key.reserve(128);
+    key.push(Table::Writer as u8);
+    key.extend(plugin.to_be_bytes());
+    key.extend_from_slice(&shape.prefix);
+    key.extend_from_slice(&shape.digest);
 }
 
 /// Adds the rows for shapes in which a command is the first to write to these databases of a plugin.
@@ -31,28 +42,31 @@ pub(crate) fn note(
     shapes: &[Shape],
     writes: &mut Writes,
 ) -> Result<(), Fault> {
-    let mut written: Vec<&Shape> = Vec::new();
+    let (mut last, mut new, mut noted) = (None::<&Shape>, Vec::new(), Vec::new());
     for (key, write) in &*writes {
         let Some((space, own)) = write.as_ref().and_then(|_| key.split_first_chunk()) else {
             continue;
         };
-        let is_noted = written
-            .last()
-            .is_some_and(|last| own.starts_with(&last.prefix));
+        let is_noted = last.is_some_and(|last| own.starts_with(&last.prefix));
         let is_own = || {
             databases
                 .iter()
                 .any(|one| space_prefix(one.space) == *space)
         };
-        if matches!(own, [ROW_TAG | JOB_TAG, ..]) && !is_noted && is_own() {
-            written.extend(shapes.iter().find(|shape| own.starts_with(&shape.prefix)));
+        if matches!(own, [ROW_TAG | JOB_TAG, ..])
+            && !is_noted
+            && is_own()
+            && let Some(shape) = shapes.iter().find(|shape| own.starts_with(&shape.prefix))
+        {
+            last = Some(shape);
+            write_row_key(plugin, shape, &mut noted);
+            if layers.revision(&noted)?.is_none() {
+                new.push(shape);
+            }
         }
     }
-    for shape in written {
-        let key = row_key(plugin, shape);
-        if layers.revision(&key)?.is_none() {
-            writes.insert(key, Some(shape.json.clone()));
-        }
+    for shape in new {
+        writes.insert(row_key(plugin, shape), Some(shape.json.clone()));
     }
     Ok(())
 }

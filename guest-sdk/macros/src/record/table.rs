@@ -151,11 +151,11 @@ impl<'fields> Table<'fields> {
         let key_fields = key_types
             .clone()
             .rfold(quote!(()), |rest, ty| quote!((#ty, #rest)));
-        let key_checks = self.key.iter().map(|Field { member, ty, .. }| {
-            quote_spanned!(ty.span() => ::hostd_sdk::__private::__sdk::check_primary::<#ty>(&self.#member);)
+        let key_writes = self.key.iter().map(|Field { member, ty, .. }| {
+            quote_spanned!(ty.span() => ::hostd_sdk::__private::__sdk::write_primary::<#ty>(&self.#member, out);)
         });
         let indexed = self.indexes.iter().flat_map(|index| &index.fields);
-        let members = indexed.map(|field| &field.member);
+        let members = self.key.iter().chain(indexed).map(|field| &field.member);
         let infos = self.indexes.iter().map(Index::info);
         let numbered = self.indexes.iter().zip(1..);
         let constants = numbered.map(|(index, number)| index.constant(input, number));
@@ -175,8 +175,11 @@ impl<'fields> Table<'fields> {
                 type KeyFields = #key_fields;
                 type __Columns = __Columns;
 
+                fn __write_primary_key(&self, out: &mut ::std::vec::Vec<u8>) {
+                    #(#key_writes)*
+                }
+
                 fn __check_keys(&self) {
-                    #(#key_checks)*
                     #(::hostd_sdk::__private::__sdk::check_indexed(&self.#members);)*
                 }
             }

@@ -77,6 +77,8 @@ pub(crate) struct Service {
     long_queries: query::LongQueries,
     past: hostd_replica::NodePast,
     read_snapshots: read_snapshots::ReadSnapshots,
+    /// The batch of an import after the one that this node has last proposed.
+    next_batch: tokio::sync::watch::Sender<Option<hostd_protocol::rows::write::Step>>,
     /// Held while the rows of tables are counted.
     counting: Arc<tokio::sync::Mutex<()>>,
     live: LiveQueries,
@@ -146,6 +148,7 @@ impl Service {
             long_queries,
             past: hostd_replica::NodePast::default(),
             read_snapshots: read_snapshots::ReadSnapshots::default(),
+            next_batch: tokio::sync::watch::Sender::new(None),
             counting: Arc::default(),
             calls: Calls::default(),
             outbox,

@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use hostd_gateway::Caller;
 use hostd_machine::{Fault, View};
-use hostd_protocol::rows::write::{Purpose, Write, WriteRequest, WriteResponse, Written};
-use hostd_protocol::{CallError, Command, FailureCode, Rejection, RejectionCode, codec, hex};
-use tokio::time::{Instant, sleep};
+use hostd_protocol::rows::write::{Purpose, Step, Write, WriteRequest, WriteResponse, Written};
+use hostd_protocol::{
+    CallError, Command, FailureCode, Rejection, RejectionCode, codec, database, hex,
+};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{Service, TIMEOUT, failure};
 
@@ -15,6 +17,10 @@ const BYTES_MAX: usize = 33 << 20;
 
 /// Pause before a write is proposed again that waits for a migration.
 const PAUSE: Duration = Duration::from_millis(250);
+
+/// How long a batch of an import waits for the one before it, and how often it looks whether that is applied.
+const TURN_WAIT: Duration = Duration::from_secs(1);
+const TURN_POLL: Duration = Duration::from_millis(5);
 
 impl Service {
     pub(super) async fn write_rows(
@@ -53,17 +59,18 @@ impl Service {
                 format!("a write has at most {BYTES_MAX} bytes; write fewer rows at once");
             return Err(Rejection::new(RejectionCode::TooLarge, message).into());
         }
+        let mut next = self.await_turn(&write).await;
         let command = Command::Rows {
             principal: caller.identity.to_string(),
             write: Box::new(write),
         };
         let last_attempt = Instant::now() + TIMEOUT / 2;
         let reply = loop {
-            match self
+            let proposal = self
                 .replica
-                .write(command.clone(), Instant::now() + TIMEOUT)
-                .await?
-            {
+                .write(command.clone(), Instant::now() + TIMEOUT);
+            let pass_turn = async { next.take().map(|it| self.next_batch.send_replace(Some(it))) };
+            match tokio::join!(biased; proposal, pass_turn).0? {
                 Err(refusal) if refusal.code.is_for_now() && Instant::now() < last_attempt => {
                     sleep(PAUSE).await;
                 }
@@ -76,6 +83,29 @@ impl Service {
                 "the outcome is not that of a write of rows",
             )
         })
+    }
+
+    /// Puts the batches of an import back into their order: they come as requests of their own, and the machine refuses an
+    /// early one. Returns the step after this batch.
+    async fn await_turn(&self, write: &Write) -> Option<Step> {
+        let Purpose::Import(step) = write.purpose else {
+            return None;
+        };
+        let plugin = database::split(&write.parts.first()?.plugin).0;
+        let is_applied = || {
+            let mark = self.views.latest().import_mark(plugin, step.id);
+            matches!(mark, Ok(Some(it)) if (it.next.run, it.next.from) >= (step.run, step.from))
+        };
+        let (mut next, deadline) = (self.next_batch.subscribe(), Instant::now() + TURN_WAIT);
+        while step.from > 0
+            && *next.borrow_and_update() != Some(step)
+            && !is_applied()
+            && Instant::now() < deadline
+        {
+            let _ = timeout(TURN_POLL, next.changed()).await;
+        }
+        let from = step.from.saturating_add(write.count());
+        Some(Step { from, ..step })
     }
 
     /// Reads the newest view as a long query. The check of the admin's right has passed a read barrier.

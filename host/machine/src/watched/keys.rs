@@ -172,10 +172,18 @@ impl KeyCollector {
     }
 
     fn push(&mut self, key: &[u8]) {
-        let pairs = self.last.iter().zip(key);
-        let shared = pairs.take_while(|(a, b)| a == b).count();
-        let record = (shared, Bytes::new(&key[shared..]));
-        self.encoded = codec::append(&record, std::mem::take(&mut self.encoded));
+        // Whole words are quicker to compare, and nearly as short.
+        let words = self.last.as_chunks::<4>().0.iter().zip(key.as_chunks().0);
+        let shared = words.take_while(|(a, b)| a == b).count();
+        let (shared, suffix) = (4 * shared, &key[4 * shared..]);
+        if key.len() < 0x80 {
+            // The same bytes as below.
+            self.encoded.extend([shared as u8, suffix.len() as u8]);
+            self.encoded.extend_from_slice(suffix);
+        } else {
+            let record = (shared, Bytes::new(suffix));
+            self.encoded = codec::append(&record, std::mem::take(&mut self.encoded));
+        }
         key.clone_into(&mut self.last);
     }
 
