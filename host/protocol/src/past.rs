@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
 use crate::backup::{Point, Target};
+pub use crate::rows::write::FieldChange;
 use crate::{Call, LogLine, PluginDescription, Reply, Revision, TablePage, TableQuery};
 
 /// The most commands, or versions of a row, in one answer of a node.
@@ -200,19 +201,6 @@ impl ChangeKind {
             Self::Deleted => "deleted",
         }
     }
-}
-
-/// A field that differs between two versions of a row.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FieldChange {
-    /// Its name.
-    pub name: String,
-    /// Its value before, as JSON; `None` if it had none, or is secret.
-    pub old: Option<String>,
-    /// Its value afterwards, as JSON; `None` if it has none, or is secret.
-    pub new: Option<String>,
-    /// Whether only something secret differs.
-    pub is_secret: bool,
 }
 
 /// Which commands of the log to list.

@@ -4,7 +4,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::past::FieldChange;
 use crate::text::shortened;
 use crate::{Rejection, RejectionCode, Reply, Revision, codec};
 
@@ -439,4 +438,17 @@ pub struct Preview {
     pub after: Option<String>,
     /// The fields that differ.
     pub fields: Vec<FieldChange>,
+}
+
+/// A field that differs between two versions of a row.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FieldChange {
+    /// Its name.
+    pub name: String,
+    /// Its value before, as JSON; `None` if it had none, or is secret.
+    pub old: Option<String>,
+    /// Its value afterwards, as JSON; `None` if it has none, or is secret.
+    pub new: Option<String>,
+    /// Whether only something secret differs.
+    pub is_secret: bool,
 }
