@@ -6,7 +6,7 @@ use rusqlite::vtab::{IndexConstraintOp as Op, IndexInfo};
 
 use super::ranges::Operator;
 use super::table::Table;
-use super::values::Kind;
+use super::values::{Kind, never_equal};
 use crate::exit::Exit;
 
 /// Costs, in rows of a scan: of a look-up, and of a row that is read through an index.
@@ -205,6 +205,11 @@ impl Table {
             };
             if has_own_collation && let Some(value) = literal {
                 self.check(column, value, true)?;
+                if matches!(operator, None | Some(Operator::Equal | Operator::Is))
+                    && let Some(warning) = never_equal(&self.columns[column], value)
+                {
+                    self.note(warning);
+                }
             }
             let fits = |operator: &Operator| (*operator == Operator::Match) == (kind == Kind::Json);
             if is_usable

@@ -196,6 +196,14 @@ fn declare(source: &Source, query: &mut Query, report: &mut Report) -> Vec<Strin
         let kind = kinds.next().filter(|first| kinds.all(|it| it == *first))?;
         Some(kind.refusal(name, kind.misfit(ValueRef::Text(text.as_bytes()), true)?))
     });
+    for (name, text) in query.listed_texts() {
+        let warnings: Option<Vec<_>> = columns
+            .iter()
+            .filter(|it| it.name.eq_ignore_ascii_case(name))
+            .map(|it| values::never_equal(it, ValueRef::Text(text.as_bytes())))
+            .collect();
+        report.notes.extend(warnings.unwrap_or_default());
+    }
     if query.has_big_integers() {
         report.has_big_integers = true;
         let note = "warning: the query has an integer beyond ±2^63: one that fits a u64 is compared and printed exactly, but arithmetic and CAST change it";

@@ -432,6 +432,25 @@ fn a_big_literal_keeps_its_name_and_gets_a_warning() {
 }
 
 #[test]
+fn a_literal_that_an_enum_or_a_list_never_equals_gets_a_warning() {
+    for (condition, advice) in [
+        ("state = 'Open'", Some("'paid', 'open'")),
+        ("state IN ('paid', 'Open')", Some("'paid', 'open'")),
+        ("tags = 'a'", Some("tags MATCH 'item'")),
+        ("state = 'open' AND tags = '[]'", None),
+        ("state > 'a' AND tags MATCH 'a'", None),
+    ] {
+        let query = format!("SELECT id FROM t WHERE {condition}");
+        let (_, report) = print(session(&SHOP, &query, false), Style::Csv).unwrap();
+        let is_right = match advice {
+            Some(advice) => report.notes.iter().any(|it| it.ends_with(advice)),
+            None => report.notes.is_empty(),
+        };
+        assert!(is_right, "{query}: {report:?}");
+    }
+}
+
+#[test]
 fn what_would_write_or_mislead_is_refused() {
     for (query, error) in [
         ("DELETE FROM t", "read-only"),

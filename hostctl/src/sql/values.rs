@@ -121,6 +121,26 @@ impl Kind {
     }
 }
 
+/// A warning if no value of an enum or a list can equal this literal.
+pub(super) fn never_equal(column: &Column, literal: ValueRef<'_>) -> Option<String> {
+    let (name, text) = (&column.name, item_text(literal)?);
+    match &column.ty {
+        Type::List(_) if !text.starts_with('[') => Some(format!(
+            "warning: {name} is a list, which never equals an item; write {name} MATCH 'item'"
+        )),
+        Type::Enum(variants)
+            if !text.starts_with('{') && variants.iter().all(|it| it.name != text) =>
+        {
+            let names: Vec<_> = variants.iter().map(|it| it.name.as_str()).collect();
+            Some(format!(
+                "warning: {name} is compared with a value that it never has; its variants are '{}'",
+                names.join("', '")
+            ))
+        }
+        _ => None,
+    }
+}
+
 pub(super) fn text_of(value: ValueRef<'_>) -> Option<&str> {
     match value {
         ValueRef::Text(text) => str::from_utf8(text).ok(),

@@ -117,6 +117,10 @@ fn a_put_is_typed_logged_and_seen_by_indexes_and_live_queries() {
                 "table put orders orders 1 totl=1",
                 "`totl` is not a known field",
             ),
+            (
+                "table put orders orders 1 --unset customer",
+                "`customer` must have a value",
+            ),
             ("table put orders orders 1 id=2", "cannot change"),
             ("table put orders orders 1 total=1 --if-absent", "duplicate"),
             ("table put orders orders 2 total=1", "`customer` is missing"),
@@ -142,6 +146,7 @@ fn a_put_is_typed_logged_and_seen_by_indexes_and_live_queries() {
         wait_for("the audit line", WAIT_TIMEOUT, || {
             audit().contains("table put orders orders 70\"")
         })?;
+        assert!(audit().contains("table delete orders orders 2 (check)"));
         assert!(!(shown + &audit()).contains("hush"));
 
         hostctl.ok(["plugin", "limits", "data_bytes_max=1"])?;

@@ -103,6 +103,16 @@ fn importing_an_export_restores_rows_and_keeps_their_secrets() {
                 &format!("sequence is at {sequence}"),
             );
         }
+        assert_has(
+            &run("import zoo animals @/diet.csv --existing update")?.ok()?,
+            "last revision ",
+        );
+        assert_has(
+            &cluster
+                .hostctl()
+                .ok(["log", "show", "--command", "table-import"])?,
+            "zoo animals: rows 1 to 1 of 1",
+        );
         assert_eq!(
             run("import zoo animals @/new.csv --sequence house")?.code,
             Some(2)

@@ -255,5 +255,12 @@ fn report(
         if dry_run { "would import" } else { "imported" },
         format::rows(rows),
         format::sequence(sequence)
-    ))
+    ))?;
+    match revision {
+        Some(revision) if inserted + updated > 0 => output::line(&format!(
+            "last revision {revision}; `hostctl log show --command table-import` lists the batches, and \
+             `hostctl table undo REVISION` takes one back"
+        )),
+        _ => Ok(()),
+    }
 }

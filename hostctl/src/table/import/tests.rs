@@ -30,6 +30,11 @@ struct Table {
 
 impl Table {
     fn new() -> Self {
+        Self::with_fields(vec![json!({"name": "id", "type": "u64"})])
+    }
+
+    /// With these before the optional ones. `id` is the key.
+    fn with_fields(mut fields: Vec<Value>) -> Self {
         let types = json!({
             "name": "text", "email": "text", "unit_price": "f64", "ratio": "f32", "count": "i64", "paid": "bool", "day": "date",
             "at": "timestamp", "time": "time", "nap": "duration", "photo": "bytes", "digest": {"fixed_bytes": 3}, "pin": "u16",
@@ -38,7 +43,6 @@ impl Table {
             "nested": {"map": ["text", {"list": {"tuple": [{"option": "f64"}, "u64"]}}]},
             "keeper": {"record": [{"name": "name", "type": "text"}, {"name": "phone", "type": "text", "secret": true}]},
         });
-        let mut fields = vec![json!({"name": "id", "type": "u64"})];
         for (name, ty) in types.as_object().unwrap() {
             fields.push(json!({"name": name, "type": {"option": ty}, "secret": name == "pin"}));
         }
@@ -331,6 +335,28 @@ fn a_refusal_names_the_place_and_the_remedy() {
             "{}: {reasons:?}",
             file.escape_ascii()
         );
+    }
+}
+
+#[test]
+fn an_empty_key_needs_quotes_and_a_list_needs_json() {
+    let table = Table::with_fields(vec![
+        json!({"name": "id", "type": "text"}),
+        json!({"name": "tags", "type": {"list": "text"}}),
+    ]);
+    for (file, reason) in [
+        (
+            "id,tags\n,[]\n",
+            "line 2, column 1 (id): the primary key is empty",
+        ),
+        ("id,tags\na,\"bug, ui\"\n", "must be JSON, such as ["),
+    ] {
+        let refusal = format!("{:?}", table.check(file.as_bytes(), "").err());
+        assert!(refusal.contains(reason), "{refusal}");
+    }
+    let rows = [table.encode(&json!({"id": "", "tags": []}))];
+    for file in table.export(&rows, true) {
+        assert_eq!(table.rows(&file, ""), rows);
     }
 }
 

@@ -188,6 +188,10 @@ fn read_row(header: &Header, record: &Record, rows: &mut Rows<'_>) -> Result<(),
             // Nobody means to erase a secret by leaving its cell empty.
             "" if column.is_secret && (is_bare || !can_be_empty) => continue,
             "" if !can_be_empty || (is_bare && column.is_optional) => Given::Absent,
+            "" if !is_quoted && rows.key.contains(&column.name) => {
+                rows.empty_key(position, &column.name);
+                continue;
+            }
             _ if options.keep_apostrophes => Given::Text(text),
             _ => Given::Text(without_apostrophe(text)),
         };
@@ -198,18 +202,7 @@ fn read_row(header: &Header, record: &Record, rows: &mut Rows<'_>) -> Result<(),
                     field,
                     "NULL and \\N are kept as text; --null NULL makes such a value absent",
                 );
-            } else if matches!(
-                text.as_bytes(),
-                [
-                    b'1'..=b'9',
-                    b'.' | b',',
-                    ..,
-                    b'E',
-                    b'+',
-                    b'1'..=b'9',
-                    b'0'..=b'9'
-                ]
-            ) {
+            } else if looks_rounded(text) {
                 rows.warn(
                     position,
                     field,
@@ -220,4 +213,19 @@ fn read_row(header: &Header, record: &Record, rows: &mut Rows<'_>) -> Result<(),
         rows.set(position, field, given)?;
     }
     rows.end()
+}
+
+fn looks_rounded(text: &str) -> bool {
+    matches!(
+        text.as_bytes(),
+        [
+            b'1'..=b'9',
+            b'.' | b',',
+            ..,
+            b'E',
+            b'+',
+            b'1'..=b'9',
+            b'0'..=b'9'
+        ]
+    )
 }

@@ -47,7 +47,7 @@ pub(crate) struct Rows<'a> {
     pub(super) options: &'a Options,
     pub(super) cells: Cells<'a>,
     pub(super) findings: Findings,
-    key: &'a [String],
+    pub(super) key: &'a [String],
     sink: Sink<'a>,
     /// The fields of the current row in the file's order, and where each field of the table is among them.
     encoded: Vec<u8>,
@@ -193,6 +193,10 @@ impl<'a> Rows<'a> {
                 ) if column.is_optional => {
                     format!("; if it means no value, use --null '{text}'")
                 }
+                _ if problem == "must be JSON" => match column.ty {
+                    Type::List(_) | Type::Tuple(_) => r#", such as ["a", "b"] or [1, 2]"#.into(),
+                    _ => r#", such as {"name": "value"}"#.into(),
+                },
                 _ => String::new(),
             };
             self.problem(
@@ -268,6 +272,14 @@ impl<'a> Rows<'a> {
             "",
             &format!("the table has no field {name}; use --rename {name}=FIELD or --ignore {name}"),
         );
+    }
+
+    pub(super) fn empty_key(&mut self, position: usize, name: &str) {
+        let text = format!(
+            "the primary key is empty; if this is no row, use --ignore-line {}, and for an empty key write \"\"",
+            self.cells.line
+        );
+        self.problem(position, name, &text);
     }
 
     pub(crate) fn problem(&mut self, position: usize, name: &str, text: &str) {
