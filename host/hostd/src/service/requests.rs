@@ -25,14 +25,7 @@ impl Service {
         caller: &Caller,
         request: Request,
     ) -> Result<Response, CallError> {
-        let mut operation = request.operation();
-        // A real write begins with the same check as a dry run, so the node cannot tell which it is.
-        if matches!(request, Request::WriteRows(_))
-            && matches!(operation.retry, hostd_protocol::operation::Retry::Read)
-            && let Some(words) = operation.audit.strip_suffix(" --dry-run")
-        {
-            operation.audit = format!("{words} (check)").into();
-        }
+        let operation = request.operation();
         self.until_served(&operation).await?;
         let download = match &request {
             Request::Snapshot(SnapshotRequest::Read { id, .. }) => Some(id.clone()),

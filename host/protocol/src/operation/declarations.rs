@@ -250,13 +250,13 @@ fn write_rows(request: &WriteRequest) -> Operation {
     let read = |words: String| declare(Administer, Read, words).since(TABLES);
     match request {
         WriteRequest::Write(write) => rows(write),
-        WriteRequest::Check(write) => read(format!("{} --dry-run", rows(write).audit)),
+        WriteRequest::Check(write) => read(format!("{} (check)", rows(write).audit)),
         WriteRequest::Edit(edit, once) => {
             let retry = once.as_ref().map_or(ChangeOnce, |_| Idempotent);
             declare(Administer, retry, edit.audit()).since(TABLES)
         }
         WriteRequest::Preview(edit) if edit.action == Action::Get => read(edit.audit()),
-        WriteRequest::Preview(edit) => read(format!("{} --dry-run", edit.audit())),
+        WriteRequest::Preview(edit) => read(format!("{} (check)", edit.audit())),
         WriteRequest::Mark(..) => read("table import".into()).unaudited(),
     }
 }

@@ -9,7 +9,7 @@ use super::{description, load, record};
 use crate::{Schema, value};
 
 fn table(id: Value, indexes: Value) -> Value {
-    let row = record(&[("id", id), ("tags", json!({"list": "text"}))]);
+    let row = record(&[("id", id), ("tags", json!({"list": {"list": "text"}}))]);
     json!({"tables": [{"name": "t", "row": row, "key": ["id"], "indexes": indexes}]})
 }
 
