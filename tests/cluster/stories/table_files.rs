@@ -145,6 +145,10 @@ fn an_import_is_resumed_and_survives_a_failover() {
         // Each row has an index entry, so the third batch is too much.
         hostctl.ok(["plugin", "limits", "keys_max=5000"])?;
         assert_has(&table(cluster, import)?.stderr, "2000 of 12000 rows");
+        assert_has(
+            &table(cluster, "export orders orders --to @/part.csv")?.ok()?,
+            "sequence is at 12000",
+        );
         hostctl.ok(["plugin", "limits", "keys_max=default"])?;
         assert_has(
             &table(cluster, import)?.refused(3, "invalid_argument")?,

@@ -93,13 +93,14 @@ pub(super) async fn run(global: &Global, import: Import) -> Result<(), Exit> {
     let read = read.await;
     source.close().await;
     let (table, Checked { spool, .. }, needs_trial) = read?;
-    let last_id = sequence.map_or(Ok(None), |it| sequence::wanted(&it, &table, &spool))?;
+    let last_id = sequence::last_id(sequence.as_deref(), &table, &spool)?;
 
     let upload = Upload {
         client: &client,
         table: &table,
         input: &input,
         spool: &spool,
+        last_id,
     };
     let (id, total) = (upload.id(), spool.rows);
     let mark = client.import_mark(&table.plugin, id).await?;
@@ -139,10 +140,10 @@ pub(super) async fn run(global: &Global, import: Import) -> Result<(), Exit> {
             return Ok(report(global, &table, counts, None, None, true)?);
         }
     }
-    // First, so that the plugin gives out none of these ids meanwhile.
-    sequence::advance(&client, &table, last_id).await?;
     if step.from < total {
         written = Some(Box::pin(upload.write(step)).await?);
+    } else {
+        sequence::advance(&client, &table, last_id).await?;
     }
     let sequence = sequence::read(&client, &table).await;
     if sequence.is_err() {

@@ -1,4 +1,4 @@
-//! `--sequence`: moves a table's sequence further than the keys of new rows do.
+//! Where an import moves its table's sequence.
 
 use std::io;
 
@@ -10,8 +10,22 @@ use super::spool::Spool;
 use crate::exit::Exit;
 use crate::source::{Source, SourceTable};
 
-/// The id that the option names: a number, or the highest value of a field in the file.
-pub(super) fn wanted(word: &str, table: &SourceTable, spool: &Spool) -> Result<Option<i64>, Exit> {
+/// The highest of the file's ids, and of what `--sequence` names.
+pub(super) fn last_id(
+    option: Option<&str>,
+    table: &SourceTable,
+    spool: &Spool,
+) -> Result<Option<i64>, Exit> {
+    let is_id = |name: &&str| IdField::named(&table.schema, table.table(), name).is_some();
+    let key = table.table().key.last().map(String::as_str).filter(is_id);
+    let mut words = key.into_iter().chain(option);
+    words.try_fold(None, |highest, word| {
+        Ok(wanted(word, table, spool)?.max(highest))
+    })
+}
+
+/// The id that a word names: a number, or the highest value of a field in the file.
+fn wanted(word: &str, table: &SourceTable, spool: &Spool) -> Result<Option<i64>, Exit> {
     let named = |name: &str| IdField::named(&table.schema, table.table(), name);
     let Some(field) = named(word) else {
         let key = table.table().key.iter().filter_map(|name| named(name));

@@ -22,6 +22,8 @@ pub(super) struct Upload<'a> {
     pub(super) table: &'a SourceTable,
     pub(super) input: &'a Input,
     pub(super) spool: &'a Spool,
+    /// The first batch moves the sequence there, so that the plugin gives out none of the file's ids meanwhile.
+    pub(super) last_id: Option<i64>,
 }
 
 impl Upload<'_> {
@@ -128,7 +130,7 @@ impl Upload<'_> {
                 fields: omitted.iter().map(|it| *it as u16).collect(),
                 nested_secrets: true,
             }),
-            sequence: None,
+            sequence: self.last_id,
             rows,
         };
         parts.into_iter().map(part).collect()
