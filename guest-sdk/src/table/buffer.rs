@@ -2,8 +2,8 @@
 
 #![expect(unsafe_code, reason = "the host writes its results into a buffer")]
 
-use core::cell::Cell;
-use core::mem::ManuallyDrop;
+use core::cell::{Cell, RefCell};
+use core::mem;
 use core::ops::{Deref, DerefMut};
 use core::ptr::NonNull;
 
@@ -11,49 +11,23 @@ use crate::bindings::hostd::plugin::tables;
 
 /// Capacity of a new buffer. Most rows fit.
 const FIRST_BYTES: usize = 1 << 10;
-/// The most memory of the unused buffers that an instance keeps.
-const KEPT_BYTES_MAX: usize = 256 << 10;
+/// Limits of the unused buffers that an instance keeps.
+const KEPT_MAX: usize = 8;
+const KEPT_BYTES_MAX: usize = 128 << 10;
 
 thread_local! {
-    /// A linked list. It has no destructor, for which each use would check.
-    static UNUSED: ManuallyDrop<Cell<Option<Box<Node>>>> = const { ManuallyDrop::new(Cell::new(None)) };
+    static UNUSED: RefCell<Vec<Vec<u8>>> = const { RefCell::new(Vec::new()) };
     /// The empty vector that gets the result of the running call.
     static RECEIVER: Cell<Option<NonNull<Vec<u8>>>> = const { Cell::new(None) };
 }
 
 /// A vector whose memory goes to the next one.
-pub(super) struct Buffer(ManuallyDrop<Box<Node>>);
-
-struct Node {
-    bytes: Vec<u8>,
-    next: Option<Box<Node>>,
-    /// While it is unused: its memory, and that of the nodes after it.
-    kept_bytes: usize,
-}
+pub(super) struct Buffer(Vec<u8>);
 
 impl Buffer {
-    #[inline]
     pub(super) fn new() -> Self {
-        let unused = UNUSED.with(|first| {
-            let mut node = first.take()?;
-            first.set(node.next.take());
-            Some(node)
-        });
-        Self(ManuallyDrop::new(unused.unwrap_or_else(Self::allocate)))
-    }
-
-    #[cold]
-    #[inline(never)]
-    #[allow(
-        clippy::unnecessary_box_returns,
-        reason = "the allocation stays out of line"
-    )]
-    fn allocate() -> Box<Node> {
-        Box::new(Node {
-            bytes: Vec::with_capacity(FIRST_BYTES),
-            next: None,
-            kept_bytes: 0,
-        })
+        let unused = UNUSED.with_borrow_mut(Vec::pop);
+        Self(unused.unwrap_or_else(|| Vec::with_capacity(FIRST_BYTES)))
     }
 
     #[inline]
@@ -68,32 +42,25 @@ impl Buffer {
     #[inline]
     fn receive(call: impl FnOnce() -> Option<Vec<u8>>) -> Option<Self> {
         let mut buffer = Self::new();
-        RECEIVER.set(Some(NonNull::from(&mut *buffer)));
+        RECEIVER.set(Some(NonNull::from(&mut buffer.0)));
         let result = call();
         if RECEIVER.take().is_some() {
-            buffer.extend(result?);
-            return Some(buffer);
+            return result.map(Self);
         }
-        let length = ManuallyDrop::new(result?).len();
+        let length = mem::ManuallyDrop::new(result?).len();
         // SAFETY: `import_realloc` has reserved so many bytes, and the host has written them.
-        unsafe { buffer.set_len(length) };
+        unsafe { buffer.0.set_len(length) };
         Some(buffer)
     }
 }
 
 impl Drop for Buffer {
     fn drop(&mut self) {
-        // SAFETY: nothing uses a buffer after this.
-        let mut node = unsafe { ManuallyDrop::take(&mut self.0) };
-        UNUSED.with(|first| {
-            let next = first.take();
-            node.kept_bytes = node.bytes.capacity() + next.as_ref().map_or(0, |it| it.kept_bytes);
-            if node.kept_bytes > KEPT_BYTES_MAX {
-                return first.set(next);
+        UNUSED.with_borrow_mut(|unused| {
+            if unused.len() < KEPT_MAX && self.0.capacity() <= KEPT_BYTES_MAX {
+                self.0.clear();
+                unused.push(mem::take(&mut self.0));
             }
-            node.bytes.clear();
-            node.next = next;
-            first.set(Some(node));
         });
     }
 }
@@ -102,13 +69,13 @@ impl Deref for Buffer {
     type Target = Vec<u8>;
 
     fn deref(&self) -> &Vec<u8> {
-        &self.0.bytes
+        &self.0
     }
 }
 
 impl DerefMut for Buffer {
     fn deref_mut(&mut self) -> &mut Vec<u8> {
-        &mut self.0.bytes
+        &mut self.0
     }
 }
 
