@@ -43,9 +43,6 @@ pub(super) fn register(connection: &Connection, shared: &Arc<Shared>) -> Result<
     if code != ffi::SQLITE_OK {
         return Err(Error::SqliteFailure(ffi::Error::new(code), None));
     }
-    // A large sort would map its whole file into memory, and no pragma prevents that.
-    // SAFETY: this operation takes an open connection and an `int`.
-    unsafe { ffi::sqlite3_test_control(ffi::SQLITE_TESTCTRL_SORTER_MMAP, connection.handle(), 0) };
     connection.create_module("hostd", &MODULE, Some(AssertUnwindSafe(Arc::clone(shared))))
 }
 
