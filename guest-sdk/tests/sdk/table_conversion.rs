@@ -108,7 +108,7 @@ fn a_row_of_another_type_fails_the_migration() {
     let Err(Rejection::Rejected(refusal)) = outcome else {
         panic!("{outcome:?}");
     };
-    let expected = "the table 'users' has a row '7' that is not of the type";
+    let expected = "the table 'users' has a row that is not of the type";
     assert!(refusal.message.starts_with(expected), "{refusal:?}");
 }
 

@@ -372,6 +372,36 @@ fn migrations_lose_nothing_and_their_planted_bugs_are_found() {
     }
 }
 
+#[test]
+fn tables_withstand_faults_and_their_planted_bugs_are_found() {
+    let faults = "power-loss-of-leader,isolate-leader";
+    let run = ["--load", "tables", "--only", faults, "--seed"];
+    let outcome = one(&[&run[..], &["1"]].concat());
+    assert_eq!(outcome["violation"], Value::Null);
+    for what in [
+        "writes of operators refused",
+        "pages of the feed",
+        "mirrors begun anew",
+    ] {
+        assert!(outcome["counts"][what].as_u64() > Some(0), "no {what}");
+    }
+    for (bug, finding) in [
+        ("keep-old-entries", "the index has"),
+        ("ignore-row-revision", "lost or doubled a coin"),
+        ("write-rows-twice", "against the answer"),
+        ("forget-mirror", "against the answer"),
+        ("scan-latest-view", "has a later row"),
+        ("feed-misses-migration", "the mirror has"),
+    ] {
+        // Not every run loses an answer, or has a write between the steps of its migration.
+        let is_found = ["1", "2", "3", "4", "5", "6"].into_iter().any(|seed| {
+            let outcome = one(&[&run[..], &[seed, "--plant", bug]].concat());
+            outcome["violation"].to_string().contains(finding)
+        });
+        assert!(is_found, "{bug}");
+    }
+}
+
 /// Short runs with a backup. The seeds have a short retention period, a small backlog, and a leader with a wrong row.
 const PRUNED: [&str; 2] = [
     "315",
