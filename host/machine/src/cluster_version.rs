@@ -120,6 +120,9 @@ pub const VERSION_RESUMED_SNAPSHOTS: u32 = 13;
 /// From this version on, plugins can import `tables`, and operators can write rows.
 pub(crate) const VERSION_TABLES: u32 = 13;
 
+/// From this version on, commands can have routes and schedules, and plugins can import `zones` and `hashes`.
+pub const VERSION_TRIGGERS: u32 = 13;
+
 /// From this version on, a request id is valid only for its own call, and in the history in which it was made.
 pub const VERSION_REQUEST_SCOPE: u32 = 13;
 

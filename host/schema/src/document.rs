@@ -91,6 +91,78 @@ pub struct Command {
     /// How to read its reply in steps, if that can be too large for one call.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scan: Option<ScanFallback>,
+    /// The HTTP requests that it handles.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub route: Option<Route>,
+    /// When hostd runs it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub schedule: Option<Schedule>,
+}
+
+/// The HTTP requests that a command handles. Its arguments are taken from a request by their names.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Route {
+    /// `GET`, `POST`, `PUT`, `PATCH` or `DELETE`.
+    pub method: String,
+    /// What follows `/app/PLUGIN`, such as `/files/{id}` or `/assets/{*path}`.
+    pub path: String,
+    /// The headers that are arguments, in lowercase.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub headers: Vec<String>,
+    /// How requests are signed, if they are deliveries of a webhook.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub signature: Option<Signature>,
+}
+
+/// How the deliveries of a webhook are signed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Signature {
+    /// Which headers have the signature, and what it covers.
+    pub style: SignatureStyle,
+    /// The name of the file in which each node has the secret.
+    pub secret: String,
+}
+
+/// A scheme of signatures.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SignatureStyle {
+    /// Standard Webhooks.
+    Standard,
+    /// `Stripe-Signature`.
+    Stripe,
+    /// `X-Hub-Signature-256`.
+    Github,
+}
+
+/// When hostd runs a command. It has either `cron` or `every`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Schedule {
+    /// A cron expression, such as `0 9 * * *`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cron: Option<String>,
+    /// The time zone of `cron`; UTC without one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
+    /// A duration, such as `5m`. The due times are its multiples since the Unix epoch.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub every: Option<String>,
+    /// Which due times run if several have passed.
+    pub missed: Missed,
+}
+
+/// Which due times of a schedule run if several have passed, as after an outage.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Missed {
+    /// Each of them, in their order.
+    #[default]
+    All,
+    /// Only the last one.
+    Latest,
 }
 
 /// An argument of a command.

@@ -51,8 +51,8 @@ pub use cell::Cell;
 pub use column::Column;
 pub use compare::{Finding, Plugins, Report, Severity, Upgrade};
 pub use document::{
-    Argument, Command, Conversion, Field, Handler, Index, Job, Kind, Schema, Table, Topic, Type,
-    Variant,
+    Argument, Command, Conversion, Field, Handler, Index, Job, Kind, Missed, Route, Schedule,
+    Schema, Signature, SignatureStyle, Table, Topic, Type, Variant,
 };
 pub use id_field::IdField;
 pub use invalid::Invalid;
