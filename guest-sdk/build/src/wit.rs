@@ -3,7 +3,7 @@
 use wit_parser::{Resolve, SourceMap, WorldId};
 
 /// Each file's name and its text.
-pub const FILES: [(&str, &str); 16] = [
+pub const FILES: [(&str, &str); 19] = [
     ("caller.wit", include_str!("../../../wit/caller.wit")),
     ("calls.wit", include_str!("../../../wit/calls.wit")),
     ("claims.wit", include_str!("../../../wit/claims.wit")),
@@ -11,15 +11,18 @@ pub const FILES: [(&str, &str); 16] = [
     ("databases.wit", include_str!("../../../wit/databases.wit")),
     ("deadlines.wit", include_str!("../../../wit/deadlines.wit")),
     ("events.wit", include_str!("../../../wit/events.wit")),
+    ("hashes.wit", include_str!("../../../wit/hashes.wit")),
     ("log.wit", include_str!("../../../wit/log.wit")),
     ("outbox.wit", include_str!("../../../wit/outbox.wit")),
     ("random.wit", include_str!("../../../wit/random.wit")),
     ("state.wit", include_str!("../../../wit/state.wit")),
     ("tables.wit", include_str!("../../../wit/tables.wit")),
     ("timer.wit", include_str!("../../../wit/timer.wit")),
+    ("triggers.wit", include_str!("../../../wit/triggers.wit")),
     ("typed.wit", include_str!("../../../wit/typed.wit")),
     ("types.wit", include_str!("../../../wit/types.wit")),
     ("world.wit", include_str!("../../../wit/world.wit")),
+    ("zones.wit", include_str!("../../../wit/zones.wit")),
 ];
 
 /// The files, read, and one of their worlds: `plugin`, `extended`, `typed-plugin` or `application`.
