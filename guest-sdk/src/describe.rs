@@ -42,6 +42,8 @@ pub struct CommandInfo {
     pub is_write: bool,
     /// Whether its callers can wait until it replies something else than nil.
     pub waits: bool,
+    /// Whether it has a route or a schedule.
+    pub has_trigger: bool,
     /// Its arguments.
     pub arguments: &'static [ArgumentInfo],
     /// First paragraph of the help.
@@ -103,6 +105,7 @@ impl CommandInfo {
             name: "",
             is_write: false,
             waits: false,
+            has_trigger: false,
             arguments: &[],
             summary: "",
             details: "",
@@ -170,7 +173,23 @@ impl PluginInfo {
             }
             groups = later;
         }
-        needs
+        needs || self.has_triggers()
+    }
+
+    /// Whether a command has a route or a schedule.
+    pub(crate) const fn has_triggers(&self) -> bool {
+        let mut groups = self.commands;
+        while let [group, later @ ..] = groups {
+            let mut commands = *group;
+            while let [command, later @ ..] = commands {
+                if command.has_trigger {
+                    return true;
+                }
+                commands = later;
+            }
+            groups = later;
+        }
+        false
     }
 
     pub(crate) fn describe(&self) -> types::Description {

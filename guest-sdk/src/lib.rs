@@ -116,6 +116,12 @@
 //! events to subscribers. `#[plugin(watched = [Watched::map("users")])]` lets clients watch a part of the state. The macros [`error!`],
 //! [`warn!`], [`info!`], [`debug!`] and [`trace!`] write to the node's log.
 //!
+//! # Routes and schedules
+//!
+//! `#[read(route = "GET /files/{id}")]` serves a command over HTTP, where it can answer with an [`HttpResponse`].
+//! `#[write(cron = "0 9 * * *", zone = "Europe/Berlin")]` and `#[write(every = "5m")]` run it by a schedule: see
+//! [`macro@write`]. A [`Zone`] converts timestamps to local times and back. These need cluster version 13.
+//!
 //! # Work in steps
 //!
 //! For work that is too much for one command, a command starts a [job](Context::job) and replies at once. A method
@@ -159,6 +165,7 @@ mod random;
 mod redis;
 mod rejection;
 mod replies;
+mod routes;
 pub mod schema;
 pub mod state;
 mod system_time;
@@ -169,7 +176,7 @@ mod watched;
 
 pub use access::{Access, ReadOnly, ReadWrite};
 pub use arguments::{Argument, ArgumentType, Key, parse_integer};
-pub use calendar::{Date, Timestamp, Weekday};
+pub use calendar::{Date, LocalTime, Timestamp, Weekday, Zone};
 pub use clock::Time;
 pub use context::{Context, View};
 pub use databases::Databases;
@@ -186,6 +193,7 @@ pub use random::Random;
 pub use redis::{Blocking, ReplyShape};
 pub use rejection::{Refusal, Rejection};
 pub use replies::{IntoReply, Map as ReplyMap, Reply, ReplyBuffer};
+pub use routes::HttpResponse;
 /// For `serde_json::json!` and `serde_json::Value` in requests and responses.
 #[cfg(feature = "serde")]
 pub use serde_json;
@@ -197,7 +205,7 @@ pub use watched::{Pieces, Tail, Watched};
 pub type Result<T, E = Rejection> = core::result::Result<T, E>;
 
 /// The names that nearly every plugin uses.
-// Not `Date` and `Timestamp`: they would be ambiguous in a plugin that imports its own with `*`.
+// Not `Date`, `Timestamp`, `Zone` and `HttpResponse`: they would be ambiguous in a plugin that imports its own with `*`.
 pub mod prelude {
     pub use crate::outbox::{Response, Undelivered};
     pub use crate::{

@@ -4,16 +4,27 @@
 //! and [`trace!`](crate::trace), which take what [`format!`] takes. Do not log clients' secrets.
 
 use core::fmt;
+use std::panic::{Location, PanicHookInfo};
 
 use crate::bindings::hostd::plugin::log;
 pub use crate::bindings::hostd::plugin::log::Level;
 
-/// Writes a line to the node's log.
+/// Writes a line to the node's log, with the caller's source line. `hostctl plugin logs` shows it.
+#[track_caller]
 pub fn write(level: Level, message: fmt::Arguments<'_>) {
-    match message.as_str() {
-        Some(text) => log::write(level, text),
-        None => log::write(level, &message.to_string()),
-    }
+    write_at(level, Location::caller(), message);
+}
+
+pub(crate) fn write_panic(panic: &PanicHookInfo<'_>) {
+    let source = panic.location().unwrap_or(Location::caller());
+    let message = panic.payload_as_str().unwrap_or("no message");
+    write_at(Level::Error, source, format_args!("panicked: {message}"));
+}
+
+/// hostd takes `PATH:LINE: ` off the message, as its source.
+fn write_at(level: Level, source: &Location<'_>, message: fmt::Arguments<'_>) {
+    let (path, line) = (source.file(), source.line());
+    log::write(level, &format!("{path}:{line}: {message}"));
 }
 
 /// Logs a problem that an operator must deal with.

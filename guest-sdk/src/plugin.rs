@@ -3,14 +3,15 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::arguments::{Argument, Arguments, Errors};
-use crate::bindings::hostd::plugin::typed;
 use crate::bindings::hostd::plugin::types::{Description, WatchedPart};
+use crate::bindings::hostd::plugin::{triggers, typed};
 use crate::bindings::{Guest, Response, Undelivered};
 use crate::describe::{CommandInfo, PluginInfo};
 use crate::dispatch::{self, Runner, Slot, Tokens};
 use crate::outbox::Ended;
 use crate::redis::RedisInfo;
 use crate::replies::ReplyBuffer;
+use crate::schema::Types;
 use crate::state::read_cache;
 use crate::{Context, IntoReply, Rejection, Result, View, Watched};
 
@@ -103,7 +104,12 @@ impl<P: Plugin> Guest for P {
         if let Some(require) = require {
             require();
         }
-        crate::schema::document(&P::INFO, P::ERRORS)
+        let mut types = Types::new();
+        if const { P::INFO.has_triggers() } {
+            core::hint::black_box::<fn()>(triggers::require);
+            types = crate::routes::reserved_types(P::INFO.commands);
+        }
+        crate::schema::document(&P::INFO, P::ERRORS, &mut types)
     }
 
     fn watched() -> Vec<WatchedPart> {
@@ -215,7 +221,7 @@ fn start() {
 fn log_panics() {
     static IS_SET: AtomicBool = AtomicBool::new(false);
     if !IS_SET.swap(true, Ordering::Relaxed) {
-        std::panic::set_hook(Box::new(|info| crate::error!("{info}")));
+        std::panic::set_hook(Box::new(crate::log::write_panic));
     }
 }
 

@@ -20,6 +20,7 @@ mod reply;
 mod response;
 mod schema;
 mod step;
+mod trigger;
 mod value;
 
 use proc_macro::TokenStream;
@@ -115,6 +116,17 @@ pub fn commands(arguments: TokenStream, item: TokenStream) -> TokenStream {
 /// `Rejection::new("…", …)` in the method, and in the methods of the same `impl` block that it calls. Name others with
 /// `rejects = ["sold_out"]`. `schema = r#"{"keys": ["any"]}"#` adds members to the command's object in the schema; with
 /// `waits`, they have to include `blocks`. `OwnCommand` tells what `redis_reply`, `blocks` and `options` declare.
+///
+/// hostd also calls the command for HTTP requests or by a schedule, from cluster version 13 on:
+///
+/// | argument | meaning |
+/// |---|---|
+/// | `route = "PUT /files/{id}"` | Serves `/app/PLUGIN/files/…`. Parameters are filled by name: from the path, `body`, `raw_query`, and all others from the query. The reply is a `hostd_sdk::HttpResponse`, or is sent as JSON. |
+/// | `headers = ["content-type"]` | These headers are parameters too, here `content_type`. |
+/// | `signature = "github", secret_file = "NAME"` | Only signed deliveries reach it, in the style `standard`, `stripe` or `github`. The file is in the directory of `hostd --webhook-secrets`. |
+/// | `cron = "0 9 * * *", zone = "Europe/Berlin"` | Runs at these times, in UTC without a zone. The method takes `(ctx)` or `(ctx, due: Timestamp)`. |
+/// | `every = "5m"` | Runs at each multiple of this duration since the Unix epoch. |
+/// | `missed = "latest"` | After an outage, only the last missed time runs. The default is `"all"`. |
 #[proc_macro_attribute]
 pub fn write(_: TokenStream, item: TokenStream) -> TokenStream {
     misplaced("write", item)
@@ -125,7 +137,7 @@ pub fn write(_: TokenStream, item: TokenStream) -> TokenStream {
 /// Its first parameter is usually `view: &View`; the others are its arguments. The command is
 /// named as the method is, with dashes for underscores, or by `name = "…"`. Any number of
 /// `example = "…"` show calls as one would type them. `waits` adds the argument `WAIT duration`: so long the call
-/// blocks while the command replies nil. `rejects` and `schema` are as for [`macro@write`].
+/// blocks while the command replies nil. `rejects`, `schema`, `route` and `headers` are as for [`macro@write`].
 #[proc_macro_attribute]
 pub fn read(_: TokenStream, item: TokenStream) -> TokenStream {
     misplaced("read", item)

@@ -19,6 +19,7 @@ use crate::redis;
 use crate::rejections::Rejections;
 use crate::response::Response;
 use crate::step::Step;
+use crate::trigger::Trigger;
 
 /// The content of an `impl` block.
 pub(crate) struct Methods {
@@ -44,6 +45,8 @@ pub(crate) struct Command {
     pub(crate) is_write: bool,
     /// Whether it can wait. Its last parameter is then the time, which the method does not have.
     pub(crate) waits: bool,
+    /// Whether it has a route or a schedule.
+    pub(crate) has_trigger: bool,
     pub(crate) help: Help,
     pub(crate) examples: Vec<String>,
     /// The plugin's own codes with which it is known to reject calls.
@@ -187,6 +190,7 @@ impl Command {
         let mut waits = false;
         let mut rejects = BTreeSet::new();
         let mut schema = None;
+        let mut trigger = Trigger::default();
         if !matches!(attribute.meta, syn::Meta::Path(_)) {
             attribute.parse_nested_meta(|meta| {
                 if meta.path.is_ident("name") {
@@ -199,10 +203,10 @@ impl Command {
                     rejects.extend(plugin::list(&meta)?.iter().map(LitStr::value));
                 } else if meta.path.is_ident("schema") {
                     schema = Some(members(&meta.value()?.parse()?)?);
-                } else {
+                } else if !trigger.read(&meta)? {
                     return Err(meta.error(
-                        "expected `name = \"...\"`, `example = \"...\"`, `rejects = [...]`, \
-                         `schema = \"...\"` or `waits`",
+                        "expected name, example, rejects, schema or waits; route, headers, signature or \
+                         secret_file; cron, zone, every or missed",
                     ));
                 }
                 Ok(())
@@ -237,13 +241,18 @@ impl Command {
         }
         parameter::arrange(&mut parameters)?;
         let blocks = if waits { r#""blocks":{}"# } else { "" };
-        let schema = schema.unwrap_or_else(|| blocks.to_owned());
+        let mut schema = schema.unwrap_or_else(|| blocks.to_owned());
         let redis = redis::info(&schema).map_err(|text| Error::new_spanned(attribute, text))?;
+        let trigger = trigger.member(role == Role::Write, &parameters)?;
+        if let Some(member) = &trigger {
+            schema.extend([if schema.is_empty() { "" } else { "," }, member]);
+        }
         Ok(Self {
             method: ident,
             name,
             is_write: role == Role::Write,
             waits,
+            has_trigger: trigger.is_some(),
             help,
             examples,
             rejects,

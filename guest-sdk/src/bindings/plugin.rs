@@ -3293,6 +3293,353 @@ pub mod hostd {
                 }
             }
         }
+        /// A plugin imports this if one of its commands has a `route` or a `schedule`. An older hostd then refuses the plugin.
+        /// Otherwise it would run no schedule, and would let clients call a webhook's handler without a signature.
+        #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
+        pub mod triggers {
+            #[used]
+            #[doc(hidden)]
+            static __FORCE_SECTION_REF: fn() = super::super::super::__link_custom_section_describing_imports;
+            #[allow(unused_unsafe, clippy::all)]
+            /// Does nothing. A linker keeps an import only if some code can call it.
+            #[allow(async_fn_in_trait)]
+            pub fn require() -> () {
+                unsafe {
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "hostd:plugin/triggers@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "require"]
+                        fn wit_import0();
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import0() {
+                        unreachable!()
+                    }
+                    wit_import0();
+                }
+            }
+        }
+        /// Time zones, by the rules in the cluster's state. `zone` is a name of the IANA database in any case, such as
+        /// `Europe/Berlin` or `UTC`. Each function returns `none` for an unknown zone.
+        ///
+        /// An *instant* is seconds since the Unix epoch. A *local time* is what the zone's clocks show, as seconds since they
+        /// showed 1970-01-01T00:00:00. One that is more than two days outside the years 1 to 9999 ends the command with
+        /// `invalid_argument`.
+        #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
+        pub mod zones {
+            #[used]
+            #[doc(hidden)]
+            static __FORCE_SECTION_REF: fn() = super::super::super::__link_custom_section_describing_imports;
+            use super::super::super::_rt;
+            #[allow(unused_unsafe, clippy::all)]
+            /// The zone's name as the database spells it.
+            #[allow(async_fn_in_trait)]
+            pub fn name(zone: &str) -> Option<_rt::String> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 3 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 3
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let vec0 = zone;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "hostd:plugin/zones@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "name"]
+                        fn wit_import2(_: *mut u8, _: usize, _: *mut u8);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import2(_: *mut u8, _: usize, _: *mut u8) {
+                        unreachable!()
+                    }
+                    wit_import2(ptr0.cast_mut(), len0, ptr1);
+                    let l3 = i32::from(*ptr1.add(0).cast::<u8>());
+                    let result7 = match l3 {
+                        0 => None,
+                        1 => {
+                            let e = {
+                                let l4 = *ptr1
+                                    .add(::core::mem::size_of::<*const u8>())
+                                    .cast::<*mut u8>();
+                                let l5 = *ptr1
+                                    .add(2 * ::core::mem::size_of::<*const u8>())
+                                    .cast::<usize>();
+                                let len6 = l5;
+                                let bytes6 = _rt::Vec::from_raw_parts(
+                                    l4.cast(),
+                                    len6,
+                                    len6,
+                                );
+                                _rt::string_lift(bytes6)
+                            };
+                            Some(e)
+                        }
+                        _ => _rt::invalid_enum_discriminant(),
+                    };
+                    result7
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// The seconds to add to an instant for its local time.
+            #[allow(async_fn_in_trait)]
+            pub fn offset(zone: &str, instant: i64) -> Option<i32> {
+                unsafe {
+                    #[repr(align(4))]
+                    struct RetArea([::core::mem::MaybeUninit<u8>; 8]);
+                    let mut ret_area = RetArea([::core::mem::MaybeUninit::uninit(); 8]);
+                    let vec0 = zone;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "hostd:plugin/zones@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "offset"]
+                        fn wit_import2(_: *mut u8, _: usize, _: i64, _: *mut u8);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import2(
+                        _: *mut u8,
+                        _: usize,
+                        _: i64,
+                        _: *mut u8,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import2(ptr0.cast_mut(), len0, _rt::as_i64(&instant), ptr1);
+                    let l3 = i32::from(*ptr1.add(0).cast::<u8>());
+                    let result5 = match l3 {
+                        0 => None,
+                        1 => {
+                            let e = {
+                                let l4 = *ptr1.add(4).cast::<i32>();
+                                l4
+                            };
+                            Some(e)
+                        }
+                        _ => _rt::invalid_enum_discriminant(),
+                    };
+                    result5
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// The seconds to subtract from a local time for its instant. If the clocks show it twice, that is the first one. If
+            /// they skip it, it is later by the length of the gap: 02:30 becomes 03:30.
+            #[allow(async_fn_in_trait)]
+            pub fn local_offset(zone: &str, local: i64) -> Option<i32> {
+                unsafe {
+                    #[repr(align(4))]
+                    struct RetArea([::core::mem::MaybeUninit<u8>; 8]);
+                    let mut ret_area = RetArea([::core::mem::MaybeUninit::uninit(); 8]);
+                    let vec0 = zone;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "hostd:plugin/zones@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "local-offset"]
+                        fn wit_import2(_: *mut u8, _: usize, _: i64, _: *mut u8);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import2(
+                        _: *mut u8,
+                        _: usize,
+                        _: i64,
+                        _: *mut u8,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import2(ptr0.cast_mut(), len0, _rt::as_i64(&local), ptr1);
+                    let l3 = i32::from(*ptr1.add(0).cast::<u8>());
+                    let result5 = match l3 {
+                        0 => None,
+                        1 => {
+                            let e = {
+                                let l4 = *ptr1.add(4).cast::<i32>();
+                                l4
+                            };
+                            Some(e)
+                        }
+                        _ => _rt::invalid_enum_discriminant(),
+                    };
+                    result5
+                }
+            }
+        }
+        /// Hash functions, for languages that are interpreted. A call costs 2 000 units of fuel, and 8 for each byte.
+        #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
+        pub mod hashes {
+            #[used]
+            #[doc(hidden)]
+            static __FORCE_SECTION_REF: fn() = super::super::super::__link_custom_section_describing_imports;
+            use super::super::super::_rt;
+            /// MD5 and SHA-1 are broken: they are only for protocols that prescribe them.
+            #[repr(u8)]
+            #[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
+            pub enum Algorithm {
+                Md5,
+                Sha1,
+                Sha224,
+                Sha256,
+                Sha384,
+                Sha512,
+            }
+            impl ::core::fmt::Debug for Algorithm {
+                fn fmt(
+                    &self,
+                    f: &mut ::core::fmt::Formatter<'_>,
+                ) -> ::core::fmt::Result {
+                    match self {
+                        Algorithm::Md5 => f.debug_tuple("Algorithm::Md5").finish(),
+                        Algorithm::Sha1 => f.debug_tuple("Algorithm::Sha1").finish(),
+                        Algorithm::Sha224 => f.debug_tuple("Algorithm::Sha224").finish(),
+                        Algorithm::Sha256 => f.debug_tuple("Algorithm::Sha256").finish(),
+                        Algorithm::Sha384 => f.debug_tuple("Algorithm::Sha384").finish(),
+                        Algorithm::Sha512 => f.debug_tuple("Algorithm::Sha512").finish(),
+                    }
+                }
+            }
+            impl Algorithm {
+                #[doc(hidden)]
+                pub unsafe fn _lift(val: u8) -> Algorithm {
+                    if !cfg!(debug_assertions) {
+                        return unsafe { ::core::mem::transmute(val) };
+                    }
+                    match val {
+                        0 => Algorithm::Md5,
+                        1 => Algorithm::Sha1,
+                        2 => Algorithm::Sha224,
+                        3 => Algorithm::Sha256,
+                        4 => Algorithm::Sha384,
+                        5 => Algorithm::Sha512,
+                        _ => panic!("invalid enum discriminant"),
+                    }
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// The hash of `data`.
+            #[allow(async_fn_in_trait)]
+            pub fn digest(algorithm: Algorithm, data: &[u8]) -> _rt::Vec<u8> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 2 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 2
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let vec0 = data;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "hostd:plugin/hashes@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "digest"]
+                        fn wit_import2(_: i32, _: *mut u8, _: usize, _: *mut u8);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import2(
+                        _: i32,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import2(algorithm.clone() as i32, ptr0.cast_mut(), len0, ptr1);
+                    let l3 = *ptr1.add(0).cast::<*mut u8>();
+                    let l4 = *ptr1
+                        .add(::core::mem::size_of::<*const u8>())
+                        .cast::<usize>();
+                    let len5 = l4;
+                    let result6 = <_ as From<
+                        _rt::Vec<_>,
+                    >>::from(_rt::Vec::from_raw_parts(l3.cast(), len5, len5));
+                    result6
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// The HMAC of `data` (RFC 2104).
+            #[allow(async_fn_in_trait)]
+            pub fn hmac(algorithm: Algorithm, key: &[u8], data: &[u8]) -> _rt::Vec<u8> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 2 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 2
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let vec0 = key;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    let vec1 = data;
+                    let ptr1 = vec1.as_ptr().cast::<u8>();
+                    let len1 = vec1.len();
+                    let ptr2 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "hostd:plugin/hashes@0.1.0")]
+                    unsafe extern "C" {
+                        #[link_name = "hmac"]
+                        fn wit_import3(
+                            _: i32,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                            _: usize,
+                            _: *mut u8,
+                        );
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import3(
+                        _: i32,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                        _: usize,
+                        _: *mut u8,
+                    ) {
+                        unreachable!()
+                    }
+                    wit_import3(
+                        algorithm.clone() as i32,
+                        ptr0.cast_mut(),
+                        len0,
+                        ptr1.cast_mut(),
+                        len1,
+                        ptr2,
+                    );
+                    let l4 = *ptr2.add(0).cast::<*mut u8>();
+                    let l5 = *ptr2
+                        .add(::core::mem::size_of::<*const u8>())
+                        .cast::<usize>();
+                    let len6 = l5;
+                    let result7 = <_ as From<
+                        _rt::Vec<_>,
+                    >>::from(_rt::Vec::from_raw_parts(l4.cast(), len6, len6));
+                    result7
+                }
+            }
+        }
         /// Marks a plugin that works only if the host reads its schema: one with tables, typed topics or compound arguments. A
         /// hostd that knows no schemas does not have this interface, and so refuses the plugin. Other plugins should not import
         /// it, so that they run there too.
@@ -5398,10 +5745,10 @@ macro_rules! __export_application_impl {
         "wasm32")] #[unsafe (link_section =
         "component-type:wit-bindgen:0.60.0:hostd:plugin@0.1.0:application:imports and exports")]
         #[doc(hidden)] #[allow(clippy::octal_escapes)] pub static
-        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 3442] = *
+        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 3778] = *
         b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xf0\x19\x01A\x02\x01\
-AT\x01B\x1e\x01p}\x01k\0\x01@\x03\x05tabley\x03key\0\x06fields\0\0\x01\x04\0\x03\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xc0\x1c\x01A\x02\x01\
+AZ\x01B\x1e\x01p}\x01k\0\x01@\x03\x05tabley\x03key\0\x06fields\0\0\x01\x04\0\x03\
 get\x01\x02\x01@\x03\x05tabley\x04keys\0\x06fields\0\0\0\x04\0\x08get-many\x01\x03\
 \x01@\x02\x05tabley\x03key\0\0\x7f\x04\0\x08contains\x01\x04\x01ks\x01@\x02\x05t\
 abley\x03row\0\0\x05\x04\0\x06insert\x01\x06\x04\0\x03put\x01\x06\x01@\x03\x05ta\
@@ -5414,71 +5761,79 @@ conditions\0\x08position\0\x05limity\0y\x04\0\x05count\x01\x0c\x01@\x01\x04text\
 \0\x7f\x04\0\x09is-cursor\x01\x0d\x01@\x02\x05tabley\x03key\0\0s\x04\0\x08key-te\
 xt\x01\x0e\x01@\x02\x05tabley\x03row\0\0\0\x04\0\x09state-key\x01\x0f\x03\0\x19h\
 ostd:plugin/tables@0.1.0\x05\0\x01B\x02\x01@\0\x01\0\x04\0\x07require\x01\0\x03\0\
-\x18hostd:plugin/typed@0.1.0\x05\x01\x01B%\x01p}\x01q\x08\x03nil\0\0\x02ok\0\0\x07\
-integer\x01x\0\x06double\x01u\0\x04text\x01s\0\x05bytes\x01\0\0\x05array\x01y\0\x03\
-map\x01y\0\x04\0\x05token\x03\0\x01\x01p\x02\x04\0\x05reply\x03\0\x03\x01r\x02\x04\
-codes\x07messages\x04\0\x07refusal\x03\0\x05\x01q\x04\x09not-found\x01s\0\x10inv\
-alid-argument\x01s\0\x0bwrong-arity\x01s\0\x08rejected\x01\x06\0\x04\0\x09reject\
-ion\x03\0\x07\x01o\x02ss\x04\0\x06header\x03\0\x09\x01p\x0a\x01r\x04\x06status{\x07\
-headers\x0b\x04body\0\x09truncated\x7f\x04\0\x08response\x03\0\x0c\x01r\x02\x04c\
-odes\x07messages\x04\0\x0bundelivered\x03\0\x0e\x01r\x03\x04last}\x05bytesy\x07c\
-ounted\x7f\x04\0\x04tail\x03\0\x10\x01p\x11\x01r\x04\x06prefix\0\x05shown\0\x07e\
-scaped\x7f\x05tails\x12\x04\0\x0cwatched-part\x03\0\x13\x01m\x02\x04read\x05writ\
-e\x04\0\x06access\x03\0\x15\x01q\x05\x08required\0\0\x08optional\0\0\x08repeated\
-\0\0\x07keyword\x01s\0\x04flag\x01s\0\x04\0\x0dargument-kind\x03\0\x17\x01m\x04\x07\
-integer\x06double\x04text\x05bytes\x04\0\x0dargument-type\x03\0\x19\x01r\x05\x04\
-names\x04kind\x18\x05value\x1a\x06is-key\x7f\x06secret\x7f\x04\0\x08argument\x03\
-\0\x1b\x01p\x1c\x01ps\x01r\x06\x04names\x06access\x16\x09arguments\x1d\x07summar\
-ys\x07detailss\x08examples\x1e\x04\0\x07command\x03\0\x1f\x01py\x01p\x20\x01r\x08\
-\x04names\x07versions\x07summarys\x0dstate-versiony\x14reads-state-versions!\x17\
-migrates-state-versions!\x0fmigrates-by-key\x7f\x08commands\"\x04\0\x0bdescripti\
-on\x03\0#\x03\0\x18hostd:plugin/types@0.1.0\x05\x02\x02\x03\0\x02\x05reply\x02\x03\
-\0\x02\x09rejection\x01B\x07\x02\x03\x02\x01\x03\x04\0\x05reply\x03\0\0\x02\x03\x02\
-\x01\x04\x04\0\x09rejection\x03\0\x02\x01j\x01\x01\x01\x03\x01@\x02\x06targets\x09\
-arguments\x01\0\x04\x04\0\x04call\x01\x05\x03\0\x18hostd:plugin/calls@0.1.0\x05\x05\
-\x02\x03\0\x02\x06header\x01B\x08\x02\x03\x02\x01\x06\x04\0\x06header\x03\0\0\x01\
-p\x01\x01p}\x01r\x08\x08endpoints\x06methods\x04paths\x07headers\x02\x04body\x03\
-\x0cordering-key\x03\x07handlers\x07context\x03\x04\0\x07request\x03\0\x04\x01@\x01\
-\x07request\x05\x01\0\x04\0\x04send\x01\x06\x03\0\x19hostd:plugin/outbox@0.1.0\x05\
-\x07\x01B\x03\x01ks\x01@\x01\x04names\0\0\x04\0\x05claim\x01\x01\x03\0\x19hostd:\
-plugin/claims@0.1.0\x05\x08\x01B\x02\x01@\x01\x04timew\0\x7f\x04\0\x0ahas-passed\
-\x01\0\x03\0\x1chostd:plugin/deadlines@0.1.0\x05\x09\x01B\x02\x01@\0\0s\x04\0\x08\
-identity\x01\0\x03\0\x19hostd:plugin/caller@0.1.0\x05\x0a\x01B\x08\x01@\0\0y\x04\
-\0\x08selected\x01\0\x01@\x01\x06numbery\x01\0\x04\0\x06select\x01\x01\x01@\0\x01\
-\0\x04\0\x05clear\x01\x02\x01@\x02\x03oney\x05othery\x01\0\x04\0\x04swap\x01\x03\
-\x03\0\x1chostd:plugin/databases@0.1.0\x05\x0b\x01B\x16\x01p}\x01k\0\x01r\x05\x05\
-start\0\x03end\x01\x07reverse\x7f\x09keys-only\x7f\x05limity\x04\0\x05range\x03\0\
-\x02\x01@\x01\x03key\0\0\x01\x04\0\x03get\x01\x04\x01p\0\x01p\x01\x01@\x01\x04ke\
-ys\x05\0\x06\x04\0\x08get-many\x01\x07\x01@\x02\x03key\0\x05value\0\x01\0\x04\0\x03\
-put\x01\x08\x01@\x01\x03key\0\x01\0\x04\0\x06delete\x01\x09\x01o\x02\0\x01\x01p\x0a\
-\x01@\x01\x06writes\x0b\x01\0\x04\0\x0bwrite-batch\x01\x0c\x01@\x01\x05range\x03\
-\0\0\x04\0\x04scan\x01\x0d\x01@\x01\x05range\x03\0w\x04\0\x0cdelete-range\x01\x0e\
-\x03\0\x18hostd:plugin/state@0.1.0\x05\x0c\x01B\x02\x01@\0\0w\x04\0\x03now\x01\0\
-\x03\0\x18hostd:plugin/clock@0.1.0\x05\x0d\x01B\x05\x01@\0\0w\x04\0\x04next\x01\0\
-\x01p}\x01@\x01\x06lengthy\0\x01\x04\0\x05bytes\x01\x02\x03\0\x19hostd:plugin/ra\
-ndom@0.1.0\x05\x0e\x01B\x08\x01p}\x01@\x02\x02id\0\x02atw\x01\0\x04\0\x03set\x01\
-\x01\x01@\x01\x02id\0\x01\0\x04\0\x06cancel\x01\x02\x01kw\x01@\x01\x02id\0\0\x03\
-\x04\0\x03get\x01\x04\x03\0\x18hostd:plugin/timer@0.1.0\x05\x0f\x01B\x03\x01p}\x01\
-@\x02\x05topics\x07payload\0\x01\0\x04\0\x07publish\x01\x01\x03\0\x19hostd:plugi\
-n/events@0.1.0\x05\x10\x01B\x04\x01m\x05\x05error\x04warn\x04info\x05debug\x05tr\
-ace\x04\0\x05level\x03\0\0\x01@\x02\x05level\x01\x07messages\x01\0\x04\0\x05writ\
-e\x01\x02\x03\0\x16hostd:plugin/log@0.1.0\x05\x11\x02\x03\0\x02\x05token\x03\0\x05\
-token\x03\0\x12\x02\x03\0\x02\x08response\x03\0\x08response\x03\0\x14\x02\x03\0\x02\
-\x0bundelivered\x03\0\x0bundelivered\x03\0\x16\x03\0\x05error\x03\0\x04\x02\x03\0\
-\x02\x0bdescription\x03\0\x0bdescription\x03\0\x19\x02\x03\0\x02\x0cwatched-part\
-\x03\0\x0cwatched-part\x03\0\x1b\x03\0\x05reply\x03\0\x03\x03\0\x09rejection\x03\
-\0\x04\x01@\0\0s\x04\0\x06schema\x01\x1f\x01p}\x01p\x13\x01j\x01!\x01\x18\x01@\x02\
-\x06writes\x7f\x04call\x20\0\"\x04\0\x0bcall-packed\x01#\x01j\x01\x15\x01\x17\x01\
-j\0\x01\x18\x01@\x03\x07handlers\x07context\x20\x07outcome$\0%\x04\0\x07respond\x01\
-&\x01@\0\0y\x04\0\x0edatabase-count\x01'\x01ps\x01@\0\0(\x04\0\x10waiting-comman\
-ds\x01)\x01@\0\0\x1a\x04\0\x08describe\x01*\x01p\x1c\x01@\0\0+\x04\0\x07watched\x01\
-,\x01p\x20\x01j\x01\x1d\x01\x1e\x01@\x02\x07commands\x09arguments-\0.\x04\0\x05a\
-pply\x01/\x04\0\x05query\x01/\x01j\0\x01\x1e\x01@\x01\x02id\x20\00\x04\0\x04wake\
-\x011\x01k\x20\x01j\x012\x01\x1e\x01@\x02\x0cfrom-versiony\x06cursor\x20\03\x04\0\
-\x07migrate\x014\x01o\x02\x20\x20\x01p5\x01j\x016\x01\x1e\x01@\x03\x0cfrom-versi\
-ony\x03key\x20\x05value\x20\07\x04\0\x0bmigrate-key\x018\x04\0\x1ehostd:plugin/a\
-pplication@0.1.0\x04\0\x0b\x11\x01\0\x0bapplication\x03\0\0\0G\x09producers\x01\x0c\
-processed-by\x02\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
+\x1bhostd:plugin/triggers@0.1.0\x05\x01\x01B\x08\x01ks\x01@\x01\x04zones\0\0\x04\
+\0\x04name\x01\x01\x01kz\x01@\x02\x04zones\x07instantx\0\x02\x04\0\x06offset\x01\
+\x03\x01@\x02\x04zones\x05localx\0\x02\x04\0\x0clocal-offset\x01\x04\x03\0\x18ho\
+std:plugin/zones@0.1.0\x05\x02\x01B\x07\x01m\x06\x03md5\x04sha1\x06sha224\x06sha\
+256\x06sha384\x06sha512\x04\0\x09algorithm\x03\0\0\x01p}\x01@\x02\x09algorithm\x01\
+\x04data\x02\0\x02\x04\0\x06digest\x01\x03\x01@\x03\x09algorithm\x01\x03key\x02\x04\
+data\x02\0\x02\x04\0\x04hmac\x01\x04\x03\0\x19hostd:plugin/hashes@0.1.0\x05\x03\x01\
+B\x02\x01@\0\x01\0\x04\0\x07require\x01\0\x03\0\x18hostd:plugin/typed@0.1.0\x05\x04\
+\x01B%\x01p}\x01q\x08\x03nil\0\0\x02ok\0\0\x07integer\x01x\0\x06double\x01u\0\x04\
+text\x01s\0\x05bytes\x01\0\0\x05array\x01y\0\x03map\x01y\0\x04\0\x05token\x03\0\x01\
+\x01p\x02\x04\0\x05reply\x03\0\x03\x01r\x02\x04codes\x07messages\x04\0\x07refusa\
+l\x03\0\x05\x01q\x04\x09not-found\x01s\0\x10invalid-argument\x01s\0\x0bwrong-ari\
+ty\x01s\0\x08rejected\x01\x06\0\x04\0\x09rejection\x03\0\x07\x01o\x02ss\x04\0\x06\
+header\x03\0\x09\x01p\x0a\x01r\x04\x06status{\x07headers\x0b\x04body\0\x09trunca\
+ted\x7f\x04\0\x08response\x03\0\x0c\x01r\x02\x04codes\x07messages\x04\0\x0bundel\
+ivered\x03\0\x0e\x01r\x03\x04last}\x05bytesy\x07counted\x7f\x04\0\x04tail\x03\0\x10\
+\x01p\x11\x01r\x04\x06prefix\0\x05shown\0\x07escaped\x7f\x05tails\x12\x04\0\x0cw\
+atched-part\x03\0\x13\x01m\x02\x04read\x05write\x04\0\x06access\x03\0\x15\x01q\x05\
+\x08required\0\0\x08optional\0\0\x08repeated\0\0\x07keyword\x01s\0\x04flag\x01s\0\
+\x04\0\x0dargument-kind\x03\0\x17\x01m\x04\x07integer\x06double\x04text\x05bytes\
+\x04\0\x0dargument-type\x03\0\x19\x01r\x05\x04names\x04kind\x18\x05value\x1a\x06\
+is-key\x7f\x06secret\x7f\x04\0\x08argument\x03\0\x1b\x01p\x1c\x01ps\x01r\x06\x04\
+names\x06access\x16\x09arguments\x1d\x07summarys\x07detailss\x08examples\x1e\x04\
+\0\x07command\x03\0\x1f\x01py\x01p\x20\x01r\x08\x04names\x07versions\x07summarys\
+\x0dstate-versiony\x14reads-state-versions!\x17migrates-state-versions!\x0fmigra\
+tes-by-key\x7f\x08commands\"\x04\0\x0bdescription\x03\0#\x03\0\x18hostd:plugin/t\
+ypes@0.1.0\x05\x05\x02\x03\0\x05\x05reply\x02\x03\0\x05\x09rejection\x01B\x07\x02\
+\x03\x02\x01\x06\x04\0\x05reply\x03\0\0\x02\x03\x02\x01\x07\x04\0\x09rejection\x03\
+\0\x02\x01j\x01\x01\x01\x03\x01@\x02\x06targets\x09arguments\x01\0\x04\x04\0\x04\
+call\x01\x05\x03\0\x18hostd:plugin/calls@0.1.0\x05\x08\x02\x03\0\x05\x06header\x01\
+B\x08\x02\x03\x02\x01\x09\x04\0\x06header\x03\0\0\x01p\x01\x01p}\x01r\x08\x08end\
+points\x06methods\x04paths\x07headers\x02\x04body\x03\x0cordering-key\x03\x07han\
+dlers\x07context\x03\x04\0\x07request\x03\0\x04\x01@\x01\x07request\x05\x01\0\x04\
+\0\x04send\x01\x06\x03\0\x19hostd:plugin/outbox@0.1.0\x05\x0a\x01B\x03\x01ks\x01\
+@\x01\x04names\0\0\x04\0\x05claim\x01\x01\x03\0\x19hostd:plugin/claims@0.1.0\x05\
+\x0b\x01B\x02\x01@\x01\x04timew\0\x7f\x04\0\x0ahas-passed\x01\0\x03\0\x1chostd:p\
+lugin/deadlines@0.1.0\x05\x0c\x01B\x02\x01@\0\0s\x04\0\x08identity\x01\0\x03\0\x19\
+hostd:plugin/caller@0.1.0\x05\x0d\x01B\x08\x01@\0\0y\x04\0\x08selected\x01\0\x01\
+@\x01\x06numbery\x01\0\x04\0\x06select\x01\x01\x01@\0\x01\0\x04\0\x05clear\x01\x02\
+\x01@\x02\x03oney\x05othery\x01\0\x04\0\x04swap\x01\x03\x03\0\x1chostd:plugin/da\
+tabases@0.1.0\x05\x0e\x01B\x16\x01p}\x01k\0\x01r\x05\x05start\0\x03end\x01\x07re\
+verse\x7f\x09keys-only\x7f\x05limity\x04\0\x05range\x03\0\x02\x01@\x01\x03key\0\0\
+\x01\x04\0\x03get\x01\x04\x01p\0\x01p\x01\x01@\x01\x04keys\x05\0\x06\x04\0\x08ge\
+t-many\x01\x07\x01@\x02\x03key\0\x05value\0\x01\0\x04\0\x03put\x01\x08\x01@\x01\x03\
+key\0\x01\0\x04\0\x06delete\x01\x09\x01o\x02\0\x01\x01p\x0a\x01@\x01\x06writes\x0b\
+\x01\0\x04\0\x0bwrite-batch\x01\x0c\x01@\x01\x05range\x03\0\0\x04\0\x04scan\x01\x0d\
+\x01@\x01\x05range\x03\0w\x04\0\x0cdelete-range\x01\x0e\x03\0\x18hostd:plugin/st\
+ate@0.1.0\x05\x0f\x01B\x02\x01@\0\0w\x04\0\x03now\x01\0\x03\0\x18hostd:plugin/cl\
+ock@0.1.0\x05\x10\x01B\x05\x01@\0\0w\x04\0\x04next\x01\0\x01p}\x01@\x01\x06lengt\
+hy\0\x01\x04\0\x05bytes\x01\x02\x03\0\x19hostd:plugin/random@0.1.0\x05\x11\x01B\x08\
+\x01p}\x01@\x02\x02id\0\x02atw\x01\0\x04\0\x03set\x01\x01\x01@\x01\x02id\0\x01\0\
+\x04\0\x06cancel\x01\x02\x01kw\x01@\x01\x02id\0\0\x03\x04\0\x03get\x01\x04\x03\0\
+\x18hostd:plugin/timer@0.1.0\x05\x12\x01B\x03\x01p}\x01@\x02\x05topics\x07payloa\
+d\0\x01\0\x04\0\x07publish\x01\x01\x03\0\x19hostd:plugin/events@0.1.0\x05\x13\x01\
+B\x04\x01m\x05\x05error\x04warn\x04info\x05debug\x05trace\x04\0\x05level\x03\0\0\
+\x01@\x02\x05level\x01\x07messages\x01\0\x04\0\x05write\x01\x02\x03\0\x16hostd:p\
+lugin/log@0.1.0\x05\x14\x02\x03\0\x05\x05token\x03\0\x05token\x03\0\x15\x02\x03\0\
+\x05\x08response\x03\0\x08response\x03\0\x17\x02\x03\0\x05\x0bundelivered\x03\0\x0b\
+undelivered\x03\0\x19\x03\0\x05error\x03\0\x07\x02\x03\0\x05\x0bdescription\x03\0\
+\x0bdescription\x03\0\x1c\x02\x03\0\x05\x0cwatched-part\x03\0\x0cwatched-part\x03\
+\0\x1e\x03\0\x05reply\x03\0\x06\x03\0\x09rejection\x03\0\x07\x01@\0\0s\x04\0\x06\
+schema\x01\"\x01p}\x01p\x16\x01j\x01$\x01\x1b\x01@\x02\x06writes\x7f\x04call#\0%\
+\x04\0\x0bcall-packed\x01&\x01j\x01\x18\x01\x1a\x01j\0\x01\x1b\x01@\x03\x07handl\
+ers\x07context#\x07outcome'\0(\x04\0\x07respond\x01)\x01@\0\0y\x04\0\x0edatabase\
+-count\x01*\x01ps\x01@\0\0+\x04\0\x10waiting-commands\x01,\x01@\0\0\x1d\x04\0\x08\
+describe\x01-\x01p\x1f\x01@\0\0.\x04\0\x07watched\x01/\x01p#\x01j\x01\x20\x01!\x01\
+@\x02\x07commands\x09arguments0\01\x04\0\x05apply\x012\x04\0\x05query\x012\x01j\0\
+\x01!\x01@\x01\x02id#\03\x04\0\x04wake\x014\x01k#\x01j\x015\x01!\x01@\x02\x0cfro\
+m-versiony\x06cursor#\06\x04\0\x07migrate\x017\x01o\x02##\x01p8\x01j\x019\x01!\x01\
+@\x03\x0cfrom-versiony\x03key#\x05value#\0:\x04\0\x0bmigrate-key\x01;\x04\0\x1eh\
+ostd:plugin/application@0.1.0\x04\0\x0b\x11\x01\0\x0bapplication\x03\0\0\0G\x09p\
+roducers\x01\x0cprocessed-by\x02\x0dwit-component\x070.254.2\x10wit-bindgen-rust\
+\x060.60.0";
         };
     };
 }
@@ -5491,9 +5846,9 @@ pub use __export_application_impl as export_plugin;
 )]
 #[doc(hidden)]
 #[allow(clippy::octal_escapes)]
-pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 3111] = *b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\x85\x17\x01A\x02\x01\
-A.\x01B\x1e\x01p}\x01k\0\x01@\x03\x05tabley\x03key\0\x06fields\0\0\x01\x04\0\x03\
+pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 3447] = *b"\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xd5\x19\x01A\x02\x01\
+A4\x01B\x1e\x01p}\x01k\0\x01@\x03\x05tabley\x03key\0\x06fields\0\0\x01\x04\0\x03\
 get\x01\x02\x01@\x03\x05tabley\x04keys\0\x06fields\0\0\0\x04\0\x08get-many\x01\x03\
 \x01@\x02\x05tabley\x03key\0\0\x7f\x04\0\x08contains\x01\x04\x01ks\x01@\x02\x05t\
 abley\x03row\0\0\x05\x04\0\x06insert\x01\x06\x04\0\x03put\x01\x06\x01@\x03\x05ta\
@@ -5506,62 +5861,70 @@ conditions\0\x08position\0\x05limity\0y\x04\0\x05count\x01\x0c\x01@\x01\x04text\
 \0\x7f\x04\0\x09is-cursor\x01\x0d\x01@\x02\x05tabley\x03key\0\0s\x04\0\x08key-te\
 xt\x01\x0e\x01@\x02\x05tabley\x03row\0\0\0\x04\0\x09state-key\x01\x0f\x03\0\x19h\
 ostd:plugin/tables@0.1.0\x05\0\x01B\x02\x01@\0\x01\0\x04\0\x07require\x01\0\x03\0\
-\x18hostd:plugin/typed@0.1.0\x05\x01\x01B%\x01p}\x01q\x08\x03nil\0\0\x02ok\0\0\x07\
-integer\x01x\0\x06double\x01u\0\x04text\x01s\0\x05bytes\x01\0\0\x05array\x01y\0\x03\
-map\x01y\0\x04\0\x05token\x03\0\x01\x01p\x02\x04\0\x05reply\x03\0\x03\x01r\x02\x04\
-codes\x07messages\x04\0\x07refusal\x03\0\x05\x01q\x04\x09not-found\x01s\0\x10inv\
-alid-argument\x01s\0\x0bwrong-arity\x01s\0\x08rejected\x01\x06\0\x04\0\x09reject\
-ion\x03\0\x07\x01o\x02ss\x04\0\x06header\x03\0\x09\x01p\x0a\x01r\x04\x06status{\x07\
-headers\x0b\x04body\0\x09truncated\x7f\x04\0\x08response\x03\0\x0c\x01r\x02\x04c\
-odes\x07messages\x04\0\x0bundelivered\x03\0\x0e\x01r\x03\x04last}\x05bytesy\x07c\
-ounted\x7f\x04\0\x04tail\x03\0\x10\x01p\x11\x01r\x04\x06prefix\0\x05shown\0\x07e\
-scaped\x7f\x05tails\x12\x04\0\x0cwatched-part\x03\0\x13\x01m\x02\x04read\x05writ\
-e\x04\0\x06access\x03\0\x15\x01q\x05\x08required\0\0\x08optional\0\0\x08repeated\
-\0\0\x07keyword\x01s\0\x04flag\x01s\0\x04\0\x0dargument-kind\x03\0\x17\x01m\x04\x07\
-integer\x06double\x04text\x05bytes\x04\0\x0dargument-type\x03\0\x19\x01r\x05\x04\
-names\x04kind\x18\x05value\x1a\x06is-key\x7f\x06secret\x7f\x04\0\x08argument\x03\
-\0\x1b\x01p\x1c\x01ps\x01r\x06\x04names\x06access\x16\x09arguments\x1d\x07summar\
-ys\x07detailss\x08examples\x1e\x04\0\x07command\x03\0\x1f\x01py\x01p\x20\x01r\x08\
-\x04names\x07versions\x07summarys\x0dstate-versiony\x14reads-state-versions!\x17\
-migrates-state-versions!\x0fmigrates-by-key\x7f\x08commands\"\x04\0\x0bdescripti\
-on\x03\0#\x03\0\x18hostd:plugin/types@0.1.0\x05\x02\x02\x03\0\x02\x05reply\x02\x03\
-\0\x02\x09rejection\x01B\x07\x02\x03\x02\x01\x03\x04\0\x05reply\x03\0\0\x02\x03\x02\
-\x01\x04\x04\0\x09rejection\x03\0\x02\x01j\x01\x01\x01\x03\x01@\x02\x06targets\x09\
-arguments\x01\0\x04\x04\0\x04call\x01\x05\x03\0\x18hostd:plugin/calls@0.1.0\x05\x05\
-\x02\x03\0\x02\x06header\x01B\x08\x02\x03\x02\x01\x06\x04\0\x06header\x03\0\0\x01\
-p\x01\x01p}\x01r\x08\x08endpoints\x06methods\x04paths\x07headers\x02\x04body\x03\
-\x0cordering-key\x03\x07handlers\x07context\x03\x04\0\x07request\x03\0\x04\x01@\x01\
-\x07request\x05\x01\0\x04\0\x04send\x01\x06\x03\0\x19hostd:plugin/outbox@0.1.0\x05\
-\x07\x01B\x03\x01ks\x01@\x01\x04names\0\0\x04\0\x05claim\x01\x01\x03\0\x19hostd:\
-plugin/claims@0.1.0\x05\x08\x01B\x02\x01@\x01\x04timew\0\x7f\x04\0\x0ahas-passed\
-\x01\0\x03\0\x1chostd:plugin/deadlines@0.1.0\x05\x09\x01B\x02\x01@\0\0s\x04\0\x08\
-identity\x01\0\x03\0\x19hostd:plugin/caller@0.1.0\x05\x0a\x01B\x08\x01@\0\0y\x04\
-\0\x08selected\x01\0\x01@\x01\x06numbery\x01\0\x04\0\x06select\x01\x01\x01@\0\x01\
-\0\x04\0\x05clear\x01\x02\x01@\x02\x03oney\x05othery\x01\0\x04\0\x04swap\x01\x03\
-\x03\0\x1chostd:plugin/databases@0.1.0\x05\x0b\x01B\x16\x01p}\x01k\0\x01r\x05\x05\
-start\0\x03end\x01\x07reverse\x7f\x09keys-only\x7f\x05limity\x04\0\x05range\x03\0\
-\x02\x01@\x01\x03key\0\0\x01\x04\0\x03get\x01\x04\x01p\0\x01p\x01\x01@\x01\x04ke\
-ys\x05\0\x06\x04\0\x08get-many\x01\x07\x01@\x02\x03key\0\x05value\0\x01\0\x04\0\x03\
-put\x01\x08\x01@\x01\x03key\0\x01\0\x04\0\x06delete\x01\x09\x01o\x02\0\x01\x01p\x0a\
-\x01@\x01\x06writes\x0b\x01\0\x04\0\x0bwrite-batch\x01\x0c\x01@\x01\x05range\x03\
-\0\0\x04\0\x04scan\x01\x0d\x01@\x01\x05range\x03\0w\x04\0\x0cdelete-range\x01\x0e\
-\x03\0\x18hostd:plugin/state@0.1.0\x05\x0c\x01B\x02\x01@\0\0w\x04\0\x03now\x01\0\
-\x03\0\x18hostd:plugin/clock@0.1.0\x05\x0d\x01B\x05\x01@\0\0w\x04\0\x04next\x01\0\
-\x01p}\x01@\x01\x06lengthy\0\x01\x04\0\x05bytes\x01\x02\x03\0\x19hostd:plugin/ra\
-ndom@0.1.0\x05\x0e\x01B\x08\x01p}\x01@\x02\x02id\0\x02atw\x01\0\x04\0\x03set\x01\
-\x01\x01@\x01\x02id\0\x01\0\x04\0\x06cancel\x01\x02\x01kw\x01@\x01\x02id\0\0\x03\
-\x04\0\x03get\x01\x04\x03\0\x18hostd:plugin/timer@0.1.0\x05\x0f\x01B\x03\x01p}\x01\
-@\x02\x05topics\x07payload\0\x01\0\x04\0\x07publish\x01\x01\x03\0\x19hostd:plugi\
-n/events@0.1.0\x05\x10\x01B\x04\x01m\x05\x05error\x04warn\x04info\x05debug\x05tr\
-ace\x04\0\x05level\x03\0\0\x01@\x02\x05level\x01\x07messages\x01\0\x04\0\x05writ\
-e\x01\x02\x03\0\x16hostd:plugin/log@0.1.0\x05\x11\x02\x03\0\x02\x05token\x03\0\x05\
-token\x03\0\x12\x02\x03\0\x02\x08response\x03\0\x08response\x03\0\x14\x02\x03\0\x02\
-\x0bundelivered\x03\0\x0bundelivered\x03\0\x16\x03\0\x05error\x03\0\x04\x02\x03\0\
-\x02\x0bdescription\x03\0\x0bdescription\x03\0\x19\x02\x03\0\x02\x0cwatched-part\
-\x03\0\x0cwatched-part\x03\0\x1b\x03\0\x05reply\x03\0\x03\x03\0\x09rejection\x03\
-\0\x04\x04\0>hostd:plugin/application-with-all-of-its-exports-removed@0.1.0\x04\0\
-\x0b1\x01\0+application-with-all-of-its-exports-removed\x03\0\0\0G\x09producers\x01\
-\x0cprocessed-by\x02\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
+\x1bhostd:plugin/triggers@0.1.0\x05\x01\x01B\x08\x01ks\x01@\x01\x04zones\0\0\x04\
+\0\x04name\x01\x01\x01kz\x01@\x02\x04zones\x07instantx\0\x02\x04\0\x06offset\x01\
+\x03\x01@\x02\x04zones\x05localx\0\x02\x04\0\x0clocal-offset\x01\x04\x03\0\x18ho\
+std:plugin/zones@0.1.0\x05\x02\x01B\x07\x01m\x06\x03md5\x04sha1\x06sha224\x06sha\
+256\x06sha384\x06sha512\x04\0\x09algorithm\x03\0\0\x01p}\x01@\x02\x09algorithm\x01\
+\x04data\x02\0\x02\x04\0\x06digest\x01\x03\x01@\x03\x09algorithm\x01\x03key\x02\x04\
+data\x02\0\x02\x04\0\x04hmac\x01\x04\x03\0\x19hostd:plugin/hashes@0.1.0\x05\x03\x01\
+B\x02\x01@\0\x01\0\x04\0\x07require\x01\0\x03\0\x18hostd:plugin/typed@0.1.0\x05\x04\
+\x01B%\x01p}\x01q\x08\x03nil\0\0\x02ok\0\0\x07integer\x01x\0\x06double\x01u\0\x04\
+text\x01s\0\x05bytes\x01\0\0\x05array\x01y\0\x03map\x01y\0\x04\0\x05token\x03\0\x01\
+\x01p\x02\x04\0\x05reply\x03\0\x03\x01r\x02\x04codes\x07messages\x04\0\x07refusa\
+l\x03\0\x05\x01q\x04\x09not-found\x01s\0\x10invalid-argument\x01s\0\x0bwrong-ari\
+ty\x01s\0\x08rejected\x01\x06\0\x04\0\x09rejection\x03\0\x07\x01o\x02ss\x04\0\x06\
+header\x03\0\x09\x01p\x0a\x01r\x04\x06status{\x07headers\x0b\x04body\0\x09trunca\
+ted\x7f\x04\0\x08response\x03\0\x0c\x01r\x02\x04codes\x07messages\x04\0\x0bundel\
+ivered\x03\0\x0e\x01r\x03\x04last}\x05bytesy\x07counted\x7f\x04\0\x04tail\x03\0\x10\
+\x01p\x11\x01r\x04\x06prefix\0\x05shown\0\x07escaped\x7f\x05tails\x12\x04\0\x0cw\
+atched-part\x03\0\x13\x01m\x02\x04read\x05write\x04\0\x06access\x03\0\x15\x01q\x05\
+\x08required\0\0\x08optional\0\0\x08repeated\0\0\x07keyword\x01s\0\x04flag\x01s\0\
+\x04\0\x0dargument-kind\x03\0\x17\x01m\x04\x07integer\x06double\x04text\x05bytes\
+\x04\0\x0dargument-type\x03\0\x19\x01r\x05\x04names\x04kind\x18\x05value\x1a\x06\
+is-key\x7f\x06secret\x7f\x04\0\x08argument\x03\0\x1b\x01p\x1c\x01ps\x01r\x06\x04\
+names\x06access\x16\x09arguments\x1d\x07summarys\x07detailss\x08examples\x1e\x04\
+\0\x07command\x03\0\x1f\x01py\x01p\x20\x01r\x08\x04names\x07versions\x07summarys\
+\x0dstate-versiony\x14reads-state-versions!\x17migrates-state-versions!\x0fmigra\
+tes-by-key\x7f\x08commands\"\x04\0\x0bdescription\x03\0#\x03\0\x18hostd:plugin/t\
+ypes@0.1.0\x05\x05\x02\x03\0\x05\x05reply\x02\x03\0\x05\x09rejection\x01B\x07\x02\
+\x03\x02\x01\x06\x04\0\x05reply\x03\0\0\x02\x03\x02\x01\x07\x04\0\x09rejection\x03\
+\0\x02\x01j\x01\x01\x01\x03\x01@\x02\x06targets\x09arguments\x01\0\x04\x04\0\x04\
+call\x01\x05\x03\0\x18hostd:plugin/calls@0.1.0\x05\x08\x02\x03\0\x05\x06header\x01\
+B\x08\x02\x03\x02\x01\x09\x04\0\x06header\x03\0\0\x01p\x01\x01p}\x01r\x08\x08end\
+points\x06methods\x04paths\x07headers\x02\x04body\x03\x0cordering-key\x03\x07han\
+dlers\x07context\x03\x04\0\x07request\x03\0\x04\x01@\x01\x07request\x05\x01\0\x04\
+\0\x04send\x01\x06\x03\0\x19hostd:plugin/outbox@0.1.0\x05\x0a\x01B\x03\x01ks\x01\
+@\x01\x04names\0\0\x04\0\x05claim\x01\x01\x03\0\x19hostd:plugin/claims@0.1.0\x05\
+\x0b\x01B\x02\x01@\x01\x04timew\0\x7f\x04\0\x0ahas-passed\x01\0\x03\0\x1chostd:p\
+lugin/deadlines@0.1.0\x05\x0c\x01B\x02\x01@\0\0s\x04\0\x08identity\x01\0\x03\0\x19\
+hostd:plugin/caller@0.1.0\x05\x0d\x01B\x08\x01@\0\0y\x04\0\x08selected\x01\0\x01\
+@\x01\x06numbery\x01\0\x04\0\x06select\x01\x01\x01@\0\x01\0\x04\0\x05clear\x01\x02\
+\x01@\x02\x03oney\x05othery\x01\0\x04\0\x04swap\x01\x03\x03\0\x1chostd:plugin/da\
+tabases@0.1.0\x05\x0e\x01B\x16\x01p}\x01k\0\x01r\x05\x05start\0\x03end\x01\x07re\
+verse\x7f\x09keys-only\x7f\x05limity\x04\0\x05range\x03\0\x02\x01@\x01\x03key\0\0\
+\x01\x04\0\x03get\x01\x04\x01p\0\x01p\x01\x01@\x01\x04keys\x05\0\x06\x04\0\x08ge\
+t-many\x01\x07\x01@\x02\x03key\0\x05value\0\x01\0\x04\0\x03put\x01\x08\x01@\x01\x03\
+key\0\x01\0\x04\0\x06delete\x01\x09\x01o\x02\0\x01\x01p\x0a\x01@\x01\x06writes\x0b\
+\x01\0\x04\0\x0bwrite-batch\x01\x0c\x01@\x01\x05range\x03\0\0\x04\0\x04scan\x01\x0d\
+\x01@\x01\x05range\x03\0w\x04\0\x0cdelete-range\x01\x0e\x03\0\x18hostd:plugin/st\
+ate@0.1.0\x05\x0f\x01B\x02\x01@\0\0w\x04\0\x03now\x01\0\x03\0\x18hostd:plugin/cl\
+ock@0.1.0\x05\x10\x01B\x05\x01@\0\0w\x04\0\x04next\x01\0\x01p}\x01@\x01\x06lengt\
+hy\0\x01\x04\0\x05bytes\x01\x02\x03\0\x19hostd:plugin/random@0.1.0\x05\x11\x01B\x08\
+\x01p}\x01@\x02\x02id\0\x02atw\x01\0\x04\0\x03set\x01\x01\x01@\x01\x02id\0\x01\0\
+\x04\0\x06cancel\x01\x02\x01kw\x01@\x01\x02id\0\0\x03\x04\0\x03get\x01\x04\x03\0\
+\x18hostd:plugin/timer@0.1.0\x05\x12\x01B\x03\x01p}\x01@\x02\x05topics\x07payloa\
+d\0\x01\0\x04\0\x07publish\x01\x01\x03\0\x19hostd:plugin/events@0.1.0\x05\x13\x01\
+B\x04\x01m\x05\x05error\x04warn\x04info\x05debug\x05trace\x04\0\x05level\x03\0\0\
+\x01@\x02\x05level\x01\x07messages\x01\0\x04\0\x05write\x01\x02\x03\0\x16hostd:p\
+lugin/log@0.1.0\x05\x14\x02\x03\0\x05\x05token\x03\0\x05token\x03\0\x15\x02\x03\0\
+\x05\x08response\x03\0\x08response\x03\0\x17\x02\x03\0\x05\x0bundelivered\x03\0\x0b\
+undelivered\x03\0\x19\x03\0\x05error\x03\0\x07\x02\x03\0\x05\x0bdescription\x03\0\
+\x0bdescription\x03\0\x1c\x02\x03\0\x05\x0cwatched-part\x03\0\x0cwatched-part\x03\
+\0\x1e\x03\0\x05reply\x03\0\x06\x03\0\x09rejection\x03\0\x07\x04\0>hostd:plugin/\
+application-with-all-of-its-exports-removed@0.1.0\x04\0\x0b1\x01\0+application-w\
+ith-all-of-its-exports-removed\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0d\
+wit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
 #[inline(never)]
 #[doc(hidden)]
 pub fn __link_custom_section_describing_imports() {

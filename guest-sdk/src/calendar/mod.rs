@@ -5,11 +5,13 @@
 mod date;
 mod encodings;
 mod timestamp;
+mod zone;
 
 use core::time::Duration;
 
 pub use date::{Date, Weekday};
 pub use timestamp::Timestamp;
+pub use zone::{LocalTime, Zone};
 
 use crate::{Rejection, Result, Time, View};
 

@@ -14,8 +14,8 @@ use crate::table::TableInfo;
     reason = "the plugin is a constant of the caller, so the code for parts that it does not have is dropped"
 )]
 #[inline(always)]
-pub(crate) fn document(plugin: &PluginInfo, errors: Errors) -> String {
-    let (mut json, types) = (Json::default(), &mut Types::new());
+pub(crate) fn document(plugin: &PluginInfo, errors: Errors, types: &mut Types) -> String {
+    let mut json = Json::default();
     let data = &plugin.data;
     json.raw("{").key("commands").raw("[");
     for group in plugin.commands {

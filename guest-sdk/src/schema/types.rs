@@ -136,6 +136,12 @@ impl Types {
         found.map_or(ty, |named| &named.ty)
     }
 
+    /// Whether the Rust type `T` has a name here.
+    pub(crate) fn contains<T>(&self) -> bool {
+        let rust = core::any::type_name::<T>();
+        self.named.iter().any(|named| named.rust == rust)
+    }
+
     /// The place of a type, and whether it still has to be defined.
     #[inline(never)]
     fn reserve(&mut self, rust: &'static str, wanted: &'static str) -> (usize, bool) {

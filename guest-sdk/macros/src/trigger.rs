@@ -1,0 +1,250 @@
+//! Reads the route or the schedule in a command's attribute.
+//!
+//! It must not know the grammars of paths, cron expressions and durations: hostd checks these when it reads the schema. It
+//! refuses only what contradicts the attribute or the method, because the compiler can point to the line.
+
+use std::fmt::Write as _;
+
+use syn::meta::ParseNestedMeta;
+use syn::{Error, LitStr, Result};
+
+use crate::parameter::Parameter;
+use crate::plugin;
+
+const METHODS: [&str; 5] = ["GET", "POST", "PUT", "PATCH", "DELETE"];
+
+/// The arguments of `#[read]` and `#[write]` that make hostd call the command.
+#[derive(Default)]
+pub(crate) struct Trigger {
+    route: Option<LitStr>,
+    headers: Vec<LitStr>,
+    signature: Option<LitStr>,
+    secret_file: Option<LitStr>,
+    cron: Option<LitStr>,
+    zone: Option<LitStr>,
+    every: Option<LitStr>,
+    missed: Option<LitStr>,
+}
+
+impl Trigger {
+    /// Reads an argument of the attribute. Returns whether it is one of these.
+    pub(crate) fn read(&mut self, meta: &ParseNestedMeta<'_>) -> Result<bool> {
+        let name = meta.path.get_ident().map(ToString::to_string);
+        let slot = match name.as_deref().unwrap_or_default() {
+            "headers" => {
+                self.headers.extend(plugin::list::<LitStr>(meta)?);
+                return Ok(true);
+            }
+            "route" => &mut self.route,
+            "signature" => &mut self.signature,
+            "secret_file" => &mut self.secret_file,
+            "cron" => &mut self.cron,
+            "zone" => &mut self.zone,
+            "every" => &mut self.every,
+            "missed" => &mut self.missed,
+            _ => return Ok(false),
+        };
+        match slot.replace(meta.value()?.parse()?) {
+            Some(_) => Err(meta.error("this is given twice; write a command for each")),
+            None => Ok(true),
+        }
+    }
+
+    /// The member `route` or `schedule` of the command's object in the schema.
+    pub(crate) fn member(
+        &self,
+        is_write: bool,
+        parameters: &[Parameter],
+    ) -> Result<Option<String>> {
+        let schedule = self.cron.as_ref().or(self.every.as_ref());
+        let (has_route, has_cron) = (self.route.is_some(), self.cron.is_some());
+        let signature = self.signature.as_ref();
+        for (given, is_allowed, advice) in [
+            (
+                schedule,
+                !has_route,
+                "a command has a route or a schedule, not both",
+            ),
+            (schedule.or(signature), is_write, "this needs #[write]"),
+            (
+                schedule,
+                parameters.len() < 2,
+                "a scheduled command takes `(ctx)` or `(ctx, due: Timestamp)`",
+            ),
+            (
+                self.every.as_ref(),
+                !has_cron,
+                "a schedule has `cron` or `every`, not both",
+            ),
+            (
+                self.zone.as_ref(),
+                has_cron,
+                "a zone is for a schedule such as `cron = \"0 9 * * *\"`",
+            ),
+            (
+                self.missed.as_ref(),
+                schedule.is_some(),
+                "this needs `cron` or `every`",
+            ),
+            (
+                signature.or(self.headers.first()),
+                has_route,
+                "this needs a route, such as `route = \"POST /events\"`",
+            ),
+            (
+                signature,
+                self.secret_file.is_some(),
+                "add `secret_file = \"NAME\"`: the file in the directory of `hostd --webhook-secrets`",
+            ),
+            (
+                self.secret_file.as_ref(),
+                signature.is_some(),
+                "add `signature = \"standard\"`, \"stripe\" or \"github\"",
+            ),
+        ] {
+            if let (Some(literal), false) = (given, is_allowed) {
+                return Err(Error::new_spanned(literal, advice));
+            }
+        }
+        check_choice(signature, &["standard", "stripe", "github"])?;
+        check_choice(self.missed.as_ref(), &["all", "latest"])?;
+        match &self.route {
+            Some(route) => self.route(route, is_write, parameters).map(Some),
+            None => Ok(schedule.map(|_| self.schedule())),
+        }
+    }
+
+    fn route(&self, route: &LitStr, is_write: bool, parameters: &[Parameter]) -> Result<String> {
+        let text = route.value();
+        let (method, path) = text.split_once(' ').unwrap_or_default();
+        let path = path.trim_start();
+        let refuse = |advice| Err(Error::new_spanned(route, advice));
+        if !METHODS.contains(&method) || !path.starts_with('/') {
+            return refuse(
+                "expected GET, POST, PUT, PATCH or DELETE and a path, such as \"GET /files/{id}\"",
+            );
+        }
+        if method == "GET" && is_write {
+            return refuse("GET must not change anything: use #[read], or POST");
+        }
+        for segment in path.split('/') {
+            if segment.starts_with([':', '<', '*']) {
+                return refuse("write an argument as `{id}`, and the rest of a path as `{*rest}`");
+            }
+            if let Some((name, _)) = segment
+                .strip_prefix('{')
+                .and_then(|rest| rest.split_once('}'))
+            {
+                check_parameter(route, name.trim_start_matches('*'), parameters)?;
+            }
+        }
+        let mut headers = Vec::new();
+        for header in &self.headers {
+            let name = header.value().to_ascii_lowercase();
+            check_parameter(header, &name, parameters)?;
+            headers.push(json_text(&name));
+        }
+        let (path, headers) = (json_text(path), headers.join(","));
+        let mut members = format!(r#""method":"{method}","path":{path},"headers":[{headers}]"#);
+        if self.signature.is_some() {
+            members += r#","signature":"#;
+            members += &json_object(&[("style", &self.signature), ("secret", &self.secret_file)]);
+        }
+        Ok(format!(r#""route":{{{members}}}"#))
+    }
+
+    fn schedule(&self) -> String {
+        let members = [
+            ("cron", &self.cron),
+            ("zone", &self.zone),
+            ("every", &self.every),
+            ("missed", &self.missed),
+        ];
+        format!(r#""schedule":{}"#, json_object(&members))
+    }
+}
+
+fn check_choice(given: Option<&LitStr>, choices: &[&str]) -> Result<()> {
+    match given {
+        Some(literal) if !choices.contains(&literal.value().as_str()) => Err(Error::new_spanned(
+            literal,
+            format!("expected one of {choices:?}"),
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// Checks that the method has a parameter for a part of the request.
+fn check_parameter(literal: &LitStr, name: &str, parameters: &[Parameter]) -> Result<()> {
+    let folded = |name: &str| name.replace(['-', '_'], "").to_ascii_lowercase();
+    if parameters
+        .iter()
+        .any(|one| folded(&one.name) == folded(name))
+    {
+        return Ok(());
+    }
+    let advice = format!("the method needs a parameter `{}`", name.replace('-', "_"));
+    Err(Error::new_spanned(literal, advice))
+}
+
+/// An object of the members that have a value.
+fn json_object(members: &[(&str, &Option<LitStr>)]) -> String {
+    let members = members.iter().filter_map(|(name, value)| {
+        Some(format!(
+            r#""{name}":{}"#,
+            json_text(&value.as_ref()?.value())
+        ))
+    });
+    format!("{{{}}}", members.collect::<Vec<_>>().join(","))
+}
+
+fn json_text(text: &str) -> String {
+    let mut json = String::from('"');
+    for char in text.chars() {
+        match char {
+            '"' | '\\' | '\0'..' ' => _ = write!(json, "\\u{:04x}", u32::from(char)),
+            _ => json.push(char),
+        }
+    }
+    json + "\""
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::methods::Methods;
+
+    #[test]
+    fn mistakes_are_explained() {
+        let cases = r#"
+            read(route = "/files") => and a path
+            read(route = "get /files") => expected GET
+            read(route = "GET files") => and a path
+            write(route = "GET /files") => use #[read]
+            read(route = "GET /files/:id") => as `{id}`
+            read(route = "GET /files/{name}") => parameter `name`
+            read(route = "GET /files/{*rest}") => parameter `rest`
+            read(route = "GET /a", route = "GET /b") => twice
+            read(route = "GET /", headers = ["User-Agent"]) => parameter `user_agent`
+            read(headers = ["id"]) => needs a route
+            write(signature = "github", secret_file = "a") => needs a route
+            read(route = "POST /", signature = "github", secret_file = "a") => needs #[write]
+            write(route = "POST /", signature = "github") => add `secret_file
+            write(route = "POST /", secret_file = "a") => add `signature
+            write(route = "POST /", signature = "gitlab", secret_file = "a") => "stripe"
+            write(route = "POST /", every = "1s") => not both
+            write(cron = "* * * * *", every = "1s") => not both
+            read(every = "1s") => needs #[write]
+            write(every = "1s", waits) => due: Timestamp
+            write(every = "1s", zone = "UTC") => `cron =
+            write(every = "1s", missed = "skip") => "latest"
+            write(missed = "all") => needs `cron`
+            write(schedule = "1s") => cron, zone, every"#;
+        for case in cases.trim().lines() {
+            let (attribute, advice) = case.split_once(" => ").unwrap();
+            let block = format!(r#"impl A {{ #[doc = "x"] #[{attribute}] fn a(id: u8) {{}} }}"#);
+            let error = Methods::parse(&mut syn::parse_str(&block).unwrap()).err();
+            let error = error.expect(case).to_string();
+            assert!(error.contains(advice), "{case}: {error}");
+        }
+    }
+}
